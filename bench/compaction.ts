@@ -46,7 +46,7 @@ const underWayMax = 16
 const diskBehindMs = 100
 /** What was written before keeps a disk busy for so long, once all of it is there. */
 const calmMs = 8_000
-const lookMs = 100
+const checkMs = 100
 /** The old segments go behind a round: that is part of it, and what the disk makes of it is nobody's. */
 const goneMs = 1_000
 const mib = 1 << 20
@@ -98,7 +98,7 @@ for (let i = 0; i < times; i++) {
   const beganCpuMs = cpuMs(tidelog.pid)
   const looking = setInterval(() => {
     residentMax = Math.max(residentMax, residentBytes(tidelog.pid))
-  }, lookMs)
+  }, checkMs)
   const { samples: meanwhile, result } = await produceBeside(ping, compact(tableOf(i)))
   clearInterval(looking)
   const { removed, endedMs } = result

@@ -26,9 +26,9 @@ export function openEngine(
       log: nodeLogSettings(sizes),
       retentionCheckMs: 60_000,
       producerIdExpirationMs: 86_400_000,
-      archive: configs.settings.archive,
+      tiering: configs.settings.tiering,
       topicSettings: overrides => topicSettings(configs, overrides),
     },
-    { report: () => {}, fail, onArchive: ({ event, what }) => event === 'archive problem' && console.error(what) },
+    { report: () => {}, fail, onTiering: ({ event, what }) => event === 'archive problem' && console.error(what) },
   )
 }

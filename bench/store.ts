@@ -14,7 +14,7 @@ import { parseArgs } from 'node:util'
 import { crc32c } from '../src/base/crc32c.ts'
 import type { Offset } from '../src/base/ids.ts'
 import { crc32cOfRope, ropeOf } from '../src/base/rope.ts'
-import { isArchived } from '../src/chain/segment.ts'
+import { isUploaded } from '../src/chain/segment.ts'
 import { countBuffersWithHeap } from '../src/cli/start/external-memory.ts'
 import type { PartitionStore } from '../src/engine/api/storage.ts'
 import { sleep } from '../src/io/clock.ts'
@@ -198,7 +198,7 @@ async function barePuts(bytes: number, sums: boolean): Promise<Speed> {
 async function upload({ topicId, version, sealed, bytes }: Awaited<ReturnType<typeof filledTopic>>): Promise<Speed> {
   return timed(async () => {
     await engine.configureTopic(topicId, version, new Map([...overrides, ['remote.storage.enable', 'true']]))
-    await until(() => sealed().every(isArchived))
+    await until(() => sealed().every(isUploaded))
     return bytes
   })
 }

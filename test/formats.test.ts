@@ -21,7 +21,7 @@ import {
 } from '../src/coordinator/groups/model/offsets-format.ts'
 import { transactionLogKey, transactionLogValue } from '../src/coordinator/transactions/transactions-format.ts'
 import { checkpointEntry } from '../src/log/checkpoint.ts'
-import { copyEntry } from '../src/log/copy-facts.ts'
+import { replicaEntry } from '../src/log/copy-facts.ts'
 import {
   encodeEntryHeader,
   encodeFileHeader,
@@ -194,7 +194,7 @@ describe('the tables of records in docs/formats', () => {
   })
 
   it('have the fields of the journal entry for a replica', () => {
-    assertRecord('journal#Replicas', copyEntry.body)
+    assertRecord('journal#Replicas', replicaEntry.body)
   })
 
   it('have the fields of a metadata snapshot', () => {

@@ -7,7 +7,7 @@ import { exporterMetrics } from '../src/server/http/exporter-metrics.ts'
 import type { Metric } from '../src/server/http/metric.ts'
 import { nodeMetrics } from '../src/server/http/node-metrics.ts'
 import { countMsMax, queueLines } from '../src/server/http/queue-snapshot.ts'
-import { linesOfOne, lookUpsMax } from '../src/server/http/snapshot.ts'
+import { linesOfOne, lookupsMax } from '../src/server/http/snapshot.ts'
 import { root } from './support/source.ts'
 
 const { REWRITE } = process.env
@@ -40,7 +40,7 @@ omitted: alert on it. Metrics without labels always cover all topics and groups.
 
 To select groups and topics, set \`tidelog.metrics.groups\` and \`tidelog.metrics.topics\`: \`--set 'tidelog.metrics.groups=billing,checkout-*'\`.
 
-For \`tidelog_group_lag_seconds\`, one scrape looks up at most ${lookUpsMax} records and caches the results. Later scrapes look up the rest.
+For \`tidelog_group_lag_seconds\`, one scrape looks up at most ${lookupsMax} records and caches the results. Later scrapes look up the rest.
 
 ## Scrape a cluster
 

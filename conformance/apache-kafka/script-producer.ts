@@ -34,7 +34,7 @@ interface Parts {
 export class ScriptProducer implements AsyncDisposable {
   readonly name: string
   readonly transactionalId: string
-  readonly #parts: Parts
+  readonly #deps: Parts
   #producerId = -1
   #epoch = -1
   /** By partition, for this epoch. */
@@ -42,7 +42,7 @@ export class ScriptProducer implements AsyncDisposable {
   #written = 0
 
   constructor(parts: Parts) {
-    this.#parts = parts
+    this.#deps = parts
     this.name = parts.name
     this.transactionalId = parts.transactionalId
   }
@@ -50,7 +50,7 @@ export class ScriptProducer implements AsyncDisposable {
   /** The first one makes a broker make `__transaction_state`. */
   async findCoordinator(): Promise<void> {
     await eventually(SETTLED_MS, 'that the transactional id has a coordinator', async () => {
-      const { coordinators } = await this.#parts.client.call(apis.findCoordinator, 4, {
+      const { coordinators } = await this.#deps.client.call(apis.findCoordinator, 4, {
         keyType: 1,
         coordinatorKeys: [this.transactionalId],
       })
@@ -61,7 +61,7 @@ export class ScriptProducer implements AsyncDisposable {
   }
 
   async [Symbol.asyncDispose](): Promise<void> {
-    await this.#parts.client[Symbol.asyncDispose]()
+    await this.#deps.client[Symbol.asyncDispose]()
   }
 
   do(verb: string, words: readonly string[]): Promise<string> {
@@ -99,7 +99,7 @@ export class ScriptProducer implements AsyncDisposable {
   /** As often as it takes to get this epoch. */
   async #initUntil(epoch: number, options: Options): Promise<string> {
     let answer = await this.#init(options)
-    if (epoch > 1) await this.#parts.putForward?.(this.transactionalId, this.#producerId, epoch - 1)
+    if (epoch > 1) await this.#deps.putForward?.(this.transactionalId, this.#producerId, epoch - 1)
     while (this.#epoch < epoch && answer.startsWith('id ')) answer = await this.#init(options)
     return answer
   }
@@ -108,7 +108,7 @@ export class ScriptProducer implements AsyncDisposable {
   async #init(options: Options): Promise<string> {
     const untilMs = performance.now() + SETTLED_MS
     for (;;) {
-      const answer = await this.#parts.client.call(apis.initProducerId, Number(options.get('version') ?? 5), {
+      const answer = await this.#deps.client.call(apis.initProducerId, Number(options.get('version') ?? 5), {
         transactionalId: options.has('id') ? (options.get('id') === 'none' ? null : '') : this.transactionalId,
         transactionTimeoutMs: Number(options.get('timeout') ?? 60_000),
         ...(options.has('known') ? this.#identity(options) : {}),
@@ -126,15 +126,15 @@ export class ScriptProducer implements AsyncDisposable {
     if (producerId !== this.#producerId || producerEpoch !== this.#epoch) this.#sequences = new Map()
     this.#producerId = producerId
     this.#epoch = producerEpoch
-    return `${this.#parts.numberOf(producerId)}, epoch ${producerEpoch}`
+    return `${this.#deps.numberOf(producerId)}, epoch ${producerEpoch}`
   }
 
   async #add(partitions: readonly number[], options: Options, verifyOnly: boolean): Promise<string> {
     const version = Number(options.get('version') ?? (verifyOnly ? 5 : 3))
     const { producerId, producerEpoch } = this.#identity(options)
-    const topics = [{ name: options.get('topic') ?? this.#parts.topic, partitions }]
+    const topics = [{ name: options.get('topic') ?? this.#deps.topic, partitions }]
     const { transactionalId } = this
-    const answer = await this.#parts.client.call(
+    const answer = await this.#deps.client.call(
       transactionApis.addPartitionsToTxn,
       version,
       version >= 4
@@ -168,11 +168,11 @@ export class ScriptProducer implements AsyncDisposable {
       transactional,
       baseTimestamp: Date.now(),
     })
-    const answer = await this.#parts.client.call(apis.produce, Number(options.get('version') ?? 11), {
+    const answer = await this.#deps.client.call(apis.produce, Number(options.get('version') ?? 11), {
       transactionalId: options.get('id') === 'none' ? null : this.transactionalId,
       acks: -1,
       timeoutMs: 10_000,
-      topicData: [{ name: this.#parts.topic, partitionData: [{ index: partition, records: ropeOf(batch) }] }],
+      topicData: [{ name: this.#deps.topic, partitionData: [{ index: partition, records: ropeOf(batch) }] }],
     })
     const { errorCode, baseOffset } = answer.responses[0]!.partitionResponses[0]!
     if (errorCode !== 0) return kafkaErrorName(errorCode)
@@ -182,13 +182,13 @@ export class ScriptProducer implements AsyncDisposable {
   }
 
   async #addGroup(options: Options): Promise<string> {
-    const { errorCode } = await this.#parts.client.call(
+    const { errorCode } = await this.#deps.client.call(
       transactionApis.addOffsetsToTxn,
       Number(options.get('version') ?? 3),
       {
         transactionalId: this.transactionalId,
         ...this.#identity(options),
-        groupId: options.get('group') ?? this.#parts.group,
+        groupId: options.get('group') ?? this.#deps.group,
       },
     )
     return kafkaErrorName(errorCode)
@@ -196,16 +196,16 @@ export class ScriptProducer implements AsyncDisposable {
 
   async #commitOffset(committedOffset: number, options: Options): Promise<string> {
     const partition = { partitionIndex: 0, committedOffset, committedLeaderEpoch: -1, committedMetadata: '' }
-    const { topics } = await this.#parts.client.call(
+    const { topics } = await this.#deps.client.call(
       transactionApis.txnOffsetCommit,
       Number(options.get('version') ?? 3),
       {
         transactionalId: this.transactionalId,
         ...this.#identity(options),
-        groupId: this.#parts.group,
+        groupId: this.#deps.group,
         generationId: Number(options.get('generation') ?? -1),
         memberId: options.get('member') ?? '',
-        topics: [{ name: this.#parts.topic, partitions: [partition] }],
+        topics: [{ name: this.#deps.topic, partitions: [partition] }],
       },
     )
     return kafkaErrorName(topics[0]!.partitions[0]!.errorCode)
@@ -213,7 +213,7 @@ export class ScriptProducer implements AsyncDisposable {
 
   async #end(committed: boolean, options: Options): Promise<string> {
     const version = Number(options.get('version') ?? 3)
-    const answer = await this.#parts.client.call(transactionApis.endTxn, version, {
+    const answer = await this.#deps.client.call(transactionApis.endTxn, version, {
       transactionalId: this.transactionalId,
       ...this.#identity(options),
       committed,
@@ -227,7 +227,7 @@ export class ScriptProducer implements AsyncDisposable {
   }
 
   async #marker(partition: number, transactionResult: boolean, options: Options): Promise<string> {
-    const { markers } = await this.#parts.client.call(
+    const { markers } = await this.#deps.client.call(
       transactionApis.writeTxnMarkers,
       Number(options.get('version') ?? 1),
       {
@@ -235,7 +235,7 @@ export class ScriptProducer implements AsyncDisposable {
           {
             ...this.#identity(options),
             transactionResult,
-            topics: [{ name: this.#parts.topic, partitionIndexes: [partition] }],
+            topics: [{ name: this.#deps.topic, partitionIndexes: [partition] }],
             coordinatorEpoch: Number(options.get('coordinator') ?? 0),
           },
         ],
@@ -245,7 +245,7 @@ export class ScriptProducer implements AsyncDisposable {
   }
 
   async #state() {
-    const { transactionStates } = await this.#parts.client.call(transactionApis.describeTransactions, 0, {
+    const { transactionStates } = await this.#deps.client.call(transactionApis.describeTransactions, 0, {
       transactionalIds: [this.transactionalId],
     })
     return transactionStates[0]!
@@ -258,12 +258,12 @@ export class ScriptProducer implements AsyncDisposable {
     const names = topics
       .map(
         ({ topic, partitions }) =>
-          `${topic === this.#parts.topic ? 'topic' : topic} ${[...partitions].sort().join(' ')}`,
+          `${topic === this.#deps.topic ? 'topic' : topic} ${[...partitions].sort().join(' ')}`,
       )
       // Which partition of it a group belongs to depends on its name.
       .map(name => name.replace(/^__consumer_offsets .*/, '__consumer_offsets'))
       .sort()
-    const head = `${transactionState}, ${this.#parts.numberOf(producerId)}, epoch ${producerEpoch}, ${transactionTimeoutMs} ms`
+    const head = `${transactionState}, ${this.#deps.numberOf(producerId)}, epoch ${producerEpoch}, ${transactionTimeoutMs} ms`
     return [head, ...names].join(', ')
   }
 

@@ -130,7 +130,7 @@ export function assembleBroker(given: BrokerOptions): Broker {
     calls === null
       ? null
       : new ClusterRouting({ storage, clock, calls, groups, producerIds, random, local, knowsNearOffsets })
-  const objects = storage.archive?.relayObjects ?? null
+  const objects = storage.tiering?.relayObjects ?? null
   const serve = (frame: Rope, connection: ConnectionContext) =>
     broker.handlePeer(frame, connection).catch(error => {
       if (isFatal(error)) onFatal(error)
@@ -148,12 +148,12 @@ export function assembleBroker(given: BrokerOptions): Broker {
     store: queueStore,
     memoryBytesMax: options.queueBytesMax,
     append: (topic, partition, records) => (cluster ?? local).append(topic, partition, records, clock.nowMs()),
-    createTopic: (name, configs) => broker.ownDoor(peerConnection.principal).createTopic(name, { configs }),
+    createTopic: (name, configs) => broker.ownGateway(peerConnection.principal).createTopic(name, { configs }),
     report: what => options.onReport?.(what),
     onFault: error => onFault(error, { api: 'queues', version: 0, clientId: null }),
     onFatal,
   })
-  const parts: BrokerDeps['parts'] = {
+  const deps: BrokerDeps['deps'] = {
     relaying: relay,
     served,
     storage,
@@ -192,19 +192,19 @@ export function assembleBroker(given: BrokerOptions): Broker {
   let takes: CursorServer | null = null
   if (cluster !== null) {
     const { forwarder } = cluster
-    storage.readElsewhere(new PeerReplicas({ forwarder, storage, clock }))
-    takes = new CursorServer({ storage, clock, groups, forwarder, door: cursorDoor(parts, local) })
+    storage.readRemotely(new PeerReplicas({ forwarder, storage, clock }))
+    takes = new CursorServer({ storage, clock, groups, forwarder, gateway: cursorGateway(deps, local) })
   }
   const activity: ClusterActivity = new ClusterActivity({
-    ...parts,
-    onFault: error => parts.onFault(error, 'activity'),
+    ...deps,
+    onFault: error => deps.onFault(error, 'activity'),
   })
   const forTools = [
     giveUpHandler,
     changeNodeHandler,
     listNodesHandler,
     replicateTopicHandler,
-    ...queueToolHandlers(({ principal, clientHost, alias }) => broker.door(principal, clientHost, alias).queues),
+    ...queueToolHandlers(({ principal, clientHost, alias }) => broker.gateway(principal, clientHost, alias).queues),
     sweepHandler(() => storage.sweeping()),
     recoverHandler(storage.recovery, forwarder),
   ]
@@ -219,15 +219,15 @@ export function assembleBroker(given: BrokerOptions): Broker {
     ...replicaReadHandlers(storage),
     ...stagingHandlers(storage),
     ...repairHandlers(storage.integrity),
-    uploadOrderHandler(() => storage.archive?.uploader),
+    uploadOrderHandler(() => storage.tiering?.uploader),
     nodeHealthHandler(storage),
     ...activity.peerHandlers,
     factsHandler(storage, recordTimes),
     nearOffsetHandler(storage),
-    viewGroupHandler(new BrokerOverview(parts, recordTimes, peerConnection.principal)),
+    viewGroupHandler(new BrokerOverview(deps, recordTimes, peerConnection.principal)),
   ]
   const broker: Broker = new Broker({
-    parts,
+    deps,
     handlers: byKey(forClients),
     toolHandlers: byKey(forTools),
     peerHandlers: byKey(forPeers),
@@ -253,14 +253,14 @@ const byKey = (list: readonly Handler[]) => new Map(list.map(handler => [handler
 const addressOf = (clientHost: string) => clientHost.replace(/^\//, '')
 
 /** Returns a gateway that reads partitions from any leader, but accesses only the groups that this node coordinates. */
-function cursorDoor(parts: GatewayDeps, local: LocalRouting): CursorGateway {
-  const door = new Gateway(parts, peerConnection.principal)
-  const here = new Gateway({ ...parts, routing: local }, peerConnection.principal)
+function cursorGateway(deps: GatewayDeps, local: LocalRouting): CursorGateway {
+  const gateway = new Gateway(deps, peerConnection.principal)
+  const here = new Gateway({ ...deps, routing: local }, peerConnection.principal)
   return {
-    topic: name => door.topic(name),
-    marksHere: (topic, partition) => door.marksHere(topic, partition),
-    marks: (topic, partition) => door.marks(topic, partition),
-    read: ask => door.read(ask),
+    topic: name => gateway.topic(name),
+    marksHere: (topic, partition) => gateway.marksHere(topic, partition),
+    marks: (topic, partition) => gateway.marks(topic, partition),
+    read: ask => gateway.read(ask),
     committed: (groupId, topic) => here.committed(groupId, topic),
     commit: (...place) => here.commit(...place),
     joined: groupId => here.joined(groupId),

@@ -62,7 +62,7 @@ export function engineSettings(configs: BrokerConfigs, log: LogStoreSettings): E
     leadersGoBack: settings.leadersGoBack,
     absenceMs: settings.absenceMs,
     compaction: settings.compaction,
-    archive: settings.archive,
+    tiering: settings.tiering,
     topicSettings: overrides => topicSettings(configs, overrides),
   }
 }

@@ -85,16 +85,16 @@ const rootFiles = /^(identity|metadata|checkpoint\.\d+)$/
 const nothing = Buffer.alloc(0)
 
 export class BackupService {
-  readonly #parts: BackupServiceDeps
+  readonly #deps: BackupServiceDeps
   readonly #pace: BackgroundWriteThrottle
   #current: Current | null = null
   /** Resolves when the files kept for the previous backup are deleted, which is slow for large files. */
   #released: Promise<void> = Promise.resolve()
   #isBeginning = false
 
-  constructor(parts: BackupServiceDeps) {
-    this.#parts = parts
-    this.#pace = new BackgroundWriteThrottle(parts.clock)
+  constructor(deps: BackupServiceDeps) {
+    this.#deps = deps
+    this.#pace = new BackgroundWriteThrottle(deps.clock)
   }
 
   async begin(): Promise<BackupSnapshot | Refusal> {
@@ -109,11 +109,11 @@ export class BackupService {
   }
 
   async #begin(): Promise<BackupSnapshot> {
-    const { disk, clock, random } = this.#parts
+    const { disk, clock, random } = this.#deps
     await disk.prepare()
     const { freeBytes } = await disk.space()
     // The code from here to the next `await` runs synchronously and defines the backup's point in time.
-    const now = this.#parts.files()
+    const now = this.#deps.files()
     const current: Current = {
       id: random.bytes(6).readUIntBE(0, 6),
       takenAtMs: clock.nowMs(),
@@ -148,8 +148,8 @@ export class BackupService {
   async read(id: number, wanted: readonly FileReadRequest[]): Promise<readonly Piece[] | Refusal> {
     const current = this.#use(id)
     if ('refusal' in current) return current
-    const { clock, turns } = this.#parts
-    const isShared = turns.isAnybodyWriting
+    const { clock, turns } = this.#deps
+    const isShared = turns.hasRecentWrites
     if (isShared) await this.#pace.rest(current.answeredAtMs, restPerAnswer)
     const pieces: Piece[] = []
     let room = isShared ? sharedBytesMax : pieceBytesMax
@@ -194,7 +194,7 @@ export class BackupService {
     if (content !== undefined)
       return { position, end: content.length, bytes: content.subarray(position, position + room) }
     if (end === 0) return { position, end, bytes: nothing }
-    const file = await this.#parts.disk.openKept(path)
+    const file = await this.#deps.disk.openKept(path)
     if (file === null) return { position, end: -1, bytes: nothing }
     try {
       const size = await file.size()
@@ -202,7 +202,7 @@ export class BackupService {
       if (checksumBefore !== null && (position > whole || (await this.#checksumOf(file, position)) !== checksumBefore))
         position = 0
       const bytes = Buffer.allocUnsafeSlow(Math.max(Math.min(whole - position, room), 0))
-      const count = bytes.length === 0 ? 0 : await this.#parts.turns.take(() => file.read(bytes, position))
+      const count = bytes.length === 0 ? 0 : await this.#deps.turns.take(() => file.read(bytes, position))
       return { position, end: whole, bytes: bytes.subarray(0, count) }
     } finally {
       await file.close()
@@ -214,12 +214,12 @@ export class BackupService {
     let checksum = 0
     for (let at = 0; at < end; ) {
       const wanted = piece.subarray(0, end - at)
-      const count = await this.#parts.turns.take(() => file.read(wanted, at))
+      const count = await this.#deps.turns.take(() => file.read(wanted, at))
       if (count === 0) break
       checksum = crc32c(piece.subarray(0, count), checksum)
       at += count
       // The client is waiting for this checksum, so the backup must not expire as idle meanwhile.
-      if (this.#current !== null) this.#current.usedAtMs = this.#parts.clock.monotonicMs()
+      if (this.#current !== null) this.#current.usedAtMs = this.#deps.clock.monotonicMs()
     }
     return checksum
   }
@@ -229,7 +229,7 @@ export class BackupService {
     if (current === null || current.id !== id)
       return { refusal: 'the broker has abandoned this backup, or was restarted' }
     if (current.lost !== null) return this.#refusalOf(current)
-    current.usedAtMs = this.#parts.clock.monotonicMs()
+    current.usedAtMs = this.#deps.clock.monotonicMs()
     return current
   }
 
@@ -239,7 +239,7 @@ export class BackupService {
 
   /** Ends the backup after `idleMsMax` without a request. */
   #watch(current: Current): void {
-    const { clock } = this.#parts
+    const { clock } = this.#deps
     const leftMs = current.usedAtMs + idleMsMax - clock.monotonicMs()
     if (leftMs <= 0) void this.end(current.id)
     else current.timer = clock.setTimer(leftMs, () => this.#watch(current))
@@ -255,7 +255,7 @@ export class BackupService {
 
   /** Errors are ignored: the next start removes the files that cannot be removed now. */
   async #release(): Promise<void> {
-    await this.#parts.disk.release().catch(() => {})
+    await this.#deps.disk.release().catch(() => {})
   }
 }
 

@@ -60,7 +60,7 @@ export interface ResponseFrame extends SentRope {
 /** What `assembly/broker.ts` builds for a broker. */
 export interface BrokerDeps {
   /** Dependencies for requests that bypass ACLs: those from other nodes and from the embedding program. */
-  readonly parts: GatewayDeps & BrokerOverviewDeps
+  readonly deps: GatewayDeps & BrokerOverviewDeps
   /** The handlers of Kafka's APIs, by API key. */
   readonly handlers: ReadonlyMap<number, Handler>
   /** Handlers of the command line's own APIs, which are not advertised to clients. */
@@ -99,13 +99,13 @@ export class Broker implements AsyncDisposable {
   readonly queues: NodeQueues
   readonly activity: ClusterActivity
   readonly #deps: BrokerDeps
-  readonly #parts: BrokerDeps['parts']
+  readonly #handlerDeps: BrokerDeps['deps']
   readonly #quotas: ClientQuotas
   readonly #partsOf = new WeakMap<ConnectionContext, GatewayDeps>()
 
   constructor(deps: BrokerDeps) {
     this.#deps = deps
-    this.#parts = deps.parts
+    this.#handlerDeps = deps.deps
     this.#quotas = deps.quotas
     this.relay = deps.relay
     this.queues = deps.queues
@@ -116,31 +116,31 @@ export class Broker implements AsyncDisposable {
    * Returns a gateway for a client that does not use the Kafka protocol. ACLs and quotas apply to `principal` and
    * `clientHost`.
    */
-  door(principal: string, clientHost = '', alias?: string): Gateway {
+  gateway(principal: string, clientHost = '', alias?: string): Gateway {
     return new Gateway(
-      { ...this.#parts, access: this.#deps.accessFrom(clientHost, alias), quotas: this.#quotas, alias },
+      { ...this.#handlerDeps, access: this.#deps.accessFrom(clientHost, alias), quotas: this.#quotas, alias },
       principal,
     )
   }
 
   /** Returns a gateway for the embedding program. ACLs and quotas do not apply. */
-  ownDoor(principal: string): Gateway {
-    return new Gateway(this.#parts, principal)
+  ownGateway(principal: string): Gateway {
+    return new Gateway(this.#handlerDeps, principal)
   }
 
   /** The coordinator of this node's groups, for simulated clients that call it as the handlers do. */
   get groups(): GroupCoordinator {
-    return this.#parts.groups
+    return this.#handlerDeps.groups
   }
 
   /** The stored state of queues, for tests and simulated clients. */
   get queueStore(): RoutedQueueStore {
-    return this.#parts.queueStore
+    return this.#handlerDeps.queueStore
   }
 
   /** The current connection limits, which dynamic broker configs can change. */
   get connectionQuotas(): ConnectionQuotas {
-    return connectionQuotas(this.#parts.configs)
+    return connectionQuotas(this.#handlerDeps.configs)
   }
 
   /** Returns how long to leave a new connection from `address` unserved before closing it, or 0 to accept it. */
@@ -154,7 +154,7 @@ export class Broker implements AsyncDisposable {
    */
   overview(principal: string, clientHost = '', alias?: string): BrokerOverview {
     return new BrokerOverview(
-      { ...this.#parts, access: this.#deps.accessFrom(clientHost, alias) },
+      { ...this.#handlerDeps, access: this.#deps.accessFrom(clientHost, alias) },
       this.#deps.recordTimes,
       principal,
     )
@@ -162,7 +162,7 @@ export class Broker implements AsyncDisposable {
 
   /** Returns the view of the broker's state without ACL filtering, for example for metrics. */
   ownOverview(): BrokerOverview {
-    return new BrokerOverview(this.#parts, this.#deps.recordTimes, peerConnection.principal)
+    return new BrokerOverview(this.#handlerDeps, this.#deps.recordTimes, peerConnection.principal)
   }
 
   /**
@@ -175,7 +175,7 @@ export class Broker implements AsyncDisposable {
 
   /** Whether the client may lose records when this node closes its connection under a request. */
   mayDropRecords(connection: ConnectionContext): boolean {
-    return this.relay?.mayDropRecords({ parts: this.#parts, connection }) ?? false
+    return this.relay?.mayDropRecords({ deps: this.#handlerDeps, connection }) ?? false
   }
 
   /**
@@ -187,12 +187,12 @@ export class Broker implements AsyncDisposable {
     await this.handOver()
     await this.queues.close()
     await this.relay?.close()
-    await this.#parts.cluster?.close()
+    await this.#handlerDeps.cluster?.close()
     await this.#handOn()
     this.#deps.leftOpen.close()
     this.#deps.hanging.close()
-    await this.#parts.transactions.close()
-    await this.#parts.groups.close()
+    await this.#handlerDeps.transactions.close()
+    await this.#handlerDeps.groups.close()
   }
 
   /**
@@ -200,7 +200,7 @@ export class Broker implements AsyncDisposable {
    * respond to them.
    */
   async #handOn(): Promise<void> {
-    const { cluster, storage, clock } = this.#parts
+    const { cluster, storage, clock } = this.#handlerDeps
     if (cluster === null) return
     const begun = (this.#deps.takes?.waiting() ?? []).map(async ({ groupId, topicId }) => {
       const topic = storage.topicById(topicId)
@@ -233,11 +233,11 @@ export class Broker implements AsyncDisposable {
     const { api } = handler
     if (!servesVersion(api, version)) return refuseVersion(api, frame, correlationId)
     const { header, body } = decodeRequest(api, version, frame)
-    const beganMs = this.#parts.clock.monotonicMs()
+    const beganMs = this.#handlerDeps.clock.monotonicMs()
     const context = this.#contextOf(header, connection, beganMs, frame.release)
     let busyMs = 0
     const encode = (answer: HandlerResponse<Api>) => {
-      this.requests.note(api, answer, this.#parts.clock.monotonicMs() - beganMs)
+      this.requests.note(api, answer, this.#handlerDeps.clock.monotonicMs() - beganMs)
       const plain = answer === null ? null : encodeResponse(api, version, correlationId, answer)
       const hasQuota = this.#quotas.isOn && isOfClient(connection)
       const usage = { api, busyMs, requestBytes: frame.length, answerBytes: plain?.length ?? 0 }
@@ -254,11 +254,11 @@ export class Broker implements AsyncDisposable {
       let workMs = beganMs
       if (turn !== null) {
         await turn
-        workMs = this.#parts.clock.monotonicMs()
+        workMs = this.#handlerDeps.clock.monotonicMs()
       }
       const answering = handler.handle(body, context)
       // Only the handler's time up to its first `await` counts towards the quota; the rest is small.
-      if (this.#quotas.isOn) busyMs = this.#parts.clock.monotonicMs() - workMs
+      if (this.#quotas.isOn) busyMs = this.#handlerDeps.clock.monotonicMs() - workMs
       return encode(await answering)
     } catch (error) {
       if (error instanceof ProtocolError || isFatal(error)) {
@@ -287,17 +287,17 @@ export class Broker implements AsyncDisposable {
   }
 
   /** Returns the handler dependencies for a connection, with its own authorizer, which caches ACL decisions. */
-  #partsFor(connection: ConnectionContext): GatewayDeps {
-    if (connection === peerConnection) return this.#parts
+  #depsFor(connection: ConnectionContext): GatewayDeps {
+    if (connection === peerConnection) return this.#handlerDeps
     const before = this.#partsOf.get(connection)
     if (before !== undefined) return before
-    const parts = {
-      ...this.#parts,
+    const deps = {
+      ...this.#handlerDeps,
       access: this.#deps.accessFrom(connection.clientHost, connection.alias),
       quotas: this.#quotas,
     }
-    this.#partsOf.set(connection, parts)
-    return parts
+    this.#partsOf.set(connection, deps)
+    return deps
   }
 
   #contextOf(
@@ -314,7 +314,7 @@ export class Broker implements AsyncDisposable {
       deadlineMs: beganMs + requestMsMax,
       releases: [],
       releaseRequest,
-      parts: this.#partsFor(connection),
+      deps: this.#depsFor(connection),
     }
   }
 }

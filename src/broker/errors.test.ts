@@ -394,7 +394,7 @@ const provocations: Partial<Record<KafkaErrorName, () => Promise<Seen>>> = {
       await (await testBroker()).ask(apis.initProducerId, 4, { transactionalId: 'x', transactionTimeoutMs: 900_001 }),
     ),
   INVALID_PRODUCER_ID_MAPPING: async () =>
-    (await transaction(async client => [await client.end(nobody, true)]))[0]!.error,
+    (await transaction(async client => [await client.end(none, true)]))[0]!.error,
   PRODUCER_FENCED: async () =>
     (await transaction(async (client, first) => [await client.init(), await client.end(first, true)]))[1]!.error,
   INVALID_TXN_STATE: async () =>
@@ -445,7 +445,7 @@ const provocations: Partial<Record<KafkaErrorName, () => Promise<Seen>>> = {
   BROKER_NOT_AVAILABLE: async () => {
     const { broker, storage } = await testBroker()
     await storage.add('t')
-    const { queues } = broker.door('User:me')
+    const { queues } = broker.gateway('User:me')
     await broker.close()
     const taken = await queues.take({ groupId, topic: 't' })
     return 'error' in taken ? taken.error : 'NONE'
@@ -477,7 +477,7 @@ const provocations: Partial<Record<KafkaErrorName, () => Promise<Seen>>> = {
     }),
 }
 
-const nobody = { producerId: 999, producerEpoch: 0 }
+const none = { producerId: 999, producerEpoch: 0 }
 
 /** What a producer with a transactional id meets that has just come. */
 async function transaction<T>(

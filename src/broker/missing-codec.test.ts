@@ -28,16 +28,16 @@ async function lookFor(configs: Readonly<Record<string, string>>) {
 
 describe('a codec that is not installed', () => {
   it('keeps no batch from being stored whose records need not be known', async () => {
-    const looked = await lookFor({})
-    assert.ok(looked.error === 'NONE')
-    assert.equal(looked.batch.header.maxTimestamp, nowMs, 'kept as long as if it were of now')
+    const checked = await lookFor({})
+    assert.ok(checked.error === 'NONE')
+    assert.equal(checked.batch.header.maxTimestamp, nowMs, 'kept as long as if it were of now')
   })
 
   it('is named to whoever sends it where they must be', async () => {
     for (const configs of [{ 'cleanup.policy': 'compact' }, { 'compression.type': 'gzip' }]) {
-      const looked = await lookFor(configs)
-      assert.ok(looked.error === 'UNSUPPORTED_COMPRESSION_TYPE')
-      assert.equal(looked.message, why)
+      const checked = await lookFor(configs)
+      assert.ok(checked.error === 'UNSUPPORTED_COMPRESSION_TYPE')
+      assert.equal(checked.message, why)
     }
   })
 

@@ -12,9 +12,13 @@ import { type LocalSegment, postpone, type StepContext, send, write } from './st
 import { type Later, later } from './store.ts'
 
 /** Seals the replica if its checksum matches the segment's metadata, and marks it as damaged otherwise. */
-export function verifyAndSeal(turn: StepContext, local: LocalSegment, segment: Segment): 'sealed' | 'damaged' | Later {
+export function verifyAndSeal(
+  context: StepContext,
+  local: LocalSegment,
+  segment: Segment,
+): 'sealed' | 'damaged' | Later {
   const end = segment.end as Offset
-  const facts = checksumAt(turn, local, end)
+  const facts = checksumAt(context, local, end)
   if (facts === later) return later
   // Release 0.1.0 sealed segments without a checksum. Such a replica cannot be verified, and is trusted.
   const isTrusted = end > local.base && !hasChecksum(segment)
@@ -23,13 +27,13 @@ export function verifyAndSeal(turn: StepContext, local: LocalSegment, segment: S
     local.standing = 'damaged'
     return 'damaged'
   }
-  if (local.end > end) truncate(turn, local, end)
+  if (local.end > end) truncate(context, local, end)
   local.standing = 'clean'
   local.isClosed = true
   local.sealedEnd = end
-  const number = write(turn, { kind: 'seal', segment: local.id, end, checksum: facts.checksum })
-  turn.chain.pending.push({ write: number, kind: 'seal', segment: local.id })
-  noteCommit(turn.chain, local, end)
+  const number = write(context, { kind: 'seal', segment: local.id, end, checksum: facts.checksum })
+  context.chain.pending.push({ write: number, kind: 'seal', segment: local.id })
+  noteCommit(context.chain, local, end)
   return 'sealed'
 }
 
@@ -38,8 +42,8 @@ function checksumAt({ store }: StepContext, { id, base, proposed }: LocalSegment
   return proposed?.end === end ? proposed : store.summary(id, end)
 }
 
-export function truncate(turn: StepContext, local: LocalSegment, end: Offset): void {
-  write(turn, { kind: 'truncate', segment: local.id, end })
+export function truncate(context: StepContext, local: LocalSegment, end: Offset): void {
+  write(context, { kind: 'truncate', segment: local.id, end })
   local.end = end
   local.durableEnd = Math.min(local.durableEnd, end) as Offset
   local.syncedEnd = Math.min(local.syncedEnd, end) as Offset
@@ -85,43 +89,43 @@ export function producersAtEnd(
   return [...local.producers.values()]
 }
 
-export function onProducers(turn: StepContext, from: Peer, message: MessageOf<'producers'>): void {
+export function onProducers(context: StepContext, from: Peer, message: MessageOf<'producers'>): void {
   const { segment } = message
-  const local = turn.chain.segments.get(segment)
+  const local = context.chain.segments.get(segment)
   if (local === undefined) return
   const end = local.sealedEnd ?? local.base
-  const producers = producersAtEnd(turn, local)
+  const producers = producersAtEnd(context, local)
   if (producers === later) {
-    postpone(turn, from, message)
+    postpone(context, from, message)
     return
   }
-  send(turn, from.nodeId, 'control', { type: 'producersReply', segment, end, producers })
+  send(context, from.nodeId, 'control', { type: 'producersReply', segment, end, producers })
 }
 
 /**
  * Serves batches of a sealed replica or, to the recoverer whose fence it holds, the synced batches of an unsealed one.
  */
-export function onRead(turn: StepContext, asker: Peer, message: MessageOf<'read'>): void {
+export function onRead(context: StepContext, asker: Peer, message: MessageOf<'read'>): void {
   const { segment, epoch, from, bytesMax } = message
-  const local = turn.chain.segments.get(segment)
-  const end = local === undefined ? null : givableEnd(turn, local, epoch)
+  const local = context.chain.segments.get(segment)
+  const end = local === undefined ? null : givableEnd(context, local, epoch)
   // Get the producer state before the batches. The store gives each result only once, so the first must be fetched
   // again while the second is pending, and the producer state is the smaller.
-  const producers = end !== null && from === local?.base ? producersAtBase(turn, local) : null
+  const producers = end !== null && from === local?.base ? producersAtBase(context, local) : null
   if (producers === later) {
-    postpone(turn, asker, message)
+    postpone(context, asker, message)
     return
   }
   let batches: readonly Batch[] = []
   if (local !== undefined && end !== null && from >= local.base && from < end) {
-    const read = turn.store.read(segment, from, Math.min(bytesMax, turn.chain.settings.appendBytesMax))
+    const read = context.store.read(segment, from, Math.min(bytesMax, context.chain.settings.appendBytesMax))
     if (read === later) {
-      postpone(turn, asker, message)
+      postpone(context, asker, message)
       return
     }
     batches = read[0]?.base === from ? read.filter(batch => batch.end <= end) : []
   }
-  send(turn, asker.nodeId, 'data', { type: 'readReply', segment, epoch, from, batches, producers })
+  send(context, asker.nodeId, 'data', { type: 'readReply', segment, epoch, from, batches, producers })
 }
 
 function producersAtBase({ store }: StepContext, local: LocalSegment): readonly ProducerState[] | null | Later {
@@ -135,12 +139,13 @@ function givableEnd({ chain }: StepContext, local: LocalSegment, epoch: number |
   return isFencedSo && local.standing === 'clean' ? local.syncedEnd : null
 }
 
-export function onSummary(turn: StepContext, asker: Peer, message: MessageOf<'summary'>): void {
+export function onSummary(context: StepContext, asker: Peer, message: MessageOf<'summary'>): void {
   const { segment, epoch, end } = message
-  const local = turn.chain.segments.get(segment)
-  const held = local === undefined ? null : givableEnd(turn, local, epoch)
+  const local = context.chain.segments.get(segment)
+  const held = local === undefined ? null : givableEnd(context, local, epoch)
   if (held === null || end > held) return
-  const facts = turn.store.summary(segment, end)
-  if (facts === later) postpone(turn, asker, message)
-  else if (facts !== null) send(turn, asker.nodeId, 'control', { type: 'summaryReply', segment, epoch, end, ...facts })
+  const facts = context.store.summary(segment, end)
+  if (facts === later) postpone(context, asker, message)
+  else if (facts !== null)
+    send(context, asker.nodeId, 'control', { type: 'summaryReply', segment, epoch, end, ...facts })
 }

@@ -160,9 +160,9 @@ export function createChain({ self, settings, restored, mayHaveLost, isRestored,
   return chain
 }
 
-function adopt(chain: Chain, copy: RestoredSegment): void {
-  chain.segments.set(copy.segment, restoredReplica(copy))
-  stateOf(chain, copy.partition).copies.add(copy.segment)
+function adopt(chain: Chain, restored: RestoredSegment): void {
+  chain.segments.set(restored.segment, restoredReplica(restored))
+  stateOf(chain, restored.partition).copies.add(restored.segment)
 }
 
 function restoredReplica(restored: RestoredSegment): LocalSegment {
@@ -201,70 +201,70 @@ function restoredReplica(restored: RestoredSegment): LocalSegment {
 /** Advances the state by one event. The effects are to be performed in order. */
 export function step(chain: Chain, event: ChainEvent, store: SegmentStore): ChainEffect[] {
   if (chain.halted !== null) return []
-  const turn: StepContext = { chain, store, effects: [], own: [] }
-  onEvent(turn, event)
+  const context: StepContext = { chain, store, effects: [], own: [] }
+  onEvent(context, event)
   // Process the messages that this node sent to itself. The list can grow during the loop.
-  for (let i = 0; i < turn.own.length && chain.halted === null; i++) onMessage(turn, chain.self, turn.own[i]!)
-  return turn.effects
+  for (let i = 0; i < context.own.length && chain.halted === null; i++) onMessage(context, chain.self, context.own[i]!)
+  return context.effects
 }
 
-function onEvent(turn: StepContext, event: ChainEvent): void {
+function onEvent(context: StepContext, event: ChainEvent): void {
   switch (event.type) {
     case 'produce':
-      onProduce(turn, event)
+      onProduce(context, event)
       break
     case 'message':
-      if (isFromNow(turn.chain, event.from) && isSound(event.message)) onMessage(turn, event.from, event.message)
+      if (isFromNow(context.chain, event.from) && isSound(event.message)) onMessage(context, event.from, event.message)
       break
     case 'durable':
-      onWritten(turn, event.write)
+      onWritten(context, event.write)
       break
     case 'written':
-      onWrittenEarly(turn, event.segment, event.end, event.isSynced ?? false)
+      onWrittenEarly(context, event.segment, event.end, event.isSynced ?? false)
       break
     case 'journaled':
-      onJournaled(turn, event.segment, event.end)
-      resumeRollOf(turn, event.segment)
+      onJournaled(context, event.segment, event.end)
+      resumeRollOf(context, event.segment)
       break
     case 'loaded':
-      onLoaded(turn, event.segment)
+      onLoaded(context, event.segment)
       break
     case 'metadata':
-      onRecord(turn, event.partition, event.record)
+      onRecord(context, event.partition, event.record)
       break
     case 'adopted':
-      adopt(turn.chain, event.copy)
+      adopt(context.chain, event.copy)
       break
     case 'segments':
-      turn.chain.newestSegment = event.newest
+      context.chain.newestSegment = event.newest
       break
     case 'outcome':
-      onOutcome(turn, event.proposal, event.outcome)
+      onOutcome(context, event.proposal, event.outcome)
       break
     case 'tick':
-      if (event.wallMs !== undefined) turn.chain.wallMs = event.wallMs
-      onTick(turn, event.nowMs)
+      if (event.wallMs !== undefined) context.chain.wallMs = event.wallMs
+      onTick(context, event.nowMs)
       break
     case 'lease':
-      onLease(turn, event.untilMs)
+      onLease(context, event.untilMs)
       break
     case 'placement':
-      onPlaced(turn, event)
+      onPlaced(context, event)
       break
     case 'recover':
-      onRecover(turn, event)
+      onRecover(context, event)
       break
     case 'repair':
-      onRepair(turn, event)
+      onRepair(context, event)
       break
     case 'peerDown':
-      onPeerDown(turn, event.nodeId)
+      onPeerDown(context, event.nodeId)
       break
     case 'peerUp':
-      onPeerUp(turn, event.peer)
+      onPeerUp(context, event.peer)
       break
     case 'full':
-      turn.chain.full = event.nodes
+      context.chain.full = event.nodes
       break
     default:
       unreachable(event)
@@ -285,110 +285,110 @@ function isFromNow(chain: Chain, from: Peer): boolean {
   return true
 }
 
-function onMessage(turn: StepContext, from: Peer, message: ChainMessage): void {
+function onMessage(context: StepContext, from: Peer, message: ChainMessage): void {
   switch (message.type) {
     case 'append':
-      onAppend(turn, from, message)
+      onAppend(context, from, message)
       break
     case 'ack':
-      onAck(turn, from, message)
-      resumeRollOf(turn, message.segment)
+      onAck(context, from, message)
+      resumeRollOf(context, message.segment)
       break
     case 'gap':
-      onGap(turn, from, message)
+      onGap(context, from, message)
       break
     case 'commits':
-      onCommits(turn, from, message)
+      onCommits(context, from, message)
       break
     case 'fenced':
-      onWriterFenced(turn, message.segment, message.epoch, message.fenceEpoch)
-      onRecovererFenced(turn, message)
+      onWriterFenced(context, message.segment, message.epoch, message.fenceEpoch)
+      onRecovererFenced(context, message)
       break
     case 'unfit':
-      onUnfit(turn, from, message)
-      onTargetUnfit(turn, from, message)
+      onUnfit(context, from, message)
+      onTargetUnfit(context, from, message)
       break
     case 'fence':
-      onFence(turn, from, message)
-      stopIfFenced(turn, message.segment)
+      onFence(context, from, message)
+      stopIfFenced(context, message.segment)
       break
     case 'fenceReply':
-      onFenceReply(turn, from, message)
+      onFenceReply(context, from, message)
       break
     case 'recoveryAppend':
-      onRecoveryAppend(turn, from, message)
-      stopIfFenced(turn, message.segment)
+      onRecoveryAppend(context, from, message)
+      stopIfFenced(context, message.segment)
       break
     case 'recoveryAck':
-      onRecoveryAck(turn, from, message)
+      onRecoveryAck(context, from, message)
       break
     case 'read':
-      onRead(turn, from, message)
+      onRead(context, from, message)
       break
     case 'readReply':
-      onTailRead(turn, message)
-      onCopyRead(turn, message)
+      onTailRead(context, message)
+      onCopyRead(context, message)
       break
     case 'summary':
-      onSummary(turn, from, message)
+      onSummary(context, from, message)
       break
     case 'summaryReply':
-      onSummaryReply(turn, message)
+      onSummaryReply(context, message)
       break
     case 'producers':
-      onProducers(turn, from, message)
+      onProducers(context, from, message)
       break
     case 'producersReply':
-      onProducersReply(turn, message)
+      onProducersReply(context, message)
       break
     default:
       unreachable(message)
   }
 }
 
-function resumeRollOf(turn: StepContext, segment: SegmentId): void {
-  const writer = turn.chain.writers.get(segment)
-  if (writer !== undefined) resumeRoll(turn, writer)
+function resumeRollOf(context: StepContext, segment: SegmentId): void {
+  const writer = context.chain.writers.get(segment)
+  if (writer !== undefined) resumeRoll(context, writer)
 }
 
 /** Resumes all work that was waiting for the store to load data of the segment. */
-function onLoaded(turn: StepContext, segment: SegmentId): void {
-  const { chain } = turn
+function onLoaded(context: StepContext, segment: SegmentId): void {
+  const { chain } = context
   const ready = chain.postponed.filter(({ message }) => message.segment === segment)
   chain.postponed.splice(0, chain.postponed.length, ...chain.postponed.filter(each => !ready.includes(each)))
   for (const { from, message } of ready) {
-    if (from.nodeId === chain.self.nodeId || isFromNow(chain, from)) onMessage(turn, from, message)
+    if (from.nodeId === chain.self.nodeId || isFromNow(chain, from)) onMessage(context, from, message)
   }
-  sealLoaded(turn, segment)
-  resumeLoaded(turn, segment)
-  producersLoaded(turn, segment)
+  sealLoaded(context, segment)
+  resumeLoaded(context, segment)
+  producersLoaded(context, segment)
   const writer = chain.writers.get(segment)
   if (writer !== undefined && writer.phase !== 'stopped') {
-    for (const progress of writer.replicas) pump(turn, writer, progress)
-    resumeRoll(turn, writer)
+    for (const progress of writer.replicas) pump(context, writer, progress)
+    resumeRoll(context, writer)
   }
-  resumeRecovery(turn, segment)
-  resumeRepair(turn, segment)
+  resumeRecovery(context, segment)
+  resumeRepair(context, segment)
 }
 
 /** Stops the writer if a recovery has fenced the writer's own replica. */
-function stopIfFenced(turn: StepContext, segment: SegmentId): void {
-  const writer = turn.chain.writers.get(segment)
+function stopIfFenced(context: StepContext, segment: SegmentId): void {
+  const writer = context.chain.writers.get(segment)
   if (writer === undefined) return
-  const fenceEpoch = turn.chain.segments.get(segment)?.fenceEpoch ?? 0
-  onWriterFenced(turn, segment, writer.epoch, fenceEpoch)
+  const fenceEpoch = context.chain.segments.get(segment)?.fenceEpoch ?? 0
+  onWriterFenced(context, segment, writer.epoch, fenceEpoch)
 }
 
-function onWritten(turn: StepContext, write: number): void {
-  const { segments } = turn.chain
-  for (const done of onDurable(turn, write)) {
-    if (done.kind === 'drop') onDropped(turn, done.segment)
+function onWritten(context: StepContext, write: number): void {
+  const { segments } = context.chain
+  for (const done of onDurable(context, write)) {
+    if (done.kind === 'drop') onDropped(context, done.segment)
     const local = segments.get(done.segment)
     if (local === undefined) continue
-    if (done.kind === 'copy') onCopied(turn, local)
+    if (done.kind === 'copy') onCopied(context, local)
     if (done.kind !== 'seal') continue
-    onSealDurable(turn, local)
-    forgetIfOld(turn, local)
+    onSealDurable(context, local)
+    forgetIfOld(context, local)
   }
 }
 
@@ -396,8 +396,8 @@ function onWritten(turn: StepContext, write: number): void {
  * Routes a proposal's outcome to the operation that waits for it. An outcome that arrives after the operation has ended
  * is ignored.
  */
-function onOutcome(turn: StepContext, proposal: number, outcome: ProposalOutcome): void {
-  const { undecided, writers, recoveries, repairs, removals } = turn.chain
+function onOutcome(context: StepContext, proposal: number, outcome: ProposalOutcome): void {
+  const { undecided, writers, recoveries, repairs, removals } = context.chain
   const segment = undecided.get(proposal)
   if (segment === undefined) return
   const writer = writers.get(segment)
@@ -409,14 +409,14 @@ function onOutcome(turn: StepContext, proposal: number, outcome: ProposalOutcome
   // After an unknown outcome the proposal stays open, because it is retried under the same request id.
   const isOpen = outcome.kind === 'unknown' && (isAwaited || isFor(removal?.proposal))
   if (!isOpen) undecided.delete(proposal)
-  if (writer !== undefined && isFor(writer.roll?.proposal)) onSealOutcome(turn, writer, outcome)
-  if (recovery !== undefined && isFor(recovery.proposal)) onRecoveryOutcome(turn, recovery, outcome)
-  if (repair !== undefined && isFor(repair.proposal)) onRepairOutcome(turn, repair, outcome)
-  if (removal !== undefined && isFor(removal.proposal)) onRemovalOutcome(turn, removal, outcome)
+  if (writer !== undefined && isFor(writer.roll?.proposal)) onSealOutcome(context, writer, outcome)
+  if (recovery !== undefined && isFor(recovery.proposal)) onRecoveryOutcome(context, recovery, outcome)
+  if (repair !== undefined && isFor(repair.proposal)) onRepairOutcome(context, repair, outcome)
+  if (removal !== undefined && isFor(removal.proposal)) onRemovalOutcome(context, removal, outcome)
 }
 
-function onTick(turn: StepContext, nowMs: number): void {
-  const { chain } = turn
+function onTick(context: StepContext, nowMs: number): void {
+  const { chain } = context
   const passedMs = nowMs - chain.nowMs
   if (!Number.isFinite(passedMs) || passedMs < 0) return
   chain.nowMs = nowMs
@@ -427,22 +427,22 @@ function onTick(turn: StepContext, nowMs: number): void {
   for (const segment of chain.watched) {
     const writer = chain.writers.get(segment)
     if (writer !== undefined) {
-      watchReplicas(turn, writer)
-      watchRoll(turn, writer)
+      watchReplicas(context, writer)
+      watchRoll(context, writer)
       count(chain, writer)
     }
     if (writer === undefined || !isWaiting(writer)) chain.watched.delete(segment)
   }
   // Resume held batches on ticks too: if acknowledgements have stopped, only a timeout ends their wait.
-  if (chain.heldBytes > 0) for (const segment of chain.watched) resumeProduces(turn, chain.writers.get(segment))
-  for (const recovery of chain.recoveries.values()) watchRecovery(turn, recovery)
-  watchUnresumed(turn)
-  for (const repair of chain.repairs.values()) watchRepair(turn, repair)
-  for (const removal of chain.removals.values()) watchRemoval(turn, removal)
-  publish(turn)
+  if (chain.heldBytes > 0) for (const segment of chain.watched) resumeProduces(context, chain.writers.get(segment))
+  for (const recovery of chain.recoveries.values()) watchRecovery(context, recovery)
+  watchUnresumed(context)
+  for (const repair of chain.repairs.values()) watchRepair(context, repair)
+  for (const removal of chain.removals.values()) watchRemoval(context, removal)
+  publish(context)
   if (chain.behind.size > 0 && isDue(chain, chain.remindedMs, chain.settings.resendMs)) {
     chain.remindedMs = chain.pacedMs
-    remindWriters(turn)
+    remindWriters(context)
   }
 }
 
@@ -454,52 +454,52 @@ function count(chain: Chain, writer: Writer): void {
   if (isStuck(chain, writer)) chain.stuckBytes += bytes
 }
 
-function onLease(turn: StepContext, untilMs: number): void {
-  const { chain } = turn
+function onLease(context: StepContext, untilMs: number): void {
+  const { chain } = context
   chain.leaseUntilMs = untilMs
   if (!chain.isCurrent) {
     chain.isCurrent = true
-    onFirstLease(turn)
+    onFirstLease(context)
   }
   for (const segment of chain.watched) {
     const writer = chain.writers.get(segment)
-    if (writer?.isLeaseBound === true) settle(turn, writer)
+    if (writer?.isLeaseBound === true) settle(context, writer)
   }
 }
 
-function onPlaced(turn: StepContext, event: Extract<ChainEvent, { type: 'placement' }>): void {
-  const state = turn.chain.partitions.get(partitionKey(event.partition))
-  const writer = state?.writing == null ? undefined : turn.chain.writers.get(state.writing)
+function onPlaced(context: StepContext, event: Extract<ChainEvent, { type: 'placement' }>): void {
+  const state = context.chain.partitions.get(partitionKey(event.partition))
+  const writer = state?.writing == null ? undefined : context.chain.writers.get(state.writing)
   if (state === undefined || writer === undefined || writer.phase === 'stopped') return
   state.isShort = event.next === null
-  onPlacement(turn, writer, event)
+  onPlacement(context, writer, event)
 }
 
-function onPeerDown(turn: StepContext, nodeId: Peer['nodeId']): void {
-  const { chain } = turn
+function onPeerDown(context: StepContext, nodeId: Peer['nodeId']): void {
+  const { chain } = context
   const known = chain.peers.get(nodeId)
   if (known !== undefined) known.isDown = true
   else chain.peers.set(nodeId, { diskId: '' as Peer['diskId'], incarnation: -1, isDown: true })
   for (const writer of chain.writers.values()) {
     const progress = writer.replicas.find(replica => replica.nodeId === nodeId)
-    if (progress !== undefined && writer.phase !== 'stopped') loseReplica(turn, writer, progress, 'lost')
+    if (progress !== undefined && writer.phase !== 'stopped') loseReplica(context, writer, progress, 'lost')
   }
 }
 
-function onPeerUp(turn: StepContext, peer: Peer): void {
-  const { chain } = turn
+function onPeerUp(context: StepContext, peer: Peer): void {
+  const { chain } = context
   const { nodeId, diskId, incarnation } = peer
   const known = chain.peers.get(nodeId)
   if (known !== undefined && incarnation < known.incarnation) return
   chain.peers.set(nodeId, { diskId, incarnation, isDown: false })
-  for (const writer of chain.writers.values()) onReplicaUp(turn, writer, peer)
+  for (const writer of chain.writers.values()) onReplicaUp(context, writer, peer)
 }
 
-function onReplicaUp(turn: StepContext, writer: Writer, { nodeId, diskId }: Peer): void {
+function onReplicaUp(context: StepContext, writer: Writer, { nodeId, diskId }: Peer): void {
   const progress = writer.replicas.find(replica => replica.nodeId === nodeId)
   if (progress === undefined || writer.phase === 'stopped') return
-  if (progress.diskId !== diskId) loseReplica(turn, writer, progress, 'unfit')
-  else if (progress.state === 'lost') revive(turn, writer, progress)
+  if (progress.diskId !== diskId) loseReplica(context, writer, progress, 'unfit')
+  else if (progress.state === 'lost') revive(context, writer, progress)
   // The replica may have restarted and lost data, so probe whether it is still clean.
-  else probe(turn, writer, progress)
+  else probe(context, writer, progress)
 }

@@ -8,17 +8,17 @@ import { isDue, type StepContext, send, type Writer } from './state.ts'
 
 type Commit = Extract<ChainMessage, { type: 'commits' }>['commits'][number]
 
-export function publish(turn: StepContext): void {
-  const { chain } = turn
+export function publish(context: StepContext): void {
+  const { chain } = context
   if (chain.unpublished.size === 0 || !isDue(chain, chain.publishedMs, chain.settings.publishMs)) return
   chain.publishedMs = chain.pacedMs
   const byPeer = new Map<NodeId, Commit[]>()
   for (const segment of chain.unpublished) {
     const writer = chain.writers.get(segment)
-    if (writer !== undefined) collect(turn, writer, byPeer)
+    if (writer !== undefined) collect(context, writer, byPeer)
   }
   chain.unpublished.clear()
-  for (const [nodeId, commits] of byPeer) send(turn, nodeId, 'data', { type: 'commits', commits })
+  for (const [nodeId, commits] of byPeer) send(context, nodeId, 'data', { type: 'commits', commits })
 }
 
 function collect({ chain }: StepContext, writer: Writer, byPeer: Map<NodeId, Commit[]>): void {

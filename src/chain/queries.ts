@@ -6,7 +6,7 @@
 import type { NodeId, Offset, SegmentId } from '../base/ids.ts'
 import { expireProducers, type ProducerState, type ProducerTable } from '../log/producers.ts'
 import { readableEnd } from './replica.ts'
-import { archivedEnd, isReplica, type PartitionId, partitionKey, segmentAt, unsealed } from './segment.ts'
+import { isReplica, type PartitionId, partitionKey, segmentAt, unsealed, uploadedEnd } from './segment.ts'
 import { type Chain, hasNoRemoteReplicas, type LocalSegment, type PartitionState } from './state.ts'
 import { highWatermarkOf } from './watermark.ts'
 
@@ -44,13 +44,13 @@ export function readLimit(chain: Chain, partition: PartitionId, offset: Offset):
   const local = chain.segments.get(segment.id)
   const end = local === undefined ? segment.base : readableEnd(local)
   if (offset < end) return { kind: 'here', segment: segment.id, end }
-  const archived = archivedEnd(segment)
+  const uploaded = uploadedEnd(segment)
   const isOpenHere = segment.end === null && (isReplica(segment, chain.self) || local?.isCache === true)
-  if (isOpenHere && offset >= archived) return { kind: 'wait', end: highWatermark(chain, partition) }
+  if (isOpenHere && offset >= uploaded) return { kind: 'wait', end: highWatermark(chain, partition) }
   const others = segment.complete ?? segment.replicas.map(({ nodeId }) => nodeId)
   const holders = others.filter(nodeId => nodeId !== chain.self.nodeId)
-  return offset < archived
-    ? { kind: 'archived', segment: segment.id, end: archived, holders }
+  return offset < uploaded
+    ? { kind: 'archived', segment: segment.id, end: uploaded, holders }
     : { kind: 'elsewhere', segment: segment.id, holders }
 }
 

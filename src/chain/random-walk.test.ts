@@ -53,7 +53,7 @@ describe('random walks', () => {
   })
 
   it('sealed segments that go to an archive, and then from all disks', () => {
-    const options = { nodes: 4, copies: 3, minInsync: 2, steps: 900, wipes: 1, isArchived: true }
+    const options = { nodes: 4, copies: 3, minInsync: 2, steps: 900, wipes: 1, isUploaded: true }
     const reached = walks(options, count)
     assert.ok((reached.get('releases') ?? 0) > count / 10, `only ${reached.get('releases')} releases`)
   })

@@ -32,36 +32,36 @@ import { later } from './store.ts'
 import { highWatermarkOf } from './watermark.ts'
 import { isFrozen, requestPlacement } from './writer.ts'
 
-export function onRecord(turn: StepContext, partition: PartitionId, record: Partition | null): void {
+export function onRecord(context: StepContext, partition: PartitionId, record: Partition | null): void {
   if (record === null) {
-    forget(turn, partitionKey(partition))
+    forget(context, partitionKey(partition))
     return
   }
-  const state = stateOf(turn.chain, partition)
+  const state = stateOf(context.chain, partition)
   // Versions arrive once and in order, so any other is a duplicate.
   if (state.record !== null && record.version <= state.record.version) return
-  const shown = highWatermarkOf(turn.chain, state)
+  const shown = highWatermarkOf(context.chain, state)
   const changed = changedSegments(state, record)
   state.record = record
   const written = state.writing
-  const carried = endOldWriter(turn, state, record)
-  const here = producersHere(turn, state, record)
-  if (changed === null) fitAll(turn, state, record)
-  else for (const segment of changed) fitOne(turn, record, segment)
-  forgetOldProducers(turn, record)
-  if (turn.chain.halted !== null) return
-  beginNewWriter(turn, state, record, carried, here)
-  endEarlierGeneration(turn, record)
-  followFlush(turn, record)
-  if (written !== null && state.writing === null) passProducersOn(turn, written, record)
-  for (const segment of changed ?? record.chain) dropDeleted(turn, segment)
-  noteRecovered(turn, state, record)
-  for (const segment of changed ?? record.chain) fitRepair(turn, state, segment)
-  for (const segment of changed ?? record.chain) dropSurplus(turn, segment)
-  evictCaches(turn, state, record)
-  noteRemovals(turn, state, record)
-  const highWatermark = highWatermarkOf(turn.chain, state)
-  if (highWatermark > shown) turn.effects.push({ do: 'readable', partition, highWatermark })
+  const carried = endOldWriter(context, state, record)
+  const here = producersHere(context, state, record)
+  if (changed === null) fitAll(context, state, record)
+  else for (const segment of changed) fitOne(context, record, segment)
+  forgetOldProducers(context, record)
+  if (context.chain.halted !== null) return
+  beginNewWriter(context, state, record, carried, here)
+  endEarlierGeneration(context, record)
+  followFlush(context, record)
+  if (written !== null && state.writing === null) passProducersOn(context, written, record)
+  for (const segment of changed ?? record.chain) dropDeleted(context, segment)
+  noteRecovered(context, state, record)
+  for (const segment of changed ?? record.chain) fitRepair(context, state, segment)
+  for (const segment of changed ?? record.chain) dropSurplus(context, segment)
+  evictCaches(context, state, record)
+  noteRemovals(context, state, record)
+  const highWatermark = highWatermarkOf(context.chain, state)
+  if (highWatermark > shown) context.effects.push({ do: 'readable', partition, highWatermark })
 }
 
 /**
@@ -69,26 +69,26 @@ export function onRecord(turn: StepContext, partition: PartitionId, record: Part
  * decisions that stale metadata could have got wrong: the condition of each replica, and which replicas are missing or
  * surplus.
  */
-export function onFirstLease(turn: StepContext): void {
-  const { segments, partitions } = turn.chain
+export function onFirstLease(context: StepContext): void {
+  const { segments, partitions } = context.chain
   for (const state of partitions.values()) {
     for (const segment of state.record?.chain ?? []) {
       const local = segments.get(segment.id)
       if (local !== undefined) local.found = null
-      fitRepair(turn, state, segment)
-      dropSurplus(turn, segment)
+      fitRepair(context, state, segment)
+      dropSurplus(context, segment)
     }
   }
 }
 
 /** Handles a deleted partition: stops all its work and drops its replicas. */
-function forget(turn: StepContext, key: PartitionKey): void {
-  const { chain } = turn
+function forget(context: StepContext, key: PartitionKey): void {
+  const { chain } = context
   const state = chain.partitions.get(key)
   if (state === undefined) return
   const writer = state.writing === null ? undefined : chain.writers.get(state.writing)
   if (writer !== undefined) {
-    stopWriting(turn, writer)
+    stopWriting(context, writer)
     chain.writers.delete(writer.segment)
     chain.unpublished.delete(writer.segment)
   }
@@ -97,7 +97,7 @@ function forget(turn: StepContext, key: PartitionKey): void {
   for (const { id } of state.record?.chain ?? []) for (const work of [repairs, removals, unresumed]) work.delete(id)
   for (const id of [...state.copies]) {
     repairs.delete(id)
-    dropReplica(turn, chain.segments.get(id) as LocalSegment)
+    dropReplica(context, chain.segments.get(id) as LocalSegment)
   }
   chain.partitions.delete(key)
 }
@@ -128,36 +128,36 @@ function changedSegments(state: PartitionState, record: Partition): readonly Seg
 
 // ── local replicas
 
-function fitAll(turn: StepContext, state: PartitionState, record: Partition): void {
-  const { segments, repairs } = turn.chain
+function fitAll(context: StepContext, state: PartitionState, record: Partition): void {
+  const { segments, repairs } = context.chain
   const byId = new Map(record.chain.map(segment => [segment.id, segment]))
-  for (const segment of record.chain) fitOne(turn, record, segment)
+  for (const segment of record.chain) fitOne(context, record, segment)
   state.hasStrays = false
   for (const id of [...state.copies]) {
     if (byId.has(id)) continue
     repairs.delete(id)
-    fitStray(turn, state, segments.get(id) as LocalSegment, record)
+    fitStray(context, state, segments.get(id) as LocalSegment, record)
   }
 }
 
-function fitOne(turn: StepContext, record: Partition, segment: Segment): void {
-  const local = turn.chain.segments.get(segment.id)
+function fitOne(context: StepContext, record: Partition, segment: Segment): void {
+  const local = context.chain.segments.get(segment.id)
   if (local === undefined) return
   // The metadata of a diskless segment lists its cache copy for as long as that copy must be kept and read.
-  if (isDiskless(segment) && segment.end !== null && !isReplica(segment, turn.chain.self)) {
-    dropReplica(turn, local)
+  if (isDiskless(segment) && segment.end !== null && !isReplica(segment, context.chain.self)) {
+    dropReplica(context, local)
     return
   }
-  judge(turn.chain, local, segment, record)
+  judge(context.chain, local, segment, record)
   // A fence created this replica, and a crash may have lost the fence. The replica then accepts its writer, like one
   // that was never fenced.
   if (local.epoch === 0) learnEpoch(local, segment)
   const isLastSealed = record.chain.at(-2) === segment
   // Seal the last sealed segment even if it is being deleted. It is dropped only after the next writer has read its
   // producer state.
-  if (segment.end !== null && (segment.state === 'sealed' || isLastSealed)) sealLocal(turn, local, segment)
+  if (segment.end !== null && (segment.state === 'sealed' || isLastSealed)) sealLocal(context, local, segment)
   else if (segment.state === 'deleting') return
-  else meetWriter(turn, local, segment)
+  else meetWriter(context, local, segment)
   const isRecent = record.chain.at(-1) === segment || record.chain.at(-2) === segment
   if (!isRecent) forgetProducers(local)
 }
@@ -177,9 +177,9 @@ function judge({ self, isCurrent }: Chain, local: LocalSegment, segment: Segment
   else local.standing = 'clean'
 }
 
-function dropDeleted(turn: StepContext, { id, state }: Segment): void {
-  const local = state === 'deleting' ? turn.chain.segments.get(id) : undefined
-  if (local !== undefined) dropReplica(turn, local)
+function dropDeleted(context: StepContext, { id, state }: Segment): void {
+  const local = state === 'deleting' ? context.chain.segments.get(id) : undefined
+  if (local !== undefined) dropReplica(context, local)
 }
 
 /** After a restart the replica's commit offset is unknown, so it asks the writer, which may have no appends to send. */
@@ -198,14 +198,14 @@ function forgetOldProducers({ chain }: StepContext, record: Partition): void {
   if (local !== undefined) forgetProducers(local)
 }
 
-function fitStray(turn: StepContext, state: PartitionState, local: LocalSegment, record: Partition): void {
+function fitStray(context: StepContext, state: PartitionState, local: LocalSegment, record: Partition): void {
   // A cache copy is created from the metadata, so it cannot be ahead of it and is safe to drop.
   if (local.isCache || isReplacedEmpty(local, record) || isCompacted(local, record)) {
-    dropReplica(turn, local)
+    dropReplica(context, local)
     return
   }
   state.hasStrays = true
-  if (record.nextEpoch >= Math.max(local.epoch, local.fenceEpoch)) quarantine(turn, local)
+  if (record.nextEpoch >= Math.max(local.epoch, local.fenceEpoch)) quarantine(context, local)
 }
 
 /** Closes a replica but keeps its data. Its segment has ended, but the metadata does not show why. */
@@ -247,8 +247,8 @@ function isCompacted(local: LocalSegment, { chain, config }: Partition): boolean
  * R6: truncates the replica above the segment's end, verifies it and seals it. A replica that cannot be sealed is not
  * served as complete, and waits for a repair.
  */
-function sealLocal(turn: StepContext, local: LocalSegment, segment: Segment): void {
-  const { chain } = turn
+function sealLocal(context: StepContext, local: LocalSegment, segment: Segment): void {
+  const { chain } = context
   const end = segment.end as Offset
   local.isClosed = true
   chain.behind.delete(local.id)
@@ -256,29 +256,29 @@ function sealLocal(turn: StepContext, local: LocalSegment, segment: Segment): vo
     // Records that were committed here cannot be truncated. Drop the replica, so that it is copied again from one that
     // ends where the metadata says.
     if (local.sealedEnd !== null || local.end > end) {
-      dropReplica(turn, local)
+      dropReplica(context, local)
       return
     }
     local.commit = end
   }
   if (local.sealedEnd !== null) {
-    if (local.sealedEnd !== end) halt(turn, `segment ${local.id} was sealed at ${local.sealedEnd} and not at ${end}`)
+    if (local.sealedEnd !== end) halt(context, `segment ${local.id} was sealed at ${local.sealedEnd} and not at ${end}`)
     return
   }
   if (local.commit > end && segment.replicas.length > 1) {
-    halt(turn, `segment ${local.id} is sealed at ${end}, below the commit offset ${local.commit} known here`)
+    halt(context, `segment ${local.id} is sealed at ${end}, below the commit offset ${local.commit} known here`)
     return
   }
   // The segment's only replica lost records that it had acknowledged, so this cache copy no longer matches it.
   if (local.isCache && local.commit > end) {
-    dropReplica(turn, local)
+    dropReplica(context, local)
     return
   }
   // A forced recovery shortened the segment to this replica's end while it was under repair, so nothing is left to
   // fetch.
   if (segment.sealReason === 'forced recovery' && !hasChecksum(segment)) chain.repairs.delete(local.id)
   if (local.standing === 'damaged' || chain.repairs.has(local.id)) return
-  if (local.end >= end) verifyAndSeal(turn, local, segment)
+  if (local.end >= end) verifyAndSeal(context, local, segment)
   if (local.standing === 'clean') noteCommit(chain, local, end)
 }
 
@@ -286,11 +286,11 @@ const knowsOtherEnd = ({ sealedEnd, commit }: LocalSegment, end: Offset) =>
   sealedEnd === null ? commit > end : sealedEnd !== end
 
 /** Retries the seal of a replica once the store has loaded the data needed to verify it. */
-export function sealLoaded(turn: StepContext, id: SegmentId): void {
-  const local = turn.chain.segments.get(id)
-  const segment = local && segmentRecord(turn.chain, local.partition, id)
+export function sealLoaded(context: StepContext, id: SegmentId): void {
+  const local = context.chain.segments.get(id)
+  const segment = local && segmentRecord(context.chain, local.partition, id)
   if (local === undefined || segment === undefined || segment.state !== 'sealed' || local.sealedEnd !== null) return
-  sealLocal(turn, local, segment)
+  sealLocal(context, local, segment)
 }
 
 /** Frees a replica's producer state. The state at its base can be read back from the store once the seal is durable. */
@@ -309,78 +309,78 @@ export function forgetIfOld({ chain }: StepContext, local: LocalSegment): void {
 
 // ── the writer
 
-function endOldWriter(turn: StepContext, state: PartitionState, record: Partition): Carried | null {
-  const { chain } = turn
+function endOldWriter(context: StepContext, state: PartitionState, record: Partition): Carried | null {
+  const { chain } = context
   const writer = state.writing === null ? undefined : chain.writers.get(state.writing)
   if (writer === undefined) return null
   const open = unsealed(record)
   if (open?.id !== writer.segment) {
     state.writing = null
-    return endWriting(turn, writer, record)
+    return endWriting(context, writer, record)
   }
   // A recovery has begun, so the metadata would refuse this writer's commands from now on.
-  if (open.state !== 'open') stopWriting(turn, writer)
+  if (open.state !== 'open') stopWriting(context, writer)
   return null
 }
 
 function beginNewWriter(
-  turn: StepContext,
+  context: StepContext,
   state: PartitionState,
   record: Partition,
   carried: Carried | null,
   here: readonly ProducerState[] | null,
 ): void {
-  const { chain } = turn
+  const { chain } = context
   const open = unsealed(record)
   const { nodeId, incarnation } = chain.self
   const isMine = open?.state === 'open' && open.writer === nodeId && open.writerIncarnation === incarnation
   if (open === null || !isMine || chain.segments.has(open.id) || isPerhapsLost(chain, record, open)) {
     // This node will not write the new segment, for example because a recovery's fence arrived before this metadata.
     // Refuse the carried batches.
-    if (carried !== null) refuseWaiting(turn, carried)
-    resumeWriting(turn, state, record)
+    if (carried !== null) refuseWaiting(context, carried)
+    resumeWriting(context, state, record)
     return
   }
   state.writing = open.id
   state.isShort = false
-  const producers = carried?.producers ?? here ?? producersBefore(turn, record, open)
-  beginWriting(turn, state.id, open, isLeaseBound(record, open), producers, carried)
+  const producers = carried?.producers ?? here ?? producersBefore(context, record, open)
+  beginWriting(context, state.id, open, isLeaseBound(record, open), producers, carried)
   const writer = chain.writers.get(open.id)
-  if (writer?.phase === 'starting') askProducers(turn, writer)
+  if (writer?.phase === 'starting') askProducers(context, writer)
 }
 
 /**
  * Stops the writer of a segment from an earlier cluster generation. This includes a writer that has just started,
  * because one metadata update can contain both changes.
  */
-function endEarlierGeneration(turn: StepContext, record: Partition): void {
+function endEarlierGeneration(context: StepContext, record: Partition): void {
   const open = unsealed(record)
-  const writer = open === null ? undefined : turn.chain.writers.get(open.id)
-  if (open !== null && writer !== undefined && isOfEarlierGeneration(record, open)) stopWriting(turn, writer)
+  const writer = open === null ? undefined : context.chain.writers.get(open.id)
+  if (open !== null && writer !== undefined && isOfEarlierGeneration(record, open)) stopWriting(context, writer)
 }
 
 /**
  * Sends the producer state at the end of a diskless segment to the next writer, because only this node has it. That
  * writer may have asked before this node applied the seal, and would not ask again for seconds.
  */
-function passProducersOn(turn: StepContext, segment: SegmentId, record: Partition): void {
-  const [open, before, local] = [unsealed(record), record.chain.at(-2), turn.chain.segments.get(segment)]
+function passProducersOn(context: StepContext, segment: SegmentId, record: Partition): void {
+  const [open, before, local] = [unsealed(record), record.chain.at(-2), context.chain.segments.get(segment)]
   if (open === null || before?.id !== segment || !isDiskless(before) || local?.sealedEnd == null) return
-  const producers = producersAtEnd(turn, local)
+  const producers = producersAtEnd(context, local)
   if (producers === null || producers === later) return
-  send(turn, open.writer, 'control', { type: 'producersReply', segment, end: local.sealedEnd, producers })
+  send(context, open.writer, 'control', { type: 'producersReply', segment, end: local.sealedEnd, producers })
 }
 
 /**
  * Rolls the segment if the topic has become diskless or stopped being diskless, because new records then belong in the
  * next segment.
  */
-function followFlush(turn: StepContext, record: Partition): void {
+function followFlush(context: StepContext, record: Partition): void {
   const open = unsealed(record)
-  const writer = open === null ? undefined : turn.chain.writers.get(open.id)
+  const writer = open === null ? undefined : context.chain.writers.get(open.id)
   if (writer === undefined || isFrozen(writer) || (writer.storedEnd !== null) === (record.config.flush === 'store'))
     return
-  requestPlacement(turn, writer, 'replicas wanted')
+  requestPlacement(context, writer, 'replicas wanted')
 }
 
 /**

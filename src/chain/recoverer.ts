@@ -38,8 +38,8 @@ import {
 } from './state.ts'
 import { later } from './store.ts'
 
-export function onRecover(turn: StepContext, order: Extract<ChainEvent, { type: 'recover' }>): void {
-  const { chain } = turn
+export function onRecover(context: StepContext, order: Extract<ChainEvent, { type: 'recover' }>): void {
+  const { chain } = context
   const { partition, next, spares } = order
   const state = chain.partitions.get(partitionKey(partition))
   const segment = state?.record == null ? null : unsealed(state.record)
@@ -65,7 +65,7 @@ export function onRecover(turn: StepContext, order: Extract<ChainEvent, { type: 
     isUncleanAllowed: replicas.length === 1 && state.record.config.uncleanSeal,
     phase: 'beginning',
     epoch: 0,
-    proposal: propose(turn, { do: 'beginRecovery', partition, segment: id, epoch: writeEpoch, recoverer }),
+    proposal: propose(context, { do: 'beginRecovery', partition, segment: id, epoch: writeEpoch, recoverer }),
     replies: new Map(),
     commit: base,
     fencingSinceMs: 0,
@@ -76,11 +76,11 @@ export function onRecover(turn: StepContext, order: Extract<ChainEvent, { type: 
   })
 }
 
-export function onRecoveryOutcome(turn: StepContext, recovery: Recovery, outcome: ProposalOutcome): void {
+export function onRecoveryOutcome(context: StepContext, recovery: Recovery, outcome: ProposalOutcome): void {
   if (outcome.kind === 'unknown') return
   if (recovery.phase === 'beginning') {
-    if (outcome.kind === 'refused') endRecovery(turn, recovery)
-    else begun(turn, recovery, outcome.value)
+    if (outcome.kind === 'refused') endRecovery(context, recovery)
+    else begun(context, recovery, outcome.value)
     return
   }
   if (recovery.phase !== 'completing') return
@@ -88,19 +88,19 @@ export function onRecoveryOutcome(turn: StepContext, recovery: Recovery, outcome
   if (outcome.kind === 'done') recovery.phase = 'done'
   // Refused, because a replica has restarted or the placement is stale, so fence again. If another node has taken over
   // the recovery, the metadata will end this one.
-  else startFencing(turn, recovery)
+  else startFencing(context, recovery)
 }
 
-function begun(turn: StepContext, recovery: Recovery, epoch: number): void {
+function begun(context: StepContext, recovery: Recovery, epoch: number): void {
   recovery.epoch = epoch
   recovery.proposal = null
-  const { record } = stateOf(turn.chain, recovery.partition)
+  const { record } = stateOf(context.chain, recovery.partition)
   if (record !== null && isOver(recovery, record)) {
-    endRecovery(turn, recovery)
+    endRecovery(context, recovery)
     return
   }
-  startFencing(turn, recovery)
-  sendFences(turn, recovery)
+  startFencing(context, recovery)
+  sendFences(context, recovery)
 }
 
 function endRecovery({ chain }: StepContext, recovery: Recovery): void {
@@ -110,9 +110,9 @@ function endRecovery({ chain }: StepContext, recovery: Recovery): void {
 }
 
 /** Ends the local recovery if the metadata shows a seal, or a recovery that began later. */
-export function noteRecovered(turn: StepContext, state: PartitionState, record: Partition): void {
-  const recovery = state.recovering === null ? undefined : turn.chain.recoveries.get(state.recovering)
-  if (recovery !== undefined && isOver(recovery, record)) endRecovery(turn, recovery)
+export function noteRecovered(context: StepContext, state: PartitionState, record: Partition): void {
+  const recovery = state.recovering === null ? undefined : context.chain.recoveries.get(state.recovering)
+  if (recovery !== undefined && isOver(recovery, record)) endRecovery(context, recovery)
 }
 
 function isOver(recovery: Recovery, record: Partition): boolean {
@@ -124,10 +124,10 @@ function isOver(recovery: Recovery, record: Partition): boolean {
 }
 
 /** Ends this recovery, because a replica has been fenced by a later one. */
-export function onRecovererFenced(turn: StepContext, message: MessageOf<'fenced'>): void {
-  const recovery = turn.chain.recoveries.get(message.segment)
+export function onRecovererFenced(context: StepContext, message: MessageOf<'fenced'>): void {
+  const recovery = context.chain.recoveries.get(message.segment)
   if (recovery === undefined || recovery.epoch !== message.epoch || message.fenceEpoch <= recovery.epoch) return
-  endRecovery(turn, recovery)
+  endRecovery(context, recovery)
 }
 
 // ── fencing
@@ -140,17 +140,17 @@ function startFencing({ chain }: StepContext, recovery: Recovery): void {
   recovery.sentMs = chain.pacedMs
 }
 
-function sendFences(turn: StepContext, recovery: Recovery): void {
+function sendFences(context: StepContext, recovery: Recovery): void {
   const { partition, segment, base, epoch, replicas, replies } = recovery
-  recovery.sentMs = turn.chain.pacedMs
+  recovery.sentMs = context.chain.pacedMs
   for (const { nodeId } of replicas) {
     if (replies.has(nodeId)) continue
-    send(turn, nodeId, 'control', { type: 'fence', partition, segment, segmentBase: base, epoch })
+    send(context, nodeId, 'control', { type: 'fence', partition, segment, segmentBase: base, epoch })
   }
 }
 
-export function onFenceReply(turn: StepContext, from: Peer, message: MessageOf<'fenceReply'>): void {
-  const recovery = turn.chain.recoveries.get(message.segment)
+export function onFenceReply(context: StepContext, from: Peer, message: MessageOf<'fenceReply'>): void {
+  const recovery = context.chain.recoveries.get(message.segment)
   if (recovery === undefined || recovery.epoch !== message.epoch) return
   const recorded = recovery.replicas.find(({ nodeId }) => nodeId === from.nodeId)
   if (recorded === undefined || message.end < recovery.base) return
@@ -158,9 +158,9 @@ export function onFenceReply(turn: StepContext, from: Peer, message: MessageOf<'
   const isClean = vouches(recovery, message.standing) && recorded.diskId === from.diskId
   if (isClean) recovery.commit = Math.max(recovery.commit, message.commit) as Offset
   recovery.replies.set(from.nodeId, { replica: replicaOf(from), isClean, end: message.end })
-  if (recovery.phase === 'fencing') decide(turn, recovery, false)
-  else if (isClean && recovery.phase === 'copying') addLate(turn, recovery, from, message.end)
-  checkCommit(turn, recovery)
+  if (recovery.phase === 'fencing') decide(context, recovery, false)
+  else if (isClean && recovery.phase === 'copying') addLate(context, recovery, from, message.end)
+  checkCommit(context, recovery)
 }
 
 /**
@@ -177,7 +177,7 @@ const replicaOf = ({ nodeId, diskId, incarnation }: Peer): Replica => ({ nodeId,
  * Chooses the segment's end once a fence quorum has replied. `isLate` means that the wait for the remaining replicas
  * has expired.
  */
-function decide(turn: StepContext, recovery: Recovery, isLate: boolean): void {
+function decide(context: StepContext, recovery: Recovery, isLate: boolean): void {
   const { replies, replicas, fenceQuorum, base } = recovery
   const clean = [...replies.values()].filter(({ isClean }) => isClean)
   if (clean.length < fenceQuorum) return
@@ -185,51 +185,54 @@ function decide(turn: StepContext, recovery: Recovery, isLate: boolean): void {
   // MAX: the end of the longest clean replica, which has every record that was ever committed.
   recovery.end = clean.reduce<number>((end, reply) => Math.max(end, reply.end), base) as Offset
   recovery.phase = 'copying'
-  recovery.progressMs = turn.chain.pacedMs
-  checkCommit(turn, recovery)
+  recovery.progressMs = context.chain.pacedMs
+  checkCommit(context, recovery)
   for (const { replica, end } of clean) addTarget(recovery, replica, end)
-  copy(turn, recovery)
+  copy(context, recovery)
 }
 
 /**
  * Halts the node if the chosen end is below a known commit offset. Exempt is a sole replica that may be given up: it
  * can return with committed records after its segment has ended without them.
  */
-function checkCommit(turn: StepContext, { phase, commit, end, partition, segment, isUncleanAllowed }: Recovery): void {
+function checkCommit(
+  context: StepContext,
+  { phase, commit, end, partition, segment, isUncleanAllowed }: Recovery,
+): void {
   if (phase === 'fencing' || isUncleanAllowed || commit <= end) return
-  const { record } = stateOf(turn.chain, partition)
+  const { record } = stateOf(context.chain, partition)
   const open = record === null ? null : unsealed(record)
   if (record !== null && open !== null && mayLackCommitted(record, open)) return
-  halt(turn, `the recovery of segment ${segment} finds its end at ${end}, but ${commit} was committed`)
+  halt(context, `the recovery of segment ${segment} finds its end at ${end}, but ${commit} was committed`)
 }
 
 function addTarget({ targets }: Recovery, replica: Replica, durableEnd: Offset): void {
   targets.set(replica.nodeId, { replica, durableEnd, askedMs: -1, isUnfit: false })
 }
 
-function addLate(turn: StepContext, recovery: Recovery, from: Peer, end: Offset): void {
+function addLate(context: StepContext, recovery: Recovery, from: Peer, end: Offset): void {
   const known = recovery.targets.get(from.nodeId)
   if (known === undefined) addTarget(recovery, replicaOf(from), end)
   else if (known.replica.incarnation !== from.incarnation) known.replica = replicaOf(from)
-  copy(turn, recovery)
+  copy(context, recovery)
 }
 
 // ── copying the tail
 
 /** Copies the tail to replicas until an acknowledgement quorum holds everything below the end. */
-function copy(turn: StepContext, recovery: Recovery): void {
-  if (recovery.phase !== 'copying' || turn.chain.halted !== null) return
+function copy(context: StepContext, recovery: Recovery): void {
+  if (recovery.phase !== 'copying' || context.chain.halted !== null) return
   const holders = holdersOf(recovery)
   // An empty segment needs no copying; it is replaced in place.
   const isEmpty = recovery.end === recovery.base
   // TAIL: sealing commits all records of the segment, so a quorum must hold them first.
   if (isEmpty || holders.length >= recovery.ackQuorum) {
-    complete(turn, recovery, holders)
+    complete(context, recovery, holders)
     return
   }
   addSpares(recovery)
   for (const target of recovery.targets.values()) {
-    if (target.durableEnd < recovery.end && !target.isUnfit && target.askedMs < 0) feed(turn, recovery, target)
+    if (target.durableEnd < recovery.end && !target.isUnfit && target.askedMs < 0) feed(context, recovery, target)
   }
 }
 
@@ -251,8 +254,8 @@ function addSpares(recovery: Recovery): void {
  * Sends the next part of the tail to a target: from the local replica if that is complete, otherwise by reading from
  * another replica first.
  */
-function feed(turn: StepContext, recovery: Recovery, target: CopyTarget): void {
-  const { chain, store } = turn
+function feed(context: StepContext, recovery: Recovery, target: CopyTarget): void {
+  const { chain, store } = context
   const { segment, epoch, targets, end } = recovery
   const from = target.durableEnd
   const bytesMax = chain.settings.appendBytesMax
@@ -261,16 +264,16 @@ function feed(turn: StepContext, recovery: Recovery, target: CopyTarget): void {
   if (own !== undefined && own.durableEnd >= end) {
     const read = store.read(segment, from, bytesMax)
     if (read === later) target.askedMs = -1
-    else sendTail(turn, recovery, target, read, chain.segments.get(segment)?.producersAtBase ?? null)
+    else sendTail(context, recovery, target, read, chain.segments.get(segment)?.producersAtBase ?? null)
     return
   }
   for (const holder of holdersOf(recovery)) {
-    send(turn, holder.replica.nodeId, 'control', { type: 'read', segment, epoch, from, bytesMax })
+    send(context, holder.replica.nodeId, 'control', { type: 'read', segment, epoch, from, bytesMax })
   }
 }
 
 function sendTail(
-  turn: StepContext,
+  context: StepContext,
   recovery: Recovery,
   target: CopyTarget,
   read: readonly Batch[],
@@ -279,7 +282,7 @@ function sendTail(
   const { partition, segment, base, epoch, end, commit } = recovery
   const batches = read.filter(batch => batch.end <= end)
   if (batches.length === 0 || batches[0]!.base !== target.durableEnd) return
-  send(turn, target.replica.nodeId, 'control', {
+  send(context, target.replica.nodeId, 'control', {
     type: 'recoveryAppend',
     partition,
     segment,
@@ -292,22 +295,22 @@ function sendTail(
 }
 
 /** Resumes a recovery once the store has loaded the data needed to copy the tail or to complete. */
-export function resumeRecovery(turn: StepContext, segment: SegmentId): void {
-  const recovery = turn.chain.recoveries.get(segment)
-  if (recovery !== undefined) copy(turn, recovery)
+export function resumeRecovery(context: StepContext, segment: SegmentId): void {
+  const recovery = context.chain.recoveries.get(segment)
+  if (recovery !== undefined) copy(context, recovery)
 }
 
-export function onTailRead(turn: StepContext, message: MessageOf<'readReply'>): void {
-  const recovery = turn.chain.recoveries.get(message.segment)
+export function onTailRead(context: StepContext, message: MessageOf<'readReply'>): void {
+  const recovery = context.chain.recoveries.get(message.segment)
   if (recovery === undefined || recovery.epoch !== message.epoch || recovery.phase !== 'copying') return
   for (const target of recovery.targets.values()) {
     if (target.askedMs < 0 || target.durableEnd !== message.from || target.durableEnd >= recovery.end) continue
-    sendTail(turn, recovery, target, message.batches, message.producers)
+    sendTail(context, recovery, target, message.batches, message.producers)
   }
 }
 
-export function onRecoveryAck(turn: StepContext, from: Peer, message: MessageOf<'recoveryAck'>): void {
-  const recovery = turn.chain.recoveries.get(message.segment)
+export function onRecoveryAck(context: StepContext, from: Peer, message: MessageOf<'recoveryAck'>): void {
+  const recovery = context.chain.recoveries.get(message.segment)
   if (recovery === undefined || recovery.epoch !== message.epoch || recovery.phase !== 'copying') return
   const target = recovery.targets.get(from.nodeId)
   if (target === undefined || target.replica.diskId !== from.diskId) return
@@ -315,26 +318,26 @@ export function onRecoveryAck(turn: StepContext, from: Peer, message: MessageOf<
   if (message.isGap ? message.end < target.durableEnd : message.end > target.durableEnd) {
     target.durableEnd = message.end
     target.askedMs = -1
-    recovery.progressMs = turn.chain.pacedMs
+    recovery.progressMs = context.chain.pacedMs
   }
-  copy(turn, recovery)
+  copy(context, recovery)
 }
 
-export function onTargetUnfit(turn: StepContext, from: Peer, message: MessageOf<'unfit'>): void {
-  const recovery = turn.chain.recoveries.get(message.segment)
+export function onTargetUnfit(context: StepContext, from: Peer, message: MessageOf<'unfit'>): void {
+  const recovery = context.chain.recoveries.get(message.segment)
   const target = recovery?.targets.get(from.nodeId)
   if (recovery === undefined || target === undefined || recovery.epoch !== message.epoch) return
   target.isUnfit = true
-  copy(turn, recovery)
+  copy(context, recovery)
 }
 
 // ── completing
 
-function complete(turn: StepContext, recovery: Recovery, holders: readonly CopyTarget[]): void {
-  const { chain, store } = turn
+function complete(context: StepContext, recovery: Recovery, holders: readonly CopyTarget[]): void {
+  const { chain, store } = context
   const { segment, epoch, base, end } = recovery
   if (end === base) {
-    proposeCompletion(turn, recovery, holders, { bytes: 0, maxTimestamp: -1, checksum: 0 })
+    proposeCompletion(context, recovery, holders, { bytes: 0, maxTimestamp: -1, checksum: 0 })
     return
   }
   const own = holders.some(({ replica }) => replica.nodeId === chain.self.nodeId)
@@ -344,27 +347,27 @@ function complete(turn: StepContext, recovery: Recovery, holders: readonly CopyT
     // Remember the checksum. The metadata will have the same one, so the seal need not reread the replica while the
     // next segment waits for its producer state.
     if (local !== undefined) local.proposed = { end, checksum: facts.checksum }
-    proposeCompletion(turn, recovery, holders, facts)
+    proposeCompletion(context, recovery, holders, facts)
     return
   }
   recovery.sentMs = chain.pacedMs
   for (const { replica } of holders) {
     if (replica.nodeId !== chain.self.nodeId)
-      send(turn, replica.nodeId, 'control', { type: 'summary', segment, epoch, end })
+      send(context, replica.nodeId, 'control', { type: 'summary', segment, epoch, end })
   }
 }
 
-export function onSummaryReply(turn: StepContext, message: MessageOf<'summaryReply'>): void {
-  const recovery = turn.chain.recoveries.get(message.segment)
+export function onSummaryReply(context: StepContext, message: MessageOf<'summaryReply'>): void {
+  const recovery = context.chain.recoveries.get(message.segment)
   if (recovery === undefined || recovery.epoch !== message.epoch || recovery.phase !== 'copying') return
   const holders = holdersOf(recovery)
   if (message.end !== recovery.end || holders.length < recovery.ackQuorum) return
   const { bytes, maxTimestamp, checksum } = message
-  proposeCompletion(turn, recovery, holders, { bytes, maxTimestamp, checksum })
+  proposeCompletion(context, recovery, holders, { bytes, maxTimestamp, checksum })
 }
 
 function proposeCompletion(
-  turn: StepContext,
+  context: StepContext,
   recovery: Recovery,
   holders: readonly CopyTarget[],
   facts: { readonly bytes: number; readonly maxTimestamp: number; readonly checksum: number },
@@ -384,7 +387,7 @@ function proposeCompletion(
     next,
   }
   recovery.phase = 'completing'
-  recovery.proposal = propose(turn, command)
+  recovery.proposal = propose(context, command)
 }
 
 // ── timeouts
@@ -395,35 +398,35 @@ function proposeCompletion(
  */
 const afterRestore = { forMs: 60_000, fenceWaitMs: 2000 }
 
-export function watchRecovery(turn: StepContext, recovery: Recovery): void {
-  const { chain } = turn
+export function watchRecovery(context: StepContext, recovery: Recovery): void {
+  const { chain } = context
   const { uncleanWaitMs, resendMs } = chain.settings
   const { fenceWaitMs } = chain.isRestored && chain.pacedMs < afterRestore.forMs ? afterRestore : chain.settings
-  if (recovery.proposal !== null) proposeAgain(turn, recovery.proposal)
+  if (recovery.proposal !== null) proposeAgain(context, recovery.proposal)
   if (recovery.phase === 'fencing') {
-    if (isDue(chain, recovery.fencingSinceMs, fenceWaitMs)) decide(turn, recovery, true)
-    if (recovery.phase === 'fencing' && isDue(chain, recovery.sentMs, resendMs)) sendFences(turn, recovery)
+    if (isDue(chain, recovery.fencingSinceMs, fenceWaitMs)) decide(context, recovery, true)
+    if (recovery.phase === 'fencing' && isDue(chain, recovery.sentMs, resendMs)) sendFences(context, recovery)
     if (
       recovery.phase === 'fencing' &&
       recovery.isUncleanAllowed &&
       isDue(chain, recovery.fencingSinceMs, uncleanWaitMs)
     )
-      giveUp(turn, recovery)
-  } else if (recovery.phase === 'copying') watchCopying(turn, recovery)
+      giveUp(context, recovery)
+  } else if (recovery.phase === 'copying') watchCopying(context, recovery)
 }
 
-function watchCopying(turn: StepContext, recovery: Recovery): void {
-  const { chain } = turn
+function watchCopying(context: StepContext, recovery: Recovery): void {
+  const { chain } = context
   const { resendMs, replicaTimeoutMs } = chain.settings
   if (isDue(chain, recovery.progressMs, replicaTimeoutMs)) {
     // The replica with the tail may be gone for good, so fence again. Any fence quorum that replies now gives a safe
     // end, though possibly a lower one.
-    startFencing(turn, recovery)
-    sendFences(turn, recovery)
+    startFencing(context, recovery)
+    sendFences(context, recovery)
   } else if (isDue(chain, recovery.sentMs, resendMs)) {
     recovery.sentMs = chain.pacedMs
     for (const target of recovery.targets.values()) target.askedMs = -1
-    copy(turn, recovery)
+    copy(context, recovery)
   }
 }
 
@@ -431,7 +434,7 @@ function watchCopying(turn: StepContext, recovery: Recovery): void {
  * Seals the segment as empty. With `uncleanSeal`, the topic prefers losing the records of its only replica to waiting
  * for it.
  */
-function giveUp(turn: StepContext, recovery: Recovery): void {
+function giveUp(context: StepContext, recovery: Recovery): void {
   recovery.end = recovery.base
-  proposeCompletion(turn, recovery, [], { bytes: 0, maxTimestamp: -1, checksum: 0 })
+  proposeCompletion(context, recovery, [], { bytes: 0, maxTimestamp: -1, checksum: 0 })
 }

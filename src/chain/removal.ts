@@ -18,9 +18,9 @@ import {
   write,
 } from './state.ts'
 
-export function dropReplica(turn: StepContext, local: LocalSegment): void {
-  const { chain } = turn
-  const number = write(turn, { kind: 'drop', segment: local.id })
+export function dropReplica(context: StepContext, local: LocalSegment): void {
+  const { chain } = context
+  const number = write(context, { kind: 'drop', segment: local.id })
   chain.pending.push({ write: number, kind: 'drop', segment: local.id })
   chain.segments.delete(local.id)
   chain.behind.delete(local.id)
@@ -43,27 +43,27 @@ function forgetPostponed({ postponed }: Chain, id: SegmentId): void {
  * It waits for the first lease. Before that, the metadata may be stale and lack a replica that an earlier incarnation
  * of this node added.
  */
-export function dropSurplus(turn: StepContext, segment: Segment): void {
-  const { chain } = turn
+export function dropSurplus(context: StepContext, segment: Segment): void {
+  const { chain } = context
   const local = chain.segments.get(segment.id)
   if (local === undefined || segment.state !== 'sealed' || !chain.isCurrent) return
-  if (local.isCache || isNamed(turn, segment) || chain.repairs.has(segment.id)) return
-  if ((segment.complete ?? []).length > 0 || needsNoReplica(segment)) dropReplica(turn, local)
+  if (local.isCache || isNamed(context, segment) || chain.repairs.has(segment.id)) return
+  if ((segment.complete ?? []).length > 0 || needsNoReplica(segment)) dropReplica(context, local)
 }
 
 /**
  * Drops the cache copies of sealed segments once their records can be read from a replica or the object store. The
  * newest one stays while this node still writes the partition, for consumers that lag slightly.
  */
-export function evictCaches(turn: StepContext, state: PartitionState, record: Partition): void {
-  const { chain } = turn
+export function evictCaches(context: StepContext, state: PartitionState, record: Partition): void {
+  const { chain } = context
   for (const id of state.caches) {
     const local = chain.segments.get(id) as LocalSegment
     const segment = segmentRecord(chain, state.id, id)
     if (segment?.state !== 'sealed' || ((segment.complete ?? []).length === 0 && !needsNoReplica(segment))) continue
-    const isSound = local.standing === 'clean' && turn.store.checks?.isAvoided(id) !== true
+    const isSound = local.standing === 'clean' && context.store.checks?.isAvoided(id) !== true
     const isRecent = segment === record.chain.at(-2) && state.writing !== null && isSound
-    if (!isRecent || chain.full.includes(chain.self.nodeId)) dropReplica(turn, local)
+    if (!isRecent || chain.full.includes(chain.self.nodeId)) dropReplica(context, local)
   }
 }
 
@@ -71,10 +71,10 @@ export function evictCaches(turn: StepContext, state: PartitionState, record: Pa
  * Called when a drop is durable, so that the replica cannot reappear after a crash. Proposes its removal from the
  * metadata.
  */
-export function onDropped(turn: StepContext, segment: SegmentId): void {
-  const removal = turn.chain.removals.get(segment)
-  if (removal === undefined || removal.proposal !== null || isStillHere(turn, segment)) return
-  tell(turn, removal)
+export function onDropped(context: StepContext, segment: SegmentId): void {
+  const removal = context.chain.removals.get(segment)
+  if (removal === undefined || removal.proposal !== null || isStillHere(context, segment)) return
+  tell(context, removal)
 }
 
 const isStillHere = ({ chain }: StepContext, segment: SegmentId) =>
@@ -83,27 +83,27 @@ const isStillHere = ({ chain }: StepContext, segment: SegmentId) =>
 const isNamed = ({ chain }: StepContext, { replicas }: Segment) =>
   replicas.some(({ nodeId }) => nodeId === chain.self.nodeId)
 
-function tell(turn: StepContext, removal: Removal): void {
+function tell(context: StepContext, removal: Removal): void {
   const { partition, segment } = removal
-  const { nodeId } = turn.chain.self
-  removal.proposal = propose(turn, { do: 'removeReplica', partition, segment, nodeId })
+  const { nodeId } = context.chain.self
+  removal.proposal = propose(context, { do: 'removeReplica', partition, segment, nodeId })
 }
 
 /**
  * Starts a removal for each deleted segment that still lists this node. It is proposed once no local data of the
  * segment is left.
  */
-export function noteRemovals(turn: StepContext, state: PartitionState, record: Partition): void {
-  const { chain } = turn
+export function noteRemovals(context: StepContext, state: PartitionState, record: Partition): void {
+  const { chain } = context
   for (const segment of record.chain) {
     const { id } = segment
     // Deleted segments are at the start of the chain.
     if (segment.state !== 'deleting') break
-    if (!isNamed(turn, segment)) chain.removals.delete(id)
+    if (!isNamed(context, segment)) chain.removals.delete(id)
     else if (!chain.removals.has(id)) {
       const removal: Removal = { partition: state.id, segment: id, proposal: null, refusedMs: null }
       chain.removals.set(id, removal)
-      if (!isStillHere(turn, id)) tell(turn, removal)
+      if (!isStillHere(context, id)) tell(context, removal)
     }
   }
 }
@@ -112,11 +112,11 @@ export function noteRemovals(turn: StepContext, state: PartitionState, record: P
  * A refusal may concern only the request and not the removal: its request id may have been too old for the metadata to
  * remember. The removal is then proposed again as a new request, because no later metadata change might trigger it.
  */
-export function onRemovalOutcome(turn: StepContext, removal: Removal, outcome: ProposalOutcome): void {
+export function onRemovalOutcome(context: StepContext, removal: Removal, outcome: ProposalOutcome): void {
   if (outcome.kind === 'unknown') return
-  const { chain } = turn
+  const { chain } = context
   const segment = segmentRecord(chain, removal.partition, removal.segment)
-  const isWanted = segment?.state === 'deleting' && isNamed(turn, segment)
+  const isWanted = segment?.state === 'deleting' && isNamed(context, segment)
   if (outcome.kind === 'done' || !isWanted) chain.removals.delete(removal.segment)
   else {
     removal.proposal = null
@@ -124,10 +124,10 @@ export function onRemovalOutcome(turn: StepContext, removal: Removal, outcome: P
   }
 }
 
-export function watchRemoval(turn: StepContext, removal: Removal): void {
+export function watchRemoval(context: StepContext, removal: Removal): void {
   const { proposal, refusedMs, segment } = removal
-  if (proposal !== null) proposeAgain(turn, proposal)
-  else if (refusedMs !== null && isDue(turn.chain, refusedMs, turn.chain.settings.proposeRetryMs)) {
-    if (!isStillHere(turn, segment)) tell(turn, removal)
+  if (proposal !== null) proposeAgain(context, proposal)
+  else if (refusedMs !== null && isDue(context.chain, refusedMs, context.chain.settings.proposeRetryMs)) {
+    if (!isStillHere(context, segment)) tell(context, removal)
   }
 }

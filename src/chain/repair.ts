@@ -28,12 +28,12 @@ import {
 import { later } from './store.ts'
 
 export function onRepair(
-  turn: StepContext,
+  context: StepContext,
   { partition, segment: id, sources }: Extract<ChainEvent, { type: 'repair' }>,
 ): void {
-  const { chain } = turn
+  const { chain } = context
   const segment = segmentRecord(chain, partition, id)
-  if (segment?.state !== 'sealed' || isDone(turn, segment)) return
+  if (segment?.state !== 'sealed' || isDone(context, segment)) return
   const others = sources.filter(nodeId => nodeId !== chain.self.nodeId)
   const known = chain.repairs.get(id)
   if (known !== undefined) {
@@ -42,7 +42,7 @@ export function onRepair(
   }
   // A cache copy cannot become the replica, because it would be gone after a restart.
   const local = chain.segments.get(id)
-  if (local?.isCache === true) dropReplica(turn, local)
+  if (local?.isCache === true) dropReplica(context, local)
   const repair: Repair = {
     partition,
     segment: id,
@@ -55,16 +55,16 @@ export function onRepair(
     shownAt: null,
   }
   chain.repairs.set(id, repair)
-  goOn(turn, repair, segment)
+  goOn(context, repair, segment)
 }
 
 /**
  * Whether this node has no repair work for the segment. Without a checksum no new replica can be made, because it could
  * not be verified; only a complete replica has work then, which is to report the checksum.
  */
-function isDone(turn: StepContext, segment: Segment): boolean {
+function isDone(context: StepContext, segment: Segment): boolean {
   if (needsNoReplica(segment)) return true
-  const isHere = isRecorded(turn, segment)
+  const isHere = isRecorded(context, segment)
   return hasChecksum(segment) ? isHere : !isHere
 }
 
@@ -86,18 +86,18 @@ function isCountedOn({ self }: Chain, segment: Segment): boolean {
  *
  * Such a repair waits for the first lease, because stale metadata may count a replica that has since been given up.
  */
-export function fitRepair(turn: StepContext, state: PartitionState, segment: Segment): void {
-  const { chain } = turn
+export function fitRepair(context: StepContext, state: PartitionState, segment: Segment): void {
+  const { chain } = context
   const known = chain.repairs.get(segment.id)
-  if (known !== undefined) endShown(turn, known)
-  const isOver = segment.state !== 'sealed' || isDone(turn, segment)
+  if (known !== undefined) endShown(context, known)
+  const isOver = segment.state !== 'sealed' || isDone(context, segment)
   if (isOver && chain.repairs.size > 0) chain.repairs.delete(segment.id)
   if (segment.state !== 'sealed' || !chain.isCurrent || !isCountedOn(chain, segment) || isHeld(chain, segment)) return
   const local = chain.segments.get(segment.id)
   const isLacking = local === undefined || local.standing === 'damaged' || local.end < segment.end!
-  if (isLacking) turn.store.checks?.lacks(state.id, segment.id)
+  if (isLacking) context.store.checks?.lacks(state.id, segment.id)
   const sources = (segment.complete ?? []).filter(nodeId => nodeId !== chain.self.nodeId)
-  if (sources.length > 0) onRepair(turn, { type: 'repair', partition: state.id, segment: segment.id, sources })
+  if (sources.length > 0) onRepair(context, { type: 'repair', partition: state.id, segment: segment.id, sources })
 }
 
 function isHeld({ segments }: Chain, { id }: Segment): boolean {
@@ -105,16 +105,16 @@ function isHeld({ segments }: Chain, { id }: Segment): boolean {
   return local !== undefined && local.sealedEnd !== null && local.standing === 'clean'
 }
 
-function goOn(turn: StepContext, repair: Repair, segment: Segment): void {
+function goOn(context: StepContext, repair: Repair, segment: Segment): void {
   if (!hasChecksum(segment)) {
-    tellChecksum(turn, repair, segment)
+    tellChecksum(context, repair, segment)
     return
   }
-  if (keepsDamaged(turn, segment)) return
-  const local = usableReplica(turn, segment)
-  if (local === null || local.end < segment.end!) readNext(turn, repair, local?.end ?? segment.base)
-  else if (local.isSealDurable) tell(turn, repair)
-  else if (local.sealedEnd === null && local.durableEnd >= segment.end!) finishCopy(turn, repair, local, segment)
+  if (keepsDamaged(context, segment)) return
+  const local = usableReplica(context, segment)
+  if (local === null || local.end < segment.end!) readNext(context, repair, local?.end ?? segment.base)
+  else if (local.isSealDurable) tell(context, repair)
+  else if (local.sealedEnd === null && local.durableEnd >= segment.end!) finishCopy(context, repair, local, segment)
 }
 
 /**
@@ -133,37 +133,37 @@ function keepsDamaged({ chain, store }: StepContext, { id }: Segment): boolean {
 }
 
 /** Proposes the checksum of a segment whose metadata lacks one. This node has one of its complete replicas. */
-function tellChecksum(turn: StepContext, repair: Repair, { id, end }: Segment): void {
-  const facts = turn.store.summary(id, end as Offset)
+function tellChecksum(context: StepContext, repair: Repair, { id, end }: Segment): void {
+  const facts = context.store.summary(id, end as Offset)
   if (facts === later || repair.proposal !== null) return
   const { partition } = repair
-  if (facts === null) turn.chain.repairs.delete(id)
-  else repair.proposal = propose(turn, { do: 'setChecksum', partition, segment: id, checksum: facts.checksum })
+  if (facts === null) context.chain.repairs.delete(id)
+  else repair.proposal = propose(context, { do: 'setChecksum', partition, segment: id, checksum: facts.checksum })
 }
 
 /** Returns the local replica if the repair can continue from it, or null if copying must start from the base. */
-function usableReplica(turn: StepContext, segment: Segment): LocalSegment | null {
-  const local = turn.chain.segments.get(segment.id)
+function usableReplica(context: StepContext, segment: Segment): LocalSegment | null {
+  const local = context.chain.segments.get(segment.id)
   if (local === undefined || local.standing === 'damaged') return null
   local.isClosed = true
-  if (local.sealedEnd === null && local.end > segment.end!) truncate(turn, local, segment.end!)
+  if (local.sealedEnd === null && local.end > segment.end!) truncate(context, local, segment.end!)
   return local
 }
 
 /** Creates an empty replica. A damaged one is dropped only now, when there is data to replace it. */
 function newReplica(
-  turn: StepContext,
+  context: StepContext,
   { partition }: Repair,
   segment: Segment,
   producers: LocalSegment['producersAtBase'],
 ): LocalSegment {
-  const damaged = turn.chain.segments.get(segment.id)
-  if (damaged !== undefined) dropReplica(turn, damaged)
-  const local = openLocal(turn, partition, segment.id, segment.base, segment.writeEpoch, producers)
+  const damaged = context.chain.segments.get(segment.id)
+  if (damaged !== undefined) dropReplica(context, damaged)
+  const local = openLocal(context, partition, segment.id, segment.base, segment.writeEpoch, producers)
   local.isClosed = true
   // An earlier replica here may have been fenced, so fence this one too. After a crash it must not accept a writer that
   // does not know that the segment has ended.
-  raiseFence(turn, local, stateOf(turn.chain, partition).record?.nextEpoch ?? segment.writeEpoch, null)
+  raiseFence(context, local, stateOf(context.chain, partition).record?.nextEpoch ?? segment.writeEpoch, null)
   return local
 }
 
@@ -171,42 +171,42 @@ function newReplica(
  * Requests the next piece from a source. If the store has no capacity for it, nothing is requested, and the next tick
  * checks again.
  */
-function readNext(turn: StepContext, repair: Repair, from: Offset): void {
-  const { chain, store } = turn
+function readNext(context: StepContext, repair: Repair, from: Offset): void {
+  const { chain, store } = context
   const source = repair.sources[repair.source % Math.max(1, repair.sources.length)]
   if (source === undefined || repair.isReading || chain.pacedMs < repair.nextMs) return
   const bytesMax = chain.settings.appendBytesMax
   if (!store.hasRoom(repair.partition, bytesMax)) return
   repair.isReading = true
   repair.askedMs = chain.pacedMs
-  send(turn, source, 'data', { type: 'read', segment: repair.segment, epoch: null, from, bytesMax })
+  send(context, source, 'data', { type: 'read', segment: repair.segment, epoch: null, from, bytesMax })
 }
 
-export function onCopyRead(turn: StepContext, message: MessageOf<'readReply'>): void {
-  const { chain } = turn
+export function onCopyRead(context: StepContext, message: MessageOf<'readReply'>): void {
+  const { chain } = context
   const repair = chain.repairs.get(message.segment)
   const segment = repair && segmentRecord(chain, repair.partition, message.segment)
   if (repair === undefined || segment === undefined || segment.end === null || message.epoch !== null) return
-  if (keepsDamaged(turn, segment)) return
-  const usable = usableReplica(turn, segment)
+  if (keepsDamaged(context, segment)) return
+  const usable = usableReplica(context, segment)
   if (message.from !== (usable?.end ?? segment.base) || message.from >= segment.end) return
   repair.isReading = false
   const batches = message.batches.filter(batch => batch.end <= segment.end!)
   if (batches[0]?.base !== message.from) {
-    askAnother(turn, repair)
+    askAnother(context, repair)
     return
   }
   const bytes = batches.reduce((sum, batch) => sum + batch.bytes, 0)
   // Check the capacity again: a batch may be larger than requested, and other writes may have used the space meanwhile.
-  if (!turn.store.hasRoom(repair.partition, bytes)) {
+  if (!context.store.hasRoom(repair.partition, bytes)) {
     repair.nextMs = chain.pacedMs + chain.settings.resendMs
     return
   }
-  const local = usable ?? newReplica(turn, repair, segment, message.producers)
-  learnProducers(turn, local, message.producers)
-  takeBatches(turn, local, batches, 'copy')
+  const local = usable ?? newReplica(context, repair, segment, message.producers)
+  learnProducers(context, local, message.producers)
+  takeBatches(context, local, batches, 'copy')
   repair.nextMs = chain.pacedMs + Math.floor((bytes * 1000) / chain.settings.repairBytesPerSecond)
-  if (local.end < segment.end) readNext(turn, repair, local.end)
+  if (local.end < segment.end) readNext(context, repair, local.end)
 }
 
 /** Switches to the next source after a delay. An immediate retry would spin among sources that have nothing. */
@@ -217,49 +217,49 @@ function askAnother({ chain }: StepContext, repair: Repair): void {
 }
 
 /** Called when copied batches are durable. Once all are, it verifies the replica against the metadata and seals it. */
-export function onCopied(turn: StepContext, local: LocalSegment): void {
-  const repair = turn.chain.repairs.get(local.id)
-  const segment = repair && segmentRecord(turn.chain, repair.partition, local.id)
+export function onCopied(context: StepContext, local: LocalSegment): void {
+  const repair = context.chain.repairs.get(local.id)
+  const segment = repair && segmentRecord(context.chain, repair.partition, local.id)
   if (repair === undefined || segment === undefined || segment.end === null) return
-  if (local.sealedEnd === null && local.durableEnd >= segment.end) finishCopy(turn, repair, local, segment)
+  if (local.sealedEnd === null && local.durableEnd >= segment.end) finishCopy(context, repair, local, segment)
 }
 
-function finishCopy(turn: StepContext, repair: Repair, local: LocalSegment, segment: Segment): void {
+function finishCopy(context: StepContext, repair: Repair, local: LocalSegment, segment: Segment): void {
   // Either the source or this disk has bad data, so start over with another source.
-  if (verifyAndSeal(turn, local, segment) === 'damaged') askAnother(turn, repair)
+  if (verifyAndSeal(context, local, segment) === 'damaged') askAnother(context, repair)
 }
 
 /** Resumes a repair once the store has loaded the data needed to verify the replica. */
-export function resumeRepair(turn: StepContext, id: SegmentId): void {
-  const repair = turn.chain.repairs.get(id)
-  const segment = repair && segmentRecord(turn.chain, repair.partition, id)
-  if (repair?.proposal === null && segment?.state === 'sealed') goOn(turn, repair, segment)
+export function resumeRepair(context: StepContext, id: SegmentId): void {
+  const repair = context.chain.repairs.get(id)
+  const segment = repair && segmentRecord(context.chain, repair.partition, id)
+  if (repair?.proposal === null && segment?.state === 'sealed') goOn(context, repair, segment)
 }
 
 /** Called when the verified replica's seal is durable, so that it can be reported as complete. */
-export function onSealDurable(turn: StepContext, local: LocalSegment): void {
-  const repair = turn.chain.repairs.get(local.id)
-  if (repair !== undefined) tell(turn, repair)
+export function onSealDurable(context: StepContext, local: LocalSegment): void {
+  const repair = context.chain.repairs.get(local.id)
+  if (repair !== undefined) tell(context, repair)
 }
 
-function tell(turn: StepContext, repair: Repair): void {
+function tell(context: StepContext, repair: Repair): void {
   if (repair.proposal !== null) return
   const { partition, segment } = repair
-  const local = turn.chain.segments.get(segment)
+  const local = context.chain.segments.get(segment)
   const wasSealedAtStart = local?.openedBy === 0 && local.atStart === null
   // The store does not allow it yet; the next tick tries again.
-  if (turn.store.checks?.mayCount(segment, wasSealedAtStart) === false) return
-  repair.proposal = propose(turn, { do: 'addReplica', partition, segment, replica: turn.chain.self })
+  if (context.store.checks?.mayCount(segment, wasSealedAtStart) === false) return
+  repair.proposal = propose(context, { do: 'addReplica', partition, segment, replica: context.chain.self })
 }
 
 /**
  * The outcome may arrive before the metadata that shows it. The repair stays active until then, so that the replica is
  * not dropped as surplus.
  */
-export function onRepairOutcome(turn: StepContext, repair: Repair, outcome: ProposalOutcome): void {
+export function onRepairOutcome(context: StepContext, repair: Repair, outcome: ProposalOutcome): void {
   if (outcome.kind === 'unknown') return
   repair.shownAt = outcome.kind === 'done' ? outcome.value : 0
-  endShown(turn, repair)
+  endShown(context, repair)
 }
 
 function endShown({ chain }: StepContext, { partition, segment, shownAt }: Repair): void {
@@ -267,14 +267,14 @@ function endShown({ chain }: StepContext, { partition, segment, shownAt }: Repai
   if (shownAt !== null && version >= shownAt) chain.repairs.delete(segment)
 }
 
-export function watchRepair(turn: StepContext, repair: Repair): void {
-  const { chain } = turn
+export function watchRepair(context: StepContext, repair: Repair): void {
+  const { chain } = context
   if (repair.shownAt !== null) {
-    endShown(turn, repair)
+    endShown(context, repair)
     return
   }
   if (repair.proposal !== null) {
-    proposeAgain(turn, repair.proposal)
+    proposeAgain(context, repair.proposal)
     return
   }
   const segment = segmentRecord(chain, repair.partition, repair.segment)
@@ -283,6 +283,6 @@ export function watchRepair(turn: StepContext, repair: Repair): void {
     return
   }
   const { resendMs } = chain.settings
-  if (repair.isReading && isDue(chain, repair.askedMs, resendMs)) askAnother(turn, repair)
-  goOn(turn, repair, segment)
+  if (repair.isReading && isDue(chain, repair.askedMs, resendMs)) askAnother(context, repair)
+  goOn(context, repair, segment)
 }

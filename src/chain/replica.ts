@@ -35,7 +35,7 @@ import { later } from './store.ts'
 
 /** Creates an empty local replica. */
 export function openLocal(
-  turn: StepContext,
+  context: StepContext,
   partition: PartitionId,
   id: SegmentId,
   base: Offset,
@@ -43,9 +43,9 @@ export function openLocal(
   producers: readonly ProducerState[] | null,
   isCache = false,
 ): LocalSegment {
-  const { chain } = turn
+  const { chain } = context
   const opened = { kind: 'open', partition, segment: id, base, epoch, producers } as const
-  const openedBy = write(turn, isCache ? { ...opened, isCache } : opened)
+  const openedBy = write(context, isCache ? { ...opened, isCache } : opened)
   const local: LocalSegment = {
     partition,
     id,
@@ -157,19 +157,19 @@ const isUnclear = (chain: Chain, { found, isClosed, partition, id }: LocalSegmen
 
 // ── appends from the writer
 
-export function onAppend(turn: StepContext, from: Peer, message: MessageOf<'append'>): void {
-  const local = turn.chain.segments.get(message.segment) ?? openForWriter(turn, from, message)
-  if (local === null || isUnclear(turn.chain, local) || !isItsWriter(turn, local, from, message)) return
-  learnProducers(turn, local, message.producers)
+export function onAppend(context: StepContext, from: Peer, message: MessageOf<'append'>): void {
+  const local = context.chain.segments.get(message.segment) ?? openForWriter(context, from, message)
+  if (local === null || isUnclear(context.chain, local) || !isItsWriter(context, local, from, message)) return
+  learnProducers(context, local, message.producers)
   const before = readableEnd(local)
-  const batches = withinRoom(turn, local, message.batches)
-  const taken = takeBatches(turn, local, batches, 'append')
+  const batches = withinRoom(context, local, message.batches)
+  const taken = takeBatches(context, local, batches, 'append')
   if (taken === 'different') return
-  noteCommit(turn.chain, local, message.commit)
-  tellReadable(turn, local, before)
-  if (taken === 'gap') sendGap(turn, local, from.nodeId)
-  else if (taken === 'held' && (batches.length > 0 || message.batches.length === 0)) sendAck(turn, local)
-  else if (typeof taken === 'object') postpone(turn, from, { ...message, batches: taken.rest })
+  noteCommit(context.chain, local, message.commit)
+  tellReadable(context, local, before)
+  if (taken === 'gap') sendGap(context, local, from.nodeId)
+  else if (taken === 'held' && (batches.length > 0 || message.batches.length === 0)) sendAck(context, local)
+  else if (typeof taken === 'object') postpone(context, from, { ...message, batches: taken.rest })
 }
 
 /**
@@ -188,31 +188,31 @@ function withinRoom({ store }: StepContext, local: LocalSegment, batches: readon
   return isTaken ? batches : batches.slice(0, heldCount)
 }
 
-function openForWriter(turn: StepContext, from: Peer, message: MessageOf<'append'>): LocalSegment | null {
+function openForWriter(context: StepContext, from: Peer, message: MessageOf<'append'>): LocalSegment | null {
   const { partition, segment, segmentBase, epoch, batches, producers } = message
-  const { chain } = turn
+  const { chain } = context
   const absence = absenceOf(chain, partition, segment, epoch)
-  if (absence.kind === 'over') sendFenced(turn, from.nodeId, message, absence.epoch)
-  if (absence.kind === 'unfit') sendUnfit(turn, from.nodeId, message, absence.reason)
+  if (absence.kind === 'over') sendFenced(context, from.nodeId, message, absence.epoch)
+  if (absence.kind === 'unfit') sendUnfit(context, from.nodeId, message, absence.reason)
   if (absence.kind !== 'new') return null
   const known = segmentRecord(chain, partition, segment)
   if (known !== undefined && (known.writeEpoch !== epoch || known.base !== segmentBase)) return null
   if (known !== undefined && known.writer !== from.nodeId) return null
   if (batches.length > 0 && batches[0]!.base !== segmentBase) {
-    send(turn, from.nodeId, 'data', { type: 'gap', segment, epoch, end: segmentBase })
+    send(context, from.nodeId, 'data', { type: 'gap', segment, epoch, end: segmentBase })
     return null
   }
-  return openLocal(turn, partition, segment, segmentBase, epoch, producers)
+  return openLocal(context, partition, segment, segmentBase, epoch, producers)
 }
 
 /**
  * Checks that an append comes from the segment's writer and may be accepted. If not, it sends the refusal where one is
  * due.
  */
-function isItsWriter(turn: StepContext, local: LocalSegment, from: Peer, message: MessageOf<'append'>): boolean {
+function isItsWriter(context: StepContext, local: LocalSegment, from: Peer, message: MessageOf<'append'>): boolean {
   // R1: a replica accepts no append with an epoch below its fence.
   if (message.epoch < local.fenceEpoch) {
-    sendFenced(turn, from.nodeId, message, local.fenceEpoch)
+    sendFenced(context, from.nodeId, message, local.fenceEpoch)
     return false
   }
   // A segment has only one write epoch and one writer, so an append with any other epoch is invalid, even one above the
@@ -220,13 +220,13 @@ function isItsWriter(turn: StepContext, local: LocalSegment, from: Peer, message
   if (local.epoch !== message.epoch || message.segmentBase !== local.base) return false
   if ((local.writer ?? from.nodeId) !== from.nodeId) return false
   if (local.standing !== 'clean') {
-    sendUnfit(turn, from.nodeId, message, local.standing)
+    sendUnfit(context, from.nodeId, message, local.standing)
     return false
   }
   local.writer = from.nodeId
   const lastEnd = message.batches.at(-1)?.end ?? local.base
   if (local.isClosed && lastEnd > local.end) {
-    sendFenced(turn, from.nodeId, message, epochBeyond(turn.chain, local))
+    sendFenced(context, from.nodeId, message, epochBeyond(context.chain, local))
     return false
   }
   return true
@@ -241,7 +241,7 @@ const epochBeyond = (chain: Chain, local: LocalSegment) =>
  * created.
  */
 export function learnProducers(
-  turn: StepContext,
+  context: StepContext,
   local: LocalSegment,
   producers: readonly ProducerState[] | null,
 ): void {
@@ -249,7 +249,7 @@ export function learnProducers(
   local.producersAtBase = producers
   if (local.end === local.base) local.producers = tableOf(producers)
   const { partition, id, base, epoch } = local
-  write(turn, { kind: 'open', partition, segment: id, base, epoch, producers })
+  write(context, { kind: 'open', partition, segment: id, base, epoch, producers })
 }
 
 /**
@@ -260,7 +260,7 @@ type Taken = 'written' | 'held' | 'gap' | 'different' | { readonly rest: readonl
 
 /** R2: writes only batches that begin at the replica's end, and compares those that the replica already has. */
 export function takeBatches(
-  turn: StepContext,
+  context: StepContext,
   local: LocalSegment,
   batches: readonly Batch[],
   kind: 'append' | 'recovery' | 'copy',
@@ -268,15 +268,15 @@ export function takeBatches(
   let taken: Taken = 'held'
   for (const [i, batch] of batches.entries()) {
     if (batch.base === local.end) {
-      takeBatch(turn, local, batch, kind)
+      takeBatch(context, local, batch, kind)
       taken = 'written'
     } else if (batch.base > local.end) {
       return 'gap'
     } else {
-      const isHeld = holds(turn, local, batch)
+      const isHeld = holds(context, local, batch)
       if (isHeld === later) return { rest: batches.slice(i) }
       if (!isHeld) {
-        halt(turn, `segment ${local.id} has other bytes at offset ${batch.base} than it is sent`)
+        halt(context, `segment ${local.id} has other bytes at offset ${batch.base} than it is sent`)
         return 'different'
       }
     }
@@ -285,23 +285,23 @@ export function takeBatches(
 }
 
 export function takeBatch(
-  turn: StepContext,
+  context: StepContext,
   local: LocalSegment,
   batch: Batch,
   kind: 'append' | 'recovery' | 'copy',
 ): void {
-  const { chain } = turn
+  const { chain } = context
   noteProducer(chain, local, batch)
   local.end = batch.end
-  const number = write(turn, { kind: 'batch', segment: local.id, batch })
+  const number = write(context, { kind: 'batch', segment: local.id, batch })
   // A cache copy acknowledges nothing, so nothing waits for its writes.
   if (local.isCache) return
   chain.pending.push({ write: number, kind, segment: local.id, end: batch.end })
   if (!local.isClosed && local.writer !== chain.self.nodeId) chain.behind.add(local.id)
 }
 
-function holds(turn: StepContext, local: LocalSegment, batch: Batch): boolean | typeof later {
-  const read = writtenNow(turn, local, batch.base) ?? turn.store.read(local.id, batch.base, 1)
+function holds(context: StepContext, local: LocalSegment, batch: Batch): boolean | typeof later {
+  const read = writtenNow(context, local, batch.base) ?? context.store.read(local.id, batch.base, 1)
   if (read === later) return later
   const held = read[0]
   return batch.end <= local.end && held?.base === batch.base && held.end === batch.end && held.crc === batch.crc
@@ -335,18 +335,18 @@ export const sequenced = (batch: Omit<Batch, 'payload' | 'crc' | 'bytes' | 'maxT
 
 // ── the commit offset
 
-export function onCommits(turn: StepContext, from: Peer, { commits }: MessageOf<'commits'>): void {
+export function onCommits(context: StepContext, from: Peer, { commits }: MessageOf<'commits'>): void {
   for (const { segment, epoch, commit } of commits) {
-    const local = turn.chain.segments.get(segment)
+    const local = context.chain.segments.get(segment)
     if (local === undefined || local.epoch !== epoch || local.writer !== from.nodeId) continue
-    learnCommit(turn, local, commit)
+    learnCommit(context, local, commit)
   }
 }
 
-export function learnCommit(turn: StepContext, local: LocalSegment, commit: Offset): void {
+export function learnCommit(context: StepContext, local: LocalSegment, commit: Offset): void {
   const before = readableEnd(local)
-  noteCommit(turn.chain, local, commit)
-  tellReadable(turn, local, before)
+  noteCommit(context.chain, local, commit)
+  tellReadable(context, local, before)
 }
 
 /** Raises the replica's commit offset without notifying consumers. */
@@ -365,54 +365,54 @@ export function readableEnd(local: LocalSegment): Offset {
   return Math.min(local.end, local.commit) as Offset
 }
 
-function tellReadable(turn: StepContext, local: LocalSegment, before: Offset): void {
+function tellReadable(context: StepContext, local: LocalSegment, before: Offset): void {
   const highWatermark = readableEnd(local)
-  if (highWatermark > before) turn.effects.push({ do: 'readable', partition: local.partition, highWatermark })
+  if (highWatermark > before) context.effects.push({ do: 'readable', partition: local.partition, highWatermark })
 }
 
 /**
  * Repeats the acknowledgement of each replica that has records above its known commit offset. That prompts the writer
  * to send the commit offset.
  */
-export function remindWriters(turn: StepContext): void {
-  const { chain } = turn
+export function remindWriters(context: StepContext): void {
+  const { chain } = context
   for (const id of chain.behind) {
     const local = chain.segments.get(id)
     if (local === undefined || local.isClosed) chain.behind.delete(id)
     else if (local.writer !== null && local.writer !== chain.self.nodeId && local.epoch >= local.fenceEpoch)
-      sendAck(turn, local)
+      sendAck(context, local)
   }
 }
 
 // ── the recoverer
 
 /** R3: the fence is journaled after all appends that were accepted before it. No lower epoch is accepted afterwards. */
-export function onFence(turn: StepContext, from: Peer, message: MessageOf<'fence'>): void {
-  const { chain } = turn
+export function onFence(context: StepContext, from: Peer, message: MessageOf<'fence'>): void {
+  const { chain } = context
   const { segment, epoch } = message
-  const local = chain.segments.get(segment) ?? openForFence(turn, from, message)
+  const local = chain.segments.get(segment) ?? openForFence(context, from, message)
   if (local === null || isUnclear(chain, local) || local.base !== message.segmentBase) return
   if (local.isCache) {
-    sendUnfitReply(turn, from.nodeId, message, 'stranger')
+    sendUnfitReply(context, from.nodeId, message, 'stranger')
     return
   }
   if (isSealedInEarlierGeneration(chain, local)) {
-    sendFenceReply(turn, local, from.nodeId, epoch, local.end)
+    sendFenceReply(context, local, from.nodeId, epoch, local.end)
     return
   }
   if (epoch < local.fenceEpoch) {
-    sendFenced(turn, from.nodeId, message, local.fenceEpoch)
+    sendFenced(context, from.nodeId, message, local.fenceEpoch)
     return
   }
   if (local.isClosed) {
-    sendFenced(turn, from.nodeId, message, epochBeyond(chain, local))
+    sendFenced(context, from.nodeId, message, epochBeyond(chain, local))
     return
   }
   if (epoch > local.fenceEpoch || !isAnswered(chain, local, from.nodeId)) {
-    raiseFence(turn, local, epoch, from.nodeId)
+    raiseFence(context, local, epoch, from.nodeId)
     return
   }
-  if (local.durableFence === epoch) sendFenceReply(turn, local, from.nodeId, epoch, local.syncedEnd)
+  if (local.durableFence === epoch) sendFenceReply(context, local, from.nodeId, epoch, local.syncedEnd)
 }
 
 /**
@@ -434,70 +434,70 @@ function isAnswered({ pending }: Chain, { id, fenceEpoch, durableFence }: LocalS
   )
 }
 
-function openForFence(turn: StepContext, from: Peer, message: MessageOf<'fence'>): LocalSegment | null {
+function openForFence(context: StepContext, from: Peer, message: MessageOf<'fence'>): LocalSegment | null {
   const { partition, segment, segmentBase, epoch } = message
-  const absence = absenceOf(turn.chain, partition, segment, epoch)
-  if (absence.kind === 'over') sendFenced(turn, from.nodeId, message, absence.epoch)
-  if (absence.kind === 'unfit') sendUnfitReply(turn, from.nodeId, message, absence.reason)
-  return absence.kind === 'new' ? openLocal(turn, partition, segment, segmentBase, 0, null) : null
+  const absence = absenceOf(context.chain, partition, segment, epoch)
+  if (absence.kind === 'over') sendFenced(context, from.nodeId, message, absence.epoch)
+  if (absence.kind === 'unfit') sendUnfitReply(context, from.nodeId, message, absence.reason)
+  return absence.kind === 'new' ? openLocal(context, partition, segment, segmentBase, 0, null) : null
 }
 
 /** Journals a fence at `epoch`. `to` gets a reply once it is durable; null means no reply. */
-export function raiseFence(turn: StepContext, local: LocalSegment, epoch: number, to: NodeId | null): void {
+export function raiseFence(context: StepContext, local: LocalSegment, epoch: number, to: NodeId | null): void {
   local.fenceEpoch = epoch
-  const number = write(turn, { kind: 'fence', segment: local.id, epoch })
-  turn.chain.pending.push({ write: number, kind: 'fence', segment: local.id, to, epoch, end: local.end })
+  const number = write(context, { kind: 'fence', segment: local.id, epoch })
+  context.chain.pending.push({ write: number, kind: 'fence', segment: local.id, to, epoch, end: local.end })
 }
 
 /** R4: only the newest recoverer may append to a fenced replica. */
-export function onRecoveryAppend(turn: StepContext, from: Peer, message: MessageOf<'recoveryAppend'>): void {
-  const { chain } = turn
+export function onRecoveryAppend(context: StepContext, from: Peer, message: MessageOf<'recoveryAppend'>): void {
+  const { chain } = context
   const { segment, segmentBase, epoch, batches, producers } = message
-  const local = chain.segments.get(segment) ?? openForRecovery(turn, from, message)
+  const local = chain.segments.get(segment) ?? openForRecovery(context, from, message)
   if (local === null || isUnclear(chain, local) || local.base !== segmentBase) return
   if (local.isCache || isSealedInEarlierGeneration(chain, local)) {
-    sendUnfit(turn, from.nodeId, message, 'stranger')
+    sendUnfit(context, from.nodeId, message, 'stranger')
     return
   }
   const isOldRecovery = epoch < local.fenceEpoch
   if (isOldRecovery) {
-    sendFenced(turn, from.nodeId, message, local.fenceEpoch)
+    sendFenced(context, from.nodeId, message, local.fenceEpoch)
     return
   }
   if (local.standing !== 'clean') {
-    sendUnfit(turn, from.nodeId, message, local.standing)
+    sendUnfit(context, from.nodeId, message, local.standing)
     return
   }
   const lastEnd = batches.at(-1)?.end ?? segmentBase
   if (local.isClosed && lastEnd > local.end) {
-    sendFenced(turn, from.nodeId, message, epochBeyond(chain, local))
+    sendFenced(context, from.nodeId, message, epochBeyond(chain, local))
     return
   }
-  if (epoch > local.fenceEpoch) raiseFence(turn, local, epoch, null)
+  if (epoch > local.fenceEpoch) raiseFence(context, local, epoch, null)
   local.recoverer = from.nodeId
   local.recoveryEpoch = epoch
-  learnProducers(turn, local, producers)
-  const taken = takeBatches(turn, local, batches, 'recovery')
-  if (taken !== 'different') learnCommit(turn, local, message.commit)
-  if (taken === 'gap') sendRecoveryAck(turn, local, true)
-  else if (taken === 'held') sendRecoveryAck(turn, local, false)
-  else if (typeof taken === 'object') postpone(turn, from, { ...message, batches: taken.rest })
+  learnProducers(context, local, producers)
+  const taken = takeBatches(context, local, batches, 'recovery')
+  if (taken !== 'different') learnCommit(context, local, message.commit)
+  if (taken === 'gap') sendRecoveryAck(context, local, true)
+  else if (taken === 'held') sendRecoveryAck(context, local, false)
+  else if (typeof taken === 'object') postpone(context, from, { ...message, batches: taken.rest })
 }
 
 /**
  * Creates a replica for a recovery append. A spare is not yet a replica of the segment, so it must receive all of it
  * from the base.
  */
-function openForRecovery(turn: StepContext, from: Peer, message: MessageOf<'recoveryAppend'>): LocalSegment | null {
+function openForRecovery(context: StepContext, from: Peer, message: MessageOf<'recoveryAppend'>): LocalSegment | null {
   const { partition, segment, segmentBase, epoch, batches, producers } = message
-  const absence = absenceOf(turn.chain, partition, segment, epoch)
-  if (absence.kind === 'over') sendFenced(turn, from.nodeId, message, absence.epoch)
+  const absence = absenceOf(context.chain, partition, segment, epoch)
+  if (absence.kind === 'over') sendFenced(context, from.nodeId, message, absence.epoch)
   if (absence.kind === 'over' || absence.kind === 'unclear') return null
   if (batches.length > 0 && batches[0]!.base !== segmentBase) {
-    send(turn, from.nodeId, 'control', { type: 'recoveryAck', segment, epoch, end: segmentBase, isGap: true })
+    send(context, from.nodeId, 'control', { type: 'recoveryAck', segment, epoch, end: segmentBase, isGap: true })
     return null
   }
-  return openLocal(turn, partition, segment, segmentBase, 0, producers)
+  return openLocal(context, partition, segment, segmentBase, 0, producers)
 }
 
 // ── durable writes
@@ -506,8 +506,8 @@ function openForRecovery(turn: StepContext, from: Peer, message: MessageOf<'reco
  * Called when the journal is durable up to `write`. Sends the acknowledgements and fence replies that waited for that.
  * Returns the completed writes, for the caller to handle seals, drops and repairs.
  */
-export function onDurable(turn: StepContext, write: number): readonly PendingWrite[] {
-  const { chain } = turn
+export function onDurable(context: StepContext, write: number): readonly PendingWrite[] {
+  const { chain } = context
   // Ignore a completion that is older than the last one, or that belongs to an earlier incarnation.
   const isNews = write > chain.durableWrite && write < chain.nextWrite
   if (!isNews) return none
@@ -529,9 +529,9 @@ export function onDurable(turn: StepContext, write: number): readonly PendingWri
     // Acks are cumulative, so only the last one is sent.
     if (each.kind === 'append') {
       const isKnown = each.end <= local.earlyEnd && local.writer !== chain.self.nodeId
-      if (each.end === local.syncedEnd && !isKnown) sendAck(turn, local)
-    } else if (each.kind === 'recovery' && each.end === local.syncedEnd) sendRecoveryAck(turn, local, false)
-    else if (each.kind === 'fence' && each.to !== null) sendFenceReply(turn, local, each.to, each.epoch, each.end)
+      if (each.end === local.syncedEnd && !isKnown) sendAck(context, local)
+    } else if (each.kind === 'recovery' && each.end === local.syncedEnd) sendRecoveryAck(context, local, false)
+    else if (each.kind === 'fence' && each.to !== null) sendFenceReply(context, local, each.to, each.epoch, each.end)
   }
   return done
 }
@@ -556,34 +556,34 @@ function takeDone(chain: Chain, write: number): readonly PendingWrite[] {
  * Acknowledges batches that were written, or even synced, ahead of earlier writes. With `flush: relaxed` a batch is
  * acknowledged before its sync. After an unclean shutdown such a replica therefore reports itself as dirty (R8).
  */
-export function onWrittenEarly(turn: StepContext, segment: SegmentId, end: Offset, isSynced: boolean): void {
-  const local = turn.chain.segments.get(segment)
+export function onWrittenEarly(context: StepContext, segment: SegmentId, end: Offset, isSynced: boolean): void {
+  const local = context.chain.segments.get(segment)
   if (local === undefined || local.isClosed || end <= local.durableEnd || end > local.end) return
-  const known = isSynced ? null : segmentRecord(turn.chain, local.partition, segment)
+  const known = isSynced ? null : segmentRecord(context.chain, local.partition, segment)
   if (known === undefined || (known !== null && !mayAckUnsynced(known))) return
   local.durableEnd = end
   local.earlyEnd = end
   if (isSynced) local.syncedEnd = end
-  sendAck(turn, local)
+  sendAck(context, local)
 }
 
-function sendAck(turn: StepContext, local: LocalSegment): void {
+function sendAck(context: StepContext, local: LocalSegment): void {
   if (local.writer === null) return
   const { id, epoch, durableEnd } = local
-  send(turn, local.writer, 'data', { type: 'ack', segment: id, epoch, end: durableEnd })
+  send(context, local.writer, 'data', { type: 'ack', segment: id, epoch, end: durableEnd })
 }
 
-function sendRecoveryAck(turn: StepContext, local: LocalSegment, isGap: boolean): void {
+function sendRecoveryAck(context: StepContext, local: LocalSegment, isGap: boolean): void {
   const { id, recoverer, recoveryEpoch, syncedEnd, end, durableFence } = local
   if (recoverer === null || recoveryEpoch > durableFence) return
   const reached = isGap ? end : syncedEnd
-  send(turn, recoverer, 'control', { type: 'recoveryAck', segment: id, epoch: recoveryEpoch, end: reached, isGap })
+  send(context, recoverer, 'control', { type: 'recoveryAck', segment: id, epoch: recoveryEpoch, end: reached, isGap })
 }
 
-function sendFenceReply(turn: StepContext, local: LocalSegment, to: NodeId, epoch: number, end: Offset): void {
+function sendFenceReply(context: StepContext, local: LocalSegment, to: NodeId, epoch: number, end: Offset): void {
   const { id, commit } = local
   const standing: ReplicaCondition = local.standing
-  send(turn, to, 'control', { type: 'fenceReply', segment: id, epoch, standing, end, commit })
+  send(context, to, 'control', { type: 'fenceReply', segment: id, epoch, standing, end, commit })
 }
 
 // ── refusals
@@ -593,19 +593,19 @@ interface Asked {
   readonly epoch: number
 }
 
-function sendFenced(turn: StepContext, to: NodeId, { segment, epoch }: Asked, fenceEpoch: number): void {
-  send(turn, to, 'control', { type: 'fenced', segment, epoch, fenceEpoch })
+function sendFenced(context: StepContext, to: NodeId, { segment, epoch }: Asked, fenceEpoch: number): void {
+  send(context, to, 'control', { type: 'fenced', segment, epoch, fenceEpoch })
 }
 
-function sendUnfit(turn: StepContext, to: NodeId, { segment, epoch }: Asked, reason: Unfit): void {
-  send(turn, to, 'control', { type: 'unfit', segment, epoch, reason })
+function sendUnfit(context: StepContext, to: NodeId, { segment, epoch }: Asked, reason: Unfit): void {
+  send(context, to, 'control', { type: 'unfit', segment, epoch, reason })
 }
 
-function sendUnfitReply(turn: StepContext, to: NodeId, fence: MessageOf<'fence'>, standing: Unfit): void {
+function sendUnfitReply(context: StepContext, to: NodeId, fence: MessageOf<'fence'>, standing: Unfit): void {
   const { segment, epoch, segmentBase } = fence
-  send(turn, to, 'control', { type: 'fenceReply', segment, epoch, standing, end: segmentBase, commit: segmentBase })
+  send(context, to, 'control', { type: 'fenceReply', segment, epoch, standing, end: segmentBase, commit: segmentBase })
 }
 
-function sendGap(turn: StepContext, local: LocalSegment, to: NodeId): void {
-  send(turn, to, 'data', { type: 'gap', segment: local.id, epoch: local.epoch, end: local.end })
+function sendGap(context: StepContext, local: LocalSegment, to: NodeId): void {
+  send(context, to, 'data', { type: 'gap', segment: local.id, epoch: local.epoch, end: local.end })
 }

@@ -53,8 +53,8 @@ export function isPerhapsLost(
  * Resumes writing the open segment. Does nothing unless the metadata assigns its only replica to this incarnation and
  * no writer runs yet.
  */
-export function resumeWriting(turn: StepContext, state: PartitionState, record: Partition): void {
-  const { chain } = turn
+export function resumeWriting(context: StepContext, state: PartitionState, record: Partition): void {
+  const { chain } = context
   const { self } = chain
   const open = unsealed(record)
   const isMine = open?.writer === self.nodeId && open.writerIncarnation === self.incarnation
@@ -68,23 +68,23 @@ export function resumeWriting(turn: StepContext, state: PartitionState, record: 
   // generation is about to begin.
   if (local?.sealedEnd != null) return
   if (local?.standing !== 'clean') {
-    recoverFirst(turn, state, open)
+    recoverFirst(context, state, open)
     return
   }
-  const producers = producersHeld(turn, record, open, local)
+  const producers = producersHeld(context, record, open, local)
   // With `later`, `resumeLoaded` tries again once the store has loaded the producer state.
-  if (producers !== later) goOn(turn, state, record, open, local, producers)
+  if (producers !== later) goOn(context, state, record, open, local, producers)
 }
 
 function goOn(
-  turn: StepContext,
+  context: StepContext,
   state: PartitionState,
   record: Partition,
   open: Segment,
   local: LocalSegment,
   producers: readonly ProducerState[] | null,
 ): void {
-  const { chain } = turn
+  const { chain } = context
   const held = { end: local.end, bytes: local.atStart?.bytes ?? 0 }
   const writer = addWriter(chain, state.id, open, isLeaseBound(record, open), held)
   state.writing = open.id
@@ -94,12 +94,12 @@ function goOn(
   local.atStart = null
   noteCommit(chain, local, local.end)
   if (producers === null) {
-    askProducers(turn, writer)
+    askProducers(context, writer)
     return
   }
-  if (local.end === local.base) learnProducers(turn, local, producers)
+  if (local.end === local.base) learnProducers(context, local, producers)
   local.producers = tableOf(producers)
-  startWriting(turn, writer)
+  startWriting(context, writer)
 }
 
 /**
@@ -107,13 +107,13 @@ function goOn(
  * State that is lost counts as empty, so that no producer is refused because of it.
  */
 function producersHeld(
-  turn: StepContext,
+  context: StepContext,
   record: Partition,
   open: Segment,
   { id, base, end, atStart, producersAtBase }: LocalSegment,
 ): readonly ProducerState[] | null | typeof later {
-  if (end === base) return producersAtBase ?? producersBefore(turn, record, open)
-  return atStart?.producers ?? turn.store.producersAtEnd(id, end, turn.chain.wallMs) ?? []
+  if (end === base) return producersAtBase ?? producersBefore(context, record, open)
+  return atStart?.producers ?? context.store.producersAtEnd(id, end, context.chain.wallMs) ?? []
 }
 
 /**
@@ -121,47 +121,47 @@ function producersHeld(
  * the previous segment.
  */
 export function producersBefore(
-  turn: StepContext,
+  context: StepContext,
   record: Partition,
   segment: Segment,
 ): readonly ProducerState[] | null {
   const before = predecessor(record, segment.id)
   if (before === undefined || isGivenUp(before)) return []
-  const local = turn.chain.segments.get(before.id)
-  const known = local === undefined ? null : producersAtEnd(turn, local)
+  const local = context.chain.segments.get(before.id)
+  const known = local === undefined ? null : producersAtEnd(context, local)
   if (known !== null && known !== later) return known
   // The producer state is lost if retention deleted the previous segment. If no replica is left, only tiered storage
   // can still have it.
-  return before.state === 'deleting' || (isReleased(before) && turn.store.producersInArchive === undefined) ? [] : null
+  return before.state === 'deleting' || (isReleased(before) && context.store.producersInStore === undefined) ? [] : null
 }
 
-function recoverFirst(turn: StepContext, { id: partition }: PartitionState, { id: segment }: Segment): void {
-  const { self, unresumed } = turn.chain
+function recoverFirst(context: StepContext, { id: partition }: PartitionState, { id: segment }: Segment): void {
+  const { self, unresumed } = context.chain
   unresumed.set(segment, partition)
   const next = { writer: self.nodeId, writerIncarnation: self.incarnation, replicas: [self], ackQuorum: 1 }
-  onRecover(turn, { type: 'recover', partition, segment, next, spares: [] })
+  onRecover(context, { type: 'recover', partition, segment, next, spares: [] })
 }
 
 /**
  * Restarts recoveries that ended without a result. A proposal can be refused merely because it came too late for the
  * metadata to know whether it was already applied.
  */
-export function watchUnresumed(turn: StepContext): void {
-  const { recoveries, unresumed } = turn.chain
+export function watchUnresumed(context: StepContext): void {
+  const { recoveries, unresumed } = context.chain
   for (const [segment, partition] of unresumed) {
     if (recoveries.has(segment)) continue
     unresumed.delete(segment)
-    resumeAgain(turn, partition)
+    resumeAgain(context, partition)
   }
 }
 
 /** Retries resuming a segment once the store has loaded its producer state. */
-export function resumeLoaded(turn: StepContext, segment: SegmentId): void {
-  const local = turn.chain.segments.get(segment)
-  if (local?.atStart != null) resumeAgain(turn, local.partition)
+export function resumeLoaded(context: StepContext, segment: SegmentId): void {
+  const local = context.chain.segments.get(segment)
+  if (local?.atStart != null) resumeAgain(context, local.partition)
 }
 
-function resumeAgain(turn: StepContext, partition: PartitionId): void {
-  const state = turn.chain.partitions.get(partitionKey(partition))
-  if (state?.record != null) resumeWriting(turn, state, state.record)
+function resumeAgain(context: StepContext, partition: PartitionId): void {
+  const state = context.chain.partitions.get(partitionKey(partition))
+  if (state?.record != null) resumeWriting(context, state, state.record)
 }

@@ -66,15 +66,15 @@ import {
  * for one.
  */
 export function onPlacement(
-  turn: StepContext,
+  context: StepContext,
   writer: Writer,
   { reason, next, isUrgent = false }: Pick<Extract<ChainEvent, { type: 'placement' }>, 'reason' | 'next' | 'isUrgent'>,
 ): void {
   if (writer.phase === 'stopped' || writer.phase === 'frozen') return
-  turn.chain.watched.add(writer.segment)
+  context.chain.watched.add(writer.segment)
   if (next === null) {
-    writer.place ??= { reason, avoid: [], askedMs: turn.chain.pacedMs }
-    refuseForShortness(turn, writer)
+    writer.place ??= { reason, avoid: [], askedMs: context.chain.pacedMs }
+    refuseForShortness(context, writer)
     return
   }
   writer.place = null
@@ -82,27 +82,27 @@ export function onPlacement(
   else {
     // A repeated order does not restart the drain's timers.
     const { startedMs, advancedMs } = (writer.phase === 'draining' && writer.roll) || {
-      startedMs: turn.chain.pacedMs,
-      advancedMs: turn.chain.pacedMs,
+      startedMs: context.chain.pacedMs,
+      advancedMs: context.chain.pacedMs,
     }
     writer.roll = { reason, next, startedMs, advancedMs, isUrgent, end: null, proposal: null }
     if (reason !== 'replica lost' && writer.phase === 'writing') writer.phase = 'draining'
   }
-  resumeRoll(turn, writer)
+  resumeRoll(context, writer)
 }
 
 /**
  * Handles a lack of nodes for the next segment. Refuses the buffered acks=all batches, and also the appended ones if
  * the remaining replicas cannot commit them.
  */
-function refuseForShortness(turn: StepContext, writer: Writer): void {
+function refuseForShortness(context: StepContext, writer: Writer): void {
   for (const produce of writer.buffer.splice(0)) {
     if (produce.acks === 'all') {
-      releaseBufferedBytes(turn.chain, writer, produce.batch.bytes)
+      releaseBufferedBytes(context.chain, writer, produce.batch.bytes)
       refuse(
-        turn,
+        context,
         produce.token,
-        notEnoughReplicasError(turn.chain, writer, produce.token, 'NOT_ENOUGH_REPLICAS'),
+        notEnoughReplicasError(context.chain, writer, produce.token, 'NOT_ENOUGH_REPLICAS'),
         true,
       )
     } else writer.buffer.push(produce)
@@ -112,21 +112,21 @@ function refuseForShortness(turn: StepContext, writer: Writer): void {
   for (const entry of writer.entries) {
     if (entry.acks !== 'all') continue
     refuseEntry(
-      turn,
+      context,
       entry,
-      notEnoughReplicasError(turn.chain, writer, entry.token, 'NOT_ENOUGH_REPLICAS_AFTER_APPEND'),
+      notEnoughReplicasError(context.chain, writer, entry.token, 'NOT_ENOUGH_REPLICAS_AFTER_APPEND'),
     )
   }
 }
 
 function refuseEntry(
-  turn: StepContext,
+  context: StepContext,
   entry: Entry,
   error: 'NOT_ENOUGH_REPLICAS_AFTER_APPEND' | 'NOT_LEADER_OR_FOLLOWER',
 ): void {
-  if (!entry.isAnswered) refuse(turn, entry.token, error, false)
+  if (!entry.isAnswered) refuse(context, entry.token, error, false)
   entry.isAnswered = true
-  for (const retry of entry.retries ?? []) if (!retry.isAnswered) refuse(turn, retry.token, error, false)
+  for (const retry of entry.retries ?? []) if (!retry.isAnswered) refuse(context, retry.token, error, false)
   entry.retries = null
 }
 
@@ -134,12 +134,12 @@ function refuseEntry(
  * Advances a roll as soon as possible. A planned roll freezes when everything is committed or it has waited long
  * enough. A roll that is already frozen keeps its end, and only needed a new placement.
  */
-export function resumeRoll(turn: StepContext, writer: Writer): void {
+export function resumeRoll(context: StepContext, writer: Writer): void {
   const { roll } = writer
   if (roll === null || roll.next === null) return
-  if (writer.phase === 'placing') sealAndOpen(turn, writer, roll, roll.next, roll.end as Offset)
-  else if (!isFrozen(writer) && isDrained(turn.chain, writer, roll))
-    sealAndOpen(turn, writer, roll, roll.next, writer.commit)
+  if (writer.phase === 'placing') sealAndOpen(context, writer, roll, roll.next, roll.end as Offset)
+  else if (!isFrozen(writer) && isDrained(context.chain, writer, roll))
+    sealAndOpen(context, writer, roll, roll.next, writer.commit)
 }
 
 /**
@@ -165,24 +165,24 @@ function isDrained(chain: Chain, writer: Writer, { reason, next, isUrgent, start
   return isDue(chain, startedMs, drainMs) && (isEnough || isDue(chain, advancedMs, stillMsMax))
 }
 
-function sealAndOpen(turn: StepContext, writer: Writer, roll: Roll, next: Placement, end: Offset): void {
+function sealAndOpen(context: StepContext, writer: Writer, roll: Roll, next: Placement, end: Offset): void {
   const { partition, segment, epoch } = writer
   const { reason } = roll
   // With `flush: relaxed`, a sole replica must be synced up to `end` before the seal. After a crash, no other node
   // could supply what it lost.
-  if (hasNoRemoteReplicas(writer) && !writer.isCache && ownReplica(turn.chain, writer).syncedEnd < end) return
+  if (hasNoRemoteReplicas(writer) && !writer.isCache && ownReplica(context.chain, writer).syncedEnd < end) return
   // The store cannot end the segment here. The writer is not frozen yet, so it continues and can seal at a later
   // offset.
-  if (!turn.store.mayEnd(segment, end)) return
-  const facts = factsOf(turn, writer, end)
+  if (!context.store.mayEnd(segment, end)) return
+  const facts = factsOf(context, writer, end)
   if (facts === null) return
-  const holders = writer.storedEnd === null ? writer.replicas.filter(one => isComplete(one, end)) : [turn.chain.self]
+  const holders = writer.storedEnd === null ? writer.replicas.filter(one => isComplete(one, end)) : [context.chain.self]
   const complete = holders.map(({ nodeId }) => nodeId)
   const command: ChainCommand = { do: 'sealAndOpen', partition, segment, epoch, end, ...facts, complete, reason, next }
   writer.phase = 'frozen'
   writer.place = null
-  ownReplica(turn.chain, writer).proposed = { end, checksum: facts.checksum }
-  writer.roll = { ...roll, end, proposal: propose(turn, command) }
+  ownReplica(context.chain, writer).proposed = { end, checksum: facts.checksum }
+  writer.roll = { ...roll, end, proposal: propose(context, command) }
 }
 
 const isComplete = ({ state, durableEnd }: Progress, end: Offset) => state !== 'unfit' && durableEnd >= end
@@ -190,11 +190,11 @@ const isComplete = ({ state, durableEnd }: Progress, end: Offset) => state !== '
 /**
  * Returns the size, maximum timestamp and checksum of the segment up to `end`, or null if they are not available yet.
  */
-function factsOf(turn: StepContext, writer: Writer, end: Offset): SegmentFacts | null {
+function factsOf(context: StepContext, writer: Writer, end: Offset): SegmentFacts | null {
   if (end === writer.base) return { bytes: 0, maxTimestamp: -1, checksum: 0 }
-  const facts = turn.store.summary(writer.segment, end)
+  const facts = context.store.summary(writer.segment, end)
   if (facts === later) return null
-  if (facts === null) halt(turn, `the writer's own copy of segment ${writer.segment} does not reach ${end}`)
+  if (facts === null) halt(context, `the writer's own copy of segment ${writer.segment} does not reach ${end}`)
   return facts
 }
 
@@ -227,10 +227,10 @@ export interface Carried {
  * its own seal opened the next segment: at exactly the proposed end, under the same leader epoch. Otherwise all pending
  * produces fail, and the appended ones may be in the log.
  */
-export function endWriting(turn: StepContext, writer: Writer, record: Partition): Carried | null {
-  const { chain } = turn
-  const carried = isOwnRoll(chain, writer, record) ? carry(turn, writer) : null
-  if (carried === null) stopWriting(turn, writer)
+export function endWriting(context: StepContext, writer: Writer, record: Partition): Carried | null {
+  const { chain } = context
+  const carried = isOwnRoll(chain, writer, record) ? carry(context, writer) : null
+  if (carried === null) stopWriting(context, writer)
   chain.writers.delete(writer.segment)
   chain.unpublished.delete(writer.segment)
   return carried
@@ -247,14 +247,14 @@ function isOwnRoll(chain: Chain, writer: Writer, record: Partition): boolean {
   return isMine && isNext && next.base === end && next.leaderEpoch === writer.leaderEpoch
 }
 
-function carry(turn: StepContext, writer: Writer): Carried | null {
+function carry(context: StepContext, writer: Writer): Carried | null {
   const end = (writer.roll as Roll).end as Offset
   const batches: Batch[] = []
   let from = end
   while (from < writer.next) {
-    const read = turn.store.read(writer.segment, from, turn.chain.settings.appendBytesMax)
+    const read = context.store.read(writer.segment, from, context.chain.settings.appendBytesMax)
     if (read === later || read[0]?.base !== from) {
-      halt(turn, `the writer's own copy of segment ${writer.segment} has no batch at ${from}`)
+      halt(context, `the writer's own copy of segment ${writer.segment} has no batch at ${from}`)
       return null
     }
     batches.push(...read)
@@ -262,7 +262,7 @@ function carry(turn: StepContext, writer: Writer): Carried | null {
   }
   const entries = writer.entries.slice(writer.committed)
   invariant(batches.length === entries.length, 'a writer knows every batch that is not committed')
-  const producers = end === writer.base ? ownReplica(turn.chain, writer).producersAtBase : null
+  const producers = end === writer.base ? ownReplica(context.chain, writer).producersAtBase : null
   return { batches, entries, buffer: writer.buffer, producers }
 }
 
@@ -270,44 +270,44 @@ function carry(turn: StepContext, writer: Writer): Carried | null {
  * Stops a writer and fails its pending produces, because it was fenced, its segment is being recovered, or the
  * partition was deleted.
  */
-export function stopWriting(turn: StepContext, writer: Writer): void {
+export function stopWriting(context: StepContext, writer: Writer): void {
   if (writer.phase === 'stopped') return
   writer.phase = 'stopped'
-  endAsking(turn, writer)
-  refuseWaiting(turn, writer)
+  endAsking(context, writer)
+  refuseWaiting(context, writer)
   writer.entries.length = 0
   writer.committed = 0
   writer.local = 0
   writer.buffer.length = 0
-  releaseBufferedBytes(turn.chain, writer, writer.bufferBytes)
+  releaseBufferedBytes(context.chain, writer, writer.bufferBytes)
   writer.place = null
   writer.roll = null
 }
 
 /** Fails pending produces. Appended batches may be in the log; buffered ones certainly are not. */
-export function refuseWaiting(turn: StepContext, { entries, buffer }: Pick<Carried, 'entries' | 'buffer'>): void {
-  for (const entry of entries) refuseEntry(turn, entry, 'NOT_LEADER_OR_FOLLOWER')
-  for (const { token } of buffer) refuse(turn, token, 'NOT_LEADER_OR_FOLLOWER', true)
+export function refuseWaiting(context: StepContext, { entries, buffer }: Pick<Carried, 'entries' | 'buffer'>): void {
+  for (const entry of entries) refuseEntry(context, entry, 'NOT_LEADER_OR_FOLLOWER')
+  for (const { token } of buffer) refuse(context, token, 'NOT_LEADER_OR_FOLLOWER', true)
 }
 
 /**
  * Fails pending produces, so that clients look for another leader. Appended batches stay in the segment, because the
  * seal may still succeed and carry them over.
  */
-function sendAway(turn: StepContext, writer: Writer): void {
-  refuseWaiting(turn, writer)
+function sendAway(context: StepContext, writer: Writer): void {
+  refuseWaiting(context, writer)
   writer.buffer.length = 0
-  releaseBufferedBytes(turn.chain, writer, writer.bufferBytes)
+  releaseBufferedBytes(context.chain, writer, writer.bufferBytes)
 }
 
 /**
  * Stops the writer when a higher epoch has fenced it. A writer whose own seal is in progress waits for the metadata
  * instead, which shows the real outcome.
  */
-export function onWriterFenced(turn: StepContext, segment: SegmentId, epoch: number, fenceEpoch: number): void {
-  const writer = turn.chain.writers.get(segment)
+export function onWriterFenced(context: StepContext, segment: SegmentId, epoch: number, fenceEpoch: number): void {
+  const writer = context.chain.writers.get(segment)
   if (writer === undefined || writer.epoch !== epoch || fenceEpoch <= epoch) return
-  if (writer.phase !== 'frozen') stopWriting(turn, writer)
+  if (writer.phase !== 'frozen') stopWriting(context, writer)
 }
 
 // ── beginning a segment
@@ -318,23 +318,23 @@ export function onWriterFenced(turn: StepContext, segment: SegmentId, epoch: num
  * fence created belongs to a recovery.
  */
 export function beginWriting(
-  turn: StepContext,
+  context: StepContext,
   partition: PartitionId,
   segment: Segment,
   isLeaseBound: boolean,
   producers: readonly ProducerState[] | null,
   carried: Carried | null,
 ): void {
-  const { chain } = turn
+  const { chain } = context
   const { id, base, writeEpoch } = segment
   const writer = addWriter(chain, partition, segment, isLeaseBound, { end: base, bytes: 0 })
-  const known = producers === null ? null : atBase(turn, writer, producers)
-  const local = openLocal(turn, partition, id, base, writeEpoch, known, writer.isCache)
+  const known = producers === null ? null : atBase(context, writer, producers)
+  const local = openLocal(context, partition, id, base, writeEpoch, known, writer.isCache)
   local.writer = chain.self.nodeId
-  if (carried !== null) takeOver(turn, writer, carried)
-  if (producers !== null) startWriting(turn, writer)
+  if (carried !== null) takeOver(context, writer, carried)
+  if (producers !== null) startWriting(context, writer)
   const isCut = writer.replicas.some(({ state }) => state !== 'live')
-  if (isCut && writer.place === null) requestPlacement(turn, writer, 'replica lost')
+  if (isCut && writer.place === null) requestPlacement(context, writer, 'replica lost')
 }
 
 /**
@@ -423,15 +423,15 @@ function progressOf(
 }
 
 /** Appends the carried batches with their existing offsets. Their sequence numbers were already validated. */
-function takeOver(turn: StepContext, writer: Writer, { batches, entries, buffer }: Carried): void {
-  const local = ownReplica(turn.chain, writer)
+function takeOver(context: StepContext, writer: Writer, { batches, entries, buffer }: Carried): void {
+  const local = ownReplica(context.chain, writer)
   for (const [i, batch] of batches.entries()) {
     const { token, acks, isAnswered, retries } = entries[i]!
-    const entry = appendHere(turn, writer, local, batch, token, acks)
+    const entry = appendHere(context, writer, local, batch, token, acks)
     entry.isAnswered = isAnswered
     entry.retries = retries
   }
-  sendCarried(turn, writer, batches)
+  sendCarried(context, writer, batches)
   for (const produce of buffer) {
     writer.buffer.push(produce)
     writer.bufferBytes += produce.batch.bytes
@@ -439,16 +439,16 @@ function takeOver(turn: StepContext, writer: Writer, { batches, entries, buffer 
 }
 
 /** Starts accepting batches, now that the producer state is known and sequence numbers can be validated. */
-export function startWriting(turn: StepContext, writer: Writer): void {
+export function startWriting(context: StepContext, writer: Writer): void {
   if (writer.phase !== 'starting') return
   writer.phase = 'writing'
-  endAsking(turn, writer)
-  appendBuffered(turn, writer)
+  endAsking(context, writer)
+  appendBuffered(context, writer)
   // If the writer has only a cache copy, send the producer state now. A replica compacts the partition, and needs that
   // state even if no batch arrives.
-  const record = segmentRecord(turn.chain, writer.partition, writer.segment)
+  const record = segmentRecord(context.chain, writer.partition, writer.segment)
   if (record === undefined || !writesToCache(record) || writer.next > writer.base) return
-  for (const progress of writer.replicas) if (progress.state === 'live') probe(turn, writer, progress)
+  for (const progress of writer.replicas) if (progress.state === 'live') probe(context, writer, progress)
 }
 
 function endAsking({ chain }: StepContext, { before, segment }: Writer): void {
@@ -459,8 +459,8 @@ function endAsking({ chain }: StepContext, { before, segment }: Writer): void {
  * Requests the producer state at the end of the previous segment. Nothing is appended until sequence numbers can be
  * validated.
  */
-export function askProducers(turn: StepContext, writer: Writer): void {
-  const { chain } = turn
+export function askProducers(context: StepContext, writer: Writer): void {
+  const { chain } = context
   const known = writer.before === null ? undefined : segmentRecord(chain, writer.partition, writer.before)
   // A forced recovery may have shortened the previous segment since, which loses the producer state at this segment's
   // base.
@@ -471,53 +471,54 @@ export function askProducers(turn: StepContext, writer: Writer): void {
     // Retention may have deleted the previous segment meanwhile, or an operator may have given it up. Its producer
     // state is then lost.
     const isGone = before === undefined || isGivenUp(before)
-    const producers = isGone ? [] : turn.store.producersInArchive?.(writer.partition, before.id)
+    const producers = isGone ? [] : context.store.producersInStore?.(writer.partition, before.id)
     if (producers === later) return
-    learnProducers(turn, ownReplica(chain, writer), producers ?? [])
-    startWriting(turn, writer)
+    learnProducers(context, ownReplica(chain, writer), producers ?? [])
+    startWriting(context, writer)
     return
   }
   // This may include this node itself, which may have to load the state from disk.
   for (const nodeId of before.complete ?? []) {
-    send(turn, nodeId, 'control', { type: 'producers', segment: before.id })
+    send(context, nodeId, 'control', { type: 'producers', segment: before.id })
   }
 }
 
 /** Resumes a starting writer once the producer state has been loaded from tiered storage. */
-export function producersLoaded(turn: StepContext, segment: SegmentId): void {
-  const { asking, writers } = turn.chain
+export function producersLoaded(context: StepContext, segment: SegmentId): void {
+  const { asking, writers } = context.chain
   const writer = writers.get(asking.get(segment) as SegmentId)
-  const before = writer && segmentRecord(turn.chain, writer.partition, segment)
-  if (writer?.phase === 'starting' && before !== undefined && isReleased(before)) askProducers(turn, writer)
+  const before = writer && segmentRecord(context.chain, writer.partition, segment)
+  if (writer?.phase === 'starting' && before !== undefined && isReleased(before)) askProducers(context, writer)
 }
 
-export function onProducersReply(turn: StepContext, { segment, end, producers }: MessageOf<'producersReply'>): void {
-  const { asking, writers } = turn.chain
+export function onProducersReply(context: StepContext, { segment, end, producers }: MessageOf<'producersReply'>): void {
+  const { asking, writers } = context.chain
   const writer = writers.get(asking.get(segment) as SegmentId)
   if (writer?.phase !== 'starting' || writer.before !== segment || end !== writer.base) return
   // The other replicas may lack the state too, so rebuild it from the batches. A rebuild that finishes later is picked
   // up with the reply to the next retry.
-  const known = producers ?? turn.store.producersRebuilt?.(writer.partition, segment) ?? null
+  const known = producers ?? context.store.producersRebuilt?.(writer.partition, segment) ?? null
   if (known === null || known === later) return
-  learnProducers(turn, ownReplica(turn.chain, writer), atBase(turn, writer, known))
-  startWriting(turn, writer)
+  learnProducers(context, ownReplica(context.chain, writer), atBase(context, writer, known))
+  startWriting(context, writer)
 }
 
 // ── timeouts
 
-export function watchRoll(turn: StepContext, writer: Writer): void {
-  const { chain } = turn
+export function watchRoll(context: StepContext, writer: Writer): void {
+  const { chain } = context
   const { place, roll } = writer
   if (writer.phase === 'stopped') return
   const wasCutOff = writer.isCutOff
   writer.isCutOff = isCutOff(chain, writer)
-  if (writer.isCutOff && !wasCutOff) sendAway(turn, writer)
-  if (writer.phase === 'starting' && isDue(chain, writer.askedMs, chain.settings.resendMs)) askProducers(turn, writer)
-  if (roll?.proposal != null) proposeAgain(turn, roll.proposal)
+  if (writer.isCutOff && !wasCutOff) sendAway(context, writer)
+  if (writer.phase === 'starting' && isDue(chain, writer.askedMs, chain.settings.resendMs))
+    askProducers(context, writer)
+  if (roll?.proposal != null) proposeAgain(context, roll.proposal)
   else if (place !== null && isDue(chain, place.askedMs, chain.settings.placeRetryMs)) {
     writer.place = null
-    requestPlacement(turn, writer, place.reason)
-    probeLost(turn, writer)
+    requestPlacement(context, writer, place.reason)
+    probeLost(context, writer)
   }
-  resumeRoll(turn, writer)
+  resumeRoll(context, writer)
 }

@@ -217,21 +217,21 @@ export function predecessor({ chain }: Pick<Partition, 'chain'>, id: SegmentId):
 }
 
 /** Returns the end offset of the segment's uploaded part. Uploaded ranges are consecutive from the base. */
-export const archivedEnd = ({ archive, base }: Pick<Segment, 'archive' | 'base'>): Offset => archive.at(-1)?.end ?? base
+export const uploadedEnd = ({ archive, base }: Pick<Segment, 'archive' | 'base'>): Offset => archive.at(-1)?.end ?? base
 
 /** Returns the size of the segment's uploaded batches, as stored in the object store. */
-export const archivedBytes = ({ archive }: Pick<Segment, 'archive'>): number =>
+export const uploadedBytes = ({ archive }: Pick<Segment, 'archive'>): number =>
   archive.reduce((sum, { length }) => sum + length, 0)
 
 /** Whether the whole segment is uploaded to tiered storage. */
-export const isArchived = (segment: Pick<Segment, 'archive' | 'base' | 'end'>): boolean =>
-  segment.end !== null && segment.archive.length > 0 && archivedEnd(segment) >= segment.end
+export const isUploaded = (segment: Pick<Segment, 'archive' | 'base' | 'end'>): boolean =>
+  segment.end !== null && segment.archive.length > 0 && uploadedEnd(segment) >= segment.end
 
 /** Whether the segment exists only in tiered storage, because its replicas were released or the last one was lost. */
-export const isReleased = (segment: Segment): boolean => segment.replicas.length === 0 && isArchived(segment)
+export const isReleased = (segment: Segment): boolean => segment.replicas.length === 0 && isUploaded(segment)
 
 /**
- * Whether the segment is a gap in the log. Its records from `archivedEnd` on are permanently lost, and consumers
+ * Whether the segment is a gap in the log. Its records from `uploadedEnd` on are permanently lost, and consumers
  * continue after it.
  */
 export const isGivenUp = ({ sealReason }: Pick<Segment, 'sealReason'>): boolean => sealReason === 'given up'
@@ -243,7 +243,7 @@ export const isDiskless = ({ journal }: Pick<Segment, 'journal'>): boolean => jo
 
 /** Whether this is a diskless segment whose records a takeover would have to read from its journal. */
 export const isInJournal = (segment: Segment): boolean =>
-  isDiskless(segment) && segment.state !== 'deleting' && !isArchived(segment) && !isGivenUp(segment)
+  isDiskless(segment) && segment.state !== 'deleting' && !isUploaded(segment) && !isGivenUp(segment)
 
 /**
  * Returns an id that reflects when the segment's records were written. Segment ids rise over time, and this preserves

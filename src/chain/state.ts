@@ -407,16 +407,16 @@ export interface StepContext {
 
 // ── effects
 
-export function write(turn: StepContext, record: ChainRecord): number {
-  const number = turn.chain.nextWrite++
-  turn.effects.push({ do: 'write', write: number, record })
+export function write(context: StepContext, record: ChainRecord): number {
+  const number = context.chain.nextWrite++
+  context.effects.push({ do: 'write', write: number, record })
   return number
 }
 
 /** A message to this node itself does not go over the network. */
-export function send(turn: StepContext, to: NodeId, channel: 'data' | 'control', message: ChainMessage): void {
-  if (to === turn.chain.self.nodeId) turn.own.push(message)
-  else turn.effects.push({ do: 'send', to, channel, message })
+export function send(context: StepContext, to: NodeId, channel: 'data' | 'control', message: ChainMessage): void {
+  if (to === context.chain.self.nodeId) context.own.push(message)
+  else context.effects.push({ do: 'send', to, channel, message })
 }
 
 /**
@@ -448,30 +448,30 @@ function withoutBytes<Message extends { readonly segment: SegmentId; readonly ba
   return { ...message, batches: held.map(batch => ({ ...batch, payload: null })) }
 }
 
-export function refuse(turn: StepContext, token: number, error: ProduceError, isDefinite: boolean): ProduceError {
-  turn.effects.push({ do: 'answer', token, result: { ok: false, error, isDefinite } })
+export function refuse(context: StepContext, token: number, error: ProduceError, isDefinite: boolean): ProduceError {
+  context.effects.push({ do: 'answer', token, result: { ok: false, error, isDefinite } })
   return error
 }
 
-export function propose(turn: StepContext, command: ChainCommand): Proposal {
-  const number = turn.chain.nextProposal++
-  turn.chain.undecided.set(number, command.segment)
-  turn.effects.push({ do: 'propose', proposal: number, command })
-  return { number, command, askedMs: turn.chain.pacedMs }
+export function propose(context: StepContext, command: ChainCommand): Proposal {
+  const number = context.chain.nextProposal++
+  context.chain.undecided.set(number, command.segment)
+  context.effects.push({ do: 'propose', proposal: number, command })
+  return { number, command, askedMs: context.chain.pacedMs }
 }
 
 /** Repeats a proposal under the same request id once `proposeRetryMs` has passed. */
-export function proposeAgain(turn: StepContext, proposal: Proposal): void {
-  if (!isDue(turn.chain, proposal.askedMs, turn.chain.settings.proposeRetryMs)) return
-  proposal.askedMs = turn.chain.pacedMs
-  turn.effects.push({ do: 'propose', proposal: proposal.number, command: proposal.command })
+export function proposeAgain(context: StepContext, proposal: Proposal): void {
+  if (!isDue(context.chain, proposal.askedMs, context.chain.settings.proposeRetryMs)) return
+  proposal.askedMs = context.chain.pacedMs
+  context.effects.push({ do: 'propose', proposal: proposal.number, command: proposal.command })
 }
 
 /** Stops the node because an invariant is violated. */
-export function halt(turn: StepContext, sentence: string): void {
-  if (turn.chain.halted !== null) return
-  turn.chain.halted = sentence
-  turn.effects.push({ do: 'halt', sentence })
+export function halt(context: StepContext, sentence: string): void {
+  if (context.chain.halted !== null) return
+  context.chain.halted = sentence
+  context.effects.push({ do: 'halt', sentence })
 }
 
 /**

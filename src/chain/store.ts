@@ -36,7 +36,7 @@ export interface ReplicaChecks {
    * Whether a sealed replica may be reported as complete. One that an earlier incarnation sealed may have been found
    * corrupt before the restart.
    */
-  mayCount(segment: SegmentId, isFromEarlierBoot: boolean): boolean
+  mayCount(segment: SegmentId, isFromEarlierIncarnation: boolean): boolean
   /** Whether lookups should go to another replica, because this one may be corrupt. */
   isAvoided(segment: SegmentId): boolean
 }
@@ -74,7 +74,7 @@ export interface SegmentStore {
    * Returns the producer state at the end of a segment that exists only in tiered storage. Omitted without tiered
    * storage.
    */
-  producersInArchive?(partition: PartitionId, segment: SegmentId): readonly ProducerState[] | Later
+  producersInStore?(partition: PartitionId, segment: SegmentId): readonly ProducerState[] | Later
   /**
    * Returns the producer state at the end of a segment whose replicas lack it, by replaying the partition's batches.
    * Null if this attempt failed.

@@ -43,24 +43,24 @@ export const hasLease = (chain: Chain): boolean => chain.nowMs < chain.leaseUnti
 
 // ── produce
 
-export function onProduce(turn: StepContext, event: Extract<ChainEvent, { type: 'produce' }>): void {
-  const { chain } = turn
+export function onProduce(context: StepContext, event: Extract<ChainEvent, { type: 'produce' }>): void {
+  const { chain } = context
   const { token, batch, acks } = event
   const state = chain.partitions.get(partitionKey(event.partition))
   const writer = state?.writing == null ? undefined : chain.writers.get(state.writing)
   if (state === undefined || state.record === null) {
-    refuse(turn, token, 'UNKNOWN_TOPIC_OR_PARTITION', true)
+    refuse(context, token, 'UNKNOWN_TOPIC_OR_PARTITION', true)
     return
   }
   if (writer === undefined || writer.phase === 'stopped') {
-    refuse(turn, token, 'NOT_LEADER_OR_FOLLOWER', true)
+    refuse(context, token, 'NOT_LEADER_OR_FOLLOWER', true)
     return
   }
   const { isShort } = state
   const error = whyNot(chain, writer, event, isShort)
-  if (error !== null) refuse(turn, token, error, true)
-  else if (isNext(writer) && mayAppend(turn, writer, isShort, batch)) append(turn, writer, event)
-  else hold(turn, writer, { token, batch, acks })
+  if (error !== null) refuse(context, token, error, true)
+  else if (isNext(writer) && mayAppend(context, writer, isShort, batch)) append(context, writer, event)
+  else hold(context, writer, { token, batch, acks })
 }
 
 const isNext = ({ phase, buffer }: Writer) => phase === 'writing' && buffer.length === 0
@@ -117,14 +117,14 @@ export function notEnoughReplicasError<Error extends ProduceError>(
 }
 
 /** Buffers a batch until it may be appended. */
-function hold(turn: StepContext, writer: Writer, produce: Produce): void {
-  const { chain } = turn
+function hold(context: StepContext, writer: Writer, produce: Produce): void {
+  const { chain } = context
   const { bytes, limits } = produce.batch
-  if (!mayHold(turn, writer, bytes)) {
-    refuse(turn, produce.token, 'THROTTLED', true)
+  if (!mayHold(context, writer, bytes)) {
+    refuse(context, produce.token, 'THROTTLED', true)
     return
   }
-  if (isNext(writer) && isFullFor(writer, bytes, limits)) endFull(turn, writer)
+  if (isNext(writer) && isFullFor(writer, bytes, limits)) endFull(context, writer)
   writer.buffer.push(produce)
   writer.bufferBytes += bytes
   chain.heldBytes += bytes
@@ -132,9 +132,9 @@ function hold(turn: StepContext, writer: Writer, produce: Produce): void {
 }
 
 /** Marks the segment as having reached a limit of its topic, and starts a roll. */
-function endFull(turn: StepContext, writer: Writer): void {
+function endFull(context: StepContext, writer: Writer): void {
   writer.isFull = true
-  if (writer.place === null) requestPlacement(turn, writer, 'size')
+  if (writer.place === null) requestPlacement(context, writer, 'size')
 }
 
 /** Subtracts `bytes` from the writer's and the node's counts of buffered bytes. */
@@ -144,32 +144,32 @@ export function releaseBufferedBytes(chain: Chain, writer: Writer, bytes: number
 }
 
 /** Appends the buffered batches that were waiting for commits. */
-export function resumeProduces(turn: StepContext, writer: Writer | undefined): void {
-  if (writer?.phase === 'writing' && writer.buffer.length > 0) appendBuffered(turn, writer)
+export function resumeProduces(context: StepContext, writer: Writer | undefined): void {
+  if (writer?.phase === 'writing' && writer.buffer.length > 0) appendBuffered(context, writer)
 }
 
 /**
  * Appends buffered batches in order, as far as backpressure allows. Each is checked again, because a reason to refuse
  * it may have arisen meanwhile.
  */
-export function appendBuffered(turn: StepContext, writer: Writer): void {
+export function appendBuffered(context: StepContext, writer: Writer): void {
   const { buffer } = writer
-  const { isShort } = stateOf(turn.chain, writer.partition)
+  const { isShort } = stateOf(context.chain, writer.partition)
   const refused: Refused = new Map()
   let count = 0
   for (const produce of buffer) {
     const { token, batch } = produce
-    if (isFullFor(writer, batch.bytes, batch.limits)) endFull(turn, writer)
-    if (!mayAppend(turn, writer, isShort, batch)) break
+    if (isFullFor(writer, batch.bytes, batch.limits)) endFull(context, writer)
+    if (!mayAppend(context, writer, isShort, batch)) break
     count += 1
-    releaseBufferedBytes(turn.chain, writer, batch.bytes)
+    releaseBufferedBytes(context.chain, writer, batch.bytes)
     const reason =
-      (refused.size > 0 ? refused.get(orderKey(batch)) : undefined) ?? whyNot(turn.chain, writer, produce, isShort)
-    const error = reason === null ? append(turn, writer, produce) : refuse(turn, token, reason, true)
+      (refused.size > 0 ? refused.get(orderKey(batch)) : undefined) ?? whyNot(context.chain, writer, produce, isShort)
+    const error = reason === null ? append(context, writer, produce) : refuse(context, token, reason, true)
     if (error !== null) noteRefused(refused, batch, error)
   }
   buffer.splice(0, count)
-  if (refused.size > 0) refuseBehind(turn, writer, refused)
+  if (refused.size > 0) refuseBehind(context, writer, refused)
 }
 
 type Refused = Map<string | null, ProduceError>
@@ -192,45 +192,45 @@ function noteRefused(refused: Refused, batch: NewBatch, error: ProduceError): vo
  * Refuses the buffered batches that follow a refused batch of the same producer. That batch will be retried, and if the
  * partition has no state for the producer, a later one could be appended in its place.
  */
-function refuseBehind(turn: StepContext, writer: Writer, refused: Refused): void {
+function refuseBehind(context: StepContext, writer: Writer, refused: Refused): void {
   for (const produce of writer.buffer.splice(0)) {
     const error = refused.get(orderKey(produce.batch))
     if (error === undefined) writer.buffer.push(produce)
     else {
-      releaseBufferedBytes(turn.chain, writer, produce.batch.bytes)
-      refuse(turn, produce.token, error, true)
+      releaseBufferedBytes(context.chain, writer, produce.batch.bytes)
+      refuse(context, produce.token, error, true)
     }
   }
 }
 
 /** Appends a batch. Returns the error if it was refused, otherwise null. */
-function append(turn: StepContext, writer: Writer, { token, batch, acks }: Produce): ProduceError | null {
-  const { settings } = turn.chain
+function append(context: StepContext, writer: Writer, { token, batch, acks }: Produce): ProduceError | null {
+  const { settings } = context.chain
   invariant(batch.records > 0, 'a batch has records')
-  const local = ownReplica(turn.chain, writer)
+  const local = ownReplica(context.chain, writer)
   const base = writer.next
   const placed = placedBatch(batch, base)
   const isFirst = batch.isOfOwnEpoch === true && local.producers?.has(batch.producerId) === false
-  if (isFirst && batch.baseSequence > 0) return refuse(turn, token, 'OUT_OF_ORDER_SEQUENCE_NUMBER', true)
+  if (isFirst && batch.baseSequence > 0) return refuse(context, token, 'OUT_OF_ORDER_SEQUENCE_NUMBER', true)
   const verdict =
     local.producers === null ? null : checkBatch(local.producers, sequenced(placed), placed.transaction ?? null)
-  if (verdict?.kind === 'refuse') return refuse(turn, token, verdict.error, true)
+  if (verdict?.kind === 'refuse') return refuse(context, token, verdict.error, true)
   if (verdict?.kind === 'duplicate') {
-    answerDuplicate(turn, writer, { base: verdict.of.base, end: verdict.of.end, token, acks })
+    answerDuplicate(context, writer, { base: verdict.of.base, end: verdict.of.end, token, acks })
     return null
   }
   const isFull = writer.bytes + batch.bytes > settings.segmentBytesMax && writer.next > writer.base
   const uncommitted = uncommittedBytes(writer)
   const isBehind = uncommitted > 0 && uncommitted + batch.bytes > settings.uncommittedBytesMax
-  if (isFull || isBehind) return refuse(turn, token, 'THROTTLED', true)
-  if (!mayStick(turn, writer, batch.bytes)) return refuse(turn, token, 'NOT_ENOUGH_REPLICAS', true)
-  if (!hasNoRemoteReplicas(writer)) turn.chain.uncommittedBytes += batch.bytes
-  appendHere(turn, writer, local, placed, token, acks)
-  sendBatch(turn, writer, local, placed)
+  if (isFull || isBehind) return refuse(context, token, 'THROTTLED', true)
+  if (!mayStick(context, writer, batch.bytes)) return refuse(context, token, 'NOT_ENOUGH_REPLICAS', true)
+  if (!hasNoRemoteReplicas(writer)) context.chain.uncommittedBytes += batch.bytes
+  appendHere(context, writer, local, placed, token, acks)
+  sendBatch(context, writer, local, placed)
   spendCredit(writer, batch.bytes)
-  if (isFullFor(writer, 1, batch.limits)) endFull(turn, writer)
+  if (isFullFor(writer, 1, batch.limits)) endFull(context, writer)
   const isLarge = writer.bytes >= settings.rollBytes || writer.next - writer.base >= settings.rollRecords
-  if (isLarge && writer.place === null) requestPlacement(turn, writer, 'size')
+  if (isLarge && writer.place === null) requestPlacement(context, writer, 'size')
   return null
 }
 
@@ -266,7 +266,7 @@ function placedBatch(batch: NewBatch, base: Offset): Batch {
  * replicas.
  */
 export function appendHere(
-  turn: StepContext,
+  context: StepContext,
   writer: Writer,
   local: LocalSegment,
   batch: Batch,
@@ -288,8 +288,8 @@ export function appendHere(
     retries: null,
   }
   writer.entries.push(entry)
-  if (!hasNoRemoteReplicas(writer) || writer.isLeaseBound) turn.chain.watched.add(writer.segment)
-  takeBatch(turn, local, batch, 'append')
+  if (!hasNoRemoteReplicas(writer) || writer.isLeaseBound) context.chain.watched.add(writer.segment)
+  takeBatch(context, local, batch, 'append')
   return entry
 }
 
@@ -301,7 +301,7 @@ export const ownReplica = (chain: Chain, writer: Writer): LocalSegment =>
  * response together with it.
  */
 function answerDuplicate(
-  turn: StepContext,
+  context: StepContext,
   writer: Writer,
   retry: { readonly base: Offset; readonly end: Offset; readonly token: number; readonly acks: Acks },
 ): void {
@@ -310,7 +310,7 @@ function answerDuplicate(
   const entry = writer.entries[at]
   if (acks === 0) return
   const isDone = end <= writer.commit || (acks === 1 && at < writer.local && entry !== undefined)
-  if (isDone || entry === undefined) answer(turn, writer, token, base)
+  if (isDone || entry === undefined) answer(context, writer, token, base)
   else {
     entry.retries ??= []
     entry.retries.push({ token, acks, isAnswered: false })
@@ -319,8 +319,8 @@ function answerDuplicate(
 
 // ── to the replicas
 
-function sendBatch(turn: StepContext, writer: Writer, local: LocalSegment, batch: Batch): void {
-  const { chain } = turn
+function sendBatch(context: StepContext, writer: Writer, local: LocalSegment, batch: Batch): void {
+  const { chain } = context
   let shared: MessageOf<'append'> | null = null
   for (const progress of writer.replicas) {
     if (progress.nodeId === chain.self.nodeId) {
@@ -335,7 +335,7 @@ function sendBatch(turn: StepContext, writer: Writer, local: LocalSegment, batch
     if (progress.sentEnd !== batch.base || isWindowFull(chain, progress)) continue
     if (progress.hasAnswered) shared ??= appendMessage(writer, local, [batch], true)
     const message = progress.hasAnswered ? shared : null
-    sendAppend(turn, writer, progress, message ?? appendMessage(writer, local, [batch], false))
+    sendAppend(context, writer, progress, message ?? appendMessage(writer, local, [batch], false))
   }
 }
 
@@ -343,8 +343,8 @@ function sendBatch(turn: StepContext, writer: Writer, local: LocalSegment, batch
  * Sends the batches that were carried over from the previous segment. The result is the same as sending them one by
  * one, in as few messages as possible.
  */
-export function sendCarried(turn: StepContext, writer: Writer, batches: readonly Batch[]): void {
-  const { chain } = turn
+export function sendCarried(context: StepContext, writer: Writer, batches: readonly Batch[]): void {
+  const { chain } = context
   const local = ownReplica(chain, writer)
   for (const progress of writer.replicas) {
     const isSelf = progress.nodeId === chain.self.nodeId
@@ -352,7 +352,7 @@ export function sendCarried(turn: StepContext, writer: Writer, batches: readonly
     let rest = batches
     while (!isSelf && progress.state === 'live' && rest.length > 0 && !isWindowFull(chain, progress)) {
       const count = countWithin(rest, chain.settings.appendBytesMax)
-      sendAppend(turn, writer, progress, appendMessage(writer, local, rest.slice(0, count), progress.hasAnswered))
+      sendAppend(context, writer, progress, appendMessage(writer, local, rest.slice(0, count), progress.hasAnswered))
       rest = rest.slice(count)
     }
   }
@@ -399,18 +399,18 @@ function appendMessage(
   }
 }
 
-function sendAppend(turn: StepContext, writer: Writer, progress: Progress, message: MessageOf<'append'>): void {
+function sendAppend(context: StepContext, writer: Writer, progress: Progress, message: MessageOf<'append'>): void {
   for (const batch of message.batches) {
     progress.sentEnd = batch.end
     progress.sentBytes += batch.bytes
   }
   progress.toldCommit = writer.commit
-  send(turn, progress.nodeId, 'data', message)
+  send(context, progress.nodeId, 'data', message)
 }
 
 /** Sends the replica the batches that it has not been sent yet, as far as its window allows. */
-export function pump(turn: StepContext, writer: Writer, progress: Progress): void {
-  const { chain, store } = turn
+export function pump(context: StepContext, writer: Writer, progress: Progress): void {
+  const { chain, store } = context
   if (progress.state !== 'live' || progress.nodeId === chain.self.nodeId) return
   const local = ownReplica(chain, writer)
   while (progress.sentEnd < writer.next && !isWindowFull(chain, progress)) {
@@ -418,35 +418,35 @@ export function pump(turn: StepContext, writer: Writer, progress: Progress): voi
     // Batches written in this step are not in the store yet. The next ack or tick sends them.
     if (batches === later || batches.length === 0) return
     if (batches[0]!.base !== progress.sentEnd) {
-      halt(turn, `the writer's own copy of segment ${writer.segment} has no batch at ${progress.sentEnd}`)
+      halt(context, `the writer's own copy of segment ${writer.segment} has no batch at ${progress.sentEnd}`)
       return
     }
-    sendAppend(turn, writer, progress, appendMessage(writer, local, batches, progress.hasAnswered))
+    sendAppend(context, writer, progress, appendMessage(writer, local, batches, progress.hasAnswered))
   }
 }
 
 /** Rewinds the replica's send position to `from`, and resends from there. */
-function sendAgain(turn: StepContext, writer: Writer, progress: Progress, from: Offset): void {
-  progress.resentMs = turn.chain.pacedMs
+function sendAgain(context: StepContext, writer: Writer, progress: Progress, from: Offset): void {
+  progress.resentMs = context.chain.pacedMs
   progress.resentEnd = Math.max(progress.resentEnd, progress.sentEnd) as Offset
   progress.sentEnd = from
   progress.sentBytes = progress.durableBytes
-  pump(turn, writer, progress)
+  pump(context, writer, progress)
 }
 
 // ── from the replicas
 
-export function onAck(turn: StepContext, from: Peer, message: MessageOf<'ack'>): void {
-  const { chain } = turn
+export function onAck(context: StepContext, from: Peer, message: MessageOf<'ack'>): void {
+  const { chain } = context
   const writer = chain.writers.get(message.segment)
   const progress = writer && progressOf(writer, from)
   if (writer === undefined || progress === undefined || !isCurrent(writer, message.epoch)) return
   if (message.end > writer.next || message.end < writer.base) return
   progress.hasAnswered = true
   if (message.end <= progress.durableEnd) {
-    revive(turn, writer, progress)
+    revive(context, writer, progress)
     // A repeated ack means that the replica is waiting for something, probably the commit offset.
-    if (writer.commit > writer.base && from.nodeId !== chain.self.nodeId) tellCommit(turn, writer, progress)
+    if (writer.commit > writer.base && from.nodeId !== chain.self.nodeId) tellCommit(context, writer, progress)
     return
   }
   progress.durableEnd = message.end
@@ -458,22 +458,22 @@ export function onAck(turn: StepContext, from: Peer, message: MessageOf<'ack'>):
     progress.sentEnd = message.end
     progress.sentBytes = progress.durableBytes
   }
-  revive(turn, writer, progress)
-  settle(turn, writer)
-  pump(turn, writer, progress)
+  revive(context, writer, progress)
+  settle(context, writer)
+  pump(context, writer, progress)
 }
 
-export function onJournaled(turn: StepContext, segment: SegmentId, end: Offset): void {
-  const writer = turn.chain.writers.get(segment)
+export function onJournaled(context: StepContext, segment: SegmentId, end: Offset): void {
+  const writer = context.chain.writers.get(segment)
   if (writer?.storedEnd == null || writer.phase === 'stopped' || end <= writer.storedEnd) return
   invariant(end <= writer.next, 'a journal has only what was appended')
   writer.storedEnd = end
-  settle(turn, writer)
+  settle(context, writer)
 }
 
-function tellCommit(turn: StepContext, { segment, epoch, commit }: Writer, progress: Progress): void {
+function tellCommit(context: StepContext, { segment, epoch, commit }: Writer, progress: Progress): void {
   progress.toldCommit = commit
-  send(turn, progress.nodeId, 'data', { type: 'commits', commits: [{ segment, epoch, commit }] })
+  send(context, progress.nodeId, 'data', { type: 'commits', commits: [{ segment, epoch, commit }] })
 }
 
 const isCurrent = (writer: Writer, epoch: number) => writer.epoch === epoch && writer.phase !== 'stopped'
@@ -483,8 +483,8 @@ function progressOf(writer: Writer, from: Peer): Progress | undefined {
   return writer.replicas.find(({ nodeId, diskId }) => nodeId === from.nodeId && diskId === from.diskId)
 }
 
-export function onGap(turn: StepContext, from: Peer, message: MessageOf<'gap'>): void {
-  const { chain } = turn
+export function onGap(context: StepContext, from: Peer, message: MessageOf<'gap'>): void {
+  const { chain } = context
   const writer = chain.writers.get(message.segment)
   const progress = writer && progressOf(writer, from)
   if (writer === undefined || progress === undefined || !isCurrent(writer, message.epoch)) return
@@ -495,15 +495,15 @@ export function onGap(turn: StepContext, from: Peer, message: MessageOf<'gap'>):
   // resend only once until that range is acknowledged or `resendMs` has passed.
   const isOnItsWay =
     progress.durableEnd < progress.resentEnd && !isDue(chain, progress.resentMs, chain.settings.resendMs)
-  if (progress.state === 'lost') revive(turn, writer, progress)
-  else if (!isOnItsWay) sendAgain(turn, writer, progress, message.end)
+  if (progress.state === 'lost') revive(context, writer, progress)
+  else if (!isOnItsWay) sendAgain(context, writer, progress, message.end)
 }
 
-export function onUnfit(turn: StepContext, from: Peer, message: MessageOf<'unfit'>): void {
-  const writer = turn.chain.writers.get(message.segment)
+export function onUnfit(context: StepContext, from: Peer, message: MessageOf<'unfit'>): void {
+  const writer = context.chain.writers.get(message.segment)
   const progress = writer?.replicas.find(({ nodeId }) => nodeId === from.nodeId)
   if (writer === undefined || progress === undefined || !isCurrent(writer, message.epoch)) return
-  loseReplica(turn, writer, progress, 'unfit')
+  loseReplica(context, writer, progress, 'unfit')
 }
 
 function countDurable(writer: Writer, progress: Progress): void {
@@ -528,15 +528,15 @@ function indexBehind(entries: readonly Entry[], end: Offset): number {
 // ── commits and responses
 
 /** Called after an acknowledgement. Advances the commit offset, responds to producers and resumes buffered batches. */
-export function settle(turn: StepContext, writer: Writer): void {
-  advanceCommit(turn, writer)
-  answerLocal(turn, writer)
+export function settle(context: StepContext, writer: Writer): void {
+  advanceCommit(context, writer)
+  answerLocal(context, writer)
   trim(writer)
-  resumeProduces(turn, writer)
+  resumeProduces(context, writer)
 }
 
-function advanceCommit(turn: StepContext, writer: Writer): void {
-  const { chain } = turn
+function advanceCommit(context: StepContext, writer: Writer): void {
+  const { chain } = context
   // FREEZE: while the writer's own seal is in progress, no record after the proposed end may be acknowledged.
   if (isFrozen(writer)) return
   if (writer.isLeaseBound && !hasLease(chain)) return
@@ -546,10 +546,10 @@ function advanceCommit(turn: StepContext, writer: Writer): void {
   writer.commit = commit
   if (writer.roll !== null) writer.roll.advancedMs = chain.pacedMs
   if (!hasNoRemoteReplicas(writer)) chain.unpublished.add(writer.segment)
-  learnCommit(turn, ownReplica(chain, writer), commit)
+  learnCommit(context, ownReplica(chain, writer), commit)
   const { entries } = writer
   while (writer.committed < entries.length && entries[writer.committed]!.end <= commit) {
-    answerEntry(turn, writer, entries[writer.committed]!, true)
+    answerEntry(context, writer, entries[writer.committed]!, true)
     writer.committed += 1
   }
   if (!hasNoRemoteReplicas(writer)) chain.uncommittedBytes -= before - uncommittedBytes(writer)
@@ -574,14 +574,14 @@ function quorumEnd({ replicas, ackQuorum, base }: Writer): Offset {
  * Responds to acks=1 produces once this node's disk has the batch. A cache copy is lost with the process, so in that
  * case one replica must have it.
  */
-function answerLocal(turn: StepContext, writer: Writer): void {
+function answerLocal(context: StepContext, writer: Writer): void {
   if (isFrozen(writer)) return
   const { entries } = writer
-  const durableEnd = writer.isCache ? longestEnd(writer) : ownReplica(turn.chain, writer).durableEnd
+  const durableEnd = writer.isCache ? longestEnd(writer) : ownReplica(context.chain, writer).durableEnd
   // Without a lease another writer may have started, so only a commit proves that the batch is in the log.
-  const vouches = hasLease(turn.chain)
+  const vouches = hasLease(context.chain)
   while (writer.local < entries.length && entries[writer.local]!.end <= durableEnd) {
-    if (vouches) answerEntry(turn, writer, entries[writer.local]!, false)
+    if (vouches) answerEntry(context, writer, entries[writer.local]!, false)
     writer.local += 1
   }
 }
@@ -589,21 +589,21 @@ function answerLocal(turn: StepContext, writer: Writer): void {
 const longestEnd = ({ replicas, base, storedEnd }: Writer): number =>
   storedEnd ?? replicas.reduce<number>((end, { durableEnd }) => Math.max(end, durableEnd), base)
 
-function answerEntry(turn: StepContext, writer: Writer, entry: Entry, isCommitted: boolean): void {
+function answerEntry(context: StepContext, writer: Writer, entry: Entry, isCommitted: boolean): void {
   if (!entry.isAnswered && (isCommitted || entry.acks === 1)) {
     entry.isAnswered = true
-    answer(turn, writer, entry.token, entry.base)
+    answer(context, writer, entry.token, entry.base)
   }
   if (entry.retries === null) return
   for (const retry of entry.retries) {
     if (retry.isAnswered || !(isCommitted || retry.acks === 1)) continue
     retry.isAnswered = true
-    answer(turn, writer, retry.token, entry.base)
+    answer(context, writer, retry.token, entry.base)
   }
 }
 
-function answer(turn: StepContext, { leaderEpoch }: Writer, token: number, base: Offset): void {
-  turn.effects.push({ do: 'answer', token, result: { ok: true, base, leaderEpoch } })
+function answer(context: StepContext, { leaderEpoch }: Writer, token: number, base: Offset): void {
+  context.effects.push({ do: 'answer', token, result: { ok: true, base, leaderEpoch } })
 }
 
 /** Removes the entries that are committed, on this node's disk, and acknowledged by every live replica. */
@@ -625,51 +625,51 @@ function trim(writer: Writer): void {
 
 // ── lost replicas
 
-export function loseReplica(turn: StepContext, writer: Writer, progress: Progress, state: 'lost' | 'unfit'): void {
+export function loseReplica(context: StepContext, writer: Writer, progress: Progress, state: 'lost' | 'unfit'): void {
   if (progress.state === state || progress.state === 'unfit') return
   progress.state = state
-  if (!isFrozen(writer)) requestPlacement(turn, writer, 'replica lost')
+  if (!isFrozen(writer)) requestPlacement(context, writer, 'replica lost')
 }
 
 /**
  * Marks a lost replica as live again after it has responded. The batches that it missed are read from the store,
  * however many there are.
  */
-export function revive(turn: StepContext, writer: Writer, progress: Progress): void {
+export function revive(context: StepContext, writer: Writer, progress: Progress): void {
   if (progress.state !== 'lost') return
   progress.state = 'live'
-  turn.chain.watched.add(writer.segment)
-  progress.progressMs = turn.chain.pacedMs
+  context.chain.watched.add(writer.segment)
+  progress.progressMs = context.chain.pacedMs
   progress.durableBytes = Math.max(progress.durableBytes, writer.trimmedBytes)
   progress.durableCount = Math.max(progress.durableCount, writer.trimmedCount)
-  if (progress.nodeId !== turn.chain.self.nodeId) sendAgain(turn, writer, progress, progress.durableEnd)
+  if (progress.nodeId !== context.chain.self.nodeId) sendAgain(context, writer, progress, progress.durableEnd)
   if (writer.replicas.some(({ state }) => state !== 'live')) return
-  stateOf(turn.chain, writer.partition).isShort = false
+  stateOf(context.chain, writer.partition).isShort = false
   if (writer.place?.reason === 'replica lost' && !isFrozen(writer)) writer.place = null
 }
 
 /** Probes the lost replicas. They get no appends, so a periodic probe is how they can show that they are back. */
-export function probeLost(turn: StepContext, writer: Writer): void {
+export function probeLost(context: StepContext, writer: Writer): void {
   for (const progress of writer.replicas) {
-    if (progress.state === 'lost' && progress.nodeId !== turn.chain.self.nodeId) probe(turn, writer, progress)
+    if (progress.state === 'lost' && progress.nodeId !== context.chain.self.nodeId) probe(context, writer, progress)
   }
 }
 
 /** Sends an append with only the commit offset. The response shows whether the replica is reachable and clean. */
-export function probe(turn: StepContext, writer: Writer, progress: Progress): void {
-  const message = appendMessage(writer, ownReplica(turn.chain, writer), [], progress.hasAnswered)
+export function probe(context: StepContext, writer: Writer, progress: Progress): void {
+  const message = appendMessage(writer, ownReplica(context.chain, writer), [], progress.hasAnswered)
   progress.toldCommit = writer.commit
-  send(turn, progress.nodeId, 'data', message)
+  send(context, progress.nodeId, 'data', message)
 }
 
-export function requestPlacement(turn: StepContext, writer: Writer, reason: SealReason): void {
+export function requestPlacement(context: StepContext, writer: Writer, reason: SealReason): void {
   // Avoid only lost nodes. A node whose replica of this segment is unfit can still hold the next one.
   const avoid = writer.replicas.filter(({ state }) => state === 'lost').map(({ nodeId }) => nodeId)
   const { place } = writer
   if (place !== null && place.reason === reason && isEqual(place.avoid, avoid)) return
-  writer.place = { reason, avoid, askedMs: turn.chain.pacedMs }
-  turn.chain.watched.add(writer.segment)
-  turn.effects.push({ do: 'place', partition: writer.partition, reason, avoid })
+  writer.place = { reason, avoid, askedMs: context.chain.pacedMs }
+  context.chain.watched.add(writer.segment)
+  context.effects.push({ do: 'place', partition: writer.partition, reason, avoid })
 }
 
 const isEqual = (a: readonly NodeId[], b: readonly NodeId[]) =>
@@ -691,8 +691,8 @@ export function isWaiting(writer: Writer): boolean {
  * Resends appends that have had no response for `resendMs`. After a longer timeout, or with too large a backlog, the
  * replica is marked as lost.
  */
-export function watchReplicas(turn: StepContext, writer: Writer): void {
-  const { chain } = turn
+export function watchReplicas(context: StepContext, writer: Writer): void {
+  const { chain } = context
   const { settings } = chain
   if (writer.phase === 'stopped' || hasNoRemoteReplicas(writer)) return
   for (const progress of writer.replicas) {
@@ -703,12 +703,12 @@ export function watchReplicas(turn: StepContext, writer: Writer): void {
     // A node with a full disk will not respond soon, so it gets a shorter timeout.
     const timeoutMs = chain.full.includes(progress.nodeId) ? settings.resendMs : settings.replicaTimeoutMs
     if (isBehind || isDue(chain, progress.progressMs, timeoutMs)) {
-      loseReplica(turn, writer, progress, 'lost')
+      loseReplica(context, writer, progress, 'lost')
       continue
     }
     if (progress.nodeId === chain.self.nodeId) continue
     const sinceMs = Math.max(progress.progressMs, progress.resentMs)
-    if (isDue(chain, sinceMs, settings.resendMs)) sendAgain(turn, writer, progress, progress.durableEnd)
-    else pump(turn, writer, progress)
+    if (isDue(chain, sinceMs, settings.resendMs)) sendAgain(context, writer, progress, progress.durableEnd)
+    else pump(context, writer, progress)
   }
 }

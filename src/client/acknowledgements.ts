@@ -2,7 +2,7 @@
  * Sends acknowledgements. One request is in flight at a time, and acknowledgements that are made meanwhile share the
  * next request.
  */
-import { nextTurn } from '../platform/real-time.ts'
+import { nextIteration } from '../platform/real-time.ts'
 import { CallRetries, type QueueDeps } from './retries.ts'
 import type { Acknowledgement, AcknowledgeResult } from './transport.ts'
 
@@ -16,20 +16,20 @@ interface Pending {
 const batchMax = 5_000
 
 export class AcknowledgementBatcher {
-  readonly #parts: QueueDeps
+  readonly #deps: QueueDeps
   readonly #retries: CallRetries
   #pending: Pending[] = []
   #sending: Promise<void> | null = null
 
-  constructor(parts: QueueDeps) {
-    this.#parts = parts
-    this.#retries = new CallRetries(parts)
+  constructor(deps: QueueDeps) {
+    this.#deps = deps
+    this.#retries = new CallRetries(deps)
   }
 
   /** Resolves when the acknowledgement is durable. For a renewal, resolves with the lock's duration. */
   send(acknowledgement: Acknowledgement): Promise<number> {
     return new Promise((resolve, reject) => {
-      this.#pending.push({ acknowledgement, sinceMs: this.#parts.clock.monotonicMs(), resolve, reject })
+      this.#pending.push({ acknowledgement, sinceMs: this.#deps.clock.monotonicMs(), resolve, reject })
       this.#sending ??= this.#sendAll()
     })
   }
@@ -40,7 +40,7 @@ export class AcknowledgementBatcher {
 
   async #sendAll(): Promise<void> {
     do {
-      await nextTurn()
+      await nextIteration()
       const again = await this.#send(this.#pending.splice(0, batchMax))
       if (again.length === 0) this.#retries.succeeded()
       else {
@@ -53,7 +53,7 @@ export class AcknowledgementBatcher {
 
   /** Sends one request, and returns the acknowledgements that must be retried. */
   async #send(batch: readonly Pending[]): Promise<Pending[]> {
-    const { transport, name } = this.#parts
+    const { transport, name } = this.#deps
     const acknowledgements = batch.map(({ acknowledgement }) => acknowledgement)
     const results = await transport
       .acknowledge(name, acknowledgements)

@@ -2,7 +2,7 @@
  * Sends added jobs. One request is in flight at a time, and the jobs that are added meanwhile share the next. That also keeps jobs in
  * the order of the calls, across retries.
  */
-import { nextTurn } from '../platform/real-time.ts'
+import { nextIteration } from '../platform/real-time.ts'
 import { CallRetries, type QueueDeps } from './retries.ts'
 import { type Added, type AddOutcome, isRetriable, type OutgoingRecord } from './transport.ts'
 
@@ -38,7 +38,7 @@ const recordsMax = 2_000
 const sizeMax = 1 << 20
 
 export class JobBatcher {
-  readonly #parts: QueueDeps
+  readonly #deps: QueueDeps
   readonly #retries: CallRetries
   /** Oldest first. The calls before `#first` are done. */
   #calls: Call[] = []
@@ -50,15 +50,15 @@ export class JobBatcher {
    */
   #progressMs = Number.NEGATIVE_INFINITY
 
-  constructor(parts: QueueDeps) {
-    this.#parts = parts
-    this.#retries = new CallRetries(parts)
+  constructor(deps: QueueDeps) {
+    this.#deps = deps
+    this.#retries = new CallRetries(deps)
   }
 
   add(records: readonly OutgoingRecord[]): Promise<Added[]> {
     if (records.length === 0) return Promise.resolve([])
     return new Promise((resolve, reject) => {
-      const sinceMs = this.#parts.clock.monotonicMs()
+      const sinceMs = this.#deps.clock.monotonicMs()
       this.#calls.push({ records, places: [], sinceMs, resolve, reject, next: 0, isAlone: false, isDone: false })
       this.#sending ??= this.#sendAll()
     })
@@ -72,7 +72,7 @@ export class JobBatcher {
   async #sendAll(): Promise<void> {
     do {
       // Yield, so that callers whose `add` has just resolved can add their next jobs to this batch.
-      await nextTurn()
+      await nextIteration()
       await this.#send(this.#nextBatch())
       this.#dropDone()
     } while (this.#first < this.#calls.length)
@@ -100,7 +100,7 @@ export class JobBatcher {
   }
 
   async #send({ records, calls, indexes }: Batch): Promise<void> {
-    const { transport, name, clock } = this.#parts
+    const { transport, name, clock } = this.#deps
     const { places, error } = await transport
       .add(name.topic, records)
       .catch((error): AddOutcome => ({ places: [], error }))

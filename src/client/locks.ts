@@ -48,7 +48,7 @@ const checkMsMax = 1_000
 const renewAfter = 1 / 3
 
 export class JobLocks {
-  readonly #parts: QueueDeps
+  readonly #deps: QueueDeps
   readonly #acknowledgements: AcknowledgementBatcher
   /** Renewals are sent separately from other acknowledgements, which wait for the broker's disk. */
   readonly #renewals: AcknowledgementBatcher
@@ -56,14 +56,14 @@ export class JobLocks {
   #timer: Timer | null = null
   #checkMs = 0
 
-  constructor(parts: QueueDeps) {
-    this.#parts = parts
-    this.#acknowledgements = new AcknowledgementBatcher(parts)
-    this.#renewals = new AcknowledgementBatcher(parts)
+  constructor(deps: QueueDeps) {
+    this.#deps = deps
+    this.#acknowledgements = new AcknowledgementBatcher(deps)
+    this.#renewals = new AcknowledgementBatcher(deps)
   }
 
   hold(delivery: Delivery, isRenewed: boolean): JobLock {
-    const lock = new JobLock(delivery, isRenewed, this.#parts.clock.monotonicMs())
+    const lock = new JobLock(delivery, isRenewed, this.#deps.clock.monotonicMs())
     this.#held.add(lock)
     this.#watch(lock)
     return lock
@@ -81,7 +81,7 @@ export class JobLocks {
   async renew(lock: JobLock): Promise<void> {
     // Take the time before sending. The broker starts the new period later, so the client never assumes a longer lock
     // than the broker grants.
-    const sinceMs = this.#parts.clock.monotonicMs()
+    const sinceMs = this.#deps.clock.monotonicMs()
     try {
       lock.lockMs = await this.#renewals.send({ receipt: lock.delivery.receipt, type: 'renew' })
       lock.sinceMs = sinceMs
@@ -105,12 +105,12 @@ export class JobLocks {
     if (this.#timer !== null && this.#checkMs <= checkMs) return
     this.#timer?.cancel()
     this.#checkMs = checkMs
-    this.#timer = this.#parts.clock.setTimer(checkMs, () => this.#check())
+    this.#timer = this.#deps.clock.setTimer(checkMs, () => this.#check())
   }
 
   #check(): void {
     this.#timer = null
-    const nowMs = this.#parts.clock.monotonicMs()
+    const nowMs = this.#deps.clock.monotonicMs()
     for (const lock of this.#held) {
       const ageMs = nowMs - lock.sinceMs
       if (ageMs >= lock.lockMs) {

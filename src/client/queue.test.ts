@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict'
 import { describe, it } from 'node:test'
 import { TidelogError } from '../base/errors.ts'
-import { nextTurn } from '../platform/real-time.ts'
+import { nextIteration } from '../platform/real-time.ts'
 import { ManualClock } from '../sim/testing/clock.ts'
 import type { Job } from './job.ts'
 import { type QueueOptions, queueOpener } from './queue.ts'
@@ -48,7 +48,7 @@ async function scripted(options: QueueOptions<unknown> = {}) {
     ...options,
   })
   const pass = async (ms = 0) => {
-    for (let turn = 0; turn < 3; turn++) await nextTurn()
+    for (let turn = 0; turn < 3; turn++) await nextIteration()
     if (ms === 0) return
     await clock.run(ms)
     await pass()

@@ -120,9 +120,9 @@ export function queueOpener({ transport, clock = nodeClock, open }: QueueHost): 
     checkOptions(options, optionNames, 'queue()')
     const { group = topic, codec, timeoutMs = timeoutMsDefault, onError, ...settings } = options
     const name = { topic: nameOf('topic', topic), group: nameOf('group', group) }
-    const parts = { name, transport: transport(wholeNumber('timeoutMs', timeoutMs, 1)), clock, timeoutMs }
-    const queue: Queue<T> = new OpenedQueue(parts, codecOf(codec), onError, () => open?.delete(queue as Queue<never>))
-    await retrying(parts, () => parts.transport.setUp(name, settings))
+    const deps = { name, transport: transport(wholeNumber('timeoutMs', timeoutMs, 1)), clock, timeoutMs }
+    const queue: Queue<T> = new OpenedQueue(deps, codecOf(codec), onError, () => open?.delete(queue as Queue<never>))
+    await retrying(deps, () => deps.transport.setUp(name, settings))
     open?.add(queue as Queue<never>)
     return queue
   }
@@ -131,7 +131,7 @@ export function queueOpener({ transport, clock = nodeClock, open }: QueueHost): 
 class OpenedQueue<T> implements Queue<T> {
   readonly topic: string
   readonly group: string
-  readonly #parts: QueueDeps
+  readonly #deps: QueueDeps
   readonly #codec: ValueCodec<T>
   readonly #onClosed: () => void
   readonly #adds: JobBatcher
@@ -145,17 +145,17 @@ class OpenedQueue<T> implements Queue<T> {
   /** Set later than `#closing`, because handlers that are finishing may still add jobs. */
   #isClosed = false
 
-  constructor(parts: QueueDeps, codec: ValueCodec<T>, onError: ErrorListener<T> | undefined, onClosed: () => void) {
-    this.topic = parts.name.topic
-    this.group = parts.name.group
-    this.#parts = parts
+  constructor(deps: QueueDeps, codec: ValueCodec<T>, onError: ErrorListener<T> | undefined, onClosed: () => void) {
+    this.topic = deps.name.topic
+    this.group = deps.name.group
+    this.#deps = deps
     this.#codec = codec
     this.#onClosed = onClosed
-    this.#adds = new JobBatcher(parts)
-    this.#takes = new JobFetcher(parts)
-    this.#locks = new JobLocks(parts)
+    this.#adds = new JobBatcher(deps)
+    this.#takes = new JobFetcher(deps)
+    this.#locks = new JobLocks(deps)
     this.#source = {
-      clock: parts.clock,
+      clock: deps.clock,
       onError,
       take: (max, signal) => this.#takes.take(max, Number.POSITIVE_INFINITY, signal),
       open: (delivery, report) => this.#open(delivery, true, report),
@@ -183,16 +183,16 @@ class OpenedQueue<T> implements Queue<T> {
     if (this.#closing !== null) throw closed()
     checkOptions(options, ['max', 'waitMs', 'signal'], 'take()')
     const max = wholeNumber('max', options.max ?? 1, 1, takeMax)
-    const untilMs = this.#parts.clock.monotonicMs() + wholeNumber('waitMs', options.waitMs ?? 0, 0)
+    const untilMs = this.#deps.clock.monotonicMs() + wholeNumber('waitMs', options.waitMs ?? 0, 0)
     const wait = new AbortController()
     const signal = options.signal === undefined ? wait.signal : AbortSignal.any([wait.signal, options.signal])
     const report = (error: unknown) => reportError(this.#source.onError, error)
     this.#waits.add(wait)
     try {
       for (;;) {
-        const deliveries = await this.#takes.take(() => max, untilMs - this.#parts.clock.monotonicMs(), signal)
+        const deliveries = await this.#takes.take(() => max, untilMs - this.#deps.clock.monotonicMs(), signal)
         const jobs = deliveries.flatMap(delivery => this.#open(delivery, false, report) ?? [])
-        if (jobs.length > 0 || deliveries.length === 0 || this.#parts.clock.monotonicMs() >= untilMs) return jobs
+        if (jobs.length > 0 || deliveries.length === 0 || this.#deps.clock.monotonicMs() >= untilMs) return jobs
       }
     } finally {
       this.#waits.delete(wait)
@@ -201,12 +201,12 @@ class OpenedQueue<T> implements Queue<T> {
 
   async info(): Promise<QueueInfo> {
     if (this.#isClosed) throw closed()
-    return retrying(this.#parts, () => this.#parts.transport.info(this.#parts.name))
+    return retrying(this.#deps, () => this.#deps.transport.info(this.#deps.name))
   }
 
   async retryDead(): Promise<RetriedJobs> {
     if (this.#isClosed) throw closed()
-    return retrying(this.#parts, () => this.#parts.transport.retryDead(this.#parts.name))
+    return retrying(this.#deps, () => this.#deps.transport.retryDead(this.#deps.name))
   }
 
   close(): Promise<void> {

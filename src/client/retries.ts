@@ -18,18 +18,18 @@ const backoffMsMin = 20
 const backoffMsMax = 1_000
 
 export class CallRetries {
-  readonly #parts: Pick<QueueDeps, 'clock' | 'timeoutMs'>
+  readonly #deps: Pick<QueueDeps, 'clock' | 'timeoutMs'>
   #failures = 0
 
-  constructor(parts: Pick<QueueDeps, 'clock' | 'timeoutMs'>) {
-    this.#parts = parts
+  constructor(deps: Pick<QueueDeps, 'clock' | 'timeoutMs'>) {
+    this.#deps = deps
   }
 
   /**
    * Returns the error with which to fail a call that has been tried since `sinceMs`, or null if it should be retried.
    */
   finalError(error: unknown, sinceMs: number): unknown {
-    const { clock, timeoutMs } = this.#parts
+    const { clock, timeoutMs } = this.#deps
     if (!isRetriable(error)) return error
     if (clock.monotonicMs() - sinceMs < timeoutMs) return null
     return new TidelogError('TIMED_OUT', `Gave up after ${timeoutMs} ms: ${error.message}`, error)
@@ -46,7 +46,7 @@ export class CallRetries {
         release()
         resolve()
       }
-      const timer = this.#parts.clock.setTimer(signal?.aborted === true ? 0 : delayMs, end)
+      const timer = this.#deps.clock.setTimer(signal?.aborted === true ? 0 : delayMs, end)
       signal?.addEventListener('abort', end)
     })
   }
@@ -56,9 +56,9 @@ export class CallRetries {
   }
 }
 
-export async function retrying<T>(parts: QueueDeps, call: () => Promise<T>): Promise<T> {
-  const retries = new CallRetries(parts)
-  const sinceMs = parts.clock.monotonicMs()
+export async function retrying<T>(deps: QueueDeps, call: () => Promise<T>): Promise<T> {
+  const retries = new CallRetries(deps)
+  const sinceMs = deps.clock.monotonicMs()
   for (;;) {
     try {
       return await call()

@@ -26,22 +26,22 @@ const pollMsMax = 10_000
 export const takeMax = 10_000
 
 export class JobFetcher {
-  readonly #parts: QueueDeps
+  readonly #deps: QueueDeps
   readonly #retries: CallRetries
   #waiting: Taker[] = []
   #isScheduled = false
   #isPollingForWorkers = false
 
-  constructor(parts: QueueDeps) {
-    this.#parts = parts
-    this.#retries = new CallRetries(parts)
+  constructor(deps: QueueDeps) {
+    this.#deps = deps
+    this.#retries = new CallRetries(deps)
   }
 
   /** Resolves with at least one job, or with none after `waitMs` or an abort. */
   async take(max: () => number, waitMs: number, signal: AbortSignal): Promise<readonly Delivery[]> {
     if (signal.aborted) return []
     const { promise, resolve, reject } = Promise.withResolvers<readonly Delivery[]>()
-    const untilMs = this.#parts.clock.monotonicMs() + waitMs
+    const untilMs = this.#deps.clock.monotonicMs() + waitMs
     const taker: Taker = { max, untilMs, signal, resolve, reject, failingSinceMs: null, request: null }
     const onAbort = () => {
       if (taker.request !== null) return taker.request.abort()
@@ -87,7 +87,7 @@ export class JobFetcher {
 
   /** Sends one request, and returns the takers that are still waiting. */
   async #request(takers: readonly Taker[], signal: AbortSignal): Promise<readonly Taker[]> {
-    const { transport, name, clock } = this.#parts
+    const { transport, name, clock } = this.#deps
     const beganMs = clock.monotonicMs()
     const counts = takers.map(({ max }) => max())
     const total = counts.reduce((sum, count) => sum + count, 0)

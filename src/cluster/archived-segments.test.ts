@@ -2,7 +2,7 @@ import assert from 'node:assert/strict'
 import { describe, it } from 'node:test'
 import type { Offset, SegmentId, TopicId } from '../base/ids.ts'
 import { isReleased, type PartitionId, type Segment, type UploadedRange } from '../chain/segment.ts'
-import { archives, type Command, encodeCommand, newestFeatureLevel } from './commands.ts'
+import { type Command, encodeCommand, newestFeatureLevel, tieredStorage } from './commands.ts'
 import { placeNext } from './control/placement.ts'
 import { Metadata } from './metadata.ts'
 import { decodeMetadata, encodeMetadata } from './snapshot.ts'
@@ -17,7 +17,7 @@ class Tiering extends TestCluster {
   constructor(nodes = 3) {
     super()
     this.withNodes(...Array<string>(nodes).fill(''))
-    this.apply({ do: 'setFeatureLevel', level: archives })
+    this.apply({ do: 'setFeatureLevel', level: tieredStorage })
     this.topicId = this.createTopic(0xaa, 1, { replicas: nodes, minInsync: 1 })
     this.partition0 = { topicId: this.topicId, index: 0 }
     for (let i = 0; i < 3; i++) this.roll(this.partition0)
@@ -216,7 +216,7 @@ describe('a partition that was restored from its archive', () => {
       const before = c.partition(c.partition0)
       const segment = { ...c.segment(0), replicas: [], complete: [] }
       const restored = new Metadata()
-      restored.featureLevel = archives
+      restored.featureLevel = tieredStorage
       restored.nextSegmentId = 1000
       for (const [nodeId, node] of c.metadata.nodes) restored.nodes.set(nodeId, node)
       const chain = start > 10 ? [] : [segment]

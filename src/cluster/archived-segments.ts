@@ -5,14 +5,14 @@
  */
 import type { Offset } from '../base/ids.ts'
 import {
-  archivedEnd,
-  isArchived,
   isDiskless,
+  isUploaded,
   type Partition,
   type PartitionId,
   partitionKey,
   type Segment,
   type UploadedRange,
+  uploadedEnd,
 } from '../chain/segment.ts'
 import { type Refused, refused } from './outcome.ts'
 
@@ -20,7 +20,7 @@ import { type Refused, refused } from './outcome.ts'
  * Returns the segment with these uploaded ranges. The uploaded part may never shrink, because local replicas may have
  * been deleted in reliance on it. An open segment may be uploaded up to its commit offset, which only its writer knows.
  */
-export function withArchive(segment: Segment, archive: readonly UploadedRange[]): Segment | Refused {
+export function withUploadedRanges(segment: Segment, archive: readonly UploadedRange[]): Segment | Refused {
   const { base, end, state } = segment
   if (state !== 'sealed' && state !== 'open') return refused('STALE', `the segment is ${state}`)
   let reached = base
@@ -29,14 +29,14 @@ export function withArchive(segment: Segment, archive: readonly UploadedRange[])
     reached = range.end
   }
   if (end !== null && reached > end) return refused('INVALID', 'a range lies within its segment')
-  if (reached < archivedEnd(segment)) return refused('INVALID', 'what is archived stays so')
+  if (reached < uploadedEnd(segment)) return refused('INVALID', 'what is archived stays so')
   return { ...segment, archive }
 }
 
 /** Local retention: removes all replicas of a fully uploaded segment. From then on only the object store has it. */
 export function withoutReplicas(segment: Segment): Segment | Refused {
   if (segment.state !== 'sealed') return refused('STALE', `the segment is ${segment.state}`)
-  if (!isArchived(segment)) return refused('INVALID', 'the archive does not have all of it')
+  if (!isUploaded(segment)) return refused('INVALID', 'the archive does not have all of it')
   return segment.replicas.length === 0 ? segment : { ...segment, replicas: [], complete: [] }
 }
 
@@ -44,7 +44,7 @@ export function withoutReplicas(segment: Segment): Segment | Refused {
  * For a topic that leaves tiered storage: forgets the uploaded ranges. From then on only the local replicas have the
  * segment.
  */
-export function withoutArchive(segment: Segment, completeCopies: number): Segment | Refused {
+export function withoutUploadedRanges(segment: Segment, completeCopies: number): Segment | Refused {
   if (segment.state !== 'sealed') return refused('STALE', `the segment is ${segment.state}`)
   if (isDiskless(segment)) return refused('INVALID', 'a stored segment has no replica but a cache copy')
   if (completeCopies < segment.ackQuorum) return refused('INVALID', 'fewer complete copies than the quorum')

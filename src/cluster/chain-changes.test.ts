@@ -4,12 +4,12 @@ import type { DiskId, LeaderEpoch, NodeId, Offset, SegmentId } from '../base/ids
 import fc from '../base/testing/fast-check.ts'
 import {
   ackQuorumOf,
-  archivedEnd,
-  isArchived,
+  isUploaded,
   type Partition,
   type Placement,
   type Replica,
   type ReplicationConfig,
+  uploadedEnd,
 } from '../chain/segment.ts'
 import {
   type ChangeContext,
@@ -604,7 +604,7 @@ describe('whatever is ordered', () => {
         return { do: 'removeReplica', segment: any, nodeId: (1 + (a % 5)) as NodeId }
       case 8:
         if (b % 3 === 0) return { do: 'releaseCopies', version, segment: any }
-        if (b % 3 === 1) return archiveMore(m, any, a)
+        if (b % 3 === 1) return uploadMore(m, any, a)
         return { do: 'advanceStart', version, offset: at(m.partition.logStartOffset + a) }
       case 9:
         return { do: 'dropSegments', version, through: any }
@@ -620,10 +620,10 @@ describe('whatever is ordered', () => {
     }
   }
 
-  function archiveMore(m: Machine, id: SegmentId, count: number): PartitionChange {
+  function uploadMore(m: Machine, id: SegmentId, count: number): PartitionChange {
     const segment = m.partition.chain.find(one => one.id === id)
     const known = segment?.archive ?? []
-    const base = segment === undefined ? at(0) : archivedEnd(segment)
+    const base = segment === undefined ? at(0) : uploadedEnd(segment)
     const end = at(Math.min(base + 1 + count, segment?.end ?? base + 1))
     const range = { object: 'p1-1-1', position: 0, length: 9, crc: 1, etag: '', base, end }
     return { do: 'setArchived', version: m.partition.version, segment: id, archive: [...known, range] }
@@ -684,9 +684,9 @@ describe('whatever is ordered', () => {
       const was = before.chain.find(one => one.id === segment.id)
       // Where every complete copy's disk is lost, even the record of the last may go: what is left is no worse without it.
       const hadCopy = was?.end === undefined || was.end === null || completeReplicas(was, context) > 0
-      const isKept = (segment.complete?.length ?? 0) > 0 || isArchived(segment)
+      const isKept = (segment.complete?.length ?? 0) > 0 || isUploaded(segment)
       if (segment.state === 'sealed' && hadCopy) assert.ok(isKept)
-      if (was !== undefined) assert.ok(archivedEnd(segment) >= archivedEnd(was), 'what is archived stays so')
+      if (was !== undefined) assert.ok(uploadedEnd(segment) >= uploadedEnd(was), 'what is archived stays so')
       if (was === undefined || was.end === null) return
       assert.deepEqual(
         [segment.end, segment.checksum, segment.bytes],

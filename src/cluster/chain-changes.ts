@@ -19,13 +19,11 @@ import { unreachable } from '../base/invariant.ts'
 import type { ChainCommand } from '../chain/events.ts'
 import {
   ackQuorumOf,
-  archivedBytes,
-  archivedEnd,
   hasChecksum,
-  isArchived,
   isDiskless,
   isGivenUp,
   isOfEarlierGeneration,
+  isUploaded,
   needsNoReplica,
   type Partition,
   type Placement,
@@ -35,10 +33,12 @@ import {
   type Segment,
   type UploadedRange,
   unsealed,
+  uploadedBytes,
+  uploadedEnd,
   wantedOfOpen,
   writesToCache,
 } from '../chain/segment.ts'
-import { withArchive, withoutArchive, withoutReplicas } from './archived-segments.ts'
+import { withoutReplicas, withoutUploadedRanges, withUploadedRanges } from './archived-segments.ts'
 import { withReassignmentFinished } from './assignment.ts'
 import { type Refused, refused } from './outcome.ts'
 import type { NodeRole } from './record-tables.ts'
@@ -173,12 +173,12 @@ function perform(partition: Partition, change: PartitionChange, context: ChangeC
     case 'replaceSealed':
       return replaceSealed(partition, change, context)
     case 'setArchived':
-      return changeSegment(partition, change.segment, segment => withArchive(segment, change.archive))
+      return changeSegment(partition, change.segment, segment => withUploadedRanges(segment, change.archive))
     case 'releaseCopies':
       return changeSegment(partition, change.segment, withoutReplicas)
     case 'forgetArchive':
       return changeSegment(partition, change.segment, segment =>
-        withoutArchive(segment, completeReplicas(segment, context)),
+        withoutUploadedRanges(segment, completeReplicas(segment, context)),
       )
     case 'giveUpSegments':
       return giveUpSegments(partition, change.segments, change.areCorrupt, context)
@@ -247,9 +247,9 @@ function sealAndOpen(partition: Partition, change: ChangeOf<'sealAndOpen'>, cont
  */
 export function resumeAfterRestart(partition: Partition, { nodeId, diskId, incarnation }: Replica): Partition {
   const segment = unsealed(partition)
-  const copy = segment?.replicas[0]
+  const replica = segment?.replicas[0]
   if (segment?.state !== 'open' || segment.replicas.length !== 1) return partition
-  if (copy?.nodeId !== nodeId || copy.diskId !== diskId || writesToCache(segment)) return partition
+  if (replica?.nodeId !== nodeId || replica.diskId !== diskId || writesToCache(segment)) return partition
   if (isDiskless(segment)) return partition
   const nextEpoch = partition.nextEpoch + 1
   const resumed: Segment = { ...segment, writer: nodeId, writerIncarnation: incarnation, writeEpoch: nextEpoch }
@@ -310,7 +310,7 @@ function isUncleanSeal(config: ReplicationConfig, segment: Segment, change: Chan
     config.uncleanSeal &&
     segment.replicas.length === 1 &&
     change.complete.length === 0 &&
-    change.end === archivedEnd(segment)
+    change.end === uploadedEnd(segment)
   )
 }
 
@@ -428,7 +428,7 @@ function withLast({ chain }: Partition, segment: Segment): readonly Segment[] {
 
 function whyNotEnd(partition: Partition, segment: Segment, end: Offset): Refused | null {
   if (end < segment.base) return refused('INVALID', 'a segment does not end before it begins')
-  if (end < archivedEnd(segment)) return refused('INVALID', 'only what is committed was archived')
+  if (end < uploadedEnd(segment)) return refused('INVALID', 'only what is committed was archived')
   if (end < partition.logStartOffset) return refused('INVALID', 'records that were committed are missing')
   return null
 }
@@ -439,9 +439,9 @@ function whyNotEnd(partition: Partition, segment: Segment, end: Offset): Refused
  */
 function whyNotComplete(segment: Segment, end: Offset, complete: readonly NodeId[]): Refused | null {
   if (new Set(complete).size !== complete.length) return refused('INVALID', 'a copy counts once')
-  const isCopy = (nodeId: NodeId) => segment.replicas.some(replica => replica.nodeId === nodeId)
-  if (!complete.every(isCopy)) return refused('INVALID', 'only a replica can be complete')
-  const isKept = end === archivedEnd(segment)
+  const isReplicaNode = (nodeId: NodeId) => segment.replicas.some(replica => replica.nodeId === nodeId)
+  if (!complete.every(isReplicaNode)) return refused('INVALID', 'only a replica can be complete')
+  const isKept = end === uploadedEnd(segment)
   if (!isKept && complete.length < segment.ackQuorum) return refused('INVALID', 'fewer complete copies than the quorum')
   return null
 }
@@ -466,13 +466,15 @@ export function whyNotSameIncarnation(
 function whyNotPlaced(wanted: ReplicationConfig, next: Placement, { nodes }: ChangeContext): Refused | null {
   const config = wantedOfOpen(wanted)
   const { replicas, writer } = next
-  const copies = replicas.length
-  if (new Set(replicas.map(replica => replica.nodeId)).size !== copies) return refused('INVALID', 'a node has one copy')
+  const replicaCount = replicas.length
+  if (new Set(replicas.map(replica => replica.nodeId)).size !== replicaCount)
+    return refused('INVALID', 'a node has one copy')
   const misfit = config.flush === 'store' ? whyNotStored(next, nodes) : whyNotRoles(next, nodes)
   if (misfit !== null) return misfit
-  if (copies > config.replicas) return refused('INVALID', `the topic wants ${config.replicas} copies`)
-  if (copies < config.minInsync) return refused('INVALID', `the topic wants at least ${config.minInsync} copies`)
-  if (next.ackQuorum !== ackQuorumOf(copies, config.minInsync)) return refused('INVALID', 'another quorum follows')
+  if (replicaCount > config.replicas) return refused('INVALID', `the topic wants ${config.replicas} copies`)
+  if (replicaCount < config.minInsync) return refused('INVALID', `the topic wants at least ${config.minInsync} copies`)
+  if (next.ackQuorum !== ackQuorumOf(replicaCount, config.minInsync))
+    return refused('INVALID', 'another quorum follows')
   if (nodes.get(writer)?.incarnation !== next.writerIncarnation) return refused('STALE', 'the writer has started again')
   const stranger = replicas.find(({ nodeId, diskId }) => nodes.get(nodeId)?.diskId !== diskId)
   if (stranger !== undefined) return refused('STALE', `node ${stranger.nodeId} is on another disk, or gone`)
@@ -557,7 +559,7 @@ function removeReplica(
   const complete = (segment.complete ?? []).filter(nodeId => nodeId !== change.nodeId)
   const rest: Segment = { ...segment, replicas, complete }
   const isLast = completeReplicas(segment, context) > 0 ? completeReplicas(rest, context) === 0 : replicas.length === 0
-  if (segment.state === 'sealed' && isLast && !isArchived(segment)) return refused('INVALID', 'it is the last copy')
+  if (segment.state === 'sealed' && isLast && !isUploaded(segment)) return refused('INVALID', 'it is the last copy')
   return changed(withoutGone(withSegment(partition, rest)))
 }
 
@@ -592,7 +594,7 @@ export function completeReplicas(segment: Segment, { nodes }: Pick<ChangeContext
  * of a node that is merely down still counts.
  */
 export function isLost(segment: Segment, context: Pick<ChangeContext, 'nodes'>): boolean {
-  if (segment.state !== 'sealed' || isGivenUp(segment) || isArchived(segment) || isDiskless(segment)) return false
+  if (segment.state !== 'sealed' || isGivenUp(segment) || isUploaded(segment) || isDiskless(segment)) return false
   return completeReplicas(segment, context) === 0
 }
 
@@ -651,9 +653,9 @@ function replaceSealed(
     createdAtMs: oldest.createdAtMs,
     sealReason: 'compaction',
   }
-  const segment = withArchive(whole, compacted.archive ?? [])
+  const segment = withUploadedRanges(whole, compacted.archive ?? [])
   if ('ok' in segment) return segment
-  if (replicas.length < newest.ackQuorum && !isArchived(segment))
+  if (replicas.length < newest.ackQuorum && !isUploaded(segment))
     return refused('INVALID', 'fewer complete copies than the quorum')
   const chain = partition.chain.toSpliced(first, run.length, segment)
   return { ok: true, partition: { ...partition, chain }, value: segment.id, takesSegmentId: id === 0 }
@@ -676,7 +678,7 @@ function giveUpSegments(
   // Retention may have deleted some of the segments meanwhile.
   const isDue = (segment: Segment) => named.has(segment.id) && segment.state !== 'deleting' && !isGivenUp(segment)
   const due = partition.chain.filter(isDue)
-  const kept = due.find(one => (areCorrupt ? one.state !== 'sealed' || isArchived(one) : !isLost(one, context)))
+  const kept = due.find(one => (areCorrupt ? one.state !== 'sealed' || isUploaded(one) : !isLost(one, context)))
   const why = areCorrupt ? 'is open or in the object store' : 'is not lost'
   if (kept !== undefined) return refused('INVALID', `segment ${kept.id} ${why}`)
   if (due.length === 0) return changed(partition)
@@ -685,7 +687,7 @@ function giveUpSegments(
 }
 
 export function givenUp(segment: Segment): Segment {
-  return { ...segment, replicas: [], complete: [], bytes: archivedBytes(segment), sealReason: 'given up' }
+  return { ...segment, replicas: [], complete: [], bytes: uploadedBytes(segment), sealReason: 'given up' }
 }
 
 function changeSegment(

@@ -37,7 +37,6 @@ import {
 import { decodeRecord, encodeRecord, onDisk } from '../wire/on-disk.ts'
 import {
   acl,
-  archivedRange,
   assignments,
   diskId,
   nodeAddress,
@@ -53,6 +52,7 @@ import {
   sealReason,
   segmentId,
   topicConfigs,
+  uploadedRange,
 } from './record-tables.ts'
 
 /** The initial feature level. A command belongs to it unless its row names another level. */
@@ -60,11 +60,11 @@ export const firstFeatureLevel = 1
 /** Adds partitions to existing topics. */
 const growingTopics = 2
 /** Replication of segments that were sealed before tidelog had clusters, and replicas on explicitly named nodes. */
-export const namedCopies = 3
+export const namedReplicas = 3
 /** Replica assignments: partitions that are assigned to specific nodes. */
 const assignedReplicas = 4
 /** Tiered storage: segments in an object store, and objects that await deletion. */
-export const archives = 5
+export const tieredStorage = 5
 /**
  * Compacted segments with their own ids, and transactions. Earlier releases cannot tell a transaction marker from a
  * record.
@@ -73,7 +73,7 @@ export const compaction = 6
 /** Users, ACLs and quotas. */
 export const security = 7
 /** Cluster generations: continuing from an older state without reusing a leader epoch. */
-const lives = 8
+const generations = 8
 /** Topics that leave tiered storage before retention has deleted their segments. */
 export const untiering = 9
 /**
@@ -258,7 +258,7 @@ export const commandTables = {
         maxTimestamp: int64,
         checksum: uint32,
         replicas: array(replica),
-        archive: essential(since(1, array(archivedRange), [])),
+        archive: essential(since(1, array(uploadedRange), [])),
         /** An id from `takeSegmentId`, or 0 for the next free id. */
         id: essential(since(2, segmentId, 0 as never)),
       }),
@@ -269,7 +269,13 @@ export const commandTables = {
    * Records a segment's uploaded ranges. They are consecutive, start at its base offset, and never cover less than
    * before. Version 0, which allowed gaps, was never proposed.
    */
-  setArchived: row(17, 'SetArchived', { ...versioned, segment: segmentId, archive: array(archivedRange) }, 1, archives),
+  setArchived: row(
+    17,
+    'SetArchived',
+    { ...versioned, segment: segmentId, archive: array(uploadedRange) },
+    1,
+    tieredStorage,
+  ),
 
   /** Replaces all of a topic's configs, and the replication settings derived from them. */
   configureTopic: row(18, 'ConfigureTopic', {
@@ -300,15 +306,15 @@ export const commandTables = {
     growingTopics,
   ),
   /** Records the checksum of a segment that was sealed without one. */
-  setChecksum: row(23, 'SetChecksum', { ...partition, segment: segmentId, checksum: uint32 }, 0, namedCopies),
+  setChecksum: row(23, 'SetChecksum', { ...partition, segment: segmentId, checksum: uint32 }, 0, namedReplicas),
   /** Reassigns partitions to other nodes. An entry without nodes cancels that partition's reassignment in progress. */
   assignReplicas: row(24, 'AssignReplicas', { topicId: uuid, version: int64, assignments }, 0, assignedReplicas),
   /** Local retention: removes the replicas of a segment that is fully uploaded. */
-  releaseCopies: row(25, 'ReleaseCopies', { ...versioned, segment: segmentId }, 0, archives),
+  releaseCopies: row(25, 'ReleaseCopies', { ...versioned, segment: segmentId }, 0, tieredStorage),
   /** Forgets condemned objects after they have been deleted from the object store. */
-  forgetObjects: row(26, 'ForgetObjects', { keys: array(string) }, 0, archives),
+  forgetObjects: row(26, 'ForgetObjects', { keys: array(string) }, 0, tieredStorage),
   /** Records the object store's URL and the cluster's era. `skippedIds` predates `beginLife` and is only still read. */
-  setStore: row(27, 'SetStore', { url: string, era: int64, skippedIds: withDefault(int64, 0) }, 0, archives),
+  setStore: row(27, 'SetStore', { url: string, era: int64, skippedIds: withDefault(int64, 0) }, 0, tieredStorage),
   /** Reserves the next segment id, for files that are written before their segment is in the chain. */
   takeSegmentId: row(28, 'TakeSegmentId', {}, 0, compaction),
   /**
@@ -340,7 +346,7 @@ export const commandTables = {
    * every partition's leader epoch rises to at least `leaderEpoch`. `from` is the era that the proposer saw, so if
    * several nodes propose the same generation, only the first takes effect.
    */
-  beginLife: row(32, 'BeginLife', { from: int64, era: int64, skippedIds: int64, leaderEpoch: int32 }, 0, lives),
+  beginLife: row(32, 'BeginLife', { from: int64, era: int64, skippedIds: int64, leaderEpoch: int32 }, 0, generations),
   /** Forgets a sealed segment's uploaded ranges, once it has enough local replicas. */
   forgetArchive: row(33, 'ForgetArchive', { ...versioned, segment: segmentId }, 0, untiering),
   /** An operator accepts the loss of sealed segments that have no replica left. */
@@ -450,7 +456,7 @@ export const commandTables = {
           maxTimestamp: int64,
           checksum: uint32,
           isCut: bool,
-          archive: array(archivedRange),
+          archive: array(uploadedRange),
           next: array(placement),
         }),
       ),
@@ -476,7 +482,7 @@ export const commandTables = {
       maxTimestamp: int64,
       checksum: uint32,
       cleanedTo: offset,
-      archive: array(archivedRange),
+      archive: array(uploadedRange),
       replicas: array(replica),
     },
     0,
@@ -535,7 +541,7 @@ export function levelOf(command: Command): number {
   if (isTieredTable(command)) return diskless
   if (hasAssignments(command)) return assignedReplicas
   if (hasOwnId(command) || beginsTransactions(command)) return compaction
-  return isArchivedWhole(command) ? archives : commandTables[command.do].level
+  return isUploadedWhole(command) ? tieredStorage : commandTables[command.do].level
 }
 
 /**
@@ -552,7 +558,7 @@ const hasAssignments = (command: Command) => 'assignments' in command && (comman
 
 const beginsTransactions = (command: Command) => command.do === 'createTopic' && command.name === transactionTopicName
 
-const isArchivedWhole = (command: Command) =>
+const isUploadedWhole = (command: Command) =>
   command.do === 'replaceSealed' && (command.compacted?.archive?.length ?? 0) > 0
 
 const hasOwnId = (command: Command) => command.do === 'replaceSealed' && (command.compacted?.id ?? 0) !== 0
@@ -568,7 +574,7 @@ function versionOf(command: Command): number {
     case 'createPartitions':
       return hasAssignments(command) ? newest : newest - 1
     case 'replaceSealed':
-      return hasOwnId(command) ? newest : isArchivedWhole(command) ? newest - 1 : newest - 2
+      return hasOwnId(command) ? newest : isUploadedWhole(command) ? newest - 1 : newest - 2
     default:
       return newest
   }

@@ -108,9 +108,9 @@ describe('a removal', () => {
     const partition = cluster.topic(1, 1)
     const { writer } = cluster.last(partition)
     cluster.roll(partition)
-    const [archived] = cluster.partition(partition).chain as [Segment]
+    const [uploaded] = cluster.partition(partition).chain as [Segment]
     const archive = [
-      { object: 'p', position: 0, length: 100, crc: 1, etag: '', base: archived.base, end: 10 as Offset },
+      { object: 'p', position: 0, length: 100, crc: 1, etag: '', base: uploaded.base, end: 10 as Offset },
     ]
     const { version } = cluster.partition(partition)
     cluster.apply({
@@ -118,7 +118,7 @@ describe('a removal', () => {
       topicId: partition.topicId,
       partition: 0,
       version,
-      segment: archived.id,
+      segment: uploaded.id,
       archive,
     })
     cluster.set(writer, 'draining')

@@ -11,7 +11,7 @@ import type { Batch, ChainMessage, Peer } from '../chain/messages.ts'
 import type { Partition, PartitionId, ReplicationConfig } from '../chain/segment.ts'
 import { MemoryStore } from '../chain/testing/memory-store.ts'
 import { decodeWhole } from '../log/whole-file.ts'
-import { type Command, fromChain, namedCopies, newestFeatureLevel } from './commands.ts'
+import { type Command, fromChain, namedReplicas, newestFeatureLevel } from './commands.ts'
 import { control, createController, defaultControllerSettings } from './control/controller.ts'
 import { createGrantor, defaultLivenessSettings, grantorStep } from './control/liveness.ts'
 import { placeNext } from './control/placement.ts'
@@ -222,7 +222,7 @@ describe('a topic of release 0.1.0', () => {
     configure(wanted(3, 2))
     cluster.until('three copies of everything', () => copies().every(count => count === 3))
     cluster.produce(5)
-    assert.equal(metadata.featureLevel, namedCopies)
+    assert.equal(metadata.featureLevel, namedReplicas)
     assert.equal(cluster.record.chain.length, 3, 'one roll')
     assert.ok(cluster.record.chain.slice(0, -1).every(({ checksum }) => checksum !== 0))
     for (const { chain } of cluster.members.values()) {

@@ -1,16 +1,16 @@
 /** Computes which data depends on one node: what a drain must wait for, and what would be lost with the node's disk. */
 import type { NodeId, Offset } from '../base/ids.ts'
 import {
-  archivedEnd,
   fenceQuorumOf,
-  isArchived,
   isDiskless,
   isGivenUp,
   isInJournal,
+  isUploaded,
   type Partition,
   type PartitionId,
   type Replica,
   type Segment,
+  uploadedEnd,
 } from '../chain/segment.ts'
 import { mayStore } from './eligibility.ts'
 import type { Metadata } from './metadata.ts'
@@ -67,7 +67,7 @@ export function holdingsOf({ topics, nodes }: Metadata, nodeId: NodeId): Holding
           if (segment.writer === nodeId || own !== undefined) open.push({ topic, partition, segment })
         } else if (segment.writer === nodeId && isInJournal(segment)) inJournal++
         if (segment.state !== 'sealed' || own === undefined || !exists(nodes, own)) continue
-        if (isArchived(segment) || isDiskless(segment)) {
+        if (isUploaded(segment) || isDiskless(segment)) {
           bytesInStore += segment.bytes
           continue
         }
@@ -95,7 +95,7 @@ export function dependsOn(nodes: Nodes, segment: Segment, nodeId: NodeId): boole
   const existing = segment.replicas.filter(replica => exists(nodes, replica))
   if (!existing.some(replica => replica.nodeId === nodeId)) return false
   if (segment.end === null) return existing.length - 1 < fenceQuorumOf(segment)
-  if (segment.state !== 'sealed' || isArchived(segment) || isGivenUp(segment)) return false
+  if (segment.state !== 'sealed' || isUploaded(segment) || isGivenUp(segment)) return false
   return otherHolders(nodes, segment, nodeId).length === 0
 }
 
@@ -105,7 +105,7 @@ export function soleRanges({ topics, nodes }: Metadata, nodeId: NodeId): SoleRan
     const ranges: SoleRange[] = []
     for (const segment of chain) {
       if (!dependsOn(nodes, segment, nodeId)) continue
-      const [before, base] = [ranges.at(-1), archivedEnd(segment)]
+      const [before, base] = [ranges.at(-1), uploadedEnd(segment)]
       if (before?.end === base) before.end = segment.end
       else ranges.push({ topic, partition, base, end: segment.end })
     }

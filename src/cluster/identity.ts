@@ -143,7 +143,7 @@ export function newIdentity(random: Random, nodeId: NodeId): NodeIdentity {
     journalDiskId: sameDisk,
     takesBack: -1,
     statelessEra: notStateless,
-    ...inLife,
+    ...inGeneration,
   }
 }
 
@@ -157,7 +157,7 @@ export const journalDiskOf = ({ diskId, journalDiskId }: NodeIdentity): DiskId =
   journalDiskId === sameDisk ? diskId : journalDiskId
 
 /** The identity fields for a node that continues in the current cluster generation. */
-export const inLife = { newLife: goesOn, segmentIdBefore: unknownId }
+export const inGeneration = { newLife: goesOn, segmentIdBefore: unknownId }
 /** The identity fields for a directory that holds an older state of its cluster, and so must begin a new generation. */
 export const ofOlderState = { newLife: sameEra, segmentIdBefore: unknownId }
 

@@ -4,15 +4,15 @@
  */
 import type { Offset } from '../base/ids.ts'
 import {
-  archivedEnd,
   isInJournal,
   type Partition,
   type PartitionId,
   type PartitionKey,
   partitionKey,
   type Segment,
+  uploadedEnd,
 } from '../chain/segment.ts'
-import { folderOfShared, withArchive } from './archived-segments.ts'
+import { folderOfShared, withUploadedRanges } from './archived-segments.ts'
 import { changePartition, givenUp, withoutGone, withSealed, withSegment } from './chain-changes.ts'
 import type { CommandOf } from './commands.ts'
 import { folderOfJournal, type Journal, type JournalSegment } from './journals.ts'
@@ -91,17 +91,17 @@ export function takeIn(metadata: Metadata, { journal, segments, nowMs }: Command
 
 function withTaken(partition: Partition, segment: Segment, taken: Taken): Partition | Refused {
   const { archive, bytes, maxTimestamp, checksum, isCut } = taken
-  const end = archivedEnd({ archive, base: segment.base })
+  const end = uploadedEnd({ archive, base: segment.base })
   const sealReason = isCut ? 'forced recovery' : 'recovery'
   const sealed: Segment =
     segment.end === null ? { ...segment, state: 'sealed', end, bytes, maxTimestamp, checksum, sealReason } : segment
   // Replace any ranges that the old writer had already uploaded.
-  const archived = withArchive({ ...withoutCache(sealed), archive: [] }, archive)
-  if ('ok' in archived) return archived
+  const uploaded = withUploadedRanges({ ...withoutCache(sealed), archive: [] }, archive)
+  if ('ok' in uploaded) return uploaded
   const isShort = end < (segment.end ?? partition.logStartOffset)
   if (isShort && !isCut) return refused('INVALID', 'records that were committed are missing')
-  if (segment.end !== null) return withSegment(partition, isShort ? givenUp(archived) : archived)
-  return withSealed({ ...partition, logStartOffset: Math.min(partition.logStartOffset, end) as Offset }, archived)
+  if (segment.end !== null) return withSegment(partition, isShort ? givenUp(uploaded) : uploaded)
+  return withSealed({ ...partition, logStartOffset: Math.min(partition.logStartOffset, end) as Offset }, uploaded)
 }
 
 const withoutCache = (segment: Segment): Segment => ({ ...segment, replicas: [], complete: [] })

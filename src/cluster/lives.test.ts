@@ -54,9 +54,9 @@ describe('a new life', () => {
       const { cluster, partition } = oldState()
       let before = numbersOf(cluster.metadata, partition)
       for (const era of [1, 2, 5]) {
-        const life = lifeOf(cluster, era, atMs)
-        assertHigher(life, partition, before)
-        before = numbersOf(life, partition)
+        const generation = lifeOf(cluster, era, atMs)
+        assertHigher(generation, partition, before)
+        before = numbersOf(generation, partition)
         assert.ok((before[2] as number) < 2 ** 31 - 2 ** 29, 'there is room for as many changes as ever')
       }
     }

@@ -1,5 +1,5 @@
 /**
- * Cluster generations (called `life` in identifiers). A cluster begins a new generation when it continues from an older
+ * Cluster generations. A cluster begins a new generation when it continues from an older
  * state of itself: after a restore from its object store, a takeover from the cluster that restored it, or a restore
  * from a backup. The abandoned generation has issued ids and epochs since that state, and clients and disks remember
  * them. So a new generation never reuses them, whatever state it starts from:
@@ -44,10 +44,12 @@ export function generationRequestId(
   { era }: CommandOf<'beginLife'>,
   { nextSegmentId }: Pick<Metadata, 'nextSegmentId'>,
 ): TopicId {
-  const [of, life] = [era, Math.floor(nextSegmentId / skippedIds)].map(part => part.toString(16).padStart(14, '0'))
-  return `${lifeTag}${of}${life}` as TopicId
+  const [of, generation] = [era, Math.floor(nextSegmentId / skippedIds)].map(part =>
+    part.toString(16).padStart(14, '0'),
+  )
+  return `${generationTag}${of}${generation}` as TopicId
 }
-const lifeTag = '11fe'
+const generationTag = '11fe'
 
 /**
  * The time-based epoch rises by one every two seconds. Averaged over days, a leader changes less often than that, even

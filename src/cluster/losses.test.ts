@@ -36,8 +36,8 @@ class Loss extends TestCluster {
   /** Node 3 survives. */
   recover(...remnants: Remnant[]): void {
     const partitions = [{ topicId: this.id.topicId, partition: 0, remnants }]
-    const life = { skippedIds: 1000, leaderEpoch: 5000, nowMs: 0 }
-    const command: Command = { do: 'recoverCluster', survivors: [this.replica(3)], partitions, ...life }
+    const generation = { skippedIds: 1000, leaderEpoch: 5000, nowMs: 0 }
+    const command: Command = { do: 'recoverCluster', survivors: [this.replica(3)], partitions, ...generation }
     assert.ok(this.metadata.applyEncoded(encodeCommand(command, id(0x77))).ok)
   }
 

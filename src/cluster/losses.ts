@@ -8,8 +8,6 @@
  */
 import type { LeaderEpoch, NodeId, Offset, SegmentId } from '../base/ids.ts'
 import {
-  archivedBytes,
-  archivedEnd,
   isDiskless,
   isGivenUp,
   isReplica,
@@ -19,6 +17,8 @@ import {
   partitionKey,
   type Segment,
   unsealed,
+  uploadedBytes,
+  uploadedEnd,
 } from '../chain/segment.ts'
 import {
   type ChangeContext,
@@ -156,7 +156,7 @@ export function takeBack(
     )
   }
   const isGap = segment.state === 'sealed' && (isGivenUp(segment) || isLost(segment, metadata))
-  if (!isGap || end <= archivedEnd(segment)) return refused('STALE', 'the segment is not lost')
+  if (!isGap || end <= uploadedEnd(segment)) return refused('STALE', 'the segment is not lost')
   const named = { replicas: [replica], complete: [replica.nodeId] }
   const part = { ...segment, ...named, sealReason: 'forced recovery' } as const
   if (end >= segment.end) {
@@ -215,7 +215,7 @@ function withRemnants(partition: Partition, remnants: readonly Remnant[], contex
  */
 function whatIsLeft(segment: Segment, remnant: Remnant | undefined, takeId: () => SegmentId): Segment[] {
   const replicas = segment.replicas.filter(({ nodeId }) => remnant?.nodes.includes(nodeId))
-  if (remnant === undefined || replicas.length === 0 || remnant.end <= archivedEnd(segment)) return [givenUp(segment)]
+  if (remnant === undefined || replicas.length === 0 || remnant.end <= uploadedEnd(segment)) return [givenUp(segment)]
   const complete = replicas.map(({ nodeId }) => nodeId)
   const { end, bytes } = remnant
   if (end >= (segment.end as Offset)) return [{ ...segment, replicas, complete }]
@@ -227,8 +227,8 @@ function whatIsLeft(segment: Segment, remnant: Remnant | undefined, takeId: () =
 
 function endOpenSegment(partition: Partition, open: Segment, remnant: Remnant, nowMs: number): Partition {
   const replicas = open.replicas.filter(({ nodeId }) => remnant.nodes.includes(nodeId))
-  const hasRecords = replicas.length > 0 && remnant.end > archivedEnd(open)
-  const end = hasRecords ? remnant.end : archivedEnd(open)
+  const hasRecords = replicas.length > 0 && remnant.end > uploadedEnd(open)
+  const end = hasRecords ? remnant.end : uploadedEnd(open)
   const nextEpoch = partition.nextEpoch + 1
   const rest = { ...partition, nextEpoch, logStartOffset: Math.min(partition.logStartOffset, end) as Offset }
   const before = partition.chain.slice(0, -1)
@@ -241,7 +241,7 @@ function endOpenSegment(partition: Partition, open: Segment, remnant: Remnant, n
   }
   // The controller opens the next segment, as for a partition that was restored from the object store.
   if (end === open.base) return { ...rest, chain: before }
-  const facts = { end, bytes: archivedBytes(open), maxTimestamp: nowMs }
+  const facts = { end, bytes: uploadedBytes(open), maxTimestamp: nowMs }
   return { ...rest, chain: [...before, { ...forced, ...facts, state: 'sealed', replicas: [], complete: [] }] }
 }
 

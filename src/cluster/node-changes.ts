@@ -112,9 +112,9 @@ export function removeNode(metadata: Metadata, { nodeId, incarnation }: CommandO
   const node = metadata.nodes.get(nodeId)
   if (node === undefined) return refused('UNKNOWN', 'there is no such node')
   if (node.incarnation !== incarnation) return refused('STALE', `node ${nodeId} is at incarnation ${node.incarnation}`)
-  const hasCopy = ({ chain }: Partition) =>
+  const hasReplica = ({ chain }: Partition) =>
     chain.some(segment => segment.replicas.some(replica => replica.nodeId === nodeId))
-  const holding = [...metadata.topics.values()].find(topic => topic.partitions.some(hasCopy))
+  const holding = [...metadata.topics.values()].find(topic => topic.partitions.some(hasReplica))
   if (holding !== undefined) return refused('INVALID', `node ${nodeId} has copies of topic ${holding.name}`)
   const isMeant = ({ assignment, movedFrom }: Partition) => assignment.includes(nodeId) || movedFrom.includes(nodeId)
   const waiting = [...metadata.topics.values()].find(topic => !topic.isDeleting && topic.partitions.some(isMeant))

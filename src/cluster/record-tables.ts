@@ -40,7 +40,7 @@ export const placement = struct({
   ackQuorum: int32,
 })
 
-export const archivedRange = struct({
+export const uploadedRange = struct({
   object: string,
   position: int64,
   length: int64,

@@ -3,7 +3,7 @@ import assert from 'node:assert/strict'
 import { describe, it } from 'node:test'
 import type { Offset } from '../base/ids.ts'
 import type { PartitionId, Segment } from '../chain/segment.ts'
-import { archives } from './commands.ts'
+import { tieredStorage } from './commands.ts'
 import { redundancyOf, sealSettlesMs } from './redundancy.ts'
 import { node, TestCluster } from './testing/cluster.ts'
 
@@ -16,7 +16,7 @@ class Chain extends TestCluster {
     this.withNodes('', '', '')
     this.id = { topicId: this.createTopic(0xaa, 1), index: 0 }
     for (let nodeId = 4; nodeId <= nodes; nodeId++) this.start(nodeId, '')
-    this.apply({ do: 'setFeatureLevel', level: archives })
+    this.apply({ do: 'setFeatureLevel', level: tieredStorage })
   }
 
   get ref() {

@@ -8,13 +8,13 @@
  */
 import type { NodeId, Offset, SegmentId } from '../base/ids.ts'
 import {
-  archivedEnd,
   isDiskless,
   type Partition,
   type Replica,
   type SealReason,
   type Segment,
   unsealed,
+  uploadedEnd,
   wantedOfOpen,
 } from '../chain/segment.ts'
 import { moveOf } from './assignment.ts'
@@ -72,7 +72,7 @@ export interface Redundancy {
 export const sealSettlesMs = 5000
 const plannedRolls: ReadonlySet<SealReason> = new Set(['size', 'age', 'rotation'])
 
-const nobodyLacks: ReadonlyMap<NodeId, number> = new Map()
+const noLacking: ReadonlyMap<NodeId, number> = new Map()
 
 /** The redundancy of a partition whose sealed segments have all their replicas. */
 export function wholeHistory(wanted: number, acknowledging: readonly NodeId[]): Redundancy {
@@ -80,7 +80,7 @@ export function wholeHistory(wanted: number, acknowledging: readonly NodeId[]): 
     wanted,
     acknowledging,
     inSync: acknowledging,
-    lacking: nobodyLacks,
+    lacking: noLacking,
     unplaced: 0,
     missingBytes: 0,
     movingBytes: 0,
@@ -257,7 +257,7 @@ class RedundancyCounter {
   #noteUnreadable(segment: Segment): void {
     const { id, end, bytes, replicas, complete } = segment
     const { logStartOffset } = this.#record
-    const from = archivedEnd(segment)
+    const from = uploadedEnd(segment)
     const base = (end === null || end > logStartOffset ? Math.max(from, logStartOffset) : from) as Offset
     const holders = replicas
       .filter(replica => complete?.includes(replica.nodeId) === true && this.#exists(replica))

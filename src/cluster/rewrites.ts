@@ -3,8 +3,8 @@
  * The old segments' objects are condemned, like all objects that no record refers to any more.
  */
 import type { SegmentId } from '../base/ids.ts'
-import { ackQuorumOf, isArchived, isDiskless, isGivenUp, type Partition, type Segment } from '../chain/segment.ts'
-import { withArchive } from './archived-segments.ts'
+import { ackQuorumOf, isDiskless, isGivenUp, isUploaded, type Partition, type Segment } from '../chain/segment.ts'
+import { withUploadedRanges } from './archived-segments.ts'
 import { type Changed, whyNotSameIncarnation } from './chain-changes.ts'
 import type { CommandOf } from './commands.ts'
 import type { Metadata } from './metadata.ts'
@@ -43,9 +43,9 @@ export function rewriteSealed(metadata: Metadata, partition: Partition, command:
     // For a segment on local replicas, the seal file holds `cleanedTo`.
     ...(isMerge || replicas.length > 0 ? null : { cleanedTo }),
   }
-  const segment = withArchive(whole, command.archive)
+  const segment = withUploadedRanges(whole, command.archive)
   if ('ok' in segment) return segment
-  if (replicas.length === 0 && !isArchived(segment)) return refused('INVALID', 'the object store lacks some of it')
+  if (replicas.length === 0 && !isUploaded(segment)) return refused('INVALID', 'the object store lacks some of it')
   const chain = partition.chain.toSpliced(first, run.length, segment)
   const rewritten = { ...partition, version: version + 1, chain }
   return { ok: true, partition: rewritten, value: segment.id, takesSegmentId: id === 0 }
@@ -60,7 +60,7 @@ function whyNotRewritten(run: readonly Segment[], { replicas, bytes, cleanedTo }
   if (new Set(replicas.map(({ nodeId }) => nodeId)).size < replicas.length) return invalid('a node has one copy')
   if (replicas.length > 0 && (cleanedTo < 0 || run.some(isDiskless))) return invalid('it stays in the object store')
   // Segments that are still in a journal must keep their ids, because a takeover identifies them by id.
-  if (replicas.length === 0 && !run.every(isArchived)) return invalid('a segment is not uploaded yet')
+  if (replicas.length === 0 && !run.every(isUploaded)) return invalid('a segment is not uploaded yet')
   if (cleanedTo >= 0) return null
   if (run.some(one => one.sealReason === 'compaction')) return invalid('only compaction rewrites a compacted segment')
   return bytes === run.reduce((sum, one) => sum + one.bytes, 0) ? null : invalid('a merge keeps every batch')

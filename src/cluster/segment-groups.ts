@@ -2,7 +2,7 @@
  * Groups a partition's sealed segments by the disks that hold them. When a node fails, the replicas of all partitions
  * are recounted while clients wait. Counting by groups makes that independent of the chains' lengths.
  */
-import { isArchived, isDiskless, isGivenUp, type Partition, type Replica, type Segment } from '../chain/segment.ts'
+import { isDiskless, isGivenUp, isUploaded, type Partition, type Replica, type Segment } from '../chain/segment.ts'
 
 export interface SegmentGroup {
   /** The first segment of the group, which represents all of them. */
@@ -27,7 +27,7 @@ const chainMin = 4
 const known = new WeakMap<Partition, SegmentGroups | null>()
 
 export const needsReplicas = (segment: Segment): boolean =>
-  segment.state === 'sealed' && !isArchived(segment) && !isGivenUp(segment) && !isDiskless(segment)
+  segment.state === 'sealed' && !isUploaded(segment) && !isGivenUp(segment) && !isDiskless(segment)
 
 /** Groups the segments that need replicas. Returns null if grouping does not pay off. */
 export function groupsOf(record: Partition): SegmentGroups | null {

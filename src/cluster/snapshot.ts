@@ -41,14 +41,13 @@ import {
 import { encodeRecord, onDisk } from '../wire/on-disk.ts'
 import { WireReader } from '../wire/reader.ts'
 import { wantedOf } from './assignment.ts'
-import { archives, newestFeatureLevel, security, tooNew } from './commands.ts'
+import { newestFeatureLevel, security, tieredStorage, tooNew } from './commands.ts'
 import type { JournalState } from './journals.ts'
 import { Metadata, type NodeState, type Topic } from './metadata.ts'
 import { singleReplicaPlacement } from './one-copy.ts'
 import type { Outcome, Refusal } from './outcome.ts'
 import {
   acl,
-  archivedRange,
   diskId,
   leaderEpoch,
   nodeAddress,
@@ -62,6 +61,7 @@ import {
   sealReason,
   segmentId,
   topicConfigs,
+  uploadedRange,
 } from './record-tables.ts'
 import { replicationOf } from './replication.ts'
 import { mechanismsByNumber, type SecurityState, type User } from './security-state.ts'
@@ -88,7 +88,7 @@ const segmentTable = struct({
   bytes: int64,
   maxTimestamp: int64,
   checksum: since(1, uint32, 0),
-  archive: since(1, array(archivedRange), []),
+  archive: since(1, array(uploadedRange), []),
   createdAtMs: int64,
   sealReason: since(1, sealReason, 'none'),
   /** 0 if the segment is not diskless. */
@@ -258,7 +258,7 @@ export function encodeMetadataInSteps(metadata: Metadata): Steps<Buffer> {
 }
 
 function formatOf({ featureLevel }: Metadata): { readonly version: number; readonly prefix: Buffer } {
-  const version = featureLevel >= security ? 3 : featureLevel >= archives ? 2 : 1
+  const version = featureLevel >= security ? 3 : featureLevel >= tieredStorage ? 2 : 1
   const prefix = Buffer.alloc(2)
   prefix.writeUInt16BE(version)
   return { version, prefix }

@@ -20,13 +20,13 @@ export function createTopic(metadata: Metadata, command: CommandOf<'createTopic'
   if (command.partitions > partitionsMax) return refused('INVALID', `a topic has at most ${partitionsMax} partitions`)
   const configs = new Map(command.configs.map(config => [config.name, config.value]))
   const given = command.replication
-  const isOneCopy = given === undefined || given.replicas === 0
-  if (isOneCopy && (command.writer ?? -1) < 0) return refused('INVALID', 'a partition has at least one copy')
-  const replication = isOneCopy ? replicationOf(1, configs) : given
+  const isSingleReplica = given === undefined || given.replicas === 0
+  if (isSingleReplica && (command.writer ?? -1) < 0) return refused('INVALID', 'a partition has at least one copy')
+  const replication = isSingleReplica ? replicationOf(1, configs) : given
   const refusal = whyNotReplicated(replication) ?? whyNotStateless(metadata, replication)
   if (refusal !== null) return refusal
-  const opened = isOneCopy
-    ? openOneCopies(metadata, command, replication)
+  const opened = isSingleReplica
+    ? openSingleReplicas(metadata, command, replication)
     : openPlaced(metadata, command, { from: 0, to: command.partitions }, { replication, configs })
   if ('ok' in opened) return opened
   metadata.putTopic({ id: topicId, name, version: 0, configs, replication, partitions: opened, isDeleting: false })
@@ -141,7 +141,7 @@ function openPlaced(
   return partitions
 }
 
-function openOneCopies(
+function openSingleReplicas(
   metadata: Metadata,
   command: CommandOf<'createTopic'>,
   replication: ReplicationConfig,

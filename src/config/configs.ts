@@ -14,7 +14,7 @@ import type { CompactionSettings, ScrubSettings } from './compaction-settings.ts
 import { kafkaOnlyBrokerConfigs } from './kafka-only-broker-configs.ts'
 import { nearestName } from './nearest-name.ts'
 import { notStoredText, tieringConflict } from './tiering-rules.ts'
-import { archiveSettings, type TieringSettings } from './tiering-settings.ts'
+import { type TieringSettings, tieringSettings } from './tiering-settings.ts'
 import {
   type ConfigDefinition,
   type Synonym,
@@ -83,7 +83,7 @@ export interface BrokerSettings {
   readonly transactionTopicReplicationFactor: number
   readonly transactionTopicMinInsyncReplicas: number
   readonly transactionTopicSegmentBytes: number
-  readonly archive: TieringSettings
+  readonly tiering: TieringSettings
   readonly access: AccessSettings
   /** Null if OAUTHBEARER authentication is not configured. */
   readonly tokens: TokenSettings | null
@@ -419,7 +419,7 @@ function resolveBroker(given: ReadonlyMap<string, string>): BrokerConfigs {
         ),
         isOpenWithoutRules: flag('allow.everyone.if.no.acl.found'),
       },
-      archive: {
+      tiering: {
         taskIntervalMs: number('remote.log.manager.task.interval.ms'),
         copyBytesPerSecond: number('remote.log.manager.copy.max.bytes.per.second'),
         fetchBytesPerSecond: number('remote.log.manager.fetch.max.bytes.per.second'),
@@ -428,10 +428,10 @@ function resolveBroker(given: ReadonlyMap<string, string>): BrokerConfigs {
         objectBytes: number('tidelog.store.object.bytes'),
         rollMs: number('tidelog.store.roll.ms'),
         ackMs: number('tidelog.store.ack.ms'),
-        journalObjectBytes: archiveSettings.journalObjectBytes,
+        journalObjectBytes: tieringSettings.journalObjectBytes,
         sharedBytes: number('tidelog.store.shared.bytes'),
-        relayObjectBytesMin: archiveSettings.relayObjectBytesMin,
-        sharedMs: archiveSettings.sharedMs,
+        relayObjectBytesMin: tieringSettings.relayObjectBytesMin,
+        sharedMs: tieringSettings.sharedMs,
         cacheBytes: number('tidelog.store.cache.bytes'),
         metadataMs: number('tidelog.store.metadata.ms'),
         sweepAgeMs: number('tidelog.store.sweep.age.ms'),

@@ -2,7 +2,7 @@
  * Computes the monthly cost of a load in the object store, and its cost if it were replicated over three zones. Pure.
  */
 import { type StorePrices, storageDollars } from './store-prices.ts'
-import { archiveSettings } from './tiering-settings.ts'
+import { tieringSettings } from './tiering-settings.ts'
 
 /** AWS's list prices in us-east-1: dollars for a GB between two zones (0.01 at each end), and for a GB-month of a gp3 disk. */
 export const amazonsReplicationPrices = '0.02,0.08'
@@ -58,7 +58,7 @@ export type MonthlyCost = ReturnType<typeof monthlyCost>
  * pause and that consumers read from the cache.
  */
 export function assumedLoad(bytesPerSecond: number, retentionHours: number, nodes: number): Load {
-  const { ackMs, journalObjectBytes, sharedMs, sharedBytes, objectBytes } = archiveSettings
+  const { ackMs, journalObjectBytes, sharedMs, sharedBytes, objectBytes } = tieringSettings
   const putsOf = (everyMs: number, bytes: number) => Math.max((nodes * 1000) / everyMs, bytesPerSecond / bytes)
   const shared = putsOf(sharedMs, sharedBytes)
   // Each uploaded object is read back once. Each upload, and the trim after each shared object, costs a PUT and a LIST

@@ -36,7 +36,7 @@ export interface TieringSettings {
   readonly relayObjectBytesMin: number
 }
 
-export const archiveSettings: TieringSettings = {
+export const tieringSettings: TieringSettings = {
   taskIntervalMs: 30_000,
   copyBytesPerSecond: Number.POSITIVE_INFINITY,
   fetchBytesPerSecond: Number.POSITIVE_INFINITY,

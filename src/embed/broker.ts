@@ -157,13 +157,13 @@ export class EmbeddedBroker implements AsyncDisposable {
   readonly #users: GivenUsers
   readonly #tls: EmbeddedTls | null
   /** The cached gateway of the current broker instance, which a reset replaces. */
-  #door: { readonly of: BrokerCore; readonly door: Gateway } | null = null
+  #gateway: { readonly of: BrokerCore; readonly gateway: Gateway } | null = null
   readonly #snapshots = new WeakSet<Snapshot>()
   /** Serializes the operations that replace the broker: snapshot, reset and wipe. */
   #exchanging: Promise<unknown> = Promise.resolve()
   #closing: Promise<void> | null = null
 
-  private constructor(parts: {
+  private constructor(deps: {
     server: Server
     place: EmbeddedStorage
     gate: ListenerGate
@@ -174,17 +174,17 @@ export class EmbeddedBroker implements AsyncDisposable {
     options: CheckedOptions
     removeStore: () => Promise<void>
   }) {
-    this.#isStateless = parts.options.settings.isStateless === true
-    this.#removeStore = parts.removeStore
-    this.#server = parts.server
-    this.#place = parts.place
-    this.#gate = parts.gate
-    this.#recorder = parts.recorder
-    this.#faults = parts.faults
-    this.#fate = parts.fate
-    this.#isMember = parts.isMember
-    this.#users = parts.options.users
-    this.#tls = parts.options.tls
+    this.#isStateless = deps.options.settings.isStateless === true
+    this.#removeStore = deps.removeStore
+    this.#server = deps.server
+    this.#place = deps.place
+    this.#gate = deps.gate
+    this.#recorder = deps.recorder
+    this.#faults = deps.faults
+    this.#fate = deps.fate
+    this.#isMember = deps.isMember
+    this.#users = deps.options.users
+    this.#tls = deps.options.tls
   }
 
   /** @internal */
@@ -269,18 +269,18 @@ export class EmbeddedBroker implements AsyncDisposable {
 
   /** `host:port` for Kafka clients: `127.0.0.1:51234`. */
   get bootstrap(): string {
-    return addressText(this.#server.doors.kafka)
+    return addressText(this.#server.endpoints.kafka)
   }
 
   /** `host:port` of the text protocol; null if it is not enabled. */
   get text(): string | null {
-    const { text } = this.#server.doors
+    const { text } = this.#server.endpoints
     return text === null ? null : addressText(text)
   }
 
   /** `host:port` of health, metrics and the JSON API; null if HTTP is not enabled. */
   get http(): string | null {
-    const { http } = this.#server.doors
+    const { http } = this.#server.endpoints
     return http === null ? null : addressText(http)
   }
 
@@ -312,12 +312,12 @@ export class EmbeddedBroker implements AsyncDisposable {
     if (partitions !== undefined) wholeOption('partitions', partitions, 1, 10_000)
     const texts = Object.fromEntries(Object.entries(configs).map(([name, value]) => [name, String(value)]))
     const spec = { ...(partitions === undefined ? {} : { partitions }), configs: texts }
-    orThrow(await this.#pass(() => this.#nowDoor().createTopic(textOf(name, 'A topic'), spec)))
+    orThrow(await this.#pass(() => this.#currentGateway().createTopic(textOf(name, 'A topic'), spec)))
   }
 
   /** Deletes a topic with all its records and its committed offsets. Throws `NOT_FOUND`. */
   async deleteTopic(name: string): Promise<void> {
-    orThrow(await this.#pass(() => this.#nowDoor().deleteTopic(textOf(name, 'A topic'))))
+    orThrow(await this.#pass(() => this.#currentGateway().deleteTopic(textOf(name, 'A topic'))))
   }
 
   /**
@@ -367,7 +367,7 @@ export class EmbeddedBroker implements AsyncDisposable {
       throw wrongUse(`A partition must be a whole number, not ${shown(partition)}.`)
     }
     const all = (Array.isArray(records) ? records : [records]).map(newRecord)
-    return this.#pass(() => append(this.#nowDoor(), textOf(topic, 'A topic'), all, partition))
+    return this.#pass(() => append(this.#currentGateway(), textOf(topic, 'A topic'), all, partition))
   }
 
   /**
@@ -392,7 +392,9 @@ export class EmbeddedBroker implements AsyncDisposable {
     wholeOption('lag', lag, 0)
     const untilMs = nodeClock.monotonicMs() + wholeOption('timeoutMs', timeoutMs, 0)
     for (;;) {
-      const behind = await this.#pass(() => lagOf(this.#nowDoor(), textOf(group, 'A group'), topics)).catch(notYet)
+      const behind = await this.#pass(() => lagOf(this.#currentGateway(), textOf(group, 'A group'), topics)).catch(
+        notYet,
+      )
       if (behind !== null && behind <= lag) return
       if (nodeClock.monotonicMs() >= untilMs) {
         const state = behind === null ? 'has not committed anything' : `is ${behind} records behind`
@@ -445,7 +447,7 @@ export class EmbeddedBroker implements AsyncDisposable {
         snapshot === undefined ? this.#place.clear(clusterId) : this.#place.restore(snapshot.kept),
       )
       this.#server.engine.forgetProducers()
-      orThrow(await this.#nowDoor().dismissMembers())
+      orThrow(await this.#currentGateway().dismissMembers())
       if (snapshot === undefined) await createMissingUsers(this.engine.security, this.#users)
       const { first } = await this.#server.engine.allocateProducerIds(1)
       if (first < producerIdsEnd) await this.#server.engine.allocateProducerIds(producerIdsEnd - first)
@@ -495,7 +497,7 @@ export class EmbeddedBroker implements AsyncDisposable {
 
   /** @internal */
   async withGateway<T>(work: (gateway: Gateway) => Promise<T>): Promise<T> {
-    return this.#pass(() => work(this.#nowDoor()))
+    return this.#pass(() => work(this.#currentGateway()))
   }
 
   /** @internal */
@@ -567,10 +569,10 @@ export class EmbeddedBroker implements AsyncDisposable {
     return this.#fate.unlessMet(() => this.#gate.pass(work))
   }
 
-  #nowDoor(): Gateway {
+  #currentGateway(): Gateway {
     const { broker } = this.#server
-    if (this.#door?.of !== broker) this.#door = { of: broker, door: broker.ownDoor(principal) }
-    return this.#door.door
+    if (this.#gateway?.of !== broker) this.#gateway = { of: broker, gateway: broker.ownGateway(principal) }
+    return this.#gateway.gateway
   }
 
   #source(): ReadSource {
@@ -580,9 +582,9 @@ export class EmbeddedBroker implements AsyncDisposable {
       if (this.#server.broker !== broker) throw readingEnded('reset')
     }
     return {
-      door: () => {
+      gateway: () => {
         assertSame()
-        return this.#nowDoor()
+        return this.#currentGateway()
       },
       pass: async work => {
         assertSame()
@@ -602,24 +604,24 @@ export class EmbeddedBroker implements AsyncDisposable {
  * batch fails, no further batch is started.
  */
 async function append(
-  door: Gateway,
+  gateway: Gateway,
   topic: string,
   records: readonly NewRecord[],
   partition: number | undefined,
 ): Promise<Appended[]> {
-  const found = orThrow(await door.find(topic)).topic
-  const unkeyed = records.some(({ key }) => key == null) ? (partition ?? door.partitionFor(found, null)) : 0
+  const found = orThrow(await gateway.find(topic)).topic
+  const unkeyed = records.some(({ key }) => key == null) ? (partition ?? gateway.partitionFor(found, null)) : 0
   const places: Appended[] = []
   const indexes = Map.groupBy(records.keys(), index => {
     const key = records[index]?.key ?? null
-    return partition ?? (key === null ? unkeyed : door.partitionFor(found, key))
+    return partition ?? (key === null ? unkeyed : gateway.partitionFor(found, key))
   })
   const window = new InFlightWindow(appendBytesMax)
   for (const [index, members] of indexes) {
     for (const { members: batch, bytes } of batchesOf(members, records, found)) {
       await window.add(bytes, async () => {
         const drafts = batch.map(member => records[member] as NewRecord)
-        const { baseOffset } = orThrow(await door.produce(topic, index, drafts))
+        const { baseOffset } = orThrow(await gateway.produce(topic, index, drafts))
         for (const [i, member] of batch.entries()) places[member] = { partition: index, offset: baseOffset + i }
       })
     }

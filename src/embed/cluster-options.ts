@@ -134,16 +134,16 @@ export function settingsOf(
   nodeIds: readonly NodeId[],
   ports: OwnPorts | null,
 ): Settings {
-  const doorOf = (door: ListenerPort | null, port: number | null): ListenerPort | null =>
-    door === null || port === null ? door : { ...door, port }
+  const listenerOf = (listener: ListenerPort | null, port: number | null): ListenerPort | null =>
+    listener === null || port === null ? listener : { ...listener, port }
   // A placeholder on which nothing listens, because the other nodes are in this process.
   const address = { host: settings.host, port: 0 }
   return {
     ...settings,
     cluster: { nodeId, nodes: nodeIds.map(id => ({ nodeId: id, address })), listen: address, secret: null },
     port: ports?.kafka ?? settings.port,
-    textPort: doorOf(settings.textPort, ports?.text ?? null),
-    httpPort: doorOf(settings.httpPort, ports?.http ?? null),
+    textPort: listenerOf(settings.textPort, ports?.text ?? null),
+    httpPort: listenerOf(settings.httpPort, ports?.http ?? null),
   }
 }
 

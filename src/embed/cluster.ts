@@ -234,8 +234,8 @@ export class TestCluster implements AsyncDisposable {
     this.#assertOpen()
     // The certificates are those of the cluster.
     const own = { ...this.#options, settings: { ...this.#options.settings, broker: settings.broker }, racks }
-    const parts = { nodeId, disk, links: this.#links, options: own, nodeIds: [nodeId], onFatal: this.#given.onFatal }
-    const member = new ClusterMember(parts)
+    const deps = { nodeId, disk, links: this.#links, options: own, nodeIds: [nodeId], onFatal: this.#given.onFatal }
+    const member = new ClusterMember(deps)
     this.#members.set(nodeId, member)
     await withWorkingSockets(() => this.#awake.during(() => this.#begin([member])))
     await this.#until(`all brokers know broker ${nodeId}`, () => {

@@ -5,7 +5,7 @@
  */
 import { PassThrough } from 'node:stream'
 import { isFake } from '../base/fake-timers.ts'
-import { nextTurn } from '../platform/real-time.ts'
+import { nextIteration } from '../platform/real-time.ts'
 import { wrongUse } from './failure.ts'
 
 /** Runs `work` at once unless `process.nextTick` is a fake. Throws `USAGE` if that fake stops Node's streams. */
@@ -18,7 +18,7 @@ async function mustHaveTicks(): Promise<void> {
   new PassThrough().destroy().on('close', () => {
     hasClosed = true
   })
-  await nextTurn()
+  await nextIteration()
   if (!hasClosed) {
     throw wrongUse("process.nextTick is faked, which stops Node's own sockets; leave 'nextTick' out of toFake.")
   }

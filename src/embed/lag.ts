@@ -8,17 +8,21 @@ import { orThrow } from './failure.ts'
  * offsets. A partition without a committed offset counts from its log start offset. Null if the group has committed
  * nothing, or nothing for one of the named topics.
  */
-export async function lagOf(door: Gateway, groupId: string, topics: readonly string[] | null): Promise<number | null> {
+export async function lagOf(
+  gateway: Gateway,
+  groupId: string,
+  topics: readonly string[] | null,
+): Promise<number | null> {
   let lag: number | null = null
-  for (const name of topics ?? door.topics().flatMap(({ name, internal }) => (internal ? [] : [name]))) {
-    const { offsets } = orThrow(await door.committed(groupId, name))
+  for (const name of topics ?? gateway.topics().flatMap(({ name, internal }) => (internal ? [] : [name]))) {
+    const { offsets } = orThrow(await gateway.committed(groupId, name))
     if (offsets.every(offset => offset === null)) {
       if (topics !== null) return null
       continue
     }
-    const { topic } = orThrow(door.topic(name))
+    const { topic } = orThrow(gateway.topic(name))
     for (const partition of topic.partitions) {
-      const marks = orThrow(await door.marks(topic, partition))
+      const marks = orThrow(await gateway.marks(topic, partition))
       lag = (lag ?? 0) + lagIn(marks, offsets[partition.index] ?? marks.logStartOffset, 'withDeleted')
     }
   }

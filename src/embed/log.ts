@@ -124,7 +124,7 @@ class LogDirectory {
   readonly #awake = new ProcessKeepAlive()
   readonly #closing = new AbortController()
   readonly #fate: FatalErrorState
-  readonly #door: Gateway
+  readonly #gateway: Gateway
   readonly #turns = new Map<string, AppendBatcher>()
   #closed: Promise<void> | null = null
 
@@ -140,7 +140,7 @@ class LogDirectory {
     this.#lock = lock
     this.#compute = compute
     this.#fate = fate
-    this.#door = backend.broker.ownDoor(principal)
+    this.#gateway = backend.broker.ownGateway(principal)
   }
 
   static async open(
@@ -179,9 +179,9 @@ class LogDirectory {
   }
 
   /** Throws if the directory is closed or has stopped on a fatal error. */
-  get door(): Gateway {
+  get gateway(): Gateway {
     this.#assertOpen()
-    return this.#door
+    return this.#gateway
   }
 
   /** Runs `work` and keeps the process alive until it ends. */
@@ -193,8 +193,8 @@ class LogDirectory {
   /** Returns the log with this name, and creates it if necessary. */
   async log(name: string): Promise<Log> {
     if (typeof name !== 'string') throw wrongOption(`A log's name must be a string, not ${shown(name)}.`)
-    const found = this.door.topic(name)
-    const create = () => this.door.createTopic(name, { partitions: 1 })
+    const found = this.gateway.topic(name)
+    const create = () => this.gateway.createTopic(name, { partitions: 1 })
     const { topic } = found.error === 'NONE' ? found : orThrow(await this.during(create))
     if (topic.internal) throw wrongOption(`The name ${name} is reserved.`)
     if (topic.partitions.length === 1) return new Log(this, name)
@@ -202,12 +202,12 @@ class LogDirectory {
   }
 
   /** The append batcher of the named log, shared by all `Log` objects for it. */
-  turnOf(name: string): AppendBatcher {
+  batcherOf(name: string): AppendBatcher {
     const known = this.#turns.get(name)
     if (known !== undefined) return known
     const send = async (records: readonly NewRecord[]) => {
-      const { door } = this
-      return this.during(() => door.produce(name, 0, records))
+      const { gateway } = this
+      return this.during(() => gateway.produce(name, 0, records))
     }
     const turn = new AppendBatcher(send, () => this.topic(name).settings)
     this.#turns.set(name, turn)
@@ -215,7 +215,7 @@ class LogDirectory {
   }
 
   topic(name: string): Topic {
-    return orThrow(this.door.topic(name)).topic
+    return orThrow(this.gateway.topic(name)).topic
   }
 
   seal(topic: Topic): Promise<void> {
@@ -255,7 +255,7 @@ export class Log implements AsyncDisposable {
   /** @internal Created by `openLog`. */
   constructor(directory: LogDirectory, name: string) {
     this.#directory = directory
-    this.#turn = directory.turnOf(name)
+    this.#turn = directory.batcherOf(name)
     this.name = name
   }
 
@@ -289,7 +289,7 @@ export class Log implements AsyncDisposable {
     checkNames(options, readOptionNames, 'read')
     const directory = this.#directory
     const source = {
-      door: () => directory.door,
+      gateway: () => directory.gateway,
       pass: <T>(work: (passing: AbortSignal) => Promise<T>) => directory.during(() => work(directory.closing)),
     }
     for await (const { offset, timestampMs, key, value, headers } of readTopic(source, this.name, options)) {
@@ -369,8 +369,8 @@ export class Cursor {
 
   /** The offset of the next record to read; null when nothing was saved yet. */
   async position(): Promise<number | null> {
-    const { door } = this.#directory
-    const committed = await this.#directory.during(() => door.committed(this.name, this.#log.name))
+    const { gateway } = this.#directory
+    const committed = await this.#directory.during(() => gateway.committed(this.name, this.#log.name))
     return orThrow(committed).offsets[0] ?? null
   }
 
@@ -381,8 +381,8 @@ export class Cursor {
   async save(offset: number): Promise<void> {
     if (!Number.isSafeInteger(offset) || offset < 0)
       throw wrongUse(`An offset must be a whole number, not ${shown(offset)}.`)
-    const { door } = this.#directory
-    orThrow(await this.#directory.during(() => door.commit(this.name, this.#log.name, 0, offset as Offset)))
+    const { gateway } = this.#directory
+    orThrow(await this.#directory.during(() => gateway.commit(this.name, this.#log.name, 0, offset as Offset)))
   }
 
   /**

@@ -32,7 +32,7 @@ export interface MemberDeps {
 }
 
 interface Running {
-  readonly life: Incarnation
+  readonly incarnation: Incarnation
   readonly ending: AbortController
   /** Always settles once `ending` is aborted. */
   readonly opening: Promise<EmbeddedBroker>
@@ -41,7 +41,7 @@ interface Running {
 
 export class ClusterMember {
   readonly nodeId: NodeId
-  readonly #parts: MemberDeps
+  readonly #deps: MemberDeps
   #disk: Disk
   #ports: OwnPorts | null = null
   #running: Running | null = null
@@ -50,10 +50,10 @@ export class ClusterMember {
   /** Resolves when the previous incarnation has ended. The next one waits for it. */
   #ended: Promise<void> = Promise.resolve()
 
-  constructor(parts: MemberDeps) {
-    this.nodeId = parts.nodeId
-    this.#parts = parts
-    this.#disk = parts.disk
+  constructor(deps: MemberDeps) {
+    this.nodeId = deps.nodeId
+    this.#deps = deps
+    this.#disk = deps.disk
   }
 
   /** Whether the broker was started and not stopped since. It may still be waiting for other brokers. */
@@ -73,7 +73,7 @@ export class ClusterMember {
 
   /** `address` as host and port. */
   get kafka(): Address {
-    return { host: this.#parts.options.settings.host, port: this.#ports?.kafka ?? 0 }
+    return { host: this.#deps.options.settings.host, port: this.#ports?.kafka ?? 0 }
   }
 
   /** An error that says why the broker is not serving. */
@@ -93,15 +93,15 @@ export class ClusterMember {
 
   /** Stops the broker abruptly, like a killed process. */
   kill(): Promise<void> {
-    return this.#end(async (broker, life) => {
-      this.#parts.links.cut(this.nodeId)
-      await Promise.all([life.end(), broker.kill()])
+    return this.#end(async (broker, incarnation) => {
+      this.#deps.links.cut(this.nodeId)
+      await Promise.all([incarnation.end(), broker.kill()])
     })
   }
 
   /** Kills the broker and replaces its disk with an empty one. */
   wipe(): Promise<void> {
-    this.#disk = new MemoryDisk(this.#parts.options.memoryBytesMax)
+    this.#disk = new MemoryDisk(this.#deps.options.memoryBytesMax)
     return this.kill()
   }
 
@@ -111,9 +111,14 @@ export class ClusterMember {
   }
 
   #begin(discard: Discard | null): Running {
-    const life = new Incarnation(nodeClock)
+    const incarnation = new Incarnation(nodeClock)
     const ending = new AbortController()
-    const running: Running = { life, ending, broker: null, opening: this.#open(life, ending.signal, discard) }
+    const running: Running = {
+      incarnation,
+      ending,
+      broker: null,
+      opening: this.#open(incarnation, ending.signal, discard),
+    }
     this.#failure = null
     running.opening.then(
       broker => {
@@ -128,13 +133,13 @@ export class ClusterMember {
     return running
   }
 
-  async #open(life: Incarnation, signal: AbortSignal, discard: Discard | null): Promise<EmbeddedBroker> {
-    const { nodeId, nodeIds, options, links, onFatal } = this.#parts
+  async #open(incarnation: Incarnation, signal: AbortSignal, discard: Discard | null): Promise<EmbeddedBroker> {
+    const { nodeId, nodeIds, options, links, onFatal } = this.#deps
     await this.#ended
-    const disk = life.diskOf(this.#disk)
+    const disk = incarnation.diskOf(this.#disk)
     const settings = settingsOf(inRack(options, nodeId), nodeId, nodeIds, this.#ports)
     const enterCluster: EnterCluster = async ({ stateless, random }) => {
-      const peers = links.linkOf(nodeId, life.clock)
+      const peers = links.linkOf(nodeId, incarnation.clock)
       const entry = (await stateless?.enter(nodeId, peers)) ?? { identity: (await loadIdentity(disk)) as NodeIdentity }
       const identity = await identityOf(entry, { disk, random, nodeId })
       return { identity, peers, neighbors: peers, settings: clusterNodeSettings }
@@ -145,14 +150,14 @@ export class ClusterMember {
       // If the start fails, `trouble` reports why.
       this.start(why).catch(() => {})
     }
-    const member = { disk, clock: life.clock, signal, enterCluster, reopening: { discard, onDiscard } }
+    const member = { disk, clock: incarnation.clock, signal, enterCluster, reopening: { discard, onDiscard } }
     const broker = await EmbeddedBroker.start({ ...options, settings }, onFatal, member)
     const [kafka, text, http] = [broker.bootstrap, broker.text, broker.http].map(portOf)
     this.#ports = { kafka: kafka ?? 0, text: text ?? null, http: http ?? null }
     return broker
   }
 
-  #end(how: (broker: EmbeddedBroker, life: Incarnation) => Promise<void>): Promise<void> {
+  #end(how: (broker: EmbeddedBroker, incarnation: Incarnation) => Promise<void>): Promise<void> {
     const running = this.#running
     if (running === null) return this.#ended
     this.#running = null
@@ -160,10 +165,10 @@ export class ClusterMember {
     this.#ended = (async () => {
       const broker = await running.opening.catch(() => null)
       try {
-        if (broker !== null) await how(broker, running.life)
+        if (broker !== null) await how(broker, running.incarnation)
       } finally {
-        this.#parts.links.cut(this.nodeId)
-        await running.life.end()
+        this.#deps.links.cut(this.nodeId)
+        await running.incarnation.end()
       }
     })()
     return this.#ended

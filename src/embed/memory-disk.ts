@@ -8,7 +8,7 @@
 
 import { invariant } from '../base/invariant.ts'
 import type { Disk, DiskFile, DiskSpace, OpenMode } from '../io/disk.ts'
-import { nextTurn } from '../platform/real-time.ts'
+import { nextIteration } from '../platform/real-time.ts'
 
 const pageBytes = 64 * 1024
 const zeros = Buffer.alloc(pageBytes)
@@ -171,7 +171,7 @@ class MemoryFile implements DiskFile {
   /** Takes one event loop iteration, so that writes made meanwhile share the next sync, as on a real disk. */
   sync(): Promise<void> {
     this.#opened()
-    return nextTurn()
+    return nextIteration()
   }
 
   async truncate(size: number): Promise<void> {

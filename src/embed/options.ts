@@ -231,9 +231,9 @@ function directoryOf(storage: NonNullable<BrokerStartOptions['storage']>): strin
   throw wrongOption(`storage must be 'memory' or { dir: 'a folder' }, not ${shown(storage)}.`)
 }
 
-export function listenerOption(name: string, door: boolean | number | undefined): ListenerPort | null {
-  if (door === undefined || door === false) return null
-  return { port: portOption(name, door === true ? 0 : door), isGiven: true }
+export function listenerOption(name: string, listener: boolean | number | undefined): ListenerPort | null {
+  if (listener === undefined || listener === false) return null
+  return { port: portOption(name, listener === true ? 0 : listener), isGiven: true }
 }
 
 function portOption(name: string, port: number): number {

@@ -4,7 +4,7 @@ import { isDate } from 'node:util/types'
 import { TidelogError } from '../base/errors.ts'
 import type { Offset } from '../base/ids.ts'
 import type { Gateway, ReadDone } from '../broker/gateway/gateway.ts'
-import { nextTurn } from '../platform/real-time.ts'
+import { nextIteration } from '../platform/real-time.ts'
 import { orThrow, shown, wrongUse } from './failure.ts'
 import { checkNames } from './options.ts'
 import { type ConsumedRecord, consumed, timeOf } from './records.ts'
@@ -35,7 +35,7 @@ export interface ReadOptions {
 /** The broker's side of a read. */
 export interface ReadSource {
   /** Returns the gateway. Throws if the broker was closed or reset since the read began. */
-  door(): Gateway
+  gateway(): Gateway
   /** Runs `work` as a request in progress, which a reset waits for. */
   pass<T>(work: (passing: AbortSignal) => Promise<T>): Promise<T>
 }
@@ -68,7 +68,7 @@ export async function* readTopic(
   const { signal, isolation } = options
   const isCommitted = isolation === 'committed'
   const isOver = () => signal?.aborted === true
-  let cursors = await source.pass(() => cursorsOf(source.door(), topic, options))
+  let cursors = await source.pass(() => cursorsOf(source.gateway(), topic, options))
   while (!isOver()) {
     cursors = cursors.filter(({ next, end }) => end === null || next < end)
     if (cursors.length === 0) return
@@ -86,28 +86,28 @@ export async function* readTopic(
   }
 }
 
-async function cursorsOf(door: Gateway, topic: string, options: ReadOptions): Promise<Cursor[]> {
-  const found = orThrow(await door.find(topic)).topic
+async function cursorsOf(gateway: Gateway, topic: string, options: ReadOptions): Promise<Cursor[]> {
+  const found = orThrow(await gateway.find(topic)).topic
   const { partition, from = 'earliest', until = 'end', isolation } = options
   const partitions = partition === undefined ? found.partitions.map(({ index }) => index) : [partition].flat()
   return Promise.all(
     partitions.map(async index => {
-      const end = orThrow(await door.offsetAt(topic, index, 'latest', isolation === 'committed')).offset as Offset
-      const next = typeof from === 'number' ? (from as Offset) : await offsetOf(door, topic, index, from, end)
+      const end = orThrow(await gateway.offsetAt(topic, index, 'latest', isolation === 'committed')).offset as Offset
+      const next = typeof from === 'number' ? (from as Offset) : await offsetOf(gateway, topic, index, from, end)
       return { partition: index, next, end: until === 'never' ? null : end }
     }),
   )
 }
 
 async function offsetOf(
-  door: Gateway,
+  gateway: Gateway,
   topic: string,
   partition: number,
   from: 'earliest' | 'latest' | Date,
   end: Offset,
 ) {
   const at = isDate(from) ? timeOf(from) : from
-  return orThrow(await door.offsetAt(topic, partition, at)).offset ?? end
+  return orThrow(await gateway.offsetAt(topic, partition, at)).offset ?? end
 }
 
 async function readSome(
@@ -117,11 +117,11 @@ async function readSome(
   isCommitted: boolean,
 ): Promise<ConsumedRecord[]> {
   const read = await source.pass(() =>
-    source.door().read({ topic, partition: cursor.partition, from: cursor.next, bytesMax, isCommitted }),
+    source.gateway().read({ topic, partition: cursor.partition, from: cursor.next, bytesMax, isCommitted }),
   )
   const done = found(read)
   // Yield to the event loop, because reads from memory never wait.
-  await nextTurn()
+  await nextIteration()
   cursor.next = done.next
   return consumed(topic, cursor.partition, done)
 }
@@ -139,7 +139,7 @@ async function untilMore(
     const any = AbortSignal.any([passing, enough.signal, ...(signal === undefined ? [] : [signal])])
     const reads = cursors.map(async ({ partition, next }) => {
       const ask = { topic, partition, from: next, bytesMax: 1, recordsMax: 1, waitMs, isCommitted, signal: any }
-      const read = source.door().read(ask)
+      const read = source.gateway().read(ask)
       await read.finally(() => enough.abort())
     })
     await Promise.all(reads)

@@ -13,7 +13,7 @@ test('the search ends at the end of the log, also where a transaction is open th
   }
   const partition = new PartitionTransactions({
     node: { partitions: { readLimit: () => ({ kind: 'here' }) } },
-    log: { copies: [{ id: 1, transactions, holding: (read: () => unknown) => read() }] },
+    log: { replicas: [{ id: 1, transactions, holding: (read: () => unknown) => read() }] },
     record: { chain: [{ id: 1, state: 'sealed', base: 0, end: 10 }] },
   } as never)
   assert.deepEqual(await partition.abortedIn(0 as Offset, 10 as Offset), [{ producerId: 1, firstOffset: 0 }])

@@ -2,12 +2,12 @@
 import { compactionSettings } from '../config/compaction-settings.ts'
 import type { DynamicConfigs } from '../config/configs.ts'
 import { dynamicNumber } from '../config/dynamic-configs.ts'
-import { archiveSettings } from '../config/tiering-settings.ts'
+import { tieringSettings } from '../config/tiering-settings.ts'
 import type { EngineSettings } from './settings.ts'
 
 /** Topic defaults are applied by `open-topics.ts`. */
 export function withDynamicConfigs(atStart: EngineSettings, current: () => DynamicConfigs): EngineSettings {
-  const { compaction = compactionSettings, archive = archiveSettings } = atStart
+  const { compaction = compactionSettings, tiering = tieringSettings } = atStart
   const number = (name: string, fallback: number) => dynamicNumber(current(), name, fallback)
   return {
     ...atStart,
@@ -23,16 +23,16 @@ export function withDynamicConfigs(atStart: EngineSettings, current: () => Dynam
         return number('log.cleaner.dedupe.buffer.size', compaction.mapBytesMax)
       },
     },
-    archive: {
-      ...archive,
+    tiering: {
+      ...tiering,
       get fetchWaitMs() {
-        return number('remote.fetch.max.wait.ms', archive.fetchWaitMs)
+        return number('remote.fetch.max.wait.ms', tiering.fetchWaitMs)
       },
       get copyBytesPerSecond() {
-        return number('remote.log.manager.copy.max.bytes.per.second', archive.copyBytesPerSecond)
+        return number('remote.log.manager.copy.max.bytes.per.second', tiering.copyBytesPerSecond)
       },
       get fetchBytesPerSecond() {
-        return number('remote.log.manager.fetch.max.bytes.per.second', archive.fetchBytesPerSecond)
+        return number('remote.log.manager.fetch.max.bytes.per.second', tiering.fetchBytesPerSecond)
       },
     },
   }

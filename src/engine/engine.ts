@@ -14,7 +14,7 @@ import { isTransient, TidelogError } from '../base/errors.ts'
 import { type NodeId, type TopicId, topicIdText } from '../base/ids.ts'
 import { InvariantViolation } from '../base/invariant.ts'
 import { forgetProducers } from '../chain/queries.ts'
-import { archives, type Command } from '../cluster/commands.ts'
+import { type Command, tieredStorage } from '../cluster/commands.ts'
 import {
   journalDiskOf,
   loadIdentity,
@@ -109,22 +109,22 @@ export class Engine implements Storage, AsyncDisposable {
   readonly #settings: EngineSettings
   readonly #hooks: EngineHooks
   readonly #store: LogStore
-  readonly #copies: LocalReplicas
+  readonly #replicas: LocalReplicas
   readonly #gate: DecompressionLimit
   readonly #topics = new OpenTopics({
     node: () => this.node,
     metadata: () => this.#node?.metadata ?? null,
     settingsOf: configs => this.#settings.topicSettings(configs),
     dynamic: () => this.brokerConfigs.of(this.nodeId),
-    partitionParts: () => ({
+    partitionDeps: () => ({
       clock: this.#io.clock,
       compute: this.#io.compute,
       gate: this.#gate,
       node: this.node,
-      copies: this.#copies,
+      replicas: this.#replicas,
       census: this.health.census,
       others: () => this.#others,
-      archive: this.archive,
+      tiering: this.tiering,
       diskless: this.diskless,
       fail: error => this.#fail(error),
     }),
@@ -161,24 +161,24 @@ export class Engine implements Storage, AsyncDisposable {
     this.identity = identity
     this.nodeId = identity.nodeId as NodeId
     this.clusterId = topicIdText(identity.clusterId)
-    this.#copies = new LocalReplicas({
+    this.#replicas = new LocalReplicas({
       store,
       settingsOf: id => this.#topics.logSettings(id),
       node: () => this.node,
       fail: error => this.#fail(error),
       requestBytesMax: settings.requestBytesMax,
       rebuildProducers: ({ topicId, index }, segment) => {
-        const parts = { clock: io.clock, node: this.node, archive: this.archive }
-        return rebuildProducers(parts, this.topicById(topicId)?.partitions[index], segment)
+        const deps = { clock: io.clock, node: this.node, tiering: this.tiering }
+        return rebuildProducers(deps, this.topicById(topicId)?.partitions[index], segment)
       },
       ...(io.store == null
         ? {}
-        : { archivedProducers: async (id, segment) => (await this.archive?.producersAtEnd(id, segment)) ?? [] }),
+        : { producersInStore: async (id, segment) => (await this.tiering?.producersAtEnd(id, segment)) ?? [] }),
     })
     const { clock, random } = io
     const isStateless = identity.statelessEra !== notStateless
     this.recovery = new DisasterRecovery({
-      ...this.#lossParts,
+      ...this.#lossDeps,
       clock,
       random,
       confirmed: identity.confirmed,
@@ -190,7 +190,7 @@ export class Engine implements Storage, AsyncDisposable {
       hooks,
       identity,
       store,
-      copies: this.#copies,
+      replicas: this.#replicas,
       storage: this,
       topics: this.#topics,
       node: () => this.node,
@@ -224,7 +224,7 @@ export class Engine implements Storage, AsyncDisposable {
     hooks: EngineHooks,
     cluster: ClusterConfig,
   ): Promise<Engine> {
-    const journal = { ...settings.log.journal, statesCopies: true }
+    const journal = { ...settings.log.journal, recordsReplicas: true }
     let engine: Engine | null = null
     const clock = new ClusterClock({
       clock: io.clock,
@@ -348,7 +348,7 @@ export class Engine implements Storage, AsyncDisposable {
     const boot = { identity, wasClean, isRestored, takesBack: identity.takesBack >= 0 }
     this.#disk = new NodeDisk({
       store: this.#store,
-      copies: this.#copies,
+      replicas: this.#replicas,
       raft,
       identity,
       wasClean,
@@ -370,7 +370,7 @@ export class Engine implements Storage, AsyncDisposable {
           onRegistered: () => this.#onRegistered(),
           onTakeBack: () => this.#takeBack(),
           onTopics: changed => this.#follow(changed),
-          onUnknown: partitions => reportUnknown(partitions, this.#copies, this.#hooks.onEvent),
+          onUnknown: partitions => reportUnknown(partitions, this.#replicas, this.#hooks.onEvent),
           onUsersGone: () => this.#hooks.onUsersGone?.(),
           onReadable: ({ topicId, index }, end) => this.#topics.byId(topicId)?.partitions[index]?.advanced(end),
           onApplied: () => {
@@ -394,9 +394,9 @@ export class Engine implements Storage, AsyncDisposable {
       { ...boot, settings, raft: restored, initialMembership, nodeIds, addresses: this.#addresses, rack, role },
     )
     const known = knownAtStart(restored, this.node.raft.membership)
-    await recoverReplicas(this.#copies, { store: this.#store, self, ...known })
+    await recoverReplicas(this.#replicas, { store: this.#store, self, ...known })
     const propose = (command: Command) => this.#proposeAtLevel(command)
-    if (boot.isRestored) this.#restored = new RestoredNode({ ...this.#lossParts, clock, propose }, known.newest())
+    if (boot.isRestored) this.#restored = new RestoredNode({ ...this.#lossDeps, clock, propose }, known.newest())
     this.#follow(null)
   }
 
@@ -423,8 +423,8 @@ export class Engine implements Storage, AsyncDisposable {
   // ── accessors and the Storage interface
 
   /** Null without an object store. */
-  get archive(): BackgroundServices['archive'] {
-    return this.#services.archive
+  get tiering(): BackgroundServices['tiering'] {
+    return this.#services.tiering
   }
 
   get diskless(): BackgroundServices['diskless'] {
@@ -539,10 +539,10 @@ export class Engine implements Storage, AsyncDisposable {
   }
 
   sweeping(): Sweeping | null {
-    return this.archive?.sweeping ?? null
+    return this.tiering?.sweeping ?? null
   }
 
-  readElsewhere(others: RemoteReplicas): void {
+  readRemotely(others: RemoteReplicas): void {
     this.#others = others
   }
 
@@ -592,7 +592,7 @@ export class Engine implements Storage, AsyncDisposable {
     this.#gate.close()
     for (const topic of this.#topics.all()) for (const partition of topic.partitions) partition.close()
     await this.#store.close()
-    if (!this.#failed) await this.#copies.close()
+    if (!this.#failed) await this.#replicas.close()
     await this.#disk?.settled()
     await this.#services.retention.ended()
     // After a clean stop, records that relaxed flushing acknowledged before their sync are on disk too. `noteStop`
@@ -610,7 +610,7 @@ export class Engine implements Storage, AsyncDisposable {
    */
   async #leaveSnapshot(): Promise<void> {
     const { isRegistered, metadata } = this.node
-    if (this.#failed || !isRegistered || (metadata.featureLevel >= archives && !startsSlowly(this.node))) return
+    if (this.#failed || !isRegistered || (metadata.featureLevel >= tieredStorage && !startsSlowly(this.node))) return
     await this.saveMetadata().catch(error => {
       if (!isTransient(error)) this.#fail(error)
     })
@@ -632,8 +632,8 @@ export class Engine implements Storage, AsyncDisposable {
   }
 
   #takeBack(): void {
-    const [{ clock, disk }, { node }, { warn }] = [this.#io, this, this.#lossParts]
-    takeBack({ clock, disk, node, warn, copies: this.#copies, wholeThrough: this.identity.takesBack }).then(
+    const [{ clock, disk }, { node }, { warn }] = [this.#io, this, this.#lossDeps]
+    takeBack({ clock, disk, node, warn, replicas: this.#replicas, wholeThrough: this.identity.takesBack }).then(
       () => node.tookBack(),
       error => this.#registered.reject(error),
     )
@@ -646,7 +646,7 @@ export class Engine implements Storage, AsyncDisposable {
       ? this.identity
       : afterLostSeal(this.identity, {
           metadata: this.node.metadata,
-          copiesOf: ({ topicId, index }) => this.#topics.byId(topicId)?.partitions[index]?.log.copies ?? [],
+          replicasOf: ({ topicId, index }) => this.#topics.byId(topicId)?.partitions[index]?.log.replicas ?? [],
           acceptDataLoss: this.#settings.log.acceptDataLoss,
         })
     if (identity instanceof TidelogError) {
@@ -668,16 +668,16 @@ export class Engine implements Storage, AsyncDisposable {
     else begun.then(() => this.#serve()).catch(error => this.#fail(error))
   }
 
-  get #lossParts() {
+  get #lossDeps() {
     return {
       node: () => this.node,
-      replicas: () => this.#copies.restored(true),
+      replicas: () => this.#replicas.restored(true),
       warn: (message: string) => this.#hooks.onRecovery?.(message),
     }
   }
 
   #serve(): void {
-    this.node.lifeBegun()
+    this.node.generationBegun()
     this.onApplied()
     this.#services.start(() => this.#whenServing())
     this.#registered.resolve()

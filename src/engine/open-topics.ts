@@ -26,7 +26,7 @@ export interface OpenTopicsDeps {
   /** The dynamic broker configs. Returns a new object when they have changed. */
   readonly dynamic: () => DynamicConfigs
   /** What all partitions of the node share. */
-  readonly partitionParts: () => Omit<PartitionDeps, 'settings'>
+  readonly partitionDeps: () => Omit<PartitionDeps, 'settings'>
 }
 
 type Configs = ReadonlyMap<string, string>
@@ -34,7 +34,7 @@ type Configs = ReadonlyMap<string, string>
 const noConfigs: Configs = new Map()
 
 export class OpenTopics {
-  readonly #parts: OpenTopicsDeps
+  readonly #deps: OpenTopicsDeps
   readonly #topics = new Map<TopicId, OpenTopic>()
   /** A cache, because startup requests the settings of thousands of partitions before their topics are open. */
   #known = { dynamic: noDynamicConfigs, defaults: noConfigs, settings: new WeakMap<Configs, TopicSettings>() }
@@ -42,12 +42,12 @@ export class OpenTopics {
   #followed = noDynamicConfigs
   #sorted: readonly OpenTopic[] | null = null
 
-  constructor(parts: OpenTopicsDeps) {
-    this.#parts = parts
+  constructor(deps: OpenTopicsDeps) {
+    this.#deps = deps
   }
 
   settingsOf(configs: Configs = noConfigs): TopicSettings {
-    const dynamic = this.#parts.dynamic()
+    const dynamic = this.#deps.dynamic()
     if (dynamic !== this.#known.dynamic) {
       const defaults = new Map([...topicDefaultsIn(dynamic)].map(([name, { value }]) => [name, value]))
       this.#known = { dynamic, defaults, settings: new WeakMap() }
@@ -56,19 +56,19 @@ export class OpenTopics {
     // A dynamic default ranks below the topic's own configs and above everything else, so it can be passed in as if it
     // were a topic config.
     const settings =
-      known.get(configs) ?? this.#parts.settingsOf(defaults.size === 0 ? configs : new Map([...defaults, ...configs]))
+      known.get(configs) ?? this.#deps.settingsOf(defaults.size === 0 ? configs : new Map([...defaults, ...configs]))
     known.set(configs, settings)
     return settings
   }
 
   /** Whether dynamic broker configs have changed since the last `follow`. */
   get hasNewDefaults(): boolean {
-    return this.#parts.dynamic() !== this.#followed
+    return this.#deps.dynamic() !== this.#followed
   }
 
   /** The log settings of a topic; the defaults if this node does not know the topic yet. */
   logSettings(id: TopicId): ReplicaSettings {
-    const record = this.#parts.metadata()?.topics.get(id)
+    const record = this.#deps.metadata()?.topics.get(id)
     const settings = this.#topics.get(id)?.settings ?? this.settingsOf(record?.configs)
     return {
       indexIntervalBytes: settings.indexIntervalBytes,
@@ -96,7 +96,7 @@ export class OpenTopics {
 
   /** The topic's metadata record, or undefined if the topic is unknown or being deleted. */
   recordOf(id: TopicId): TopicRecord | undefined {
-    const record = this.#parts.node().metadata.topics.get(id)
+    const record = this.#deps.node().metadata.topics.get(id)
     return record?.isDeleting === false ? record : undefined
   }
 
@@ -104,9 +104,9 @@ export class OpenTopics {
    * Opens, updates or closes the `changed` topics to match the metadata. Null means that any topic may have changed.
    */
   follow(changed: ReadonlySet<TopicId> | null): void {
-    const { topics } = this.#parts.node().metadata
+    const { topics } = this.#deps.node().metadata
     const { hasNewDefaults } = this
-    this.#followed = this.#parts.dynamic()
+    this.#followed = this.#deps.dynamic()
     const ids = changed === null || hasNewDefaults ? new Set([...topics.keys(), ...this.#topics.keys()]) : changed
     for (const id of ids) this.#followOne(id, hasNewDefaults)
     this.#sorted = null
@@ -119,7 +119,7 @@ export class OpenTopics {
       this.#topics.delete(id)
       for (const partition of before?.partitions ?? []) {
         partition.close()
-        this.#parts.partitionParts().copies.forget(partition)
+        this.#deps.partitionDeps().replicas.forget(partition)
       }
       return
     }
@@ -129,8 +129,8 @@ export class OpenTopics {
     // The settings must be current by now, because new partitions may read them as soon as they are created.
     const partitions = [...(before?.partitions ?? [])]
     for (let index = partitions.length; index < record.partitions.length; index++) {
-      const parts = { ...this.#parts.partitionParts(), settings: () => current.settings }
-      partitions.push(new Partition({ topicId: id, index }, parts))
+      const deps = { ...this.#deps.partitionDeps(), settings: () => current.settings }
+      partitions.push(new Partition({ topicId: id, index }, deps))
     }
     this.#topics.set(id, openTopic(record, current, partitions))
     for (const partition of partitions) partition.recordChanged()
@@ -143,7 +143,7 @@ export class OpenTopics {
    */
   #settingsOfTopic({ name, configs }: TopicRecord): TopicSettings {
     const settings = this.settingsOf(configs)
-    const rollMs = this.#parts.partitionParts().archive?.parts.settings.rollMs ?? -1
+    const rollMs = this.#deps.partitionDeps().tiering?.deps.settings.rollMs ?? -1
     if (rollMs < 0 || !isTieredTopic({ internal: isInternalTopic(name), settings })) return settings
     return { ...settings, segmentMs: Math.min(settings.segmentMs, rollMs) }
   }
@@ -179,7 +179,7 @@ function openTopic(
  */
 export function reportUnknown(
   partitions: readonly PartitionId[],
-  copies: Pick<LocalReplicas, 'logOf'>,
+  replicas: Pick<LocalReplicas, 'logOf'>,
   onEvent: ((event: BrokerEvent) => void) | undefined,
 ): void {
   const topics = new Map<TopicId, { partitions: number; records: number; bytes: number }>()
@@ -187,7 +187,7 @@ export function reportUnknown(
     const topic = topics.get(partition.topicId) ?? { partitions: 0, records: 0, bytes: 0 }
     topics.set(partition.topicId, topic)
     topic.partitions += 1
-    for (const { base, nextOffset, bytes } of copies.logOf(partition).copies) {
+    for (const { base, nextOffset, bytes } of replicas.logOf(partition).replicas) {
       topic.records += nextOffset - base
       topic.bytes += bytes
     }

@@ -28,11 +28,11 @@ export async function whenAllVote(
     return !record.isUp || isSeated(node.metadata, node.raft.membership, nodeId)
   }
   const { promise: allVote, resolve } = Promise.withResolvers<void>()
-  const look = () => {
+  const check = () => {
     if ([nodeId, ...node.others].every(hasPlace)) resolve()
   }
-  const unsubscribe = engine.onChange(look)
-  look()
+  const unsubscribe = engine.onChange(check)
+  check()
   await within(clock, votesMsMax, Promise.all([allVote]))
   unsubscribe()
 }

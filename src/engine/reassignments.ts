@@ -67,19 +67,19 @@ export async function unassign({ node, propose }: ReplicaMovesDeps, topicId: Top
 
 /** Transfers leadership by a roll: the current writer seals its segment, and `leader` writes the next one. */
 export async function electLeader(
-  parts: ReplicaMovesDeps,
+  deps: ReplicaMovesDeps,
   topicId: TopicId,
   { partition: index, leader }: Election,
 ): Promise<ChangeOutcome> {
-  const { clock, onChange } = parts
+  const { clock, onChange } = deps
   const id = { topicId, index }
   const untilMs = clock.monotonicMs() + electionMsMax
   while (clock.monotonicMs() < untilMs) {
-    const record = parts.node().metadata.partition(id)
+    const record = deps.node().metadata.partition(id)
     if (record === null) return isGone
     const open = unsealed(record)
     if (open?.state === 'open' && open.writer === leader) return done
-    if (open?.state === 'open' && !orderHandOver(parts.node(), id, open.writer, leader)) {
+    if (open?.state === 'open' && !orderHandOver(deps.node(), id, open.writer, leader)) {
       return { error: 'PREFERRED_LEADER_NOT_AVAILABLE', message: null }
     }
     await new Promise<void>(resolve => {

@@ -4,7 +4,7 @@ import { describe, it } from 'node:test'
 import type { Offset } from '../base/ids.ts'
 import { mortalClock, startNode, type TestNode } from '../broker/testing/engine-broker.ts'
 import { batchOf } from '../broker/testing/test-broker.ts'
-import { isArchived, isReleased, type Partition, type Segment } from '../chain/segment.ts'
+import { isReleased, isUploaded, type Partition, type Segment } from '../chain/segment.ts'
 import { folderOfPartition } from '../log/paths.ts'
 import { MemoryDisk } from '../sim/testing/disk.ts'
 import { readBatchHeaderOfRope } from '../wire/record-batch.ts'
@@ -135,7 +135,7 @@ describe('the files of a released segment', () => {
       for (const name of ofSegment(await one.files(), segment)) await one.disk.remove(`${one.folder}/${name}`)
     }
     await one.start()
-    assert.ok(isArchived(one.record.chain[0]!))
+    assert.ok(isUploaded(one.record.chain[0]!))
     const at = (offset: number) =>
       one.node.engine.node.partitions.readLimit({ topicId: one.topic.id, index: 0 }, offset as Offset).kind
     assert.deepEqual([at(0), at(1), at(2)], ['archived', 'here', 'here'])

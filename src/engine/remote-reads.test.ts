@@ -75,13 +75,13 @@ describe('what a leader does not have', () => {
       const { errorCode, offset: found } = answer.topics[0]?.partitions[0] ?? {}
       assert.deepEqual([errorCode, found], [kafkaErrors.NONE, offset], `at ${timestamp}`)
     }
-    const read = (nodeId: number, from: number, isOfCopy = false) =>
-      partitionAt(nodeId).read({ from: from as Offset, bytesMax: 1, minOne: true, isOfCopy })
-    const hasCopy = async (nodeId: number, from: number) => (await read(nodeId, from, true)).error === 'NONE'
+    const read = (nodeId: number, from: number, isOfReplica = false) =>
+      partitionAt(nodeId).read({ from: from as Offset, bytesMax: 1, minOne: true, isOfReplica })
+    const hasReplica = async (nodeId: number, from: number) => (await read(nodeId, from, true)).error === 'NONE'
     let missing = 0
-    while (await hasCopy(leader, missing)) missing++
+    while (await hasReplica(leader, missing)) missing++
     const holders: number[] = []
-    for (const nodeId of [1, 2, 3, 4]) if (await hasCopy(nodeId, missing)) holders.push(nodeId)
+    for (const nodeId of [1, 2, 3, 4]) if (await hasReplica(nodeId, missing)) holders.push(nodeId)
     assert.ok(holders.length === 2 && !holders.includes(leader), `${holders}`)
     // One that does not answer is passed over; without any, clients try again.
     cluster.silent.add(holders[0] as number)

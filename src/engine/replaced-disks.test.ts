@@ -98,7 +98,7 @@ test('a new replica counts when it is in its files', async () => {
   engine.onChange(() => {
     const partition = engine.topicByName('t')?.partitions[0] as Partition | undefined
     const counted = partition?.segments().filter(({ copies }) => copies.includes(engine.nodeId)) ?? []
-    for (const { id, end, isFlushed } of partition?.log.copies ?? []) {
+    for (const { id, end, isFlushed } of partition?.log.replicas ?? []) {
       if (end !== null && !isFlushed && counted.some(one => one.id === id)) early.add(id)
     }
   })

@@ -34,36 +34,36 @@ const unfitPauseMs = 2000
 const keptFields = ['minInsync', 'uncleanSeal', 'flush'] as const
 
 export class MinInsyncUpdater {
-  readonly #parts: MinInsyncUpdaterDeps
-  readonly #looks: Debounce
+  readonly #deps: MinInsyncUpdaterDeps
+  readonly #checks: Debounce
   #unsubscribe: (() => void) | null = null
   #isWorking = false
 
-  constructor(parts: MinInsyncUpdaterDeps) {
-    this.#parts = parts
-    this.#looks = new Debounce(parts.clock, pauseMs, () => this.#look())
+  constructor(deps: MinInsyncUpdaterDeps) {
+    this.#deps = deps
+    this.#checks = new Debounce(deps.clock, pauseMs, () => this.#check())
   }
 
   start(): void {
-    if (this.#looks.isStopped) return
-    this.#unsubscribe ??= this.#parts.storage.onChange(() => {
+    if (this.#checks.isStopped) return
+    this.#unsubscribe ??= this.#deps.storage.onChange(() => {
       // A standalone broker's own commands already carry the right values.
-      if (!this.#parts.node().isAlone) this.#lookSoon()
+      if (!this.#deps.node().isAlone) this.#checkSoon()
     })
-    this.#look()
+    this.#check()
   }
 
   stop(): void {
     this.#unsubscribe?.()
-    this.#looks.stop()
+    this.#checks.stop()
   }
 
-  #lookSoon(): void {
-    if (this.#parts.node().isLeader) this.#looks.request()
+  #checkSoon(): void {
+    if (this.#deps.node().isLeader) this.#checks.request()
   }
 
-  #look(): void {
-    const node = this.#parts.node()
+  #check(): void {
+    const node = this.#deps.node()
     if (this.#isWorking || !node.isLeader || node.isOver) return
     const cluster = clusterSizeOf(node)
     const proposals: Promise<unknown>[] = []
@@ -71,7 +71,7 @@ export class MinInsyncUpdater {
       const wanted = this.#wantedOf(topic, cluster)
       if (wanted === null || keptFields.every(field => wanted[field] === topic.replication[field])) continue
       const proposal = this.#propose(topic, wanted).catch(error => {
-        if (!isUndecided(error) && !node.isOver) this.#parts.fail(error)
+        if (!isUndecided(error) && !node.isOver) this.#deps.fail(error)
       })
       if (proposals.push(proposal) === proposalsMax) break
     }
@@ -79,7 +79,7 @@ export class MinInsyncUpdater {
     this.#isWorking = true
     void Promise.all(proposals).then(() => {
       this.#isWorking = false
-      this.#lookSoon()
+      this.#checkSoon()
     })
   }
 
@@ -89,12 +89,12 @@ export class MinInsyncUpdater {
    */
   async #propose(topic: Topic, wanted: ReplicationConfig): Promise<void> {
     const becomesStored = wanted.flush === 'store' && topic.replication.flush !== 'store'
-    if (becomesStored && (await this.#parts.whyNotStored()) !== null) await sleep(this.#parts.clock, unfitPauseMs)
-    else await proposeConfigs(this.#parts.node(), topic, wanted)
+    if (becomesStored && (await this.#deps.whyNotStored()) !== null) await sleep(this.#deps.clock, unfitPauseMs)
+    else await proposeConfigs(this.#deps.node(), topic, wanted)
   }
 
   #wantedOf({ id, replication }: Topic, cluster: ClusterSize) {
-    const open = this.#parts.storage.topicById(id)
+    const open = this.#deps.storage.topicById(id)
     if (open === undefined) return null
     const wanted = replicationFor(open, replication.replicas, cluster)
     // Internal topics ignore the default for unclean elections, so that it cannot lose offsets or transactions. A

@@ -20,19 +20,19 @@ export interface RetentionSchedulerDeps {
 }
 
 export class RetentionScheduler {
-  readonly #parts: RetentionSchedulerDeps
+  readonly #deps: RetentionSchedulerDeps
   readonly #openedAt: Moment
   #timer: Timer | null = null
   #ticking: Promise<void> | null = null
   #isStopped = false
 
-  constructor(parts: RetentionSchedulerDeps) {
-    this.#parts = parts
-    this.#openedAt = momentOf(parts.clock)
+  constructor(deps: RetentionSchedulerDeps) {
+    this.#deps = deps
+    this.#openedAt = momentOf(deps.clock)
   }
 
   start(): void {
-    const { clock, settings, fail } = this.#parts
+    const { clock, settings, fail } = this.#deps
     this.#timer = clock.setTimer(settings.retentionCheckMs, () => {
       this.#ticking = this.#tick()
         .catch(fail)
@@ -54,7 +54,7 @@ export class RetentionScheduler {
   }
 
   async #tick(): Promise<void> {
-    const { topics, onEvent, node, clock } = this.#parts
+    const { topics, onEvent, node, clock } = this.#deps
     const meter = new StepMeter()
     const expireBefore = this.#producersExpireBeforeMs()
     for (const topic of topics()) {
@@ -71,7 +71,7 @@ export class RetentionScheduler {
   }
 
   #producersExpireBeforeMs(): number {
-    const { clock, settings } = this.#parts
+    const { clock, settings } = this.#deps
     const nowMs = deletionTimeMs(clock)
     const runsForMs = clock.monotonicMs() - this.#openedAt.monotonicMs
     // Crash recovery timestamps producers before the node has compared its clock with others. If its clock was behind
@@ -82,8 +82,8 @@ export class RetentionScheduler {
   }
 
   #expireProducers({ id, name: topic }: OpenTopic, index: number, beforeMs: number): void {
-    const { chain } = this.#parts.node()
+    const { chain } = this.#deps.node()
     const producers = chain === null ? 0 : forgetProducers(chain, { topicId: id, index }, beforeMs)
-    if (producers > 0) this.#parts.onEvent({ event: 'producers expired', topic, partition: index, producers })
+    if (producers > 0) this.#deps.onEvent({ event: 'producers expired', topic, partition: index, producers })
   }
 }

@@ -10,7 +10,7 @@ import type { NodeId, SegmentId } from '../base/ids.ts'
 import { type Command, diskless } from '../cluster/commands.ts'
 import type { NodeIdentity } from '../cluster/identity.ts'
 import type { Outcome } from '../cluster/outcome.ts'
-import { archiveSettings } from '../config/tiering-settings.ts'
+import { tieringSettings } from '../config/tiering-settings.ts'
 import { backgroundIoOf } from '../log/background-pace.ts'
 import type { LogStore } from '../log/log-store.ts'
 import type { Node } from '../node/node.ts'
@@ -39,7 +39,7 @@ export interface BackgroundServicesDeps {
   readonly hooks: EngineHooks
   readonly identity: NodeIdentity
   readonly store: LogStore
-  readonly copies: LocalReplicas
+  readonly replicas: LocalReplicas
   readonly storage: ClusterHealthDeps['storage'] & MinInsyncUpdaterDeps['storage']
   readonly topics: OpenTopics
   readonly node: () => Node
@@ -54,7 +54,7 @@ export interface BackgroundServicesDeps {
 
 export class BackgroundServices {
   /** Null without an object store. */
-  readonly archive: Tiering | null
+  readonly tiering: Tiering | null
   /** Null without an object store. */
   readonly diskless: DisklessService | null
   readonly compactor: Compactor
@@ -63,21 +63,21 @@ export class BackgroundServices {
   readonly retention: RetentionScheduler
   readonly health: ClusterHealth
   readonly #replication: MinInsyncUpdater
-  readonly #parts: BackgroundServicesDeps
+  readonly #deps: BackgroundServicesDeps
 
-  constructor(parts: BackgroundServicesDeps) {
-    const { io, settings, hooks, store, copies, storage, topics, node, others, propose, fail } = parts
+  constructor(deps: BackgroundServicesDeps) {
+    const { io, settings, hooks, store, replicas, storage, topics, node, others, propose, fail } = deps
     const { clock, compute } = io
     const onEvent = (event: BrokerEvent) => hooks.onEvent?.(event)
-    const shared = { store, copies, node, others, compute, propose, onEvent, fail }
-    this.#parts = parts
-    this.archive = openArchive(parts)
+    const shared = { store, replicas, node, others, compute, propose, onEvent, fail }
+    this.#deps = deps
+    this.tiering = openTiering(deps)
     const corruptSegments = () => this.integrity.corruptReplicas().map(({ segment }) => segment)
-    this.diskless = this.archive && openDiskless(this.archive, parts, corruptSegments)
-    copies.cacheWatcher = this.diskless
-    const rewriting = this.archive === null ? undefined : rewritingIn(this.archive)
+    this.diskless = this.tiering && openDiskless(this.tiering, deps, corruptSegments)
+    replicas.cacheWatcher = this.diskless
+    const rewriting = this.tiering === null ? undefined : rewritingIn(this.tiering)
     if (rewriting !== undefined)
-      this.archive?.addTask(new SegmentMerger(rewriting, ({ configs }) => topics.settingsOf(configs)))
+      this.tiering?.addTask(new SegmentMerger(rewriting, ({ configs }) => topics.settingsOf(configs)))
     this.compactor = new Compactor({
       ...shared,
       rewriting,
@@ -87,16 +87,16 @@ export class BackgroundServices {
     this.integrity = new ReplicaIntegrity({
       ...shared,
       scrub: settings.scrub,
-      archived: id => this.archive?.readsOf(id) ?? null,
+      tieredReads: id => this.tiering?.readsOf(id) ?? null,
     })
     this.backups = new BackupService({
       ...io,
       turns: backgroundIoOf(store),
-      files: () => [...store.filesNow(), ...copies.staged.filesNow()],
+      files: () => [...store.filesNow(), ...replicas.staged.filesNow()],
     })
     this.retention = new RetentionScheduler({ clock, settings, node, topics: () => topics.all(), onEvent, fail })
     const waitsForStore = () => this.diskless?.isStalled === true
-    const serviceFailures = () => [...(compute.failures ?? []), ...(this.archive?.parts.life.failures ?? [])]
+    const serviceFailures = () => [...(compute.failures ?? []), ...(this.tiering?.deps.lifetime.failures ?? [])]
     const isDiskFull = () => store.room.isFull
     this.health = new ClusterHealth({
       clock,
@@ -113,7 +113,7 @@ export class BackgroundServices {
 
   /** Starts all but retention, which runs from the node's start. Tiered storage waits for `whenServing`, so that clients come first. */
   start(whenServing: () => Promise<void>): void {
-    this.archive?.start(whenServing(), this.#parts.io.storeTried).catch(this.#parts.fail)
+    this.tiering?.start(whenServing(), this.#deps.io.storeTried).catch(this.#deps.fail)
     this.diskless?.start()
     this.compactor.start()
     this.integrity.start()
@@ -124,7 +124,7 @@ export class BackgroundServices {
   /** Why no topic can have `tidelog.flush=store`; null if topics can. */
   async whyNotStored(): Promise<string | null> {
     if (this.diskless === null) return 'this broker has no object store; start it with --store'
-    const outdated = outdatedNodes(this.#parts.node().metadata, diskless)
+    const outdated = outdatedNodes(this.#deps.node().metadata, diskless)
     return outdated.length > 0 ? `upgrade these nodes first: ${outdated.join(', ')}` : this.diskless.whyUnfit()
   }
 
@@ -138,7 +138,7 @@ export class BackgroundServices {
     this.#replication.stop()
     if (isClean && this.diskless?.isWaiting === true) await this.diskless.drain()
     if (isClean && this.diskless?.hasVolume === true) await this.diskless.leaveVolume()
-    await Promise.all([this.archive?.close(isClean).then(() => this.diskless?.close()), this.backups.close()])
+    await Promise.all([this.tiering?.close(isClean).then(() => this.diskless?.close()), this.backups.close()])
   }
 
   /**
@@ -151,55 +151,54 @@ export class BackgroundServices {
 }
 
 function openDiskless(
-  archive: Tiering,
+  tiering: Tiering,
   { io, fail }: BackgroundServicesDeps,
   corruptSegments: () => SegmentId[],
 ): DisklessService {
-  const { parts, copies, reader } = archive
-  const storeCheck = new StoreCheck(parts, () => copies.isOpen)
+  const { deps, snapshots, reader } = tiering
+  const storeCheck = new StoreCheck(deps, () => snapshots.isOpen)
   const probeAt = async (nodeId: NodeId, volume: string, timeoutMs: number) =>
-    (await parts.others()?.ask?.(nodeId, nodeHealthApi, { probesStore: true, volume }, timeoutMs))?.reachesStore ===
-    true
+    (await deps.others()?.ask?.(nodeId, nodeHealthApi, { probesStore: true, volume }, timeoutMs))?.reachesStore === true
   const opened = new DisklessService(
-    { ...parts, volume: io.volume ?? null, corruptSegments, storeCheck, probeAt, fail },
-    { isOpen: () => copies.isOpen, onStored: (key, part) => reader.noteObject(key, [part]) },
+    { ...deps, volume: io.volume ?? null, corruptSegments, storeCheck, probeAt, fail },
+    { isOpen: () => snapshots.isOpen, onStored: (key, part) => reader.noteObject(key, [part]) },
   )
-  archive.otherWarning = () => opened.warning
+  tiering.otherWarning = () => opened.warning
   return opened
 }
 
-function rewritingIn({ parts, copies }: Tiering): SegmentRewriteDeps {
-  const { clock, life, settings } = parts
+function rewritingIn({ deps, snapshots }: Tiering): SegmentRewriteDeps {
+  const { clock, lifetime, settings } = deps
   const pace = new ByteRateLimiter(
     clock,
-    waitMs => life.sleep(waitMs),
+    waitMs => lifetime.sleep(waitMs),
     () => settings.copyBytesPerSecond,
   )
-  return { ...parts, pace, isOpen: () => copies.isOpen }
+  return { ...deps, pace, isOpen: () => snapshots.isOpen }
 }
 
-function openArchive(parts: BackgroundServicesDeps): Tiering | null {
-  const { io, settings, hooks, identity, topics, node, others, propose, copies, saveMetadata, fail } = parts
+function openTiering(deps: BackgroundServicesDeps): Tiering | null {
+  const { io, settings, hooks, identity, topics, node, others, propose, replicas, saveMetadata, fail } = deps
   const { store, storeUrl = 'unnamed', clock, random, compute } = io
   if (store === undefined || store === null) return null
   return new Tiering({
     store,
     storeUrl,
-    older: { isKnown: identity.isOlder, note: parts.noteOlder, isAccepted: settings.log.acceptDataLoss },
+    older: { isKnown: identity.isOlder, note: deps.noteOlder, isAccepted: settings.log.acceptDataLoss },
     saveMetadata,
     clock,
     random,
     compute,
-    settings: settings.archive ?? archiveSettings,
+    settings: settings.tiering ?? tieringSettings,
     clusterId: identity.clusterId,
     nodeId: identity.nodeId as NodeId,
     node,
     propose,
-    copies,
-    logs: parts.store,
+    replicas,
+    logs: deps.store,
     topics: () => topics.sorted(),
     others,
-    report: event => hooks.onArchive?.(event),
+    report: event => hooks.onTiering?.(event),
     fail,
   })
 }

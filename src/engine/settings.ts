@@ -59,7 +59,7 @@ export interface EngineSettings {
   /** If omitted, scrubbing is disabled. */
   readonly scrub?: ScrubSettings
   /** If omitted, the defaults apply. */
-  readonly archive?: TieringSettings
+  readonly tiering?: TieringSettings
   /** Computes a topic's settings from its config overrides. */
   readonly topicSettings: (configs: ReadonlyMap<string, string>) => TopicSettings
 }
@@ -70,7 +70,7 @@ export interface EngineHooks {
   /** Receives broker events, such as deletions by retention. */
   readonly onEvent?: (event: BrokerEvent) => void
   /** Receives tiered storage events. */
-  readonly onArchive?: (event: TieringEvent) => void
+  readonly onTiering?: (event: TieringEvent) => void
   /** Receives warnings about a missing quorum, and about data that a recovery or a restore has lost. */
   readonly onRecovery?: (message: string) => void
   /** Called when users may have been removed. */

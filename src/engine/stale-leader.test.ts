@@ -60,14 +60,14 @@ test('a leader that is cut off states no end, and returns no records once its le
   assert.deepEqual(beyond, [notLeader, -1, -1, false], 'OFFSET_OUT_OF_RANGE would reset the consumer')
 
   await all.until('its lease is over', () => !old.engine.isLeased)
-  const door = old.broker.door('User:me')
+  const gateway = old.broker.gateway('User:me')
   const topic = old.engine.topicByName('t')!
-  assert.equal(door.marksHere(topic, topic.partitions[0]!), null)
+  assert.equal(gateway.marksHere(topic, topic.partitions[0]!), null)
   const [records, atEnd, latest, read] = await Promise.all([
     fetch(old, 0),
     fetch(old, 1),
-    door.offsetAt('t', 0, 'latest'),
-    door.read({ topic: 't', partition: 0, from: 1 as Offset }),
+    gateway.offsetAt('t', 0, 'latest'),
+    gateway.read({ topic: 't', partition: 0, from: 1 as Offset }),
   ])
   assert.deepEqual(records, [notLeader, -1, -1, false])
   assert.deepEqual(atEnd, [notLeader, -1, -1, false])
@@ -87,7 +87,7 @@ test('the leader of the only replica keeps stating its ends without a majority',
   assert.deepEqual(await errorsOfEnds(left), ['NONE', 'NONE', 'NONE'])
   assert.deepEqual(await fetch(left, 0), ['NONE', 1, 1, true])
   assert.equal((await fetch(left, 2))[0], 'OFFSET_OUT_OF_RANGE')
-  assert.deepEqual(await left.broker.door('User:me').offsetAt('t', 0, 'latest'), { error: 'NONE', offset: 1 })
+  assert.deepEqual(await left.broker.gateway('User:me').offsetAt('t', 0, 'latest'), { error: 'NONE', offset: 1 })
   all.silent.clear()
 })
 

@@ -28,21 +28,21 @@ export interface TopicAdminDeps extends ReplicaMovesDeps {
 const placementsMax = 5
 
 export class TopicAdmin {
-  readonly #parts: TopicAdminDeps
+  readonly #deps: TopicAdminDeps
 
-  constructor(parts: TopicAdminDeps) {
-    this.#parts = parts
+  constructor(deps: TopicAdminDeps) {
+    this.#deps = deps
   }
 
   async createTopic(spec: TopicSpec): Promise<CreateOutcome> {
-    if (this.#parts.isClosing()) return { error: 'KAFKA_STORAGE_ERROR', message: 'the broker is stopping' }
-    const topicId = randomId(this.#parts.random)
+    if (this.#deps.isClosing()) return { error: 'KAFKA_STORAGE_ERROR', message: 'the broker is stopping' }
+    const topicId = randomId(this.#deps.random)
     const { partitions, assignments = [] } = spec
     const replication = this.#replication(spec.replicationFactor, spec)
-    const unfit = replication.flush === 'store' ? await this.#parts.whyNotStored() : null
+    const unfit = replication.flush === 'store' ? await this.#deps.whyNotStored() : null
     if (unfit !== null) return { error: 'INVALID_CONFIG', message: notStoredText(unfit) }
     const propose = () =>
-      this.#parts.propose({
+      this.#deps.propose({
         do: 'createTopic',
         topicId,
         name: spec.name,
@@ -50,23 +50,23 @@ export class TopicAdmin {
         configs: listOf(spec.configs),
         replication,
         placements: placeTopic(this.#view, { topicId, partitions, replication, assignments }),
-        nowMs: this.#parts.clock.nowMs(),
+        nowMs: this.#deps.clock.nowMs(),
         assignments: assignments.map((nodes, partition) => ({ partition, nodes })),
       })
     let outcome = await propose()
     // A node of the placement has restarted or left meanwhile.
     for (let left = placementsMax; --left > 0 && !outcome.ok && outcome.error === 'STALE'; ) outcome = await propose()
     if (!outcome.ok) return { error: kafkaError(outcome), message: outcome.message }
-    const topic = this.#parts.topics.byId(topicId)
+    const topic = this.#deps.topics.byId(topicId)
     return topic === undefined
       ? { error: 'UNKNOWN_TOPIC_OR_PARTITION', message: 'deleted meanwhile' }
       : { error: 'NONE', topic }
   }
 
   async createPartitions(id: TopicId, total: number, given: Assignments = []): Promise<GrowOutcome> {
-    if (this.#parts.isClosing()) return { error: 'KAFKA_STORAGE_ERROR', message: 'the broker is stopping' }
+    if (this.#deps.isClosing()) return { error: 'KAFKA_STORAGE_ERROR', message: 'the broker is stopping' }
     for (;;) {
-      const record = this.#parts.topics.recordOf(id)
+      const record = this.#deps.topics.recordOf(id)
       if (record === undefined) return topicIsGone
       const { replication, version } = record
       const count = record.partitions.length
@@ -75,68 +75,68 @@ export class TopicAdmin {
       const placed = placeTopic(this.#view, { topicId: id, partitions: total, replication, assignments: later })
       const placements = placed.filter(({ partition }) => partition >= count)
       const assignments = given.map((nodes, i) => ({ partition: count + i, nodes }))
-      const nowMs = this.#parts.clock.nowMs()
+      const nowMs = this.#deps.clock.nowMs()
       const about = { topicId: id, version, total, placements, nowMs, assignments }
-      const outcome = await this.#parts.propose({ do: 'createPartitions', ...about })
-      if (outcome.ok) return this.#parts.topics.byId(id) !== undefined ? { error: 'NONE', message: null } : topicIsGone
+      const outcome = await this.#deps.propose({ do: 'createPartitions', ...about })
+      if (outcome.ok) return this.#deps.topics.byId(id) !== undefined ? { error: 'NONE', message: null } : topicIsGone
       // `STALE` means that another request changed the topic meanwhile, so retry.
       if (outcome.error !== 'STALE') return { error: kafkaError(outcome), message: outcome.message }
     }
   }
 
   async configureTopic(id: TopicId, version: number, configs: ReadonlyMap<string, string>) {
-    if (this.#parts.isClosing()) return 'KAFKA_STORAGE_ERROR'
-    const record = this.#parts.topics.recordOf(id)
+    if (this.#deps.isClosing()) return 'KAFKA_STORAGE_ERROR'
+    const record = this.#deps.topics.recordOf(id)
     if (record === undefined) return 'UNKNOWN_TOPIC_ID'
     const replication = this.#replication(record.replication.replicas, { ...record, configs })
     const becomesStored = replication.flush === 'store' && record.replication.flush !== 'store'
-    if (becomesStored && (await this.#parts.whyNotStored()) !== null) return 'INVALID_CONFIG'
-    const outcome = await proposeConfigs(this.#parts.node(), { id, version, configs }, replication)
+    if (becomesStored && (await this.#deps.whyNotStored()) !== null) return 'INVALID_CONFIG'
+    const outcome = await proposeConfigs(this.#deps.node(), { id, version, configs }, replication)
     if (outcome.ok) return 'NONE'
     return outcome.error === 'STALE' ? 'STALE' : outcome.error === 'UNKNOWN' ? 'UNKNOWN_TOPIC_ID' : kafkaError(outcome)
   }
 
   async whyNoTopicLeavesStore(): Promise<string | null> {
-    const refusal = await raiseLevel(this.#parts.node(), untiering)
+    const refusal = await raiseLevel(this.#deps.node(), untiering)
     return refusal === null || refusal.ok ? null : refusal.message
   }
 
   async deleteTopic(id: TopicId): Promise<KafkaErrorName> {
-    const outcome = await this.#parts.node().propose({ do: 'deleteTopic', topicId: id })
+    const outcome = await this.#deps.node().propose({ do: 'deleteTopic', topicId: id })
     return outcome.ok ? 'NONE' : 'UNKNOWN_TOPIC_ID'
   }
 
   reassign(id: TopicId, moves: readonly Move[]): Promise<readonly ChangeOutcome[]> {
-    return reassign(this.#parts, id, moves)
+    return reassign(this.#deps, id, moves)
   }
 
   unassign(id: TopicId): Promise<ChangeOutcome> {
-    return unassign(this.#parts, id)
+    return unassign(this.#deps, id)
   }
 
   async replicate(id: TopicId, factor: number): Promise<ChangeOutcome> {
     for (;;) {
-      const record = this.#parts.topics.recordOf(id)
+      const record = this.#deps.topics.recordOf(id)
       if (record === undefined) return topicIsGone
-      const outcome = await proposeConfigs(this.#parts.node(), record, this.#replication(factor, record))
+      const outcome = await proposeConfigs(this.#deps.node(), record, this.#replication(factor, record))
       if (outcome.ok) return { error: 'NONE', message: null }
       if (outcome.error !== 'STALE') return { error: kafkaError(outcome), message: outcome.message }
     }
   }
 
   electLeaders(id: TopicId, elections: readonly Election[]): Promise<readonly ChangeOutcome[]> {
-    return Promise.all(elections.map(election => electLeader(this.#parts, id, election)))
+    return Promise.all(elections.map(election => electLeader(this.#deps, id, election)))
   }
 
   #replication(replicas: number, { configs }: Pick<Topic, 'configs'>) {
-    const { topics, node } = this.#parts
+    const { topics, node } = this.#deps
     const settings = topics.settingsOf(configs)
     return replicationFor({ configs, settings }, replicas, clusterSizeOf(node()))
   }
 
   get #view(): PlacementView {
-    const { metadata, roomOf, lacksStore } = this.#parts.node()
-    return { metadata, isLive: nodeId => metadata.nodes.get(nodeId)?.isUp === true, roomOf, lacksStore }
+    const { metadata, freeSpaceOf, lacksStore } = this.#deps.node()
+    return { metadata, isLive: nodeId => metadata.nodes.get(nodeId)?.isUp === true, freeSpaceOf, lacksStore }
   }
 }
 

@@ -13,7 +13,7 @@ import { machineClock } from '../broker/testing/engine-broker.ts'
 import { EngineCluster } from '../broker/testing/engine-cluster.ts'
 import { clientOf, noCompute } from '../broker/testing/test-broker.ts'
 import { Producers } from '../broker/testing/transactional-producers.ts'
-import { isArchived } from '../chain/segment.ts'
+import { isUploaded } from '../chain/segment.ts'
 import { later, type SegmentStore } from '../chain/store.ts'
 import { brokerConfigs } from '../config/configs.ts'
 import { type SealBody, SealFile, writeSealFile } from '../log/seal-file.ts'
@@ -34,7 +34,7 @@ const localOnly = { topic: { 'remote.storage.enable': 'false' } }
 const storeOnly = { 'remote.storage.enable': 'true', 'local.retention.ms': '0' }
 
 const partitionOf = (engine: Engine) => engine.topicByName('t')!.partitions[0] as Partition
-const sealedCopies = (engine: Engine) => partitionOf(engine).log.copies.filter(({ end }) => end !== null)
+const sealedCopies = (engine: Engine) => partitionOf(engine).log.replicas.filter(({ end }) => end !== null)
 
 async function until(isTrue: () => boolean): Promise<void> {
   while (!isTrue()) await new Promise(resolve => setTimeout(resolve, 2))
@@ -67,7 +67,7 @@ async function check({ engine, partition }: TieredNode, producers: Producers): P
   try {
     await until(() => partition.lastStableOffset !== null)
     for (const { base } of partition.segments().slice(0, 3)) await producers.check(clientOf(broker), partition, base)
-    await producers.checkDoor(broker)
+    await producers.checkProducer(broker)
   } finally {
     await broker.close()
   }
@@ -91,7 +91,7 @@ async function withSeals(store: MemoryStore, indexes: readonly number[], change:
 
 async function untilReleased(node: TieredNode): Promise<void> {
   await node.configure(storeOnly)
-  await node.until(chain => chain.every(one => one.end === null || isArchived(one)))
+  await node.until(chain => chain.every(one => one.end === null || isUploaded(one)))
   await until(() => sealedCopies(node.engine).length === 1)
 }
 
@@ -145,8 +145,8 @@ describe('a seal file without producer state', () => {
     const other = cluster.node(2).engine
     const flushed = () => (other.topicByName('t') ? sealedCopies(other).filter(({ isFlushed }) => isFlushed) : [])
     await cluster.until('node 2 has all sealed segments', () => flushed().length === 4)
-    for (const [index, copy] of flushed().entries()) {
-      const [own, source] = [(await copy.seal()).body, (await sealedCopies(engine)[index]!.seal()).body]
+    for (const [index, replica] of flushed().entries()) {
+      const [own, source] = [(await replica.seal()).body, (await sealedCopies(engine)[index]!.seal()).body]
       assert.deepEqual([own.knowsProducers, own.aborted], [true, source.aborted])
     }
   })
@@ -191,7 +191,7 @@ describe('a node that does not know the open transactions', () => {
     assert.ok(partitionOf(engine).lastStableOffset! < partitionOf(other).highWatermark)
     assert.equal(partitionOf(other).lastStableOffset, null)
     // A writer that is told to roll while it still asks for the producers is in this state.
-    partitionOf(engine).log.copies.at(-1)!.producers = null
+    partitionOf(engine).log.replicas.at(-1)!.producers = null
     assert.equal(partitionOf(engine).lastStableOffset, null)
   })
 })
@@ -220,7 +220,7 @@ describe('objects without producer state', () => {
     await untilReleased(node)
     const id = { topicId: node.partition.topicId, index: 0 }
     await until(() =>
-      node.chain().every(one => one.end === null || node.engine.archive?.copies.saysArchived(id, one.id)),
+      node.chain().every(one => one.end === null || node.engine.tiering?.snapshots.saysUploaded(id, one.id)),
     )
     const aborted = await abortedByOffset(node)
     return { producers, disk: node.disk, chain: node.chain(), aborted }
@@ -257,12 +257,12 @@ describe('objects without producer state', () => {
     const store = new MemoryStore()
     const { chain } = await uploaded(store)
     const restore = async () => {
-      const copy = new MemoryStore()
-      for (const [key, bytes] of store.objects) copy.objects.set(key, bytes)
+      const replica = new MemoryStore()
+      for (const [key, bytes] of store.objects) replica.objects.set(key, bytes)
       const disk = new MemoryDisk()
-      const [clusterId = ''] = await clustersIn(copy)
-      await restoreDisk({ store: copy, disk, random: new Prng(5), nowMs: 0, warn: assert.fail }, clusterId, null)
-      await using node = await startTiered(copy, disk, small)
+      const [clusterId = ''] = await clustersIn(replica)
+      await restoreDisk({ store: replica, disk, random: new Prng(5), nowMs: 0, warn: assert.fail }, clusterId, null)
+      await using node = await startTiered(replica, disk, small)
       await until(() => node.partition.lastStableOffset !== null)
       const producers = node.partition.producers().map(one => [one.producerId, one.lastSequence, one.transactionStart])
       return producers.sort(([a], [b]) => a! - b!)

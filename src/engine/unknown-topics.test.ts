@@ -11,10 +11,10 @@ it('the log says how much a node had of each topic that its cluster does not kno
     { base: 5, nextOffset: 8, bytes: 300 },
     { base: 8, nextOffset: 9, bytes: 100 },
   ]
-  const copies = { logOf: () => ({ copies: segments }) } as unknown as LocalReplicas
+  const replicas = { logOf: () => ({ replicas: segments }) } as unknown as LocalReplicas
   const events: BrokerEvent[] = []
   const partitions = [0, 1, 2].map(i => ({ topicId: topics[i >> 1]!, index: i & 1 }))
-  reportUnknown(partitions, copies, event => events.push(event))
+  reportUnknown(partitions, replicas, event => events.push(event))
   assert.deepEqual(events, [
     { event: 'topic unknown', topicId: 'a', partitions: 2, records: 8, bytes: 800 },
     { event: 'topic unknown', topicId: 'b', partitions: 1, records: 4, bytes: 400 },

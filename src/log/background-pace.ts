@@ -30,13 +30,13 @@ const threadRestMsMax = 5
 const floodBytesPerMs = 32 * 1024
 /** Above this ingest rate, the CPU cost of many short writes outweighs the latency that one long write causes. */
 const steadyBytesPerMs = 8 * 1024
-const lookMs = 100
+const checkMs = 100
 
 /** Measures the ingest rate from a byte counter that only grows. */
 export class IngestRate {
   readonly #clock: Clock
   readonly #bytesSoFar: () => number
-  #lookedAtMs = 0
+  #checkedAtMs = 0
   #bytesBefore = 0
   #bytesPerMs = 0
 
@@ -56,12 +56,12 @@ export class IngestRate {
 
   #rate(): number {
     const nowMs = this.#clock.monotonicMs()
-    const tookMs = nowMs - this.#lookedAtMs
-    if (tookMs < lookMs) return this.#bytesPerMs
+    const tookMs = nowMs - this.#checkedAtMs
+    if (tookMs < checkMs) return this.#bytesPerMs
     const bytes = this.#bytesSoFar()
     this.#bytesPerMs = (bytes - this.#bytesBefore) / tookMs
     this.#bytesBefore = bytes
-    this.#lookedAtMs = nowMs
+    this.#checkedAtMs = nowMs
     return this.#bytesPerMs
   }
 }
@@ -132,7 +132,7 @@ export class BackgroundIoQueue {
     this.#journalGroups = journalGroups
   }
 
-  get isAnybodyWriting(): boolean {
+  get hasRecentWrites(): boolean {
     const nowMs = this.#clock.monotonicMs()
     const groups = this.#journalGroups()
     if (groups !== this.#groupsSeen) this.#busyToMs = nowMs + busyMs
@@ -166,13 +166,13 @@ export class BackgroundIoQueue {
     const beganMs = this.#clock.monotonicMs()
     const result = await work()
     const workMs = this.#clock.monotonicMs() - beganMs
-    if (workMs > 0 && this.isAnybodyWriting)
+    if (workMs > 0 && this.hasRecentWrites)
       await sleep(this.#clock, Math.min(workMs * restPerLightWork, threadRestMsMax))
     return result
   }
 
   #rest(earnedMs: number, done: () => void): void {
-    const restMs = this.isAnybodyWriting ? Math.min(earnedMs, restMsMax) : 0
+    const restMs = this.hasRecentWrites ? Math.min(earnedMs, restMsMax) : 0
     if (restMs > 0) this.#clock.setTimer(restMs, done)
     else done()
   }

@@ -25,20 +25,24 @@ const lookupBatchesMax = 16
  */
 export function batchesSince(
   log: PartitionLog,
-  copy: SegmentReplica,
+  replica: SegmentReplica,
   timestampMs: number,
   isWanted: BatchFilter = () => true,
 ): AsyncGenerator<FoundBatchBytes> {
-  const from = () => copy.pointBeforeTime(timestampMs)
-  return walk(log, copy, from, (header, base) => header.maxTimestamp >= timestampMs && isWanted(header, base))
+  const from = () => replica.pointBeforeTime(timestampMs)
+  return walk(log, replica, from, (header, base) => header.maxTimestamp >= timestampMs && isWanted(header, base))
 }
 
 /** Yields the batches of one replica, starting with the one that contains `offset`. */
-export function batchesFrom(log: PartitionLog, copy: SegmentReplica, offset: Offset): AsyncGenerator<FoundBatchBytes> {
+export function batchesFrom(
+  log: PartitionLog,
+  replica: SegmentReplica,
+  offset: Offset,
+): AsyncGenerator<FoundBatchBytes> {
   return walk(
     log,
-    copy,
-    () => copy.pointAtOffset(offset),
+    replica,
+    () => replica.pointAtOffset(offset),
     (header, base) => base + header.lastOffsetDelta >= offset,
   )
 }
@@ -46,42 +50,42 @@ export function batchesFrom(log: PartitionLog, copy: SegmentReplica, offset: Off
 /** Yields batches in order, each read and verified. `bytes` is null for a batch that fails its checksum. */
 async function* walk(
   log: PartitionLog,
-  copy: SegmentReplica,
+  replica: SegmentReplica,
   start: () => Promise<IndexPoint>,
   isWanted: BatchFilter,
 ): AsyncGenerator<FoundBatchBytes> {
-  copy.beginRead()
+  replica.beginRead()
   try {
     let { position, offset: from } = await start()
     // While the caller handles one batch, others may be flushed and evicted from memory. So each iteration decides
     // again where to continue.
     for (;;) {
-      if (from < copy.cachedFrom && position < copy.progress.flushedBytes) {
+      if (from < replica.cachedFrom && position < replica.progress.flushedBytes) {
         const found: BatchInFile[] = []
         const start = position
-        const range = { from: position, fromOffset: from, to: copy.progress.flushedBytes, isChecked: true }
-        await walkFile(copy, log.store.descriptors, range, one => {
+        const range = { from: position, fromOffset: from, to: replica.progress.flushedBytes, isChecked: true }
+        await walkFile(replica, log.store.descriptors, range, one => {
           // This batch bypassed the journal: it is in the file, but not acknowledged yet.
-          if (endOf(one.header) > copy.durableEnd) return false
+          if (endOf(one.header) > replica.durableEnd) return false
           position = (one.position + one.header.bytes) as Position
           from = endOf(one.header)
           if (isWanted(one.header, one.header.baseOffset)) found.push(one)
           return found.length < lookupBatchesMax
         })
         for (const one of found) {
-          const bytes = await readBatchAt(copy, log.store.descriptors, one)
+          const bytes = await readBatchAt(replica, log.store.descriptors, one)
           yield { header: one.header, bytes }
         }
         // An invalid header ends the file walk early. Later batches can then be reached only in memory, if at all.
-        if (position === start) from = copy.cachedFrom
+        if (position === start) from = replica.cachedFrom
         continue
       }
-      const [batch] = copy.batches.from(from)
+      const [batch] = replica.batches.from(from)
       if (batch === undefined || batch.end > log.highWatermark) return
       position = (batch.position + batch.body.length) as Position
       from = batch.end
       if (!isWanted(batch.header, batch.base)) continue
-      const header = { ...batch.header, baseOffset: batch.base, leaderEpoch: copy.leaderEpoch }
+      const header = { ...batch.header, baseOffset: batch.base, leaderEpoch: replica.leaderEpoch }
       const release = lend(batch.cached.slabs)
       try {
         yield { header, bytes: batch.body }
@@ -90,6 +94,6 @@ async function* walk(
       }
     }
   } finally {
-    copy.endRead()
+    replica.endRead()
   }
 }

@@ -28,7 +28,7 @@ export interface BatchOwner {
 export class CachedBatch implements JournalEntry, Evictable {
   readonly kind = entryKinds.batch
   readonly owner: BatchOwner
-  readonly copy: SegmentReplica
+  readonly replica: SegmentReplica
   readonly header: BatchHeader
   readonly base: Offset
   readonly end: Offset
@@ -43,15 +43,15 @@ export class CachedBatch implements JournalEntry, Evictable {
   mayWait = false
   readonly isCommit: boolean
 
-  constructor(owner: BatchOwner, copy: SegmentReplica, header: BatchHeader, base: Offset, cached: CachedBytes) {
+  constructor(owner: BatchOwner, replica: SegmentReplica, header: BatchHeader, base: Offset, cached: CachedBytes) {
     this.owner = owner
-    this.copy = copy
+    this.replica = replica
     this.header = header
     this.base = base
     this.end = (base + header.lastOffsetDelta + 1) as Offset
-    this.position = copy.bytes
+    this.position = replica.bytes
     this.cached = cached
-    this.isCommit = copy.goesWithCommits(owner.hasCommits)
+    this.isCommit = replica.goesWithCommits(owner.hasCommits)
   }
 
   get body(): Rope {
@@ -59,7 +59,7 @@ export class CachedBatch implements JournalEntry, Evictable {
   }
 
   get segmentId(): number {
-    return this.copy.id
+    return this.replica.id
   }
 
   get isEager(): boolean {
@@ -86,7 +86,7 @@ export class CachedBatch implements JournalEntry, Evictable {
   }
 
   evict(): void {
-    this.copy.batches.evicted(this)
+    this.replica.batches.evicted(this)
   }
 }
 

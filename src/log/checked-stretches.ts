@@ -21,7 +21,7 @@ const bytesMinDefault = 16 * 1024
 
 export class VerifiedRanges {
   /** Least recently used first. */
-  readonly #ofCopies = new Map<SegmentReplica, ReplicaRanges>()
+  readonly #ofReplicas = new Map<SegmentReplica, ReplicaRanges>()
   #count = 0
   readonly #bytesMin: number
 
@@ -30,16 +30,16 @@ export class VerifiedRanges {
   }
 
   /** Records that everything from the first to the last of `borders` was read and verified. */
-  note(copy: SegmentReplica, borders: readonly BatchBoundary[]): void {
-    if (borders.length === 0 || copy.isDropped || copy.holes.length > 0) return
-    const known = this.#ofCopies.get(copy) ?? { stretches: [], count: 0 }
+  note(replica: SegmentReplica, borders: readonly BatchBoundary[]): void {
+    if (borders.length === 0 || replica.isDropped || replica.holes.length > 0) return
+    const known = this.#ofReplicas.get(replica) ?? { stretches: [], count: 0 }
     const added = join(known.stretches, borders)
     known.count += added
     this.#count += added
-    this.#use(copy, known)
-    if (known.count > bordersMax) this.forget(copy)
-    for (const oldest of this.#ofCopies.keys()) {
-      if (this.#count <= allBordersMax && this.#ofCopies.size <= copiesMax) return
+    this.#use(replica, known)
+    if (known.count > bordersMax) this.forget(replica)
+    for (const oldest of this.#ofReplicas.keys()) {
+      if (this.#count <= allBordersMax && this.#ofReplicas.size <= copiesMax) return
       this.forget(oldest)
     }
   }
@@ -50,38 +50,38 @@ export class VerifiedRanges {
    * read would return.
    */
   find(
-    copy: SegmentReplica,
+    replica: SegmentReplica,
     { from, bytesMax, limit }: { readonly from: Offset; readonly bytesMax: number; readonly limit: Offset },
   ): { readonly from: BatchBoundary; readonly to: BatchBoundary } | null {
-    const known = this.#ofCopies.get(copy)
-    if (known === undefined || copy.isDropped || copy.holes.length > 0) return null
+    const known = this.#ofReplicas.get(replica)
+    if (known === undefined || replica.isDropped || replica.holes.length > 0) return null
     const { stretches } = known
     const stretch = stretches[countWhere(stretches.length, i => (stretches[i]?.offsets[0] as number) <= from) - 1]
     if (stretch === undefined) return null
     const { offsets, positions } = stretch
     const place = countWhere(offsets.length, i => (offsets[i] as number) <= from) - 1
     if (offsets[place] !== from) return null
-    this.#use(copy, known)
+    this.#use(replica, known)
     const start = positions[place] as number
     // Send only bytes that a checkpoint covers. A client may still read the sent pages after this process has ended,
     // and the next start truncates the file to its checkpoint.
-    const end = Math.min(start + bytesMax, copy.isFlushed ? copy.progress.flushedBytes : copy.vouchedBytes)
+    const end = Math.min(start + bytesMax, replica.isFlushed ? replica.progress.flushedBytes : replica.vouchedBytes)
     const fits = (i: number) => (positions[i] as number) <= end && (offsets[i] as number) <= limit
     const to = stretch.border(Math.max(countWhere(offsets.length, fits) - 1, place))
-    const bytesThere = Math.min(bytesMax, copy.progress.flushedBytes - start)
+    const bytesThere = Math.min(bytesMax, replica.progress.flushedBytes - start)
     const bytes = to.position - start
     const isWorthIt = bytes >= this.#bytesMin && bytes * 2 >= bytesThere
     return isWorthIt ? { from: stretch.border(place), to } : null
   }
 
-  forget(copy: SegmentReplica): void {
-    this.#count -= this.#ofCopies.get(copy)?.count ?? 0
-    this.#ofCopies.delete(copy)
+  forget(replica: SegmentReplica): void {
+    this.#count -= this.#ofReplicas.get(replica)?.count ?? 0
+    this.#ofReplicas.delete(replica)
   }
 
-  #use(copy: SegmentReplica, known: ReplicaRanges): void {
-    this.#ofCopies.delete(copy)
-    this.#ofCopies.set(copy, known)
+  #use(replica: SegmentReplica, known: ReplicaRanges): void {
+    this.#ofReplicas.delete(replica)
+    this.#ofReplicas.set(replica, known)
   }
 }
 

@@ -26,7 +26,7 @@ export class CheckpointJournalEntry implements JournalEntry {
   readonly segmentId: number
   readonly base: number
   readonly end: number
-  readonly #copy: SegmentReplica
+  readonly #replica: SegmentReplica
   readonly #facts: Omit<CheckpointEntry, 'durableEnd'>
   #body: Rope = emptyRope
   #bodyEnd = -1
@@ -38,7 +38,7 @@ export class CheckpointJournalEntry implements JournalEntry {
    * the transactions whose abort marker was just flushed.
    */
   constructor(
-    copy: SegmentReplica,
+    replica: SegmentReplica,
     producers: readonly ProducerState[],
     {
       allProducers = false,
@@ -46,14 +46,14 @@ export class CheckpointJournalEntry implements JournalEntry {
       durable = () => {},
     }: { allProducers?: boolean; aborted?: readonly AbortedRange[]; durable?: () => void } = {},
   ) {
-    this.segmentId = copy.id
-    this.base = copy.base
-    this.end = copy.progress.flushedEnd
-    this.#copy = copy
-    this.#facts = { ...copy.progress, ...heldRow(copy), producers, allProducers, aborted: fromAborted(aborted) }
-    const { flushedBytes } = copy.progress
+    this.segmentId = replica.id
+    this.base = replica.base
+    this.end = replica.progress.flushedEnd
+    this.#replica = replica
+    this.#facts = { ...replica.progress, ...heldRow(replica), producers, allProducers, aborted: fromAborted(aborted) }
+    const { flushedBytes } = replica.progress
     this.durable = () => {
-      copy.vouchedBytes = flushedBytes
+      replica.vouchedBytes = flushedBytes
       durable()
     }
   }
@@ -63,7 +63,7 @@ export class CheckpointJournalEntry implements JournalEntry {
    * group before its own. The body's length does not depend on that value.
    */
   get body(): Rope {
-    const { durableEnd } = this.#copy
+    const { durableEnd } = this.#replica
     if (durableEnd !== this.#bodyEnd) {
       this.#body = ropeOf(encodeRecord(checkpointEntry, { ...this.#facts, durableEnd }))
       this.#bodyEnd = durableEnd
@@ -78,19 +78,19 @@ export class CheckpointJournalEntry implements JournalEntry {
 /** The rows that one partition contributes to a checkpoint table. */
 export function checkpointRows(log: PartitionLog): CheckpointRow[] {
   const rows: CheckpointRow[] = []
-  for (const copy of log.unflushed()) {
-    if (copy.isCache) continue
-    const { progress, held } = copy
+  for (const replica of log.unflushed()) {
+    if (replica.isCache) continue
+    const { progress, held } = replica
     const isFirst = rows.length === 0
     if (!isFirst && held.bytes === 0 && !progress.suspect && progress.holes.length === 0) continue
     rows.push({
       ...progress,
-      ...heldRow(copy),
-      knowsProducers: copy.producers !== null,
-      durableEnd: copy.durableEnd,
-      producers: [...(copy.producers?.values() ?? [])],
-      aborted: fromAborted(copy.aborted),
-      points: copy.index?.thinned(indexPointsMax).filter(point => point.position < progress.flushedBytes) ?? [],
+      ...heldRow(replica),
+      knowsProducers: replica.producers !== null,
+      durableEnd: replica.durableEnd,
+      producers: [...(replica.producers?.values() ?? [])],
+      aborted: fromAborted(replica.aborted),
+      points: replica.index?.thinned(indexPointsMax).filter(point => point.position < progress.flushedBytes) ?? [],
     })
   }
   return rows

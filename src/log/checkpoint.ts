@@ -7,7 +7,7 @@ import type { Offset, Position, SegmentId } from '../base/ids.ts'
 import type { Disk } from '../io/disk.ts'
 import { array, type Body, bool, type Draft, int64, message, struct, tagged, uint32 } from '../wire/messages/schema.ts'
 import { onDisk } from '../wire/on-disk.ts'
-import { copyRow } from './copy-facts.ts'
+import { replicaRow } from './copy-facts.ts'
 import { producerTable } from './producer-table.ts'
 import type { IndexPoint } from './segment-index.ts'
 import type { AbortedRange } from './transactions.ts'
@@ -103,7 +103,7 @@ export const checkpointTable = message({
     durableThrough: int64,
     segments: array(tableRow),
     /** On a cluster node, the epochs, fences and seals of its replicas that have no seal file. */
-    copies: tagged(0, 0, array(copyRow), []),
+    copies: tagged(0, 0, array(replicaRow), []),
     /**
      * The incarnation of the node that wrote the table; 0 if not recorded. An identity file with a lower incarnation is
      * from another point in time.

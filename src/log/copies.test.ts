@@ -36,7 +36,7 @@ describe('copies of replicated segments', () => {
     const next = await first.restart()
     assert.equal(next.copy(1).facts.fenceEpoch, 9)
     assert.equal(
-      next.log.copies.find(({ id }) => id === 2),
+      next.log.replicas.find(({ id }) => id === 2),
       undefined,
       'it was given up',
     )
@@ -153,7 +153,7 @@ describe('copies of replicated segments', () => {
     assert.equal(next.copy(1).nextOffset, 2)
     void next.drop(next.copy(1))
     const last = await next.restart()
-    assert.deepEqual(last.log.copies, [])
+    assert.deepEqual(last.log.replicas, [])
     await last.store.close()
   })
 
@@ -304,10 +304,10 @@ describe('copies of replicated segments', () => {
     await alone.acknowledged(batch)
     await alone.roll()
     await alone.acknowledged(testBatch())
-    const member = { journal: { ...smallStore.journal, statesCopies: true } }
+    const member = { journal: { ...smallStore.journal, recordsReplicas: true } }
     const joined = await alone.restart({ settings: member })
-    await joined.store.adoptCopies()
-    const [sealed, open] = joined.log.copies as [SegmentReplica, SegmentReplica]
+    await joined.store.adoptReplicas()
+    const [sealed, open] = joined.log.replicas as [SegmentReplica, SegmentReplica]
     await joined.drop([sealed])
     await joined.settled()
     const next = await Copies.open(joined.disk.kill({}))

@@ -40,7 +40,7 @@ export function openReplica(log: PartitionLog, begun: NewReplica, write: number)
     leaderEpoch,
     sealedEnd: null,
     producersAtBase: producers,
-    isOnDisk: log.store.statesCopies,
+    isOnDisk: log.store.recordsReplicas,
   }
   const record = {
     id,
@@ -54,31 +54,31 @@ export function openReplica(log: PartitionLog, begun: NewReplica, write: number)
     facts,
     isCache,
   }
-  const copy = log.newCopy(record, producers === null ? null : tableOf(producers))
-  log.insert(copy)
-  note(log, copy, entryKinds.copy, base, write, encodeReplica(facts))
-  return copy
+  const replica = log.newReplica(record, producers === null ? null : tableOf(producers))
+  log.insert(replica)
+  note(log, replica, entryKinds.copy, base, write, encodeReplica(facts))
+  return replica
 }
 
 /** Records what was unknown when the replica was opened: its write epoch, and the producer state at its base offset. */
 export function updateReplica(
   log: PartitionLog,
-  copy: SegmentReplica,
+  replica: SegmentReplica,
   { epoch, producers }: Pick<NewReplica, 'epoch' | 'producers'>,
   write: number,
 ): void {
-  const before = copy.facts
-  if (producers !== null && copy.producers === null && copy.progress.flushedEnd === copy.base) {
-    copy.producers = tableOf(producers)
-    copy.trackTransactions()
+  const before = replica.facts
+  if (producers !== null && replica.producers === null && replica.progress.flushedEnd === replica.base) {
+    replica.producers = tableOf(producers)
+    replica.trackTransactions()
     // A node that does not record replicas in its journal writes the producer state as a checkpoint, before any batch.
-    if (!log.store.statesCopies && !copy.isCache && producers.length > 0)
-      log.store.journal.append(new CheckpointJournalEntry(copy, producers, { allProducers: true }))
+    if (!log.store.recordsReplicas && !replica.isCache && producers.length > 0)
+      log.store.journal.append(new CheckpointJournalEntry(replica, producers, { allProducers: true }))
   }
   // Do not record the producer state once the file has batches: the next start would assume that the replica has
   // tracked its aborted transactions.
-  const producersAtBase = before.producersAtBase ?? (copy.producers === null ? null : producers)
-  change(log, copy, { epoch: Math.max(before.epoch, epoch), producersAtBase }, write)
+  const producersAtBase = before.producersAtBase ?? (replica.producers === null ? null : producers)
+  change(log, replica, { epoch: Math.max(before.epoch, epoch), producersAtBase }, write)
 }
 
 export interface ReplicaBatch {
@@ -96,52 +96,53 @@ export interface ReplicaBatch {
  */
 export function appendToReplica(
   log: PartitionLog,
-  copy: SegmentReplica,
+  replica: SegmentReplica,
   { header, bytes, base, mayWait = false }: ReplicaBatch,
   write: number,
 ): CachedBatch {
-  invariant(base === copy.nextOffset, 'a copy has no gaps')
-  if (copy.leaderEpoch < 0) copy.leaderEpoch = header.leaderEpoch as LeaderEpoch
-  if (header.baseOffset !== base || header.leaderEpoch !== copy.leaderEpoch) stampBatch(bytes, base, copy.leaderEpoch)
-  const batch = new CachedBatch(log, copy, header, base, log.store.cache.admit(bytes))
+  invariant(base === replica.nextOffset, 'a copy has no gaps')
+  if (replica.leaderEpoch < 0) replica.leaderEpoch = header.leaderEpoch as LeaderEpoch
+  if (header.baseOffset !== base || header.leaderEpoch !== replica.leaderEpoch)
+    stampBatch(bytes, base, replica.leaderEpoch)
+  const batch = new CachedBatch(log, replica, header, base, log.store.cache.admit(bytes))
   batch.write = write
   batch.mayWait = mayWait
-  copy.add(batch)
-  if (copy.isCache) {
-    copy.settle(batch)
-    copy.noteReadable(batch)
+  replica.add(batch)
+  if (replica.isCache) {
+    replica.settle(batch)
+    replica.noteReadable(batch)
     // Nothing waits for this write, so the core need not be told.
     log.options.writes.done(write)
-  } else if (!log.store.straight.take(log, copy, batch)) log.store.journal.append(batch)
+  } else if (!log.store.straight.take(log, replica, batch)) log.store.journal.append(batch)
   return batch
 }
 
-export function fenceReplica(log: PartitionLog, copy: SegmentReplica, epoch: number, write: number): void {
-  change(log, copy, { fenceEpoch: epoch }, write)
+export function fenceReplica(log: PartitionLog, replica: SegmentReplica, epoch: number, write: number): void {
+  change(log, replica, { fenceEpoch: epoch }, write)
 }
 
 /** Truncates the replica to `end`. The removed batches are not committed. */
-export function truncateReplica(log: PartitionLog, copy: SegmentReplica, end: Offset, write: number): void {
-  const isBehindBatches = !isSettled(copy)
-  const durableEnd = copy.durableEnd
-  const isInFile = copy.held.end > end || log.store.straight.has(copy)
-  for (const batch of copy.cut(end)) {
+export function truncateReplica(log: PartitionLog, replica: SegmentReplica, end: Offset, write: number): void {
+  const isBehindBatches = !isSettled(replica)
+  const durableEnd = replica.durableEnd
+  const isInFile = replica.held.end > end || log.store.straight.has(replica)
+  for (const batch of replica.cut(end)) {
     batch.isCut = true
     if (batch.end <= durableEnd) log.letGo(batch)
   }
-  if (isInFile) copy.cutsUnderWay++
-  note(log, copy, entryKinds.cut, end, write, undefined, isBehindBatches, () => {
+  if (isInFile) replica.cutsUnderWay++
+  note(log, replica, entryKinds.cut, end, write, undefined, isBehindBatches, () => {
     if (!isInFile) return
-    copy.cutsUnderWay--
+    replica.cutsUnderWay--
     log.flush.request()
   })
 }
 
 /** Marks the replica as complete. It never changes again, and all of it is flushed to its file. */
-export function sealReplica(log: PartitionLog, copy: SegmentReplica, end: Offset, write: number): void {
-  invariant(copy.nextOffset === end, 'a copy is sealed where it ends')
-  copy.end = end
-  change(log, copy, { sealedEnd: end }, write)
+export function sealReplica(log: PartitionLog, replica: SegmentReplica, end: Offset, write: number): void {
+  invariant(replica.nextOffset === end, 'a copy is sealed where it ends')
+  replica.end = end
+  change(log, replica, { sealedEnd: end }, write)
   log.store.flusher.add(log.flush)
 }
 
@@ -152,33 +153,33 @@ export function sealReplica(log: PartitionLog, copy: SegmentReplica, end: Offset
  */
 export function dropReplica(
   log: PartitionLog,
-  copy: SegmentReplica,
+  replica: SegmentReplica,
   write: number,
   isDurable: (remove: () => Promise<void>) => void,
 ): void {
-  const isBehindBatches = !isSettled(copy)
-  log.forgetCopy(copy)
-  if (copy.isCache) {
+  const isBehindBatches = !isSettled(replica)
+  log.forgetReplica(replica)
+  if (replica.isCache) {
     log.options.writes.skip(write)
-    isDurable(() => log.removeCopy(copy))
+    isDurable(() => log.removeReplica(replica))
     return
   }
-  if (!log.store.statesCopies) {
+  if (!log.store.recordsReplicas) {
     log.options.writes.skip(write)
-    log.inheritProducers(copy, () => isDurable(() => log.removeCopy(copy)))
+    log.inheritProducers(replica, () => isDurable(() => log.removeReplica(replica)))
     return
   }
-  const dropped = new DropJournalEntry(log, copy)
-  say(log, copy, {
+  const dropped = new DropJournalEntry(log, replica)
+  say(log, replica, {
     kind: dropped.kind,
-    end: copy.nextOffset,
+    end: replica.nextOffset,
     body: dropped.bytes,
     isBehindBatches,
     placed: file => dropped.placed(file),
     durable: () => {
       log.options.writes.done(write)
       isDurable(async () => {
-        await log.removeCopy(copy)
+        await log.removeReplica(replica)
         dropped.gone()
       })
     },
@@ -194,7 +195,7 @@ export function dropFoundReplica(store: LogStore, { id, base, topicId, partition
   store.journal.append(
     new ReplicaJournalEntry({
       kind: entryKinds.drop,
-      copy: { id, base },
+      replica: { id, base },
       end: base,
       body: encodeDrop({ topicId, partition }),
       isBehindBatches: false,
@@ -204,21 +205,21 @@ export function dropFoundReplica(store: LogStore, { id, base, topicId, partition
   )
 }
 
-const isSettled = (copy: SegmentReplica): boolean => copy.nextOffset === copy.durableEnd
+const isSettled = (replica: SegmentReplica): boolean => replica.nextOffset === replica.durableEnd
 
-function change(log: PartitionLog, copy: SegmentReplica, changes: Partial<ReplicaFacts>, write: number): void {
-  const before = copy.facts
-  const leaderEpoch = copy.leaderEpoch
-  copy.facts = { ...before, leaderEpoch, ...changes }
+function change(log: PartitionLog, replica: SegmentReplica, changes: Partial<ReplicaFacts>, write: number): void {
+  const before = replica.facts
+  const leaderEpoch = replica.leaderEpoch
+  replica.facts = { ...before, leaderEpoch, ...changes }
   const isNews = changes.producersAtBase !== undefined && before.producersAtBase === null
   // The producer state may be large, so it is written only once.
-  const said = isNews ? copy.facts : { ...copy.facts, producersAtBase: null }
-  note(log, copy, entryKinds.copy, copy.nextOffset, write, encodeReplica(said), !isSettled(copy))
+  const said = isNews ? replica.facts : { ...replica.facts, producersAtBase: null }
+  note(log, replica, entryKinds.copy, replica.nextOffset, write, encodeReplica(said), !isSettled(replica))
 }
 
 function note(
   log: PartitionLog,
-  copy: SegmentReplica,
+  replica: SegmentReplica,
   kind: ReplicaJournalEntry['kind'],
   end: Offset,
   write: number,
@@ -226,12 +227,12 @@ function note(
   isBehindBatches = false,
   isDurable = () => {},
 ): void {
-  if (!log.store.statesCopies || copy.isCache) {
+  if (!log.store.recordsReplicas || replica.isCache) {
     log.options.writes.skip(write)
     isDurable()
     return
   }
-  say(log, copy, {
+  say(log, replica, {
     kind,
     end,
     ...(body === undefined ? {} : { body }),
@@ -249,19 +250,19 @@ function note(
  */
 function say(
   log: PartitionLog,
-  copy: SegmentReplica,
-  said: Omit<ConstructorParameters<typeof ReplicaJournalEntry>[0], 'copy' | 'isCommit'>,
+  replica: SegmentReplica,
+  said: Omit<ConstructorParameters<typeof ReplicaJournalEntry>[0], 'replica' | 'isCommit'>,
 ): void {
   const { notesBehindBatches: waiting } = log
-  const before = waiting.get(copy.id) ?? 0
+  const before = waiting.get(replica.id) ?? 0
   const isBehindBatches = said.isBehindBatches || before > 0
-  if (isBehindBatches) waiting.set(copy.id, before + 1)
+  if (isBehindBatches) waiting.set(replica.id, before + 1)
   const durable = () => {
-    const left = (waiting.get(copy.id) ?? 0) - 1
-    if (isBehindBatches && left > 0) waiting.set(copy.id, left)
-    else if (isBehindBatches) waiting.delete(copy.id)
+    const left = (waiting.get(replica.id) ?? 0) - 1
+    if (isBehindBatches && left > 0) waiting.set(replica.id, left)
+    else if (isBehindBatches) waiting.delete(replica.id)
     said.durable()
   }
-  const isCommit = copy.goesWithCommits(log.hasCommits)
-  log.store.straight.say(copy, new ReplicaJournalEntry({ ...said, copy, isBehindBatches, isCommit, durable }))
+  const isCommit = replica.goesWithCommits(log.hasCommits)
+  log.store.straight.say(replica, new ReplicaJournalEntry({ ...said, replica, isBehindBatches, isCommit, durable }))
 }

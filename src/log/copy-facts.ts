@@ -47,7 +47,7 @@ const facts = {
 }
 
 /** The body of a journal entry that records a new replica or updates one. */
-export const copyEntry = message({ name: 'CopyEntry', versions: [0, 0], ...onDisk, body: facts })
+export const replicaEntry = message({ name: 'CopyEntry', versions: [0, 0], ...onDisk, body: facts })
 
 /** The body of a journal entry that drops a replica. */
 export const dropEntry = message({
@@ -58,10 +58,10 @@ export const dropEntry = message({
 })
 
 /** A replica's row in the checkpoint table. */
-export const copyRow = struct({ segmentId: int64, base: int64, ...facts })
+export const replicaRow = struct({ segmentId: int64, base: int64, ...facts })
 
-export function rowOf(copy: ReplicaFacts): Body<typeof copyEntry> {
-  const { sealedEnd, producersAtBase, isOnDisk: _, ...rest } = copy
+export function rowOf(replica: ReplicaFacts): Body<typeof replicaEntry> {
+  const { sealedEnd, producersAtBase, isOnDisk: _, ...rest } = replica
   return {
     ...rest,
     sealedEnd: sealedEnd ?? -1,
@@ -71,7 +71,7 @@ export function rowOf(copy: ReplicaFacts): Body<typeof copyEntry> {
 }
 
 /** Decodes a row. `before` is the earlier state of the same replica; its producer state is kept if the row has none. */
-export function factsOf(row: Body<typeof copyEntry>, before: ReplicaFacts | null): ReplicaFacts {
+export function factsOf(row: Body<typeof replicaEntry>, before: ReplicaFacts | null): ReplicaFacts {
   return {
     topicId: row.topicId,
     partition: row.partition,
@@ -98,7 +98,7 @@ export class ReplicaJournalEntry implements JournalEntry {
 
   constructor(options: {
     kind: EntryKind
-    copy: { readonly id: SegmentId; readonly base: Offset }
+    replica: { readonly id: SegmentId; readonly base: Offset }
     end: Offset
     body?: Buffer
     isBehindBatches: boolean
@@ -107,8 +107,8 @@ export class ReplicaJournalEntry implements JournalEntry {
     durable: () => void
   }) {
     this.kind = options.kind
-    this.segmentId = options.copy.id
-    this.base = options.copy.base
+    this.segmentId = options.replica.id
+    this.base = options.replica.base
     this.end = options.end
     this.body = ropeOf(options.body ?? Buffer.alloc(0))
     this.isBehindBatches = options.isBehindBatches
@@ -122,6 +122,6 @@ export class ReplicaJournalEntry implements JournalEntry {
 
 function nothing(): void {}
 
-export const encodeReplica = (copy: ReplicaFacts): Buffer => encodeRecord(copyEntry, rowOf(copy))
+export const encodeReplica = (replica: ReplicaFacts): Buffer => encodeRecord(replicaEntry, rowOf(replica))
 export const encodeDrop = ({ topicId, partition }: Pick<ReplicaFacts, 'topicId' | 'partition'>): Buffer =>
   encodeRecord(dropEntry, { topicId, partition })

@@ -19,15 +19,15 @@ export class DropJournalEntry implements Pinned {
   readonly body: Rope
   file: JournalFile | null = null
   readonly #log: PartitionLog
-  readonly #copy: SegmentReplica
+  readonly #replica: SegmentReplica
   #isHurried = false
 
-  constructor(log: PartitionLog, copy: SegmentReplica) {
+  constructor(log: PartitionLog, replica: SegmentReplica) {
     this.#log = log
-    this.#copy = copy
-    this.segmentId = copy.id
-    this.base = copy.base
-    this.end = copy.nextOffset
+    this.#replica = replica
+    this.segmentId = replica.id
+    this.base = replica.base
+    this.end = replica.nextOffset
     this.bytes = encodeDrop({ topicId: log.topicId, partition: log.index })
     this.body = ropeOf(this.bytes)
   }
@@ -55,7 +55,7 @@ export class DropJournalEntry implements Pinned {
   runInJournal(): JournalRun | null {
     const { file: oldest, body } = this
     if (oldest === null) return null
-    const isBack = this.#log.copies.some(({ id }) => id === this.segmentId)
+    const isBack = this.#log.replicas.some(({ id }) => id === this.segmentId)
     if (isBack) this.#hurry()
     return isBack ? null : { oldest, bytes: body.length, count: 1, isStuck: true, entries: () => [this] }
   }
@@ -64,7 +64,7 @@ export class DropJournalEntry implements Pinned {
     if (this.#isHurried) return
     this.#isHurried = true
     const { store } = this.#log
-    this.#log.removeCopy(this.#copy).then(
+    this.#log.removeReplica(this.#replica).then(
       () => {
         this.gone()
         store.flusher.kick()

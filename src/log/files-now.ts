@@ -28,8 +28,8 @@ export function journalNow(live: readonly JournalFile[], at: Pick<JournalPositio
   })
 }
 
-export function replicaFilesNow(copy: SegmentReplica): FileNow[] {
-  const { logPath, sealPath, isFlushed, hasFile, bytes, held } = copy
+export function replicaFilesNow(replica: SegmentReplica): FileNow[] {
+  const { logPath, sealPath, isFlushed, hasFile, bytes, held } = replica
   if (isFlushed) {
     return [
       { path: logPath, end: null, bytes },

@@ -47,7 +47,7 @@ function setUp(runBytesMax = 2000) {
   const state = {
     pressure: 0,
     bytesSoFar: 0,
-    patience: 1,
+    flushSlack: 1,
     isLong: false,
     oldest: null as FakeLog | null,
     trims: 0,
@@ -60,7 +60,7 @@ function setUp(runBytesMax = 2000) {
       isLong: () => state.isLong,
       holdsOldest: log => (log as unknown as FakeLog) === state.oldest,
       bytesSoFar: () => state.bytesSoFar,
-      patience: () => state.patience,
+      flushSlack: () => state.flushSlack,
       trim: async () => {
         if (state.trimTrouble !== null) throw state.trimTrouble
         return state.trims-- > 0
@@ -179,13 +179,13 @@ describe('the flusher takes', () => {
 
   it('with shorter rests the nearer the journal is to its bound, and then without', async () => {
     const { clock, diary, make, state } = setUp(8 * pieceBytes)
-    state.patience = 0.5
+    state.flushSlack = 0.5
     make('long', 12 * pieceBytes, () => clock.advance(2))
     await rest()
     await clock.run(3)
     await rest()
     assert.deepEqual(diary, ['long', 'long'], 'half a rest')
-    state.patience = 0
+    state.flushSlack = 0
     await clock.run(10)
     await rest(100)
     assert.equal(diary.length, 12, 'none')
@@ -331,11 +331,11 @@ describe('a failed sync', () => {
 
   it('looks at all of ten thousand partitions a few dozen times while it flushes them, not ten thousand times', async () => {
     const { state, flusher, make, diary } = setUp()
-    let looks = 0
+    let checks = 0
     for (let i = 0; i < 10_000; i++) {
       Object.defineProperty(make(`${i}`, 1), 'awaitsSeal', {
         get() {
-          looks++
+          checks++
           return false
         },
         set() {},
@@ -345,7 +345,7 @@ describe('a failed sync', () => {
     flusher.kick()
     while (diary.length < 10_000) await rest()
     await flusher.stop()
-    assert.ok(looks < 10_000 * 20, `${looks} looks`)
+    assert.ok(checks < 10_000 * 20, `${checks} looks`)
   })
 })
 

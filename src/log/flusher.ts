@@ -39,7 +39,7 @@ export interface FlushJournal {
   /** Bytes written to the journal since the start. */
   bytesSoFar(): number
   /** A factor for the flusher's pauses: 1 while the journal is short, falling to 0 as it nears its size limit. */
-  patience(): number
+  flushSlack(): number
   /** Frees journal files that are no longer needed. Resolves to true if any was freed. */
   trim(): Promise<boolean>
 }
@@ -218,7 +218,7 @@ export class Flusher {
     // If the run was flushed only in part, the remainder is due at once.
     if (didSomething && log.needsFlush)
       this.#dirty.set(log, log.unflushedBytes >= bytesMax ? Number.NEGATIVE_INFINITY : this.#clock.monotonicMs())
-    if (isCalm && didSomething) await this.#pace.rest(beganMs, restPerWork * this.#journal.patience())
+    if (isCalm && didSomething) await this.#pace.rest(beganMs, restPerWork * this.#journal.flushSlack())
   }
 
   /**

@@ -23,63 +23,63 @@ function asItIs({ files }: MemoryDisk): MemoryDisk {
 }
 
 /** So much to one copy, which is flushed when the journal is long. */
-async function write(copies: Copies, copy: SegmentReplica, bytes: number): Promise<void> {
+async function write(replicas: Copies, replica: SegmentReplica, bytes: number): Promise<void> {
   for (let written = 0; written < bytes; written += 10_000) {
-    for (let i = 0; i < 10; i++) copies.append(copy, testBatch({ fill: 1000 }))
-    await copies.settled()
-    assert.ok(!copies.store.journal.stalled)
-    copies.log.advanceTo(copy.durableEnd)
-    await copies.letFlusherRun()
+    for (let i = 0; i < 10; i++) replicas.append(replica, testBatch({ fill: 1000 }))
+    await replicas.settled()
+    assert.ok(!replicas.store.journal.stalled)
+    replicas.log.advanceTo(replica.durableEnd)
+    await replicas.letFlusherRun()
   }
 }
 
 describe('a copy that waits for nodes that are away', () => {
   /** One copy of which nothing is committed, and another that takes several times what the journal may hold. */
   async function stuck(): Promise<Copies> {
-    const copies = await Copies.open()
-    copies.stuck.add(1)
-    const [one, two] = [copies.begin(1), copies.begin(2, 1000)]
-    for (const text of ['first ', 'second ']) copies.append(one, testBatch({ text }))
-    await write(copies, two, 3 * journal.bytesMax)
-    return copies
+    const replicas = await Copies.open()
+    replicas.stuck.add(1)
+    const [one, two] = [replicas.begin(1), replicas.begin(2, 1000)]
+    for (const text of ['first ', 'second ']) replicas.append(one, testBatch({ text }))
+    await write(replicas, two, 3 * journal.bytesMax)
+    return replicas
   }
 
   it('does not keep the journal from going on: what only that has of it is written again', async () => {
-    const copies = await stuck()
-    const { live } = copies.store.files
+    const replicas = await stuck()
+    const { live } = replicas.store.files
     assert.ok(live.length <= files(journal.bytesMax / 2), `${live.length} files`)
-    assert.ok((copies.log.flush.oldestJournalFile()?.seq ?? 0) > 1)
-    const next = await Copies.open(copies.disk.losePower({}).disk)
+    assert.ok((replicas.log.flush.oldestJournalFile()?.seq ?? 0) > 1)
+    const next = await Copies.open(replicas.disk.losePower({}).disk)
     assert.deepEqual([next.damage, await next.offsets(next.copy(1))], [[], [0, 1]])
     await next.store.close()
   })
 
   it('may have more than a file holds: there are spares in time, and it comes again in one piece', async () => {
-    const copies = await Copies.open()
-    copies.stuck.add(1)
-    const [one, two] = [copies.begin(1), copies.begin(2, 1000)]
-    for (let i = 0; i < 26; i++) copies.append(one, testBatch({ fill: 1000 }))
-    await write(copies, two, 3 * journal.bytesMax)
-    const { live } = copies.store.files
+    const replicas = await Copies.open()
+    replicas.stuck.add(1)
+    const [one, two] = [replicas.begin(1), replicas.begin(2, 1000)]
+    for (let i = 0; i < 26; i++) replicas.append(one, testBatch({ fill: 1000 }))
+    await write(replicas, two, 3 * journal.bytesMax)
+    const { live } = replicas.store.files
     assert.ok(live.length <= files(journal.bytesMax * 0.75), `${live.length} files`)
-    const next = await Copies.open(copies.disk.losePower({}).disk)
+    const next = await Copies.open(replicas.disk.losePower({}).disk)
     const found = await next.offsets(next.copy(1))
     assert.deepEqual([next.damage, found.length], [[], 26])
     await next.store.close()
   })
 
   it('does not keep a start from going on whose journal is full already', async () => {
-    const copies = await Copies.open()
-    copies.stuck.add(1)
-    const [one, two] = [copies.begin(1), copies.begin(2, 1000)]
-    copies.append(one)
+    const replicas = await Copies.open()
+    replicas.stuck.add(1)
+    const [one, two] = [replicas.begin(1), replicas.begin(2, 1000)]
+    replicas.append(one)
     // Programs of before let it come to that.
-    copies.store.files.surplus = () => 0
-    while (!copies.store.journal.stalled) {
-      copies.append(two, testBatch({ fill: 1000 }))
+    replicas.store.files.surplus = () => 0
+    while (!replicas.store.journal.stalled) {
+      replicas.append(two, testBatch({ fill: 1000 }))
       await rest(5)
     }
-    const next = await Copies.open(copies.disk.kill({}))
+    const next = await Copies.open(replicas.disk.kill({}))
     next.stuck.add(1)
     await write(next, next.copy(2), journal.bytesMax)
     assert.ok(next.store.files.bytes <= journal.bytesMax + journal.fileBytes)
@@ -87,10 +87,10 @@ describe('a copy that waits for nodes that are away', () => {
   })
 
   it('loses what is cut off then, also where that was written again', async () => {
-    const copies = await stuck()
-    copies.cut(copies.copy(1), 1)
-    await copies.settled()
-    const next = await Copies.open(copies.disk.losePower({}).disk)
+    const replicas = await stuck()
+    replicas.cut(replicas.copy(1), 1)
+    await replicas.settled()
+    const next = await Copies.open(replicas.disk.losePower({}).disk)
     assert.deepEqual([next.damage, await next.offsets(next.copy(1))], [[], [0]])
     await next.store.close()
   })
@@ -104,16 +104,16 @@ describe('a disk that fills while much is written again', () => {
   for (let filled = 3; filled < 12; filled++) {
     it(`leaves the metadata its room: full when the journal has ${filled} files`, async () => {
       const files = new FileSystem({})
-      const copies = await Copies.open(new MemoryDisk({ files }))
-      copies.stuck.add(1)
-      const [one, two] = [copies.begin(1), copies.begin(2, 1000)]
-      const { store } = copies
+      const replicas = await Copies.open(new MemoryDisk({ files }))
+      replicas.stuck.add(1)
+      const [one, two] = [replicas.begin(1), replicas.begin(2, 1000)]
+      const { store } = replicas
       // Nearly an eighth of what the journal may hold, which is two files.
-      for (let i = 0; i < 26; i++) copies.append(one, testBatch({ fill: 1000 }))
-      await copies.settled()
+      for (let i = 0; i < 26; i++) replicas.append(one, testBatch({ fill: 1000 }))
+      await replicas.settled()
       for (let i = 0; i < 10_000 && !store.journal.stalled; i++) {
         if (store.files.live.length >= filled) files.capacityBytes = files.capacityBytes - files.freeBytes
-        copies.append(two, testBatch({ fill: 1000 }))
+        replicas.append(two, testBatch({ fill: 1000 }))
         await rest(10)
       }
       assert.ok(store.journal.stalled, 'the disk is full')
@@ -128,41 +128,41 @@ describe('a disk that fills while much is written again', () => {
 
 describe('a copy that was given up', () => {
   it('does not keep the journal from going on until its files have gone, and does not come back', async () => {
-    const copies = await Copies.open()
-    const [one, two] = [copies.begin(1), copies.begin(2, 1000)]
-    copies.append(one)
-    await copies.settled()
-    await copies.dropForLater(one)
-    await write(copies, two, 3 * journal.bytesMax)
-    const { disk } = copies.disk.losePower({})
-    const { store } = await openStore(disk, { journal: { ...journal, statesCopies: true } })
-    assert.ok(store.wasDropped(one.id) && !store.foundCopies().some(({ id }) => id === one.id))
+    const replicas = await Copies.open()
+    const [one, two] = [replicas.begin(1), replicas.begin(2, 1000)]
+    replicas.append(one)
+    await replicas.settled()
+    await replicas.dropForLater(one)
+    await write(replicas, two, 3 * journal.bytesMax)
+    const { disk } = replicas.disk.losePower({})
+    const { store } = await openStore(disk, { journal: { ...journal, recordsReplicas: true } })
+    assert.ok(store.wasDropped(one.id) && !store.foundReplicas().some(({ id }) => id === one.id))
     await store.close()
   })
 
   it('does not take along the one that has come back', async () => {
-    const copies = await Copies.open()
-    const [former, two] = [copies.begin(1), copies.begin(2, 1000)]
-    await copies.settled()
-    await copies.dropForLater(former)
-    copies.stuck.add(1)
-    copies.append(copies.begin(1))
-    await write(copies, two, 3 * journal.bytesMax)
-    const next = await Copies.open(copies.disk.losePower({}).disk)
+    const replicas = await Copies.open()
+    const [former, two] = [replicas.begin(1), replicas.begin(2, 1000)]
+    await replicas.settled()
+    await replicas.dropForLater(former)
+    replicas.stuck.add(1)
+    replicas.append(replicas.begin(1))
+    await write(replicas, two, 3 * journal.bytesMax)
+    const next = await Copies.open(replicas.disk.losePower({}).disk)
     assert.deepEqual([next.damage, await next.offsets(next.copy(1))], [[], [0]])
     await next.store.close()
   })
 })
 
 it('an old file is needed until what replaces it is synced', async () => {
-  const copies = await Copies.open()
-  const two = copies.begin(1)
-  await write(copies, two, 2 * journal.fileBytes)
-  const { files } = copies.store
+  const replicas = await Copies.open()
+  const two = replicas.begin(1)
+  await write(replicas, two, 2 * journal.fileBytes)
+  const { files } = replicas.store
   const [oldest, ...others] = files.live as [JournalFile, ...JournalFile[]]
   const newest = others.at(-1) as JournalFile
   const forwarding = new JournalForwarding({
-    ...{ files, partitions: new Set([copies.log]), dropped: new Set(), thinBytes: 1 << 20 },
+    ...{ files, partitions: new Set([replicas.log]), dropped: new Set(), thinBytes: 1 << 20 },
     ...{ journalBytesMax: 1 << 20, fileBytes: 1 << 20 },
     ...{ writtenBytes: () => 0, surplus: () => oldest.seq, onDone: () => {} },
   })
@@ -173,7 +173,7 @@ it('an old file is needed until what replaces it is synced', async () => {
   assert.deepEqual([oldest.pins, newest.pins], [pins[0], (pins[1] ?? 0) + entries.length])
   for (const entry of entries) entry.durable()
   assert.deepEqual([oldest.pins, newest.pins], [0, entries.length])
-  await copies.store.close()
+  await replicas.store.close()
 })
 
 describe('thousands of thin runs', () => {

@@ -20,48 +20,48 @@ describe('a large run of a copy of which something may yet be cut off', () => {
     disk = new MemoryDisk({}),
     settings: Partial<LogStoreSettings> = {},
     batch = large,
-  ): Promise<{ copies: Copies; one: SegmentReplica }> {
-    const copies = await Copies.open(disk, { straight, ...settings })
-    copies.committed = 0
-    const one = copies.begin(1)
-    copies.append(one)
-    for (const text of ['first ', 'second ', 'third ']) copies.append(one, batch(text))
-    await copies.settled()
-    return { copies, one }
+  ): Promise<{ replicas: Copies; one: SegmentReplica }> {
+    const replicas = await Copies.open(disk, { straight, ...settings })
+    replicas.committed = 0
+    const one = replicas.begin(1)
+    replicas.append(one)
+    for (const text of ['first ', 'second ', 'third ']) replicas.append(one, batch(text))
+    await replicas.settled()
+    return { replicas, one }
   }
 
   it('is written once, and found in the file after a power loss', async () => {
-    const { copies, one } = await begun()
-    assert.ok(has(copies, 'third ', '.log') && !has(copies, 'third ', '.journal'))
+    const { replicas, one } = await begun()
+    assert.ok(has(replicas, 'third ', '.log') && !has(replicas, 'third ', '.journal'))
     assert.equal(one.progress.flushedEnd, 0, 'nothing is certain')
-    const next = await Copies.open(copies.disk.losePower({}).disk, { straight })
+    const next = await Copies.open(replicas.disk.losePower({}).disk, { straight })
     assert.deepEqual([next.damage, await next.offsets(next.copy(1))], [[], [0, 1, 2, 3]])
     assert.deepEqual(next.copy(1).producers?.size, 1)
     await next.store.close()
   })
 
   it('is certain without another write once it is committed, and the memory may have it back', async () => {
-    const { copies, one } = await begun()
-    copies.committed = 3
-    const before = copies.disk.operations
-    await copies.flush()
+    const { replicas, one } = await begun()
+    replicas.committed = 3
+    const before = replicas.disk.operations
+    await replicas.flush()
     assert.deepEqual([one.progress.flushedEnd, one.held.end], [3, 4])
-    assert.ok(copies.disk.operations - before <= 2, 'the checkpoint, and a mark')
-    const next = await Copies.open(copies.disk.losePower({}).disk, { straight })
+    assert.ok(replicas.disk.operations - before <= 2, 'the checkpoint, and a mark')
+    const next = await Copies.open(replicas.disk.losePower({}).disk, { straight })
     assert.deepEqual([next.damage, await next.offsets(next.copy(1))], [[], [0, 1, 2, 3]])
     await next.store.close()
   })
 
   it('does not come back when it was cut off, and leaves the file when the journal says so', async () => {
     for (const [isCrashed, isCertain] of [[false], [true], [true, true]] as const) {
-      const { copies, one } = await begun()
-      copies.committed = 2
-      if (isCertain) await copies.flush()
-      copies.cut(one, 2)
-      copies.seal(one)
-      assert.ok(has(copies, 'third ', '.log'))
-      await copies.settled()
-      const after = isCrashed ? await Copies.open(copies.disk.losePower({}).disk, { straight }) : copies
+      const { replicas, one } = await begun()
+      replicas.committed = 2
+      if (isCertain) await replicas.flush()
+      replicas.cut(one, 2)
+      replicas.seal(one)
+      assert.ok(has(replicas, 'third ', '.log'))
+      await replicas.settled()
+      const after = isCrashed ? await Copies.open(replicas.disk.losePower({}).disk, { straight }) : replicas
       assert.deepEqual([after.damage, await after.offsets(after.copy(1))], [[], [0, 1]])
       await after.flush()
       assert.ok(after.copy(1).isFlushed && has(after, 'first ', '.log') && !has(after, 'second ', '.log'))
@@ -70,10 +70,10 @@ describe('a large run of a copy of which something may yet be cut off', () => {
   })
 
   it('does not come back when it was cut off and a crash came before anything else was said', async () => {
-    const { copies, one } = await begun()
-    copies.cut(one, 2)
-    await copies.settled()
-    const next = await Copies.open(copies.disk.losePower({}).disk, { straight })
+    const { replicas, one } = await begun()
+    replicas.cut(one, 2)
+    await replicas.settled()
+    const next = await Copies.open(replicas.disk.losePower({}).disk, { straight })
     assert.deepEqual([next.damage, next.copy(1).end, await next.offsets(next.copy(1))], [[], null, [0, 1]])
     await next.store.close()
   })
@@ -99,40 +99,40 @@ describe('a large run of a copy of which something may yet be cut off', () => {
 
   it('does not overtake what the journal is yet to say of the copy before it', async () => {
     const { disk, still, goOn } = stillable()
-    const copies = await Copies.open(disk, { straight })
-    const former = copies.begin(1)
-    await copies.settled()
+    const replicas = await Copies.open(disk, { straight })
+    const former = replicas.begin(1)
+    await replicas.settled()
     still()
-    copies.append(former)
+    replicas.append(former)
     await rest()
     // The group that is under way has the first only.
-    copies.append(former)
-    copies.dropInPart(former)
-    copies.append(copies.begin(1), large('new '))
+    replicas.append(former)
+    replicas.dropInPart(former)
+    replicas.append(replicas.begin(1), large('new '))
     await rest()
     goOn()
-    const next = await copies.restart()
+    const next = await replicas.restart()
     assert.deepEqual([next.damage, await next.offsets(next.copy(1))], [[], [0]])
     await next.store.close()
   })
 
   it('is there as before when a crash comes before the cut is durable', async () => {
     const { disk, still } = stillable()
-    const { copies, one } = await begun(disk)
+    const { replicas, one } = await begun(disk)
     still()
-    copies.committed = 2
-    copies.cut(one, 2)
-    copies.seal(one)
-    while (await copies.log.flush.flushNext(1 << 20));
-    const next = await Copies.open(copies.disk.losePower({}).disk, { straight })
+    replicas.committed = 2
+    replicas.cut(one, 2)
+    replicas.seal(one)
+    while (await replicas.log.flush.flushNext(1 << 20));
+    const next = await Copies.open(replicas.disk.losePower({}).disk, { straight })
     assert.deepEqual([next.damage, await next.offsets(next.copy(1))], [[], [0, 1, 2, 3]])
     await next.store.close()
   })
 
   it('is a hole that is told of when its file is gone or damaged', async () => {
     for (const spoil of ['remove', 'flip'] as const) {
-      const { copies, one } = await begun()
-      const { disk } = copies.disk.losePower({})
+      const { replicas, one } = await begun()
+      const { disk } = replicas.disk.losePower({})
       if (spoil === 'remove') disk.files.remove(one.logPath)
       else {
         const bytes = Buffer.from(disk.files.peek(one.logPath))
@@ -147,18 +147,18 @@ describe('a large run of a copy of which something may yet be cut off', () => {
   })
 
   it('comes before all that is said of the copy meanwhile', async () => {
-    const copies = await Copies.open(new MemoryDisk({}), { straight })
-    copies.committed = 0
-    const one = copies.begin(1)
-    await copies.settled()
+    const replicas = await Copies.open(new MemoryDisk({}), { straight })
+    replicas.committed = 0
+    const one = replicas.begin(1)
+    await replicas.settled()
     const order: string[] = []
-    copies.append(one, large('first '), () => order.push('first'))
-    copies.append(one, large('second '), () => order.push('second'))
-    copies.fence(one, 9)
-    copies.append(one, testBatch(), () => order.push('third'))
-    copies.cut(one, 2)
-    copies.seal(one)
-    const next = await copies.restart()
+    replicas.append(one, large('first '), () => order.push('first'))
+    replicas.append(one, large('second '), () => order.push('second'))
+    replicas.fence(one, 9)
+    replicas.append(one, testBatch(), () => order.push('third'))
+    replicas.cut(one, 2)
+    replicas.seal(one)
+    const next = await replicas.restart()
     assert.deepEqual(order, ['first', 'second', 'third'])
     assert.deepEqual([next.damage, await next.offsets(next.copy(1))], [[], [0, 1]])
     assert.deepEqual([next.copy(1).facts.fenceEpoch, next.copy(1).facts.sealedEnd], [9, 2])
@@ -166,21 +166,21 @@ describe('a large run of a copy of which something may yet be cut off', () => {
   })
 
   it('is in the journal after a stop in order, where programs of before look for it', async () => {
-    const { copies } = await begun()
-    await copies.store.close()
-    assert.ok(has(copies, 'first ', '.journal') && has(copies, 'third ', '.journal'))
-    const next = await Copies.open(copies.disk.kill({}), { straight })
+    const { replicas } = await begun()
+    await replicas.store.close()
+    assert.ok(has(replicas, 'first ', '.journal') && has(replicas, 'third ', '.journal'))
+    const next = await Copies.open(replicas.disk.kill({}), { straight })
     assert.deepEqual([next.damage, await next.offsets(next.copy(1))], [[], [0, 1, 2, 3]])
     await next.store.close()
   })
 
   it('is there once, also when it was on its way to the file', async () => {
     const { disk, still, goOn } = stillable('topics')
-    const { copies, one } = await begun(disk)
+    const { replicas, one } = await begun(disk)
     still()
-    copies.append(one, large('fourth '))
+    replicas.append(one, large('fourth '))
     await rest()
-    const closing = copies.store.close()
+    const closing = replicas.store.close()
     goOn()
     await closing
     const journal = disk.files.walk('journal').map(path => disk.files.peek(path).toString('latin1'))
@@ -188,9 +188,9 @@ describe('a large run of a copy of which something may yet be cut off', () => {
   })
 
   it('goes to the journal unless the node is to write such runs once; what the file has already is read', async () => {
-    const { copies } = await begun()
+    const { replicas } = await begun()
     const off = { straight: { ...straight, inCluster: false } }
-    const next = await Copies.open(copies.disk.losePower({}).disk, off)
+    const next = await Copies.open(replicas.disk.losePower({}).disk, off)
     next.committed = 0
     next.append(next.copy(1), large('fourth '))
     await next.settled()
@@ -206,13 +206,13 @@ describe('a large run of a copy of which something may yet be cut off', () => {
   it('that was cut off is no loss where the checkpoint table knows of the end, and a crash came before the journal had the cut', async () => {
     for (const inCluster of [true, false]) {
       const { disk, still } = stillable()
-      const copies = await Copies.open(disk, { straight: { ...straight, inCluster } })
-      const one = copies.begin(1)
+      const replicas = await Copies.open(disk, { straight: { ...straight, inCluster } })
+      const one = replicas.begin(1)
       for (let i = 0; i < 200; i++) {
-        copies.append(one, testBatch({ fill: 200 }))
-        if (i % 10 === 9) await copies.flush()
+        replicas.append(one, testBatch({ fill: 200 }))
+        if (i % 10 === 9) await replicas.flush()
       }
-      const { flusher, files } = copies.store
+      const { flusher, files } = replicas.store
       const { kick } = flusher
       delete (flusher as { kick?: unknown }).kick
       while (files.freeable() > 1) {
@@ -221,20 +221,20 @@ describe('a large run of a copy of which something may yet be cut off', () => {
       }
       flusher.kick = kick
       assert.ok((files.live[0]?.seq ?? 0) > 1, 'only the table has what the journal said of the copy')
-      copies.committed = 201
-      for (const text of ['first ', 'second ', 'third ']) copies.append(one, large(text))
-      await copies.flush()
+      replicas.committed = 201
+      for (const text of ['first ', 'second ', 'third ']) replicas.append(one, large(text))
+      await replicas.flush()
       // The checkpoint goes with it, and says how far the copy was durable.
-      copies.append(one)
-      await copies.settled()
+      replicas.append(one)
+      await replicas.settled()
       still()
-      copies.begin(2, 1000)
+      replicas.begin(2, 1000)
       await rest()
       // The group that is under way has another copy only, and a power loss may leave all of it.
-      copies.cut(one, 201)
-      copies.seal(one)
-      await copies.store.adoptCopies()
-      const next = await Copies.open(copies.disk.losePower({}).disk, { straight })
+      replicas.cut(one, 201)
+      replicas.seal(one)
+      await replicas.store.adoptReplicas()
+      const next = await Copies.open(replicas.disk.losePower({}).disk, { straight })
       const { nextOffset, holes, facts } = next.copy(1)
       // As before the cut, or without what only the journal had.
       const expected = inCluster ? [204, null] : [201, 201]
@@ -244,14 +244,14 @@ describe('a large run of a copy of which something may yet be cut off', () => {
   })
 
   it('ends where its copy does, also when the journal has lost the cut', async () => {
-    const { copies, one } = await begun()
-    copies.committed = 2
-    const { file, position } = copies.store.journal.end
-    copies.cut(one, 2)
-    await copies.settled()
-    copies.seal(one)
-    await copies.settled()
-    const { disk } = copies.disk.losePower({})
+    const { replicas, one } = await begun()
+    replicas.committed = 2
+    const { file, position } = replicas.store.journal.end
+    replicas.cut(one, 2)
+    await replicas.settled()
+    replicas.seal(one)
+    await replicas.settled()
+    const { disk } = replicas.disk.losePower({})
     const path = file?.name as string
     const bytes = Buffer.from(disk.files.peek(path))
     bytes[position + 20]! ^= 1
@@ -264,20 +264,20 @@ describe('a large run of a copy of which something may yet be cut off', () => {
 
   it('keeps back, while it is on its way, what the journal gets of a copy that takes the place of its own', async () => {
     const { disk, still, goOn } = stillable('topics')
-    const copies = await Copies.open(disk, { straight })
-    copies.committed = 0
-    const former = copies.begin(1)
-    await copies.settled()
+    const replicas = await Copies.open(disk, { straight })
+    replicas.committed = 0
+    const former = replicas.begin(1)
+    await replicas.settled()
     still()
-    copies.append(former, large('former '))
+    replicas.append(former, large('former '))
     await rest()
-    copies.dropInPart(former)
-    const one = copies.begin(1)
-    copies.fence(one, 9)
-    copies.append(one)
+    replicas.dropInPart(former)
+    const one = replicas.begin(1)
+    replicas.fence(one, 9)
+    replicas.append(one)
     await rest()
     goOn()
-    const next = await copies.restart()
+    const next = await replicas.restart()
     assert.deepEqual([next.damage, next.copy(1).facts.fenceEpoch], [[], 9])
     assert.deepEqual(await next.offsets(next.copy(1)), [0])
     await next.store.close()
@@ -285,13 +285,13 @@ describe('a large run of a copy of which something may yet be cut off', () => {
 
   it('leaves the file for good when it was cut off, whatever else a crash cuts short', async () => {
     for (let seed = 1; seed <= 8; seed++) {
-      const { copies, one } = await begun(new MemoryDisk({ prng: new Prng(seed) }))
-      copies.committed = 2
-      await copies.flush()
-      copies.cut(one, 2)
-      copies.seal(one)
-      await copies.settled()
-      const next = await Copies.open(copies.disk.losePower({}).disk, { straight })
+      const { replicas, one } = await begun(new MemoryDisk({ prng: new Prng(seed) }))
+      replicas.committed = 2
+      await replicas.flush()
+      replicas.cut(one, 2)
+      replicas.seal(one)
+      await replicas.settled()
+      const next = await Copies.open(replicas.disk.losePower({}).disk, { straight })
       await next.flush()
       assert.ok(next.copy(1).isFlushed)
       const last = await Copies.open(next.disk.losePower({}).disk, { straight })
@@ -301,12 +301,12 @@ describe('a large run of a copy of which something may yet be cut off', () => {
   })
 
   it('leaves the file also where a start has to make room, and completes the copy at once', async () => {
-    const { copies, one } = await begun()
-    copies.committed = 2
-    copies.cut(one, 2)
-    copies.seal(one)
-    await copies.settled()
-    const next = await Copies.open(copies.disk.losePower({}).disk, { straight, cacheBytes: 500 }, 2)
+    const { replicas, one } = await begun()
+    replicas.committed = 2
+    replicas.cut(one, 2)
+    replicas.seal(one)
+    await replicas.settled()
+    const next = await Copies.open(replicas.disk.losePower({}).disk, { straight, cacheBytes: 500 }, 2)
     assert.ok(next.copy(1).isFlushed, 'the start did it')
     assert.ok(has(next, 'first ', '.log') && !has(next, 'second ', '.log'))
     await next.store.close()
@@ -315,18 +315,18 @@ describe('a large run of a copy of which something may yet be cut off', () => {
   it('keeps its memory until the journal has it at a stop in order, though it is certain by then', async () => {
     const { disk, still, goOn } = stillable()
     const long = (text: string) => testBatch({ fill: 2500, text })
-    const { copies, one } = await begun(disk, { cacheBytes: 8192 }, long)
+    const { replicas, one } = await begun(disk, { cacheBytes: 8192 }, long)
     still()
-    copies.fence(one, 9)
+    replicas.fence(one, 9)
     await rest()
     // The group that is under way has the fence only.
-    copies.log.flush.giveHeld()
-    copies.committed = 4
-    copies.log.flush.giveHeld()
+    replicas.log.flush.giveHeld()
+    replicas.committed = 4
+    replicas.log.flush.giveHeld()
     assert.ok(one.cachedFrom > 0, 'memory is short')
     goOn()
-    await copies.store.close()
-    const next = await Copies.open(copies.disk.kill({}), { straight })
+    await replicas.store.close()
+    const next = await Copies.open(replicas.disk.kill({}), { straight })
     assert.deepEqual([next.damage, await next.offsets(next.copy(1))], [[], [0, 1, 2, 3]])
     await next.store.close()
   })

@@ -49,7 +49,7 @@ export interface JournalSettings {
    * True on cluster nodes, which record their replicas in the journal. Files then have the format version that allows
    * those entries.
    */
-  readonly statesCopies?: boolean
+  readonly recordsReplicas?: boolean
 }
 
 export interface Identity {
@@ -96,7 +96,7 @@ const zeros = Buffer.alloc(pieceBytes)
 /** Large enough to bypass the page cache. The journal's first writes would only have to drop those pages again. */
 const hurriedPieceBytes = 8 * pieceBytes
 const retryMs = 250
-const looksPerAttempt = 20
+const checksPerAttempt = 20
 /** If a file fills up faster than this, the next one is created without pauses. */
 const slowFileMs = 2000
 /**
@@ -121,7 +121,7 @@ export class JournalFiles {
   #sparesWanted = spareTarget
   #nextSlot = 1
   /** How many times the free space of a full disk was checked. */
-  #looks = 0
+  #checks = 0
   #nextSeq = 1
   #bytes = 0
   #preparing: Promise<void> | null = null
@@ -160,7 +160,7 @@ export class JournalFiles {
 
   /** The format version of newly started files. */
   get version(): number {
-    return this.#settings.statesCopies === true ? journalVersion : journalVersionAlone
+    return this.#settings.recordsReplicas === true ? journalVersion : journalVersionAlone
   }
 
   get live(): readonly JournalFile[] {
@@ -374,7 +374,7 @@ export class JournalFiles {
    * folders), so an attempt is made now and then regardless.
    */
   async #mayFit(): Promise<boolean> {
-    if (++this.#looks % looksPerAttempt === 0) return true
+    if (++this.#checks % checksPerAttempt === 0) return true
     const space = await this.#disk.space(journalFolder)
     return space.freeBytes >= this.#settings.fileBytes
   }

@@ -309,10 +309,10 @@ describe('rot in a group that was durable', () => {
     const { entries } = await readJournal(diskWith(image))
     const last = entries[1] as Replayed
     for (const at of [last.position + 500, last.position - entryHeaderBytes - 30]) {
-      const copy = new Map(image).set(firstFile, Buffer.from(image.get(firstFile) as Buffer))
-      const bytes = copy.get(firstFile) as Buffer
+      const replica = new Map(image).set(firstFile, Buffer.from(image.get(firstFile) as Buffer))
+      const bytes = replica.get(firstFile) as Buffer
       bytes[at] = (bytes[at] as number) ^ 1
-      const found = await readJournal(diskWith(copy))
+      const found = await readJournal(diskWith(replica))
       assert.deepEqual(
         found.damage.map(({ fromGroup, toGroup }) => [fromGroup, toGroup]),
         [[3, 4]],
@@ -541,9 +541,9 @@ describe('a start refuses, with a sentence, when', () => {
     for (const file of (await findJournalFiles(diskWith(image), identity, 1)).live) live.add(file.name)
     for (const path of live) {
       for (let at = 0; at < 68; at++) {
-        const copy = new Map([...image].map(([name, bytes]) => [name, Buffer.from(bytes)]))
-        flip(copy.get(path) as Buffer, at)
-        await refuses(copy, 'CORRUPT', /header of the journal file .* corrupt|is missing/)
+        const replica = new Map([...image].map(([name, bytes]) => [name, Buffer.from(bytes)]))
+        flip(replica.get(path) as Buffer, at)
+        await refuses(replica, 'CORRUPT', /header of the journal file .* corrupt|is missing/)
       }
     }
   })
@@ -552,8 +552,8 @@ describe('a start refuses, with a sentence, when', () => {
     const image = await someFiles()
     for (const path of [...image.keys()].filter(name => !isUnused(image.get(name) as Buffer))) {
       for (const bytes of [8191, 4096, 512]) {
-        const copy = new Map(image).set(path, (image.get(path) as Buffer).subarray(0, bytes))
-        await refuses(copy, 'CORRUPT', /is truncated|is missing/)
+        const replica = new Map(image).set(path, (image.get(path) as Buffer).subarray(0, bytes))
+        await refuses(replica, 'CORRUPT', /is truncated|is missing/)
       }
     }
   })
@@ -594,9 +594,9 @@ describe('a start does not mind', () => {
     assert.ok(used, 'one of the spares had a life before')
     const header = encodeFileHeader({ version: 1, ...identity, fileSeq: fromSeq + 1, fileBytes: 8192, salt: 77 })
     for (let written = 1; written < 68; written++) {
-      const copy = new Map([...image].map(([name, bytes]) => [name, Buffer.from(bytes)]))
-      header.copy(copy.get(used.name) as Buffer, 0, 0, written)
-      const { entries, damage } = await readJournal(diskWith(copy), { fromSeq })
+      const replica = new Map([...image].map(([name, bytes]) => [name, Buffer.from(bytes)]))
+      header.copy(replica.get(used.name) as Buffer, 0, 0, written)
+      const { entries, damage } = await readJournal(diskWith(replica), { fromSeq })
       assert.deepEqual(damage, [])
       assert.equal(entries.at(-1)?.base, 11)
     }

@@ -13,7 +13,7 @@ import type { Random } from '../io/random.ts'
 import { VerifiedRanges } from './checked-stretches.ts'
 import { checkpointEntry, loadCheckpointTable, saveCheckpointTable, toAborted, toHeld } from './checkpoint.ts'
 import { checkpointRows, replicaRows } from './checkpoint-note.ts'
-import { copyEntry, dropEntry, factsOf, type ReplicaFacts } from './copy-facts.ts'
+import { dropEntry, factsOf, type ReplicaFacts, replicaEntry } from './copy-facts.ts'
 import { FileDescriptorCache } from './descriptors.ts'
 import { DiskFullTracker } from './disk-room.ts'
 import type { DropJournalEntry } from './drop-note.ts'
@@ -166,7 +166,7 @@ export class LogStore {
   /** True if Raft entries may be among the lost ones, and no later Raft entry exists that would reveal the gap. */
   raftMayBeDamaged = false
   readonly #forwarding: JournalForwarding
-  readonly roomWatch: DiskSpaceMonitor
+  readonly spaceMonitor: DiskSpaceMonitor
   readonly #partitions = new Set<PartitionLog>()
   readonly #found = new Map<SegmentId, FoundSegment>()
   readonly #replayCache: ReplayCache
@@ -197,7 +197,7 @@ export class LogStore {
       onFailure: error => this.#fail(error),
       room: this.room,
     })
-    this.roomWatch = new DiskSpaceMonitor({
+    this.spaceMonitor = new DiskSpaceMonitor({
       ...io,
       journalFileBytes: settings.journal.fileBytes,
       onLittle: ({ freeBytes, totalBytes }, of) => hooks.report({ event: 'little room', freeBytes, totalBytes, of }),
@@ -210,7 +210,7 @@ export class LogStore {
         isLong: () => this.#isJournalLong(),
         holdsOldest: flush => !this.#forwarding.isUnderWay && this.#holdsOldest(flush),
         bytesSoFar: () => (this.#journal?.stats.bytes ?? 0) + this.straight.bytes,
-        patience: () => this.#patience(),
+        flushSlack: () => this.#flushSlack(),
         trim: () => this.#trim(),
       },
       pressure: () => this.cache.pressure,
@@ -266,7 +266,7 @@ export class LogStore {
    * corrupt, and none of their records could be recovered.
    */
   get endsWithFiles(): boolean {
-    return this.#isJournalGone && this.statesCopies
+    return this.#isJournalGone && this.recordsReplicas
   }
 
   get journal(): Journal {
@@ -275,15 +275,15 @@ export class LogStore {
   }
 
   /** Whether the journal records which replicas this disk holds. A standalone broker uses the metadata instead. */
-  get statesCopies(): boolean {
-    return this.settings.journal.statesCopies === true
+  get recordsReplicas(): boolean {
+    return this.settings.journal.recordsReplicas === true
   }
 
   /** The replicas without a seal file that recovery found on disk and that no partition has taken yet. */
-  foundCopies(): FoundReplica[] {
-    const copies: FoundReplica[] = []
-    for (const [id, { facts, base }] of this.#found) if (facts !== null) copies.push({ ...facts, id, base })
-    return copies
+  foundReplicas(): FoundReplica[] {
+    const replicas: FoundReplica[] = []
+    for (const [id, { facts, base }] of this.#found) if (facts !== null) replicas.push({ ...facts, id, base })
+    return replicas
   }
 
   /** Returns what recovery found about a segment, and forgets it. */
@@ -364,14 +364,14 @@ export class LogStore {
     this.#replayCache.forget()
     this.#isRecovered = true
     this.flusher.kick()
-    this.roomWatch.start()
+    this.spaceMonitor.start()
   }
 
   /**
    * Records all replicas in a checkpoint table. From then on the disk itself lists its replicas; before, only the
    * standalone broker's metadata did.
    */
-  async adoptCopies(): Promise<void> {
+  async adoptReplicas(): Promise<void> {
     await this.whenRoom(() => this.#saveTable(0))
   }
 
@@ -395,7 +395,7 @@ export class LogStore {
 
   /** Makes the writes in flight durable, and then closes all files. */
   async close(): Promise<void> {
-    this.roomWatch.stop()
+    this.spaceMonitor.stop()
     this.readAhead?.close()
     await this.flusher.stop()
     await this.straight.close()
@@ -494,7 +494,7 @@ export class LogStore {
           this.#foundBatch(header, body, place)
         } else if (header.kind === entryKinds.checkpoint)
           this.#foundCheckpoint(header, body, place.groupSeq > durableThrough)
-        else if (header.kind === entryKinds.copy) this.#foundCopy(header, body)
+        else if (header.kind === entryKinds.copy) this.#foundReplica(header, body)
         else if (header.kind === entryKinds.cut) this.#foundCut(header)
         else if (header.kind === entryKinds.drop) this.#foundDrop(header, body, place.file)
         else {
@@ -537,8 +537,8 @@ export class LogStore {
     })
   }
 
-  #foundCopy(header: EntryHeader, body: Buffer): void {
-    const row = decodeOrThrowCorrupt(copyEntry, body, 'a journal entry that describes a replica')
+  #foundReplica(header: EntryHeader, body: Buffer): void {
+    const row = decodeOrThrowCorrupt(replicaEntry, body, 'a journal entry that describes a replica')
     this.#foundOf(header.segmentId as SegmentId, found => {
       found.damageSeen = this.damage
       found.base = header.base as Offset
@@ -609,7 +609,7 @@ export class LogStore {
     return this.journal.stalled || this.#journalSurplus() > 0
   }
 
-  #patience(): number {
+  #flushSlack(): number {
     const share = this.files.liveBytes / this.settings.journal.bytesMax
     return Math.min(1, Math.max(0, (fullJournalShare - share) / (fullJournalShare - longJournalShare)))
   }
@@ -638,7 +638,7 @@ export class LogStore {
       durableThrough: this.journal.durableThrough,
       boot: this.hooks.boot?.() ?? 0,
       segments: [...this.#partitions].flatMap(log => checkpointRows(log)),
-      copies: this.statesCopies ? [...this.#partitions].flatMap(log => replicaRows(log)) : [],
+      copies: this.recordsReplicas ? [...this.#partitions].flatMap(log => replicaRows(log)) : [],
     })
   }
 

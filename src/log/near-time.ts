@@ -20,12 +20,16 @@ const pointBytes = 16 * 1024
  * Returns an index point such that no earlier batch has a timestamp of `timestampMs` or later. The caller must keep the
  * replica's files from being deleted.
  */
-export async function pointNearTime(log: PartitionLog, copy: SegmentReplica, timestampMs: number): Promise<IndexPoint> {
-  const start = await copy.pointBeforeTime(timestampMs)
-  const point = await walkGap(log, copy, start, timestampMs)
+export async function pointNearTime(
+  log: PartitionLog,
+  replica: SegmentReplica,
+  timestampMs: number,
+): Promise<IndexPoint> {
+  const start = await replica.pointBeforeTime(timestampMs)
+  const point = await walkGap(log, replica, start, timestampMs)
   // A reader that goes backward from this point also needs points in the preceding gap.
-  if (copy.index !== null && start.position > 0 && point.position - start.position < windowBytes) {
-    await walkGap(log, copy, copy.index.atOffset((start.offset - 1) as Offset), Number.POSITIVE_INFINITY)
+  if (replica.index !== null && start.position > 0 && point.position - start.position < windowBytes) {
+    await walkGap(log, replica, replica.index.atOffset((start.offset - 1) as Offset), Number.POSITIVE_INFINITY)
   }
   return point
 }
@@ -33,12 +37,12 @@ export async function pointNearTime(log: PartitionLog, copy: SegmentReplica, tim
 /**
  * Scans from `start` to the first batch that reaches `timestampMs`, or to the last batch before the next index point.
  */
-async function walkGap(log: PartitionLog, copy: SegmentReplica, start: IndexPoint, timestampMs: number) {
+async function walkGap(log: PartitionLog, replica: SegmentReplica, start: IndexPoint, timestampMs: number) {
   let point = start
-  const end = Math.min(copy.index?.behind(point.position)?.position ?? copy.bytes, copy.progress.flushedBytes)
-  if (copy.index === null || end - point.position <= windowBytes) return point
+  const end = Math.min(replica.index?.behind(point.position)?.position ?? replica.bytes, replica.progress.flushedBytes)
+  if (replica.index === null || end - point.position <= windowBytes) return point
   const found: IndexPoint[] = []
-  await log.store.descriptors.use(copy.logPath, 'read', async file => {
+  await log.store.descriptors.use(replica.logPath, 'read', async file => {
     const [wide, narrow] = [new ReadWindow(file, end, windowBytes), new ReadWindow(file, end, batchHeaderBytes)]
     for (let window = narrow, noted = point.position; ; ) {
       const bytes = await window.load(point.position, batchHeaderBytes)
@@ -63,6 +67,6 @@ async function walkGap(log: PartitionLog, copy: SegmentReplica, start: IndexPoin
       window = header.bytes >= largeBatchBytes && wide.loadedFrom(position) < batchHeaderBytes ? narrow : wide
     }
   })
-  copy.index?.insert(found)
+  replica.index?.insert(found)
   return point
 }

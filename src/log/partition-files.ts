@@ -45,11 +45,15 @@ export class PartitionFiles {
    * Appends a run of batches to the replica's file and syncs it. With `pace`, a long run is written in pieces with a
    * pause after each.
    */
-  async write(copy: SegmentReplica, run: readonly CachedBatch[], pace: BackgroundWriteThrottle | null): Promise<void> {
+  async write(
+    replica: SegmentReplica,
+    run: readonly CachedBatch[],
+    pace: BackgroundWriteThrottle | null,
+  ): Promise<void> {
     const [first] = run
     if (first === undefined) return
-    await this.#make(copy)
-    if (copy.isDropped) return
+    await this.#make(replica)
+    if (replica.isDropped) return
     // Merge short batches that are adjacent in memory. As thousands of chunks they would block the event loop for a
     // millisecond.
     let left = ropeFrom(joinNeighbours(run.flatMap(batch => batch.body.chunks)))
@@ -58,10 +62,10 @@ export class PartitionFiles {
     // the write.
     const giveBack = lend(run.flatMap(batch => batch.cached.slabs))
     try {
-      while (left.length > 0 && !copy.isDropped) {
+      while (left.length > 0 && !replica.isDropped) {
         const beganMs = this.#store.io.clock.monotonicMs()
         const bytes = pace === null || pace.isHurried ? left.length : Math.min(left.length, pieceBytes)
-        await this.#store.descriptors.writeSynced(copy.logPath, sliceRope(left, 0, bytes).chunks, position)
+        await this.#store.descriptors.writeSynced(replica.logPath, sliceRope(left, 0, bytes).chunks, position)
         left = sliceRope(left, bytes, left.length)
         position += bytes
         if (left.length > 0) await pace?.rest(beganMs)
@@ -71,51 +75,51 @@ export class PartitionFiles {
     }
   }
 
-  async seal(copy: SegmentReplica): Promise<void> {
-    const { progress, index, end, producers, facts } = copy
+  async seal(replica: SegmentReplica): Promise<void> {
+    const { progress, index, end, producers, facts } = replica
     invariant(index !== null && end !== null, 'a copy is sealed once')
-    await this.#make(copy)
-    if (copy.mayHaveRest) await this.#cutRest(copy)
-    await this.#fillIndex(copy).catch(error => {
+    await this.#make(replica)
+    if (replica.mayHaveRest) await this.#cutRest(replica)
+    await this.#fillIndex(replica).catch(error => {
       // A replica whose file is missing is repaired once it is sealed. A sparse index is enough until then.
       if (systemCode(error) !== 'ENOENT') throw error
     })
     const summary = {
       ...progress,
-      base: copy.base,
+      base: replica.base,
       end,
       bytes: progress.flushedBytes,
-      leaderEpoch: copy.leaderEpoch,
+      leaderEpoch: replica.leaderEpoch,
       producers: [...(producers?.values() ?? [])],
-      aborted: fromAborted(copy.aborted),
+      aborted: fromAborted(replica.aborted),
       producersAtBase: facts.producersAtBase,
       knowsProducers: producers !== null,
     }
-    await writeSealFile(this.#store.io.disk, copy.sealPath, summary, index.points)
-    if (!copy.isDropped) copy.becomeFlushed()
+    await writeSealFile(this.#store.io.disk, replica.sealPath, summary, index.points)
+    if (!replica.isDropped) replica.becomeFlushed()
   }
 
   /**
    * Truncates leftover bytes after the last batch, because other readers, such as Kafka's tools, read the file to its
    * end.
    */
-  async #cutRest(copy: SegmentReplica): Promise<void> {
-    await this.#store.descriptors.use(copy.logPath, 'create', async file => {
-      await file.truncate(copy.progress.flushedBytes)
-      await syncFile(file, copy.logPath)
+  async #cutRest(replica: SegmentReplica): Promise<void> {
+    await this.#store.descriptors.use(replica.logPath, 'create', async file => {
+      await file.truncate(replica.progress.flushedBytes)
+      await syncFile(file, replica.logPath)
     })
-    copy.mayHaveRest = false
+    replica.mayHaveRest = false
   }
 
   /** Scans the parts of the file that an earlier process wrote, so that the seal file gets a dense index. */
-  async #fillIndex(copy: SegmentReplica): Promise<void> {
+  async #fillIndex(replica: SegmentReplica): Promise<void> {
     const interval = Math.max(this.#indexIntervalBytes(), 1)
-    for (const gap of copy.index?.gaps(Math.max(sparseGapBytes, interval), copy.progress.flushedBytes) ?? []) {
+    for (const gap of replica.index?.gaps(Math.max(sparseGapBytes, interval), replica.progress.flushedBytes) ?? []) {
       const points: IndexPoint[] = []
       let maxTimestampBefore = gap.from.maxTimestampBefore
       let last = gap.from.position
       await walkFile(
-        copy,
+        replica,
         this.#store.descriptors,
         { from: gap.from.position, fromOffset: gap.from.offset, to: gap.to },
         ({ header, position }) => {
@@ -127,15 +131,15 @@ export class PartitionFiles {
           return true
         },
       )
-      copy.index?.insert(points)
+      replica.index?.insert(points)
     }
   }
 
   /** Removes the replicas' files. May be called again after a disk error, and succeeds if the files do not exist. */
-  remove(copies: readonly SegmentReplica[]): Promise<void> {
-    return this.beforeCopies(
-      copies.map(({ logPath }) => logPath),
-      this.#remove(copies),
+  remove(replicas: readonly SegmentReplica[]): Promise<void> {
+    return this.beforeReplicas(
+      replicas.map(({ logPath }) => logPath),
+      this.#remove(replicas),
     )
   }
 
@@ -143,7 +147,7 @@ export class PartitionFiles {
    * Registers `work` on these paths. A new replica with one of these names creates its files only after the work has
    * ended.
    */
-  beforeCopies<T>(logPaths: readonly string[], work: Promise<T>): Promise<T> {
+  beforeReplicas<T>(logPaths: readonly string[], work: Promise<T>): Promise<T> {
     const settled = Promise.allSettled([work, ...logPaths.map(path => this.#busy.get(path))])
     for (const path of logPaths) this.#busy.set(path, settled)
     void settled.then(() => {
@@ -152,27 +156,27 @@ export class PartitionFiles {
     return work
   }
 
-  async #remove(copies: readonly SegmentReplica[]): Promise<void> {
+  async #remove(replicas: readonly SegmentReplica[]): Promise<void> {
     const { io, descriptors } = this.#store
-    const [logs, seals] = [copies.map(({ logPath }) => logPath), copies.map(({ sealPath }) => sealPath)]
-    const folder = copies.every(copy => copy.isCache) ? cacheFolder : this.#folder
+    const [logs, seals] = [replicas.map(({ logPath }) => logPath), replicas.map(({ sealPath }) => sealPath)]
+    const folder = replicas.every(replica => replica.isCache) ? cacheFolder : this.#folder
     await removeSegmentFiles({ disk: io.disk, descriptors }, folder, logs, seals)
   }
 
   /** Creates the replica's file, and makes its name durable before anything relies on its contents. */
-  async #make(copy: SegmentReplica): Promise<void> {
-    if (copy.hasFile) return
-    await this.#busy.get(copy.logPath)
+  async #make(replica: SegmentReplica): Promise<void> {
+    if (replica.hasFile) return
+    await this.#busy.get(replica.logPath)
     const { disk } = this.#store.io
-    if (copy.isCache) await disk.makeDirectory(cacheFolder)
+    if (replica.isCache) await disk.makeDirectory(cacheFolder)
     else if (!this.#folderIsDurable) {
       await disk.makeDirectory(this.#folder)
       await syncFolder(disk, topicsFolder)
       this.#folderIsDurable = true
     }
-    await this.#store.descriptors.use(copy.logPath, 'create', async () => {})
-    if (!copy.isCache) await syncFolder(disk, this.#folder)
-    copy.hasFile = true
+    await this.#store.descriptors.use(replica.logPath, 'create', async () => {})
+    if (!replica.isCache) await syncFolder(disk, this.#folder)
+    replica.hasFile = true
   }
 }
 

@@ -35,18 +35,18 @@ export class PartitionFlush {
   // work.
   get unflushedBytes(): number {
     let bytes = 0
-    for (let i = this.#log.firstUndone(); i < this.#log.copies.length; i++) {
-      const copy = this.#log.copies[i] as SegmentReplica
-      if (copy.isUnflushed) bytes += copy.unflushedBytes
+    for (let i = this.#log.firstUndone(); i < this.#log.replicas.length; i++) {
+      const replica = this.#log.replicas[i] as SegmentReplica
+      if (replica.isUnflushed) bytes += replica.unflushedBytes
     }
     return bytes
   }
 
   /** Whether a sealed replica is waiting for its last batches to be flushed and its seal file to be written. */
   get awaitsSeal(): boolean {
-    for (let i = this.#log.firstUndone(); i < this.#log.copies.length; i++) {
-      const copy = this.#log.copies[i] as SegmentReplica
-      if (copy.end !== null && copy.isUnflushed) return true
+    for (let i = this.#log.firstUndone(); i < this.#log.replicas.length; i++) {
+      const replica = this.#log.replicas[i] as SegmentReplica
+      if (replica.end !== null && replica.isUnflushed) return true
     }
     return false
   }
@@ -58,25 +58,25 @@ export class PartitionFlush {
   /** The oldest journal file that this partition needs. */
   oldestJournalFile(): JournalFile | null {
     let oldest: JournalFile | null = null
-    for (const copy of this.#log.unflushed()) {
-      const file = copy.batches.oldestInJournal?.file ?? null
+    for (const replica of this.#log.unflushed()) {
+      const file = replica.batches.oldestInJournal?.file ?? null
       if (file !== null && (oldest === null || file.seq < oldest.seq)) oldest = file
     }
     return oldest
   }
 
   *runsInJournal(): IterableIterator<JournalRun> {
-    for (const copy of this.#log.unflushed()) {
-      const first = copy.batches.oldestInJournal
+    for (const replica of this.#log.unflushed()) {
+      const first = replica.batches.oldestInJournal
       if (first === null || first.file === null) continue
-      const bytes = copy.durableBytes - first.position
-      const isStuck = copy.facts.isOnDisk && first.end > this.#committedEnd(copy)
+      const bytes = replica.durableBytes - first.position
+      const isStuck = replica.facts.isOnDisk && first.end > this.#committedEnd(replica)
       yield {
         oldest: first.file,
         bytes,
-        count: copy.batches.lackingCount,
+        count: replica.batches.lackingCount,
         isStuck,
-        entries: () => copy.batches.inJournal(),
+        entries: () => replica.batches.inJournal(),
       }
     }
   }
@@ -87,24 +87,24 @@ export class PartitionFlush {
    * in pieces too.
    */
   async flushNext(bytesMax: number, pace: BackgroundWriteThrottle | null = null): Promise<boolean> {
-    const copy = this.#nextToFlush()
-    if (copy === null || this.#log.store.straight.has(copy)) return false
-    this.#flushing = copy
+    const replica = this.#nextToFlush()
+    if (replica === null || this.#log.store.straight.has(replica)) return false
+    this.#flushing = replica
     // Register as a reader, so that the files are not removed during the flush.
-    copy.beginRead()
+    replica.beginRead()
     try {
-      if (!copy.hasFile && this.#log.hasDroppedFiles) await this.#log.removeFormer(copy)
-      const holds = copy.held.end > copy.progress.flushedEnd
-      const run = holds ? this.#certainRun(copy) : copy.nextRun(bytesMax, this.#committedEnd(copy))
-      if (run.length > 0) await this.#flushRun(copy, run, pace)
-      else if (copy.unflushedBytes === 0 && copy.progress.flushedEnd < copy.durableEnd) copy.skipToDurable()
-      const isComplete = copy.end !== null && copy.progress.flushedEnd === copy.end
-      const mustSeal = isComplete && !copy.isDropped && copy.cutsUnderWay === 0
-      if (mustSeal) await this.#log.files.seal(copy)
+      if (!replica.hasFile && this.#log.hasDroppedFiles) await this.#log.removeFormer(replica)
+      const holds = replica.held.end > replica.progress.flushedEnd
+      const run = holds ? this.#certainRun(replica) : replica.nextRun(bytesMax, this.#committedEnd(replica))
+      if (run.length > 0) await this.#flushRun(replica, run, pace)
+      else if (replica.unflushedBytes === 0 && replica.progress.flushedEnd < replica.durableEnd) replica.skipToDurable()
+      const isComplete = replica.end !== null && replica.progress.flushedEnd === replica.end
+      const mustSeal = isComplete && !replica.isDropped && replica.cutsUnderWay === 0
+      if (mustSeal) await this.#log.files.seal(replica)
       return run.length > 0 || mustSeal
     } finally {
       this.#flushing = null
-      copy.endRead()
+      replica.endRead()
     }
   }
 
@@ -112,41 +112,41 @@ export class PartitionFlush {
    * Whether batches may bypass the journal and go directly to this replica's file. The flusher must not be writing the
    * file, and no bytes that are still needed may be overwritten.
    */
-  mayGoStraight(copy: SegmentReplica): boolean {
-    if (this.#flushing === copy || copy.end !== null) return false
+  mayGoStraight(replica: SegmentReplica): boolean {
+    if (this.#flushing === replica || replica.end !== null) return false
     // Truncated batches are still valid until the truncation is durable in the journal. Also, a checkpoint would
     // overtake entries about this replica that are still queued.
-    if (this.#log.store.statesCopies) {
-      const isFree = !copy.mayHaveRest && !this.#log.notesBehindBatches.has(copy.id)
-      return this.#log.store.straight.areInCluster && copy.facts.isOnDisk && isFree
+    if (this.#log.store.recordsReplicas) {
+      const isFree = !replica.mayHaveRest && !this.#log.notesBehindBatches.has(replica.id)
+      return this.#log.store.straight.areInCluster && replica.facts.isOnDisk && isFree
     }
     // Only the first unflushed replica qualifies, because producer state is carried from one replica to the next.
-    return !copy.facts.isOnDisk && this.#log.firstUnflushed() === copy
+    return !replica.facts.isOnDisk && this.#log.firstUnflushed() === replica
   }
 
   /**
    * Writes batches that bypass the journal to the replica's file, after any earlier batches that the file lacks. They
    * are durable once the journal has a checkpoint with the file's new end.
    */
-  async writeStraight(copy: SegmentReplica, batches: readonly CachedBatch[]): Promise<void> {
-    const end = batches.at(-1)?.end ?? copy.base
-    await copy.holding(async () => {
-      if (!copy.hasFile && this.#log.hasDroppedFiles) await this.#log.removeFormer(copy)
-      const run = [...copy.batches.unflushed()].filter(batch => batch.end <= end)
-      copy.mayHaveRest = true
-      await this.#log.files.write(copy, copy.batches.lackingOf(run), null)
-      const isCertain = !copy.facts.isOnDisk
+  async writeStraight(replica: SegmentReplica, batches: readonly CachedBatch[]): Promise<void> {
+    const end = batches.at(-1)?.end ?? replica.base
+    await replica.holding(async () => {
+      if (!replica.hasFile && this.#log.hasDroppedFiles) await this.#log.removeFormer(replica)
+      const run = [...replica.batches.unflushed()].filter(batch => batch.end <= end)
+      replica.mayHaveRest = true
+      await this.#log.files.write(replica, replica.batches.lackingOf(run), null)
+      const isCertain = !replica.facts.isOnDisk
       const durable = () => {
         for (const batch of batches) {
           batch.durable()
-          if (isCertain && !copy.isDropped) this.#log.store.cache.flushed(batch)
+          if (isCertain && !replica.isDropped) this.#log.store.cache.flushed(batch)
         }
         this.#log.store.straight.runDurable()
       }
-      if (copy.isDropped) durable()
-      else if (isCertain) this.#noteRun(copy, run, durable, batches.length)
-      else this.#noteHeld(copy, run, durable)
-      copy.mayHaveRest = run.some(batch => batch.isCut)
+      if (replica.isDropped) durable()
+      else if (isCertain) this.#noteRun(replica, run, durable, batches.length)
+      else this.#noteHeld(replica, run, durable)
+      replica.mayHaveRest = run.some(batch => batch.isCut)
     })
   }
 
@@ -154,14 +154,14 @@ export class PartitionFlush {
    * Records that the file has the run, which may still be truncated. The part that is committed by now counts as
    * flushed and may be evicted.
    */
-  #noteHeld(copy: SegmentReplica, run: readonly CachedBatch[], durable: () => void): void {
-    copy.batches.noteHeld(run.findLast(batch => !batch.isCut)?.end ?? copy.base)
-    this.#noteRun(copy, this.#certainRun(copy), durable)
+  #noteHeld(replica: SegmentReplica, run: readonly CachedBatch[], durable: () => void): void {
+    replica.batches.noteHeld(run.findLast(batch => !batch.isCut)?.end ?? replica.base)
+    this.#noteRun(replica, this.#certainRun(replica), durable)
   }
 
   /** The unflushed batches that the file already has and that are committed by now. */
-  #certainRun(copy: SegmentReplica): CachedBatch[] {
-    return copy.nextRun(Number.POSITIVE_INFINITY, Math.min(copy.held.end, this.#committedEnd(copy)) as Offset)
+  #certainRun(replica: SegmentReplica): CachedBatch[] {
+    return replica.nextRun(Number.POSITIVE_INFINITY, Math.min(replica.held.end, this.#committedEnd(replica)) as Offset)
   }
 
   /**
@@ -170,11 +170,11 @@ export class PartitionFlush {
    * older release would then consider the rewritten ones lost, and fetch the replica from other nodes.
    */
   giveHeld(only: SegmentReplica | null = null): void {
-    for (const copy of only === null ? this.#log.unflushed() : [only]) {
-      if (copy.isDropped || copy.held.end === copy.progress.flushedEnd) continue
-      this.#noteRun(copy, this.#certainRun(copy))
-      const isLast = copy === only || copy.held.end === copy.nextOffset
-      for (const batch of isLast ? copy.batches.held() : []) this.#log.store.journal.append(againOf(batch))
+    for (const replica of only === null ? this.#log.unflushed() : [only]) {
+      if (replica.isDropped || replica.held.end === replica.progress.flushedEnd) continue
+      this.#noteRun(replica, this.#certainRun(replica))
+      const isLast = replica === only || replica.held.end === replica.nextOffset
+      for (const batch of isLast ? replica.batches.held() : []) this.#log.store.journal.append(againOf(batch))
     }
   }
 
@@ -183,9 +183,9 @@ export class PartitionFlush {
    * until their committed end is known.
    */
   #nextToFlush(): SegmentReplica | null {
-    for (const copy of this.#log.unflushed()) {
-      const mayEnd = copy.end !== null && copy.cutsUnderWay === 0
-      if (mayEnd || copy.nextRun(1, this.#committedEnd(copy)).length > 0) return copy
+    for (const replica of this.#log.unflushed()) {
+      const mayEnd = replica.end !== null && replica.cutsUnderWay === 0
+      if (mayEnd || replica.nextRun(1, this.#committedEnd(replica)).length > 0) return replica
     }
     return null
   }
@@ -194,44 +194,44 @@ export class PartitionFlush {
    * While the chain core has not reported the committed end, assume that a standalone broker had committed everything
    * durable, and a cluster node nothing.
    */
-  #committedEnd(copy: SegmentReplica): Offset {
-    const known = this.#log.options.committedEnd(copy)
-    return known ?? (copy.facts.isOnDisk ? copy.base : copy.durableEnd)
+  #committedEnd(replica: SegmentReplica): Offset {
+    const known = this.#log.options.committedEnd(replica)
+    return known ?? (replica.facts.isOnDisk ? replica.base : replica.durableEnd)
   }
 
   async #flushRun(
-    copy: SegmentReplica,
+    replica: SegmentReplica,
     run: readonly CachedBatch[],
     pace: BackgroundWriteThrottle | null,
   ): Promise<void> {
-    await this.#log.files.write(copy, copy.batches.lackingOf(run), pace)
-    if (!copy.isDropped) this.#noteRun(copy, run)
+    await this.#log.files.write(replica, replica.batches.lackingOf(run), pace)
+    if (!replica.isDropped) this.#noteRun(replica, run)
   }
 
   /**
    * Records that the file has a run that is final. The last `waiting` batches of the run become durable only with the
    * checkpoint entry.
    */
-  #noteRun(copy: SegmentReplica, run: readonly CachedBatch[], durable = nothing, waiting = 0): void {
-    copy.noteFlushed(run)
-    const { touched, aborted } = this.#noteProducers(copy, run)
+  #noteRun(replica: SegmentReplica, run: readonly CachedBatch[], durable = nothing, waiting = 0): void {
+    replica.noteFlushed(run)
+    const { touched, aborted } = this.#noteProducers(replica, run)
     for (const batch of run.slice(0, run.length - waiting)) {
       batch.unpin()
       this.#log.store.cache.flushed(batch)
     }
-    if (copy.isCache) copy.vouchedBytes = copy.progress.flushedBytes
-    else this.#log.store.journal.append(new CheckpointJournalEntry(copy, touched, { aborted, durable }))
+    if (replica.isCache) replica.vouchedBytes = replica.progress.flushedBytes
+    else this.#log.store.journal.append(new CheckpointJournalEntry(replica, touched, { aborted, durable }))
   }
 
   /**
    * Applies a flushed run to the replica's producer state. Returns the producers that it changed and the transactions
    * that it aborted.
    */
-  #noteProducers(copy: SegmentReplica, run: readonly CachedBatch[]) {
+  #noteProducers(replica: SegmentReplica, run: readonly CachedBatch[]) {
     const touched: ProducerTable = new Map()
     const inTransactions = new Set<number>()
     const aborted: AbortedRange[] = []
-    const { producers } = copy
+    const { producers } = replica
     const nowMs = this.#log.store.io.clock.nowMs()
     for (const { header, base, end, body } of run) {
       const part = transactionPart(header, body)
@@ -244,7 +244,7 @@ export class PartitionFlush {
       if (producers !== null) noteBatch(producers, header, base, end, nowMs, part)
       noteBatch(touched, header, base, end, nowMs, part)
     }
-    copy.aborted.push(...aborted)
+    replica.aborted.push(...aborted)
     // Use the full state for transactional producers, because the run alone does not show where their transactions
     // began.
     for (const producerId of inTransactions) {

@@ -138,7 +138,7 @@ describe('a read', () => {
     await t.flush()
     await t.acknowledged(testBatch())
     const again = await t.restart()
-    const path = again.log.copies[0]?.logPath as string
+    const path = again.log.replicas[0]?.logPath as string
     const reader = new Gate()
     const slow = await TestPartition.open(again.disk.kill({ schedule: reader.schedule }), t.chain)
     reader.hold('read', path)
@@ -158,7 +158,7 @@ describe('a read', () => {
 describe('a search by time', () => {
   const basesSince = async (t: TestPartition, index: number, timestampMs: number, between = async () => {}) => {
     const bases: number[] = []
-    const segment = t.log.copies[index] as TestPartition['open']
+    const segment = t.log.replicas[index] as TestPartition['open']
     for await (const { header, bytes } of batchesSince(t.log, segment, timestampMs)) {
       await between()
       assert.ok(bytes !== null)
@@ -224,7 +224,7 @@ describe('a partition that is given up', () => {
     let answered = 0
     for (let i = 0; i < 3; i++) t.append(testBatch(), () => answered++)
     await until(() => gate.held.length === 1)
-    const removing = t.drop(t.log.copies)
+    const removing = t.drop(t.log.replicas)
     await rest()
     gate.open()
     await removing
@@ -248,7 +248,7 @@ describe('a partition that is given up', () => {
       gate.hold(kind, 'topics')
       const flushing = t.log.flush.flushNext(1 << 20)
       await until(() => gate.held.length === 1, kind)
-      const removing = t.drop(t.log.copies)
+      const removing = t.drop(t.log.replicas)
       await rest()
       gate.open()
       await Promise.all([flushing, removing])
@@ -274,7 +274,7 @@ describe('a partition that is given up', () => {
     await t.acknowledged(testBatch())
     await t.flush()
     operations.length = 0
-    await t.drop(t.log.copies)
+    await t.drop(t.log.replicas)
     const removals = operations
       .filter(what => /^(remove|syncDirectory) /.test(what))
       .map(what => what.replace(/^sync.*/, 'sync'))
@@ -286,7 +286,7 @@ describe('a partition that is given up', () => {
     await t.acknowledged(testBatch())
     await t.flush()
     t.disk.files.poke(`${t.log.folder}/notes.txt`, Buffer.from('mine'))
-    await t.drop(t.log.copies)
+    await t.drop(t.log.replicas)
     await removePartitionFolder(t.store, t.log.folder)
     assert.deepEqual(t.disk.files.walk('topics'), [`${t.log.folder}/notes.txt`])
   })
@@ -302,7 +302,7 @@ describe('segments below the log start', () => {
       if (isFlushed) await t.flush()
       await t.acknowledged(testBatch())
       await t.trim(2)
-      assert.deepEqual(t.log.copies.length, 1)
+      assert.deepEqual(t.log.replicas.length, 1)
       assert.deepEqual(
         t.disk.files.walk('topics').filter(path => path.includes('.1.')),
         [],

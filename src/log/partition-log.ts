@@ -42,7 +42,7 @@ export interface PartitionLogOptions {
    * The offset below which a replica's batches are committed and may be flushed to its file. Null if not known yet, as
    * during startup.
    */
-  readonly committedEnd: (copy: SegmentReplica) => Offset | null
+  readonly committedEnd: (replica: SegmentReplica) => Offset | null
   /** Is notified when the core's writes are durable. */
   readonly writes: DurableWriteTracker
 }
@@ -71,7 +71,7 @@ export class PartitionLog implements BatchOwner {
   readonly flush = new PartitionFlush(this)
   #madeFiles: PartitionFiles | null = null
   /** Sorted by base offset. Any replica may be open, and some of the partition's segments may be missing. */
-  #copies: SegmentReplica[]
+  #replicas: SegmentReplica[]
   /** This many leading replicas have their seal files. Later ones may have theirs too. */
   #doneCount = 0
   /** Dropped replicas whose files may still exist, each with its removal if one is in progress. */
@@ -79,13 +79,13 @@ export class PartitionLog implements BatchOwner {
   #logStartOffset: Offset
   #highWatermark: Offset
 
-  private constructor(options: PartitionLogOptions, copies: SegmentReplica[] = [], logStartOffset = 0 as Offset) {
+  private constructor(options: PartitionLogOptions, replicas: SegmentReplica[] = [], logStartOffset = 0 as Offset) {
     this.store = options.store
     this.topicId = options.topicId
     this.index = options.index
     this.options = options
     this.folder = folderOfPartition(options.topicId, options.index)
-    this.#copies = copies
+    this.#replicas = replicas
     this.#logStartOffset = logStartOffset
     this.#highWatermark = logStartOffset
   }
@@ -101,7 +101,7 @@ export class PartitionLog implements BatchOwner {
     names: ReadonlySet<string>,
   ): Promise<PartitionLog> {
     const recovered = await recoverPartition(options, records, logStartOffset, names)
-    const log = new PartitionLog(options, recovered.copies, logStartOffset)
+    const log = new PartitionLog(options, recovered.replicas, logStartOffset)
     options.store.register(log)
     await recovered.load(log)
     log.flush.request()
@@ -121,8 +121,8 @@ export class PartitionLog implements BatchOwner {
     return this.#madeFiles
   }
 
-  get copies(): readonly SegmentReplica[] {
-    return this.#copies
+  get replicas(): readonly SegmentReplica[] {
+    return this.#replicas
   }
 
   get logStartOffset(): Offset {
@@ -155,19 +155,19 @@ export class PartitionLog implements BatchOwner {
   }
 
   batchDurable(batch: CachedBatch): void {
-    const { copy } = batch
-    if (batch.isCut || copy.isDropped) this.letGo(batch)
+    const { replica } = batch
+    if (batch.isCut || replica.isDropped) this.letGo(batch)
     else {
-      copy.settle(batch)
-      copy.noteReadable(batch)
+      replica.settle(batch)
+      replica.noteReadable(batch)
       // If the batch was committed before it became durable here, nothing else would notify the flusher.
-      if (batch.end <= this.#highWatermark || copy.end !== null) this.store.flusher.add(this.flush)
+      if (batch.end <= this.#highWatermark || replica.end !== null) this.store.flusher.add(this.flush)
     }
     const { writes } = this.options
     const { straight } = this.store
     // Batches that bypass the journal take longer, and other writes must not wait for them.
     const isEarly = batch.isCommit || straight.areAny
-    if (isEarly && !batch.isCut && !copy.isDropped) writes.doneBeforeOthers(batch)
+    if (isEarly && !batch.isCut && !replica.isDropped) writes.doneBeforeOthers(batch)
     else writes.done(batch.write)
     straight.batchDurable(batch)
   }
@@ -179,11 +179,11 @@ export class PartitionLog implements BatchOwner {
   }
 
   /** Reads whole batches of one replica, all below `limit`. */
-  readCopy(copy: SegmentReplica, request: ReadRequest, limit: Offset): SegmentRead | Promise<SegmentRead> {
-    const read = readSegment(copy, this.store, { ...request, limit })
+  readReplica(replica: SegmentReplica, request: ReadRequest, limit: Offset): SegmentRead | Promise<SegmentRead> {
+    const read = readSegment(replica, this.store, { ...request, limit })
     if (!(read instanceof Promise)) return read
-    copy.beginRead()
-    return read.finally(() => copy.endRead())
+    replica.beginRead()
+    return read.finally(() => replica.endRead())
   }
 
   /**
@@ -191,16 +191,16 @@ export class PartitionLog implements BatchOwner {
    * `border` is as in `readFile`.
    */
   async readFileOf(
-    copy: SegmentReplica,
+    replica: SegmentReplica,
     request: SegmentReadRequest,
     buffers: BufferPool,
     border: BatchBoundary | null,
   ): Promise<FileRead> {
-    copy.beginRead()
+    replica.beginRead()
     try {
-      return await readFile(copy, { descriptors: this.store.descriptors, readBuffers: buffers }, request, border)
+      return await readFile(replica, { descriptors: this.store.descriptors, readBuffers: buffers }, request, border)
     } finally {
-      copy.endRead()
+      replica.endRead()
     }
   }
 
@@ -208,18 +208,18 @@ export class PartitionLog implements BatchOwner {
    * The last replica whose base offset is at or below `offset`, or else the first. It contains the offset if any
    * replica does.
    */
-  copyAt(offset: Offset): SegmentReplica | null {
+  replicaAt(offset: Offset): SegmentReplica | null {
     let low = 0
-    let high = this.#copies.length
+    let high = this.#replicas.length
     while (high - low > 1) {
       const middle = (low + high) >>> 1
-      if ((this.#copies[middle] as SegmentReplica).base <= offset) low = middle
+      if ((this.#replicas[middle] as SegmentReplica).base <= offset) low = middle
       else high = middle
     }
-    return this.#copies[low] ?? null
+    return this.#replicas[low] ?? null
   }
 
-  newCopy(record: ReplicaRecord, producers: ProducerTable | null): SegmentReplica {
+  newReplica(record: ReplicaRecord, producers: ProducerTable | null): SegmentReplica {
     return new SegmentReplica({
       record,
       path: segmentPath(record.isCache === true ? cacheFolder : this.folder, record),
@@ -233,24 +233,26 @@ export class PartitionLog implements BatchOwner {
    * Adds a replica. Two may share a base offset if one was empty and was replaced. A rebuilt replica replaces the old
    * one with the same id.
    */
-  insert(copy: SegmentReplica): void {
-    const at = this.#copies.findLastIndex(({ base, id }) => base < copy.base || (base === copy.base && id < copy.id))
-    this.#copies.splice(at + 1, this.#copies[at + 1]?.id === copy.id ? 1 : 0, copy)
+  insert(replica: SegmentReplica): void {
+    const at = this.#replicas.findLastIndex(
+      ({ base, id }) => base < replica.base || (base === replica.base && id < replica.id),
+    )
+    this.#replicas.splice(at + 1, this.#replicas[at + 1]?.id === replica.id ? 1 : 0, replica)
     this.#doneCount = Math.min(this.#doneCount, at + 1)
   }
 
   /** Removes a dropped replica from the log. Only its files remain. */
-  forgetCopy(copy: SegmentReplica): void {
-    copy.isDropped = true
-    this.#copies = this.#copies.filter(one => one !== copy)
+  forgetReplica(replica: SegmentReplica): void {
+    replica.isDropped = true
+    this.#replicas = this.#replicas.filter(one => one !== replica)
     this.#doneCount = 0
-    this.#leaving.set(copy, null)
-    for (const batch of copy.batches.dropUnflushed()) {
+    this.#leaving.set(replica, null)
+    for (const batch of replica.batches.dropUnflushed()) {
       // Batches that are still in flight are released when the journal has synced them.
-      if (batch.end <= copy.durableEnd) this.letGo(batch)
+      if (batch.end <= replica.durableEnd) this.letGo(batch)
     }
-    this.store.straight.forget(copy)
-    this.store.checked.forget(copy)
+    this.store.straight.forget(replica)
+    this.store.checked.forget(replica)
   }
 
   /**
@@ -259,7 +261,7 @@ export class PartitionLog implements BatchOwner {
    */
   inheritProducers(from: SegmentReplica, durable: () => void): void {
     const heir = this.firstUnflushed()
-    const before = heir === null ? undefined : this.#copies[this.#copies.indexOf(heir) - 1]
+    const before = heir === null ? undefined : this.#replicas[this.#replicas.indexOf(heir) - 1]
     if (
       heir?.producers == null ||
       heir.isCache ||
@@ -277,22 +279,22 @@ export class PartitionLog implements BatchOwner {
    * Removes a dropped replica's files once no read uses them. May be called again: after a disk error it retries. After
    * a success it does nothing, because a new replica of the segment may own files with the same names.
    */
-  removeCopy(copy: SegmentReplica): Promise<void> {
-    const underWay = this.#leaving.get(copy)
+  removeReplica(replica: SegmentReplica): Promise<void> {
+    const underWay = this.#leaving.get(replica)
     if (underWay !== null) return underWay ?? Promise.resolve()
-    const removing = this.#removeFiles(copy)
-    this.#leaving.set(copy, removing)
+    const removing = this.#removeFiles(replica)
+    this.#leaving.set(replica, removing)
     return removing
   }
 
-  async #removeFiles(copy: SegmentReplica): Promise<void> {
+  async #removeFiles(replica: SegmentReplica): Promise<void> {
     try {
-      const unread = copy.untilUnread()
+      const unread = replica.untilUnread()
       if (unread !== null) await unread
-      await this.files.remove([copy])
-      this.#leaving.delete(copy)
+      await this.files.remove([replica])
+      this.#leaving.delete(replica)
     } catch (error) {
-      this.#leaving.set(copy, null)
+      this.#leaving.set(replica, null)
       throw error
     }
   }
@@ -302,7 +304,7 @@ export class PartitionLog implements BatchOwner {
    * gone before the new replica creates its own.
    */
   async removeFormer({ id }: SegmentReplica): Promise<void> {
-    for (const former of [...this.#leaving.keys()]) if (former.id === id) await this.removeCopy(former)
+    for (const former of [...this.#leaving.keys()]) if (former.id === id) await this.removeReplica(former)
   }
 
   get hasDroppedFiles(): boolean {
@@ -311,30 +313,30 @@ export class PartitionLog implements BatchOwner {
 
   /** Includes dropped replicas, because their files count until the journal has the drop entry. */
   filesNow(): FileNow[] {
-    return [...this.#copies, ...this.#leaving.keys()].filter(copy => !copy.isCache).flatMap(replicaFilesNow)
+    return [...this.#replicas, ...this.#leaving.keys()].filter(replica => !replica.isCache).flatMap(replicaFilesNow)
   }
 
   /** Whether nothing of the partition is on this disk, except perhaps its folder. */
   get isGone(): boolean {
-    return this.#copies.length === 0 && this.#leaving.size === 0
+    return this.#replicas.length === 0 && this.#leaving.size === 0
   }
 
   /** Raises the high watermark, below which consumers can read. It never decreases. */
   advanceTo(highWatermark: Offset): void {
     this.#highWatermark = Math.max(this.#highWatermark, highWatermark) as Offset
-    for (let i = this.#copies.length - 1; i >= 0; i--) {
-      const copy = this.#copies[i] as SegmentReplica
-      copy.noteReadableTo(this.#highWatermark)
-      if (copy.base < this.#highWatermark && copy.durableEnd === copy.nextOffset) break
+    for (let i = this.#replicas.length - 1; i >= 0; i--) {
+      const replica = this.#replicas[i] as SegmentReplica
+      replica.noteReadableTo(this.#highWatermark)
+      if (replica.base < this.#highWatermark && replica.durableEnd === replica.nextOffset) break
     }
     this.flush.request()
   }
 
   /** Summarizes a replica up to offset `end`. Returns null if it cannot be read. */
-  async summaryOf(copy: SegmentReplica, end: Offset): Promise<SegmentSummary | null> {
-    return copy.holding(async () => {
-      if (copy.isFlushed) await copy.seal()
-      return segmentSummary(copy, end) ?? summaryOfFile(copy, this.store.descriptors, end)
+  async summaryOf(replica: SegmentReplica, end: Offset): Promise<SegmentSummary | null> {
+    return replica.holding(async () => {
+      if (replica.isFlushed) await replica.seal()
+      return segmentSummary(replica, end) ?? summaryOfFile(replica, this.store.descriptors, end)
     })
   }
 
@@ -348,21 +350,21 @@ export class PartitionLog implements BatchOwner {
   }
 
   /** The producer state after the replica's batches up to `to`. Null if the state at the segment's base is unknown. */
-  producersOf(copy: SegmentReplica, to = copy.nextOffset): readonly ProducerState[] | null {
-    if (copy.producers === null) return null
-    const producers = tableOf(copy.producers.values())
+  producersOf(replica: SegmentReplica, to = replica.nextOffset): readonly ProducerState[] | null {
+    if (replica.producers === null) return null
+    const producers = tableOf(replica.producers.values())
     const nowMs = this.store.io.clock.nowMs()
-    for (const { header, base, end, body } of copy.batches.unflushed()) {
+    for (const { header, base, end, body } of replica.batches.unflushed()) {
       if (end <= to) noteBatch(producers, header, base, end, nowMs, transactionPart(header, body))
     }
     return [...producers.values()]
   }
 
   /** Checkpoints the state that recovery determined for a replica. */
-  async saveProgress(copy: SegmentReplica): Promise<void> {
-    const producers = [...(copy.producers?.values() ?? [])]
+  async saveProgress(replica: SegmentReplica): Promise<void> {
+    const producers = [...(replica.producers?.values() ?? [])]
     await new Promise<void>(durable =>
-      this.store.journal.append(new CheckpointJournalEntry(copy, producers, { durable })),
+      this.store.journal.append(new CheckpointJournalEntry(replica, producers, { durable })),
     )
   }
 
@@ -371,21 +373,21 @@ export class PartitionLog implements BatchOwner {
    * complete ones.
    */
   *unflushed(): IterableIterator<SegmentReplica> {
-    for (let i = this.firstUndone(); i < this.#copies.length; i++) {
-      const copy = this.#copies[i] as SegmentReplica
-      if (copy.isUnflushed) yield copy
+    for (let i = this.firstUndone(); i < this.#replicas.length; i++) {
+      const replica = this.#replicas[i] as SegmentReplica
+      if (replica.isUnflushed) yield replica
     }
   }
 
   /** The index of the first replica that may lack its seal file. */
   firstUndone(): number {
-    while (this.#copies[this.#doneCount]?.isFlushed === true) this.#doneCount++
+    while (this.#replicas[this.#doneCount]?.isFlushed === true) this.#doneCount++
     return this.#doneCount
   }
 
   /** The first replica after the last one that has a seal file. */
   firstUnflushed(): SegmentReplica | null {
-    const from = this.#copies.findLastIndex(copy => copy.isFlushed) + 1
-    return this.#copies.find((copy, i) => i >= from && !copy.isDropped) ?? null
+    const from = this.#replicas.findLastIndex(replica => replica.isFlushed) + 1
+    return this.#replicas.find((replica, i) => i >= from && !replica.isDropped) ?? null
   }
 }

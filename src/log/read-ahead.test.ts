@@ -32,10 +32,10 @@ async function onDisk(bytesMax = 8 * windowBytes) {
   const t = await TestPartition.open(restarted.disk.kill({ fault, schedule: gate.schedule }), restarted.chain, {
     settings,
   })
-  const copy = t.log.copies[0] as SegmentReplica
+  const replica = t.log.replicas[0] as SegmentReplica
   const read = async (from: number, { limit = drafts.length, batches = 2 } = {}) => {
     const request = { from: from as Offset, bytesMax: batches * batchBytes, minOne: true }
-    const { error, records, release } = await t.log.readCopy(copy, request, limit as Offset)
+    const { error, records, release } = await t.log.readReplica(replica, request, limit as Offset)
     const bytes = Buffer.from(flattenRope(records))
     release?.()
     return error === 'NONE' ? bytes : error
@@ -51,7 +51,7 @@ async function onDisk(bytesMax = 8 * windowBytes) {
     for (let i = 0; i < 2; i++) (t.store.io.clock as ManualClock).advance(keepMs)
     await rest()
   }
-  return { t, copy, gate, disk, read, begin, hits, expire }
+  return { t, replica, gate, disk, read, begin, hits, expire }
 }
 
 const stored = (from: number, to: number) =>
@@ -85,8 +85,8 @@ describe('reading ahead', () => {
   })
 
   it('never serves corrupt bytes: the reader gets the batches before them, and then the error', async () => {
-    const { t, copy, read, begin } = await onDisk()
-    t.disk.files.flip(copy.logPath, 5 * batchBytes + 100, 1)
+    const { t, replica, read, begin } = await onDisk()
+    t.disk.files.flip(replica.logPath, 5 * batchBytes + 100, 1)
     await begin(0)
     assert.deepEqual(await read(4), stored(4, 5))
     await rest()
@@ -123,7 +123,7 @@ describe('reading ahead', () => {
   })
 
   it('has two reads at the disk at most, and a reader does not queue behind those that wait', async () => {
-    const { t, copy, gate, read, begin } = await onDisk()
+    const { t, replica, gate, read, begin } = await onDisk()
     for (const from of [0, 10, 20, 30]) await begin(from)
     gate.hold('read')
     for (const from of [4, 14, 24, 34]) await read(from)
@@ -135,6 +135,6 @@ describe('reading ahead', () => {
     assert.deepEqual(await own, stored(36, 38))
     await t.store.close()
     await rest()
-    assert.deepEqual([copy.untilUnread(), t.store.readBuffers.lentBytes], [null, 0])
+    assert.deepEqual([replica.untilUnread(), t.store.readBuffers.lentBytes], [null, 0])
   })
 })

@@ -34,7 +34,7 @@ export const bookmarksMax = 1024
 const atOnceMax = 2
 
 interface Bookmark {
-  readonly copy: SegmentReplica
+  readonly replica: SegmentReplica
   readonly border: BatchBoundary
   /** The request of the read that ended at this bookmark. */
   readonly request: SegmentReadRequest
@@ -52,7 +52,7 @@ export class ReadAhead {
   /** How many reads found their records already read ahead or in flight. */
   hits = 0
   readonly #settings: ReadAheadSettings
-  readonly #parts: ReadDeps
+  readonly #deps: ReadDeps
   readonly #clock: Clock
   readonly #bookmarks = new Map<string, Bookmark>()
   /**
@@ -65,20 +65,20 @@ export class ReadAhead {
   #timer: Timer | null = null
   #isClosed = false
 
-  constructor(settings: ReadAheadSettings, parts: ReadDeps, clock: Clock) {
+  constructor(settings: ReadAheadSettings, deps: ReadDeps, clock: Clock) {
     this.#settings = settings
-    this.#parts = parts
+    this.#deps = deps
     this.#clock = clock
   }
 
   /** Like `readFile`, with read-ahead. */
-  async read(copy: SegmentReplica, request: SegmentReadRequest): Promise<SegmentRead> {
-    if (request.bytesMax < this.#settings.readBytesMin) return readFile(copy, this.#parts, request)
-    const bookmark = this.#take(copy, request)
-    const read = (await this.#readyAt(bookmark, request)) ?? (await this.#readNow(copy, request, bookmark))
+  async read(replica: SegmentReplica, request: SegmentReadRequest): Promise<SegmentRead> {
+    if (request.bytesMax < this.#settings.readBytesMin) return readFile(replica, this.#deps, request)
+    const bookmark = this.#take(replica, request)
+    const read = (await this.#readyAt(bookmark, request)) ?? (await this.#readNow(replica, request, bookmark))
     // After a batch that exceeds the requested size, the next one would probably not fit either.
     const fits = read.records.length <= Math.min(request.bytesMax, windowBytesFor(request.bytesMax))
-    if (read.end !== null && fits) this.#leave(copy, read.end, request, bookmark !== null)
+    if (read.end !== null && fits) this.#leave(replica, read.end, request, bookmark !== null)
     return read
   }
 
@@ -89,10 +89,10 @@ export class ReadAhead {
   }
 
   /** Removes and returns the bookmark at which the request continues an earlier read. Returns null if there is none. */
-  #take(copy: SegmentReplica, { from, bytesMax }: SegmentReadRequest): Bookmark | null {
-    const key = keyOf(copy, from)
+  #take(replica: SegmentReplica, { from, bytesMax }: SegmentReadRequest): Bookmark | null {
+    const key = keyOf(replica, from)
     const bookmark = this.#bookmarks.get(key)
-    if (bookmark?.copy !== copy || bookmark.request.bytesMax !== bytesMax) return null
+    if (bookmark?.replica !== replica || bookmark.request.bytesMax !== bytesMax) return null
     this.#bookmarks.delete(key)
     this.#stopWaiting(bookmark)
     return bookmark
@@ -104,7 +104,7 @@ export class ReadAhead {
     this.#reservedBytes -= memoryOf(bookmark)
     // This reader's limit may be lower than the previous one's, as with `read_committed`. Records that are known to be
     // lost are never served.
-    if (read?.end != null && read.end.offset <= limit && bookmark.copy.holes.length === 0) {
+    if (read?.end != null && read.end.offset <= limit && bookmark.replica.holes.length === 0) {
       this.hits++
       return read
     }
@@ -112,22 +112,22 @@ export class ReadAhead {
     return null
   }
 
-  async #readNow(copy: SegmentReplica, request: SegmentReadRequest, bookmark: Bookmark | null): Promise<Read> {
+  async #readNow(replica: SegmentReplica, request: SegmentReadRequest, bookmark: Bookmark | null): Promise<Read> {
     const borders: BatchBoundary[] = []
-    const read = await readFile(copy, this.#parts, request, bookmark?.border, borders)
+    const read = await readFile(replica, this.#deps, request, bookmark?.border, borders)
     return { ...read, end: borders.at(-1) ?? null }
   }
 
-  #leave(copy: SegmentReplica, border: BatchBoundary, request: SegmentReadRequest, isSequential: boolean): void {
-    const key = keyOf(copy, border.offset)
-    const hasMore = border.offset < Math.min(request.limit, copy.cachedFrom) && copy.holes.length === 0
+  #leave(replica: SegmentReplica, border: BatchBoundary, request: SegmentReadRequest, isSequential: boolean): void {
+    const key = keyOf(replica, border.offset)
+    const hasMore = border.offset < Math.min(request.limit, replica.cachedFrom) && replica.holes.length === 0
     if (!hasMore || this.#isClosed || this.#bookmarks.has(key) || this.#bookmarks.size >= bookmarksMax) return
-    const bookmark: Bookmark = { copy, border, request, reading: null, isOld: false }
+    const bookmark: Bookmark = { replica, border, request, reading: null, isOld: false }
     this.#bookmarks.set(key, bookmark)
     this.#timer ??= this.#clock.setTimer(keepMs, () => this.#sweep())
-    if (!isSequential || copy.isDropped || this.#reservedBytes + memoryOf(bookmark) > this.#settings.bytesMax) return
+    if (!isSequential || replica.isDropped || this.#reservedBytes + memoryOf(bookmark) > this.#settings.bytesMax) return
     this.#reservedBytes += memoryOf(bookmark)
-    copy.beginRead()
+    replica.beginRead()
     this.#waiting.add(bookmark)
     this.#beginNext()
   }
@@ -135,7 +135,7 @@ export class ReadAhead {
   #beginNext(): void {
     for (const bookmark of this.#waiting) {
       if (this.#underWay >= atOnceMax) return
-      if (bookmark.copy.isDropped) this.#stopWaiting(bookmark)
+      if (bookmark.replica.isDropped) this.#stopWaiting(bookmark)
       else {
         this.#waiting.delete(bookmark)
         bookmark.reading = this.#readAhead(bookmark)
@@ -143,14 +143,14 @@ export class ReadAhead {
     }
   }
 
-  async #readAhead({ copy, border, request }: Bookmark): Promise<Read | null> {
+  async #readAhead({ replica, border, request }: Bookmark): Promise<Read | null> {
     const bytesMax = Math.min(request.bytesMax, windowBytesFor(request.bytesMax))
     const next = { from: border.offset, limit: request.limit, bytesMax, minOne: false }
     const borders: BatchBoundary[] = []
     this.#underWay++
-    const read = await readChecked(copy, this.#parts, next, border, borders).catch(() => null)
+    const read = await readChecked(replica, this.#deps, next, border, borders).catch(() => null)
     this.#underWay--
-    copy.endRead()
+    replica.endRead()
     this.#beginNext()
     return read === null ? null : { ...read, end: borders.at(-1) ?? null }
   }
@@ -158,7 +158,7 @@ export class ReadAhead {
   #stopWaiting(bookmark: Bookmark): void {
     if (!this.#waiting.delete(bookmark)) return
     this.#reservedBytes -= memoryOf(bookmark)
-    bookmark.copy.endRead()
+    bookmark.replica.endRead()
   }
 
   #sweep(): void {
@@ -180,7 +180,7 @@ export class ReadAhead {
   }
 }
 
-const keyOf = (copy: SegmentReplica, offset: Offset) => `${copy.logPath}@${offset}`
+const keyOf = (replica: SegmentReplica, offset: Offset) => `${replica.logPath}@${offset}`
 
 /** The pool's buffers have sizes that are powers of two. */
 const memoryOf = ({ request }: Bookmark) => 2 ** Math.ceil(Math.log2(windowBytesFor(request.bytesMax)))

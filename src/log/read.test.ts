@@ -25,7 +25,7 @@ async function onDisk(drafts: readonly TestBatch[], isSealed: boolean): Promise<
   return t.restart()
 }
 
-const segmentOf = (t: TestPartition) => t.log.copies[0] as TestPartition['open']
+const segmentOf = (t: TestPartition) => t.log.replicas[0] as TestPartition['open']
 
 describe('rot in a segment file', () => {
   for (const isSealed of [false, true]) {
@@ -91,23 +91,23 @@ describe('records that nobody looks at on their way', () => {
         testBatch({ records: prng.between(1, 4), fill: prng.pick([10, 500, 1500]) }),
       )
       const t = await onDisk(drafts, round % 2 === 0)
-      const copy = segmentOf(t)
+      const replica = segmentOf(t)
       const ends = drafts.map((_, i) =>
         drafts.slice(0, i + 1).reduce((sum, { header }) => sum + header.lastOffsetDelta + 1, 0),
       )
       let next = 0
       for (let i = 0; i < 200; i++) {
         // Most read on from where they were, and begin anew at the end.
-        const from = prng.chance(0.1) ? prng.between(0, copy.nextOffset) : next
-        const limit = prng.chance(0.8) ? copy.nextOffset : (prng.pick(ends) as Offset)
+        const from = prng.chance(0.1) ? prng.between(0, replica.nextOffset) : next
+        const limit = prng.chance(0.8) ? replica.nextOffset : (prng.pick(ends) as Offset)
         next = 0
         if (from >= limit) continue
         const bytesMax = prng.pick([1, 700, 20_000, 1 << 20])
         const request = { from: from as Offset, bytesMax, minOne: prng.chance(0.7) }
-        const seen = await t.log.readCopy(copy, request, limit)
+        const seen = await t.log.readReplica(replica, request, limit)
         const expected = Buffer.from(flattenRope(seen.records))
         seen.release?.()
-        const { error, records, release } = await t.log.readCopy(copy, { ...request, isUnseen: true }, limit)
+        const { error, records, release } = await t.log.readReplica(replica, { ...request, isUnseen: true }, limit)
         const bytes = await bytesOf(records)
         release?.()
         const what = `round ${round}: ${JSON.stringify({ ...request, limit })} gave ${bytes.length} of ${expected.length}`

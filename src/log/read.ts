@@ -56,14 +56,14 @@ const windowBytesMax = 4 << 20
 const borderBytes = 64 * 1024
 
 export function readSegment(
-  copy: SegmentReplica,
-  parts: ReadDeps,
+  replica: SegmentReplica,
+  deps: ReadDeps,
   request: SegmentReadRequest,
 ): SegmentRead | Promise<SegmentRead> {
-  if (request.from >= copy.cachedFrom) return readCached(copy, request)
-  const { checked } = parts
-  if (request.isUnseen === true && checked !== undefined) return readUnseen(copy, { ...parts, checked }, request)
-  return parts.readAhead?.read(copy, request) ?? readFile(copy, parts, request)
+  if (request.from >= replica.cachedFrom) return readCached(replica, request)
+  const { checked } = deps
+  if (request.isUnseen === true && checked !== undefined) return readUnseen(replica, { ...deps, checked }, request)
+  return deps.readAhead?.read(replica, request) ?? readFile(replica, deps, request)
 }
 
 /**
@@ -71,34 +71,34 @@ export function readSegment(
  * verified.
  */
 async function readUnseen(
-  copy: SegmentReplica,
-  parts: ReadDeps & { readonly checked: VerifiedRanges },
+  replica: SegmentReplica,
+  deps: ReadDeps & { readonly checked: VerifiedRanges },
   request: SegmentReadRequest,
 ): Promise<SegmentRead> {
-  const { checked, descriptors } = parts
-  const found = checked.find(copy, { ...request, bytesMax: Math.min(request.bytesMax, windowBytesMax) })
+  const { checked, descriptors } = deps
+  const found = checked.find(replica, { ...request, bytesMax: Math.min(request.bytesMax, windowBytesMax) })
   if (found !== null) {
-    const file = await descriptors.use(copy.logPath, 'read', async file => (await file.lend?.()) ?? null)
+    const file = await descriptors.use(replica.logPath, 'read', async file => (await file.lend?.()) ?? null)
     if (file !== null) {
-      const failed = () => checked.forget(copy)
+      const failed = () => checked.forget(replica)
       const { from, to } = found
       const place = { file, position: from.position, length: to.position - from.position, end: to.offset, failed }
       return { error: 'NONE', records: new RecordsInFile(place), release: () => file.giveBack() }
     }
   }
   const borders: BatchBoundary[] = []
-  const read = await readFile(copy, parts, request, null, borders)
-  checked.note(copy, borders)
+  const read = await readFile(replica, deps, request, null, borders)
+  checked.note(replica, borders)
   return read
 }
 
-function readCached(copy: SegmentReplica, request: SegmentReadRequest): SegmentRead {
-  const limit = limitBeforeHoles(copy, request)
+function readCached(replica: SegmentReplica, request: SegmentReadRequest): SegmentRead {
+  const limit = limitBeforeHoles(replica, request)
   if (limit === null) return corrupt
   const chunks: Buffer[] = []
   const slabs: Slab[] = []
   let bytes = 0
-  for (const batch of copy.batches.from(request.from)) {
+  for (const batch of replica.batches.from(request.from)) {
     bytes += batch.body.length
     const mayBeFirst = request.minOne && chunks.length === 0
     if (batch.end > limit || (bytes > request.bytesMax && !mayBeFirst)) break
@@ -126,16 +126,16 @@ export interface FileRead extends SegmentRead {
  * last.
  */
 export async function readFile(
-  copy: SegmentReplica,
-  parts: ReadDeps,
+  replica: SegmentReplica,
+  deps: ReadDeps,
   request: SegmentReadRequest,
   border: BatchBoundary | null = null,
   borders: BatchBoundary[] = [],
 ): Promise<FileRead> {
-  const read = await readChecked(copy, parts, request, border, borders)
+  const read = await readChecked(replica, deps, request, border, borders)
   if (read.error === 'NONE') return read
-  parts.checked?.forget(copy)
-  parts.descriptors.onUnreadable(copy.logPath)
+  deps.checked?.forget(replica)
+  deps.descriptors.onUnreadable(replica.logPath)
   return read
 }
 
@@ -144,24 +144,24 @@ export const windowBytesFor = (bytesMax: number): number => Math.min(Math.max(by
 
 /** Like `readFile`, but does not notify `onUnreadable` of a corrupt batch. */
 export async function readChecked(
-  copy: SegmentReplica,
-  parts: ReadDeps,
+  replica: SegmentReplica,
+  deps: ReadDeps,
   request: SegmentReadRequest,
   border: BatchBoundary | null,
   borders: BatchBoundary[],
 ): Promise<FileRead> {
-  if (limitBeforeHoles(copy, request) === null) return corrupt
-  const point = border ?? (await copy.pointAtOffset(request.from))
+  if (limitBeforeHoles(replica, request) === null) return corrupt
+  const point = border ?? (await replica.pointAtOffset(request.from))
   // The index lookup may have loaded the seal file, which can list more holes.
-  const limit = limitBeforeHoles(copy, request)
+  const limit = limitBeforeHoles(replica, request)
   if (limit === null) return corrupt
-  const end = copy.progress.flushedBytes
+  const end = replica.progress.flushedBytes
   const windowBytes = windowBytesFor(request.bytesMax)
-  let buffer = parts.readBuffers.take(Math.min(windowBytes, end - point.position))
+  let buffer = deps.readBuffers.take(Math.min(windowBytes, end - point.position))
   /** A batch that exceeds the requested size is still returned whole, in a larger buffer. */
   const larger = (bytes: number) => {
     // Allocate before releasing: if the allocation fails, the old buffer is still released at the end.
-    const next = parts.readBuffers.take(bytes)
+    const next = deps.readBuffers.take(bytes)
     buffer.giveBack()
     buffer = next
     return buffer.bytes
@@ -169,12 +169,12 @@ export async function readChecked(
   const release = () => buffer.giveBack()
   let read: FileRead = corrupt
   try {
-    read = await parts.descriptors.use(copy.logPath, 'read', async file => {
+    read = await deps.descriptors.use(replica.logPath, 'read', async file => {
       const window = new ReadWindow(file, end, windowBytes, buffer.bytes, larger)
-      const sound = new BatchContinuityCheck(copy, point.offset)
+      const sound = new BatchContinuityCheck(replica, point.offset)
       const first = await seek(window, point.position, end, sound, header => endOf(header) > request.from)
       if (first === null || first.header.baseOffset > request.from) return corrupt
-      const continuity = new BatchContinuityCheck(copy, first.header.baseOffset)
+      const continuity = new BatchContinuityCheck(replica, first.header.baseOffset)
       return collect(window, first, end, { ...request, limit }, continuity, borders)
     })
   } finally {
@@ -278,21 +278,21 @@ async function seek(
  * are also verified against their checksums, because the caller skips some based on their headers.
  */
 export async function walkFile(
-  copy: SegmentReplica,
+  replica: SegmentReplica,
   descriptors: FileDescriptorCache,
   range: { readonly from: Position; readonly fromOffset: Offset; readonly to: Position; readonly isChecked?: boolean },
   visit: (found: BatchInFile) => boolean,
 ): Promise<void> {
-  await descriptors.use(copy.logPath, 'read', async file => {
+  await descriptors.use(replica.logPath, 'read', async file => {
     const window = new ReadWindow(file, range.to, windowBytesMax)
-    const sound = new BatchContinuityCheck(copy, range.fromOffset)
+    const sound = new BatchContinuityCheck(replica, range.fromOffset)
     let position = range.from
     for (;;) {
       const found = await seek(window, position, range.to, sound, () => true)
-      if ((found?.position ?? range.to) > position) descriptors.onUnreadable(copy.logPath)
+      if ((found?.position ?? range.to) > position) descriptors.onUnreadable(replica.logPath)
       if (found !== null && range.isChecked === true) {
         const bytes = await window.load(found.position, found.header.bytes)
-        if (bytes === null || !batchCrcMatches(ropeOf(bytes), found.header)) descriptors.onUnreadable(copy.logPath)
+        if (bytes === null || !batchCrcMatches(ropeOf(bytes), found.header)) descriptors.onUnreadable(replica.logPath)
       }
       if (found === null || !visit(found)) return
       position = (found.position + found.header.bytes) as Position
@@ -302,16 +302,16 @@ export async function walkFile(
 
 /** Reads and verifies the whole batch at a position that `walkFile` found. Returns null if it fails its checksum. */
 export async function readBatchAt(
-  copy: SegmentReplica,
+  replica: SegmentReplica,
   descriptors: FileDescriptorCache,
   found: BatchInFile,
 ): Promise<Rope | null> {
-  return descriptors.use(copy.logPath, 'read', async file => {
+  return descriptors.use(replica.logPath, 'read', async file => {
     const bytes = Buffer.allocUnsafeSlow(found.header.bytes)
     const count = await file.read(bytes, found.position)
     const rope = ropeOf(bytes)
     if (count === bytes.length && batchCrcMatches(rope, found.header)) return rope
-    descriptors.onUnreadable(copy.logPath)
+    descriptors.onUnreadable(replica.logPath)
     return null
   })
 }
@@ -321,11 +321,11 @@ export async function readBatchAt(
  * recorded holes, and the leader epoch must be the segment's.
  */
 class BatchContinuityCheck {
-  readonly #copy: SegmentReplica
+  readonly #replica: SegmentReplica
   #expected: Offset
 
-  constructor(copy: SegmentReplica, expected: Offset) {
-    this.#copy = copy
+  constructor(replica: SegmentReplica, expected: Offset) {
+    this.#replica = replica
     this.#expected = expected
   }
 
@@ -333,15 +333,15 @@ class BatchContinuityCheck {
   takes(header: BatchHeader): boolean {
     const base = header.baseOffset
     const isNext =
-      base === this.#expected || this.#copy.holes.some(hole => hole.from === this.#expected && hole.to === base)
-    if (!isNext || header.magic !== 2 || header.leaderEpoch !== this.#copy.leaderEpoch) return false
+      base === this.#expected || this.#replica.holes.some(hole => hole.from === this.#expected && hole.to === base)
+    if (!isNext || header.magic !== 2 || header.leaderEpoch !== this.#replica.leaderEpoch) return false
     this.#expected = endOf(header)
     return true
   }
 
   /** Returns the position of the next index point after `position`, and expects that point's offset next. */
   async nextKnownBorder(position: Position): Promise<Position | null> {
-    const point = await this.#copy.pointBehind(position)
+    const point = await this.#replica.pointBehind(position)
     if (point === null) return null
     this.#expected = point.offset
     return point.position
@@ -359,9 +359,9 @@ function isPlausible(header: BatchHeader, bytesLeft: number): boolean {
 }
 
 /** The offset at which a read from `from` must stop: its limit or the next hole. Null if it starts inside a hole. */
-function limitBeforeHoles(copy: SegmentReplica, request: SegmentReadRequest): Offset | null {
+function limitBeforeHoles(replica: SegmentReplica, request: SegmentReadRequest): Offset | null {
   let limit = request.limit
-  for (const hole of copy.holes) {
+  for (const hole of replica.holes) {
     if (request.from >= hole.from && request.from < hole.to) return null
     if (hole.from > request.from && hole.from < limit) limit = hole.from
   }

@@ -58,17 +58,21 @@ const freeBytesMin = 64 << 20
  * Returns false, and changes nothing, if the batches do not match the segment's checksum. The caller must keep the
  * replica's files from being deleted.
  */
-export async function rebuildReplica(log: PartitionLog, copy: SegmentReplica, how: RebuildOptions): Promise<boolean> {
+export async function rebuildReplica(
+  log: PartitionLog,
+  replica: SegmentReplica,
+  how: RebuildOptions,
+): Promise<boolean> {
   const { descriptors, io } = log.store
   const { segment, known } = how
-  const temporary = `${copy.logPath}.tmp`
+  const temporary = `${replica.logPath}.tmp`
   const discard = async () => {
     await descriptors.forget(temporary)
     await io.disk.remove(temporary)
   }
-  if ((await io.disk.space()).freeBytes < copy.bytes + freeBytesMin)
+  if ((await io.disk.space()).freeBytes < replica.bytes + freeBytesMin)
     throw new TidelogError('DISK_FULL', 'the disk has no space for a new segment file')
-  refuseDuringBackup(log, copy)
+  refuseDuringBackup(log, replica)
   await io.disk.makeDirectory(log.folder)
   await syncFolder(io.disk, topicsFolder)
   const sum = new SegmentChecksummer(segment)
@@ -77,7 +81,7 @@ export async function rebuildReplica(log: PartitionLog, copy: SegmentReplica, ho
     await discard()
     while (sum.end < segment.end) {
       const position = sum.bytes
-      const own = how.usesOwn ? await readOwn(log, copy, sum) : null
+      const own = how.usesOwn ? await readOwn(log, replica, sum) : null
       const piece = sum.take(own ?? (await how.fetch(sum.end)), (header, batch, at) => draft.note(header, batch, at))
       await backgroundIoOf(log.store).take(() => descriptors.writeSynced(temporary, [piece], position))
       await how.afterPiece(piece.length)
@@ -87,19 +91,19 @@ export async function rebuildReplica(log: PartitionLog, copy: SegmentReplica, ho
       await discard()
       return false
     }
-    refuseDuringBackup(log, copy)
+    refuseDuringBackup(log, replica)
     await descriptors.forget(temporary)
-    await io.disk.rename(temporary, copy.logPath)
+    await io.disk.rename(temporary, replica.logPath)
   } catch (error) {
     if (!(error instanceof TidelogError && error.code === 'DISK_FAILED')) await discard().catch(() => {})
     throw error
   }
-  descriptors.reopen(copy.logPath)
+  descriptors.reopen(replica.logPath)
   // Make the rename durable first: a seal file without holes must never describe the old file.
   await syncFolder(io.disk, log.folder)
-  const summary = { ...draft.summary(), segmentId: copy.id, bytes: sum.bytes, checksum: sum.checksum }
-  await writeSealFile(io.disk, copy.sealPath, summary, draft.index.points)
-  descriptors.reopen(copy.sealPath)
+  const summary = { ...draft.summary(), segmentId: replica.id, bytes: sum.bytes, checksum: sum.checksum }
+  await writeSealFile(io.disk, replica.sealPath, summary, draft.index.points)
+  descriptors.reopen(replica.sealPath)
   return true
 }
 
@@ -112,25 +116,25 @@ function refuseDuringBackup({ store }: PartitionLog, { logPath, sealPath }: Segm
 /** Returns null if the replica's own file has no valid batch at the next offset. */
 async function readOwn(
   log: PartitionLog,
-  copy: SegmentReplica,
+  replica: SegmentReplica,
   { end, bytes }: SegmentChecksummer,
 ): Promise<Buffer | null> {
   // All replicas have the same bytes at the same positions, so the position is known even right after a corrupt header.
-  const border = copy.holes.length === 0 ? { offset: end, position: bytes as Position } : null
-  if (border !== null && bytes >= copy.progress.flushedBytes) return null
-  return readValid(log, copy, end, border)
+  const border = replica.holes.length === 0 ? { offset: end, position: bytes as Position } : null
+  if (border !== null && bytes >= replica.progress.flushedBytes) return null
+  return readValid(log, replica, end, border)
 }
 
 /** Reads one piece from a file that may be corrupt or missing. Returns null if there is no valid batch at `from`. */
 export async function readValid(
   log: PartitionLog,
-  copy: SegmentReplica,
+  replica: SegmentReplica,
   from: Offset,
   border: Parameters<PartitionLog['readFileOf']>[3] = null,
 ): Promise<Buffer | null> {
-  const request = { from, limit: copy.nextOffset, bytesMax: pieceBytes, minOne: true }
+  const request = { from, limit: replica.nextOffset, bytesMax: pieceBytes, minOne: true }
   try {
-    const read = await log.readFileOf(copy, request, log.store.readBuffers, border)
+    const read = await log.readFileOf(replica, request, log.store.readBuffers, border)
     const records = Buffer.from(flattenRope(read.records))
     read.release?.()
     return records.length === 0 ? null : records

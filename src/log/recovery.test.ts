@@ -92,11 +92,11 @@ async function live(t: TestPartition, ledger: Ledger): Promise<void> {
   await ledger.append(t, 7)
   await t.roll()
   await ledger.append(t)
-  await t.trim(t.log.copies[1]?.base as number)
+  await t.trim(t.log.replicas[1]?.base as number)
   await ledger.append(t)
   await t.flush()
   await ledger.append(t)
-  await t.trim((t.log.copies[1]?.base as number) + 1)
+  await t.trim((t.log.replicas[1]?.base as number) + 1)
   await ledger.append(t, -1, 4)
   await t.close()
 }
@@ -254,8 +254,8 @@ describe('what a start meets on the disk', () => {
     assert.ok((t.store.files.live[0]?.seq ?? 0) > 2, 'the first files are gone')
   }
 
-  const logOf = (t: TestPartition, index: number) => t.log.copies[index]?.logPath as string
-  const sealOf = (t: TestPartition, index: number) => t.log.copies[index]?.sealPath as string
+  const logOf = (t: TestPartition, index: number) => t.log.replicas[index]?.logPath as string
+  const sealOf = (t: TestPartition, index: number) => t.log.replicas[index]?.sealPath as string
 
   it('bytes behind the checkpoint in an open segment file are cut: the journal has the truth', async () => {
     const { t, ledger } = await someLife()
@@ -442,7 +442,7 @@ describe('what a start meets on the disk', () => {
       await t.flush()
       await trimmed(t)
       const disk = t.disk.kill({})
-      const { base: from, end: to } = t.log.copies[index] as { base: Offset; end: Offset | null }
+      const { base: from, end: to } = t.log.replicas[index] as { base: Offset; end: Offset | null }
       await disk.remove(logOf(t, index))
       const again = await TestPartition.open(disk, t.chain)
       const { batches, lost } = await again.readAll()
@@ -690,7 +690,7 @@ describe('damage of the journal', () => {
     flip(damaged, placeOf(damaged, 'batch 5 '))
     const third = await TestPartition.open(damaged, t.chain)
     assert.ok(third.open.holes.length > 0)
-    assert.equal(third.log.copies[0]?.isFlushed, false)
+    assert.equal(third.log.replicas[0]?.isFlushed, false)
     // The table is written while the sealed segment waits for its flush: it has a row for each.
     const rows = checkpointRows(third.log)
     assert.deepEqual(
@@ -701,7 +701,7 @@ describe('damage of the journal', () => {
     await saveCheckpointTable(third.disk, 1, { fromFileSeq: 1, durableThrough, segments: rows })
     await third.log.flush.flushNext(1 << 20)
     await third.settled()
-    assert.equal(third.log.copies[0]?.isFlushed, true)
+    assert.equal(third.log.replicas[0]?.isFlushed, true)
     const fourth = await third.restart()
     for (const i of [3, 6]) {
       const { base, batch } = ledger.acknowledged[i] as Ledger['acknowledged'][number]

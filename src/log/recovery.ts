@@ -54,7 +54,7 @@ const emptyFile = {
 }
 
 export interface RecoveredPartition {
-  readonly copies: SegmentReplica[]
+  readonly replicas: SegmentReplica[]
   /** Loads the batches that only the journal has into memory. */
   load(log: PartitionLog): Promise<void>
 }
@@ -69,7 +69,7 @@ export async function recoverPartition(
 }
 
 /** The producer state as of the end of the replica's file. Null if this node never received it. */
-function producersOfCopy({ facts, producersInTable }: FoundSegment): ProducerTable | null {
+function producersOfReplica({ facts, producersInTable }: FoundSegment): ProducerTable | null {
   const known = producersInTable ?? facts?.producersAtBase ?? null
   return known === null ? null : tableOf(known)
 }
@@ -80,7 +80,7 @@ class PartitionRecovery {
   readonly #logStartOffset: Offset
   readonly #folder: string
   readonly #store: LogStore
-  readonly #copies: SegmentReplica[] = []
+  readonly #replicas: SegmentReplica[] = []
   readonly #found = new Map<SegmentReplica, FoundSegment>()
   readonly #salvaged: SegmentReplica[] = []
   readonly #flushedProducers: ProducerTable = new Map()
@@ -115,9 +115,9 @@ class PartitionRecovery {
     for (const [i, record] of this.#records.entries())
       if (!isFlushed(record, i)) await this.#takeUnflushed(record, names)
     // Mark suspect replicas before anything is flushed, because checkpoints written meanwhile must record it too.
-    for (const copy of this.#copies) if (copy.end === null) copy.suspect(this.#isSuspect(copy))
+    for (const replica of this.#replicas) if (replica.end === null) replica.suspect(this.#isSuspect(replica))
     return {
-      copies: this.#copies.sort((a, b) => a.base - b.base || a.id - b.id),
+      replicas: this.#replicas.sort((a, b) => a.base - b.base || a.id - b.id),
       load: log => this.#load(log),
     }
   }
@@ -134,12 +134,12 @@ class PartitionRecovery {
   #takeFlushed(record: ReplicaRecord, names: ReadonlySet<string>): boolean {
     const wasInJournal = this.#store.discardFound(record.id)
     const { descriptors } = this.#store
-    const copy = SegmentReplica.flushed({ record, path: this.#path(record), descriptors, seal: null })
-    this.#copies.push(copy)
+    const replica = SegmentReplica.flushed({ record, path: this.#path(record), descriptors, seal: null })
+    this.#replicas.push(replica)
     if (record.state === 'deleting' || record.end === null) return wasInJournal
-    if (!names.has(this.#name(record, 'log'))) this.#hole(copy, record.end, record.base)
+    if (!names.has(this.#name(record, 'log'))) this.#hole(replica, record.end, record.base)
     else if (!names.has(this.#name(record, 'seal'))) {
-      this.#report(`${copy.sealPath} is missing; its index is rebuilt when needed`)
+      this.#report(`${replica.sealPath} is missing; its index is rebuilt when needed`)
     }
     return wasInJournal
   }
@@ -149,7 +149,7 @@ class PartitionRecovery {
    * from that state), it is rebuilt from the records if necessary.
    */
   async #takeProducersOfSeal(areNeeded: boolean): Promise<void> {
-    const last = this.#copies.at(-1)
+    const last = this.#replicas.at(-1)
     if (last === undefined) return
     let why: string | null = null
     let producers: readonly ProducerState[] | null = null
@@ -161,8 +161,8 @@ class PartitionRecovery {
     }
     if (producers === null && areNeeded) {
       const { descriptors, io } = this.#store
-      const copyAt = (offset: Offset) => this.#copies.findLast(({ base }) => base <= offset) ?? null
-      const log = { descriptors, logStartOffset: this.#logStartOffset, copyAt, nowMs: io.clock.nowMs() }
+      const replicaAt = (offset: Offset) => this.#replicas.findLast(({ base }) => base <= offset) ?? null
+      const log = { descriptors, logStartOffset: this.#logStartOffset, replicaAt, nowMs: io.clock.nowMs() }
       producers = await producersAtEndOf(log, last)
       if (producers === null) why ??= `${last.sealPath} has no producer state`
     }
@@ -177,9 +177,9 @@ class PartitionRecovery {
     const { isOnDisk } = record.facts
     if (found.dropped !== null) await this.#removeFormer(record, found.dropped)
     const hasFile = names.has(this.#name(record, 'log')) && found.dropped === null
-    const copy = new SegmentReplica({
+    const replica = new SegmentReplica({
       record,
-      producers: isOnDisk ? producersOfCopy(found) : this.#isNew(record, found) ? null : this.#flushedProducers,
+      producers: isOnDisk ? producersOfReplica(found) : this.#isNew(record, found) ? null : this.#flushedProducers,
       path: this.#path(record),
       descriptors: this.#store.descriptors,
       indexIntervalBytes: this.#options.indexIntervalBytes(),
@@ -188,25 +188,26 @@ class PartitionRecovery {
     })
     // A row other than the partition's first may have no producers of its own, so keep the state known so far.
     if (!isOnDisk) for (const state of found.producersInTable ?? []) putProducer(this.#flushedProducers, state)
-    const { producers } = copy
+    const { producers } = replica
     if (producers !== null) for (const state of found.producersSince) mergeProducer(producers, state)
     if (record.state === 'deleting' && !hasFile) {
-      await this.#takeRemoved(copy, found)
+      await this.#takeRemoved(replica, found)
       return
     }
     // The file may have leftover bytes of batches that bypassed the journal and were truncated or never checkpointed.
     // They are removed now without a sync, so a power loss may bring them back.
-    copy.mayHaveRest = hasFile && isOnDisk && (found.held !== null || this.#store.straight.areInCluster)
-    if (!hasFile || (found.held?.end ?? 0) <= copy.progress.flushedEnd) found.held = null
-    copy.hasFile = hasFile && (copy.progress.flushedBytes > 0 || found.held !== null)
-    if (copy.hasFile && copy.leaderEpoch < 0) copy.leaderEpoch = await epochOf(copy, this.#store.descriptors)
-    const salvaged = await this.#checkFile(copy, hasFile, found)
+    replica.mayHaveRest = hasFile && isOnDisk && (found.held !== null || this.#store.straight.areInCluster)
+    if (!hasFile || (found.held?.end ?? 0) <= replica.progress.flushedEnd) found.held = null
+    replica.hasFile = hasFile && (replica.progress.flushedBytes > 0 || found.held !== null)
+    if (replica.hasFile && replica.leaderEpoch < 0)
+      replica.leaderEpoch = await epochOf(replica, this.#store.descriptors)
+    const salvaged = await this.#checkFile(replica, hasFile, found)
     if (salvaged !== null) {
       this.#salvaged.push(salvaged)
       found.held = null
     }
-    this.#copies.push(salvaged ?? copy)
-    this.#found.set(salvaged ?? copy, found)
+    this.#replicas.push(salvaged ?? replica)
+    this.#found.set(salvaged ?? replica, found)
   }
 
   /**
@@ -216,7 +217,7 @@ class PartitionRecovery {
   #isNew({ base }: ReplicaRecord, { progress, batches, producersInTable }: FoundSegment): boolean {
     // The checkpoint table has a row for the segment even while it waits for the producer state from the object store.
     const isUntold = (progress?.flushedEnd ?? base) === base && batches.length === 0 && producersInTable === null
-    return isUntold && base > 0 && this.#copies.length === 0
+    return isUntold && base > 0 && this.#replicas.length === 0
   }
 
   /** Removes the files of a replica of this segment that was dropped before the current one was opened. */
@@ -231,15 +232,15 @@ class PartitionRecovery {
    * Handles a segment being deleted whose file is already gone or never existed. Its batches in the journal matter only
    * for the producer state.
    */
-  async #takeRemoved(copy: SegmentReplica, found: FoundSegment): Promise<void> {
+  async #takeRemoved(replica: SegmentReplica, found: FoundSegment): Promise<void> {
     for (const batch of found.batches) {
       const bytes = await this.#store.readFound(batch)
       const header = readBatchHeaderOfRope(bytes)
       if (header !== null) this.#noteFlushed(header, batch, bytes)
       batch.file.pins--
     }
-    copy.isDropped = true
-    this.#copies.push(copy)
+    replica.isDropped = true
+    this.#replicas.push(replica)
   }
 
   #noteFlushed(header: BatchHeader, { base, end }: Pick<FoundBatch, 'base' | 'end'>, bytes: Rope): void {
@@ -255,24 +256,24 @@ class PartitionRecovery {
    * process ended and were never acknowledged. If data is missing (corrupt journal, lost seal file) or the file is too
    * short, returns a new replica with the file's valid batches instead. Otherwise returns null.
    */
-  async #checkFile(copy: SegmentReplica, hasFile: boolean, found: FoundSegment): Promise<SegmentReplica | null> {
-    const { flushedBytes, flushedEnd } = copy.progress
-    const nothing = { ...copy.progress, ...emptyFile, flushedEnd: copy.base }
-    if (!hasFile) return flushedBytes > 0 ? this.#salvage(copy, nothing, false) : null
+  async #checkFile(replica: SegmentReplica, hasFile: boolean, found: FoundSegment): Promise<SegmentReplica | null> {
+    const { flushedBytes, flushedEnd } = replica.progress
+    const nothing = { ...replica.progress, ...emptyFile, flushedEnd: replica.base }
+    if (!hasFile) return flushedBytes > 0 ? this.#salvage(replica, nothing, false) : null
     const { descriptors } = this.#store
-    const size = await descriptors.use(copy.logPath, 'read', file => file.size())
-    if (size < flushedBytes) return this.#salvage(copy, await this.#sound(copy, nothing, size), true)
-    if (size > flushedBytes && !copy.facts.isOnDisk && this.#isMissed(copy, found, size)) {
-      const kept = await this.#sound(copy, copy.progress, size)
+    const size = await descriptors.use(replica.logPath, 'read', file => file.size())
+    if (size < flushedBytes) return this.#salvage(replica, await this.#sound(replica, nothing, size), true)
+    if (size > flushedBytes && !replica.facts.isOnDisk && this.#isMissed(replica, found, size)) {
+      const kept = await this.#sound(replica, replica.progress, size)
       if (kept.flushedEnd > flushedEnd) {
         // The bytes beyond the checkpoint may never have been synced.
-        await descriptors.use(copy.logPath, 'create', file => syncFile(file, copy.logPath))
-        return this.#salvage(copy, kept, true)
+        await descriptors.use(replica.logPath, 'create', file => syncFile(file, replica.logPath))
+        return this.#salvage(replica, kept, true)
       }
     }
-    if (size <= flushedBytes) copy.mayHaveRest = false
+    if (size <= flushedBytes) replica.mayHaveRest = false
     const keptBytes = Math.max(flushedBytes, found.held?.bytes ?? 0)
-    if (size > keptBytes) await descriptors.use(copy.logPath, 'read', file => file.truncate(keptBytes))
+    if (size > keptBytes) await descriptors.use(replica.logPath, 'read', file => file.truncate(keptBytes))
     return null
   }
 
@@ -294,22 +295,22 @@ class PartitionRecovery {
    * Builds a replica from the part of the file that was kept. Offsets that its checkpoint covers beyond that become a
    * hole.
    */
-  #salvage(copy: SegmentReplica, kept: Progress, hasFile: boolean): SegmentReplica {
-    const { progress } = copy
+  #salvage(replica: SegmentReplica, kept: Progress, hasFile: boolean): SegmentReplica {
+    const { progress } = replica
     // Report nothing below the log start offset, because those records were being deleted.
-    if ((copy.end ?? progress.flushedEnd) > this.#logStartOffset) this.#reportSalvage(copy, kept)
+    if ((replica.end ?? progress.flushedEnd) > this.#logStartOffset) this.#reportSalvage(replica, kept)
     const salvaged = new SegmentReplica({
-      record: { ...copy, state: copy.end === null ? 'open' : 'sealed', bytes: 0, maxTimestamp: -1 },
-      producers: copy.producers,
-      path: copy.logPath.slice(0, -'.log'.length),
+      record: { ...replica, state: replica.end === null ? 'open' : 'sealed', bytes: 0, maxTimestamp: -1 },
+      producers: replica.producers,
+      path: replica.logPath.slice(0, -'.log'.length),
       descriptors: this.#store.descriptors,
       indexIntervalBytes: this.#options.indexIntervalBytes(),
       progress: kept,
       aborted: [
-        ...copy.aborted.filter(({ lastOffset }) => lastOffset < kept.flushedEnd),
+        ...replica.aborted.filter(({ lastOffset }) => lastOffset < kept.flushedEnd),
         ...this.#aborted.filter(({ lastOffset }) => lastOffset >= progress.flushedEnd && lastOffset < kept.flushedEnd),
       ],
-      points: copy.index?.points.filter(point => point.position < kept.flushedBytes) ?? [],
+      points: replica.index?.points.filter(point => point.position < kept.flushedBytes) ?? [],
     })
     salvaged.hasFile = hasFile
     if (kept.flushedEnd < progress.flushedEnd) {
@@ -330,19 +331,19 @@ class PartitionRecovery {
   /**
    * Verifies a file of `size` bytes from the end of `known` on, and returns the progress up to its last valid batch.
    */
-  async #sound(copy: SegmentReplica, known: Progress, size: number): Promise<Progress> {
+  async #sound(replica: SegmentReplica, known: Progress, size: number): Promise<Progress> {
     const { descriptors } = this.#store
     const found: BatchInFile[] = []
     const range = { from: known.flushedBytes, fromOffset: known.flushedEnd, to: size as Position }
-    await walkFile(copy, descriptors, range, one => {
+    await walkFile(replica, descriptors, range, one => {
       // The file may also have batches beyond the sealed end, which belong to the next segment.
-      if (copy.end !== null && endOf(one.header) > copy.end) return false
+      if (replica.end !== null && endOf(one.header) > replica.end) return false
       found.push(one)
       return true
     })
     let kept = known
     for (const one of found) {
-      const bytes = one.position === kept.flushedBytes ? await readBatchAt(copy, descriptors, one) : null
+      const bytes = one.position === kept.flushedBytes ? await readBatchAt(replica, descriptors, one) : null
       if (bytes === null) break
       this.#noteFlushed(one.header, { base: one.header.baseOffset, end: endOf(one.header) }, bytes)
       const isNewest = one.header.maxTimestamp > kept.maxTimestamp
@@ -362,24 +363,24 @@ class PartitionRecovery {
   async #load(log: PartitionLog): Promise<void> {
     // Checkpoint salvaged files before writing to them, so that an old checkpoint of a longer file is not applied to
     // the new contents.
-    for (const copy of this.#salvaged) await log.saveProgress(copy)
-    for (const [copy, found] of this.#found) {
-      if (found.held !== null) await this.#loadHeld(log, copy, found.held)
+    for (const replica of this.#salvaged) await log.saveProgress(replica)
+    for (const [replica, found] of this.#found) {
+      if (found.held !== null) await this.#loadHeld(log, replica, found.held)
       const lost = [...found.lost]
       for (const batch of found.batches) {
-        while (lost[0] !== undefined && lost[0].base <= batch.base) this.#lack(copy, lost.shift()?.end)
-        if (!this.#isNeeded(copy, batch)) continue
+        while (lost[0] !== undefined && lost[0].base <= batch.base) this.#lack(replica, lost.shift()?.end)
+        if (!this.#isNeeded(replica, batch)) continue
         // Await only on a cache miss, because there may be hundreds of thousands of batches.
-        this.#loadBatch(log, copy, batch, this.#store.keptFound(batch) ?? (await this.#store.readFound(batch)))
+        this.#loadBatch(log, replica, batch, this.#store.keptFound(batch) ?? (await this.#store.readFound(batch)))
         if (this.#store.cache.pressure > loadPressureMax) await this.#makeRoom(log)
       }
-      for (const { end } of lost) this.#lack(copy, end)
-      if (!this.#store.endsWithFiles) this.#lack(copy, found.knownEnd)
-      this.#lack(copy, copy.end)
+      for (const { end } of lost) this.#lack(replica, end)
+      if (!this.#store.endsWithFiles) this.#lack(replica, found.knownEnd)
+      this.#lack(replica, replica.end)
     }
     this.#partProducers(log)
-    for (const copy of log.copies) if (!copy.isFlushed) copy.trackTransactions()
-    const open = log.copies.at(-1)
+    for (const replica of log.replicas) if (!replica.isFlushed) replica.trackTransactions()
+    const open = log.replicas.at(-1)
     if (open === undefined || open.end !== null || open.facts.isOnDisk) return
     if (open.nextOffset < this.#logStartOffset) this.#hole(open, this.#logStartOffset)
     await this.#judge(log, open)
@@ -392,12 +393,12 @@ class PartitionRecovery {
   #partProducers(log: PartitionLog): void {
     const state = this.#flushedProducers
     const nowMs = this.#store.io.clock.nowMs()
-    for (const copy of log.copies) {
-      if (copy.producers !== state) continue
-      copy.producers = tableOf(state.values())
-      const isAtBase = copy.progress.flushedEnd === copy.base
-      if (isAtBase) copy.facts = { ...copy.facts, producersAtBase: [...state.values()] }
-      for (const { header, base, end, body } of copy.batches.unflushed())
+    for (const replica of log.replicas) {
+      if (replica.producers !== state) continue
+      replica.producers = tableOf(state.values())
+      const isAtBase = replica.progress.flushedEnd === replica.base
+      if (isAtBase) replica.facts = { ...replica.facts, producersAtBase: [...state.values()] }
+      for (const { header, base, end, body } of replica.batches.unflushed())
         noteBatch(state, header, base, end, nowMs, transactionPart(header, body))
     }
   }
@@ -406,60 +407,63 @@ class PartitionRecovery {
    * Loads the held batches: those beyond the flushed end that the file has in place of the journal. If one is corrupt,
    * the journal may still have it.
    */
-  async #loadHeld(log: PartitionLog, copy: SegmentReplica, held: Held): Promise<void> {
-    const { flushedEnd, flushedBytes } = copy.progress
+  async #loadHeld(log: PartitionLog, replica: SegmentReplica, held: Held): Promise<void> {
+    const { flushedEnd, flushedBytes } = replica.progress
     const { descriptors } = this.#store
     const found: BatchInFile[] = []
     const range = { from: flushedBytes, fromOffset: flushedEnd, to: held.bytes }
-    const heldEnd = Math.min(held.end, copy.end ?? held.end)
-    await walkFile(copy, descriptors, range, one => {
+    const heldEnd = Math.min(held.end, replica.end ?? held.end)
+    await walkFile(replica, descriptors, range, one => {
       if (endOf(one.header) > heldEnd) return false
       found.push(one)
       return true
     })
     for (const one of found) {
-      const bytes = one.position === copy.bytes ? await readBatchAt(copy, descriptors, one) : null
+      const bytes = one.position === replica.bytes ? await readBatchAt(replica, descriptors, one) : null
       if (bytes === null) break
-      this.#take(copy, new CachedBatch(log, copy, one.header, one.header.baseOffset, this.#store.cache.admit(bytes)))
-      copy.batches.noteHeld(copy.nextOffset)
+      this.#take(
+        replica,
+        new CachedBatch(log, replica, one.header, one.header.baseOffset, this.#store.cache.admit(bytes)),
+      )
+      replica.batches.noteHeld(replica.nextOffset)
       await this.#makeRoom(log)
     }
   }
 
   /** Whether the replica needs this batch from the journal. If not, the batch's journal file is unpinned. */
-  #isNeeded(copy: SegmentReplica, batch: FoundBatch): boolean {
+  #isNeeded(replica: SegmentReplica, batch: FoundBatch): boolean {
     // Batches that were uncommitted when the segment was sealed moved to the next segment.
-    const isBehindEnd = copy.end !== null && batch.base >= copy.end
-    if (batch.end > copy.nextOffset && !isBehindEnd) return true
+    const isBehindEnd = replica.end !== null && batch.base >= replica.end
+    if (batch.end > replica.nextOffset && !isBehindEnd) return true
     batch.file.pins--
     return false
   }
 
-  #loadBatch(log: PartitionLog, copy: SegmentReplica, batch: FoundBatch, bytes: Rope): void {
-    if (batch.base > copy.nextOffset) this.#hole(copy, batch.base)
+  #loadBatch(log: PartitionLog, replica: SegmentReplica, batch: FoundBatch, bytes: Rope): void {
+    if (batch.base > replica.nextOffset) this.#hole(replica, batch.base)
     const header = readBatchHeaderOfRope(bytes)
     invariant(header !== null && header.baseOffset === batch.base, 'the journal was checked when it was read')
     // Without a checkpoint, the release that appended the batch is unknown, so its timestamps must be checked.
-    if (this.#found.get(copy)?.progress === null && !areTimesSettled(header, bytes)) copy.doubtTimes()
-    const cached = new CachedBatch(log, copy, header, batch.base, this.#store.cache.admit(bytes))
+    if (this.#found.get(replica)?.progress === null && !areTimesSettled(header, bytes)) replica.doubtTimes()
+    const cached = new CachedBatch(log, replica, header, batch.base, this.#store.cache.admit(bytes))
     // The replay has already pinned the journal file for this batch.
     cached.file = batch.file
-    this.#take(copy, cached)
+    this.#take(replica, cached)
   }
 
-  #take(copy: SegmentReplica, batch: CachedBatch): void {
-    copy.add(batch)
-    copy.settle(batch)
-    copy.noteReadable(batch)
+  #take(replica: SegmentReplica, batch: CachedBatch): void {
+    replica.add(batch)
+    replica.settle(batch)
+    replica.noteReadable(batch)
   }
 
   /**
    * Records a hole up to `to`: those offsets once existed, and later batches keep their offsets. Offsets beyond the
    * replica's sealed end were not committed, so they are not lost.
    */
-  #lack(copy: SegmentReplica, to: Offset | null = null): void {
-    const end = Math.min(to ?? 0, copy.end ?? Number.POSITIVE_INFINITY) as Offset
-    if (end > copy.nextOffset) this.#hole(copy, end)
+  #lack(replica: SegmentReplica, to: Offset | null = null): void {
+    const end = Math.min(to ?? 0, replica.end ?? Number.POSITIVE_INFINITY) as Offset
+    if (end > replica.nextOffset) this.#hole(replica, end)
   }
 
   /**
@@ -478,15 +482,15 @@ class PartitionRecovery {
     }
   }
 
-  #hole(copy: SegmentReplica, to: Offset, from = copy.nextOffset): void {
+  #hole(replica: SegmentReplica, to: Offset, from = replica.nextOffset): void {
     // A loss below the log start offset is not reported, because those records were due for deletion.
     if (to > this.#logStartOffset) {
-      const unless = this.#store.statesCopies ? ' unless another replica has them' : ''
+      const unless = this.#store.recordsReplicas ? ' unless another replica has them' : ''
       this.#report(
-        `offsets ${from} to ${to - 1} of ${copy.logPath} are lost; reads there return CORRUPT_MESSAGE${unless}`,
+        `offsets ${from} to ${to - 1} of ${replica.logPath} are lost; reads there return CORRUPT_MESSAGE${unless}`,
       )
     }
-    copy.noteHole({ from, to })
+    replica.noteHole({ from, to })
   }
 
   /** Whether an open replica may have lost a tail of unknown length. */
@@ -519,11 +523,11 @@ class PartitionRecovery {
  * Reads the leader epoch from the file's first batch. Batches may arrive before the metadata of their segment, and
  * after a restart the metadata may be behind again.
  */
-function epochOf(copy: SegmentReplica, descriptors: FileDescriptorCache): Promise<LeaderEpoch> {
-  return descriptors.use(copy.logPath, 'read', async file => {
+function epochOf(replica: SegmentReplica, descriptors: FileDescriptorCache): Promise<LeaderEpoch> {
+  return descriptors.use(replica.logPath, 'read', async file => {
     const bytes = Buffer.alloc(batchHeaderBytes)
     await file.read(bytes, 0)
     const { magic, leaderEpoch } = readBatchHeader(bytes)
-    return (magic === 2 ? leaderEpoch : copy.leaderEpoch) as LeaderEpoch
+    return (magic === 2 ? leaderEpoch : replica.leaderEpoch) as LeaderEpoch
   })
 }

@@ -16,22 +16,22 @@ import { openAmong, type SegmentTransactions } from './transactions.ts'
 
 /** Rejects with CORRUPT if the marker of one of the segment's transactions may be lost. */
 export async function replayTransactions(
-  copy: SegmentReplica,
+  replica: SegmentReplica,
   descriptors: FileDescriptorCache,
 ): Promise<SegmentTransactions> {
-  const scan = new TransactionScan(copy.base)
+  const scan = new TransactionScan(replica.base)
   // Capture these together with the file's length, before the first `await`, because the flusher moves batches from
   // memory to the file.
-  const inMemory = Array.from(copy.batches.unflushed(), ({ header, base, body }) => {
+  const inMemory = Array.from(replica.batches.unflushed(), ({ header, base, body }) => {
     return [header.producerId, base, transactionPart(header, body)] as const
   })
-  await replayFile(copy, descriptors, {
+  await replayFile(replica, descriptors, {
     batch: (header, part) => scan.note(header.producerId, header.baseOffset, part),
     gap: () => scan.gap(),
   })
   for (const batch of inMemory) scan.note(...batch)
   const { found } = scan
-  if (found === null) throw new TidelogError('CORRUPT', `${copy.logPath} may have lost the marker of a transaction`)
+  if (found === null) throw new TidelogError('CORRUPT', `${replica.logPath} may have lost the marker of a transaction`)
   return found
 }
 
@@ -39,7 +39,7 @@ export async function replayTransactions(
 export interface LocalLog {
   readonly descriptors: FileDescriptorCache
   readonly logStartOffset: Offset
-  readonly copyAt: (offset: Offset) => SegmentReplica | null
+  readonly replicaAt: (offset: Offset) => SegmentReplica | null
   readonly nowMs: number
 }
 
@@ -51,17 +51,17 @@ type Producers = readonly ProducerState[]
  */
 export async function producersAtEndOf(
   log: LocalLog,
-  copy: SegmentReplica,
+  replica: SegmentReplica,
   replaysMax = Number.POSITIVE_INFINITY,
 ): Promise<Producers | null> {
   const unstated: SegmentReplica[] = []
   let start: Producers | null = null
-  for (let at: SegmentReplica | null = copy; at !== null && start === null; ) {
+  for (let at: SegmentReplica | null = replica; at !== null && start === null; ) {
     const { atBase, atEnd } = await statedBy(at)
     if (atEnd !== null) start = atEnd
     else if (unstated.push(at) > replaysMax) return null
     else {
-      const before = copyBefore(log, at)
+      const before = replicaBefore(log, at)
       start = atBase ?? (before === null ? producersAtStart(log, at) : null)
       at = before
     }
@@ -76,20 +76,20 @@ export async function producersAtEndOf(
  * The producer state at the base of a sealed replica. It replays at most one segment, because a repair calls this for
  * every segment.
  */
-export async function producersAtBaseOf(log: LocalLog, copy: SegmentReplica): Promise<Producers | null> {
-  const atBase = copy.isFlushed ? (await statedBy(copy)).atBase : copy.facts.producersAtBase
+export async function producersAtBaseOf(log: LocalLog, replica: SegmentReplica): Promise<Producers | null> {
+  const atBase = replica.isFlushed ? (await statedBy(replica)).atBase : replica.facts.producersAtBase
   if (atBase !== null) return atBase
-  const before = copyBefore(log, copy)
-  return before === null ? producersAtStart(log, copy) : producersAtEndOf(log, before, 1)
+  const before = replicaBefore(log, replica)
+  return before === null ? producersAtStart(log, replica) : producersAtEndOf(log, before, 1)
 }
 
 /** Whether the error means that a file is permanently missing or corrupt. */
 export const isLost = (error: unknown): boolean =>
   systemCode(error) === 'ENOENT' || (error instanceof TidelogError && error.code === 'CORRUPT')
 
-async function statedBy(copy: SegmentReplica): Promise<{ atBase: Producers | null; atEnd: Producers | null }> {
+async function statedBy(replica: SegmentReplica): Promise<{ atBase: Producers | null; atEnd: Producers | null }> {
   try {
-    const { producers, knowsProducers, producersAtBase } = (await copy.seal()).body
+    const { producers, knowsProducers, producersAtBase } = (await replica.seal()).body
     const atBase = producersAtBase === null ? null : toProducers(producersAtBase)
     return { atBase, atEnd: knowsProducers ? toProducers(producers) : null }
   } catch (error) {
@@ -98,8 +98,8 @@ async function statedBy(copy: SegmentReplica): Promise<{ atBase: Producers | nul
   }
 }
 
-function copyBefore(log: LocalLog, { base }: SegmentReplica): SegmentReplica | null {
-  const before = base === 0 ? null : log.copyAt((base - 1) as Offset)
+function replicaBefore(log: LocalLog, { base }: SegmentReplica): SegmentReplica | null {
+  const before = base === 0 ? null : log.replicaAt((base - 1) as Offset)
   return before?.isFlushed === true && before.base < base && before.end === base ? before : null
 }
 
@@ -108,10 +108,10 @@ const producersAtStart = ({ logStartOffset }: LocalLog, { base }: SegmentReplica
   base <= logStartOffset ? [] : null
 
 /** Returns false if the file is lost, or if the marker of an open transaction may be. */
-async function replayProducers(log: LocalLog, copy: SegmentReplica, table: ProducerTable): Promise<boolean> {
+async function replayProducers(log: LocalLog, replica: SegmentReplica, table: ProducerTable): Promise<boolean> {
   let isKnown = true
   try {
-    await replayFile(copy, log.descriptors, {
+    await replayFile(replica, log.descriptors, {
       batch: (header, part) => noteBatch(table, header, header.baseOffset, endOf(header), log.nowMs, part),
       gap: () => {
         isKnown &&= openAmong(table.values()).length === 0
@@ -133,13 +133,13 @@ interface Visitor {
 /** Headers held in memory at a time. */
 const headersMax = 10_000
 
-async function replayFile(copy: SegmentReplica, descriptors: FileDescriptorCache, visitor: Visitor): Promise<void> {
-  const { flushedBytes: to, flushedEnd } = copy.progress
+async function replayFile(replica: SegmentReplica, descriptors: FileDescriptorCache, visitor: Visitor): Promise<void> {
+  const { flushedBytes: to, flushedEnd } = replica.progress
   let from = 0 as Position
-  let next = copy.base
+  let next = replica.base
   while (from < to) {
     const found: BatchInFile[] = []
-    await walkFile(copy, descriptors, { from, fromOffset: next, to }, one => found.push(one) < headersMax)
+    await walkFile(replica, descriptors, { from, fromOffset: next, to }, one => found.push(one) < headersMax)
     for (const one of found) {
       const { header } = one
       if (header.baseOffset !== next) visitor.gap()
@@ -149,7 +149,7 @@ async function replayFile(copy: SegmentReplica, descriptors: FileDescriptorCache
         visitor.batch(header, header.attributes & transactionalBit ? 'records' : null)
         continue
       }
-      const bytes = await readBatchAt(copy, descriptors, one)
+      const bytes = await readBatchAt(replica, descriptors, one)
       if (bytes === null) visitor.gap()
       else visitor.batch(header, transactionPart(header, bytes))
     }

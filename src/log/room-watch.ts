@@ -7,7 +7,7 @@ import type { Clock, Timer } from '../io/clock.ts'
 import type { Disk, DiskSpace } from '../io/disk.ts'
 import { journalFolder } from './journal-files.ts'
 
-const lookMs = 10_000
+const checkMs = 10_000
 /** The warning threshold is a twentieth of the disk, but at most `littleBytesMax` and at least two journal files. */
 const littleShare = 0.05
 const littleBytesMax = 10 * 2 ** 30
@@ -44,7 +44,7 @@ export class DiskSpaceMonitor {
   }
 
   start(): void {
-    void this.#look()
+    void this.#check()
   }
 
   stop(): void {
@@ -52,7 +52,7 @@ export class DiskSpaceMonitor {
     this.#timer?.cancel()
   }
 
-  async #look(): Promise<void> {
+  async #check(): Promise<void> {
     const isApart = this.#disk.hasJournalApart === true
     // Ask for the journal's folder, because a mount point remains when its contents are deleted.
     const space = await this.#spaceOf(isApart ? '.' : journalFolder)
@@ -61,7 +61,7 @@ export class DiskSpaceMonitor {
     this.space = space ?? this.space
     if (space !== null) this.#judge(space, 'data')
     if (ofJournal !== null) this.#judge(ofJournal, 'journal')
-    this.#timer = this.#clock.setTimer(lookMs, () => void this.#look())
+    this.#timer = this.#clock.setTimer(checkMs, () => void this.#check())
   }
 
   /** Null if the free space cannot be determined; then there is no warning. */

@@ -172,21 +172,21 @@ export class SegmentReplica {
     descriptors: FileDescriptorCache
     seal: SealFile | null
   }): SegmentReplica {
-    const copy = new SegmentReplica({ ...options, indexIntervalBytes: 0, producers: null })
-    invariant(copy.end !== null, 'only a sealed segment has a seal file')
-    copy.hasFile = true
-    copy.isFlushed = true
-    copy.#index = null
-    copy.nextOffset = copy.end
-    copy.durableEnd = copy.end
-    copy.bytes = options.record.bytes as Position
-    copy.durableBytes = copy.bytes
-    copy.maxTimestamp = options.record.maxTimestamp
+    const replica = new SegmentReplica({ ...options, indexIntervalBytes: 0, producers: null })
+    invariant(replica.end !== null, 'only a sealed segment has a seal file')
+    replica.hasFile = true
+    replica.isFlushed = true
+    replica.#index = null
+    replica.nextOffset = replica.end
+    replica.durableEnd = replica.end
+    replica.bytes = options.record.bytes as Position
+    replica.durableBytes = replica.bytes
+    replica.maxTimestamp = options.record.maxTimestamp
     // A placeholder until the seal file is read.
     const timesSettled = false
-    copy.progress = { ...copy.progress, flushedEnd: copy.end, flushedBytes: copy.bytes, timesSettled }
-    if (options.seal !== null) copy.#adoptSeal(options.seal)
-    return copy
+    replica.progress = { ...replica.progress, flushedEnd: replica.end, flushedBytes: replica.bytes, timesSettled }
+    if (options.seal !== null) replica.#adoptSeal(options.seal)
+    return replica
   }
 
   get logPath(): string {

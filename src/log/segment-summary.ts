@@ -21,16 +21,16 @@ export interface SegmentSummary {
  * Computes the summary without reading the file. Returns null if the flushed end is beyond `end`, or if the file's
  * checksum is not loaded.
  */
-export function segmentSummary(copy: SegmentReplica, end: Offset): SegmentSummary | null {
-  const { progress } = copy
-  if (end === copy.base) return { bytes: 0, maxTimestamp: -1, checksum: 0 }
-  if (progress.flushedEnd > end || !copy.isSummedUp) return null
+export function segmentSummary(replica: SegmentReplica, end: Offset): SegmentSummary | null {
+  const { progress } = replica
+  if (end === replica.base) return { bytes: 0, maxTimestamp: -1, checksum: 0 }
+  if (progress.flushedEnd > end || !replica.isSummedUp) return null
   let {
     flushedBytes: bytes,
     maxTimestamp,
     checksum,
   } = progress as { flushedBytes: number; maxTimestamp: number; checksum: number }
-  for (const batch of copy.batches.unflushed()) {
+  for (const batch of replica.batches.unflushed()) {
     if (batch.base >= end) break
     bytes += batch.body.length
     maxTimestamp = Math.max(maxTimestamp, batch.header.maxTimestamp)
@@ -43,15 +43,15 @@ export function segmentSummary(copy: SegmentReplica, end: Offset): SegmentSummar
  * Computes the summary by reading the file, for an `end` within it. Returns null if a batch up to `end` is unreadable.
  */
 export async function summaryOfFile(
-  copy: SegmentReplica,
+  replica: SegmentReplica,
   descriptors: FileDescriptorCache,
   end: Offset,
 ): Promise<SegmentSummary | null> {
   let sum = { bytes: 0, maxTimestamp: -1, checksum: 0 }
-  let at = copy.base
+  let at = replica.base
   const found: Parameters<Parameters<typeof walkFile>[3]>[0][] = []
-  const range = { from: 0 as Position, fromOffset: copy.base, to: copy.progress.flushedBytes }
-  await walkFile(copy, descriptors, range, one => {
+  const range = { from: 0 as Position, fromOffset: replica.base, to: replica.progress.flushedBytes }
+  await walkFile(replica, descriptors, range, one => {
     if (endOf(one.header) > end) return false
     found.push(one)
     at = endOf(one.header)
@@ -59,7 +59,7 @@ export async function summaryOfFile(
   })
   if (at !== end) return null
   for (const one of found) {
-    const bytes = await readBatchAt(copy, descriptors, one)
+    const bytes = await readBatchAt(replica, descriptors, one)
     if (bytes === null) return null
     sum = {
       bytes: sum.bytes + bytes.length,

@@ -87,7 +87,7 @@ describe('a large run', () => {
     isFull = false
     await t.roll()
     await t.flush()
-    assert.equal(disk.files.peek(t.log.copies[0]?.logPath as string).length, batch.bytes.length)
+    assert.equal(disk.files.peek(t.log.replicas[0]?.logPath as string).length, batch.bytes.length)
     await checkAll(t, [batch])
     assert.deepEqual([disk.violations, t.failures], [[], []])
   })

@@ -50,7 +50,7 @@ export interface JournalBypassDeps {
 
 interface BypassQueue {
   readonly log: PartitionLog
-  readonly copy: SegmentReplica
+  readonly replica: SegmentReplica
   waiting: CachedBatch[]
   /**
    * A journal entry about the replica that arrived during a write, and all entries and batches after it. They go to the
@@ -104,28 +104,28 @@ export class JournalBypass {
    * Whether the segment has a queue. No other code may then write to this replica's file, or to that of its
    * replacement.
    */
-  has(copy: SegmentReplica): boolean {
-    return this.#lines.has(copy.id)
+  has(replica: SegmentReplica): boolean {
+    return this.#lines.has(replica.id)
   }
 
   /** Queues a replica's newest batch for the bypass. Returns false if the caller should append it to the journal. */
-  take(log: PartitionLog, copy: SegmentReplica, batch: CachedBatch): boolean {
+  take(log: PartitionLog, replica: SegmentReplica, batch: CachedBatch): boolean {
     this.#waitingBytes += batch.body.length
-    let line = this.#lines.get(copy.id)
+    let line = this.#lines.get(replica.id)
     if (line === undefined) {
-      if (!this.#isWorth(log, copy, batch)) return false
-      line = { log, copy, waiting: [], rest: null, isWriting: false }
-      this.#lines.set(copy.id, line)
+      if (!this.#isWorth(log, replica, batch)) return false
+      line = { log, replica, waiting: [], rest: null, isWriting: false }
+      this.#lines.set(replica.id, line)
     }
     if (line.rest !== null) line.rest.push(batch)
     else line.waiting.push(batch)
-    this.look()
+    this.check()
     return true
   }
 
   /** Appends an entry about a replica to the journal, after the replica's earlier batches. */
-  say(copy: SegmentReplica, note: JournalEntry): void {
-    const line = this.#lines.get(copy.id)
+  say(replica: SegmentReplica, note: JournalEntry): void {
+    const line = this.#lines.get(replica.id)
     if (line?.isWriting === true) {
       line.rest ??= []
       line.rest.push(note)
@@ -135,19 +135,19 @@ export class JournalBypass {
     this.#ground.toJournal(note)
   }
 
-  #isWorth(log: PartitionLog, copy: SegmentReplica, batch: CachedBatch): boolean {
+  #isWorth(log: PartitionLog, replica: SegmentReplica, batch: CachedBatch): boolean {
     const settings = this.#settings
     if (settings === null || this.#isClosed || batch.body.length < settings.bytesMin) return false
     if (this.#waitingBytes < settings.waitingBytesMin) return false
-    if (log.isRelaxed || log.hasCommits || this.#ending.has(copy) || this.#ground.isShort()) return false
-    const backlogBytes = batch.position - copy.held.bytes
-    return backlogBytes <= settings.runBytesMax * backlogRunsMax && log.flush.mayGoStraight(copy)
+    if (log.isRelaxed || log.hasCommits || this.#ending.has(replica) || this.#ground.isShort()) return false
+    const backlogBytes = batch.position - replica.held.bytes
+    return backlogBytes <= settings.runBytesMax * backlogRunsMax && log.flush.mayGoStraight(replica)
   }
 
   /** Called for every durable batch, whether or not it bypassed the journal. */
   batchDurable(batch: CachedBatch): void {
     this.#waitingBytes -= batch.body.length
-    if (this.#lines.has(batch.copy.id)) this.look()
+    if (this.#lines.has(batch.replica.id)) this.check()
   }
 
   runDurable(): void {
@@ -158,7 +158,7 @@ export class JournalBypass {
    * Starts the writes that are ready. Called when a write has ended, or when the batches ahead of a queue have become
    * durable.
    */
-  look(): void {
+  check(): void {
     for (const line of this.#lines.values()) {
       if (this.#writes >= writesMax) return
       if (!line.isWriting && isNext(line)) void this.#write(line)
@@ -170,11 +170,11 @@ export class JournalBypass {
    * are in the file or being written to it. After a true result, no more of the replica's batches bypass the journal:
    * those beyond `end` will be truncated here and move to the next segment.
    */
-  mayEnd(copy: SegmentReplica, end: Offset): boolean {
-    const line = this.#lines.get(copy.id)
+  mayEnd(replica: SegmentReplica, end: Offset): boolean {
+    const line = this.#lines.get(replica.id)
     const isWriting = line?.isWriting === true
-    if (copy.progress.flushedEnd > end || (isWriting && !copy.facts.isOnDisk)) return false
-    this.#ending.add(copy)
+    if (replica.progress.flushedEnd > end || (isWriting && !replica.facts.isOnDisk)) return false
+    this.#ending.add(replica)
     if (line !== undefined && !isWriting) this.#leave(line)
     return true
   }
@@ -188,8 +188,8 @@ export class JournalBypass {
   }
 
   /** Ends the queue of a dropped replica, which would never be written. The journal completes its queued batches. */
-  forget(copy: SegmentReplica): void {
-    const line = this.#lines.get(copy.id)
+  forget(replica: SegmentReplica): void {
+    const line = this.#lines.get(replica.id)
     if (line !== undefined && !line.isWriting) this.#leave(line)
   }
 
@@ -206,7 +206,7 @@ export class JournalBypass {
     this.#writes++
     let isRefused = false
     try {
-      await line.log.flush.writeStraight(line.copy, run)
+      await line.log.flush.writeStraight(line.replica, run)
       this.bytes += bytesOf(run)
     } catch (error) {
       // Leave the queue blocked, because no batch after a lost one may ever become durable.
@@ -219,11 +219,11 @@ export class JournalBypass {
     line.isWriting = false
     this.#writes--
     // Move this queue to the back, because the others had to wait.
-    this.#lines.delete(line.copy.id)
-    this.#lines.set(line.copy.id, line)
+    this.#lines.delete(line.replica.id)
+    this.#lines.set(line.replica.id, line)
     if (isRefused || !this.#isWorthMore(line)) this.#leave(line)
     if (this.#writes === 0) this.#onIdle?.()
-    this.look()
+    this.check()
   }
 
   #fail(error: unknown): void {
@@ -233,10 +233,10 @@ export class JournalBypass {
     this.#ground.fail(error)
   }
 
-  #isWorthMore({ copy, waiting, rest }: BypassQueue): boolean {
+  #isWorthMore({ replica, waiting, rest }: BypassQueue): boolean {
     return (
       !this.#isClosed &&
-      !copy.isDropped &&
+      !replica.isDropped &&
       rest === null &&
       bytesOf(waiting) >= (this.#settings as JournalBypassSettings).bytesMin
     )
@@ -258,10 +258,10 @@ export class JournalBypass {
    * Ends a queue and hands its contents to the journal. The order is kept, because the journal already has the
    * checkpoint of the last run.
    */
-  #leave({ log, copy, waiting, rest }: BypassQueue): void {
-    this.#lines.delete(copy.id)
+  #leave({ log, replica, waiting, rest }: BypassQueue): void {
+    this.#lines.delete(replica.id)
     // At a graceful shutdown, the held batches must reach the journal before the batches that follow them.
-    if (this.#isClosed && copy.facts.isOnDisk && copy.held.end < copy.nextOffset) log.flush.giveHeld(copy)
+    if (this.#isClosed && replica.facts.isOnDisk && replica.held.end < replica.nextOffset) log.flush.giveHeld(replica)
     for (const batch of waiting) this.#ground.toJournal(batch)
     for (const entry of rest ?? []) this.#ground.toJournal(entry)
     log.flush.request()
@@ -269,9 +269,9 @@ export class JournalBypass {
 }
 
 /** Whether everything before the queue's first batch is in the file, or durable in the journal. */
-function isNext({ copy, waiting }: BypassQueue): boolean {
+function isNext({ replica, waiting }: BypassQueue): boolean {
   const [first] = waiting
-  return first !== undefined && first.base <= Math.max(copy.durableEnd, copy.held.end)
+  return first !== undefined && first.base <= Math.max(replica.durableEnd, replica.held.end)
 }
 
 function bytesOf(batches: readonly CachedBatch[]): number {

@@ -39,7 +39,7 @@ class Transactions {
   async check(t: TestPartition): Promise<void> {
     const { highWatermark } = t.log
     assert.equal(t.open.stableEnd(highWatermark), Math.min(highWatermark, ...this.open.values()))
-    const found = await Promise.all(t.log.copies.map(copy => copy.transactions()))
+    const found = await Promise.all(t.log.replicas.map(replica => replica.transactions()))
     assert.deepEqual(
       found.flatMap(({ aborted }) => aborted),
       this.aborted,
@@ -92,11 +92,11 @@ describe('transactions on the disk', () => {
     await transactions.write(t, 1)
     await t.roll()
     await t.flush()
-    const lost = t.log.copies[1]!
+    const lost = t.log.replicas[1]!
     const known = await lost.transactions()
     t = await t.restart()
     await t.disk.remove(lost.sealPath)
-    const found = await t.log.copies[1]!.transactions()
+    const found = await t.log.replicas[1]!.transactions()
     assert.deepEqual([found.open, found.ended], [known.open, new Set([1, 2, 3])])
     // Each is its producer's first in the segment, and may have begun before it for all that the records say.
     const sinceBase = known.aborted.map(range => ({ ...range, firstOffset: lost.base }))

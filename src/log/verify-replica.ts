@@ -31,24 +31,24 @@ export interface VerifyOptions {
  */
 export async function verifyReplica(
   log: PartitionLog,
-  copy: SegmentReplica,
+  replica: SegmentReplica,
   how: VerifyOptions,
 ): Promise<string | null> {
   const descriptors = new FileDescriptorCache(log.store.io.disk, 2)
   // The flusher may extend the file meanwhile; what is already there never changes.
-  let expected: Expected = copy.progress
-  let path = copy.sealPath
+  let expected: Expected = replica.progress
+  let path = replica.sealPath
   try {
-    if (copy.isFlushed) {
-      expected = await verifySeal(copy, descriptors)
+    if (replica.isFlushed) {
+      expected = await verifySeal(replica, descriptors)
       if (expected.holes.length === 0 && how.checksum !== 0 && expected.checksum !== how.checksum)
         return `${path} does not match the segment's checksum in the metadata`
     }
-    const hole = expected.holes.at(-1) ?? copy.holes.at(-1)
+    const hole = expected.holes.at(-1) ?? replica.holes.at(-1)
     if (hole !== undefined)
-      return hole.to > log.logStartOffset ? `${copy.logPath} lacks offsets ${hole.from} to ${hole.to - 1}` : null
-    path = copy.logPath
-    return expected.flushedBytes === 0 ? null : await verifyLog(log, copy, expected, descriptors, how)
+      return hole.to > log.logStartOffset ? `${replica.logPath} lacks offsets ${hole.from} to ${hole.to - 1}` : null
+    path = replica.logPath
+    return expected.flushedBytes === 0 ? null : await verifyLog(log, replica, expected, descriptors, how)
   } catch (error) {
     if (systemCode(error) === 'ENOENT') return `${path} is missing`
     if (error instanceof TidelogError && error.code === 'CORRUPT') return error.message
@@ -64,27 +64,27 @@ interface Expected extends Pick<Progress, 'checksum'> {
   readonly holes: readonly { readonly from: number; readonly to: number }[]
 }
 
-async function verifySeal(copy: SegmentReplica, descriptors: FileDescriptorCache): Promise<Expected> {
-  const seal = await SealFile.open(copy.sealPath, descriptors)
+async function verifySeal(replica: SegmentReplica, descriptors: FileDescriptorCache): Promise<Expected> {
+  const seal = await SealFile.open(replica.sealPath, descriptors)
   const { segmentId, base, end, bytes, checksum, holes, pages } = seal.body
-  if (segmentId !== copy.id || base !== copy.base || end !== copy.end)
-    throw new TidelogError('CORRUPT', `${copy.sealPath} is the seal of another segment`)
+  if (segmentId !== replica.id || base !== replica.base || end !== replica.end)
+    throw new TidelogError('CORRUPT', `${replica.sealPath} is the seal of another segment`)
   for (const page of pages) await seal.atOffset(page.offset as Offset)
   return { flushedEnd: end, flushedBytes: bytes, checksum, holes }
 }
 
 function verifyLog(
   log: PartitionLog,
-  copy: SegmentReplica,
+  replica: SegmentReplica,
   { flushedBytes, flushedEnd, checksum }: Expected,
   descriptors: FileDescriptorCache,
   { memory, isAligned, afterPiece }: VerifyOptions,
 ): Promise<string | null> {
-  const { logPath } = copy
+  const { logPath } = replica
   return descriptors.use(logPath, 'read', async file => {
     const size = await file.size()
     if (size < flushedBytes) return `${logPath} is truncated: it has ${size} of ${flushedBytes} bytes`
-    const batches = new StreamingBatchVerifier(copy)
+    const batches = new StreamingBatchVerifier(replica)
     for (let position = 0; position < flushedBytes; position += memory.length) {
       const piece = memory.subarray(0, flushedBytes - position)
       const read = () =>

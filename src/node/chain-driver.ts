@@ -84,10 +84,10 @@ export class ChainDriver {
   begin(self: Peer, restored: readonly RestoredSegment[], mayHaveLost: boolean): void {
     invariant(this.#chain === null, 'a boot is registered once')
     const { settings, ports, metadata, isRestored } = this.#options
-    const parts = { nodeId: self.nodeId, clock: ports.clock, metadata, resendMs: settings.resendMs }
+    const deps = { nodeId: self.nodeId, clock: ports.clock, metadata, resendMs: settings.resendMs }
     this.#throttles = {
-      leader: new ReplicationThrottle({ ...parts, side: 'leader' }),
-      follower: new ReplicationThrottle({ ...parts, side: 'follower' }),
+      leader: new ReplicationThrottle({ ...deps, side: 'leader' }),
+      follower: new ReplicationThrottle({ ...deps, side: 'follower' }),
     }
     this.#chain = createChain({ self, settings, restored, mayHaveLost, isRestored, wallMs: ports.clock.nowMs() })
     this.#observer?.onChainStart(restored)

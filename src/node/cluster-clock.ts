@@ -59,7 +59,7 @@ interface Connected {
 export class ClusterClock implements Clock {
   /** Reads the wall clock of a node that does not know `askTime`. Resolves with null if it gives no response. */
   askOldRelease: (nodeId: NodeId) => Promise<number | null> = async () => null
-  readonly #parts: ClusterClockDeps
+  readonly #deps: ClusterClockDeps
   readonly #clock: Clock
   readonly #connected = new Map<NodeId, Connected>()
   /** Like all times below, an offset from the monotonic clock. */
@@ -72,10 +72,10 @@ export class ClusterClock implements Clock {
   #toldSkew = ''
   #timer: Timer | null = null
 
-  constructor(parts: ClusterClockDeps) {
-    this.#parts = parts
-    this.#clock = parts.clock
-    this.#ownWallMs = parts.clock.nowMs() - parts.clock.monotonicMs()
+  constructor(deps: ClusterClockDeps) {
+    this.#deps = deps
+    this.#clock = deps.clock
+    this.#ownWallMs = deps.clock.nowMs() - deps.clock.monotonicMs()
     this.#time = { clusterMs: this.#ownWallMs, by: 'guess' }
   }
 
@@ -94,7 +94,7 @@ export class ClusterClock implements Clock {
   }
 
   trust(): ClockTrust {
-    if (this.#connected.size === 0 && this.#parts.others().length === 0) return 'full'
+    if (this.#connected.size === 0 && this.#deps.others().length === 0) return 'full'
     const { hasMajority, nodes } = this.skew
     // Timestamps written by an old release whose clock is behind make data seem older than it is.
     const hasEarlyStamps = nodes.some(({ isOldRelease, aheadMs }) => isOldRelease && aheadMs < 0)
@@ -131,7 +131,7 @@ export class ClusterClock implements Clock {
       return
     }
     const clusterMs = this.#time.by === 'guess' ? -1 : this.nowMs()
-    this.#parts.network.send(from, 'control', { type: 'time', sentAtMs, wallMs, clusterMs })
+    this.#deps.network.send(from, 'control', { type: 'time', sentAtMs, wallMs, clusterMs })
   }
 
   close(): void {
@@ -177,7 +177,7 @@ export class ClusterClock implements Clock {
     const sentAtMs = this.#clock.monotonicMs()
     peer.askedMs = sentAtMs
     if (!peer.isOldRelease) {
-      this.#parts.network.send(nodeId, 'control', { type: 'askTime', sentAtMs })
+      this.#deps.network.send(nodeId, 'control', { type: 'askTime', sentAtMs })
       return
     }
     void this.askOldRelease(nodeId).then(wallMs => {
@@ -199,7 +199,7 @@ export class ClusterClock implements Clock {
   }
 
   #decide(): void {
-    const { nodeId, others } = this.#parts
+    const { nodeId, others } = this.#deps
     const ownWallMs = this.#ownWallMs
     const readings = [...this.#connected.values()].flatMap(({ reading }) => reading ?? [])
     this.#time = clusterTime({ nodes: others().length + 1, ownWallMs, readings, former: this.#former })
@@ -224,7 +224,7 @@ export class ClusterClock implements Clock {
     if (peers.length === 0 || !peers.every(({ reading }) => reading?.isExact === true)) return
     const { nodes, hasMajority } = this.#skew
     const told = nodes.length === 0 ? '' : `${hasMajority} ${nodes.map(({ nodeId }) => nodeId).join()}`
-    if (told !== this.#toldSkew) this.#parts.onSkew(this.#skew)
+    if (told !== this.#toldSkew) this.#deps.onSkew(this.#skew)
     this.#toldSkew = told
   }
 }

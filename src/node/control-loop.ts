@@ -28,7 +28,7 @@ const transferPauseMs = 2000
 /** The check interval of an idle standalone broker. */
 const quietControlMs = 10_000
 /** How long the result of a drain check is cached, because the check scans all segments. */
-const drainLookMs = 1000
+const drainCheckMs = 1000
 const stuckMsMax = 5000
 
 export interface ControlPorts {
@@ -44,7 +44,7 @@ export class ControllerLoop {
   readonly #leases: NodeLeases
   readonly #ports: ControlPorts
   #controller: Controller
-  #lookedMs = Number.NEGATIVE_INFINITY
+  #checkedMs = Number.NEGATIVE_INFINITY
   /** When the controller last found work to do, or the metadata last changed. */
   #busyMs = 0
   #seen = -1
@@ -59,13 +59,13 @@ export class ControllerLoop {
 
   constructor(
     node: NodeView,
-    parts: { readonly raft: RaftDriver; readonly proposals: MetadataProposals; readonly leases: NodeLeases },
+    deps: { readonly raft: RaftDriver; readonly proposals: MetadataProposals; readonly leases: NodeLeases },
     ports: ControlPorts,
   ) {
     this.#node = node
-    this.#raft = parts.raft
-    this.#proposals = parts.proposals
-    this.#leases = parts.leases
+    this.#raft = deps.raft
+    this.#proposals = deps.proposals
+    this.#leases = deps.leases
     this.#ports = ports
     this.#controller = createController(node.settings.controller)
   }
@@ -76,7 +76,7 @@ export class ControllerLoop {
    */
   lead(): void {
     this.#controller = createController(this.#node.settings.controller)
-    this.#lookedMs = Number.NEGATIVE_INFINITY
+    this.#checkedMs = Number.NEGATIVE_INFINITY
     this.#changeMs = Number.NEGATIVE_INFINITY
     this.#downSinceMs.clear()
     this.#progress = { applied: -1, atMs: 0 }
@@ -84,7 +84,7 @@ export class ControllerLoop {
 
   tick(nowMs: number): void {
     if (!this.#node.isLeader) return
-    if (nowMs - this.#lookedMs >= this.#pauseMs(nowMs)) this.#look(nowMs)
+    if (nowMs - this.#checkedMs >= this.#pauseMs(nowMs)) this.#check(nowMs)
     if (nowMs >= this.#changeMs) this.repairMembership()
     this.#leaveIfStuck(nowMs)
   }
@@ -132,7 +132,7 @@ export class ControllerLoop {
 
   #isDrained(nodeId: NodeId, nowMs: number): boolean {
     const known = this.#drains.get(nodeId)
-    if (known !== undefined && nowMs - known.atMs < drainLookMs) return known.isDrained
+    if (known !== undefined && nowMs - known.atMs < drainCheckMs) return known.isDrained
     const isDrained = neededCount(holdingsOf(this.#node.metadata, nodeId)) === 0
     this.#drains.set(nodeId, { atMs: nowMs, isDrained })
     return isDrained
@@ -167,14 +167,14 @@ export class ControllerLoop {
     return isQuiet ? quietControlMs : settings.controlMs
   }
 
-  #look(nowMs: number): void {
-    this.#lookedMs = nowMs
+  #check(nowMs: number): void {
+    this.#checkedMs = nowMs
     const { metadata, peer, ports } = this.#node
     const { grantor, spaceOf, lacksStore } = this.#leases
     const { isLeaving } = this.#ports
-    const roomOf = (nodeId: NodeId) => this.#leases.roomOf(nodeId)
+    const freeSpaceOf = (nodeId: NodeId) => this.#leases.freeSpaceOf(nodeId)
     const wallMs = ports.clock.nowMs()
-    const ofNodes = { isLeaving, roomOf, spaceOf, lacksStore }
+    const ofNodes = { isLeaving, freeSpaceOf, spaceOf, lacksStore }
     const orders = control(this.#controller, { metadata, grantor, nowMs, wallMs, ...ofNodes })
     if (orders.length > 0) this.#busyMs = nowMs
     for (const order of orders) {

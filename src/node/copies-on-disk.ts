@@ -9,9 +9,9 @@
  */
 import type { DiskId, NodeId, Offset, SegmentId, TopicId } from '../base/ids.ts'
 import {
-  isArchived,
   isDiskless,
   isReplica,
+  isUploaded,
   type PartitionId,
   type PartitionKey,
   partitionKey,
@@ -48,24 +48,24 @@ export interface RecoveryInput {
 
 interface KnownPartition {
   readonly id: PartitionId
-  readonly copies: FoundReplica[]
+  readonly replicas: FoundReplica[]
 }
 
 /** Opens the logs of all partitions that have data on this disk. */
-export async function recoverReplicas(copies: LocalReplicas, found: RecoveryInput): Promise<void> {
+export async function recoverReplicas(replicas: LocalReplicas, found: RecoveryInput): Promise<void> {
   await removeCacheFiles(found.store.io.disk)
   const byPartition = new Map<PartitionKey, KnownPartition>()
   const noteOf = (id: PartitionId) => {
     const key = partitionKey(id)
     let note = byPartition.get(key)
     if (note === undefined) {
-      note = { id, copies: [] }
+      note = { id, replicas: [] }
       byPartition.set(key, note)
     }
     return note
   }
-  for (const copy of found.store.foundCopies())
-    noteOf({ topicId: copy.topicId, index: copy.partition }).copies.push(copy)
+  for (const replica of found.store.foundReplicas())
+    noteOf({ topicId: replica.topicId, index: replica.partition }).replicas.push(replica)
   for (const topic of found.metadata.topics.values()) {
     for (const index of topic.partitions.keys()) noteOf({ topicId: topic.id, index })
   }
@@ -78,8 +78,8 @@ export async function recoverReplicas(copies: LocalReplicas, found: RecoveryInpu
   // Most of ten thousand partitions may have no file yet.
   const filesOf = async (id: PartitionId) =>
     new Set(withFiles.has(partitionKey(id)) ? await disk.list(folderOfPartition(id.topicId, id.index)) : [])
-  const recover = async ({ id, copies: known }: KnownPartition) =>
-    recoverOne(copies, found, { id, known, names: await filesOf(id) })
+  const recover = async ({ id, replicas: known }: KnownPartition) =>
+    recoverOne(replicas, found, { id, known, names: await filesOf(id) })
   const all = [...byPartition.values()]
   for (let from = 0; from < all.length; from += concurrency) {
     const some = all.slice(from, from + concurrency)
@@ -87,13 +87,13 @@ export async function recoverReplicas(copies: LocalReplicas, found: RecoveryInpu
     // Throw only after all have settled, so that no file is being read when the caller closes them.
     for (const one of done) if (one.status === 'rejected') throw one.reason
   }
-  const isAdopted = copies.all().some(({ facts, isFlushed }) => !facts.isOnDisk && !isFlushed)
-  if (found.store.statesCopies && isAdopted) await found.store.adoptCopies()
+  const isAdopted = replicas.all().some(({ facts, isFlushed }) => !facts.isOnDisk && !isFlushed)
+  if (found.store.recordsReplicas && isAdopted) await found.store.adoptReplicas()
   found.store.endRecovery()
 }
 
 async function recoverOne(
-  copies: LocalReplicas,
+  replicas: LocalReplicas,
   found: RecoveryInput,
   {
     id,
@@ -107,12 +107,12 @@ async function recoverOne(
     // Finish the deletion, which the previous incarnation may have begun.
     for (const segment of record?.chain ?? []) found.store.discardFound(segment.id)
     await removePartitionFolder(found.store, folderOfPartition(id.topicId, id.index))
-    for (const copy of known) dropFoundReplica(found.store, copy)
+    for (const replica of known) dropFoundReplica(found.store, replica)
     return
   }
   const segments = new Map(record?.chain.map(segment => [segment.id, segment]))
   const records = new Map<SegmentId, ReplicaRecord>()
-  for (const copy of known) records.set(copy.id, recordOfReplica(copy, segments.get(copy.id)))
+  for (const replica of known) records.set(replica.id, recordOfReplica(replica, segments.get(replica.id)))
   const { disk } = found.store.io
   const folder = folderOfPartition(id.topicId, id.index)
   const remove = async (path: string) => {
@@ -130,14 +130,14 @@ async function recoverOne(
       ?.chain.find(one => one.id === segment.id)
     if (now === segment) return false
     return (
-      now?.state !== 'sealed' || isArchived(now) || !now.replicas.some(({ nodeId }) => nodeId === found.self.nodeId)
+      now?.state !== 'sealed' || isUploaded(now) || !now.replicas.some(({ nodeId }) => nodeId === found.self.nodeId)
     )
   }
   for (const { id: segment, base, path } of sealFiles(folder, names)) {
     if (records.has(segment)) continue
     const inChain = segments.get(segment)
     const isAlone = !names.has(`${path.slice(folder.length + 1, -'.seal'.length)}.log`)
-    const isLeft = inChain === undefined || isArchived(inChain) || found.store.wasDropped(segment)
+    const isLeft = inChain === undefined || isUploaded(inChain) || found.store.wasDropped(segment)
     if (isAlone && (isLeft || wasGivenUp(inChain))) {
       // A seal file is removed after its segment file, and the previous incarnation ended between the two.
       await remove(path)
@@ -148,13 +148,13 @@ async function recoverOne(
       const seal = await SealFile.open(path, found.store.descriptors).catch(() => null)
       // Skip it for now. When the replica is needed, the metadata will show whether it should exist.
       if (seal === null) continue
-      if (seal.body.cleanedTo >= 0) copies.staged.addFormer({ partition: id, id: segment, base })
+      if (seal.body.cleanedTo >= 0) replicas.staged.addFormer({ partition: id, id: segment, base })
       else records.set(segment, recordOfSeal(id, { id: segment, base }, seal))
     }
   }
   for (const segment of segments.values()) {
     if (records.has(segment.id) || !isOfOneNode(segment, found.self) || isDiskless(segment)) continue
-    if (hasFile(segment) || !(isArchived(segment) || (segment.end !== null && wasGivenUp(segment))))
+    if (hasFile(segment) || !(isUploaded(segment) || (segment.end !== null && wasGivenUp(segment))))
       records.set(segment.id, recordOfChain(id, segment))
   }
   const sealless = await withoutSeal(found, id, names, records)
@@ -168,7 +168,7 @@ async function recoverOne(
     return
   }
   const inOrder = [...records.values()].sort((a, b) => a.base - b.base || a.id - b.id)
-  await copies.recover(id, inOrder, { logStartOffset: record?.logStartOffset ?? (0 as Offset), names })
+  await replicas.recover(id, inOrder, { logStartOffset: record?.logStartOffset ?? (0 as Offset), names })
   for (const segment of sealless) found.store.descriptors.onUnreadable(`${segmentPath(folder, segment)}.seal`)
 }
 

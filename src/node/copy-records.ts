@@ -9,8 +9,8 @@ import type { FoundReplica } from '../log/log-store.ts'
 import type { SealFile } from '../log/seal-file.ts'
 import type { ReplicaRecord } from '../log/segment-copy.ts'
 
-export function recordOfReplica(copy: FoundReplica, segment: Segment | undefined): ReplicaRecord {
-  const { id, base, sealedEnd: end, leaderEpoch } = copy
+export function recordOfReplica(replica: FoundReplica, segment: Segment | undefined): ReplicaRecord {
+  const { id, base, sealedEnd: end, leaderEpoch } = replica
   const isSealed = end !== null
   return {
     id,
@@ -21,7 +21,7 @@ export function recordOfReplica(copy: FoundReplica, segment: Segment | undefined
     createdAtMs: segment?.createdAtMs ?? 0,
     bytes: isSealed ? (segment?.bytes ?? 0) : 0,
     maxTimestamp: isSealed ? (segment?.maxTimestamp ?? -1) : -1,
-    facts: copy,
+    facts: replica,
   }
 }
 

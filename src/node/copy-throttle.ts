@@ -42,7 +42,7 @@ const pieceSeconds = 0.05
 const burstSeconds = 0.2
 
 export class ReplicationThrottle {
-  readonly #parts: ReplicationThrottleDeps
+  readonly #deps: ReplicationThrottleDeps
   /** In order of arrival. */
   readonly #waiting = new Map<string, ReplicationRequest & { readonly sinceMs: number }>()
   /** Allowance reserved for requests whose responses are outstanding. */
@@ -51,9 +51,9 @@ export class ReplicationThrottle {
   #allowanceBytes = 0
   #refilledMs: number
 
-  constructor(parts: ReplicationThrottleDeps) {
-    this.#parts = parts
-    this.#refilledMs = parts.clock.monotonicMs()
+  constructor(deps: ReplicationThrottleDeps) {
+    this.#deps = deps
+    this.#refilledMs = deps.clock.monotonicMs()
   }
 
   /** Calls `proceed` at once if the replica is not throttled, and otherwise when the rate allows it. */
@@ -64,7 +64,7 @@ export class ReplicationThrottle {
       request.proceed(request.read)
       return
     }
-    this.#waiting.set(key, { ...request, sinceMs: this.#parts.clock.monotonicMs() })
+    this.#waiting.set(key, { ...request, sinceMs: this.#deps.clock.monotonicMs() })
     this.#release(false)
   }
 
@@ -82,7 +82,7 @@ export class ReplicationThrottle {
 
   tick(): void {
     if (this.#waiting.size === 0 && this.#reserved.size === 0) return
-    const expiredMs = this.#parts.clock.monotonicMs() - this.#parts.resendMs
+    const expiredMs = this.#deps.clock.monotonicMs() - this.#deps.resendMs
     for (const [key, { sinceMs }] of this.#waiting) if (sinceMs < expiredMs) this.#waiting.delete(key)
     for (const [key, { sinceMs }] of this.#reserved) if (sinceMs < expiredMs) this.#giveBack(key)
     this.#release(true)
@@ -120,7 +120,7 @@ export class ReplicationThrottle {
 
   /** Refills at the current rate, so that raising the rate quickly pays off a debt from a lower one. */
   #refill(): number {
-    const { clock, metadata, side, nodeId } = this.#parts
+    const { clock, metadata, side, nodeId } = this.#deps
     const nowMs = clock.monotonicMs()
     const rate = throttleRate(metadata().brokerConfigs, side, nodeId)
     const earned = (rate * (nowMs - this.#refilledMs)) / 1000
@@ -130,7 +130,7 @@ export class ReplicationThrottle {
   }
 
   #rateOf(partition: PartitionId): number {
-    const { metadata, side, nodeId } = this.#parts
+    const { metadata, side, nodeId } = this.#deps
     return replicaThrottle(metadata(), side, nodeId, partition)
   }
 }

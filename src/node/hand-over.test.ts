@@ -32,7 +32,7 @@ function leave({
     copies,
     nodes.filter(nodeId => isStaying(nodeId) && !copies.includes(nodeId)),
   )
-  const roomOf = (nodeId: NodeId) => (fullNodes.includes(nodeId) ? 'none' : 'lasting')
+  const freeSpaceOf = (nodeId: NodeId) => (fullNodes.includes(nodeId) ? 'none' : 'lasting')
   const writers = new Map([[open.id, { partition, segment: open.id, phase: 'writing' }]])
   const clock = new ManualClock()
   const { metadata } = cluster
@@ -50,10 +50,10 @@ function leave({
   const ports = {
     chain: () => ({ writers }) as unknown as Chain,
     isStaying,
-    roomOf,
+    freeSpaceOf,
     voters: () => nodes,
     place: (id: PartitionId, preferred: NodeId) =>
-      placeNext({ metadata, partition: id, isLive: isStaying, roomOf, avoid: [], reason: 'rotation', preferred }),
+      placeNext({ metadata, partition: id, isLive: isStaying, freeSpaceOf, avoid: [], reason: 'rotation', preferred }),
     order: (order: ChainOrder) => {
       assert.ok(order.type === 'placement')
       if (order.isUrgent !== true && isSlow) writers.get(open.id)!.phase = 'draining'
@@ -71,28 +71,28 @@ function leave({
   new ShutdownHandOver(view as unknown as NodeView, ports, 1000, () => (isOver = true)).start()
   clock.advance(isSlow ? 900 : 100)
   assert.ok(isOver)
-  return { writer, leader, copies }
+  return { writer, leader, replicas: copies }
 }
 
 it('who stops gives its partitions, and Raft’s lead, to a node with room', () => {
   for (const at of [0, 1]) {
-    const { writer, leader, copies } = leave({ replicas: 3, full: others => [others[at] as NodeId] })
-    assert.equal(writer, copies[1 - at])
-    assert.equal(leader, copies[1 - at])
+    const { writer, leader, replicas } = leave({ replicas: 3, full: others => [others[at] as NodeId] })
+    assert.equal(writer, replicas[1 - at])
+    assert.equal(leader, replicas[1 - at])
   }
 })
 
 it('… also to one without a copy, where the others are full', () => {
-  const { writer, leader, copies } = leave({ replicas: 2, full: others => others })
-  assert.ok(writer !== null && leader === writer && !copies.includes(writer))
+  const { writer, leader, replicas } = leave({ replicas: 2, full: others => others })
+  assert.ok(writer !== null && leader === writer && !replicas.includes(writer))
 })
 
 it('… and to full ones where all are full: consumers read there', () => {
-  const { writer, leader, copies } = leave({ replicas: 2, full: (others, rest) => [...others, ...rest] })
-  assert.ok(writer !== null && leader !== null && copies.length === 1)
+  const { writer, leader, replicas } = leave({ replicas: 2, full: (others, rest) => [...others, ...rest] })
+  assert.ok(writer !== null && leader !== null && replicas.length === 1)
 })
 
 it('who stops waits for slow nodes for most of its time, and then does without them', () => {
-  const { writer, copies } = leave({ replicas: 3, full: () => [], isSlow: true })
-  assert.ok(writer !== null && copies.includes(writer))
+  const { writer, replicas } = leave({ replicas: 3, full: () => [], isSlow: true })
+  assert.ok(writer !== null && replicas.includes(writer))
 })

@@ -18,7 +18,7 @@ import type { NodeView } from './view.ts'
 export interface HandOverPorts {
   readonly chain: () => Chain | null
   readonly isStaying: (nodeId: NodeId) => boolean
-  readonly roomOf: (nodeId: NodeId) => FreeSpace
+  readonly freeSpaceOf: (nodeId: NodeId) => FreeSpace
   /**
    * Places the partition's next segment with `to` as the preferred writer. The result may name another node that has
    * more free space, or be null if no placement is possible.
@@ -30,7 +30,7 @@ export interface HandOverPorts {
 }
 
 /** The interval between checks of what is left to hand over. */
-const lookMs = 20
+const checkMs = 20
 /**
  * After this long, the announcement is repeated in case it was lost, and the next successor is tried if the last one
  * has not become leader.
@@ -71,10 +71,10 @@ export class ShutdownHandOver {
   }
 
   start(): void {
-    this.#look()
+    this.#check()
   }
 
-  #look(): void {
+  #check(): void {
     if (this.#isOver) return
     const { clock } = this.#node.ports
     const nowMs = clock.monotonicMs()
@@ -83,7 +83,7 @@ export class ShutdownHandOver {
     if (isVain || !this.#hasWork(nowMs)) {
       this.#isOver = true
       this.#onEnd()
-    } else clock.setTimer(lookMs, () => this.#look())
+    } else clock.setTimer(checkMs, () => this.#check())
   }
 
   #hasWork(nowMs: number): boolean {
@@ -146,7 +146,7 @@ export class ShutdownHandOver {
   /** Filters for other nodes that are not leaving, and among those for the ones with free space, if any has some. */
   #ableOf(nodeIds: readonly NodeId[]): readonly NodeId[] {
     const staying = nodeIds.filter(nodeId => nodeId !== this.#node.peer.nodeId && this.#ports.isStaying(nodeId))
-    return withMostFreeSpace(staying, this.#ports.roomOf, 1)
+    return withMostFreeSpace(staying, this.#ports.freeSpaceOf, 1)
   }
 
   #handOverLead(nowMs: number): boolean {

@@ -10,7 +10,7 @@ it('a disk that was full is waited for longer each time that it fills again soon
   let nowMs = 5 * second
   const secondsUntilRoom = () => {
     for (let seconds = 0; ; seconds++) {
-      if (room.look(false, nowMs)) return seconds
+      if (room.check(false, nowMs)) return seconds
       nowMs += second
     }
   }
@@ -18,7 +18,7 @@ it('a disk that was full is waited for longer each time that it fills again soon
   const fill = (seconds: number) => {
     for (let i = 0; i < seconds; i++) {
       nowMs += second
-      assert.equal(room.look(true, nowMs), false)
+      assert.equal(room.check(true, nowMs), false)
     }
   }
   const waits = [...Array(8)].map(() => {

@@ -13,7 +13,7 @@ export class FullDiskBackoff {
   #fullMs = Number.NEGATIVE_INFINITY
 
   /** Called periodically. Returns whether the node may be used for new segments. */
-  look(isFull: boolean, nowMs: number): boolean {
+  check(isFull: boolean, nowMs: number): boolean {
     const roomMs = nowMs - this.#fullMs
     if (!isFull) return roomMs >= this.#waitMs
     if (roomMs >= soonMs) this.#waitMs = waitMs.min

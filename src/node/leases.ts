@@ -69,7 +69,7 @@ export class NodeLeases {
   #isForEver = false
   /** The disk space that nodes have reported since this node became leader. */
   readonly #spaces = new Map<NodeId, Space>()
-  readonly #ownRoom = new FullDiskBackoff()
+  readonly #fullDiskBackoff = new FullDiskBackoff()
 
   constructor(node: NodeView, proposals: MetadataProposals, ports: LeasePorts) {
     this.#node = node
@@ -80,7 +80,7 @@ export class NodeLeases {
   }
 
   /** Re-evaluates whether this node needs a lease, after another node has joined or this one has registered. */
-  lookAround(): void {
+  checkPeers(): void {
     const { isAlone, isRegistered } = this.#node
     if (isRegistered && isAlone !== this.#isForEver) {
       this.#isForEver = isAlone
@@ -160,7 +160,7 @@ export class NodeLeases {
     this.#hold({ type: 'granted', sentAtMs, knownThrough })
   }
 
-  roomOf(nodeId: NodeId): FreeSpace {
+  freeSpaceOf(nodeId: NodeId): FreeSpace {
     if (this.#full.includes(nodeId)) return 'none'
     return this.#wereFull.includes(nodeId) ? 'passing' : 'lasting'
   }
@@ -190,7 +190,7 @@ export class NodeLeases {
   #renew(sentAtMs: number): void {
     const { isLeader, leader, peer, ports } = this.#node
     const { isFull } = ports.store
-    const wasFull = !this.#ownRoom.look(isFull, sentAtMs) && !isFull
+    const wasFull = !this.#fullDiskBackoff.check(isFull, sentAtMs) && !isFull
     const { totalBytes = 0, freeBytes = 0 } = ports.store.space ?? {}
     const load = this.#ports.meter.report(sentAtMs)
     const own = { isFull, wasFull, lacksStore: !this.reachesStore, totalBytes, freeBytes, load }

@@ -16,7 +16,7 @@ import type { NodeView } from './view.ts'
 /** Traffic that is this old has about a third of the weight of the newest. */
 const memoryMs = 10_000
 /** A status older than this is ignored: the controller is gone, or runs the previous release. */
-const statusLifeMs = 5000
+const statusLifetimeMs = 5000
 
 /** Exponentially decaying sums. Bytes divided by seconds is a valid rate from the first second on. */
 interface Meter {
@@ -65,7 +65,7 @@ export class LoadMeter {
   /** The controller's balance status, at most a few seconds old. Null if there is no recent one. */
   get status(): BalanceStatus | null {
     const told = this.#told
-    return told !== null && this.#node.ports.clock.monotonicMs() - told.atMs < statusLifeMs ? told.status : null
+    return told !== null && this.#node.ports.clock.monotonicMs() - told.atMs < statusLifetimeMs ? told.status : null
   }
 
   told(status: BalanceStatus): void {

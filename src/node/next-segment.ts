@@ -16,7 +16,7 @@ type PlacementOrder = Extract<ChainOrder, { readonly type: 'placement' }>
 export interface PlacementContext extends Pick<NodeView, 'metadata' | 'settings' | 'others' | 'peer'> {
   /** Whether the node is reachable and not shutting down. */
   readonly isStaying: (nodeId: NodeId) => boolean
-  readonly roomOf: (nodeId: NodeId) => FreeSpace
+  readonly freeSpaceOf: (nodeId: NodeId) => FreeSpace
   readonly lacksStore?: ((nodeId: NodeId) => boolean) | undefined
 }
 
@@ -28,8 +28,8 @@ export function placeNextSegment(
   avoid: readonly NodeId[] = [],
   preferred: NodeId | null = rotatesTo(node, partition, reason),
 ): Placement | null {
-  const { metadata, isStaying: isLive, roomOf, lacksStore } = node
-  const wish = { metadata, partition, isLive, roomOf, lacksStore, avoid, reason }
+  const { metadata, isStaying: isLive, freeSpaceOf, lacksStore } = node
+  const wish = { metadata, partition, isLive, freeSpaceOf, lacksStore, avoid, reason }
   return placeNext(preferred === null ? wish : { ...wish, preferred })
 }
 
@@ -41,7 +41,7 @@ function rotatesTo(node: PlacementContext, { topicId }: PartitionId, reason: Sea
   const own = node.metadata.topics.get(topicId)?.configs.get(segmentWriterConfig)
   if ((own ?? node.settings.controller.segmentWriter) !== 'rotate') return null
   const able = node.others
-    .filter(nodeId => node.isStaying(nodeId) && node.roomOf(nodeId) === 'lasting')
+    .filter(nodeId => node.isStaying(nodeId) && node.freeSpaceOf(nodeId) === 'lasting')
     .filter(nodeId => mayWrite(node.metadata.nodes.get(nodeId)))
     .sort((a, b) => a - b)
   return able.find(nodeId => nodeId > node.peer.nodeId) ?? able[0] ?? null

@@ -6,7 +6,7 @@ import { isTransient, systemCode } from '../base/errors.ts'
 import type { Offset, SegmentId, TopicId } from '../base/ids.ts'
 import type { ChainRecord, RestoredSegment } from '../chain/events.ts'
 import type { Partition, PartitionId } from '../chain/segment.ts'
-import { inLife, type NodeIdentity, saveIdentity } from '../cluster/identity.ts'
+import { inGeneration, type NodeIdentity, saveIdentity } from '../cluster/identity.ts'
 import type { RaftStore } from '../cluster/raft-store.ts'
 import type { RefusedDiskError } from '../cluster/refused-disk.ts'
 import { sleep } from '../io/clock.ts'
@@ -17,7 +17,7 @@ import type { LocalReplicas } from './stored-copies.ts'
 
 export interface NodeDiskDeps {
   readonly store: LogStore
-  readonly copies: LocalReplicas
+  readonly replicas: LocalReplicas
   readonly raft: RaftStore
   readonly identity: NodeIdentity
   readonly wasClean: boolean
@@ -30,13 +30,13 @@ const retryMs = 100
 const ioErrorsMax = 10
 
 export class NodeDisk implements NodeStore {
-  readonly #parts: NodeDiskDeps
+  readonly #deps: NodeDiskDeps
   /** The identity as last saved, or as it is about to be saved. */
   #identity: Promise<NodeIdentity>
 
-  constructor(parts: NodeDiskDeps) {
-    this.#parts = parts
-    this.#identity = Promise.resolve(parts.identity)
+  constructor(deps: NodeDiskDeps) {
+    this.#deps = deps
+    this.#identity = Promise.resolve(deps.identity)
   }
 
   /** Resolves when no save of the identity is in flight. */
@@ -49,7 +49,7 @@ export class NodeDisk implements NodeStore {
    * that.
    */
   async noteStop(): Promise<void> {
-    await saveIdentity(this.#parts.store.io.disk, { ...(await this.#identity), wasStopped: true })
+    await saveIdentity(this.#deps.store.io.disk, { ...(await this.#identity), wasStopped: true })
   }
 
   /** Records that this directory is stale: the object store has a later state of it. */
@@ -59,7 +59,7 @@ export class NodeDisk implements NodeStore {
 
   /** Records that the cluster has begun the new generation that this directory was meant to begin. */
   noteBegun(): void {
-    this.#note(inLife)
+    this.#note(inGeneration)
   }
 
   /** Records that the cluster has refused this disk. Resolves when that is durable. */
@@ -70,21 +70,21 @@ export class NodeDisk implements NodeStore {
 
   /** Records that the cluster has accepted this disk, and has taken back the data that it wanted from it. */
   noteAccepted(): void {
-    const { wasRefused, takesBack } = this.#parts.identity
+    const { wasRefused, takesBack } = this.#deps.identity
     if (wasRefused || takesBack >= 0) this.#note({ wasRefused: false, takesBack: -1 })
   }
 
   #note(change: Partial<NodeIdentity>): void {
     this.#identity = this.#identity.then(before => this.#untilSaved({ ...before, ...change }))
-    this.#identity.catch(this.#parts.fail)
+    this.#identity.catch(this.#deps.fail)
   }
 
   saveRaft(save: RaftSave): void {
-    this.#parts.raft.save(save, write => this.#parts.node().raftSaved(write))
+    this.#deps.raft.save(save, write => this.#deps.node().raftSaved(write))
   }
 
   saveIdentity(boot: IncarnationIdentity): void {
-    const { node, fail } = this.#parts
+    const { node, fail } = this.#deps
     this.#identity = this.#identity.then(async before => {
       const { nodeId, diskId, confirmed, attempted } = boot
       const next = { ...before, nodeId, diskId, confirmed, attempted, wasStopped: false }
@@ -100,7 +100,7 @@ export class NodeDisk implements NodeStore {
    * start.
    */
   async #untilSaved(identity: NodeIdentity): Promise<NodeIdentity> {
-    const { store } = this.#parts
+    const { store } = this.#deps
     for (let ioErrors = 0; ; ) {
       try {
         return await store.whenRoom(() => saveIdentity(store.io.disk, identity))
@@ -112,78 +112,78 @@ export class NodeDisk implements NodeStore {
   }
 
   write(write: number, record: ChainRecord): void {
-    this.#parts.copies.write(write, record)
+    this.#deps.replicas.write(write, record)
   }
 
   adopt(partition: PartitionId, record: Partition | null): readonly RestoredSegment[] {
-    return this.#parts.copies.adopt(partition, record)
+    return this.#deps.replicas.adopt(partition, record)
   }
 
   restored(): readonly RestoredSegment[] {
-    return this.#parts.copies.restored(this.#parts.wasClean)
+    return this.#deps.replicas.restored(this.#deps.wasClean)
   }
 
   hasFiles(segment: SegmentId): boolean {
-    return this.#parts.copies.hasFiles(segment)
+    return this.#deps.replicas.hasFiles(segment)
   }
 
   hasFilesOf(topicId: TopicId): boolean {
-    return this.#parts.copies.hasFilesOf(topicId)
+    return this.#deps.replicas.hasFilesOf(topicId)
   }
 
   read(segment: SegmentId, from: Offset, bytesMax: number) {
-    return this.#parts.copies.read(segment, from, bytesMax)
+    return this.#deps.replicas.read(segment, from, bytesMax)
   }
 
   summary(segment: SegmentId, end: Offset) {
-    return this.#parts.copies.summary(segment, end)
+    return this.#deps.replicas.summary(segment, end)
   }
 
   mayEnd(segment: SegmentId, end: Offset) {
-    return this.#parts.copies.mayEnd(segment, end)
+    return this.#deps.replicas.mayEnd(segment, end)
   }
 
   hasRoom(partition: PartitionId, bytes: number) {
-    return this.#parts.copies.hasRoom(partition, bytes)
+    return this.#deps.replicas.hasRoom(partition, bytes)
   }
 
   get checks() {
-    return this.#parts.copies.checks
+    return this.#deps.replicas.checks
   }
 
   get isFull(): boolean {
-    return this.#parts.store.room.isFull
+    return this.#deps.store.room.isFull
   }
 
   get durableGroup(): number {
-    return this.#parts.store.journal.durableThrough
+    return this.#deps.store.journal.durableThrough
   }
 
   get isPaced(): boolean {
-    return this.#parts.store.journal.isPaced
+    return this.#deps.store.journal.isPaced
   }
 
   get space() {
-    return this.#parts.store.roomWatch.space
+    return this.#deps.store.spaceMonitor.space
   }
 
   get stuckBytesMax() {
-    return this.#parts.copies.stuckBytesMax
+    return this.#deps.replicas.stuckBytesMax
   }
 
   producersAtBase(segment: SegmentId) {
-    return this.#parts.copies.producersAtBase(segment)
+    return this.#deps.replicas.producersAtBase(segment)
   }
 
   producersAtEnd(segment: SegmentId, end: Offset) {
-    return this.#parts.copies.producersAtEnd(segment, end)
+    return this.#deps.replicas.producersAtEnd(segment, end)
   }
 
   producersRebuilt(partition: PartitionId, segment: SegmentId) {
-    return this.#parts.copies.producersRebuilt(partition, segment)
+    return this.#deps.replicas.producersRebuilt(partition, segment)
   }
 
-  producersInArchive(partition: PartitionId, segment: SegmentId) {
-    return this.#parts.copies.producersInArchive(partition, segment)
+  producersInStore(partition: PartitionId, segment: SegmentId) {
+    return this.#deps.replicas.producersInStore(partition, segment)
   }
 }

@@ -166,14 +166,14 @@ describe('the boots of a node', () => {
   it('are refused where the directory is an old copy, and do not count then', () => {
     const image = new DiskImage()
     new LoneNode({ image, seed: 1 }).start()
-    const copy = image.identity
+    const replica = image.identity
     new LoneNode({ image, seed: 2 }).start()
     new LoneNode({ image, seed: 3 }).start()
-    image.identity = copy
+    image.identity = replica
     const old = new LoneNode({ image, seed: 4 }).start()
     const why = 'node 1 has started since this data directory was copied: it is an older copy'
     assert.deepEqual(old.halts, [`${why}. ${standaloneAdvice}`])
-    assert.deepEqual([image.identity, old.node.chain], [copy, null])
+    assert.deepEqual([image.identity, old.node.chain], [replica, null])
   })
 })
 

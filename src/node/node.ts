@@ -81,7 +81,7 @@ export class Node implements NodeView {
    * True after a restore from a backup. The controller opens no segment until ids and epochs belong to a new cluster
    * generation.
    */
-  awaitsNewLife: boolean
+  awaitsNewGeneration: boolean
 
   constructor(ports: NodePorts, start: NodeStart) {
     const { settings, identity, raft, initialMembership } = start
@@ -89,7 +89,7 @@ export class Node implements NodeView {
     this.ports = ports
     this.settings = settings
     this.#start = start
-    this.awaitsNewLife = start.isRestored === true
+    this.awaitsNewGeneration = start.isRestored === true
     this.#ticker = new Ticker(ports.clock, settings, {
       tick: (nowMs, raftTicks) => this.#enter(() => this.#tick(nowMs, raftTicks)),
       pace: () => this.#pace,
@@ -164,8 +164,8 @@ export class Node implements NodeView {
       onLoad: (nodeId, load) => this.#control.takeLoad(nodeId, load),
     })
     this.#leases.applied(this.applied)
-    const parts = { raft: this.#raft, proposals: this.#proposals, leases: this.#leases }
-    this.#control = new ControllerLoop(this, parts, {
+    const deps = { raft: this.#raft, proposals: this.#proposals, leases: this.#leases }
+    this.#control = new ControllerLoop(this, deps, {
       isLeaving: nodeId => this.isLeaving(nodeId),
       onOrder: order => this.#obey(order),
     })
@@ -271,7 +271,7 @@ export class Node implements NodeView {
     return this.#peers.isLeaving(nodeId, this.metadata)
   }
 
-  readonly roomOf = (nodeId: NodeId): FreeSpace => this.#leases.roomOf(nodeId)
+  readonly freeSpaceOf = (nodeId: NodeId): FreeSpace => this.#leases.freeSpaceOf(nodeId)
 
   /** Whether a node has reported that it cannot write to the object store while other nodes can. */
   readonly lacksStore = (nodeId: NodeId): boolean => this.#leases.lacksStore(nodeId)
@@ -286,7 +286,7 @@ export class Node implements NodeView {
   start(): void {
     this.#enter(() => {
       this.#registration.start()
-      if (this.awaitsNewLife)
+      if (this.awaitsNewGeneration)
         this.#raft.feed({ type: 'restored', unanimousTicks: backupsMs / this.settings.raftTickMs })
       this.#raft.start()
       this.#ticker.start()
@@ -488,8 +488,8 @@ export class Node implements NodeView {
     this.#enter(() => this.#registration.tookBack())
   }
 
-  lifeBegun(): void {
-    this.awaitsNewLife = false
+  generationBegun(): void {
+    this.awaitsNewGeneration = false
   }
 
   // ── hand-over
@@ -498,7 +498,7 @@ export class Node implements NodeView {
     return {
       chain: () => this.chain,
       isStaying: nodeId => this.isStaying(nodeId),
-      roomOf: this.roomOf,
+      freeSpaceOf: this.freeSpaceOf,
       voters: () => this.#raft.membership.filter(({ role }) => role === 'voter').map(({ nodeId }) => nodeId),
       transferLead: to => this.transferLead(to),
       place: (partition, to) => placeNextSegment(this, partition, 'rotation', [], to),
@@ -597,7 +597,7 @@ export class Node implements NodeView {
   #tick(nowMs: number, raftTicks: number): void {
     for (let i = 0; i < raftTicks && !this.#raft.isAlone; i++) this.#raft.tick()
     this.#leases.tick(nowMs)
-    if (!this.awaitsNewLife) this.#control.tick(nowMs)
+    if (!this.awaitsNewGeneration) this.#control.tick(nowMs)
     this.#registration.tick(nowMs)
     if (this.isRegistered) this.#witnesses.tick(nowMs, this.#raft.membership)
     this.#chain.feed({ type: 'tick', nowMs, wallMs: this.ports.clock.nowMs() })
@@ -634,8 +634,8 @@ export class Node implements NodeView {
     const touched = this.metadata.takeTouched()
     this.partitions.follow(touched)
     this.#leases.applied(this.applied)
-    this.#registration.lookAround()
-    this.#leases.lookAround()
+    this.#registration.checkPeers()
+    this.#leases.checkPeers()
     this.#greet()
     this.#control.repairMembership()
     this.#ticker.stir()
@@ -674,7 +674,7 @@ export class Node implements NodeView {
     const nowMs = this.ports.clock.monotonicMs()
     this.#chain.begin(this.peer, this.ports.store.restored(), !this.#start.wasClean)
     this.#chain.feed({ type: 'tick', nowMs, wallMs: this.ports.clock.nowMs() })
-    this.#leases.lookAround()
+    this.#leases.checkPeers()
     this.#leases.tick(nowMs)
     this.#greet()
     // Include topics that are being deleted, because their replicas must be dropped.

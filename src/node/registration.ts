@@ -228,7 +228,7 @@ export class NodeRegistration {
    * Called when the metadata has changed. Detects that another process has started with this node's identity or has
    * replaced it.
    */
-  lookAround(): void {
+  checkPeers(): void {
     if (!this.isRegistered && this.#needsCurrentMetadata && this.#isRecorded) this.#registered()
     if (!this.isRegistered) return
     const { nodeId, diskId, incarnation } = this.peer

@@ -27,13 +27,13 @@ export interface StagedDeps {
 }
 
 export class StagedReplicas {
-  readonly #parts: StagedDeps
+  readonly #deps: StagedDeps
   readonly #staged = new Map<SegmentId, Staged>()
   /** Staged replicas that the previous incarnation left. */
   readonly #former = new Map<SegmentId, Staged>()
 
-  constructor(parts: StagedDeps) {
-    this.#parts = parts
+  constructor(deps: StagedDeps) {
+    this.#deps = deps
   }
 
   /** Stages a replica whose files are complete and durable. */
@@ -71,7 +71,7 @@ export class StagedReplicas {
   async discard(staged: Staged): Promise<void> {
     if (!this.#staged.has(staged.id)) return
     this.#forget(staged.id)
-    await removeStaged(this.#parts, staged)
+    await removeStaged(this.#deps, staged)
   }
 
   /**
@@ -81,7 +81,7 @@ export class StagedReplicas {
   async discardFormer(): Promise<void> {
     for (const [id, staged] of [...this.#former]) {
       this.#staged.delete(id)
-      await removeStaged(this.#parts, staged)
+      await removeStaged(this.#deps, staged)
       // If the removal failed, the entry stays and the next call retries.
       this.#former.delete(id)
     }
@@ -99,8 +99,8 @@ const none: readonly Segment[] = []
  * Removes the files of a staged replica, even an unfinished one. If the topic is deleted, the folder is removed with
  * its last file.
  */
-export async function removeStaged(parts: StagedDeps, { partition, ...segment }: Staged): Promise<void> {
+export async function removeStaged(deps: StagedDeps, { partition, ...segment }: Staged): Promise<void> {
   const folder = folderOfPartition(partition.topicId, partition.index)
   const path = segmentPath(folder, segment)
-  await removeSegmentFiles(parts, folder, [`${path}.log.tmp`, `${path}.seal.tmp`, `${path}.log`], [`${path}.seal`])
+  await removeSegmentFiles(deps, folder, [`${path}.log.tmp`, `${path}.seal.tmp`, `${path}.log`], [`${path}.seal`])
 }

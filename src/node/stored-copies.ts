@@ -57,8 +57,8 @@ export interface ReplicaSettings {
  * batches this way.
  */
 export interface CacheWatcher {
-  opened(partition: PartitionId, copy: SegmentReplica): void
-  appended(copy: SegmentReplica, batch: Batch, bytes: Rope): void
+  opened(partition: PartitionId, replica: SegmentReplica): void
+  appended(replica: SegmentReplica, batch: Batch, bytes: Rope): void
 }
 
 export interface LocalReplicasDeps {
@@ -73,7 +73,7 @@ export interface LocalReplicasDeps {
    * Reads the producer state at the end of a segment that exists only in the object store. Waits while the store is
    * unreachable.
    */
-  readonly archivedProducers?: (partition: PartitionId, segment: SegmentId) => Promise<readonly ProducerState[]>
+  readonly producersInStore?: (partition: PartitionId, segment: SegmentId) => Promise<readonly ProducerState[]>
   /**
    * Rebuilds the producer state at the end of a segment from the partition's batches. Resolves to null if it is no
    * longer needed.
@@ -119,7 +119,7 @@ export class ProducedBatchPayload implements BatchPayload {
 
 interface LocalReplica {
   readonly log: PartitionLog
-  readonly copy: SegmentReplica
+  readonly replica: SegmentReplica
 }
 
 interface DroppedReplicaFiles {
@@ -152,9 +152,9 @@ export class LocalReplicas implements SegmentStore {
   readonly writes: DurableWriteTracker
   checks: ReplicaChecks | undefined
   cacheWatcher: CacheWatcher | null = null
-  readonly #parts: LocalReplicasDeps
+  readonly #deps: LocalReplicasDeps
   readonly #logs = new Map<PartitionKey, PartitionLog>()
-  readonly #copies = new Map<SegmentId, LocalReplica>()
+  readonly #replicas = new Map<SegmentId, LocalReplica>()
   /** Dropped replicas whose files still exist. */
   readonly #leaving = new Map<SegmentId, DroppedReplicaFiles>()
   /** The timers for the delayed deletion of dropped replicas' files. */
@@ -167,12 +167,12 @@ export class LocalReplicas implements SegmentStore {
   #isDelivering = false
   readonly #fetched = new BoundedMap<string, Fetched>(fetchedMax)
 
-  constructor(parts: LocalReplicasDeps) {
-    this.#parts = parts
-    const { store, node } = parts
+  constructor(deps: LocalReplicasDeps) {
+    this.#deps = deps
+    const { store, node } = deps
     this.writes = new DurableWriteTracker(
       write => node().written(write),
-      (batch, isSynced) => node().writtenEarly(batch.copy.id, batch.end, isSynced),
+      (batch, isSynced) => node().writtenEarly(batch.replica.id, batch.end, isSynced),
     )
     store.onCommitted = () => this.writes.tell()
     this.staged = new StagedReplicas({ disk: store.io.disk, descriptors: store.descriptors })
@@ -189,7 +189,7 @@ export class LocalReplicas implements SegmentStore {
       this.#logs.set(key, log)
     }
     // Set on each call, because at startup the topics of the recovered replicas are not known yet.
-    log.hasCommits = this.#parts.settingsOf(partition.topicId).hasCommits
+    log.hasCommits = this.#deps.settingsOf(partition.topicId).hasCommits
     return log
   }
 
@@ -212,7 +212,7 @@ export class LocalReplicas implements SegmentStore {
   ): Promise<void> {
     const log = await PartitionLog.recover(this.#optionsOf(partition), records, logStartOffset, names)
     this.#logs.set(partitionKey(partition), log)
-    for (const copy of log.copies) this.#copies.set(copy.id, { log, copy })
+    for (const replica of log.replicas) this.#replicas.set(replica.id, { log, replica })
   }
 
   /** Turns the staged segments that the record now lists into ordinary replicas. */
@@ -227,22 +227,22 @@ export class LocalReplicas implements SegmentStore {
     const log = this.logOf(partition)
     const { descriptors } = log.store
     const path = segmentPath(log.folder, segment)
-    const copy = SegmentReplica.flushed({ record: recordOfChain(partition, segment), path, descriptors, seal: null })
-    log.insert(copy)
-    this.#copies.set(copy.id, { log, copy })
-    return copy
+    const replica = SegmentReplica.flushed({ record: recordOfChain(partition, segment), path, descriptors, seal: null })
+    log.insert(replica)
+    this.#replicas.set(replica.id, { log, replica })
+    return replica
   }
 
   find(id: SegmentId): LocalReplica | undefined {
-    return this.#copies.get(id)
+    return this.#replicas.get(id)
   }
 
   all(): SegmentReplica[] {
-    return Array.from(this.#copies.values(), ({ copy }) => copy)
+    return Array.from(this.#replicas.values(), ({ replica }) => replica)
   }
 
   #optionsOf(partition: PartitionId) {
-    const { store, settingsOf, node } = this.#parts
+    const { store, settingsOf, node } = this.#deps
     const { topicId, index } = partition
     return {
       store,
@@ -260,11 +260,11 @@ export class LocalReplicas implements SegmentStore {
    * ever acknowledged.
    */
   restored(isClean: boolean): RestoredSegment[] {
-    return Array.from(this.#copies.values(), ({ log, copy }) => this.#restored(log, copy, isClean))
+    return Array.from(this.#replicas.values(), ({ log, replica }) => this.#restored(log, replica, isClean))
   }
 
-  #restored(log: PartitionLog, copy: SegmentReplica, isClean: boolean): RestoredSegment {
-    const { id, base, facts, nextOffset, bytes } = copy
+  #restored(log: PartitionLog, replica: SegmentReplica, isClean: boolean): RestoredSegment {
+    const { id, base, facts, nextOffset, bytes } = replica
     return {
       partition: { topicId: log.topicId, index: log.index },
       segment: id,
@@ -274,11 +274,11 @@ export class LocalReplicas implements SegmentStore {
       end: nextOffset,
       sealedEnd: facts.sealedEnd,
       // Only committed batches are flushed, so the flushed end is committed.
-      commit: copy.progress.flushedEnd,
-      standing: copy.holes.length > 0 || copy.progress.suspect ? 'damaged' : 'clean',
+      commit: replica.progress.flushedEnd,
+      standing: replica.holes.length > 0 || replica.progress.suspect ? 'damaged' : 'clean',
       isUnsynced: !isClean && facts.sealedEnd === null,
       producersAtBase: facts.sealedEnd === null ? facts.producersAtBase : null,
-      producers: facts.sealedEnd === null ? log.producersOf(copy) : null,
+      producers: facts.sealedEnd === null ? log.producersOf(replica) : null,
       bytes,
     }
   }
@@ -294,18 +294,18 @@ export class LocalReplicas implements SegmentStore {
         this.#append(write, record.segment, record.batch)
         break
       case 'fence': {
-        const { log, copy } = this.#copy(record.segment)
-        fenceReplica(log, copy, record.epoch, write)
+        const { log, replica } = this.#replica(record.segment)
+        fenceReplica(log, replica, record.epoch, write)
         break
       }
       case 'truncate': {
-        const { log, copy } = this.#copy(record.segment)
-        truncateReplica(log, copy, record.end, write)
+        const { log, replica } = this.#replica(record.segment)
+        truncateReplica(log, replica, record.end, write)
         break
       }
       case 'seal': {
-        const { log, copy } = this.#copy(record.segment)
-        sealReplica(log, copy, record.end, write)
+        const { log, replica } = this.#replica(record.segment)
+        sealReplica(log, replica, record.end, write)
         break
       }
       case 'drop':
@@ -318,31 +318,31 @@ export class LocalReplicas implements SegmentStore {
 
   #open(write: number, record: Extract<ChainRecord, { kind: 'open' }>): void {
     const { partition, segment: id, base, epoch, producers, isCache = false } = record
-    const known = this.#copies.get(id)
+    const known = this.#replicas.get(id)
     if (known !== undefined) {
-      updateReplica(known.log, known.copy, { epoch, producers }, write)
+      updateReplica(known.log, known.replica, { epoch, producers }, write)
       return
     }
     const log = this.logOf(partition)
-    const leaderEpoch = this.#parts.node().partitions.segmentRecord(partition, id)?.leaderEpoch ?? (-1 as const)
-    const copy = openReplica(log, { id, base, epoch, leaderEpoch, producers, isCache }, write)
-    this.#copies.set(id, { log, copy })
-    if (isCache) this.cacheWatcher?.opened(partition, copy)
+    const leaderEpoch = this.#deps.node().partitions.segmentRecord(partition, id)?.leaderEpoch ?? (-1 as const)
+    const replica = openReplica(log, { id, base, epoch, leaderEpoch, producers, isCache }, write)
+    this.#replicas.set(id, { log, replica })
+    if (isCache) this.cacheWatcher?.opened(partition, replica)
   }
 
   #append(write: number, id: SegmentId, batch: Batch): void {
-    const { log, copy } = this.#copy(id)
+    const { log, replica } = this.#replica(id)
     const payload = payloadOf(batch)
     const { header, bytes, mayWait = false } = payload
-    const { cached } = appendToReplica(log, copy, { header, bytes, base: batch.base, mayWait }, write)
+    const { cached } = appendToReplica(log, replica, { header, bytes, base: batch.base, mayWait }, write)
     if (payload instanceof ProducedBatchPayload) payload.stored(cached)
-    if (copy.isCache) this.cacheWatcher?.appended(copy, batch, cached.rope)
+    if (replica.isCache) this.cacheWatcher?.appended(replica, batch, cached.rope)
   }
 
   #drop(write: number, id: SegmentId): void {
-    const { log, copy } = this.#copy(id)
-    this.#copies.delete(id)
-    const { clock } = this.#parts.store.io
+    const { log, replica } = this.#replica(id)
+    this.#replicas.delete(id)
+    const { clock } = this.#deps.store.io
     const leaving: DroppedReplicaFiles = { log }
     this.#leaving.set(id, leaving)
     const removeLater = (remove: () => Promise<void>, delayMs: number) => {
@@ -351,14 +351,14 @@ export class LocalReplicas implements SegmentStore {
         this.#removals.delete(timer)
         remove().catch(error => {
           if (isTransient(error)) removeLater(remove, removeRetryMs)
-          else this.#parts.fail(error)
+          else this.#deps.fail(error)
         })
       })
       this.#removals.set(timer, remove)
     }
-    dropReplica(log, copy, write, removeFiles => {
-      const { fileDeleteDelayMs } = this.#parts.settingsOf(log.topicId)
-      removeLater(() => this.#remove(id, leaving, removeFiles), copy.isCache ? 0 : fileDeleteDelayMs)
+    dropReplica(log, replica, write, removeFiles => {
+      const { fileDeleteDelayMs } = this.#deps.settingsOf(log.topicId)
+      removeLater(() => this.#remove(id, leaving, removeFiles), replica.isCache ? 0 : fileDeleteDelayMs)
     })
   }
 
@@ -368,7 +368,7 @@ export class LocalReplicas implements SegmentStore {
     // The segment may have been reopened and dropped again meanwhile.
     if (this.#leaving.get(id) !== leaving) return
     const { log } = leaving
-    const isDeleted = this.#parts.node().metadata.topics.get(log.topicId)?.isDeleting !== false
+    const isDeleted = this.#deps.node().metadata.topics.get(log.topicId)?.isDeleting !== false
     if (log.isGone && isDeleted) await removePartitionFolder(log.store, log.folder)
     this.#leaving.delete(id)
     if (isDeleted) this.forget(log)
@@ -397,8 +397,8 @@ export class LocalReplicas implements SegmentStore {
     return false
   }
 
-  #copy(id: SegmentId): LocalReplica {
-    const stored = this.#copies.get(id)
+  #replica(id: SegmentId): LocalReplica {
+    const stored = this.#replicas.get(id)
     invariant(stored !== undefined, 'a copy is opened before anything else is written of it')
     return stored
   }
@@ -406,9 +406,9 @@ export class LocalReplicas implements SegmentStore {
   // ── what the core reads
 
   read(id: SegmentId, from: Offset, bytesMax: number): readonly Batch[] | Later {
-    const stored = this.#copies.get(id)
-    if (stored === undefined || from >= stored.copy.nextOffset) return []
-    if (from >= stored.copy.cachedFrom) return fromMemory(stored.copy, from, bytesMax)
+    const stored = this.#replicas.get(id)
+    if (stored === undefined || from >= stored.replica.nextOffset) return []
+    if (from >= stored.replica.cachedFrom) return fromMemory(stored.replica, from, bytesMax)
     const fetched = this.#take(`${id} batches ${from}`)
     if (fetched?.kind === 'batches') return fetched.batches
     return this.#fetch(id, `${id} batches ${from}`, async () => {
@@ -418,9 +418,9 @@ export class LocalReplicas implements SegmentStore {
   }
 
   summary(id: SegmentId, end: Offset): SegmentFacts | null | Later {
-    const stored = this.#copies.get(id)
-    if (stored === undefined || stored.copy.nextOffset < end) return null
-    const atHand = segmentSummary(stored.copy, end)
+    const stored = this.#replicas.get(id)
+    if (stored === undefined || stored.replica.nextOffset < end) return null
+    const atHand = segmentSummary(stored.replica, end)
     if (atHand !== null) return atHand
     const key = `${id} summary ${end}`
     const fetched = this.#take(key)
@@ -428,18 +428,18 @@ export class LocalReplicas implements SegmentStore {
     return this.#fetch(id, key, async () => ({
       kind: 'summary',
       end,
-      facts: await stored.log.summaryOf(stored.copy, end),
+      facts: await stored.log.summaryOf(stored.replica, end),
     }))
   }
 
   mayEnd(id: SegmentId, end: Offset): boolean {
-    const stored = this.#copies.get(id)
-    return stored === undefined || stored.log.store.straight.mayEnd(stored.copy, end)
+    const stored = this.#replicas.get(id)
+    return stored === undefined || stored.log.store.straight.mayEnd(stored.replica, end)
   }
 
   /** Offset commits are always accepted here, because their partition leader limits them. */
   hasRoom(partition: PartitionId, bytes: number): boolean {
-    return this.#logs.get(partitionKey(partition))?.hasCommits === true || this.#parts.store.hasMemory(bytes)
+    return this.#logs.get(partitionKey(partition))?.hasCommits === true || this.#deps.store.hasMemory(bytes)
   }
 
   /**
@@ -447,36 +447,36 @@ export class LocalReplicas implements SegmentStore {
    * entry header that may be as long as the batch, hence only half of the forwarding budget.
    */
   get stuckBytesMax(): number {
-    const { store, requestBytesMax = Number.POSITIVE_INFINITY } = this.#parts
+    const { store, requestBytesMax = Number.POSITIVE_INFINITY } = this.#deps
     const { cacheBytes, journal } = store.settings
     const journalShare = (journal.bytesMax * forwardedShare) / 2
     return Math.min(cacheBytes * stuckCacheShare, journalShare, requestBytesMax * stuckRequestShare)
   }
 
   producersAtBase(id: SegmentId): readonly ProducerState[] | null | Later {
-    const stored = this.#copies.get(id)
+    const stored = this.#replicas.get(id)
     if (stored === undefined) return null
-    const { log, copy } = stored
-    if (!copy.isFlushed && copy.facts.producersAtBase !== null) return copy.facts.producersAtBase
-    return this.#producers(id, 'at base', () => copy.holding(() => producersAtBaseOf(localLogOf(log), copy)))
+    const { log, replica } = stored
+    if (!replica.isFlushed && replica.facts.producersAtBase !== null) return replica.facts.producersAtBase
+    return this.#producers(id, 'at base', () => replica.holding(() => producersAtBaseOf(localLogOf(log), replica)))
   }
 
   producersAtEnd(id: SegmentId, end: Offset): readonly ProducerState[] | null | Later {
-    const stored = this.#copies.get(id)
+    const stored = this.#replicas.get(id)
     if (stored === undefined) return null
-    const { log, copy } = stored
-    if (!copy.isFlushed) return log.producersOf(copy, end)
-    return this.#producers(id, 'at end', () => copy.holding(() => producersAtEndOf(localLogOf(log), copy)))
+    const { log, replica } = stored
+    if (!replica.isFlushed) return log.producersOf(replica, end)
+    return this.#producers(id, 'at end', () => replica.holding(() => producersAtEndOf(localLogOf(log), replica)))
   }
 
-  producersInArchive(partition: PartitionId, id: SegmentId): readonly ProducerState[] | Later {
-    const { archivedProducers } = this.#parts
-    if (archivedProducers === undefined) return []
-    return this.#producers(id, 'archived', () => archivedProducers(partition, id))
+  producersInStore(partition: PartitionId, id: SegmentId): readonly ProducerState[] | Later {
+    const { producersInStore } = this.#deps
+    if (producersInStore === undefined) return []
+    return this.#producers(id, 'archived', () => producersInStore(partition, id))
   }
 
   producersRebuilt(partition: PartitionId, id: SegmentId): readonly ProducerState[] | null | Later {
-    const { rebuildProducers, store } = this.#parts
+    const { rebuildProducers, store } = this.#deps
     if (rebuildProducers === undefined) return null
     return this.#producers(id, 'rebuilt', () =>
       rebuildProducers(partition, id).catch(error => {
@@ -511,20 +511,20 @@ export class LocalReplicas implements SegmentStore {
     this.#fetching.add(key)
     // Yield to the event loop first. Two messages that wait for a file may keep taking a result from each other. If
     // that result comes from memory, they would starve the event loop, and the file would never be read.
-    const fetching = this.#isDelivering ? sleep(this.#parts.store.io.clock, 0).then(task) : task()
+    const fetching = this.#isDelivering ? sleep(this.#deps.store.io.clock, 0).then(task) : task()
     fetching.then(
       fetched => {
         this.#fetching.delete(key)
         this.#fetched.set(key, fetched)
         this.#isDelivering = true
-        this.#parts.node().loaded(id)
+        this.#deps.node().loaded(id)
         this.#isDelivering = false
       },
       error => {
         // The core retries the query later. A file that was deleted meanwhile or is corrupt yields no result.
         this.#fetching.delete(key)
-        if (!isTransient(error) && this.#copies.has(id))
-          this.#parts.store.hooks.report({ event: 'damage', what: `segment ${id} cannot be read: ${String(error)}` })
+        if (!isTransient(error) && this.#replicas.has(id))
+          this.#deps.store.hooks.report({ event: 'damage', what: `segment ${id} cannot be read: ${String(error)}` })
       },
     )
     return later
@@ -533,22 +533,22 @@ export class LocalReplicas implements SegmentStore {
 
 function localLogOf(log: PartitionLog): LocalLog {
   const { descriptors, io } = log.store
-  const copyAt = (offset: Offset) => log.copyAt(offset)
-  return { descriptors, logStartOffset: log.logStartOffset, copyAt, nowMs: io.clock.nowMs() }
+  const replicaAt = (offset: Offset) => log.replicaAt(offset)
+  return { descriptors, logStartOffset: log.logStartOffset, replicaAt, nowMs: io.clock.nowMs() }
 }
 
 /**
  * Returns cached batches. Within one step, the core may truncate them here and write or send them to another segment or
  * node, so their memory is held until the step is over.
  */
-function fromMemory(copy: SegmentReplica, from: Offset, bytesMax: number): Batch[] {
+function fromMemory(replica: SegmentReplica, from: Offset, bytesMax: number): Batch[] {
   const found: Batch[] = []
   const slabs: Slab[] = []
   let bytes = 0
-  for (const batch of copy.batches.from(from)) {
+  for (const batch of replica.batches.from(from)) {
     bytes += batch.body.length
     if (found.length > 0 && bytes > bytesMax) break
-    found.push(chainBatch(copy, batch))
+    found.push(chainBatch(replica, batch))
     for (const slab of batch.cached.slabs) if (slabs.at(-1) !== slab) slabs.push(slab)
   }
   void Promise.resolve().then(lend(slabs))
@@ -560,8 +560,8 @@ function chainBatch({ leaderEpoch }: SegmentReplica, { header, base, cached }: C
   return batchOf({ header: placed, bytes: cached.rope, hold: () => lend(cached.slabs) })
 }
 
-async function fromFile({ log, copy }: LocalReplica, from: Offset, bytesMax: number): Promise<Batch[]> {
-  const read = await log.readCopy(copy, { from, bytesMax, minOne: true }, copy.nextOffset)
+async function fromFile({ log, replica }: LocalReplica, from: Offset, bytesMax: number): Promise<Batch[]> {
+  const read = await log.readReplica(replica, { from, bytesMax, minOne: true }, replica.nextOffset)
   // Copy the bytes, because it is unknown when the core and the sockets will be done with them.
   const bytes = Buffer.from(flattenRope(read.records))
   read.release?.()

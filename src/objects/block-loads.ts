@@ -43,19 +43,19 @@ export class BlockLoader {
    */
   readonly #turns: TimeSlicer
 
-  constructor(parts: {
+  constructor(deps: {
     readonly cache: BlockCache
     readonly gets: RetryingStoreGets
     readonly clock: Clock
     /** Called once for each corrupt block found. */
     readonly onDamage: (part: TieredPart, block: PlacedBlock) => void
   }) {
-    this.#cache = parts.cache
-    this.#gets = parts.gets
-    this.#clock = parts.clock
-    this.#onDamage = parts.onDamage
-    this.#damaged = new RecentStoreProblems(parts.clock)
-    this.#turns = new TimeSlicer(parts.clock)
+    this.#cache = deps.cache
+    this.#gets = deps.gets
+    this.#clock = deps.clock
+    this.#onDamage = deps.onDamage
+    this.#damaged = new RecentStoreProblems(deps.clock)
+    this.#turns = new TimeSlicer(deps.clock)
   }
 
   /** Whether the block is cached, being fetched, or known to be corrupt. */

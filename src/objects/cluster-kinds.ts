@@ -23,7 +23,7 @@ export async function kindOf(store: Reader, clusterId: ClusterId): Promise<Clust
 
 /** Returns the cluster's newest valid metadata snapshot, or null if it has none. */
 export async function newestSnapshot(store: Reader, clusterId: ClusterId) {
-  for (const key of (await listMetadata(store, clusterId)).copies.toReversed()) {
+  for (const key of (await listMetadata(store, clusterId)).snapshots.toReversed()) {
     try {
       const { bytes } = await store.get(key.key, { from: 0, length: key.size })
       return { key, state: decodeMetadata(decodeClusterSnapshot(bytes, key.key, clusterId).saved.state) }

@@ -11,14 +11,14 @@ import { isLost, type RestoreIo } from './restore-io.ts'
 /** Each log being read holds one object in memory, of up to `tidelog.store.object.bytes`. */
 const logsReadAtOnce = 2
 
-const nobodyKnows: TransactionOutcomes = { note: () => {}, isCommitted: () => false }
+const noOutcomes: TransactionOutcomes = { note: () => {}, isCommitted: () => false }
 
 export async function readOutcomes(
-  { store, clusterId, outcomes = nobodyKnows }: RestoreIo & { readonly clusterId: ClusterId },
+  { store, clusterId, outcomes = noOutcomes }: RestoreIo & { readonly clusterId: ClusterId },
   logs: readonly PartitionId[],
   take: (id: PartitionId) => Promise<Kept>,
 ): Promise<TransactionOutcomes> {
-  if (outcomes === nobodyKnows) return outcomes
+  if (outcomes === noOutcomes) return outcomes
   await forEachConcurrently(logsReadAtOnce, logs, async partition => {
     const { chain } = await take(partition)
     for (const { base, object, position, length, crc } of chain.flatMap(({ archive }) => archive)) {

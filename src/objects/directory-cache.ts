@@ -46,18 +46,18 @@ export class DirectoryCache {
   readonly #unusable: RecentStoreProblems<NoBlock>
   #bytes = 0
 
-  constructor(parts: {
+  constructor(deps: {
     readonly bytesMax: number
     readonly gets: RetryingStoreGets
     readonly clock: Clock
     /** Called once for each directory that is found corrupt or unreadable. */
     readonly onUnusable: (wanted: RangeInStore, sentence: string) => void
   }) {
-    this.#bytesMax = parts.bytesMax
-    this.#gets = parts.gets
-    this.#clock = parts.clock
-    this.#onUnusable = parts.onUnusable
-    this.#unusable = new RecentStoreProblems(parts.clock)
+    this.#bytesMax = deps.bytesMax
+    this.#gets = deps.gets
+    this.#clock = deps.clock
+    this.#onUnusable = deps.onUnusable
+    this.#unusable = new RecentStoreProblems(deps.clock)
   }
 
   get bytes(): number {

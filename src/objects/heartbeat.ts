@@ -22,7 +22,7 @@ const heartbeat = message({ name: 'Heartbea', ...onDisk, versions: [0, 0], body:
 export const beatMs = 3000
 /** This long without a heartbeat counts as silence. It outlasts one failed put, or the election of a new controller. */
 export const silentMs = 8000
-export const lookMs = 500
+export const checkMs = 500
 /**
  * The most time credited between two polls. Any more was an outage of the store or a pause of this process, which
  * proves no silence.
@@ -50,7 +50,7 @@ export function keepBeating(
   let timer: Timer
   const beat = () => {
     const wanted = isWanted()
-    timer = clock.setTimer(wanted ? beatMs : lookMs, beat)
+    timer = clock.setTimer(wanted ? beatMs : checkMs, beat)
     if (!wanted) return
     const chunks = encodeWhole(heartbeat, { nodeId, atMs: Math.floor(clock.nowMs()) })
     const sum = chunks.reduce((before, chunk) => crc32c(chunk, before), 0)
@@ -77,7 +77,7 @@ export class HeartbeatWatch {
    * not count as activity.
    */
   readonly #newestMs = new Map<number, number>()
-  #lookedMs: number | null = null
+  #checkedMs: number | null = null
   #quietMs: number
   /** The time since the first poll, or since the latest silence ended. */
   #activeMs = 0
@@ -91,13 +91,13 @@ export class HeartbeatWatch {
     this.#quietMs = wasSilent ? silentMs : 0
   }
 
-  /** Polls the heartbeat. Reads the store at most once per `lookMs`. */
-  async look(): Promise<Pulse> {
-    const before = this.#lookedMs
-    if (before !== null && this.#clock.monotonicMs() - before < lookMs) return this.pulse
+  /** Polls the heartbeat. Reads the store at most once per `checkMs`. */
+  async check(): Promise<Pulse> {
+    const before = this.#checkedMs
+    if (before !== null && this.#clock.monotonicMs() - before < checkMs) return this.pulse
     const beat = await this.#read()
-    this.#lookedMs = this.#clock.monotonicMs()
-    const passedMs = before === null ? 0 : Math.min(this.#lookedMs - before, creditedMsMax)
+    this.#checkedMs = this.#clock.monotonicMs()
+    const passedMs = before === null ? 0 : Math.min(this.#checkedMs - before, creditedMsMax)
     this.#activeMs = this.#quietMs >= silentMs ? 0 : this.#activeMs + passedMs
     this.#quietMs += passedMs
     // No heartbeat object means a copy of a store, a standalone broker that shut down gracefully, or a release without

@@ -21,7 +21,7 @@ describe('the metadata folder', () => {
     store.emptyPages = 300
     store.objects.set(keyOf(1), Buffer.alloc(1))
     assert.deepEqual(await clustersIn(store), [clusterId])
-    assert.equal((await listMetadata(store, clusterId)).copies.length, 1)
+    assert.equal((await listMetadata(store, clusterId)).snapshots.length, 1)
   })
 
   it('gives its oldest and newest snapshots in bounded memory, however many have piled up', async () => {
@@ -29,7 +29,7 @@ describe('the metadata folder', () => {
       entries: Array.from({ length: 100 }, (_, i) => ({ key: keyOf(page * 100 + i), size: 1, changedMs: 0 })),
       isAll: page === 119,
     }))
-    const applied = (await listMetadata(store, clusterId)).copies.map(copy => copy.applied)
+    const applied = (await listMetadata(store, clusterId)).snapshots.map(snapshot => snapshot.applied)
     assert.deepEqual([applied[0], applied[1000], applied.at(-2), applied.at(-1)], [0, 1000, 11_998, 11_999])
     assert.ok(applied.length <= 4000)
   })

@@ -11,15 +11,15 @@ import { type ClaimKey, type MetadataListing, parseMetadataListing, type Snapsho
 const snapshotsPerEnd = 2000
 
 export async function listMetadata(store: Pick<ObjectStore, 'list'>, clusterId: ClusterId): Promise<MetadataListing> {
-  const copies: SnapshotKey[] = []
+  const snapshots: SnapshotKey[] = []
   const claims: ClaimKey[] = []
   for await (const { entries } of pagesOf(store, metadataFolder(clusterId))) {
     const found = parseMetadataListing(entries)
     claims.push(...found.claims)
-    copies.push(...found.copies)
-    copies.splice(snapshotsPerEnd, Math.max(0, copies.length - 2 * snapshotsPerEnd))
+    snapshots.push(...found.snapshots)
+    snapshots.splice(snapshotsPerEnd, Math.max(0, snapshots.length - 2 * snapshotsPerEnd))
   }
-  return { copies, claims }
+  return { snapshots, claims }
 }
 
 const hexDigits = [...'0123456789abcdef']

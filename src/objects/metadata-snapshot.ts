@@ -27,9 +27,9 @@ const fields = {
 }
 
 const head = { name: 'ClusterCopy', ...onDisk, versions: [0, 0] } as const
-export const clusterCopy = message({ ...head, body: fields })
+export const clusterSnapshot = message({ ...head, body: fields })
 /** Encodes the same bytes without concatenating the chunks of the metadata file, which may have tens of megabytes. */
-const clusterCopyInPieces = message({ ...head, body: { ...fields, metadata: records } })
+const clusterSnapshotInPieces = message({ ...head, body: { ...fields, metadata: records } })
 
 /** The scrubber's progress: `next` is the index of the next object to verify, among all objects in metadata order. */
 export interface ScrubPosition {
@@ -58,7 +58,7 @@ export function encodeClusterSnapshot(
 ): { readonly body: Rope; readonly crc32c: number } {
   const metadata = ropeFrom(encodeWhole(metadataFile, file))
   const place = scrubbed === null ? {} : { scrubNext: scrubbed.next, scrubbedAtMs: scrubbed.atMs }
-  const chunks = encodeWhole(clusterCopyInPieces, {
+  const chunks = encodeWhole(clusterSnapshotInPieces, {
     clusterId: clusterId as TopicId,
     metadata,
     highWatermarks,
@@ -69,13 +69,13 @@ export function encodeClusterSnapshot(
 
 /** Throws if the snapshot is invalid. `key` is used in the error message. */
 export function decodeClusterSnapshot(body: Rope, key: string, clusterId: ClusterId): ClusterSnapshot {
-  const copy = decodeWhole(flattenRope(body), key, clusterCopy)
-  if (copy.clusterId !== clusterId) throw new TidelogError('CORRUPT', `${key} is of another cluster`)
-  const known = new Map(copy.highWatermarks.map(({ topicId, offsets }) => [topicId, offsets]))
+  const snapshot = decodeWhole(flattenRope(body), key, clusterSnapshot)
+  if (snapshot.clusterId !== clusterId) throw new TidelogError('CORRUPT', `${key} is of another cluster`)
+  const known = new Map(snapshot.highWatermarks.map(({ topicId, offsets }) => [topicId, offsets]))
   return {
     clusterId,
-    saved: fromFile(decodeWhole(copy.metadata, key, metadataFile)),
+    saved: fromFile(decodeWhole(snapshot.metadata, key, metadataFile)),
     highWatermark: ({ topicId, index }) => known.get(topicId)?.[index] ?? -1,
-    scrubbed: copy.scrubNext < 0 ? null : { next: copy.scrubNext, atMs: copy.scrubbedAtMs },
+    scrubbed: snapshot.scrubNext < 0 ? null : { next: snapshot.scrubNext, atMs: snapshot.scrubbedAtMs },
   }
 }

@@ -80,7 +80,7 @@ export interface TieredBatch {
 }
 
 /** How often the metadata is consulted for a missing object, which may have been replaced meanwhile. */
-const looksMax = 3
+const checksMax = 3
 const late: ObjectReadMiss = { kind: 'late' }
 const unavailable: ObjectReadMiss = { kind: 'unavailable' }
 
@@ -248,7 +248,7 @@ export class ObjectReader {
     untilMs: number,
   ): Promise<TieredPart | ObjectReadMiss> {
     let lost: RangeInStore | null = null
-    for (let look = 1; look <= looksMax; look++) {
+    for (let check = 1; check <= checksMax; check++) {
       const range = segments(from)?.archive.find(({ base, end }) => base <= from && from < end)
       if (range === undefined) return late
       const { clusterId, clock } = this.#options
@@ -302,7 +302,7 @@ export class ObjectReader {
     const windowBytes = this.#ahead.windowOf(reader)
     if (!isNeeded && (!this.#ahead.isDue(reader, aheadBytes) || this.gets.isBusy)) return
     if (next === blocks.length) {
-      void this.#lookOn(place)
+      void this.#readOn(place)
       return
     }
     const run: PlacedBlock[] = []
@@ -323,11 +323,11 @@ export class ObjectReader {
   }
 
   /** Near the end of an object, prefetches the next object's directory and first blocks. */
-  async #lookOn({ id, segments, part: { end }, reader }: Place): Promise<void> {
-    if (reader.isLookingOn || reader.windowBytes === 0) return
-    reader.isLookingOn = true
+  async #readOn({ id, segments, part: { end }, reader }: Place): Promise<void> {
+    if (reader.isReadingOn || reader.windowBytes === 0) return
+    reader.isReadingOn = true
     const part = await this.#partAt(id, segments, end, this.#options.clock.monotonicMs() + slowMsMax)
-    reader.isLookingOn = false
+    reader.isReadingOn = false
     if (!('kind' in part) && part.blocks.length > 0) this.#askAhead({ id, segments, part, at: 0, reader })
   }
 
@@ -392,8 +392,8 @@ function* batchesIn(block: Buffer, from: Offset, isStated: boolean): Generator<T
 
 /** A placeholder batch that stands for a whole range of lost offsets. */
 function lostBatch(base: Offset, end: Offset, maxTimestamp = -1, leaderEpoch = -1 as LeaderEpoch): TieredBatch {
-  const nobody = { producerId: -1, producerEpoch: -1, baseSequence: -1 }
-  const about = { baseOffset: base, lastOffsetDelta: end - base - 1, leaderEpoch, maxTimestamp, ...nobody }
+  const none = { producerId: -1, producerEpoch: -1, baseSequence: -1 }
+  const about = { baseOffset: base, lastOffsetDelta: end - base - 1, leaderEpoch, maxTimestamp, ...none }
   const header = { ...about, bytes: 0, magic: 2, crc: 0, attributes: 0, baseTimestamp: maxTimestamp, recordCount: 0 }
   return { header, bytes: null, isStated: false }
 }

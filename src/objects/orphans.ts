@@ -5,14 +5,14 @@
  * replacement for a corrupt object. Objects beyond that end are kept, because a restore may still use them.
  */
 import type { Offset } from '../base/ids.ts'
-import { archivedEnd, isArchived, type Partition, type PartitionId, partitionKey } from '../chain/segment.ts'
+import { isUploaded, type Partition, type PartitionId, partitionKey, uploadedEnd } from '../chain/segment.ts'
 import { folderOfObjects, folderOfShared, objectOf } from '../cluster/archived-segments.ts'
 import type { Metadata } from '../cluster/metadata.ts'
 import { firstRepairNumber, type JournalKey, type ObjectName, type PartitionObject, parsePartitionRef } from './keys.ts'
 
 interface Known {
   readonly objects: ReadonlySet<string>
-  readonly archivedEnd: Offset
+  readonly uploadedEnd: Offset
 }
 
 /** Checks many objects against one metadata state, and collects each partition's references only once. */
@@ -31,7 +31,7 @@ export class OrphanDetector {
     if (condemned.has(folderOfObjects(partition)) || condemned.has(objectOf(partition, { object, base }))) return false
     const known = this.#known(partition)
     // If `known` is null, the topic is deleted and its cleanup has finished.
-    return known === null || (!known.objects.has(object) && base < known.archivedEnd)
+    return known === null || (!known.objects.has(object) && base < known.uploadedEnd)
   }
 
   /**
@@ -71,8 +71,8 @@ function knownOf({ chain, logStartOffset }: Partition): Known {
   let end = logStartOffset
   for (const segment of chain) {
     if (segment.end !== null && segment.end <= logStartOffset) continue
-    end = archivedEnd(segment)
-    if (!isArchived(segment)) break
+    end = uploadedEnd(segment)
+    if (!isUploaded(segment)) break
   }
-  return { objects, archivedEnd: end }
+  return { objects, uploadedEnd: end }
 }

@@ -125,10 +125,10 @@ async function attempt(
 /** Loads the metadata as of `atMs`. Returns null if a part of it has been deleted. */
 async function metadataAt(store: PointInTimeIo['store'], clusterId: ClusterId, atMs: number) {
   const all = await listFolder(store, metadataFolder(clusterId))
-  if (parseMetadataListing([...all.values()]).copies.length === 0)
+  if (parseMetadataListing([...all.values()]).snapshots.length === 0)
     throw new TidelogError('CONFIG', `the object store has no metadata of cluster ${nameOf(clusterId)}`)
   const isOld = ({ changedMs }: ObjectEntry) => changedMs < atMs
-  const newest = parseMetadataListing([...all.values()].filter(isOld)).copies.at(-1)
+  const newest = parseMetadataListing([...all.values()].filter(isOld)).snapshots.at(-1)
   if (newest === undefined) return null
   const { bytes } = await store.get(newest.key, { from: 0, length: newest.size })
   const metadata = decodeMetadata(decodeClusterSnapshot(bytes, newest.key, clusterId).saved.state)

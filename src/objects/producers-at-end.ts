@@ -30,10 +30,10 @@ export async function producersAtEnd(
   isComplete = false,
 ): Promise<ProducerState[]> {
   const found: ObjectPart[] = []
-  let looks = 0
+  let checks = 0
   let isExact = isComplete
   for (const range of archive) {
-    if (!isExact && ++looks > objectsMax && !found[0]?.open.some(({ firstOffset }) => firstOffset < range.end)) break
+    if (!isExact && ++checks > objectsMax && !found[0]?.open.some(({ firstOffset }) => firstOffset < range.end)) break
     const part = (await partsOrNone(range, partsOf)).find(({ base }) => base === range.base)
     if (part !== undefined) found.push(part)
     else isExact = false

@@ -11,7 +11,7 @@ export interface Reader {
   /** The size of the next GET; 0 for one block. */
   windowBytes: number
   /** True while the reader is prefetching the next object's directory. */
-  isLookingOn: boolean
+  isReadingOn: boolean
 }
 
 const windowBytesMin = 1 << 20
@@ -40,7 +40,7 @@ export class ReadAhead {
   }
 
   begin(): Reader {
-    return { windowBytes: 0, isLookingOn: false }
+    return { windowBytes: 0, isReadingOn: false }
   }
 
   moved(partition: PartitionId, reader: Reader, from: Offset, to: Offset): void {

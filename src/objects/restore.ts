@@ -9,18 +9,18 @@
  */
 import { type DiskId, type NodeId, noTopicId, type Offset } from '../base/ids.ts'
 import {
-  archivedBytes,
-  archivedEnd,
-  isArchived,
   isInJournal,
+  isUploaded,
   type Partition,
   type PartitionId,
   type Segment,
   type UploadedRange,
+  uploadedBytes,
+  uploadedEnd,
   writtenAs,
 } from '../chain/segment.ts'
 import { folderOfObjects, forgottenObjects, hasObjects } from '../cluster/archived-segments.ts'
-import { archives } from '../cluster/commands.ts'
+import { tieredStorage } from '../cluster/commands.ts'
 import { leaderEpochInGeneration, leastLeaderEpoch, skippedBetween } from '../cluster/lives.ts'
 import { Metadata, type Topic } from '../cluster/metadata.ts'
 import type { ObjectRef } from './keys.ts'
@@ -58,8 +58,8 @@ function goOn({ chain, end: from, rest, logStartOffset }: Kept): Kept {
       end = segment.end
       continue
     }
-    const isWhole = isArchived(segment)
-    end = archivedEnd(segment)
+    const isWhole = isUploaded(segment)
+    end = uploadedEnd(segment)
     if (end > segment.base) kept.push(isWhole ? withoutCopies(segment) : cutAt(segment, end))
     if (!isWhole) return { chain: kept, end, rest: rest.slice(i), logStartOffset }
   }
@@ -108,7 +108,7 @@ function withoutCopies(segment: Segment): Segment {
 }
 
 function cutAt(segment: Segment, end: Offset): Segment {
-  const bytes = archivedBytes(segment)
+  const bytes = uploadedBytes(segment)
   // Keep the reason `compaction`, because readers use it to skip the empty batches.
   const sealReason = segment.sealReason === 'compaction' ? 'compaction' : 'recovery'
   return { ...withoutCopies(segment), state: 'sealed', end, bytes, checksum: 0, sealReason }
@@ -176,38 +176,38 @@ export interface RestoredMetadata {
 }
 
 /** The incarnation that a restored node has before its next start. */
-export const restoredIncarnation = (copy: Metadata, nodeId: NodeId, era: number): number =>
-  copy.recordedIncarnation(nodeId) + skippedBetween(copy.era, era)
+export const restoredIncarnation = (snapshot: Metadata, nodeId: NodeId, era: number): number =>
+  snapshot.recordedIncarnation(nodeId) + skippedBetween(snapshot.era, era)
 
 /** Builds metadata with only this node and no replicas on disk. Other nodes join anew, with empty disks. */
-export function restoredMetadata(copy: Metadata, options: RestoreOptions): RestoredMetadata {
+export function restoredMetadata(snapshot: Metadata, options: RestoreOptions): RestoredMetadata {
   const { era, nowMs, nodeId, diskId, kept, highWatermark } = options
-  const epochIn = (newest: number) => leaderEpochInGeneration(newest, copy.era, era, leastLeaderEpoch(era, nowMs))
-  const skipped = skippedBetween(copy.era, era)
+  const epochIn = (newest: number) => leaderEpochInGeneration(newest, snapshot.era, era, leastLeaderEpoch(era, nowMs))
+  const skipped = skippedBetween(snapshot.era, era)
   const metadata = new Metadata()
-  metadata.featureLevel = Math.max(copy.featureLevel, archives)
-  metadata.applied = copy.applied + 1
-  metadata.nextSegmentId = copy.nextSegmentId + skipped
-  metadata.nextProducerId = copy.nextProducerId + skipped
+  metadata.featureLevel = Math.max(snapshot.featureLevel, tieredStorage)
+  metadata.applied = snapshot.applied + 1
+  metadata.nextSegmentId = snapshot.nextSegmentId + skipped
+  metadata.nextProducerId = snapshot.nextProducerId + skipped
   metadata.restoredFrom = metadata.nextSegmentId
-  metadata.storeUrl = copy.storeUrl
+  metadata.storeUrl = snapshot.storeUrl
   metadata.era = era
-  metadata.security.putAll(copy.security)
-  metadata.brokerConfigs = copy.brokerConfigs
-  for (const [groupId, record] of copy.groupConfigs.records) metadata.groupConfigs.put(groupId, record)
+  metadata.security.putAll(snapshot.security)
+  metadata.brokerConfigs = snapshot.brokerConfigs
+  for (const [groupId, record] of snapshot.groupConfigs.records) metadata.groupConfigs.put(groupId, record)
   // No journal is open. The records of journals that were taken in keep the shared objects that segments refer to from
   // being deleted.
-  for (const [id, journal] of copy.journals.records) metadata.journals.records.set(id, journal)
-  for (const lost of copy.lostDisks) metadata.lostDisks.add(lost)
-  metadata.retiredDisks = copy.retiredDisks
-  for (const id of copy.departedNodes) if (id !== nodeId) metadata.departedNodes.add(id)
-  const former = [...copy.removedNodes, ...[...copy.nodes].map(([id, node]) => [id, node.incarnation] as const)]
+  for (const [id, journal] of snapshot.journals.records) metadata.journals.records.set(id, journal)
+  for (const lost of snapshot.lostDisks) metadata.lostDisks.add(lost)
+  metadata.retiredDisks = snapshot.retiredDisks
+  for (const id of snapshot.departedNodes) if (id !== nodeId) metadata.departedNodes.add(id)
+  const former = [...snapshot.removedNodes, ...[...snapshot.nodes].map(([id, node]) => [id, node.incarnation] as const)]
   for (const [id, last] of former) metadata.removedNodes.set(id, last + skipped)
-  const incarnation = restoredIncarnation(copy, nodeId, era)
+  const incarnation = restoredIncarnation(snapshot, nodeId, era)
   metadata.removedNodes.delete(nodeId)
   metadata.nodes.set(nodeId, { ...unseen, diskId, incarnation, featureLevel: metadata.featureLevel })
-  for (const [key, applied] of copy.condemned) metadata.condemn(key, applied)
-  const topics = [...copy.topics.values()].flatMap(topic => {
+  for (const [key, applied] of snapshot.condemned) metadata.condemn(key, applied)
+  const topics = [...snapshot.topics.values()].flatMap(topic => {
     const ids = topic.partitions.map((_, index) => ({ topicId: topic.id, index }))
     if (topic.isDeleting) {
       for (const [i, id] of ids.entries())

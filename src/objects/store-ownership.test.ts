@@ -38,17 +38,17 @@ function* after(state: State, shortcuts: Shortcuts): Generator<State> {
   const { found, deleted, old, restores } = state
   if (old.at === 'idle' && old.first < lastObject) yield { ...state, old: { at: 'put', first: old.first + 1 } }
   if (old.at === 'put') {
-    const copies = [...found.copies, copyOf(0, old.first)].sort((a, b) => a.era - b.era || a.applied - b.applied)
+    const snapshots = [...found.snapshots, copyOf(0, old.first)].sort((a, b) => a.era - b.era || a.applied - b.applied)
     yield {
       ...state,
-      found: { ...found, copies },
+      found: { ...found, snapshots },
       old: { ...old, at: shortcuts.deletesWithoutLook ? 'delete' : 'look' },
     }
   }
   if (old.at === 'look') {
     const own = { era: 0, nodeId: 1 as NodeId, incarnation: 1, isOurs: () => false, applied: old.first }
-    const standing = storeOwnershipOf(found, { ...own, isOlder: false, isFirst: false, hasObjects: true })
-    yield { ...state, old: { ...old, at: standing.kind === 'sound' ? 'delete' : 'stopped' } }
+    const ownership = storeOwnershipOf(found, { ...own, isOlder: false, isFirst: false, hasObjects: true })
+    yield { ...state, old: { ...old, at: ownership.kind === 'sound' ? 'delete' : 'stopped' } }
   }
   if (old.at === 'delete') yield { ...state, deleted: [...deleted, old.first - 1], old: { ...old, at: 'idle' } }
   for (const [i, restore] of restores.entries()) {
@@ -57,7 +57,7 @@ function* after(state: State, shortcuts: Shortcuts): Generator<State> {
       found: { ...found, claims },
       restores: restores.with(i, { ...restore, ...next }),
     })
-    const newest = found.copies.at(-1)?.applied as number
+    const newest = found.snapshots.at(-1)?.applied as number
     if (restore.at === 'list') yield to({ at: 'claim', era: newestEra(found) + 1, first: newest })
     if (restore.at === 'claim') {
       const claims = [...found.claims, { era: restore.era, diskId: diskOf(i) }]
@@ -85,7 +85,7 @@ function flawOf({ restores, deleted }: State): string | null {
 
 function search(shortcuts: Shortcuts = {}): { readonly flaw: string | null; readonly states: number } {
   const restore: Restore = { at: 'list', era: 0, first: 0 }
-  const found = { copies: [copyOf(0, 0)], claims: [] }
+  const found = { snapshots: [copyOf(0, 0)], claims: [] }
   const start: State = { found, deleted: [], old: { at: 'idle', first: 0 }, restores: [restore, restore] }
   const seen = new Set([JSON.stringify(start)])
   const waiting = [start]
@@ -117,13 +117,13 @@ describe('an old node and two restores, in every order', () => {
 })
 
 it('advises --take-over and keeping the directory only where the node is not stateless', () => {
-  const found = { copies: [copyOf(1, 1)], claims: [] }
+  const found = { snapshots: [copyOf(1, 1)], claims: [] }
   const flags = { isOlder: false, isFirst: false, hasObjects: true }
   const own = { era: 0, nodeId: 1 as NodeId, incarnation: 1, isOurs: () => false, applied: 1, ...flags }
   const whyOf = (isStateless: boolean) => {
-    const standing = storeOwnershipOf(found, { ...own, isStateless })
-    assert.equal(standing.kind, 'stopped')
-    return standing.why
+    const ownership = storeOwnershipOf(found, { ...own, isStateless })
+    assert.equal(ownership.kind, 'stopped')
+    return ownership.why
   }
   assert.match(whyOf(false), /keep this data directory.*--take-over/)
   assert.doesNotMatch(whyOf(true), /keep this data directory|--take-over/)

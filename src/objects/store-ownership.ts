@@ -21,25 +21,25 @@ export interface ClaimKey {
 /** The contents of the `m/` folder, as a listing shows them. */
 export interface MetadataListing {
   /** The metadata snapshots, oldest first. */
-  readonly copies: readonly SnapshotKey[]
+  readonly snapshots: readonly SnapshotKey[]
   readonly claims: readonly ClaimKey[]
 }
 
 /** Parses a listing that is sorted by key. Names that tidelog did not write are skipped. */
 export function parseMetadataListing(entries: readonly Pick<ObjectEntry, 'key' | 'size'>[]): MetadataListing {
-  const copies: SnapshotKey[] = []
+  const snapshots: SnapshotKey[] = []
   const claims: ClaimKey[] = []
   for (const { key, size } of entries) {
     const said = parseMetadataKey(key)
     if (said?.kind === 'claim') claims.push(said)
-    else if (said !== null) copies.push({ ...said, key, size })
+    else if (said !== null) snapshots.push({ ...said, key, size })
   }
-  return { copies, claims }
+  return { snapshots, claims }
 }
 
 /** The highest era that has a snapshot or a claim. */
-export function newestEra({ copies, claims }: MetadataListing): number {
-  return [...copies, ...claims].reduce((most, { era }) => Math.max(most, era), 0)
+export function newestEra({ snapshots, claims }: MetadataListing): number {
+  return [...snapshots, ...claims].reduce((most, { era }) => Math.max(most, era), 0)
 }
 
 /** Whether a foreign disk has claimed this era or a later one. This node must then give up its own claim. */
@@ -106,14 +106,14 @@ const emptiedStore: Stopped = {
 export function storeOwnershipOf(found: MetadataListing, own: OwnState): StoreOwnership {
   const era = newestEra(found)
   if (era > own.era) {
-    const isOwn = !isContested(found, era, own.isOurs) && !found.copies.some(copy => copy.era === era)
+    const isOwn = !isContested(found, era, own.isOurs) && !found.snapshots.some(snapshot => snapshot.era === era)
     if (isOwn) return { kind: 'claimed', era }
     return stopped(
       own.isStateless === true ? restartedText(era, own.era) : `${restoredElsewhere(era, own.era)}; ${advice}`,
     )
   }
-  if (own.isOlder || (own.isFirst && found.copies.some(copy => isLater(copy, own)))) return olderDirectory
-  if (found.copies.length === 0 && own.hasObjects && own.applied !== null) return emptiedStore
+  if (own.isOlder || (own.isFirst && found.snapshots.some(snapshot => isLater(snapshot, own)))) return olderDirectory
+  if (found.snapshots.length === 0 && own.hasObjects && own.applied !== null) return emptiedStore
   return { kind: 'sound' }
 }
 
@@ -121,9 +121,12 @@ export function storeOwnershipOf(found: MetadataListing, own: OwnState): StoreOw
  * Whether a snapshot of the same era is newer than this node's state: it is from an incarnation of this node that the
  * data directory does not know, or has more applied commands.
  */
-function isLater(copy: MetadataSnapshotName, { era, nodeId, incarnation, applied }: OwnState): boolean {
-  if (copy.era !== era) return false
-  return (copy.nodeId === nodeId && copy.incarnation >= incarnation) || (applied !== null && copy.applied > applied)
+function isLater(snapshot: MetadataSnapshotName, { era, nodeId, incarnation, applied }: OwnState): boolean {
+  if (snapshot.era !== era) return false
+  return (
+    (snapshot.nodeId === nodeId && snapshot.incarnation >= incarnation) ||
+    (applied !== null && snapshot.applied > applied)
+  )
 }
 
 const stopped = (why: string): StoreOwnership => ({ kind: 'stopped', why })

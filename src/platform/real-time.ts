@@ -43,7 +43,7 @@ export const nextTick: (task: () => void) => void = isFake(process.nextTick, 'ne
   : process.nextTick
 
 /** Resolves after the event loop has run its pending callbacks. */
-export function nextTurn(): Promise<void> {
+export function nextIteration(): Promise<void> {
   return new Promise(resolve => setImmediate(resolve))
 }
 

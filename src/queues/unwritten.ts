@@ -86,16 +86,15 @@ export class UnwrittenChanges {
 
   #make(): Change {
     if (this.#begunVersion === this.#durableVersion) this.#beginVersion()
-    const parts: Deps = { finished: [], assigned: [], rows: 0 }
+    const deps: Deps = { finished: [], assigned: [], rows: 0 }
     let reached = 0
     for (const { from, to } of this.#remaining.ranges(0, this.#sentFrontier)) {
-      reached = this.#describe(parts, from, to, true)
+      reached = this.#describe(deps, from, to, true)
       if (reached < to) break
     }
     this.#remaining.delete(0, reached)
-    if (this.#remaining.size === 0)
-      this.#sentFrontier = this.#describe(parts, this.#sentFrontier, this.#frontier, false)
-    const { finished, assigned } = parts
+    if (this.#remaining.size === 0) this.#sentFrontier = this.#describe(deps, this.#sentFrontier, this.#frontier, false)
+    const { finished, assigned } = deps
     return { frontier: this.#sentFrontier, finished, assigned, totals: this.#state.totals }
   }
 
@@ -112,20 +111,20 @@ export class UnwrittenChanges {
    * Adds the state of a range to a change, until the change reaches its size limits. Returns the offset that it
    * reached.
    */
-  #describe(parts: Deps, from: number, to: number, withPlain: boolean): number {
+  #describe(deps: Deps, from: number, to: number, withPlain: boolean): number {
     const { unfinished, details } = this.#state
     let at = from
-    while (at < to && parts.finished.length + parts.assigned.length < rangesMax && parts.rows < rowsMax) {
+    while (at < to && deps.finished.length + deps.assigned.length < rangesMax && deps.rows < rowsMax) {
       const next = Math.min(unfinished.next(at), to)
       if (next > at) {
-        parts.finished.push({ from: at, to: next })
+        deps.finished.push({ from: at, to: next })
         at = next
         continue
       }
       const run = details.runAt(at, unfinished.nextAbsent(at, Math.min(to, at + pageSize)))
       if (withPlain || !isPlain(run)) {
-        parts.assigned.push(run)
-        parts.rows += run.to - run.from
+        deps.assigned.push(run)
+        deps.rows += run.to - run.from
       }
       at = run.to
     }

@@ -98,72 +98,72 @@ export function createRaft({ self, settings, electionTicks, restored, initialMem
 export function step(raft: Raft, event: RaftEvent): Effect[] {
   const { term, role, leader, commit } = raft
   const membership = membershipOf(raft)
-  const turn = startStep(raft)
-  dispatch(turn, event)
+  const context = startStep(raft)
+  dispatch(context, event)
   invariant(raft.term >= term, 'a term never goes back')
   const leastCommit = event.type === 'forget' ? 0 : commit
   invariant(raft.commit >= leastCommit && raft.commit <= lastIndex(raft.log), 'the commit goes forward, within the log')
   if (raft.role !== role || raft.term !== term || raft.leader?.nodeId !== leader?.nodeId) {
-    turn.effects.push({ do: 'role', role: raft.role, term: raft.term, leader: raft.leader })
+    context.effects.push({ do: 'role', role: raft.role, term: raft.term, leader: raft.leader })
   }
   const latest = raft.memberships.at(-1)!
-  if (latest.membership !== membership) turn.effects.push({ do: 'membership', ...latest })
-  return finishStep(turn)
+  if (latest.membership !== membership) context.effects.push({ do: 'membership', ...latest })
+  return finishStep(context)
 }
 
-function dispatch(turn: StepContext, event: RaftEvent) {
+function dispatch(context: StepContext, event: RaftEvent) {
   switch (event.type) {
     case 'tick':
-      return onTick(turn, event.electionTicks)
+      return onTick(context, event.electionTicks)
     case 'message':
-      return onMessage(turn, event.message)
+      return onMessage(context, event.message)
     case 'persisted':
-      return onPersisted(turn, event.write)
+      return onPersisted(context, event.write)
     case 'applied':
-      return onApplied(turn, event.index, event.checksum)
+      return onApplied(context, event.index, event.checksum)
     case 'propose':
-      return onPropose(turn, event.token, event.data)
+      return onPropose(context, event.token, event.data)
     case 'changeMembership':
-      return onChangeMembership(turn, event.token, event.change)
+      return onChangeMembership(context, event.token, event.change)
     case 'read':
-      return onRead(turn, event.token)
+      return onRead(context, event.token)
     case 'transfer':
-      return onTransfer(turn, event.to)
+      return onTransfer(context, event.to)
     case 'campaign':
-      return turn.raft.role === 'leader' ? undefined : preCampaign(turn)
+      return context.raft.role === 'leader' ? undefined : preCampaign(context)
     case 'snapshotTaken':
-      return onSnapshotTaken(turn, event.index, event.data)
+      return onSnapshotTaken(context, event.index, event.data)
     case 'unreachable':
-      return onUnreachable(turn.raft, event.nodeId)
+      return onUnreachable(context.raft, event.nodeId)
     case 'takeOver':
-      return onTakeOver(turn, event)
+      return onTakeOver(context, event)
     case 'restored':
-      return onRestored(turn, event.unanimousTicks)
+      return onRestored(context, event.unanimousTicks)
     case 'forget':
-      return onForget(turn, event.data)
+      return onForget(context, event.data)
     default:
       unreachable(event)
   }
 }
 
-function onTick(turn: StepContext, electionTicks: number): void {
-  const { raft } = turn
+function onTick(context: StepContext, electionTicks: number): void {
+  const { raft } = context
   invariant(electionTicks >= raft.settings.electionTicks, 'election timeouts are drawn from the least one upwards')
   raft.electionDraw = electionTicks
   raft.electionElapsed++
   if (raft.unanimousTicks > 0) raft.unanimousTicks = raft.leader === null ? raft.unanimousTicks - 1 : 0
-  if (raft.role === 'leader') tickLeader(turn)
-  else if (raft.electionElapsed >= raft.electionTimeout) preCampaign(turn)
+  if (raft.role === 'leader') tickLeader(context)
+  else if (raft.electionElapsed >= raft.electionTimeout) preCampaign(context)
 }
 
-function tickLeader(turn: StepContext) {
-  const { raft } = turn
-  tickTransfer(turn)
+function tickLeader(context: StepContext) {
+  const { raft } = context
+  tickTransfer(context)
   if (raft.electionElapsed >= raft.settings.electionTicks) {
     raft.electionElapsed = 0
-    if (!isQuorumActive(raft)) return becomeFollower(turn, raft.term, null)
+    if (!isQuorumActive(raft)) return becomeFollower(context, raft.term, null)
   }
-  if (++raft.leading.heartbeatElapsed >= raft.settings.heartbeatTicks) startRound(turn)
+  if (++raft.leading.heartbeatElapsed >= raft.settings.heartbeatTicks) startRound(context)
 }
 
 /**
@@ -178,10 +178,10 @@ function isQuorumActive(raft: Raft): boolean {
   return isQuorum
 }
 
-function onPersisted(turn: StepContext, write: number): void {
-  settleWrites(turn, write)
-  countOwnVote(turn)
-  advanceCommit(turn)
+function onPersisted(context: StepContext, write: number): void {
+  settleWrites(context, write)
+  countOwnVote(context)
+  advanceCommit(context)
 }
 
 /**
@@ -196,43 +196,43 @@ function onUnreachable(raft: Raft, nodeId: NodeId): void {
 }
 
 /** Ignores a message unless it is addressed to this node id with this disk id. */
-function onMessage(turn: StepContext, message: Message) {
-  const { self } = turn.raft
+function onMessage(context: StepContext, message: Message) {
+  const { self } = context.raft
   if (!isValidMessage(message) || !isSameMember(message.to, self) || message.from.nodeId === self.nodeId) return
-  if (isOfAbandonedHistory(turn.raft, message)) return
+  if (isOfAbandonedHistory(context.raft, message)) return
   switch (message.type) {
     case 'preVote':
-      return onPreVote(turn, message)
+      return onPreVote(context, message)
     case 'vote':
-      return onVote(turn, message)
+      return onVote(context, message)
     case 'append':
     case 'heartbeat':
     case 'snapshotChunk':
     case 'timeoutNow':
-      return onLeaders(turn, message)
+      return onLeaders(context, message)
     case 'preVoteReply':
     case 'voteReply':
     case 'appendAck':
     case 'appendReject':
     case 'heartbeatAck':
     case 'snapshotAck':
-      return onReply(turn, message)
+      return onReply(context, message)
     default:
       unreachable(message)
   }
 }
 
-function onLeaders(turn: StepContext, message: Append | Heartbeat | SnapshotChunk | TimeoutNow) {
-  if (!acceptLeader(turn, message)) return
+function onLeaders(context: StepContext, message: Append | Heartbeat | SnapshotChunk | TimeoutNow) {
+  if (!acceptLeader(context, message)) return
   switch (message.type) {
     case 'append':
-      return onAppend(turn, message)
+      return onAppend(context, message)
     case 'heartbeat':
-      return onHeartbeat(turn, message)
+      return onHeartbeat(context, message)
     case 'snapshotChunk':
-      return onSnapshotChunk(turn, message)
+      return onSnapshotChunk(context, message)
     case 'timeoutNow':
-      return mayCampaign(turn.raft) ? campaign(turn, true) : undefined
+      return mayCampaign(context.raft) ? campaign(context, true) : undefined
     default:
       unreachable(message)
   }
@@ -247,37 +247,37 @@ type Reply = Exclude<
  * Handles a response. It counts only if it comes from a member and belongs to the term of its request. A response from
  * a non-member does not raise the term either.
  */
-function onReply(turn: StepContext, message: Reply) {
-  const { raft } = turn
+function onReply(context: StepContext, message: Reply) {
+  const { raft } = context
   const membership: Membership = membershipOf(raft)
   if (!membership.some(seat => isSameMember(seat, message.from))) return
-  if (message.type === 'preVoteReply' && message.isGranted) return onPreVoteReply(turn, message)
-  if (message.term > raft.term) becomeFollower(turn, message.term, null)
+  if (message.type === 'preVoteReply' && message.isGranted) return onPreVoteReply(context, message)
+  if (message.term > raft.term) becomeFollower(context, message.term, null)
   if (message.term < raft.term) return
   switch (message.type) {
     case 'preVoteReply':
-      return onPreVoteReply(turn, message)
+      return onPreVoteReply(context, message)
     case 'voteReply':
-      return onVoteReply(turn, message)
+      return onVoteReply(context, message)
     default:
-      return onFollowers(turn, message)
+      return onFollowers(context, message)
   }
 }
 
-function onFollowers(turn: StepContext, message: Exclude<Reply, { readonly type: 'preVoteReply' | 'voteReply' }>) {
+function onFollowers(context: StepContext, message: Exclude<Reply, { readonly type: 'preVoteReply' | 'voteReply' }>) {
   // `followers` is empty unless this member is the leader.
-  const progress = turn.raft.leading.followers.get(message.from.nodeId)
+  const progress = context.raft.leading.followers.get(message.from.nodeId)
   if (progress === undefined) return
   progress.isActive = true
   switch (message.type) {
     case 'appendAck':
-      return onAppendAck(turn, progress, message)
+      return onAppendAck(context, progress, message)
     case 'appendReject':
-      return onAppendReject(turn, progress, message)
+      return onAppendReject(context, progress, message)
     case 'heartbeatAck':
-      return onHeartbeatAck(turn, progress, message)
+      return onHeartbeatAck(context, progress, message)
     case 'snapshotAck':
-      return onSnapshotAck(turn, progress, message)
+      return onSnapshotAck(context, progress, message)
     default:
       unreachable(message)
   }

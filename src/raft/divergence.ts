@@ -16,8 +16,8 @@ export function newestChecksum(raft: Raft): AppliedChecksum | null {
   return raft.checksums.at(-1) ?? null
 }
 
-export function onApplied(turn: StepContext, index: LogIndex, checksum: number | null): void {
-  const { raft } = turn
+export function onApplied(context: StepContext, index: LogIndex, checksum: number | null): void {
+  const { raft } = context
   invariant(index <= raft.handedOut, 'only what was handed out can be applied')
   if (index <= raft.applied) return
   raft.applied = index
@@ -26,7 +26,7 @@ export function onApplied(turn: StepContext, index: LogIndex, checksum: number |
     if (raft.checksums.length > checksumsMax) raft.checksums.shift()
   }
   if (raft.expected !== null && raft.expected.index <= index) {
-    compare(turn, raft.expected)
+    compare(context, raft.expected)
     raft.expected = null
   }
 }
@@ -35,14 +35,14 @@ export function onApplied(turn: StepContext, index: LogIndex, checksum: number |
  * Compares the leader's checksum, or keeps it until this member has applied its index. A newer checksum does not
  * replace one that is still waiting.
  */
-export function onLeadersChecksum(turn: StepContext, theirs: AppliedChecksum): void {
-  const { raft } = turn
-  if (theirs.index <= raft.applied) compare(turn, theirs)
+export function onLeadersChecksum(context: StepContext, theirs: AppliedChecksum): void {
+  const { raft } = context
+  if (theirs.index <= raft.applied) compare(context, theirs)
   else raft.expected ??= theirs
 }
 
-function compare(turn: StepContext, theirs: AppliedChecksum): void {
-  const ours = turn.raft.checksums.find(({ index }) => index === theirs.index)
+function compare(context: StepContext, theirs: AppliedChecksum): void {
+  const ours = context.raft.checksums.find(({ index }) => index === theirs.index)
   if (ours === undefined || ours.checksum === theirs.checksum) return
-  turn.effects.push({ do: 'diverged', index: theirs.index, expected: theirs.checksum, actual: ours.checksum })
+  context.effects.push({ do: 'diverged', index: theirs.index, expected: theirs.checksum, actual: ours.checksum })
 }

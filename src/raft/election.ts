@@ -34,8 +34,8 @@ export function mayCampaign(raft: Raft): boolean {
 }
 
 /** Starts a pre-vote, which tests whether this member could win an election. */
-export function preCampaign(turn: StepContext): void {
-  const { raft } = turn
+export function preCampaign(context: StepContext): void {
+  const { raft } = context
   resetElectionTimer(raft)
   // After the timeout the leader is unknown. This also applies to members that may not campaign.
   raft.leader = null
@@ -45,29 +45,29 @@ export function preCampaign(turn: StepContext): void {
   raft.votes.set(raft.self.nodeId, true)
   const term = (raft.term + 1) as Term
   const position = { lastIndex: lastIndex(raft.log), lastTerm: lastTerm(raft.log) }
-  for (const to of otherVoters(raft)) send(turn, { type: 'preVote', from: raft.self, to, term, ...position })
-  countPreVotes(turn)
+  for (const to of otherVoters(raft)) send(context, { type: 'preVote', from: raft.self, to, term, ...position })
+  countPreVotes(context)
 }
 
-export function onPreVote(turn: StepContext, message: PreVote): void {
-  const { raft } = turn
+export function onPreVote(context: StepContext, message: PreVote): void {
+  const { raft } = context
   if (hearsLeader(raft)) return
   const isGranted = message.term > raft.term && isUpToDate(raft.log, message.lastIndex, message.lastTerm)
   const term = isGranted ? message.term : raft.term
-  sendAfterTerm(turn, { type: 'preVoteReply', from: raft.self, to: message.from, term, isGranted })
+  sendAfterTerm(context, { type: 'preVoteReply', from: raft.self, to: message.from, term, isGranted })
 }
 
-export function onPreVoteReply(turn: StepContext, { from, term, isGranted }: PreVoteReply): void {
-  const { raft } = turn
+export function onPreVoteReply(context: StepContext, { from, term, isGranted }: PreVoteReply): void {
+  const { raft } = context
   if (raft.role !== 'preCandidate' || term !== raft.term + (isGranted ? 1 : 0)) return
   raft.votes.set(from.nodeId, isGranted)
-  countPreVotes(turn)
+  countPreVotes(context)
 }
 
-function countPreVotes(turn: StepContext): void {
-  const outcome = tally(membershipOf(turn.raft), turn.raft.votes)
-  if (outcome === 'won' && !waitsForAll(turn.raft)) campaign(turn, false)
-  if (outcome === 'lost') becomeFollower(turn, turn.raft.term, null)
+function countPreVotes(context: StepContext): void {
+  const outcome = tally(membershipOf(context.raft), context.raft.votes)
+  if (outcome === 'won' && !waitsForAll(context.raft)) campaign(context, false)
+  if (outcome === 'lost') becomeFollower(context, context.raft.term, null)
 }
 
 function waitsForAll(raft: Raft): boolean {
@@ -78,24 +78,24 @@ function waitsForAll(raft: Raft): boolean {
  * Raises the term and requests votes. The requests are sent, and the member's own vote counts, only once that vote is
  * durable.
  */
-export function campaign(turn: StepContext, isTransfer: boolean): void {
-  const { raft } = turn
+export function campaign(context: StepContext, isTransfer: boolean): void {
+  const { raft } = context
   invariant(mayCampaign(raft), 'only a voter campaigns')
-  becomeFollower(turn, (raft.term + 1) as Term, null)
+  becomeFollower(context, (raft.term + 1) as Term, null)
   resetElectionTimer(raft)
   raft.role = 'candidate'
   voteFor(raft, raft.self)
   const { self, term } = raft
   const position = { lastIndex: lastIndex(raft.log), lastTerm: lastTerm(raft.log) }
   for (const to of otherVoters(raft))
-    sendAfterTerm(turn, { type: 'vote', from: self, to, term, ...position, isTransfer })
+    sendAfterTerm(context, { type: 'vote', from: self, to, term, ...position, isTransfer })
 }
 
-export function onVote(turn: StepContext, message: Vote): void {
-  const { raft } = turn
+export function onVote(context: StepContext, message: Vote): void {
+  const { raft } = context
   if (message.term > raft.term) {
     if (hearsLeader(raft) && !message.isTransfer) return
-    becomeFollower(turn, message.term, null)
+    becomeFollower(context, message.term, null)
   }
   const isGranted =
     message.term === raft.term &&
@@ -105,7 +105,7 @@ export function onVote(turn: StepContext, message: Vote): void {
     voteFor(raft, message.from)
     resetElectionTimer(raft)
   }
-  sendAfterTerm(turn, { type: 'voteReply', from: raft.self, to: message.from, term: raft.term, isGranted })
+  sendAfterTerm(context, { type: 'voteReply', from: raft.self, to: message.from, term: raft.term, isGranted })
 }
 
 /**
@@ -122,32 +122,32 @@ function voteFor(raft: Raft, { nodeId, diskId }: Member): void {
   raft.votedDisk = diskId
 }
 
-export function onVoteReply(turn: StepContext, { from, isGranted }: VoteReply): void {
-  if (turn.raft.role !== 'candidate') return
-  turn.raft.votes.set(from.nodeId, isGranted)
-  countVotes(turn)
+export function onVoteReply(context: StepContext, { from, isGranted }: VoteReply): void {
+  if (context.raft.role !== 'candidate') return
+  context.raft.votes.set(from.nodeId, isGranted)
+  countVotes(context)
 }
 
 /** Called when writes become durable. A candidate counts its own vote only once that vote is durable. */
-export function countOwnVote(turn: StepContext): void {
-  const { raft } = turn
+export function countOwnVote(context: StepContext): void {
+  const { raft } = context
   if (raft.role !== 'candidate' || raft.writes.durable < raft.writes.hardStateWrite) return
   raft.votes.set(raft.self.nodeId, true)
-  countVotes(turn)
+  countVotes(context)
 }
 
-function countVotes(turn: StepContext): void {
-  const outcome = tally(membershipOf(turn.raft), turn.raft.votes)
-  if (outcome === 'won') becomeLeader(turn)
-  if (outcome === 'lost') becomeFollower(turn, turn.raft.term, null)
+function countVotes(context: StepContext): void {
+  const outcome = tally(membershipOf(context.raft), context.raft.votes)
+  if (outcome === 'won') becomeLeader(context)
+  if (outcome === 'lost') becomeFollower(context, context.raft.term, null)
 }
 
 /**
  * The new leader appends a no-op, whose commit also commits the older entries. A leader can advance the commit index
  * only through an entry of its own term.
  */
-function becomeLeader(turn: StepContext): void {
-  const { raft } = turn
+function becomeLeader(context: StepContext): void {
+  const { raft } = context
   const { leading, log } = raft
   invariant(raft.role === 'candidate', 'only a candidate comes to lead')
   raft.role = 'leader'
@@ -159,8 +159,8 @@ function becomeLeader(turn: StepContext): void {
   leading.roundConfirmed = leading.round
   reconcileFollowers(raft)
   for (const entry of entriesBetween(log, raft.commit, lastIndex(log))) leading.uncommittedBytes += entryBytes(entry)
-  appendAsLeader(turn, entryTypes.noop, nothing)
-  broadcastAppends(turn)
+  appendAsLeader(context, entryTypes.noop, nothing)
+  broadcastAppends(context)
 }
 
 function otherVoters(raft: Raft): Member[] {

@@ -36,39 +36,42 @@ const firstTermAfter = (term: number) => ((generationOf(term) + 1) * termsPerGen
  * The command is appended before the membership. A crash may preserve only the first of the two entries, and the group
  * must not continue without the command.
  */
-export function onTakeOver(turn: StepContext, { command, membership }: Extract<RaftEvent, { type: 'takeOver' }>): void {
-  const { raft } = turn
+export function onTakeOver(
+  context: StepContext,
+  { command, membership }: Extract<RaftEvent, { type: 'takeOver' }>,
+): void {
+  const { raft } = context
   invariant(isVoter(membership, raft.self), 'a member that takes over is a voter')
-  becomeFollower(turn, firstTermAfter(raft.term), null)
+  becomeFollower(context, firstTermAfter(raft.term), null)
   const next = () => ({ term: raft.term, index: (lastIndex(raft.log) + 1) as LogIndex })
-  appendEntry(turn, { ...next(), type: entryTypes.command, data: command })
-  appendEntry(turn, { ...next(), type: entryTypes.membership, data: encodeMembership(membership) })
+  appendEntry(context, { ...next(), type: entryTypes.command, data: command })
+  appendEntry(context, { ...next(), type: entryTypes.membership, data: encodeMembership(membership) })
   noteMembership(raft, lastIndex(raft.log), membership)
-  campaign(turn, false)
+  campaign(context, false)
 }
 
 /**
  * For the next `ticks` ticks, this member campaigns only if every voter grants its pre-vote. The newest backup
  * therefore wins if all members start within that time.
  */
-export function onRestored(turn: StepContext, ticks: number): void {
-  const { raft } = turn
-  becomeFollower(turn, Math.max(raft.term, firstTermAfter(lastTerm(raft.log))) as Term, null)
+export function onRestored(context: StepContext, ticks: number): void {
+  const { raft } = context
+  becomeFollower(context, Math.max(raft.term, firstTermAfter(lastTerm(raft.log))) as Term, null)
   raft.unanimousTicks = ticks
 }
 
 /** Discards the log and the membership, but keeps the term and the vote. `data` is the state before the first entry. */
-export function onForget(turn: StepContext, data: Buffer): void {
-  const { raft } = turn
+export function onForget(context: StepContext, data: Buffer): void {
+  const { raft } = context
   const [index, term] = [0 as LogIndex, 0 as Term]
-  becomeFollower(turn, raft.term, null)
+  becomeFollower(context, raft.term, null)
   replace(raft.log, index, term)
   restartMemberships(raft, index, [])
-  dropProposals(turn, index)
+  dropProposals(context, index)
   raft.commit = raft.handedOut = raft.applied = index
   raft.checksums.length = 0
   raft.expected = null
-  saveSnapshot(turn, { index, term, membership: [], data, checksum: crc32c(data) }, true)
+  saveSnapshot(context, { index, term, membership: [], data, checksum: crc32c(data) }, true)
 }
 
 /**

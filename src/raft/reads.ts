@@ -11,12 +11,12 @@ import { isVoter, reachedByMajority } from './membership.ts'
 import { membershipOf, type Raft } from './state.ts'
 import { refuseRead, type StepContext, send } from './turn.ts'
 
-export function onRead(turn: StepContext, token: Token) {
-  const { leading, role, settings } = turn.raft
-  if (role !== 'leader') return refuseRead(turn, token, 'notLeader')
-  if (leading.reads.length >= settings.waitingReadsMax) return refuseRead(turn, token, 'overloaded')
+export function onRead(context: StepContext, token: Token) {
+  const { leading, role, settings } = context.raft
+  if (role !== 'leader') return refuseRead(context, token, 'notLeader')
+  if (leading.reads.length >= settings.waitingReadsMax) return refuseRead(context, token, 'overloaded')
   leading.reads.push({ token, round: null, index: 0 as LogIndex })
-  admitReads(turn)
+  admitReads(context)
 }
 
 /**
@@ -24,8 +24,8 @@ export function onRead(turn: StepContext, token: Token) {
  * already in flight does not count, because it began before the read. All reads that arrive meanwhile share the next
  * round.
  */
-export function admitReads(turn: StepContext): void {
-  const { raft } = turn
+export function admitReads(context: StepContext): void {
+  const { raft } = context
   const { leading } = raft
   if (!hasCommittedInTerm(raft)) return
   const isUnderWay = leading.round > leading.roundConfirmed
@@ -36,7 +36,7 @@ export function admitReads(turn: StepContext): void {
     read.index = raft.commit
     isAny = true
   }
-  if (isAny && !isUnderWay) startRound(turn)
+  if (isAny && !isUnderWay) startRound(context)
 }
 
 /**
@@ -47,8 +47,8 @@ export function hasCommittedInTerm(raft: Raft): boolean {
   return termAt(raft.log, raft.commit) === raft.term
 }
 
-export function startRound(turn: StepContext): void {
-  const { raft } = turn
+export function startRound(context: StepContext): void {
+  const { raft } = context
   const { leading, self, term } = raft
   leading.round++
   leading.heartbeatElapsed = 0
@@ -58,9 +58,9 @@ export function startRound(turn: StepContext): void {
     if (!isForAll && match === lastIndex(raft.log) && !isVoter(membershipOf(raft), to)) continue
     // Cap the commit index at the follower's match index. Beyond that, its log may hold entries from another leader.
     const commit = Math.min(raft.commit, match) as LogIndex
-    send(turn, { type: 'heartbeat', from: self, to, term, commit, round: leading.round, applied })
+    send(context, { type: 'heartbeat', from: self, to, term, commit, round: leading.round, applied })
   }
-  confirmRounds(turn)
+  confirmRounds(context)
 }
 
 /**
@@ -74,8 +74,8 @@ function learnerRounds({ sparesLearners, electionTicks, heartbeatTicks }: RaftSe
 /**
  * Releases the reads whose round a quorum has acknowledged, and starts a new round for reads that arrived meanwhile.
  */
-export function confirmRounds(turn: StepContext): void {
-  const { raft } = turn
+export function confirmRounds(context: StepContext): void {
+  const { raft } = context
   const { leading, self } = raft
   const confirmed = reachedByMajority(membershipOf(raft), ({ nodeId }) =>
     nodeId === self.nodeId ? leading.round : (leading.followers.get(nodeId)?.round ?? 0),
@@ -85,8 +85,8 @@ export function confirmRounds(turn: StepContext): void {
   let waiting = 0
   for (const read of leading.reads) {
     if (read.round === null || read.round > confirmed) leading.reads[waiting++] = read
-    else turn.effects.push({ do: 'readReady', token: read.token, index: read.index })
+    else context.effects.push({ do: 'readReady', token: read.token, index: read.index })
   }
   leading.reads.length = waiting
-  if (leading.reads.some(read => read.round !== null && read.round > leading.round)) startRound(turn)
+  if (leading.reads.some(read => read.round !== null && read.round > leading.round)) startRound(context)
 }

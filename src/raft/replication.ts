@@ -24,32 +24,32 @@ import { entryTypes, type RaftEntry } from './storage.ts'
 import { handOver } from './transfer.ts'
 import { appendEntry, refuse, type StepContext, send } from './turn.ts'
 
-export function onPropose(turn: StepContext, token: Token, data: Buffer) {
-  const { raft } = turn
+export function onPropose(context: StepContext, token: Token, data: Buffer) {
+  const { raft } = context
   const { leading, settings } = raft
-  if (raft.role !== 'leader') return refuse(turn, token, 'notLeader')
-  if (leading.transfer !== null) return refuse(turn, token, 'transferring')
-  if (leading.uncommittedBytes >= settings.uncommittedBytesMax) return refuse(turn, token, 'overloaded')
-  accept(turn, token, appendAsLeader(turn, entryTypes.command, data))
-  broadcastAppends(turn)
+  if (raft.role !== 'leader') return refuse(context, token, 'notLeader')
+  if (leading.transfer !== null) return refuse(context, token, 'transferring')
+  if (leading.uncommittedBytes >= settings.uncommittedBytesMax) return refuse(context, token, 'overloaded')
+  accept(context, token, appendAsLeader(context, entryTypes.command, data))
+  broadcastAppends(context)
 }
 
 /**
  * Allows one membership change at a time, and only once the leader has committed an entry of its term. Any two deciding
  * majorities then share a voter.
  */
-export function onChangeMembership(turn: StepContext, token: Token, change: MembershipChange) {
-  const { raft } = turn
-  if (raft.role !== 'leader') return refuse(turn, token, 'notLeader')
-  if (raft.leading.transfer !== null) return refuse(turn, token, 'transferring')
-  if (!hasCommittedInTerm(raft)) return refuse(turn, token, 'notReady')
-  if (raft.memberships.at(-1)!.index > raft.commit) return refuse(turn, token, 'changePending')
+export function onChangeMembership(context: StepContext, token: Token, change: MembershipChange) {
+  const { raft } = context
+  if (raft.role !== 'leader') return refuse(context, token, 'notLeader')
+  if (raft.leading.transfer !== null) return refuse(context, token, 'transferring')
+  if (!hasCommittedInTerm(raft)) return refuse(context, token, 'notReady')
+  if (raft.memberships.at(-1)!.index > raft.commit) return refuse(context, token, 'changePending')
   const membership = applyMembershipChange(membershipOf(raft), change)
-  if (membership === null) return refuse(turn, token, 'impossible')
-  if (change.kind === 'promote' && !isCaughtUp(raft, change)) return refuse(turn, token, 'notCaughtUp')
+  if (membership === null) return refuse(context, token, 'impossible')
+  if (change.kind === 'promote' && !isCaughtUp(raft, change)) return refuse(context, token, 'notCaughtUp')
   noteMembership(raft, (lastIndex(raft.log) + 1) as LogIndex, membership)
-  accept(turn, token, appendAsLeader(turn, entryTypes.membership, encodeMembership(membership)))
-  broadcastAppends(turn)
+  accept(context, token, appendAsLeader(context, entryTypes.membership, encodeMembership(membership)))
+  broadcastAppends(context)
 }
 
 /**
@@ -61,44 +61,44 @@ function isCaughtUp(raft: Raft, { member }: MembershipChange): boolean {
   return progress !== undefined && progress.match >= raft.commit
 }
 
-function accept(turn: StepContext, token: Token, index: LogIndex): void {
-  turn.raft.proposals.set(index, token)
-  turn.effects.push({ do: 'accepted', token, index, term: turn.raft.term })
+function accept(context: StepContext, token: Token, index: LogIndex): void {
+  context.raft.proposals.set(index, token)
+  context.effects.push({ do: 'accepted', token, index, term: context.raft.term })
 }
 
-export function appendAsLeader(turn: StepContext, type: RaftEntry['type'], data: Buffer): LogIndex {
-  const { raft } = turn
+export function appendAsLeader(context: StepContext, type: RaftEntry['type'], data: Buffer): LogIndex {
+  const { raft } = context
   const entry: RaftEntry = { term: raft.term, index: (lastIndex(raft.log) + 1) as LogIndex, type, data }
-  appendEntry(turn, entry)
+  appendEntry(context, entry)
   raft.leading.uncommittedBytes += entryBytes(entry)
   return entry.index
 }
 
-export function broadcastAppends(turn: StepContext): void {
-  for (const progress of turn.raft.leading.followers.values()) sendAppends(turn, progress)
+export function broadcastAppends(context: StepContext): void {
+  for (const progress of context.raft.leading.followers.values()) sendAppends(context, progress)
 }
 
 /** Sends the entries that the follower lacks, as far as flow control allows. Returns whether anything was sent. */
-function sendAppends(turn: StepContext, progress: Progress): boolean {
-  const { log, settings } = turn.raft
+function sendAppends(context: StepContext, progress: Progress): boolean {
+  const { log, settings } = context.raft
   let isSent = false
   while (!isPaused(progress, settings) && progress.next <= lastIndex(log)) {
     if (progress.next <= log.beforeIndex) {
-      startTransfer(turn, progress)
+      startTransfer(context, progress)
       return true
     }
-    sendAppend(turn, progress, entriesFrom(log, progress.next, settings.appendBytesMax))
+    sendAppend(context, progress, entriesFrom(log, progress.next, settings.appendBytesMax))
     isSent = true
   }
   return isSent
 }
 
-function sendAppend(turn: StepContext, progress: Progress, entries: readonly RaftEntry[]): void {
-  const { raft } = turn
+function sendAppend(context: StepContext, progress: Progress, entries: readonly RaftEntry[]): void {
+  const { raft } = context
   const previousIndex = (progress.next - 1) as LogIndex
   const previousTerm = termAt(raft.log, previousIndex)!
   const { self: from, term, commit } = raft
-  send(turn, { type: 'append', from, to: progress.member, term, previousIndex, previousTerm, entries, commit })
+  send(context, { type: 'append', from, to: progress.member, term, previousIndex, previousTerm, entries, commit })
   progress.toldCommit = commit
   let bytes = 0
   for (const entry of entries) bytes += entryBytes(entry)
@@ -109,53 +109,53 @@ function sendAppend(turn: StepContext, progress: Progress, entries: readonly Raf
  * Sends pending entries, or else an empty append with the new commit index. A follower whose window is full learns the
  * commit index once the window opens.
  */
-function tellCommit(turn: StepContext, progress: Progress): void {
-  if (sendAppends(turn, progress) || isPaused(progress, turn.raft.settings)) return
-  if (progress.toldCommit < turn.raft.commit) sendEmptyAppend(turn, progress)
+function tellCommit(context: StepContext, progress: Progress): void {
+  if (sendAppends(context, progress) || isPaused(progress, context.raft.settings)) return
+  if (progress.toldCommit < context.raft.commit) sendEmptyAppend(context, progress)
 }
 
 /** Sends pending entries, or else an empty append that checks whether the follower has the earlier ones. */
-function sendOrAsk(turn: StepContext, progress: Progress): void {
-  if (!sendAppends(turn, progress)) sendEmptyAppend(turn, progress)
+function sendOrAsk(context: StepContext, progress: Progress): void {
+  if (!sendAppends(context, progress)) sendEmptyAppend(context, progress)
 }
 
 /**
  * An empty append carries the commit index and checks whether the follower has the entries sent so far. It does not
  * count towards the in-flight window.
  */
-function sendEmptyAppend(turn: StepContext, progress: Progress): void {
+function sendEmptyAppend(context: StepContext, progress: Progress): void {
   if (progress.state === 'snapshot' || (progress.state === 'probe' && progress.isProbeSent)) return
   // The window may be full of lost appends whose entries have been compacted since. No previous entry is left to check,
   // so send a snapshot.
-  if (progress.next <= turn.raft.log.beforeIndex) startTransfer(turn, progress)
-  else sendAppend(turn, progress, [])
+  if (progress.next <= context.raft.log.beforeIndex) startTransfer(context, progress)
+  else sendAppend(context, progress, [])
 }
 
-export function onAppendAck(turn: StepContext, progress: Progress, { index }: AppendAck): void {
-  const { raft } = turn
+export function onAppendAck(context: StepContext, progress: Progress, { index }: AppendAck): void {
+  const { raft } = context
   if (index > lastIndex(raft.log)) return
   const isNews = acknowledged(progress, index)
-  const isCommitted = isNews && advanceCommit(turn)
+  const isCommitted = isNews && advanceCommit(context)
   if (raft.role !== 'leader') return
-  if (!isCommitted) tellCommit(turn, progress)
-  if (isNews && raft.leading.transfer?.to === progress.member.nodeId) handOver(turn)
+  if (!isCommitted) tellCommit(context, progress)
+  if (isNews && raft.leading.transfer?.to === progress.member.nodeId) handOver(context)
 }
 
-export function onAppendReject(turn: StepContext, progress: Progress, message: AppendReject): void {
-  const { log } = turn.raft
+export function onAppendReject(context: StepContext, progress: Progress, message: AppendReject): void {
+  const { log } = context.raft
   const { previousIndex, hintIndex, hintTerm } = message
   if (previousIndex > lastIndex(log)) return
   const agreed = lastPossibleMatch(log, hintIndex, hintTerm)
-  if (rejected(progress, previousIndex, agreed, turn.raft.leading.round)) sendOrAsk(turn, progress)
+  if (rejected(progress, previousIndex, agreed, context.raft.leading.round)) sendOrAsk(context, progress)
 }
 
-export function onHeartbeatAck(turn: StepContext, progress: Progress, { round }: HeartbeatAck): void {
-  const { raft } = turn
+export function onHeartbeatAck(context: StepContext, progress: Progress, { round }: HeartbeatAck): void {
+  const { raft } = context
   if (round > raft.leading.round) return
   heartbeatAcknowledged(progress, round)
-  if (progress.state === 'snapshot') resendChunk(turn, progress, round)
-  else if (progress.match < lastIndex(raft.log)) sendOrAsk(turn, progress)
-  confirmRounds(turn)
+  if (progress.state === 'snapshot') resendChunk(context, progress, round)
+  else if (progress.match < lastIndex(raft.log)) sendOrAsk(context, progress)
+  confirmRounds(context)
 }
 
 /**
@@ -166,16 +166,16 @@ export function onHeartbeatAck(turn: StepContext, progress: Progress, { round }:
  * still be overwritten by a leader that lacks it. It is committed together with the first later entry of the current
  * term.
  */
-export function advanceCommit(turn: StepContext): boolean {
-  const { raft } = turn
+export function advanceCommit(context: StepContext): boolean {
+  const { raft } = context
   if (raft.role !== 'leader') return false
   const reached = reachedByMajority(membershipOf(raft), ({ nodeId }) => durableAt(raft, nodeId)) as LogIndex
   if (reached <= raft.commit || termAt(raft.log, reached) !== raft.term) return false
   for (const entry of entriesBetween(raft.log, raft.commit, reached)) raft.leading.uncommittedBytes -= entryBytes(entry)
   raft.commit = reached
-  for (const progress of raft.leading.followers.values()) tellCommit(turn, progress)
-  admitReads(turn)
-  stepDownWhenRemoved(turn)
+  for (const progress of raft.leading.followers.values()) tellCommit(context, progress)
+  admitReads(context)
+  stepDownWhenRemoved(context)
   return true
 }
 
@@ -187,8 +187,8 @@ function durableAt(raft: Raft, nodeId: Membership[number]['nodeId']): number {
  * A leader that removes itself keeps leading, without counting itself, until the removal is committed. Then it steps
  * down.
  */
-function stepDownWhenRemoved(turn: StepContext): void {
-  const { raft } = turn
+function stepDownWhenRemoved(context: StepContext): void {
+  const { raft } = context
   if (isVoter(membershipOf(raft), raft.self) || raft.memberships.at(-1)!.index > raft.commit) return
-  becomeFollower(turn, raft.term, null)
+  becomeFollower(context, raft.term, null)
 }

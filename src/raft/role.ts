@@ -6,8 +6,8 @@ import type { Raft } from './state.ts'
 import { refuseRead, type StepContext } from './turn.ts'
 
 /** Becomes a follower in `term`. `leader` is null if it is not known yet. A newer term clears the vote. */
-export function becomeFollower(turn: StepContext, term: Term, leader: Member | null): void {
-  const { raft } = turn
+export function becomeFollower(context: StepContext, term: Term, leader: Member | null): void {
+  const { raft } = context
   invariant(term >= raft.term, 'a term never goes back')
   if (term > raft.term) {
     raft.term = term
@@ -19,18 +19,18 @@ export function becomeFollower(turn: StepContext, term: Term, leader: Member | n
   raft.role = 'follower'
   raft.leader = leader
   raft.votes.clear()
-  if (wasLeader) stopLeading(turn)
+  if (wasLeader) stopLeading(context)
 }
 
 /**
  * Refuses the pending reads and clears the leader's state. Accepted proposals keep waiting, because they may still be
  * committed.
  */
-function stopLeading(turn: StepContext): void {
-  const { raft } = turn
+function stopLeading(context: StepContext): void {
+  const { raft } = context
   const { leading } = raft
   resetElectionTimer(raft)
-  for (const { token } of leading.reads) refuseRead(turn, token, 'notLeader')
+  for (const { token } of leading.reads) refuseRead(context, token, 'notLeader')
   leading.reads.length = 0
   leading.followers.clear()
   leading.transfer = null

@@ -13,18 +13,18 @@ import type { SnapshotChunk } from './messages.ts'
 import type { IncomingSnapshot, Raft } from './state.ts'
 import { type StepContext, saveSnapshot, sendAfterTerm } from './turn.ts'
 
-export function onSnapshotChunk(turn: StepContext, chunk: SnapshotChunk) {
-  const { raft } = turn
+export function onSnapshotChunk(context: StepContext, chunk: SnapshotChunk) {
+  const { raft } = context
   // If the log already has the snapshot's last entry, the snapshot is not needed and the later entries are kept.
   if (hasEntry(raft.log, chunk.index, chunk.indexTerm)) advanceTo(raft, chunk.index)
-  if (chunk.index <= raft.commit) return acknowledge(turn, chunk, raft.commit)
+  if (chunk.index <= raft.commit) return acknowledge(context, chunk, raft.commit)
   const incoming = take(raft, chunk)
-  if (incoming.position < chunk.bytesTotal) return acknowledgeChunk(turn, chunk, incoming.position)
+  if (incoming.position < chunk.bytesTotal) return acknowledgeChunk(context, chunk, incoming.position)
   raft.incoming = null
   const data = Buffer.concat(incoming.chunks)
-  if (crc32c(data) !== chunk.checksum) return acknowledgeChunk(turn, chunk, 0)
-  install(turn, { ...chunkless(chunk), data })
-  acknowledge(turn, chunk, chunk.index)
+  if (crc32c(data) !== chunk.checksum) return acknowledgeChunk(context, chunk, 0)
+  install(context, { ...chunkless(chunk), data })
+  acknowledge(context, chunk, chunk.index)
 }
 
 /**
@@ -56,8 +56,8 @@ function isSameSnapshot(incoming: IncomingSnapshot, chunk: SnapshotChunk): boole
   )
 }
 
-function acknowledgeChunk(turn: StepContext, { from: to, term, index }: SnapshotChunk, position: number): void {
-  sendAfterTerm(turn, { type: 'snapshotAck', from: turn.raft.self, to, term, index, position })
+function acknowledgeChunk(context: StepContext, { from: to, term, index }: SnapshotChunk, position: number): void {
+  sendAfterTerm(context, { type: 'snapshotAck', from: context.raft.self, to, term, index, position })
 }
 
 function chunkless({ index, indexTerm: term, membership, checksum }: SnapshotChunk): Omit<Snapshot, 'data'> {
@@ -67,28 +67,28 @@ function chunkless({ index, indexTerm: term, membership, checksum }: SnapshotChu
 /**
  * Replaces the log and the membership with the snapshot's. The state machine is restored once the snapshot is durable.
  */
-function install(turn: StepContext, snapshot: Snapshot): void {
-  const { raft } = turn
+function install(context: StepContext, snapshot: Snapshot): void {
+  const { raft } = context
   invariant(snapshot.index > raft.commit, 'a snapshot is installed only to go forward')
   replace(raft.log, snapshot.index, snapshot.term)
   restartMemberships(raft, snapshot.index, snapshot.membership)
-  dropProposals(turn, 0 as LogIndex)
+  dropProposals(context, 0 as LogIndex)
   raft.commit = snapshot.index
-  saveSnapshot(turn, snapshot, true)
+  saveSnapshot(context, snapshot, true)
 }
 
 /**
  * Saves a snapshot of the local state machine and compacts the log up to it. A few trailing entries are kept for
  * slightly lagging followers.
  */
-export function onSnapshotTaken(turn: StepContext, index: LogIndex, data: Buffer): void {
-  const { raft } = turn
+export function onSnapshotTaken(context: StepContext, index: LogIndex, data: Buffer): void {
+  const { raft } = context
   if (index <= (raft.snapshot?.index ?? 0)) return
   invariant(index <= raft.handedOut, 'a snapshot is of what was handed out')
   const term = termAt(raft.log, index)
   invariant(term !== null, 'what is behind the snapshot is in the log')
   const membership = membershipAfter(raft, index)
-  saveSnapshot(turn, { index, term, membership, data, checksum: crc32c(data) }, false)
+  saveSnapshot(context, { index, term, membership, data, checksum: crc32c(data) }, false)
   compact(raft.log, Math.max(raft.log.beforeIndex, index - raft.settings.trailingEntries) as LogIndex)
   compactMemberships(raft, index)
 }

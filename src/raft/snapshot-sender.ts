@@ -9,28 +9,28 @@ import { becomeSnapshot, type Progress } from './progress.ts'
 import type { Raft } from './state.ts'
 import { type StepContext, send } from './turn.ts'
 
-export function startTransfer(turn: StepContext, progress: Progress): void {
-  const { raft } = turn
+export function startTransfer(context: StepContext, progress: Progress): void {
+  const { raft } = context
   invariant(raft.snapshot !== null, 'the log is compacted only behind a snapshot')
   becomeSnapshot(progress, raft.snapshot, raft.leading.round)
-  sendChunk(raft, turn, progress)
+  sendChunk(raft, context, progress)
 }
 
 /**
  * Resends the chunk if the follower has acknowledged a later heartbeat round but not the chunk. Either the chunk or its
  * ack was lost.
  */
-export function resendChunk(turn: StepContext, progress: Progress, answeredRound: number) {
+export function resendChunk(context: StepContext, progress: Progress, answeredRound: number) {
   const transfer = progress.transfer!
   if (answeredRound <= transfer.sentInRound) return
   // The follower has received nothing yet, perhaps for a long time, so switch to the newest snapshot.
-  if (transfer.position === 0 && transfer.snapshot.index < turn.raft.snapshot!.index)
-    return startTransfer(turn, progress)
+  if (transfer.position === 0 && transfer.snapshot.index < context.raft.snapshot!.index)
+    return startTransfer(context, progress)
   transfer.isResent = true
-  sendChunk(turn.raft, turn, progress)
+  sendChunk(context.raft, context, progress)
 }
 
-export function onSnapshotAck(turn: StepContext, progress: Progress, { index, position }: SnapshotAck): void {
+export function onSnapshotAck(context: StepContext, progress: Progress, { index, position }: SnapshotAck): void {
   const { transfer } = progress
   if (transfer === null || transfer.snapshot.index !== index || position > transfer.snapshot.data.length) return
   // A restarted follower has lost its chunks and asks for an earlier position. Accept that only after a resend.
@@ -39,14 +39,14 @@ export function onSnapshotAck(turn: StepContext, progress: Progress, { index, po
   if (!isNews) return
   transfer.position = position
   transfer.isResent = false
-  sendChunk(turn.raft, turn, progress)
+  sendChunk(context.raft, context, progress)
 }
 
-function sendChunk(raft: Raft, turn: StepContext, { member: to, transfer }: Progress): void {
+function sendChunk(raft: Raft, context: StepContext, { member: to, transfer }: Progress): void {
   const { snapshot, position } = transfer!
   const { index, term: indexTerm, membership, checksum } = snapshot
   const data = snapshot.data.subarray(position, position + raft.settings.snapshotChunkBytes)
   transfer!.sentInRound = raft.leading.round
   const chunk = { index, indexTerm, membership, position, bytesTotal: snapshot.data.length, checksum, data }
-  send(turn, { type: 'snapshotChunk', from: raft.self, to, term: raft.term, ...chunk })
+  send(context, { type: 'snapshotChunk', from: raft.self, to, term: raft.term, ...chunk })
 }

@@ -7,24 +7,24 @@ import { lastIndex } from './log.ts'
 import { membershipOf } from './state.ts'
 import { type StepContext, send } from './turn.ts'
 
-export function onTransfer(turn: StepContext, to: NodeId): void {
-  const { raft } = turn
+export function onTransfer(context: StepContext, to: NodeId): void {
+  const { raft } = context
   if (raft.role !== 'leader' || to === raft.self.nodeId) return
   if (!membershipOf(raft).some(seat => seat.nodeId === to && seat.role === 'voter')) return
   raft.leading.transfer = { to, elapsed: 0 }
-  handOver(turn)
+  handOver(context)
 }
 
 /** Sends `timeoutNow` to the transfer's target as soon as it has all entries. */
-export function handOver(turn: StepContext): void {
-  const { leading, log, self, term } = turn.raft
+export function handOver(context: StepContext): void {
+  const { leading, log, self, term } = context.raft
   if (leading.transfer === null) return
   const progress = leading.followers.get(leading.transfer.to)
   if (progress === undefined || progress.match < lastIndex(log)) return
-  send(turn, { type: 'timeoutNow', from: self, to: progress.member, term })
+  send(context, { type: 'timeoutNow', from: self, to: progress.member, term })
 }
 
-export function tickTransfer(turn: StepContext): void {
-  const { leading, settings } = turn.raft
+export function tickTransfer(context: StepContext): void {
+  const { leading, settings } = context.raft
   if (leading.transfer !== null && ++leading.transfer.elapsed >= settings.electionTicks) leading.transfer = null
 }

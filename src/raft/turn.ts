@@ -32,62 +32,62 @@ export function startStep(raft: Raft): StepContext {
 }
 
 /** Sends a message that depends on no durable state. It goes out at once, in parallel with this step's write. */
-export function send(turn: StepContext, message: Message): void {
-  turn.effects.push({ do: 'send', message, after: null })
+export function send(context: StepContext, message: Message): void {
+  context.effects.push({ do: 'send', message, after: null })
 }
 
 /** Sends a message that reveals this member's term or vote. It goes out once the hard state is durable. */
-export function sendAfterTerm(turn: StepContext, message: Message): void {
-  hold(turn, message, 'term')
+export function sendAfterTerm(context: StepContext, message: Message): void {
+  hold(context, message, 'term')
 }
 
 /** Sends a message that vouches for this member's log. It goes out once all writes so far are durable. */
-export function sendAfterLog(turn: StepContext, message: Message): void {
-  hold(turn, message, 'log')
+export function sendAfterLog(context: StepContext, message: Message): void {
+  hold(context, message, 'log')
 }
 
-function hold(turn: StepContext, message: Message, promises: HeldSend['promises']): void {
+function hold(context: StepContext, message: Message, promises: HeldSend['promises']): void {
   const effect = { do: 'send' as const, message, after: null as Write | null }
-  turn.effects.push(effect)
-  turn.held.push({ effect, promises })
+  context.effects.push(effect)
+  context.held.push({ effect, promises })
 }
 
-export function refuse(turn: StepContext, token: Token, reason: RefusalReason): void {
-  turn.effects.push({ do: 'refused', token, reason, leader: turn.raft.leader })
+export function refuse(context: StepContext, token: Token, reason: RefusalReason): void {
+  context.effects.push({ do: 'refused', token, reason, leader: context.raft.leader })
 }
 
-export function refuseRead(turn: StepContext, token: Token, reason: RefusalReason): void {
-  turn.effects.push({ do: 'readRefused', token, reason, leader: turn.raft.leader })
+export function refuseRead(context: StepContext, token: Token, reason: RefusalReason): void {
+  context.effects.push({ do: 'readRefused', token, reason, leader: context.raft.leader })
 }
 
 /** Appends an entry to the log in memory. It is written at the end of the step. */
-export function appendEntry(turn: StepContext, entry: RaftEntry): void {
-  append(turn.raft.log, entry)
-  turn.appended.push(entry)
+export function appendEntry(context: StepContext, entry: RaftEntry): void {
+  append(context.raft.log, entry)
+  context.appended.push(entry)
 }
 
 /** Truncates the log in memory. The write at the end of the step truncates it on disk. */
-export function truncateLog(turn: StepContext, from: LogIndex): void {
-  invariant(from > turn.raft.commit, 'what is committed is never cut off')
-  invariant(turn.appended.length === 0, 'a step cuts before it appends')
-  truncate(turn.raft.log, from)
-  turn.truncateFrom = from
+export function truncateLog(context: StepContext, from: LogIndex): void {
+  invariant(from > context.raft.commit, 'what is committed is never cut off')
+  invariant(context.appended.length === 0, 'a step cuts before it appends')
+  truncate(context.raft.log, from)
+  context.truncateFrom = from
 }
 
-export function saveSnapshot(turn: StepContext, snapshot: Snapshot, replacesLog: boolean): void {
-  invariant(turn.appended.length === 0 && turn.saving === null, 'a step saves a snapshot or appends, not both')
-  turn.raft.snapshot = snapshot
-  turn.saving = { snapshot, replacesLog }
+export function saveSnapshot(context: StepContext, snapshot: Snapshot, replacesLog: boolean): void {
+  invariant(context.appended.length === 0 && context.saving === null, 'a step saves a snapshot or appends, not both')
+  context.raft.snapshot = snapshot
+  context.saving = { snapshot, replacesLog }
 }
 
 /**
  * Returns the step's effects: its write first, then the others in order, and last the entries that can be applied now.
  */
-export function finishStep(turn: StepContext): Effect[] {
-  const { raft, effects } = turn
-  const write = takeWrite(turn)
+export function finishStep(context: StepContext): Effect[] {
+  const { raft, effects } = context
+  const write = takeWrite(context)
   if (write !== null) effects.unshift(write)
-  for (const { effect, promises } of turn.held) effect.after = writeHeldFor(raft, promises)
+  for (const { effect, promises } of context.held) effect.after = writeHeldFor(raft, promises)
   const entries = takeApplicable(raft)
   if (entries !== null) effects.push({ do: 'apply', entries })
   return effects
@@ -97,8 +97,8 @@ export function finishStep(turn: StepContext): Effect[] {
  * Builds the step's write from the hard state, if it changed, and the step's entries or snapshot. Returns null if there
  * is nothing to write.
  */
-function takeWrite(turn: StepContext): Effect | null {
-  const { raft, saving, appended, truncateFrom } = turn
+function takeWrite(context: StepContext): Effect | null {
+  const { raft, saving, appended, truncateFrom } = context
   const { writes } = raft
   const isStateNew = raft.term !== writes.hardState.term || raft.votedFor !== writes.hardState.votedFor
   if (!isStateNew && saving === null && appended.length === 0) return null
@@ -143,14 +143,14 @@ function takeApplicable(raft: Raft): RaftEntry[] | null {
 }
 
 /** Records that all writes up to `write` are durable. A stale write number is ignored. */
-export function settleWrites(turn: StepContext, write: Write): void {
-  const { raft } = turn
+export function settleWrites(context: StepContext, write: Write): void {
+  const { raft } = context
   invariant(write <= raft.writes.last, 'only a write that was given out can become durable')
   if (write <= raft.writes.durable) return
   raft.writes.durable = write
   finishWrites(raft.log, write)
   if (raft.restoring !== null && raft.restoring.write <= write) {
-    turn.effects.push({ do: 'restore', snapshot: raft.restoring.snapshot })
+    context.effects.push({ do: 'restore', snapshot: raft.restoring.snapshot })
     raft.handedOut = raft.restoring.snapshot.index
     raft.restoring = null
   }

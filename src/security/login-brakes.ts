@@ -105,7 +105,7 @@ export class AuthenticationThrottle {
    * Rejects with `AuthenticationFailed` if the check fails, and with `AuthenticationBusy` if the attempt waits too long. `AuthenticationBusy`
    * never counts as a failure, even if `login` throws it.
    */
-  async look<Result>({ address, user, isAtOnce }: Attempt, login: () => Promise<Result>): Promise<Result> {
+  async check<Result>({ address, user, isAtOnce }: Attempt, login: () => Promise<Result>): Promise<Result> {
     const beganMs = this.#clock.monotonicMs()
     let leave = isAtOnce ? null : await this.#turn(address, user)
     try {
@@ -132,7 +132,7 @@ export class AuthenticationThrottle {
    * Runs a check that cannot be a password guess. It is not queued and adds no delay to its address. A failure is still
    * reported only after the failure delay.
    */
-  async lookFreely<Result>(login: () => Promise<Result>): Promise<Result> {
+  async checkUnthrottled<Result>(login: () => Promise<Result>): Promise<Result> {
     const beganMs = this.#clock.monotonicMs()
     try {
       return await login()

@@ -271,9 +271,9 @@ describe('an address from which somebody guesses as fast as he can', () => {
     await flood(() => 'mallory')
     await steps.pass(10_000)
     assert.equal(guesses.length, 400)
-    const looked = guesses.filter(message => !tooMany.test(message)).length
+    const checked = guesses.filter(message => !tooMany.test(message)).length
     // Those of the flood's two seconds, and of the moment for which the last ones waited.
-    assert.ok(looked >= 20 && looked <= 27, `${looked}`)
+    assert.ok(checked >= 20 && checked <= 27, `${checked}`)
   })
 
   it('hears within a second what becomes of each attempt, and the truth of every token', async () => {

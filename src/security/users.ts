@@ -192,17 +192,17 @@ export class UserAuthenticator implements Authenticator {
     const mark = user && markOf(user)
     const isRegular = user !== '' && this.#regulars.get(regularOf(place, user)) === true
     const isAtOnce = isRegular && !this.#brakes.isGuessed(address, mark)
-    return this.#told(place, this.#brakes.look({ address, user: mark, isAtOnce }, login))
+    return this.#told(place, this.#brakes.check({ address, user: mark, isAtOnce }, login))
   }
 
   /** Runs an unthrottled check that cannot be a guess: SCRAM's first message, or a signed token. */
   #free<Result>(place: ClientOrigin, login: () => Promise<Result>): Promise<Result> {
-    return this.#told(place, this.#brakes.lookFreely(login))
+    return this.#told(place, this.#brakes.checkUnthrottled(login))
   }
 
-  async #told<Result>({ address }: ClientOrigin, look: Promise<Result>): Promise<Result> {
+  async #told<Result>({ address }: ClientOrigin, check: Promise<Result>): Promise<Result> {
     try {
-      return await look
+      return await check
     } catch (error) {
       const refusal = error instanceof AuthenticationFailed ? error : uncheckable(error)
       this.#options.onRefusal?.(address, refusal.message)

@@ -147,7 +147,7 @@ async function openNode(options: BackendOptions): Promise<OpenedNode> {
         else if (event.event === 'disk has room') onDiskFull?.(null)
       },
       onEvent: event => events.write(event),
-      onArchive: ({ event, what }) => (event === 'archive' ? log.info(what) : log.error(what)),
+      onTiering: ({ event, what }) => (event === 'archive' ? log.info(what) : log.error(what)),
       onRecovery: message => parent.warn({ component: 'cluster' }, message),
       onUsersGone: () => options.onUsersGone?.(),
     },

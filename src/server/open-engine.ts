@@ -31,7 +31,7 @@ export async function openCluster(
 ): Promise<ClusterAttachment | null> {
   const onWait = (until: string | null) => health.waiting(until)
   const checkAdmission = (admitted: Admitted) => mustShareStore(settings.store, admitted, nodeClock)
-  const parts = {
+  const deps = {
     transport,
     disk,
     clock: nodeClock,
@@ -44,7 +44,7 @@ export async function openCluster(
     acceptDataLoss: settings.acceptDataLoss,
   }
   if (settings.cluster === null) await stateless?.enterAlone()
-  const cluster = settings.cluster === null ? null : await host.enterCluster({ settings: settings.cluster, ...parts })
+  const cluster = settings.cluster === null ? null : await host.enterCluster({ settings: settings.cluster, ...deps })
   if (cluster !== null) opened.defer(() => cluster.peers.close())
   signal.throwIfAborted()
   return cluster
@@ -68,14 +68,14 @@ export interface OpenedBackend {
 }
 
 /** Opens the engine and the broker behind the listeners. */
-export async function openBackend(startup: Startup, parts: EngineDeps): Promise<OpenedBackend> {
+export async function openBackend(startup: Startup, deps: EngineDeps): Promise<OpenedBackend> {
   const { settings, host, log, health, onFatal, opened } = startup
-  const { store, cluster, listenerFacts, onUsersGone, intercept } = parts
+  const { store, cluster, listenerFacts, onUsersGone, intercept } = deps
   const compute = new ThreadedCompute(nodeClock)
   opened.defer(() => compute.close())
-  const storeCheck = new StoreCheck(startup, parts)
+  const storeCheck = new StoreCheck(startup, deps)
   const { storeUrl, passed: storeTried } = storeCheck
-  let { disk } = parts
+  let { disk } = deps
   const ioNow = async () => {
     const volume = await volumeOf(settings.journalStore, host.clock)
     return { disk, clock: host.clock, random: nodeRandom, compute, store, storeUrl, volume, storeTried }
@@ -117,7 +117,7 @@ export class StoreCheck {
   /** Empty without an object store. */
   readonly storeUrl: string
   readonly #startup: Startup
-  readonly #parts: EngineDeps
+  readonly #deps: EngineDeps
   /** Tiered storage starts when this resolves. */
   readonly #storeChecked = Promise.withResolvers<void>()
   /**
@@ -127,12 +127,12 @@ export class StoreCheck {
   readonly #checksStoreEarly: boolean
   #storeCheck: StoreStartCheck | null = null
 
-  constructor(startup: Startup, parts: EngineDeps) {
+  constructor(startup: Startup, deps: EngineDeps) {
     const { store } = startup.settings
     this.storeUrl = store === null ? '' : storeText(store)
     this.#startup = startup
-    this.#parts = parts
-    this.#checksStoreEarly = parts.cluster === null || parts.cluster.identity.attempted === 0
+    this.#deps = deps
+    this.#checksStoreEarly = deps.cluster === null || deps.cluster.identity.attempted === 0
     // The check runs while the disk is recovered.
     if (this.#checksStoreEarly) this.#beginStoreCheck()
   }
@@ -148,7 +148,7 @@ export class StoreCheck {
     const check = this.#storeCheck
     this.#storeCheck = null
     if (check !== null) {
-      const isJoining = this.#checksStoreEarly && this.#parts.cluster?.identity.isGuest === true
+      const isJoining = this.#checksStoreEarly && this.#deps.cluster?.identity.isGuest === true
       const known = { url: this.storeUrl, knownUrl: engine.node.metadata.storeUrl, isJoining }
       await check.settle(known, signal, what => log.warn({ component: 'store' }, what))
       if (known.knownUrl === '') await this.#warnOfStatelessCluster(engine)
@@ -163,7 +163,7 @@ export class StoreCheck {
    */
   async #warnOfStatelessCluster(engine: Engine): Promise<void> {
     const { settings, log } = this.#startup
-    const { store } = this.#parts
+    const { store } = this.#deps
     const isFounding = settings.cluster?.join === undefined && engine.node.metadata.topics.size === 0
     if (store === null || settings.isStateless === true || !isFounding) return
     const warning = await forgottenStatelessWarning(store)
@@ -171,7 +171,7 @@ export class StoreCheck {
   }
 
   #beginStoreCheck(): void {
-    const { store } = this.#parts
+    const { store } = this.#deps
     if (store !== null) this.#storeCheck = new StoreStartCheck(store, nodeClock)
   }
 }

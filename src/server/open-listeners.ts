@@ -46,7 +46,7 @@ export interface ListenerEndpoints {
 }
 
 export interface Listeners extends HttpPorts {
-  readonly doors: ListenerEndpoints
+  readonly endpoints: ListenerEndpoints
   readonly kafka: KafkaListeners
   readonly text: TextServer | null
   /** Starts serving clients. A cluster node calls it once it has registered. */
@@ -78,12 +78,12 @@ export interface HttpPorts {
 
 /** Opens the HTTP and metrics ports. They serve only health checks until `openListeners`. */
 export async function openHttp(startup: Startup, tls: NodeTls): Promise<HttpPorts> {
-  const { settings, log, loginLog, health, opened } = startup
+  const { settings, log, authenticationLog, health, opened } = startup
   const { host, advertise, cluster, httpNames } = settings
   const own = [host, advertise?.host, cluster === null ? undefined : ownAddress(cluster).host]
   const httpLog = new RateLimitedLog(log.child({ component: 'http' }), nodeClock)
   const hosts = new AllowedHosts([...own.filter(name => name !== undefined), ...httpNames])
-  const shared = { host, hosts, health, tls: tls.main, clock: nodeClock, log: httpLog, loginLog }
+  const shared = { host, hosts, health, tls: tls.main, clock: nodeClock, log: httpLog, authenticationLog }
   // Open the metrics port first, so that it wins if it is set to the default HTTP port.
   const metrics = await openOptional(settings.metricsPort ?? null, log, port =>
     HttpServer.open({ ...shared, port, isForMetrics: true }),
@@ -103,11 +103,11 @@ export async function openHttp(startup: Startup, tls: NodeTls): Promise<HttpPort
   return { http, metrics }
 }
 
-export async function openListeners(startup: Startup, parts: ListenerDeps): Promise<Listeners> {
-  const { settings, host, log, loginLog, onFatal, opened } = startup
-  const { http, metrics, tls, backend, authenticator, sendsFiles } = parts
+export async function openListeners(startup: Startup, deps: ListenerDeps): Promise<Listeners> {
+  const { settings, host, log, authenticationLog, onFatal, opened } = startup
+  const { http, metrics, tls, backend, authenticator, sendsFiles } = deps
   const broker = () => backend.broker
-  const graceMs = () => (parts.canFinishRequests() ? graceMsMax : 0)
+  const graceMs = () => (deps.canFinishRequests() ? graceMsMax : 0)
   // A node of a cluster first has to learn the current metadata, or it would tell clients that their topics are gone.
   const opensLater = settings.cluster !== null
   const service = host.service(broker)
@@ -122,22 +122,23 @@ export async function openListeners(startup: Startup, parts: ListenerDeps): Prom
     holdMs: address => broker().holdMs(address),
     currentQuotas: () => broker().connectionQuotas,
     log: log.child({ component: 'kafka' }),
-    loginLog,
+    authenticationLog,
     onFatal,
   })
-  parts.onKafka(kafka)
+  deps.onKafka(kafka)
   // Close both concurrently. Requests of group members that wait for a rebalance stay in flight until the closing
   // broker responds to them.
   opened.defer(() => Promise.all([kafka.close(graceMs()), broker().close()]))
 
-  const text = await openOptional(settings.textPort, log, port => openText(startup, parts, port, opensLater))
+  const text = await openOptional(settings.textPort, log, port => openText(startup, deps, port, opensLater))
   if (text !== null) {
     opened.defer(() => text.close(graceMs()))
     http?.webSocket('/text', text.webSocketRoute)
   }
 
-  const addressOf = (door: CountedListener | null) => (door === null ? null : { host: settings.host, port: door.port })
-  const doors = {
+  const addressOf = (listener: CountedListener | null) =>
+    listener === null ? null : { host: settings.host, port: listener.port }
+  const listeners = {
     kafka: kafka.address,
     text: addressOf(text),
     http: addressOf(http),
@@ -146,7 +147,7 @@ export async function openListeners(startup: Startup, parts: ListenerDeps): Prom
   }
   let loopDelay: EventLoopDelay | null = null
   if (http !== null || metrics !== null) {
-    loopDelay = serveRoutes(startup, parts, { doors, kafka, text })
+    loopDelay = serveRoutes(startup, deps, { endpoints: listeners, kafka, text })
     opened.defer(() => loopDelay?.close())
   }
   const admit = () => {
@@ -155,22 +156,22 @@ export async function openListeners(startup: Startup, parts: ListenerDeps): Prom
   }
   const abandon = () =>
     Promise.all([kafka.close(0), text?.abandon(), http?.close(), metrics?.close(), loopDelay?.close()])
-  return { doors, kafka, text, http, metrics, admit, abandon }
+  return { endpoints: listeners, kafka, text, http, metrics, admit, abandon }
 }
 
-function openText(startup: Startup, parts: ListenerDeps, port: number, opensLater: boolean): Promise<TextServer> {
-  const { settings, host, log, loginLog, onFatal } = startup
+function openText(startup: Startup, deps: ListenerDeps, port: number, opensLater: boolean): Promise<TextServer> {
+  const { settings, host, log, authenticationLog, onFatal } = startup
   const { textFrameBytesMax, connectionIdleMsMax, requestBudgetBytesMax } = settings.broker.settings
   const { connectionsMax, connectionsPerAddressMax, arrivalsPerSecondMax } = settings.broker.settings
   return TextServer.open({
     host: settings.host,
     port,
-    behind: () => parts.backend,
+    behind: () => deps.backend,
     pass: host.pass,
     opensLater,
-    authenticator: parts.authenticator,
-    tls: parts.tls.main,
-    loginLog,
+    authenticator: deps.authenticator,
+    tls: deps.tls.main,
+    authenticationLog,
     limits: {
       ...defaultLimits,
       frameBytesMin: 0,
@@ -191,22 +192,22 @@ function openText(startup: Startup, parts: ListenerDeps, port: number, opensLate
 
 /** Opens a listener unless it is disabled. If its default port is taken, the node runs without it. */
 async function openOptional<T>(
-  door: ListenerPort | null,
+  listener: ListenerPort | null,
   log: Logger,
   open: (port: number) => Promise<T>,
 ): Promise<T | null> {
-  if (door === null) return null
+  if (listener === null) return null
   try {
-    return await open(door.port)
+    return await open(listener.port)
   } catch (error) {
-    if (door.isGiven || !isAddressInUse(error)) throw error
+    if (listener.isGiven || !isAddressInUse(error)) throw error
     log.warn({ component: 'server' }, `${(error as Error).message}; that listener stays disabled`)
     return null
   }
 }
 
 interface OpenedListeners {
-  readonly doors: ListenerEndpoints
+  readonly endpoints: ListenerEndpoints
   readonly kafka: KafkaListeners
   readonly text: CountedListener | null
 }
@@ -218,9 +219,13 @@ const basicRoutes = new RouteTable(false)
 const routesFor = (settings: Settings) => (settings.console === 'off' ? basicRoutes : allRoutes)
 
 /** Starts serving HTTP routes in addition to the health checks. The routes are loaded by the first request for one. */
-function serveRoutes(startup: Startup, parts: ListenerDeps, { doors, kafka, text }: OpenedListeners): EventLoopDelay {
+function serveRoutes(
+  startup: Startup,
+  deps: ListenerDeps,
+  { endpoints: listeners, kafka, text }: OpenedListeners,
+): EventLoopDelay {
   const { settings, host, log, onFatal, opened, startedAtMs } = startup
-  const { http, metrics, backend, authenticator } = parts
+  const { http, metrics, backend, authenticator } = deps
   const loopDelay = new EventLoopDelay(nodeClock)
   const subject = {
     broker: () => backend.broker,
@@ -228,7 +233,7 @@ function serveRoutes(startup: Startup, parts: ListenerDeps, { doors, kafka, text
     clock: nodeClock,
     version: version(),
     startedAtMs,
-    doors: () => doorTexts(doors),
+    doors: () => listenerAddresses(listeners),
     connections: () => connectionsOf({ kafka, text, http, metrics }),
     requestBytes: () => kafka.requestBytes,
     clientSettings: () => kafka.clientSettings(settings, authenticator),
@@ -271,7 +276,7 @@ function reportFault(backend: Backend, error: unknown, path: string): void {
   backend.reportFault(error, { api: path, version: 0, clientId: null })
 }
 
-function doorTexts({ kafka, text, http }: ListenerEndpoints) {
+function listenerAddresses({ kafka, text, http }: ListenerEndpoints) {
   const textOf = (address: Address | null) => (address === null ? null : addressText(address))
   return { kafka: addressText(kafka), text: textOf(text), http: textOf(http) }
 }
@@ -282,7 +287,7 @@ interface CountedListener {
 }
 
 /** Connection counts by listener. Disabled listeners are omitted. */
-function connectionsOf(doors: Readonly<Record<string, CountedListener | null>>): Record<string, number> {
-  const open = Object.entries(doors).filter(([, door]) => door !== null)
-  return Object.fromEntries(open.map(([name, door]) => [name, door?.connectionCount ?? 0]))
+function connectionsOf(listeners: Readonly<Record<string, CountedListener | null>>): Record<string, number> {
+  const open = Object.entries(listeners).filter(([, listener]) => listener !== null)
+  return Object.fromEntries(open.map(([name, listener]) => [name, listener?.connectionCount ?? 0]))
 }

@@ -94,10 +94,10 @@ export async function openDisk({ settings, host, log, signal }: Startup, addOns:
 /** Compares the data directory with the object store, and restores it from there if the settings ask for that. */
 export async function restoreFromStore(
   startup: Startup,
-  parts: { readonly store: ObjectStore | null; readonly disk: Disk; readonly transport: PeerTransport | undefined },
+  deps: { readonly store: ObjectStore | null; readonly disk: Disk; readonly transport: PeerTransport | undefined },
 ): Promise<void> {
   const { settings, host, log, health, signal } = startup
-  const { store, disk, transport } = parts
+  const { store, disk, transport } = deps
   if (store === null || host.disk !== null || settings.isStateless === true) return
   const onWait = (until: string | null) => health.waiting(until)
   await settleStore({ settings, store, disk, transport, clock: nodeClock, random: nodeRandom, log, onWait, signal })

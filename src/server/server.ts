@@ -55,12 +55,12 @@ interface ServerDeps extends OpenedBackend {
 }
 
 export class Server implements AsyncDisposable {
-  readonly #parts: ServerDeps
+  readonly #deps: ServerDeps
   readonly #opened: ResourceStack
   #closing: Promise<void> | null = null
 
-  private constructor(parts: ServerDeps, opened: ResourceStack) {
-    this.#parts = parts
+  private constructor(deps: ServerDeps, opened: ResourceStack) {
+    this.#deps = deps
     this.#opened = opened
   }
 
@@ -68,7 +68,7 @@ export class Server implements AsyncDisposable {
   static async open(options: ServerOptions): Promise<Server> {
     const opened = new ResourceStack()
     try {
-      return new Server(await Server.#openParts(options, opened), opened.move())
+      return new Server(await Server.#openComponents(options, opened), opened.move())
     } catch (error) {
       // A disk that failed startup also fails the close. Report the first error, which is the cause.
       await opened.disposeAsync().catch(() => {})
@@ -76,12 +76,12 @@ export class Server implements AsyncDisposable {
     }
   }
 
-  static async #openParts(options: ServerOptions, opened: ResourceStack): Promise<ServerDeps> {
+  static async #openComponents(options: ServerOptions, opened: ResourceStack): Promise<ServerDeps> {
     const { settings, log, onFatal, intercept, signal = never, host = processHost(settings) } = options
     const health = new Health()
-    const loginLog = new AuthenticationLog(log.child({ component: 'security' }), nodeClock)
+    const authenticationLog = new AuthenticationLog(log.child({ component: 'security' }), nodeClock)
     const startedAtMs = nodeClock.nowMs()
-    const startup: Startup = { settings, host, log, loginLog, health, startedAtMs, onFatal, signal, opened }
+    const startup: Startup = { settings, host, log, authenticationLog, health, startedAtMs, onFatal, signal, opened }
 
     const addOns = await lockDataDir(startup)
     const tls = await openTls(startup)
@@ -135,35 +135,35 @@ export class Server implements AsyncDisposable {
         kafka = bound
       },
     })
-    const parts = { ...behind, health, authenticator, listeners, stateless }
-    if (settings.cluster !== null) await register(startup, settings.cluster, parts)
+    const deps = { ...behind, health, authenticator, listeners, stateless }
+    if (settings.cluster !== null) await register(startup, settings.cluster, deps)
 
     watchCluster(health, backend.engine, nodeClock)
-    health.watchStore(() => backend.engine.archive)
+    health.watchStore(() => backend.engine.tiering)
     health.watchQueues(() => {
       const { engine: storage, broker } = backend
       return troubleNotes(new Map([[storage.nodeId, broker.queues.loaded.trouble()]]), () => false)
     })
     health.ready()
     addOns?.begin()
-    return parts
+    return deps
   }
 
-  get doors(): ListenerEndpoints {
-    return this.#parts.listeners.doors
+  get endpoints(): ListenerEndpoints {
+    return this.#deps.listeners.endpoints
   }
 
   get broker(): Broker {
-    return this.#parts.backend.broker
+    return this.#deps.backend.broker
   }
 
   /** The authenticator that all listeners share. */
   get authenticator(): Authenticator {
-    return this.#parts.authenticator
+    return this.#deps.authenticator
   }
 
   get engine(): Engine {
-    return this.#parts.backend.engine
+    return this.#deps.backend.engine
   }
 
   /**
@@ -171,7 +171,7 @@ export class Server implements AsyncDisposable {
    * new disk, and reopens them on it. The caller must hold back requests meanwhile.
    */
   swap(change: () => Promise<Disk>): Promise<void> {
-    return this.#parts.swap(change)
+    return this.#deps.swap(change)
   }
 
   /**
@@ -179,7 +179,7 @@ export class Server implements AsyncDisposable {
    * See `swap`.
    */
   async wipe(disk: Disk): Promise<void> {
-    const { stateless } = this.#parts
+    const { stateless } = this.#deps
     stateless?.unwatch()
     await this.swap(async () => {
       await stateless?.enterAlone('outdated')
@@ -190,7 +190,7 @@ export class Server implements AsyncDisposable {
 
   /** Closes all connections of Kafka clients, as a network failure would. */
   dropConnections(): void {
-    this.#parts.listeners.kafka.dropConnections()
+    this.#deps.listeners.kafka.dropConnections()
   }
 
   /**
@@ -198,7 +198,7 @@ export class Server implements AsyncDisposable {
    * disconnected the engine from its clock, disk and peers.
    */
   async abandon(): Promise<void> {
-    const { listeners, compute } = this.#parts
+    const { listeners, compute } = this.#deps
     this.#closing ??= Promise.all([listeners.abandon(), compute.close()]).then(() => {})
     return this.#closing
   }
@@ -207,10 +207,10 @@ export class Server implements AsyncDisposable {
   close(): Promise<void> {
     if (this.#closing === null) {
       // Fail the readiness check first, so that load balancers stop sending clients.
-      this.#parts.health.stopping()
-      this.#parts.stateless?.unwatch()
-      this.#parts.listeners.http?.stop()
-      this.#parts.listeners.metrics?.stop()
+      this.#deps.health.stopping()
+      this.#deps.stateless?.unwatch()
+      this.#deps.listeners.http?.stop()
+      this.#deps.listeners.metrics?.stop()
     }
     this.#closing ??= this.#opened.disposeAsync()
     return this.#closing
@@ -222,9 +222,9 @@ export class Server implements AsyncDisposable {
 }
 
 /** Registers this node with its cluster, then admits clients. While there is no controller, only recovery requests are served. */
-async function register(startup: Startup, cluster: ClusterSettings, parts: ServerDeps): Promise<void> {
+async function register(startup: Startup, cluster: ClusterSettings, deps: ServerDeps): Promise<void> {
   const { settings, health, onFatal, signal, opened } = startup
-  const { backend, storeCheck, authenticator, listeners } = parts
+  const { backend, storeCheck, authenticator, listeners } = deps
   const { recovery } = backend.engine
   health.waiting(unregistered)
   let admitted: Promise<void> | null = null

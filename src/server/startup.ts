@@ -10,7 +10,7 @@ export interface Startup {
   readonly settings: Settings
   readonly host: Host
   readonly log: Logger
-  readonly loginLog: AuthenticationLog
+  readonly authenticationLog: AuthenticationLog
   readonly health: Health
   readonly startedAtMs: number
   readonly onFatal: (error: Error) => void

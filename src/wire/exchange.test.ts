@@ -228,7 +228,7 @@ describe('what is offered', () => {
   })
 
   test('Q2: the ranges hold every exact version that old librdkafka looks for', () => {
-    const looked: readonly (readonly [Api, number])[] = [
+    const checked: readonly (readonly [Api, number])[] = [
       [apis.produce, 3],
       [apis.produce, 7],
       [apis.fetch, 4],
@@ -244,7 +244,7 @@ describe('what is offered', () => {
       [apis.heartbeat, 0],
       [apis.leaveGroup, 0],
     ]
-    for (const [api, version] of looked) assert.ok(servesVersion(api, version), `${api.name} ${version}`)
+    for (const [api, version] of checked) assert.ok(servesVersion(api, version), `${api.name} ${version}`)
   })
 
   test('an API is found by its key; others are absent', () => {

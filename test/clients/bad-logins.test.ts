@@ -21,7 +21,7 @@ import { eventually, slowestMsMax, soonMs, within } from '../support/waiting.ts'
 const password = 'open sesame'
 const env = { TIDELOG_FIRST_USER: `admin:${password}` }
 /** For half of the logins beside a flood. */
-const patienceMs = 4_000
+const waitMsMax = 4_000
 /** Users who log in for the first time during a flood. */
 const newcomers = 30
 const isLinux = process.platform === 'linux'
@@ -196,7 +196,7 @@ describe('a broker that is flooded with logins', { skip: !isLinux }, () => {
     }
     // The flood has its share of the same processors, and the first moment of it is the worst: `bench/logins.ts` measures that.
     const middleMs = times.sort((a, b) => a - b)[times.length >> 1] ?? 0
-    assert.ok(middleMs < patienceMs, `logins took ${times.map(ms => ms.toFixed(0)).join(', ')} ms`)
+    assert.ok(middleMs < waitMsMax, `logins took ${times.map(ms => ms.toFixed(0)).join(', ')} ms`)
     const { slowestMs } = await neighbour.noticed()
     assert.ok(slowestMs < slowestMsMax, `the neighbour had to wait ${slowestMs.toFixed(0)} ms`)
     await over

@@ -3,7 +3,7 @@ import assert from 'node:assert/strict'
 import { type TestContext, test } from 'node:test'
 import type { NodeId } from '../../src/base/ids.ts'
 import { flattenRope, ropeOf, sliceRope } from '../../src/base/rope.ts'
-import { archiveSettings } from '../../src/config/tiering-settings.ts'
+import { tieringSettings } from '../../src/config/tiering-settings.ts'
 import { recoverClusterApi } from '../../src/engine/api/recovery-requests.ts'
 import { viewCurrentCluster } from '../../src/engine/health/cluster-view.ts'
 import { DisklessFixture } from '../../src/sim/full/diskless/ground.ts'
@@ -22,7 +22,7 @@ const timeoutMs = 30_000
 /** The topic `t` is at another node than the coordinator, and neither has a second replica. */
 async function scene(context: TestContext, isStateless: boolean, version: 1 | 2 = 1) {
   const configs = { 'transaction.state.log.num.partitions': '1', 'transaction.state.log.replication.factor': '1' }
-  const tuning = () => ({ archive: { ...archiveSettings, sharedMs: 10_000 }, isStoredByDefault: true })
+  const tuning = () => ({ tiering: { ...tieringSettings, sharedMs: 10_000 }, isStoredByDefault: true })
   const wishes = { isStateless, configs, ...(isStateless && { tuning }) }
   const ground = await DisklessFixture.start({}, 1 << 20, wishes)
   context.after(() => ground[Symbol.dispose]())
@@ -79,7 +79,7 @@ async function scene(context: TestContext, isStateless: boolean, version: 1 | 2 
     async loseVolumeOf(nodeId: NodeId) {
       await restart(run, nodeId, newVolume(run))
       await run.pass(7000)
-      assert.match(engineOf(ground, nodeId).archive?.warning ?? '', /--accept-data-loss if the volume is lost for good/)
+      assert.match(engineOf(ground, nodeId).tiering?.warning ?? '', /--accept-data-loss if the volume is lost for good/)
       run.machine(nodeId).acceptsDataLoss = true
       await restart(run, nodeId, run.machine(nodeId).volume)
       const isTakenOver = () =>
@@ -116,7 +116,7 @@ test("cluster recover gives up the coordinator's log: its transaction is aborted
   const missingNodes = [at.coordinator, at.third].sort()
   for (const nodeId of missingNodes) run.wipe(nodeId)
   await run.pass(15_000)
-  const { broker, connection } = run.machine(at.leader).life ?? assert.fail()
+  const { broker, connection } = run.machine(at.leader).incarnation ?? assert.fail()
   const body = { topic: null, partition: -1, isAccepted: true, missingNodes }
   const frame = encodeRequest(recoverClusterApi, 0, { correlationId: 1, clientId: 'operator' }, body)
   const request = sliceRope(frame, frameLengthBytes, frame.length)

@@ -221,12 +221,12 @@ describe('hostile clients', () => {
     await hangUp(clients)
   })
 
-  const unfolded = Buffer.alloc(256 * mib)
+  const decompressed = Buffer.alloc(256 * mib)
   const bombs: Readonly<Record<string, () => { codec: 'gzip' | 'snappy' | 'lz4' | 'zstd'; bytes: Buffer }>> = {
-    gzip: () => ({ codec: 'gzip', bytes: gzipSync(unfolded, { level: 9 }) }),
-    zstd: () => ({ codec: 'zstd', bytes: zstdCompressSync(unfolded) }),
-    lz4: () => ({ codec: 'lz4', bytes: compressFrameSync(unfolded) as Buffer }),
-    snappy: () => ({ codec: 'snappy', bytes: snappy.compressSync(unfolded.subarray(0, 128 * mib)) as Buffer }),
+    gzip: () => ({ codec: 'gzip', bytes: gzipSync(decompressed, { level: 9 }) }),
+    zstd: () => ({ codec: 'zstd', bytes: zstdCompressSync(decompressed) }),
+    lz4: () => ({ codec: 'lz4', bytes: compressFrameSync(decompressed) as Buffer }),
+    snappy: () => ({ codec: 'snappy', bytes: snappy.compressSync(decompressed.subarray(0, 128 * mib)) as Buffer }),
     'snappy with a lying length': () => ({ codec: 'snappy', bytes: hex('ffffffff0f 00') }),
     'snappy in blocks of 0x7fffffff bytes': () => ({
       codec: 'snappy',

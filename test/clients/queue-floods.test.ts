@@ -19,20 +19,20 @@ const hourMs = 3_600_000
 const memoryBytesMax = 32 << 20
 const set = { 'offsets.topic.num.partitions': '1' }
 
-const doorOf = ({ broker }: TestNode) => broker.ownDoor('User:ada')
+const gatewayOf = ({ broker }: TestNode) => broker.ownGateway('User:ada')
 
 async function fill(node: TestNode, group: GroupConfigValues, dueMs?: number): Promise<void> {
-  const door = doorOf(node)
-  ok(await door.createTopic('other'))
-  ok(await door.createTopic(topic, { configs: { 'tidelog.share.delay.enable': String(dueMs !== undefined) } }))
+  const gateway = gatewayOf(node)
+  ok(await gateway.createTopic('other'))
+  ok(await gateway.createTopic(topic, { configs: { 'tidelog.share.delay.enable': String(dueMs !== undefined) } }))
   assert.equal(await setGroupConfigs({ storage: node.engine, configs: brokerConfigs(set) }, groupId, group), null)
   const headers = dueMs === undefined ? [] : [[delayHeader, Buffer.from(String(dueMs))] as const]
   const records = Array(perRequest).fill({ value: Buffer.from('job'), headers })
-  for (let added = 0; added < million; added += perRequest) ok(await door.produce(topic, 0, records))
+  for (let added = 0; added < million; added += perRequest) ok(await gateway.produce(topic, 0, records))
 }
 
 async function failAll(node: TestNode, type: Acknowledgement['type']): Promise<void> {
-  const { queues } = doorOf(node)
+  const { queues } = gatewayOf(node)
   for (let failed = 0; failed < million; await setImmediate()) {
     const { records } = ok(await queues.take({ groupId, topic, recordsMax: perRequest, waitMs: 10_000 }))
     assert.equal(records[0]?.offset, failed)
@@ -43,7 +43,7 @@ async function failAll(node: TestNode, type: Acknowledgement['type']): Promise<v
 }
 
 async function counts(node: TestNode) {
-  return ok(await doorOf(node).queues.describe(groupId, topic)).partitions[0]?.counts
+  return ok(await gatewayOf(node).queues.describe(groupId, topic)).partitions[0]?.counts
 }
 
 async function besideProducer(t: TestContext, node: TestNode, work: () => Promise<void>): Promise<void> {
@@ -53,7 +53,7 @@ async function besideProducer(t: TestContext, node: TestNode, work: () => Promis
   const produce = async () => {
     for (let lastMs = beganMs; !isOver; lastMs = cpuMs()) {
       await new Promise(resolve => setTimeout(resolve, 2))
-      ok(await doorOf(node).produce('other', 0, [{ value: null }]))
+      ok(await gatewayOf(node).produce('other', 0, [{ value: null }]))
       longestMs = Math.max(longestMs, cpuMs() - lastMs)
       bytes = Math.max(bytes, node.broker.queues.loaded.memoryBytes)
     }
@@ -83,7 +83,7 @@ test('a million jobs are due in the same millisecond, and all are rejected while
   await using node = await startNode(new MemoryDisk({}), { set, clock })
   await fill(node, { 'errors.deadletterqueue.topic.name': 'dlq.missing' }, clock.nowMs() + hourMs)
   await besideProducer(t, node, async () => {
-    do assert.deepEqual(ok(await doorOf(node).queues.take({ groupId, topic })).records, [])
+    do assert.deepEqual(ok(await gatewayOf(node).queues.take({ groupId, topic })).records, [])
     while ((await counts(node))?.delayed !== million)
     aheadMs = hourMs
     await failAll(node, 'reject')

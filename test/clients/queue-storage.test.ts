@@ -20,11 +20,11 @@ const kinds = {
 for (const [kind, configs] of Object.entries(kinds)) {
   test(`workers finish a ${kind} topic while its leader and the coordinator stop, and nothing accepted comes again`, async () => {
     await using cluster = await EngineCluster.start(3, { store: new MemoryStore(), set, retentionCheckMs: 50 })
-    const door = (node = cluster.running[0]!) => cluster.node(node).broker.ownDoor('User:ada')
-    const partition = ok(await door().createTopic('jobs', { configs })).topic.partitions[0]!
+    const gateway = (node = cluster.running[0]!) => cluster.node(node).broker.ownGateway('User:ada')
+    const partition = ok(await gateway().createTopic('jobs', { configs })).topic.partitions[0]!
     for (let from = 0; from < 100; from += 20) {
       const records = numbered(20, from).map(value => ({ value: Buffer.from(value) }))
-      ok(await door().produce('jobs', 0, records))
+      ok(await gateway().produce('jobs', 0, records))
     }
     if (kind === 'tiered')
       await cluster.until('records are in the store only', () => partition.segments()[0]?.place === 'store')
@@ -32,7 +32,7 @@ for (const [kind, configs] of Object.entries(kinds)) {
     const accepted = new Set<string>()
     const workUntil = async (count: number) => {
       for (let turn = 0; accepted.size < count; turn++) {
-        const at = (step: number) => door(cluster.running[(turn + step) % cluster.running.length]).queues
+        const at = (step: number) => gateway(cluster.running[(turn + step) % cluster.running.length]).queues
         const taken = await at(0).take({ groupId: 'workers', topic: 'jobs', recordsMax: 5, waitMs: 1000 })
         assert.ok(turn < 200, `no progress: ${JSON.stringify(taken)}`)
         if (taken.error !== 'NONE') continue
@@ -50,7 +50,7 @@ for (const [kind, configs] of Object.entries(kinds)) {
     await cluster.restart(leader)
     await cluster.stop(cluster.node(cluster.running.find(id => id !== leader)!).broker.groups.coordinatorOf('workers'))
     await workUntil(100)
-    const { partitions } = ok(await door().queues.describe('workers'))
+    const { partitions } = ok(await gateway().queues.describe('workers'))
     assert.partialDeepStrictEqual(partitions, [{ counts: { startOffset: 100, ready: 0, locked: 0, dead: 0 } }])
   })
 }

@@ -24,7 +24,7 @@ async function bytesRead(batches: number, segmentBytes: number): Promise<{ first
   {
     await using node = await startNode(disk, { compute })
     const made = await node.broker
-      .door('User:a')
+      .gateway('User:a')
       .createTopic('t', { partitions, configs: { 'segment.bytes': `${segmentBytes}` } })
     assert.ok(made.error === 'NONE')
     const stores: readonly PartitionStore[] = made.topic.partitions
@@ -37,9 +37,9 @@ async function bytesRead(batches: number, segmentBytes: number): Promise<{ first
       assert.equal(done.error, 'NONE')
     }
     // A start would replay the journal's newest records into the cache; these take their place.
-    await node.broker.door('User:a').createTopic('other')
+    await node.broker.gateway('User:a').createTopic('other')
     for (let i = 0; i < 40; i++)
-      await node.broker.door('User:a').produce('other', 0, [{ value: Buffer.alloc(900_000) }])
+      await node.broker.gateway('User:a').produce('other', 0, [{ value: Buffer.alloc(900_000) }])
   }
   let read = 0
   const fault = ({ kind, bytes }: { kind: string; bytes: number }) => {
@@ -55,7 +55,11 @@ async function bytesRead(batches: number, segmentBytes: number): Promise<{ first
       from,
       filter: { search: null, hidesAborted: false },
     }
-    const request = { gateway: node.broker.door('User:a'), clock: machineClock, signal: new AbortController().signal }
+    const request = {
+      gateway: node.broker.gateway('User:a'),
+      clock: machineClock,
+      signal: new AbortController().signal,
+    }
     read = 0
     const done = await readPage({ ...request, selection, limit: 50 })
     assert.ok(done.error === 'NONE')

@@ -69,14 +69,14 @@ it(`large batches stay where they were acknowledged, whatever dies (KILLS_SEED=$
     for (const isAbsent of [false, true]) {
       if (isAbsent) await absent.kill()
       for (const partition of partitions) {
-        const look = () =>
+        const check = () =>
           load.findWrong(partition).catch(error => {
             why = String(error)
             return null
           })
         let why = ''
         wrong.push(
-          ...(await eventually(endMsMax, 'reading a partition', look, 50).catch(error => [`${error}: ${why}`])),
+          ...(await eventually(endMsMax, 'reading a partition', check, 50).catch(error => [`${error}: ${why}`])),
         )
       }
     }

@@ -91,7 +91,7 @@ describe(`${cycles} kills under committing consumers`, () => {
       tidelog = await Tidelog.start(options)
       {
         await using client = await KafkaClient.connect(tidelog.port)
-        await lookAtAll(running, client)
+        await checkAll(running, client)
         rewritten = await countRewritten(client)
       }
       assertNoTrouble(tidelog)
@@ -189,12 +189,12 @@ async function enter(member: GroupMember): Promise<boolean> {
 }
 
 async function watch(running: Running, client: KafkaClient): Promise<void> {
-  await lookAtAll(running, client)
+  await checkAll(running, client)
   await sleep(10)
 }
 
 /** Every group's positions, none of them below what was known before they were asked for. */
-async function lookAtAll({ positions }: Running, client: KafkaClient): Promise<void> {
+async function checkAll({ positions }: Running, client: KafkaClient): Promise<void> {
   const groups = positions.groups()
   if (groups.length === 0) return
   const least = positions.snapshot()

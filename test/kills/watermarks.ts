@@ -8,7 +8,7 @@ import { listOffsetsTimes } from '../../src/wire/messages/list-offsets.ts'
 import { KafkaClient } from '../support/kafka-client.ts'
 import { type History, type Place, placeName } from './history.ts'
 
-const lookEveryMs = 20
+const checkEveryMs = 20
 
 export class Watermarks {
   readonly anomalies: string[] = []
@@ -32,18 +32,18 @@ export class Watermarks {
       try {
         await using client = await KafkaClient.connect(port)
         for (; !this.#stopped; this.looks++) {
-          await this.#look(client, 'earliest')
-          await this.#look(client, 'latest')
-          await sleep(lookEveryMs)
+          await this.#check(client, 'earliest')
+          await this.#check(client, 'latest')
+          await sleep(checkEveryMs)
         }
       } catch (error) {
         if (!isAway(error)) throw error
-        await sleep(lookEveryMs)
+        await sleep(checkEveryMs)
       }
     }
   }
 
-  async #look(client: KafkaClient, which: 'earliest' | 'latest'): Promise<void> {
+  async #check(client: KafkaClient, which: 'earliest' | 'latest'): Promise<void> {
     const least = new Map(this.#places.map(place => [placeName(place), this.#least(place, which)]))
     const topics = Map.groupBy(this.#places, ({ topic }) => topic)
     const answer = await client.call(apis.listOffsets, 7, {

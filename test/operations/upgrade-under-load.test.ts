@@ -138,8 +138,8 @@ for (const commit of ['c701309', '001570d'])
       await cluster.startAll()
       await cluster.whole()
       for (const partition of partitions) {
-        const look = () => load.findWrong(partition).catch(() => null)
-        assert.deepEqual(await eventually(waitMsMax, 'reading a partition', look, 50), [])
+        const check = () => load.findWrong(partition).catch(() => null)
+        assert.deepEqual(await eventually(waitMsMax, 'reading a partition', check, 50), [])
       }
       for (const { process } of cluster.nodes) assert.deepEqual(process.logged('error'), [])
     })

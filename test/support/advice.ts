@@ -50,11 +50,11 @@ export interface Report {
 /** The first health report that is as wanted. */
 export async function reportOf(node: Tidelog, isWanted: (report: Report) => boolean): Promise<Report> {
   let last: Report | undefined
-  const look = async () => {
+  const check = async () => {
     last = await json<Report>(node.httpPort, '/api/v1/cluster')
     return isWanted(last) && last
   }
-  return eventually(waitMs, 'the health report', look, 100).catch(error => {
+  return eventually(waitMs, 'the health report', check, 100).catch(error => {
     throw new Error(`${error.message}: ${JSON.stringify([last?.problems, last?.notes])}`)
   })
 }

@@ -161,15 +161,15 @@ export class Machines implements AsyncDisposable {
     await mkdir(folder, { recursive: true })
     for (const { nodeId, said, httpPort } of this.nodes) {
       await writeFile(join(folder, `node-${nodeId}.log`), said)
-      const look = async (path: string) => {
+      const check = async (path: string) => {
         const text = await ask(httpPort, path).then(
           answer => answer.text,
           error => String(error),
         )
         await writeFile(join(folder, `node-${nodeId}${path.replaceAll('/', '-')}.json`), text)
       }
-      await look('/api/v1/cluster')
-      for (const topic of await this.#topicsSeenBy(nodeId)) await look(`/api/v1/topics/${topic}/segments`)
+      await check('/api/v1/cluster')
+      for (const topic of await this.#topicsSeenBy(nodeId)) await check(`/api/v1/topics/${topic}/segments`)
     }
   }
 

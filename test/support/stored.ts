@@ -96,7 +96,7 @@ async function copiedTopics(folder: string): Promise<readonly Topic[]> {
   const store = await openStore(folder, s3Environment)
   assert.ok(store)
   const [clusterId = ''] = await clustersIn(store)
-  const newest = (await listMetadata(store, clusterId)).copies.at(-1)
+  const newest = (await listMetadata(store, clusterId)).snapshots.at(-1)
   if (newest === undefined) return []
   try {
     const { bytes } = await store.get(newest.key, { from: 0, length: newest.size })

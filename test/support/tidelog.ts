@@ -198,14 +198,14 @@ export class Tidelog implements AsyncDisposable {
 
   #firstMatch(find: () => RegExpExecArray | null): Promise<RegExpExecArray> {
     return new Promise((resolve, reject) => {
-      const look = () => {
+      const check = () => {
         const found = find()
         if (found === null) return
-        this.#watchers.delete(look)
+        this.#watchers.delete(check)
         resolve(found)
       }
-      this.#watchers.add(look)
-      look()
+      this.#watchers.add(check)
+      check()
       this.exited.then(
         exit => reject(new Error(`tidelog ended (${JSON.stringify(exit)}), stderr: ${this.#stderr}`)),
         reject,
@@ -214,7 +214,7 @@ export class Tidelog implements AsyncDisposable {
   }
 
   #tellWatchers(): void {
-    for (const look of this.#watchers) look()
+    for (const check of this.#watchers) check()
   }
 }
 

@@ -17,7 +17,7 @@ const comeAgain: ReadonlySet<Told> = new Set([
   ...(['NOT_COORDINATOR', 'COORDINATOR_NOT_AVAILABLE', 'COORDINATOR_LOAD_IN_PROGRESS'] as const),
   ...(['NOT_LEADER_OR_FOLLOWER', 'LEADER_NOT_AVAILABLE', 'KAFKA_STORAGE_ERROR'] as const),
 ])
-const patienceMs = 30_000
+const waitMsMax = 30_000
 const backoffMs = 20
 
 export interface TransactionalProducerOptions {
@@ -114,7 +114,7 @@ export class TransactionalProducer implements AsyncDisposable {
   }
 
   async #patiently(what: string, ask: () => Promise<KafkaErrorName>, again: () => Promise<unknown>): Promise<void> {
-    const untilMs = performance.now() + patienceMs
+    const untilMs = performance.now() + waitMsMax
     for (;;) {
       const told: Told = await ask().catch(() => 'closed')
       if (told === 'NONE') return

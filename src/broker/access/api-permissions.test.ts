@@ -187,8 +187,8 @@ test('who may do nothing is told so by every command of the text protocol with a
   const { broker, storage, clock } = await testBroker({}, denyAll)
   await storage.add('secret')
   const raft = () => ({}) as never
-  const parts = { clock, nodeId: storage.nodeId, clusterId: storage.clusterId, raft, address: () => '' }
-  const door = new TextService({ door: broker.ownDoor('User:cursors'), ...parts })
+  const deps = { clock, nodeId: storage.nodeId, clusterId: storage.clusterId, raft, address: () => '' }
+  const gateway = new TextService({ gateway: broker.ownGateway('User:cursors'), ...deps })
   const commands: Record<keyof typeof textRules, string> = {
     register: 'REGISTER new',
     put: 'PUT secret x',
@@ -206,11 +206,11 @@ test('who may do nothing is told so by every command of the text protocol with a
   for (const [name, line] of Object.entries(commands)) {
     const command = parseCommand(line)
     assert.equal(command.do, name)
-    const { text } = await door.run(command, broker.door('User:a'))
+    const { text } = await gateway.run(command, broker.gateway('User:a'))
     const isRefused = /^ERR Not authorised /.test(text)
     assert.equal(isRefused, !('open' in textRules[command.do]), `${line}: ${text}`)
   }
-  await door.close()
+  await gateway.close()
 })
 
 test('authorised operations are the bits that Kafka sends', () => {

@@ -113,15 +113,15 @@ test('by the text protocol, who used more waits before his next command', async 
   const { broker, storage, clock, set } = await world()
   await storage.add('orders')
   await set({ user: 'a' }, 100)
-  const parts = {
+  const deps = {
     clock,
     nodeId: storage.nodeId,
     clusterId: storage.clusterId,
     raft: () => ({}) as never,
     address: () => '',
   }
-  const text = new TextService({ door: broker.ownDoor('User:cursors'), ...parts })
-  const client = broker.door('User:a')
+  const text = new TextService({ gateway: broker.ownGateway('User:cursors'), ...deps })
+  const client = broker.gateway('User:a')
   const put = (payload: string) => text.run({ do: 'put', topic: 'orders', payload }, client)
   assert.equal((await put('x'.repeat(1_500))).text, 'OK')
   let isAnswered = false
@@ -183,8 +183,8 @@ test('who has used up his quota by one door waits at the others for what they ch
     timeoutMs: 1_000,
   })
   await set({ user: 'ANONYMOUS' }, 1_000)
-  const door = () => broker.door('User:ANONYMOUS')
-  const writing = () => door().owedMs(['producer_byte_rate', 'request_percentage'])
+  const gateway = () => broker.gateway('User:ANONYMOUS')
+  const writing = () => gateway().owedMs(['producer_byte_rate', 'request_percentage'])
   assert.equal(writing(), 0)
   await ask(apis.produce, 9, {
     transactionalId: null,
@@ -194,15 +194,15 @@ test('who has used up his quota by one door waits at the others for what they ch
   })
   const owedMs = writing()
   assert.ok(owedMs > 4_000 && owedMs < 5_000, `${owedMs}`)
-  assert.equal(broker.door('User:another').owedMs(['producer_byte_rate']), 0)
+  assert.equal(broker.gateway('User:another').owedMs(['producer_byte_rate']), 0)
   // So whoever reads metrics, as the same nobody, is not kept waiting by what others write.
-  assert.equal(door().owedMs(['consumer_byte_rate', 'request_percentage']), 0)
-  assert.equal(door().quiet(['consumer_byte_rate', 'request_percentage']), null)
+  assert.equal(gateway().owedMs(['consumer_byte_rate', 'request_percentage']), 0)
+  assert.equal(gateway().quiet(['consumer_byte_rate', 'request_percentage']), null)
   await clock.run(11_000)
   assert.equal(writing(), 0)
   // Of the event loop.
   await set({ user: 'ANONYMOUS' }, 1, 'request_percentage')
-  door().charge('request_percentage', 200)
+  gateway().charge('request_percentage', 200)
   assert.equal(writing(), 10_000)
 })
 
@@ -218,21 +218,21 @@ test('a quota for the alias of a certificate applies, and comes before the defau
   }
   assert.equal(await throttleOf(), 0)
   assert.ok((await throttleOf('User:emailAddress=a@b')) > 0)
-  assert.equal(broker.door('User:a').owedMs(['producer_byte_rate']), 0)
-  assert.ok(broker.door('User:a', '', 'User:emailAddress=a@b').owedMs(['producer_byte_rate']) > 0)
+  assert.equal(broker.gateway('User:a').owedMs(['producer_byte_rate']), 0)
+  assert.ok(broker.gateway('User:a', '', 'User:emailAddress=a@b').owedMs(['producer_byte_rate']) > 0)
 })
 
 test('a take from a queue counts for the consumer quota of its caller, and an empty one does not', async () => {
   const { set, storage, broker } = await world()
   await storage.add('jobs')
   await set({ user: 'ada' }, 1_000, 'consumer_byte_rate')
-  const door = broker.door('User:ada')
+  const gateway = broker.gateway('User:ada')
   const take = async () => {
-    const taken = await door.queues.take({ groupId: 'workers', topic: 'jobs' })
-    return [taken.error === 'NONE' && taken.records.length, Math.round(door.owedMs(['consumer_byte_rate']) / 1000)]
+    const taken = await gateway.queues.take({ groupId: 'workers', topic: 'jobs' })
+    return [taken.error === 'NONE' && taken.records.length, Math.round(gateway.owedMs(['consumer_byte_rate']) / 1000)]
   }
   assert.deepEqual(await take(), [0, 0])
-  await door.produce('jobs', 0, [{ value: Buffer.alloc(14_000) }])
+  await gateway.produce('jobs', 0, [{ value: Buffer.alloc(14_000) }])
   assert.deepEqual(await take(), [1, 4])
-  assert.equal(broker.door('User:another').owedMs(['consumer_byte_rate']), 0)
+  assert.equal(broker.gateway('User:another').owedMs(['consumer_byte_rate']), 0)
 })

@@ -23,7 +23,7 @@ test('any node tells the rates and the lag of all; an idle cluster does no work 
   for (const id of cluster.running) record(world, id)
   await world.create([1])
   await world.append('k', 'first')
-  const gateway = cluster.node(1).broker.ownDoor('User:test')
+  const gateway = cluster.node(1).broker.ownGateway('User:test')
   await until('the commit', async () => (await gateway.commit('g', 't', 0, 1 as Offset)).error === 'NONE')
   const coordinator = cluster.node(1).engine.topicByName('__consumer_offsets')?.partitions[0]?.leader
   assert.notEqual(coordinator, 1, 'the coordinator must ask another node where the partition ends')

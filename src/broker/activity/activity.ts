@@ -54,19 +54,19 @@ const responders = new Map<Api, Responder<Api>>([
 const waitMs = 1_000
 
 export class ClusterActivity {
-  readonly #parts: ClusterActivityDeps
+  readonly #deps: ClusterActivityDeps
   #running: { readonly engine: Engine; readonly recorder: ActivityRecorder } | null = null
   #isStopped = false
 
-  constructor(parts: ClusterActivityDeps) {
-    this.#parts = parts
+  constructor(deps: ClusterActivityDeps) {
+    this.#deps = deps
   }
 
   /** Starts recording. No activity data exists before this call, or in a broker that never makes it. */
   start(engine: Engine, facts: ProcessFacts): void {
     if (this.#isStopped || this.#running !== null) return
     const recorder = new ActivityRecorder({
-      ...this.#parts,
+      ...this.#deps,
       engine,
       facts,
       askEnds: async (leader, partitions) => (await this.ask(leader, partitionEndsApi, { partitions }))?.ranges ?? null,
@@ -115,7 +115,7 @@ export class ClusterActivity {
    * second.
    */
   async ask<A extends Api>(nodeId: NodeId, api: A, request: Body<A['request']>): Promise<Reply<A> | null> {
-    const { storage, forwarder } = this.#parts
+    const { storage, forwarder } = this.#deps
     if (this.#running === null) return null
     if (nodeId === storage.nodeId) return (await responders.get(api)?.(this.#running.recorder, request)) as Reply<A>
     if (forwarder === null || !this.peers().includes(nodeId)) return null
@@ -125,7 +125,7 @@ export class ClusterActivity {
 
   /** Sends the request to every node of the cluster. The reply is null for nodes that are down. */
   async askAll<A extends Api>(api: A, request: Body<A['request']>): Promise<Map<NodeId, Reply<A> | null>> {
-    const asking = this.#parts.storage
+    const asking = this.#deps.storage
       .nodes()
       .map(async ({ nodeId }) => [nodeId, await this.ask(nodeId, api, request)] as const)
     return new Map(await Promise.all(asking))
@@ -134,7 +134,7 @@ export class ClusterActivity {
   async ofTopics(topics: readonly Pick<Topic, 'id'>[]): Promise<Map<TopicId, TopicActivity>> {
     const topicIds = topics.map(({ id }) => id)
     const replies = await this.askAll(topicActivityApi, { topicIds })
-    const isComplete = this.#parts.storage.nodes().every(({ nodeId, isUp }) => !isUp || replies.get(nodeId) != null)
+    const isComplete = this.#deps.storage.nodes().every(({ nodeId, isUp }) => !isUp || replies.get(nodeId) != null)
     return new Map(
       topicIds.map((id, i) => {
         const reported = [...replies.values()].flatMap(reply => reply?.topics[i] ?? [])

@@ -34,9 +34,9 @@ interface Position {
 }
 
 /** Returns the nonzero lags by group and topic, or null if any part of the lag is unknown. */
-export async function measureLag(parts: LagDeps): Promise<GroupLag[] | null> {
-  const positions = await positionsOf(parts)
-  const ends = positions === null ? null : await endsOf(parts, new Set(positions.map(({ partition }) => partition)))
+export async function measureLag(deps: LagDeps): Promise<GroupLag[] | null> {
+  const positions = await positionsOf(deps)
+  const ends = positions === null ? null : await endsOf(deps, new Set(positions.map(({ partition }) => partition)))
   if (positions === null || ends === null) return null
   const lags: { groupId: string; topicId: TopicId; records: number }[] = []
   for (const { groupId, partition, offset } of positions) {

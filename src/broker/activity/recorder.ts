@@ -32,7 +32,7 @@ const idleRates = new RateSample([])
 
 export class ActivityRecorder {
   readonly events: NodeEventLog
-  readonly #parts: ActivityRecorderDeps
+  readonly #deps: ActivityRecorderDeps
   readonly #ring = new ActivityRingBuffer()
   readonly #meters: TopicRateMeters
   readonly #storeUse: CounterWindow
@@ -46,9 +46,9 @@ export class ActivityRecorder {
   #lag: LagSample | null = null
   #isMeasuringLag = false
 
-  constructor(parts: ActivityRecorderDeps) {
-    const { engine, clock } = parts
-    this.#parts = parts
+  constructor(deps: ActivityRecorderDeps) {
+    const { engine, clock } = deps
+    this.#deps = deps
     this.#meters = new TopicRateMeters(clock)
     this.#storeUse = new CounterWindow(clock, () => storeCountsOf(engine))
     this.#startedMs = clock.monotonicMs()
@@ -65,7 +65,7 @@ export class ActivityRecorder {
 
   topicActivity(topicIds: readonly TopicId[]) {
     const topics = topicIds.map(id => {
-      const topic = this.#parts.engine.topicById(id)
+      const topic = this.#deps.engine.topicById(id)
       if (topic === undefined) return { ...noTraffic, lastWriteMs: -1 }
       return { ...this.#meters.current(topic), lastWriteMs: this.#lastWriteMs(topic) }
     })
@@ -75,7 +75,7 @@ export class ActivityRecorder {
   history({ firstSlot, topicIds, groupIds }: Body<(typeof historyApi)['request']>) {
     const topics = topicIds === null ? null : new Set(topicIds)
     return {
-      startedAtMs: this.#parts.clock.nowMs() - this.#uptimeMs,
+      startedAtMs: this.#deps.clock.nowMs() - this.#uptimeMs,
       current: this.#current(topics),
       points: this.#ring.points(firstSlot, { topics, groups: groupIds === null ? null : new Set(groupIds) }),
       groupIds: this.#ring.groupIds(),
@@ -83,14 +83,14 @@ export class ActivityRecorder {
   }
 
   partitionEnds(partitions: readonly Pick<PartitionStore, 'topicId' | 'index'>[]) {
-    const { engine } = this.#parts
+    const { engine } = this.#deps
     return {
       ranges: partitions.map(({ topicId, index }) => rangeHere(engine, engine.topicById(topicId)?.partitions[index])),
     }
   }
 
   async nodeFacts() {
-    const { engine, facts } = this.#parts
+    const { engine, facts } = this.#deps
     const [{ totalBytes = 0, usableBytes: freeBytes = 0 } = {}] = await engine.logDirs()
     let storedBytes = 0
     for (const { partitions } of engine.topics())
@@ -126,11 +126,11 @@ export class ActivityRecorder {
   }
 
   get #uptimeMs(): number {
-    return this.#parts.clock.monotonicMs() - this.#startedMs
+    return this.#deps.clock.monotonicMs() - this.#startedMs
   }
 
   #current(selected: ReadonlySet<TopicId> | null) {
-    const topics = this.#parts.engine.topics().filter(({ id, internal }) => selected?.has(id) ?? !internal)
+    const topics = this.#deps.engine.topics().filter(({ id, internal }) => selected?.has(id) ?? !internal)
     return sumTraffic(topics.map(topic => this.#meters.current(topic)))
   }
 
@@ -149,7 +149,7 @@ export class ActivityRecorder {
    * because producers can set future timestamps.
    */
   #newestMs({ partitions }: Topic): number {
-    const { engine, clock } = this.#parts
+    const { engine, clock } = this.#deps
     let newestMs = -1
     for (const partition of partitions) {
       if (partition.leader !== engine.nodeId || partition.highWatermark === 0) continue
@@ -159,7 +159,7 @@ export class ActivityRecorder {
   }
 
   #noteMembers(): void {
-    this.events.update(membersOf(this.#parts.engine), this.#parts.clock.nowMs())
+    this.events.update(membersOf(this.#deps.engine), this.#deps.clock.nowMs())
   }
 
   /**
@@ -167,19 +167,19 @@ export class ActivityRecorder {
    * slot twice.
    */
   #schedule(marginMs: number): void {
-    const { clock } = this.#parts
+    const { clock } = this.#deps
     const nowMs = clock.nowMs()
     const endMs = (Math.floor((nowMs + marginMs) / slotMs) + 1) * slotMs
     this.#timer = clock.setTimer(endMs - nowMs, () => {
       this.#schedule(slotMs / 2)
       this.#endSlot(Math.round(clock.nowMs() / slotMs) - 1).catch(error => {
-        if (this.#timer !== null) this.#parts.onFault(error)
+        if (this.#timer !== null) this.#deps.onFault(error)
       })
     })
   }
 
   async #endSlot(number: number): Promise<void> {
-    const { engine } = this.#parts
+    const { engine } = this.#deps
     this.#noteMembers()
     this.#storeUse.tick()
     this.#countQuietSlots()
@@ -193,7 +193,7 @@ export class ActivityRecorder {
   }
 
   #countQuietSlots(): void {
-    const { engine } = this.#parts
+    const { engine } = this.#deps
     const { appended, cache } = engine.figures()
     const changes = appended.bytes + cache.hitBytes + cache.missBytes + cache.remoteBytes + engine.node.applied
     const quiet = this.#quietSlots
@@ -209,7 +209,7 @@ export class ActivityRecorder {
     this.#isMeasuringLag = true
     this.#lag = null
     try {
-      const lags = await measureLag({ ...this.#parts, storage: this.#parts.engine })
+      const lags = await measureLag({ ...this.#deps, storage: this.#deps.engine })
       if (lags !== null) this.#lag = new LagSample(lags)
     } finally {
       this.#isMeasuringLag = false
@@ -221,8 +221,8 @@ type StoreCount = 'use' | 'topic' | 'produced'
 
 function storeCountsOf(engine: Engine): Map<`${StoreCount} ${string} ${string}`, number> {
   const counts: ReturnType<typeof storeCountsOf> = new Map()
-  if (engine.archive === null) return counts
-  const { requests, topicRequests } = engine.archive.store
+  if (engine.tiering === null) return counts
+  const { requests, topicRequests } = engine.tiering.store
   for (const [operation, byUse] of requests)
     for (const [use, count] of byUse) counts.set(`use ${operation} ${use}`, count)
   for (const [operation, byTopic] of topicRequests)

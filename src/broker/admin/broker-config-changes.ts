@@ -26,11 +26,11 @@ export async function changeBrokerConfigs(
   change: BrokerChange,
   context: RequestContext,
 ): Promise<ConfigRefusal | null> {
-  const { storage } = context.parts
+  const { storage } = context.deps
   const store = storage.brokerConfigs
   const scope = change.isClusterWide ? clusterWide : storage.nodeId
   const deadlineMs = context.deadlineMs
-  for (let attempt = 0; attempt < attemptsMax && context.parts.clock.monotonicMs() < deadlineMs; attempt++) {
+  for (let attempt = 0; attempt < attemptsMax && context.deps.clock.monotonicMs() < deadlineMs; attempt++) {
     // Catch up with the metadata first: a lagging node would treat the removal of a config that it has not seen yet as
     // already done.
     if (!(await storage.catchUp())) continue
@@ -57,7 +57,7 @@ export async function changeBrokerConfigs(
   }
 }
 
-function rulesOf({ isClusterWide }: BrokerChange, { parts: { configs } }: RequestContext): ConfigRules {
+function rulesOf({ isClusterWide }: BrokerChange, { deps: { configs } }: RequestContext): ConfigRules {
   return {
     check: (name, value) => whyNotDynamic(name, value, isClusterWide ? 'cluster' : 'node'),
     typeOf: name => dynamicConfigTable.get(name)?.type,
@@ -90,18 +90,18 @@ function whyNotYet(outdated: readonly number[]): ConfigRefusal | null {
 function newConflict(
   before: StoredBrokerConfigs,
   after: StoredBrokerConfigs,
-  { parts }: RequestContext,
+  { deps }: RequestContext,
 ): ConfigRefusal | null {
   const subjects = [
     { what: 'topics without config overrides', configs: new Map<string, string>() },
-    ...parts.storage
+    ...deps.storage
       .topics()
       .flatMap(({ name, configs }) => (configs.size > 0 ? [{ what: `topic ${name}`, configs }] : [])),
   ]
-  for (const { nodeId } of parts.storage.nodes()) {
+  for (const { nodeId } of deps.storage.nodes()) {
     const [was, will] = [dynamicConfigsOf(before, nodeId), dynamicConfigsOf(after, nodeId)]
     if (was.node === will.node && was.cluster === will.cluster) continue
-    const [old, changed] = [withDynamic(parts.configs, was), withDynamic(parts.configs, will)]
+    const [old, changed] = [withDynamic(deps.configs, was), withDynamic(deps.configs, will)]
     for (const { what, configs } of subjects) {
       const conflict = conflictIn(changed, configs)
       if (conflict !== null && conflictIn(old, configs) === null)

@@ -131,7 +131,7 @@ async function changeResource<A extends RequestedChange>(
   }
   const perform = type === resourceTypes.topic ? changeTopic : type === resourceTypes.group ? changeGroup : changeBroker
   const work = perform(asked, change, validateOnly, context)
-  const outcome = await within(context.parts.clock, waitMsWithin(context, alterMsMax), work)
+  const outcome = await within(context.deps.clock, waitMsWithin(context, alterMsMax), work)
   return outcome === null ? tooLate : outcome.refusal
 }
 
@@ -157,7 +157,7 @@ async function changeGroup<A extends RequestedChange>(
   validateOnly: boolean,
   context: RequestContext,
 ): Promise<{ readonly refusal: ConfigRefusal | null }> {
-  const { storage, configs: broker } = context.parts
+  const { storage, configs: broker } = context.deps
   const refusalOf = (message: string | null) =>
     message === null ? null : ({ error: 'INVALID_CONFIG', message } as const)
   const rules: ConfigRules = {
@@ -192,15 +192,15 @@ async function changeTopic<A extends RequestedChange>(
 ): Promise<{ readonly refusal: ConfigRefusal | null }> {
   if (asked.resourceName === '')
     return { refusal: invalid('There are no default topic configs; broker configs provide the defaults for topics.') }
-  const { storage } = context.parts
+  const { storage } = context.deps
   for (let attempt = 0; attempt < attemptsMax; attempt++) {
     const topic = findNamedTopic(context, asked.resourceName)
     if ('error' in topic) return { refusal: topic }
-    const changed = change(asked, topic.configs, topicRules(context.parts.configs))
+    const changed = change(asked, topic.configs, topicRules(context.deps.configs))
     if ('error' in changed) return { refusal: changed }
-    const conflict = conflictIn(context.parts.configs, changed)
+    const conflict = conflictIn(context.deps.configs, changed)
     if (conflict !== null) return { refusal: { error: 'INVALID_CONFIG', message: conflict } }
-    const settings = topicSettings(context.parts.configs, changed)
+    const settings = topicSettings(context.deps.configs, changed)
     const untiered = whyNotUntiered(topic, settings, changed)
     if (untiered !== null) return { refusal: { error: 'INVALID_CONFIG', message: untiered } }
     const keptBy = topic.internal ? brokersNeed(topic.configs, changed) : null

@@ -71,7 +71,7 @@ export function accessRefusal(
   const { resource, refusal } = guards[type]
   const rule: AccessRule = { resource, operation, refusal }
   const guarded = resource === 'cluster' ? clusterResource : name
-  if (context.parts.access.check(context.principal, rule, guarded)) return null
+  if (context.deps.access.check(context.principal, rule, guarded)) return null
   return { error: refusal, message: 'Not authorised for the configs of this resource.' }
 }
 
@@ -84,8 +84,8 @@ const guards = {
   [resourceTypes.group]: { resource: 'group', refusal: 'GROUP_AUTHORIZATION_FAILED' },
 } as const
 
-export function findNamedTopic({ parts }: RequestContext, name: string): Topic | ConfigRefusal {
-  const topic = parts.storage.topicByName(name)
+export function findNamedTopic({ deps }: RequestContext, name: string): Topic | ConfigRefusal {
+  const topic = deps.storage.topicByName(name)
   if (topic !== undefined) return topic
   const problem = topicNameProblem(name)
   if (problem !== null) return { error: 'INVALID_TOPIC_EXCEPTION', message: problem }
@@ -93,8 +93,8 @@ export function findNamedTopic({ parts }: RequestContext, name: string): Topic |
 }
 
 /** Returns a refusal unless `name` is this broker's id, in which case it returns null. */
-export function brokerNameRefusal({ parts }: RequestContext, name: string): ConfigRefusal | null {
-  const own = String(parts.storage.nodeId)
+export function brokerNameRefusal({ deps }: RequestContext, name: string): ConfigRefusal | null {
+  const own = String(deps.storage.nodeId)
   if (name === own) return null
   if (name === String(sharedBrokerId)) {
     const remedy = 'Change the default of all brokers, or connect to one node by a listener that is not shared.'

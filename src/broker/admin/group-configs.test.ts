@@ -77,36 +77,35 @@ describe('group configs', () => {
   })
 
   it('are typed, keep what an operator set against a default, and are capped to the bounds of the moment', async () => {
-    const parts = { storage: (await testBroker()).storage, configs }
-    assert.equal(await setGroupConfigs(parts, 'g', { 'share.auto.offset.reset': 'by_duration:P1DT1.5S' }), null)
+    const deps = { storage: (await testBroker()).storage, configs }
+    assert.equal(await setGroupConfigs(deps, 'g', { 'share.auto.offset.reset': 'by_duration:P1DT1.5S' }), null)
     const values = { [limit]: 50, 'errors.deadletterqueue.topic.name': 'dlq.t' }
-    assert.equal(await setGroupConfigs(parts, 'g', values, { 'share.auto.offset.reset': 'earliest' }), null)
-    const { share } = groupConfigOf(parts, 'g')
+    assert.equal(await setGroupConfigs(deps, 'g', values, { 'share.auto.offset.reset': 'earliest' }), null)
+    const { share } = groupConfigOf(deps, 'g')
     assert.deepEqual(share.offsetReset, { to: 'duration', durationMs: 86_401_500 })
     assert.deepEqual([share.deliveryCountLimit, share.deadLetters?.topic], [50, 'dlq.t'])
-    assert.equal(groupConfigOf(parts, 'g').share, share)
+    assert.equal(groupConfigOf(deps, 'g').share, share)
     const strict = brokerConfigs({
       'group.share.max.delivery.count.limit': '10',
       'group.share.session.timeout.ms': '3000',
     })
-    const capped = groupConfigOf({ ...parts, configs: strict }, 'g').share
+    const capped = groupConfigOf({ ...deps, configs: strict }, 'g').share
     assert.deepEqual([capped.deliveryCountLimit, capped.heartbeatIntervalMs], [10, 1000])
   })
 
   it('exist for a bounded number of groups, also when the last ones come at once', async () => {
-    const parts = { storage: (await testBroker()).storage, configs }
-    const stored = parts.storage.brokerConfigs.parts.metadata()!.groupConfigs
+    const deps = { storage: (await testBroker()).storage, configs }
+    const stored = deps.storage.brokerConfigs.deps.metadata()!.groupConfigs
     for (let index = 1; index < configuredGroupsMax; index++)
       stored.put(`g${index}`, { version: 1, configs: new Map([[limit, '2']]) })
-    const set = async (id: string, value: number | null) =>
-      (await setGroupConfigs(parts, id, { [limit]: value }))?.error
+    const set = async (id: string, value: number | null) => (await setGroupConfigs(deps, id, { [limit]: value }))?.error
     assert.deepEqual(await Promise.all([set('a', 3), set('b', 3)]), [undefined, 'POLICY_VIOLATION'])
     assert.deepEqual([await set('a', 4), await set('a', null), await set('b', 3)], [undefined, undefined, undefined])
   })
 
   it('wait for the last node to be upgraded', async () => {
     const kafka = await testBroker()
-    const metadata = kafka.storage.brokerConfigs.parts.metadata()!
+    const metadata = kafka.storage.brokerConfigs.deps.metadata()!
     const boot = { nodeId: 2 as NodeId, diskId: 'd'.repeat(32) as DiskId }
     const register = (incarnation: number, featureLevel: number) => {
       const before = incarnation - 1
@@ -118,7 +117,7 @@ describe('group configs', () => {
         incarnation,
         featureLevel,
       } as const
-      return kafka.storage.brokerConfigs.parts.propose(command)
+      return kafka.storage.brokerConfigs.deps.propose(command)
     }
     assert.ok((await register(1, diskless)).ok)
     const { applied } = metadata

@@ -3,7 +3,7 @@ import type { Api } from '../../wire/api-keys.ts'
 import type { RequestContext } from '../request/context.ts'
 
 export const mayChange = (context: RequestContext, api: Api, partitions: number): boolean =>
-  context.parts.quotas?.mayChange(context, api, partitions) ?? true
+  context.deps.quotas?.mayChange(context, api, partitions) ?? true
 
 /** The quota error, with Kafka's message text. */
 export const tooManyChanges = {

@@ -15,7 +15,7 @@ const events = {
 } as const
 
 export async function changeNode(context: RequestContext, request: DepartureRequest): Promise<DepartureResult> {
-  const { access, storage } = context.parts
+  const { access, storage } = context.deps
   const rule = accessRules.unregisterBroker
   if (!access.check(context.principal, rule, clusterResource)) {
     return { error: rule.refusal, message: 'this needs the ALTER operation on the cluster', isChanged: false }

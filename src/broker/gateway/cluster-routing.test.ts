@@ -11,18 +11,18 @@ async function scene(nodes = 3) {
   const all = await TestCluster.open(nodes, { 'offsets.topic.num.partitions': '3' })
   const spec = { name: 't', partitions: 1, replicationFactor: nodes, configs: new Map() }
   await all.node(1).storage.createTopic(spec)
-  const door = (id: number) => all.node(id).broker.door('User:me')
+  const gateway = (id: number) => all.node(id).broker.gateway('User:me')
   const put = (id: number, ...values: string[]) =>
-    door(id).produce(
+    gateway(id).produce(
       't',
       0,
       values.map(value => ({ value: Buffer.from(value) })),
     )
   const read = async (id: number, from = 0) => {
-    const done = await passing(all, door(id).read({ topic: 't', partition: 0, from: offset(from) }))
+    const done = await passing(all, gateway(id).read({ topic: 't', partition: 0, from: offset(from) }))
     return done.error === 'NONE' ? done.records.map(({ value }) => `${value}`) : done.error
   }
-  return { all, door, put, read }
+  return { all, gateway, put, read }
 }
 
 async function timed<T>(all: TestCluster, asked: Promise<T>) {
@@ -42,18 +42,18 @@ test('records put on any node are in the log of the leader, in order, and read o
 })
 
 test('a node that led before its start, and does not know yet who does now, tells nobody of an end that is none', async () => {
-  const { all, door, put } = await scene()
+  const { all, gateway, put } = await scene()
   await passing(all, put(1, 'a'))
   const partition = all.cluster.shared.topicByName('t')!.partitions[0]!
   Object.assign(partition, { isReady: false, highWatermark: offset(0) })
   all.clock.setTimer(300, () => Object.assign(partition, { isReady: true, highWatermark: offset(1) }))
-  assert.deepEqual(await passing(all, door(1).offsetAt('t', 0, 'latest')), { error: 'NONE', offset: 1 })
+  assert.deepEqual(await passing(all, gateway(1).offsetAt('t', 0, 'latest')), { error: 'NONE', offset: 1 })
 })
 
 test('a bad record does not spoil those that ride with it', async () => {
-  const { all, door, put, read } = await scene()
+  const { all, gateway, put, read } = await scene()
   const late = [{ value: Buffer.from('late'), timestampMs: all.clock.nowMs() + 2 ** 40 }]
-  const outcomes = await passing(all, Promise.all([put(2, 'a'), door(2).produce('t', 0, late), put(2, 'b')]))
+  const outcomes = await passing(all, Promise.all([put(2, 'a'), gateway(2).produce('t', 0, late), put(2, 'b')]))
   assert.deepEqual(
     outcomes.map(({ error }) => error),
     ['NONE', 'INVALID_TIMESTAMP', 'NONE'],
@@ -111,38 +111,38 @@ test('a put on the leader itself goes on where the next one leads', async () => 
 })
 
 test('a reader that waits elsewhere hears of the next record, and goes when it is told to', async () => {
-  const { all, door, put } = await scene()
+  const { all, gateway, put } = await scene()
   const ask = { topic: 't', partition: 0, from: 0 as Offset, waitMs: 20_000 }
-  const reading = door(2).read(ask)
+  const reading = gateway(2).read(ask)
   await all.clock.run(100)
   await passing(all, put(3, 'x'))
   const read = await passing(all, reading, 100)
   assert.equal(read.error === 'NONE' && `${read.records[0]?.value}`, 'x')
   const abort = new AbortController()
-  const next = door(2).read({ ...ask, from: offset(1), signal: abort.signal })
+  const next = gateway(2).read({ ...ask, from: offset(1), signal: abort.signal })
   await all.clock.run(100)
   abort.abort()
   assert.equal((await passing(all, next, 100)).error, 'NONE')
 })
 
 test("a group's places are moved and told on any node, whoever coordinates it", async () => {
-  const { all, door, put } = await scene()
+  const { all, gateway, put } = await scene()
   await passing(all, put(1, 'a', 'b'))
   for (const [i, id] of [1, 2, 3].entries()) {
-    assert.equal((await passing(all, door(id).commit('g', 't', 0, offset(i)))).error, 'NONE')
+    assert.equal((await passing(all, gateway(id).commit('g', 't', 0, offset(i)))).error, 'NONE')
     for (const other of [1, 2, 3]) {
-      assert.deepEqual(await passing(all, door(other).committed('g', 't')), { error: 'NONE', offsets: [i] })
+      assert.deepEqual(await passing(all, gateway(other).committed('g', 't')), { error: 'NONE', offsets: [i] })
     }
   }
-  assert.deepEqual(await passing(all, door(2).joined('g')), { error: 'NONE', isJoined: false })
-  assert.deepEqual(await passing(all, door(2).offsetAt('t', 0, 'latest')), { error: 'NONE', offset: 2 })
+  assert.deepEqual(await passing(all, gateway(2).joined('g')), { error: 'NONE', isJoined: false })
+  assert.deepEqual(await passing(all, gateway(2).offsetAt('t', 0, 'latest')), { error: 'NONE', offset: 2 })
 })
 
 test('the text protocol works on any node: what one registers and puts another gets', async () => {
-  const { all, door } = await scene()
+  const { all, gateway } = await scene()
   const text = (id: number) =>
     new TextService({
-      door: door(id),
+      gateway: gateway(id),
       clock: all.clock,
       nodeId: all.node(id).storage.nodeId,
       clusterId: 'c',
@@ -155,12 +155,12 @@ test('the text protocol works on any node: what one registers and puts another g
   for (const payload of ['a', 'b']) {
     assert.equal((await passing(all, two.run({ do: 'put', topic, payload }))).text, 'OK')
   }
-  for (const [door, text] of [
+  for (const [gateway, text] of [
     [three, 'OK a'],
     [one, 'OK b'],
     [two, 'EMPTY'],
   ] as const) {
-    const reply = await passing(all, door.run({ do: 'get', topic, group: null }))
+    const reply = await passing(all, gateway.run({ do: 'get', topic, group: null }))
     assert.equal(reply.text, text)
     reply.settled?.(true)
     await all.clock.run(50)
@@ -198,7 +198,7 @@ test('REGISTER makes topics whose writers take turns, unless the broker says oth
     [1, {}, {}],
   ] as const) {
     const all = await TestCluster.open(nodes, given)
-    const made = await passing(all, all.node(1).broker.door('User:me').registerTopic('logs'))
+    const made = await passing(all, all.node(1).broker.gateway('User:me').registerTopic('logs'))
     const withDelays = { ...expected, 'tidelog.share.delay.enable': 'true' }
     assert.deepEqual(made.error === 'NONE' && Object.fromEntries(made.topic.configs), withDelays)
   }
@@ -210,7 +210,7 @@ test('without a majority a put is refused within two seconds, with the reason, a
   storage.isCutOff = true
   const { answer, tookMs } = await timed(all, put(1, 'x'))
   assert.deepEqual([answer.error, tookMs <= 2_000], ['NOT_ENOUGH_REPLICAS', true], `${tookMs} ms`)
-  const made = await passing(all, broker.door('User:me').createTopic('u'))
+  const made = await passing(all, broker.gateway('User:me').createTopic('u'))
   assert.deepEqual(
     [made.error, 'message' in made && /did not decide in time/.test(made.message)],
     ['REQUEST_TIMED_OUT', true],

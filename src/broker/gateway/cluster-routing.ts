@@ -56,23 +56,23 @@ const answerMs = 10_000
 const unreadable: ReadonlySet<KafkaErrorName> = new Set([...leaderMoved, 'KAFKA_STORAGE_ERROR'])
 
 export class ClusterRouting implements Routing {
-  readonly #parts: ClusterRoutingDeps
+  readonly #deps: ClusterRoutingDeps
   readonly forwarder: RequestForwarder
   readonly #appends: IdempotentAppender
   readonly cursors: CursorClient
 
-  constructor(parts: ClusterRoutingDeps) {
-    this.#parts = parts
-    this.forwarder = new RequestForwarder(parts)
-    this.#appends = new IdempotentAppender({ ...parts, forwarder: this.forwarder })
+  constructor(deps: ClusterRoutingDeps) {
+    this.#deps = deps
+    this.forwarder = new RequestForwarder(deps)
+    this.#appends = new IdempotentAppender({ ...deps, forwarder: this.forwarder })
     this.cursors = new CursorClient({
-      nodeId: parts.storage.nodeId,
-      boot: parts.random.bytes(6).readUIntBE(0, 6),
-      incarnation: () => parts.storage.incarnation,
-      clock: parts.clock,
+      nodeId: deps.storage.nodeId,
+      boot: deps.random.bytes(6).readUIntBE(0, 6),
+      incarnation: () => deps.storage.incarnation,
+      clock: deps.clock,
       forwarder: this.forwarder,
-      isUp: nodeId => parts.storage.nodes().some(node => node.nodeId === nodeId && node.isUp),
-      coordinatorOf: groupId => coordinatorOf(parts, groupId),
+      isUp: nodeId => deps.storage.nodes().some(node => node.nodeId === nodeId && node.isUp),
+      coordinatorOf: groupId => coordinatorOf(deps, groupId),
     })
   }
 
@@ -81,14 +81,14 @@ export class ClusterRouting implements Routing {
    * run, and a node without a lease may have been replaced as leader.
    */
   leads(topic: Topic, index: number): boolean {
-    const { isLeased, nodeId } = this.#parts.storage
+    const { isLeased, nodeId } = this.#deps.storage
     const partition = topic.partitions[index]
     const isCurrent = partition?.isReady === true && (isLeased || partition.isIrreplaceable)
-    return isCurrent && leaderOf(this.#parts.storage, topic.id, index) === nodeId
+    return isCurrent && leaderOf(this.#deps.storage, topic.id, index) === nodeId
   }
 
   async isSureOf(topicName: string): Promise<boolean> {
-    const { storage, clock } = this.#parts
+    const { storage, clock } = this.#deps
     const endMs = clock.monotonicMs() + unsureMsMax
     while (storage.topicByName(topicName) === undefined) {
       const caughtUp = await within(clock, catchUpMsMax, Promise.all([storage.catchUp()]))
@@ -106,7 +106,7 @@ export class ClusterRouting implements Routing {
   async read(topic: Topic, partition: PartitionStore, request: RoutedRead): Promise<ReadResult> {
     const { index } = partition
     if (!this.leads(topic, index)) return this.#readUntilAborted(topic, index, request)
-    const found = await this.#parts.local.read(topic, partition, request)
+    const found = await this.#deps.local.read(topic, partition, request)
     if (found.records.length > 0) return found
     const hasMoved = !this.leads(topic, index) || unreadable.has(found.error)
     return hasMoved ? this.#readUntilAborted(topic, index, { ...request, waitMs: 0 }) : found
@@ -133,7 +133,7 @@ export class ClusterRouting implements Routing {
     let refusal: KafkaErrorName = 'NOT_LEADER_OR_FOLLOWER'
     const answer = await this.forwarder.ask({
       api: apis.fetch,
-      leader: () => leaderOf(this.#parts.storage, topic.id, index),
+      leader: () => leaderOf(this.#deps.storage, topic.id, index),
       body: () => {
         const topics = [{ topicId: topic.id, partitions }]
         return { maxWaitMs, minBytes: 1, maxBytes: bytesMax, isolationLevel: +ask.isCommitted, topics }
@@ -160,9 +160,9 @@ export class ClusterRouting implements Routing {
 
   async offsetNear(topic: Topic, partition: PartitionStore, nearMs: number): Promise<FoundOffset | null> {
     const { index, leader } = partition
-    if (this.leads(topic, index)) return this.#parts.local.offsetNear(topic, partition, nearMs)
+    if (this.leads(topic, index)) return this.#deps.local.offsetNear(topic, partition, nearMs)
     const request = { topicId: topic.id, index, timestampMs: nearMs }
-    const isAsked = this.#parts.knowsNearOffsets(leader)
+    const isAsked = this.#deps.knowsNearOffsets(leader)
     const found = isAsked ? await this.forwarder.askNode(leader, nearOffsetApi, request, nearOffsetWaitMs) : null
     if (found === null || errorOf(found) !== 'NONE') return null
     return { error: 'NONE', offset: found.offset < 0 ? null : (found.offset as Offset) }
@@ -179,7 +179,7 @@ export class ClusterRouting implements Routing {
   }
 
   coordinates(groupId: string): boolean {
-    return coordinatorOf(this.#parts, groupId) === this.#parts.storage.nodeId
+    return coordinatorOf(this.#deps, groupId) === this.#deps.storage.nodeId
   }
 
   /**
@@ -187,12 +187,12 @@ export class ClusterRouting implements Routing {
    * partition or its leader does not respond.
    */
   facts(asked: readonly FactsQuery[]): Promise<readonly (LeaderFacts | null)[]> {
-    return askFacts({ storage: this.#parts.storage, forwarder: this.forwarder }, asked)
+    return askFacts({ storage: this.#deps.storage, forwarder: this.forwarder }, asked)
   }
 
   async voters(): Promise<readonly Voter[] | null> {
-    const { leaderId, voters } = this.#parts.storage.quorum()
-    if (leaderId === this.#parts.storage.nodeId) return voters
+    const { leaderId, voters } = this.#deps.storage.quorum()
+    if (leaderId === this.#deps.storage.nodeId) return voters
     if (leaderId < 0) return null
     const topics = [{ topicName: '__cluster_metadata', partitions: [{ partitionIndex: 0 }] }]
     const answer = await this.forwarder.askNode(leaderId, apis.describeQuorum, { topics }, quorumWaitMs)

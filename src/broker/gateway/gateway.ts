@@ -90,15 +90,15 @@ const turnsMax = 10_000
 const never = new AbortController().signal
 
 export class Gateway {
-  readonly #parts: GatewayDeps
+  readonly #deps: GatewayDeps
   readonly #principal: string
   /** Round-robin state: for each topic, the partition that received the last keyless records. */
   readonly #turns = new Map<TopicId, number>()
   #queues: Queues | null = null
   #authorizedParts: BrokerDeps | null = null
 
-  constructor(parts: GatewayDeps, principal: string) {
-    this.#parts = parts
+  constructor(deps: GatewayDeps, principal: string) {
+    this.#deps = deps
     this.#principal = principal
   }
 
@@ -108,7 +108,7 @@ export class Gateway {
 
   /** Queues, under this caller's ACLs and quotas. */
   get queues(): Queues {
-    this.#queues ??= this.#parts.nodeQueues.serviceFor({
+    this.#queues ??= this.#deps.nodeQueues.serviceFor({
       refusal: (rule, name) => this.refusal(rule, name),
       topic: async (rule, name) =>
         (this.#isKnown(name) ? null : await this.#refuseUnsure(name)) ?? this.#topic(rule, name),
@@ -119,7 +119,7 @@ export class Gateway {
 
   /** Charges bytes produced or consumed, or ms of event loop time, to the client's quota if it has one. */
   charge(quota: SharedQuota, amount: number): void {
-    const { quotas = null } = this.#parts
+    const { quotas = null } = this.#deps
     if (quotas?.isOn === true) quotas.charge(quota, this.#client, amount)
   }
 
@@ -128,7 +128,7 @@ export class Gateway {
    * not counted.
    */
   timed<T>(work: () => T): T {
-    const { clock } = this.#parts
+    const { clock } = this.#deps
     const beganMs = clock.monotonicMs()
     const result = work()
     this.charge('request_percentage', clock.monotonicMs() - beganMs)
@@ -141,23 +141,23 @@ export class Gateway {
    * use of other quotas.
    */
   owedMs(charged: readonly SharedQuota[]): number {
-    const { quotas = null } = this.#parts
+    const { quotas = null } = this.#deps
     return quotas?.isOn === true ? Math.max(...charged.map(quota => quotas.owedMs(quota, this.#client))) : 0
   }
 
   /** Returns a promise that resolves when the client's throttle time is over, or null if it is not throttled. */
   quiet(charged: readonly SharedQuota[]): Promise<void> | null {
     const waitMs = this.owedMs(charged)
-    return waitMs > 0 ? sleep(this.#parts.clock, waitMs) : null
+    return waitMs > 0 ? sleep(this.#deps.clock, waitMs) : null
   }
 
   get #client() {
-    return { principal: this.#principal, alias: this.#parts.alias, clientId: '' }
+    return { principal: this.#principal, alias: this.#deps.alias, clientId: '' }
   }
 
   /** Returns the authorization error if the principal lacks the permission, otherwise null. */
   refusal(rule: AccessRule, name: string): Refused | null {
-    return this.#parts.access.check(this.#principal, rule, name) ? null : denied(rule, name)
+    return this.#deps.access.check(this.#principal, rule, name) ? null : denied(rule, name)
   }
 
   /** Creates a topic. It is ready for requests when the promise resolves. */
@@ -169,7 +169,7 @@ export class Gateway {
       const entries = Object.entries(configs).map(([name, value]) => ({ name, value }))
       const created = await createTopic(this.#context(), { name, partitions, configs: entries })
       if (created.error !== 'NONE') return created
-      const topic = this.#parts.storage.topicByName(name)
+      const topic = this.#deps.storage.topicByName(name)
       return topic === undefined ? unknownTopic(name) : { error: 'NONE', topic }
     })
   }
@@ -180,7 +180,7 @@ export class Gateway {
    * settings.
    */
   registerTopic(name: string): Promise<Done<{ readonly topic: Topic }>> {
-    const { storage, configs } = this.#parts
+    const { storage, configs } = this.#deps
     const isCluster = storage.nodes().length > 1
     const wanted = isCluster ? Object.entries(registered).filter(([config]) => !configs.given.has(config)) : []
     return this.createTopic(name, { partitions: 1, configs: { ...Object.fromEntries(wanted), [delayConfig]: 'true' } })
@@ -239,7 +239,7 @@ export class Gateway {
 
   /** Returns all topics that the principal may describe, sorted by name. */
   topics(): readonly Topic[] {
-    const { storage, access } = this.#parts
+    const { storage, access } = this.#deps
     return storage.topics().filter(({ name }) => access.check(this.#principal, accessRules.metadata, name))
   }
 
@@ -282,7 +282,7 @@ export class Gateway {
       ? find()
       : await this.#attempt('produce', async () => (await this.#refuseUnsure(topic)) ?? find())
     if (found.error !== 'NONE') return { places: [], refusal: found }
-    return addRecords(this, found.topic, records, this.#parts.clock.nowMs())
+    return addRecords(this, found.topic, records, this.#deps.clock.nowMs())
   }
 
   /** Reads records from an offset. If there are none yet, waits up to `waitMs` for some, and may return none. */
@@ -323,7 +323,7 @@ export class Gateway {
   scanRecords(job: ScanJob): Promise<Done<{ readonly scanned: Scanned | ScanRefused }>> {
     return this.#attempt('scanRecords', async () => {
       const refusal = 'this broker does not scan records'
-      return { error: 'NONE', scanned: (await this.#parts.compute.scanRecords?.(job)) ?? { refusal } }
+      return { error: 'NONE', scanned: (await this.#deps.compute.scanRecords?.(job)) ?? { refusal } }
     })
   }
 
@@ -356,7 +356,7 @@ export class Gateway {
     isCommitted: boolean,
   ): Promise<FoundOffset> {
     if (typeof at !== 'object') return offsetAt(this.#authorizedContext(), topic, partition, at, isCommitted)
-    const near = await this.#parts.routing.offsetNear(topic, partition, at.nearMs)
+    const near = await this.#deps.routing.offsetNear(topic, partition, at.nearMs)
     // Falls back to the exact lookup, which gives a valid result too and follows a leader change.
     return near ?? offsetAt(this.#authorizedContext(), topic, partition, at.nearMs)
   }
@@ -366,7 +366,7 @@ export class Gateway {
    * gets them from the leader.
    */
   marksHere(topic: Topic, partition: PartitionStore): OffsetBounds | null {
-    return this.#parts.routing.leads(topic, partition.index) ? partition : null
+    return this.#deps.routing.leads(topic, partition.index) ? partition : null
   }
 
   marks(topic: Topic, partition: PartitionStore): Promise<Done<OffsetBounds>> {
@@ -378,21 +378,21 @@ export class Gateway {
 
   /** Returns the leaders' views of the partitions, in the given order. */
   views(partitions: readonly PartitionStore[]): Promise<readonly PartitionView[]> {
-    return this.#parts.routing.views(partitions)
+    return this.#deps.routing.views(partitions)
   }
 
   /** Returns the members of the metadata quorum as the controller knows them, or null if it does not respond. */
   voters(): Promise<readonly Voter[] | null> {
-    return this.#parts.routing.voters()
+    return this.#deps.routing.voters()
   }
 
   /**
-   * Returns the `host:port` of a node's listener named `door`, or null if the node has not advertised such a listener.
+   * Returns the `host:port` of a node's listener, or null if the node has not advertised one with that name.
    */
-  addressOf(nodeId: NodeId, door: string): string | null {
-    const nodes = this.#parts.storage.nodes()
+  addressOf(nodeId: NodeId, listener: string): string | null {
+    const nodes = this.#deps.storage.nodes()
     const node = nodes.find(one => one.nodeId === nodeId)
-    const address = node && clientAddressesOf(node, nodes).find(({ name }) => name === door)
+    const address = node && clientAddressesOf(node, nodes).find(({ name }) => name === listener)
     return address === undefined ? null : `${hostSeen(address, 'localhost')}:${address.port}`
   }
 
@@ -429,7 +429,7 @@ export class Gateway {
    * reply was delivered. Returns null on a standalone broker, where the text service holds the cursors.
    */
   take(groupId: string, topic: Topic, wanted: TakeKind): Promise<Taken> | null {
-    const { cursors } = this.#parts.routing
+    const { cursors } = this.#deps.routing
     return cursors === null ? null : this.#take(cursors, groupId, topic, wanted)
   }
 
@@ -467,7 +467,7 @@ export class Gateway {
    */
   dismissMembers(): Promise<Done> {
     return this.#attempt('dismissMembers', async () => {
-      const { groups, access } = this.#parts
+      const { groups, access } = this.#deps
       if (!access.check(this.#principal, accessRules.listGroups, clusterResource)) {
         return refuse(accessRules.listGroups.refusal, clusterResource)
       }
@@ -479,9 +479,9 @@ export class Gateway {
   }
 
   #append(topic: Topic, partition: PartitionStore, records: readonly NewRecord[]) {
-    const nowMs = this.#parts.clock.nowMs()
+    const nowMs = this.#deps.clock.nowMs()
     const dated = records.map(record => ({ ...record, timestampMs: record.timestampMs ?? nowMs }))
-    return this.#parts.routing.append(topic, partition, dated, nowMs)
+    return this.#deps.routing.append(topic, partition, dated, nowMs)
   }
 
   async #read(topic: Topic, partition: PartitionStore, ask: ReadRequest): Promise<ReadDone> {
@@ -495,7 +495,7 @@ export class Gateway {
       const { records, next, damage } = await decodeRecords(
         found.records,
         ask.from,
-        this.#parts.compute,
+        this.#deps.compute,
         bounds,
         found.aborted,
       )
@@ -503,7 +503,7 @@ export class Gateway {
         const message = `The records at offset ${next} of ${ask.topic}-${ask.partition} do not decode: ${damage.why}.`
         return { error: 'CORRUPT_MESSAGE', message, next: damage.next }
       }
-      const isNewest = this.#parts.routing.leads(topic, partition.index) && ask.isCommitted !== true
+      const isNewest = this.#deps.routing.leads(topic, partition.index) && ask.isCommitted !== true
       const { highWatermark, logStartOffset } = isNewest ? partition : found
       return {
         error: 'NONE',
@@ -522,7 +522,7 @@ export class Gateway {
    * retried until the object store has delivered the records, whichever node reads them.
    */
   async #find(topic: Topic, partition: PartitionStore, ask: ReadRequest): Promise<ReadResult> {
-    const { clock, routing } = this.#parts
+    const { clock, routing } = this.#deps
     const { from, waitMs = 0, isCommitted = false, signal = never } = ask
     const request = { from, bytesMax: this.#bytesMax(ask), waitMs, isCommitted, signal }
     const untilMs = clock.monotonicMs() + lateMsMax
@@ -536,7 +536,7 @@ export class Gateway {
   }
 
   #isKnown(topic: string): boolean {
-    return this.#parts.storage.topicByName(topic) !== undefined
+    return this.#deps.storage.topicByName(topic) !== undefined
   }
 
   /**
@@ -544,15 +544,15 @@ export class Gateway {
    * returns a retriable error instead of "unknown topic".
    */
   async #refuseUnsure(topic: string): Promise<Refused | null> {
-    return (await this.#parts.routing.isSureOf(topic)) ? null : unsure
+    return (await this.#deps.routing.isSureOf(topic)) ? null : unsure
   }
 
   #bytesMax({ bytesMax = bytesMaxDefault }: ReadRequest): number {
-    return Math.min(bytesMax, this.#parts.configs.settings.fetchBytesMax)
+    return Math.min(bytesMax, this.#deps.configs.settings.fetchBytesMax)
   }
 
   #topic(rule: AccessRule, name: string): Done<{ readonly topic: Topic }> {
-    const topic = findTopic({ principal: this.#principal, parts: this.#parts }, rule, false, name, '' as TopicId)
+    const topic = findTopic({ principal: this.#principal, deps: this.#deps }, rule, false, name, '' as TopicId)
     if (typeof topic !== 'string') {
       const refusal = rule === accessRules.produce ? refuseTopic(topic) : null
       return refusal ?? { error: 'NONE', topic }
@@ -571,8 +571,8 @@ export class Gateway {
   }
 
   /** Builds the request context for calling a Kafka handler, with a placeholder connection. */
-  #context(parts: BrokerDeps = this.#parts): RequestContext {
-    const { clock } = this.#parts
+  #context(deps: BrokerDeps = this.#deps): RequestContext {
+    const { clock } = this.#deps
     return {
       connection: {
         principal: this.#principal,
@@ -587,13 +587,13 @@ export class Gateway {
       version: 0,
       deadlineMs: clock.monotonicMs() + timeoutMs,
       releases: [],
-      parts,
+      deps,
     }
   }
 
   /** For a request that the gateway has authorized itself. No handler checks it again, whether on this node or on another. */
   #authorizedContext(): RequestContext {
-    this.#authorizedParts ??= { ...this.#parts, access: allowAll, forwarder: this.#parts.routing.forwarder }
+    this.#authorizedParts ??= { ...this.#deps, access: allowAll, forwarder: this.#deps.routing.forwarder }
     return this.#context(this.#authorizedParts)
   }
 
@@ -612,7 +612,7 @@ export class Gateway {
 
   #failed(what: string, error: unknown): Refused {
     if (isFatal(error)) {
-      this.#parts.onFatal(error)
+      this.#deps.onFatal(error)
       throw error
     }
     if (error instanceof TidelogError && error.code === 'CLOSED') {
@@ -622,7 +622,7 @@ export class Gateway {
     if (isWorthARetry(error)) {
       return { error: 'KAFKA_STORAGE_ERROR', message: 'The disk or the compute thread did not do this; try again.' }
     }
-    this.#parts.onFault(error, what)
+    this.#deps.onFault(error, what)
     return { error: 'UNKNOWN_SERVER_ERROR', message: `The request failed: ${what}.` }
   }
 }

@@ -56,13 +56,13 @@ export interface GroupSummary {
 
 export interface GroupBounds {
   readonly offsetsMax: number
-  readonly lookUps: LookupBudget
+  readonly lookups: LookupBudget
 }
 
 const request = message({
   name: 'ViewGroupRequest',
   ...peerTable('viewGroup'),
-  body: { groupId: string, offsetsMax: int32, lookUpsMax: int32 },
+  body: { groupId: string, offsetsMax: int32, lookupsMax: int32 },
 })
 
 /** A `lagSeconds` of -1 means unknown. */
@@ -112,9 +112,9 @@ export function viewGroup(
 }
 
 /** Returns a group's type, members and state. */
-export async function describeGroup({ parts }: RequestContext, groupId: string): Promise<GroupSummary> {
-  if (parts.forwarder === null) return parts.groups.view(groupId)
-  const group = await viewGroup(parts.forwarder, parts, { groupId, offsetsMax: 0, lookUpsMax: 0 })
+export async function describeGroup({ deps }: RequestContext, groupId: string): Promise<GroupSummary> {
+  if (deps.forwarder === null) return deps.groups.view(groupId)
+  const group = await viewGroup(deps.forwarder, deps, { groupId, offsetsMax: 0, lookupsMax: 0 })
   if (group === null) return { error: 'COORDINATOR_NOT_AVAILABLE', members: [], state: 'Dead' }
   return { error: errorOf(group), type: group.type, members: group.members, state: group.state }
 }

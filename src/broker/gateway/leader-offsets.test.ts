@@ -8,12 +8,12 @@ async function scene() {
   const all = await TestCluster.open(3, { 'offsets.topic.num.partitions': '3' })
   const spec = { name: 't', partitions: 3, replicationFactor: 3, configs: new Map() }
   await all.node(1).storage.createTopic(spec)
-  const door = all.node(1).broker.door('User:me')
+  const gateway = all.node(1).broker.gateway('User:me')
   for (const index of [0, 1, 1, 2, 2, 2]) {
-    assert.equal((await passing(all, door.produce('t', index, [{ value: Buffer.from('x') }]))).error, 'NONE')
+    assert.equal((await passing(all, gateway.produce('t', index, [{ value: Buffer.from('x') }]))).error, 'NONE')
   }
   for (const index of [0, 1, 2])
-    assert.equal((await passing(all, door.commit('g', 't', index, offset(1)))).error, 'NONE')
+    assert.equal((await passing(all, gateway.commit('g', 't', index, offset(1)))).error, 'NONE')
   const overview = (id: number) => all.node(id).broker.overview('User:me')
   const ends = async (id: number) => {
     const partitions = all.node(id).storage.topicByName('t')?.partitions ?? []
@@ -22,7 +22,7 @@ async function scene() {
   return { all, overview, ends }
 }
 
-const bounds = () => ({ offsetsMax: 10, lookUps: { left: 10 } })
+const bounds = () => ({ offsetsMax: 10, lookups: { left: 10 } })
 
 test('every node tells how far each partition reaches, and all groups with their lag', async () => {
   const { all, overview, ends } = await scene()
@@ -66,14 +66,14 @@ test('a group that has read up to a commit marker has no lag in seconds, whichev
       all,
       all
         .node(1)
-        .broker.door('User:me')
+        .broker.gateway('User:me')
         .commit('g', 't', index, offset(index + 1)),
     )
     await passing(all, all.cluster.partition('t', index).appendMarker(marker))
   }
   await all.clock.run(5_000)
-  for (const lookUps of [10, 0]) {
-    const group = await passing(all, overview(1).group('g', { offsetsMax: 10, lookUps: { left: lookUps } }))
+  for (const lookups of [10, 0]) {
+    const group = await passing(all, overview(1).group('g', { offsetsMax: 10, lookups: { left: lookups } }))
     assert.ok(group !== null && group !== 'LOADING')
     assert.deepEqual(
       group.offsets.map(({ lag, lagSeconds }) => [lag, lagSeconds]),

@@ -71,7 +71,7 @@ export function factsHandler(storage: Storage, times: RecordTimestampCache): Han
   return handler({
     api: factsApi,
     async handle({ partitions }) {
-      const lookUps = { left: perRequestMax }
+      const lookups = { left: perRequestMax }
       const told = []
       for (const { topicId, index, timeOf } of partitions) {
         const partition = storage.topicById(topicId)?.partitions[index]
@@ -83,7 +83,7 @@ export function factsHandler(storage: Storage, times: RecordTimestampCache): Han
         const { logStartOffset: start, highWatermark: end, storedBytes: bytes } = partition
         const open = partition.segments().at(-1)
         const first = Math.max(timeOf, start) as Offset
-        const writtenMs = timeOf < 0 || first >= end ? null : await times.of(partition, first, partition, lookUps)
+        const writtenMs = timeOf < 0 || first >= end ? null : await times.of(partition, first, partition, lookups)
         const ofOpen = { openBytes: open?.bytes ?? 0, newestMs: open?.maxTimestamp ?? -1 }
         told.push({
           start,

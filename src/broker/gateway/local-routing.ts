@@ -19,10 +19,10 @@ const nothingChanged: ReadonlySet<number> = new Set()
 export class LocalRouting implements Routing {
   readonly forwarder = null
   readonly cursors = null
-  readonly #parts: LocalRoutingDeps
+  readonly #deps: LocalRoutingDeps
 
-  constructor(parts: LocalRoutingDeps) {
-    this.#parts = parts
+  constructor(deps: LocalRoutingDeps) {
+    this.#deps = deps
   }
 
   leads(): boolean {
@@ -43,7 +43,7 @@ export class LocalRouting implements Routing {
     const rules = rulesOf(topic, apis.produce.request.versions[1], nowMs)
     const appending = appendBatch(topic, partition, ropeOf(batch), -1, rules)
     if (!(appending instanceof Promise)) return appending
-    return (await within(this.#parts.clock, produceWaitMs, appending)) ?? timedOutAppend
+    return (await within(this.#deps.clock, produceWaitMs, appending)) ?? timedOutAppend
   }
 
   async read(_topic: Topic, partition: PartitionStore, request: RoutedRead): Promise<ReadResult> {
@@ -61,7 +61,7 @@ export class LocalRouting implements Routing {
     const first = found[0] as ReadResult
     const isToldNow = first.error !== 'NONE' || first.records.length > 0 || first.isLate === true
     if (isToldNow || waitMs <= 0 || signal.aborted) return first
-    const changed = await this.#parts.fetchWaits.until({ wanted, found, bytesMissing: 1, waitMs, signal })
+    const changed = await this.#deps.fetchWaits.until({ wanted, found, bytesMissing: 1, waitMs, signal })
     if (signal.aborted || changed.size === 0) return first
     return (await readInOrder(wanted, bytesMax, changed))[0] as ReadResult
   }
@@ -75,6 +75,6 @@ export class LocalRouting implements Routing {
   }
 
   async voters(): Promise<readonly Voter[]> {
-    return this.#parts.storage.quorum().voters
+    return this.#deps.storage.quorum().voters
   }
 }

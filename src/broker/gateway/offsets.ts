@@ -28,7 +28,7 @@ export async function offsetAt(
   at: ExactQuery,
   isCommitted = false,
 ): Promise<FoundOffset> {
-  if (context.parts.forwarder === null) return standaloneOffsetAt(partition, at, isCommitted)
+  if (context.deps.forwarder === null) return standaloneOffsetAt(partition, at, isCommitted)
   const found = (await listedOffsets(context, topic, [partition], at, isCommitted)).get(partition.index)
   if (found === undefined) return { error: 'NOT_LEADER_OR_FOLLOWER', offset: null }
   return { error: errorOf(found), offset: offsetOrNull(found.offset) }
@@ -130,7 +130,7 @@ export async function commitOffset(
   const result = (await commitOffsets(context, groupId, [{ topic, offsets: [offset] }]))?.[0]
   const error = result === undefined ? 'COORDINATOR_NOT_AVAILABLE' : errorOf(result)
   // OffsetCommit renames the coordinator's error for a topic that was deleted meanwhile. Callers on this node expect the original.
-  return error === 'UNKNOWN_TOPIC_ID' && context.parts.forwarder === null ? 'UNKNOWN_TOPIC_OR_PARTITION' : error
+  return error === 'UNKNOWN_TOPIC_ID' && context.deps.forwarder === null ? 'UNKNOWN_TOPIC_OR_PARTITION' : error
 }
 
 const offsetOrNull = (offset = -1) => (offset < 0 ? null : (offset as Offset))

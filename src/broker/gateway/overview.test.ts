@@ -27,11 +27,11 @@ async function behind(access?: Access): Promise<TestBroker> {
   return broker
 }
 
-const bounds = (lookUps = 10, offsetsMax = 10) => ({ offsetsMax, lookUps: { left: lookUps } })
+const bounds = (lookups = 10, offsetsMax = 10) => ({ offsetsMax, lookups: { left: lookups } })
 
-async function look(broker: TestBroker, { lookUps, offsetsMax } = bounds(), groupId = 'g') {
+async function check(broker: TestBroker, { lookups, offsetsMax } = bounds(), groupId = 'g') {
   const overview = broker.broker.overview('somebody')
-  const group = await answerTo(broker, overview.group(groupId, { lookUps, offsetsMax }))
+  const group = await answerTo(broker, overview.group(groupId, { lookups, offsetsMax }))
   assert.ok(group !== null && group !== 'LOADING')
   return group
 }
@@ -41,7 +41,7 @@ describe('an overview', () => {
     const broker = await behind()
     const startMs = broker.clock.nowMs() - broker.clock.monotonicMs()
     await broker.clock.run(10_000)
-    const { offsets, leftOut } = await look(broker)
+    const { offsets, leftOut } = await check(broker)
     const told = offsets.map(({ topic, offset, end, lag, metadata }) => [topic, offset, end, lag, metadata])
     assert.deepEqual(told, [
       ['gone', 1, 0, 0, 'm'],
@@ -58,25 +58,25 @@ describe('an overview', () => {
 
   it('looks up no more times than it may, and remembers those it has', async () => {
     const broker = await behind()
-    const first = await look(broker, bounds(1))
+    const first = await check(broker, bounds(1))
     assert.deepEqual(
       first.offsets.map(({ lagSeconds }) => lagSeconds === null),
       [false, false, true],
     )
-    const second = await look(broker, bounds(1))
+    const second = await check(broker, bounds(1))
     assert.ok(second.offsets.every(({ lagSeconds }) => lagSeconds !== null))
-    const third = await look(broker, bounds(0))
+    const third = await check(broker, bounds(0))
     assert.ok(third.offsets.every(({ lagSeconds }) => lagSeconds !== null))
   })
 
   it('leaves out what there is no room for, and topics that are gone', async () => {
     const broker = await behind()
-    const { offsets, leftOut } = await look(broker, bounds(10, 2))
+    const { offsets, leftOut } = await check(broker, bounds(10, 2))
     assert.deepEqual([offsets.map(({ topic }) => topic), leftOut], [['gone', 't'], 1])
     await broker.storage.deleteTopic(broker.storage.topicByName('gone')!.id)
     await broker.storage.add('gone', 1)
     assert.deepEqual(
-      (await look(broker)).offsets.map(({ topic }) => topic),
+      (await check(broker)).offsets.map(({ topic }) => topic),
       ['t', 'u'],
     )
   })
@@ -85,7 +85,7 @@ describe('an overview', () => {
     const broker = await behind()
     const partition = broker.storage.topicByName('t')!.partitions[0]!
     await partition.deleteRecords(offset(2))
-    const t = (await look(broker)).offsets.find(({ topic }) => topic === 't')
+    const t = (await check(broker)).offsets.find(({ topic }) => topic === 't')
     assert.equal(t?.lag, 2, 'as Kafka counts')
     assert.equal(t?.lagSeconds, 0, 'a record from the future is as good as new')
   })
@@ -100,9 +100,9 @@ describe('an overview', () => {
       const bytes = batchOf(['x'], { baseTimestamp: broker.clock.nowMs(), ...producer, baseSequence, transactional })
       await partition.append({ header: readBatchHeaderOfRope(bytes)!, bytes }, -1)
     }
-    const lagAfterAnHour = async (lookUps = 10) => {
+    const lagAfterAnHour = async (lookups = 10) => {
       await broker.clock.run(3_600_000)
-      const t = (await look(broker, bounds(lookUps))).offsets.find(({ topic }) => topic === 't')
+      const t = (await check(broker, bounds(lookups))).offsets.find(({ topic }) => topic === 't')
       return [t?.lag, t?.lagSeconds === null ? null : Math.round((t?.lagSeconds ?? -60) / 60)]
     }
     await write(true)
@@ -130,7 +130,7 @@ describe('an overview', () => {
     assert.equal(overview.topic('u'), null)
     assert.equal(overview.topic('none'), null)
     assert.deepEqual(
-      (await look(broker)).offsets.map(({ topic }) => topic),
+      (await check(broker)).offsets.map(({ topic }) => topic),
       ['gone', 't'],
     )
     assert.equal(await overview.group('secret', bounds()), null)

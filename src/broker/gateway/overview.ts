@@ -50,49 +50,49 @@ export interface BrokerOverviewDeps extends BrokerDeps {
 }
 
 export class BrokerOverview {
-  readonly #parts: BrokerOverviewDeps
+  readonly #deps: BrokerOverviewDeps
   readonly #times: RecordTimestampCache
   readonly #principal: string
 
-  constructor(parts: BrokerOverviewDeps, times: RecordTimestampCache, principal: string) {
-    this.#parts = parts
+  constructor(deps: BrokerOverviewDeps, times: RecordTimestampCache, principal: string) {
+    this.#deps = deps
     this.#times = times
     this.#principal = principal
   }
 
   get shownMetrics(): ShownMetrics {
-    return shownMetrics(this.#parts.configs)
+    return shownMetrics(this.#deps.configs)
   }
 
   get storePrices(): StorePrices {
-    return pricesOf(this.#parts.configs.given.get('tidelog.store.prices') ?? amazonsPrices)
+    return pricesOf(this.#deps.configs.given.get('tidelog.store.prices') ?? amazonsPrices)
   }
 
   /** Returns the topics that the principal may describe, sorted by name. */
   topics(): readonly Topic[] {
-    return this.#parts.storage.topics().filter(({ name }) => this.#maySee(name))
+    return this.#deps.storage.topics().filter(({ name }) => this.#maySee(name))
   }
 
   topic(name: string): Topic | null {
-    const topic = this.#maySee(name) ? this.#parts.storage.topicByName(name) : undefined
+    const topic = this.#maySee(name) ? this.#deps.storage.topicByName(name) : undefined
     return topic ?? null
   }
 
   /** Returns the topic's configs sorted by name, or null if the principal lacks DESCRIBE_CONFIGS on the topic. */
   configsOf(topic: Topic): ReadonlyMap<string, TopicConfig> | null {
-    if (!this.#parts.access.check(this.#principal, accessRules.describeConfigs, topic.name)) return null
-    const described = describeTopicConfigs(this.#parts.configs, topic, storageNodeCount(this.#parts.storage))
+    if (!this.#deps.access.check(this.#principal, accessRules.describeConfigs, topic.name)) return null
+    const described = describeTopicConfigs(this.#deps.configs, topic, storageNodeCount(this.#deps.storage))
     return new Map(described.map(({ name, value, source }) => [name, { value, source: sourceNames[source] }]))
   }
 
   /** Returns the leaders' views of the partitions, in the given order. */
   partitions(of: readonly PartitionStore[]): Promise<readonly PartitionView[]> {
-    return this.#parts.routing.views(of)
+    return this.#deps.routing.views(of)
   }
 
   /** Returns the groups that this node coordinates, sorted by name. The list is incomplete while groups are loading. */
   async groups(): Promise<Listed> {
-    const { error, groups } = await this.#parts.groups.list()
+    const { error, groups } = await this.#deps.groups.list()
     return { isComplete: error === 'NONE', groups: this.#seen(groups) }
   }
 
@@ -105,7 +105,7 @@ export class BrokerOverview {
   }
 
   #leaderless(): number[] {
-    const { cluster, storage } = this.#parts
+    const { cluster, storage } = this.#deps
     if (cluster === null) return []
     const up = new Set(storage.nodes().flatMap(({ nodeId, isUp }) => (isUp ? nodeId : [])))
     const partitions = storage.topicByName(offsetsTopicName)?.partitions ?? []
@@ -113,7 +113,7 @@ export class BrokerOverview {
   }
 
   async #groupsOfNodes(): Promise<Listed> {
-    const { cluster, storage } = this.#parts
+    const { cluster, storage } = this.#deps
     const others = storage.nodes().filter(({ nodeId, isUp }) => isUp && nodeId !== storage.nodeId)
     const here = await this.groups()
     if (cluster === null || others.length === 0) return here
@@ -133,7 +133,7 @@ export class BrokerOverview {
    * nodes may not support the request.
    */
   async queueNotes(): Promise<readonly ClusterNote[]> {
-    const { forwarder, storage, nodeQueues } = this.#parts
+    const { forwarder, storage, nodeQueues } = this.#deps
     if (!groupConfigsOf(storage).hasLevel) return []
     const byNode = new Map([[storage.nodeId, nodeQueues.loaded.trouble()]])
     const others = storage.nodes().filter(({ nodeId, isUp }) => isUp && nodeId !== storage.nodeId)
@@ -155,10 +155,10 @@ export class BrokerOverview {
    */
   async group(groupId: string, bounds: GroupBounds): Promise<GroupView | 'LOADING' | null> {
     if (!this.#maySeeGroup(groupId)) return null
-    const { cluster } = this.#parts
+    const { cluster } = this.#deps
     if (cluster === null || cluster.coordinates(groupId)) return this.groupHere(groupId, bounds)
-    const { offsetsMax, lookUps } = bounds
-    const answer = await viewGroup(cluster.forwarder, this.#parts, { groupId, offsetsMax, lookUpsMax: lookUps.left })
+    const { offsetsMax, lookups } = bounds
+    const answer = await viewGroup(cluster.forwarder, this.#deps, { groupId, offsetsMax, lookupsMax: lookups.left })
     const error = answer === null ? 'COORDINATOR_NOT_AVAILABLE' : kafkaErrorName(answer.errorCode)
     if (error === 'GROUP_ID_NOT_FOUND') return null
     if (answer === null || error !== 'NONE') return 'LOADING'
@@ -169,23 +169,23 @@ export class BrokerOverview {
 
   /** Returns the view of a group that this node coordinates. */
   async groupHere(groupId: string, bounds: GroupBounds): Promise<GroupView | 'LOADING' | null> {
-    const described = await this.#parts.groups.view(groupId)
+    const described = await this.#deps.groups.view(groupId)
     if (described.error === 'GROUP_ID_NOT_FOUND') return null
     if (described.error !== 'NONE') return 'LOADING'
     const maySee = (topic: string) => this.#mayDescribe(topic)
-    const committed = await this.#parts.groups.firstOffsets(groupId, maySee, bounds.offsetsMax)
+    const committed = await this.#deps.groups.firstOffsets(groupId, maySee, bounds.offsetsMax)
     if (typeof committed === 'string') return 'LOADING'
     const placed = committed.offsets.flatMap(one => this.#placed(one) ?? [])
-    const facts = await this.#factsOf(placed, bounds.lookUps)
+    const facts = await this.#factsOf(placed, bounds.lookups)
     const offsets: GroupOffset[] = []
-    for (const [i, one] of placed.entries()) offsets.push(await this.#behind(one, facts[i] ?? null, bounds.lookUps))
+    for (const [i, one] of placed.entries()) offsets.push(await this.#behind(one, facts[i] ?? null, bounds.lookups))
     return { described, offsets, leftOut: committed.total - committed.offsets.length }
   }
 
   /** Pairs a committed offset with its partition. Returns null if the topic was deleted or recreated. */
   #placed(committed: Committed): Placed | null {
     const { topic, partition, value } = committed
-    const store = this.#parts.storage.topicByName(topic)?.partitions[partition]
+    const store = this.#deps.storage.topicByName(topic)?.partitions[partition]
     const isSame = store !== undefined && (value.topicId === noTopicId || store.topicId === value.topicId)
     return isSame ? { committed, store } : null
   }
@@ -194,14 +194,14 @@ export class BrokerOverview {
    * Requests the facts of partitions that other nodes lead. Record timestamps that are already cached are not
    * requested.
    */
-  async #factsOf(placed: readonly Placed[], lookUps: LookupBudget): Promise<readonly (LeaderFacts | null)[]> {
-    const { cluster, storage } = this.#parts
+  async #factsOf(placed: readonly Placed[], lookups: LookupBudget): Promise<readonly (LeaderFacts | null)[]> {
+    const { cluster, storage } = this.#deps
     if (cluster === null) return []
     const asked = placed.map(({ store, committed }) => {
       const { offset } = committed.value
       const first = Math.max(offset, store.logStartOffset) as Offset
-      const isWanted = store.leader !== storage.nodeId && !this.#times.has(store, first) && lookUps.left > 0
-      if (isWanted) lookUps.left--
+      const isWanted = store.leader !== storage.nodeId && !this.#times.has(store, first) && lookups.left > 0
+      if (isWanted) lookups.left--
       return { partition: store, timeOf: isWanted ? offset : -1 }
     })
     const facts = await cluster.facts(asked)
@@ -214,7 +214,7 @@ export class BrokerOverview {
     return facts
   }
 
-  async #behind({ store, committed }: Placed, facts: LeaderFacts | null, lookUps: LookupBudget): Promise<GroupOffset> {
+  async #behind({ store, committed }: Placed, facts: LeaderFacts | null, lookups: LookupBudget): Promise<GroupOffset> {
     const { topic, partition, value } = committed
     const { offset, metadata } = value
     const view = viewOf(store, facts)
@@ -222,21 +222,21 @@ export class BrokerOverview {
     // As in Kafka's tools, the lag includes records that were deleted before the group read them.
     const lag = lagIn(view, offset, 'withDeleted')
     const first = Math.max(offset, logStartOffset) as Offset
-    const writtenMs = first >= end ? noNextRecord : await this.#times.of(store, first, view, lookUps)
-    const lagSeconds = writtenMs === null ? null : Math.max(this.#parts.clock.nowMs() - writtenMs, 0) / 1000
+    const writtenMs = first >= end ? noNextRecord : await this.#times.of(store, first, view, lookups)
+    const lagSeconds = writtenMs === null ? null : Math.max(this.#deps.clock.nowMs() - writtenMs, 0) / 1000
     return { topic, partition, offset, metadata, end, lag, lagSeconds }
   }
 
   #maySee(topic: string): boolean {
-    return this.#parts.access.check(this.#principal, accessRules.metadata, topic)
+    return this.#deps.access.check(this.#principal, accessRules.metadata, topic)
   }
 
   #mayDescribe(topic: string): boolean {
-    return this.#parts.access.check(this.#principal, topicRules.describe, topic)
+    return this.#deps.access.check(this.#principal, topicRules.describe, topic)
   }
 
   #maySeeGroup(groupId: string): boolean {
-    return this.#parts.access.check(this.#principal, accessRules.describeGroups, groupId)
+    return this.#deps.access.check(this.#principal, accessRules.describeGroups, groupId)
   }
 }
 
@@ -245,8 +245,8 @@ export function viewGroupHandler(overview: BrokerOverview): Handler {
   const nothing = { state: 'Dead', protocolType: '', protocol: '', members: [], offsets: [], leftOut: 0 }
   return handler({
     api: viewGroupApi,
-    async handle({ groupId, offsetsMax, lookUpsMax }) {
-      const view = await overview.groupHere(groupId, { offsetsMax, lookUps: { left: lookUpsMax } })
+    async handle({ groupId, offsetsMax, lookupsMax }) {
+      const view = await overview.groupHere(groupId, { offsetsMax, lookups: { left: lookupsMax } })
       if (view === null) return { errorCode: kafkaErrors.GROUP_ID_NOT_FOUND, ...nothing }
       return view === 'LOADING' ? { errorCode: kafkaErrors.NOT_COORDINATOR, ...nothing } : encodeView(view)
     },

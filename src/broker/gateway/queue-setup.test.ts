@@ -12,7 +12,7 @@ import { countQueue } from './queue-counts.ts'
 for (const nodes of [1, 3]) {
   test(`the id of a consumer group is refused for a queue, and nothing is stored (${nodes} nodes)`, async () => {
     await using world = await QueueWorld.start({ nodes })
-    const gateway = world.broker(nodes).door('User:ada')
+    const gateway = world.broker(nodes).gateway('User:ada')
     ok(await world.until(gateway.commit('harbour', topic, 0, 0 as Offset)))
     const refusal = {
       error: 'GROUP_ID_NOT_FOUND',
@@ -29,7 +29,7 @@ for (const nodes of [1, 3]) {
 
 test('the counts say whether the queue has begun', async () => {
   await using world = await QueueWorld.start()
-  const gateway = world.broker().door('User:ada')
+  const gateway = world.broker().gateway('User:ada')
   const counts = async (id: string) => ok(await world.until(countQueue(gateway, id, topic))).counts
   await world.add(['a', 'b'])
   assert.partialDeepStrictEqual(await counts(groupId), { hasBegun: false, ready: 2 })
@@ -40,7 +40,7 @@ test('the counts say whether the queue has begun', async () => {
 
 test('a retry lowers the count of dead jobs, durably', async () => {
   await using world = await QueueWorld.start()
-  ok(await world.until(world.broker().door('User:ada').setUpQueue(groupId, topic, { deadLetters: 'dlq.jobs' })))
+  ok(await world.until(world.broker().gateway('User:ada').setUpQueue(groupId, topic, { deadLetters: 'dlq.jobs' })))
   await world.add(['a', 'b'])
   for (let round = 0; round < 2; round++) {
     await world.acknowledge(await world.take(), 'reject')
@@ -55,7 +55,7 @@ test('a retry lowers the count of dead jobs, durably', async () => {
 test('the setting isolation becomes a group config', async () => {
   await using world = await QueueWorld.start()
   const setUp = (isolation: string) =>
-    world.until(world.broker().door('User:ada').setUpQueue(groupId, topic, { isolation }))
+    world.until(world.broker().gateway('User:ada').setUpQueue(groupId, topic, { isolation }))
   assert.equal((await setUp('committed')).error, 'INVALID_CONFIG')
   ok(await setUp('read_uncommitted'))
   const overrides = groupConfigsOf(world.cluster.node(1)).overrides(groupId)
@@ -66,7 +66,7 @@ test('a refusal names the missing operation as acl add takes it', async () => {
   const check: Access['check'] = (_principal, { resource, operation }, name) =>
     name === topic ? operation === 'DESCRIBE' : resource === 'group' && name === groupId
   await using world = await QueueWorld.start({ access: { check } as Access })
-  const gateway = world.broker().door('User:ada')
+  const gateway = world.broker().gateway('User:ada')
   const outcomes = await world.until(
     Promise.all([
       gateway.queues.take({ groupId, topic }),

@@ -63,7 +63,7 @@ export async function setUpQueue(
   return refusal ?? { error: 'NONE' }
 }
 
-function problemIn(settings: QueueSettings, topic: string, { parts }: RequestContext): string | null {
+function problemIn(settings: QueueSettings, topic: string, { deps }: RequestContext): string | null {
   for (const [name, value] of Object.entries(settings)) {
     const isText = name === 'order' || name === 'isolation' || name === 'deadLetters'
     if (value == null || (isText ? typeof value === 'string' : Number.isSafeInteger(value))) continue
@@ -77,7 +77,7 @@ function problemIn(settings: QueueSettings, topic: string, { parts }: RequestCon
   if (wrongName !== null || deadLetters == null) return wrongName
   if (deadLetters === topic) return "The dead-letter topic must not be the queue's own topic."
   const overrides = new Map([[configNames.deadLetters, deadLetters]])
-  const prefix = groupConfig(parts.configs, overrides).share.deadLetters?.requiredPrefix ?? ''
+  const prefix = groupConfig(deps.configs, overrides).share.deadLetters?.requiredPrefix ?? ''
   if (deadLetters.startsWith(prefix)) return null
   return `The name of a dead-letter topic must start with '${prefix}' (errors.deadletterqueue.topic.name.prefix).`
 }
@@ -90,7 +90,7 @@ function changesOfGroup(gateway: Gateway, context: RequestContext, groupId: stri
   const copying = settings.deadLetters == null ? [] : [['errors.deadletterqueue.copy.record.enable', 'true'] as const]
   // A client that may not describe the group does not learn here what its configs are.
   const maySee = gateway.refusal(accessRules.describeGroups, groupId) === null
-  const overrides = groupConfigsOf(context.parts.storage).overrides(groupId)
+  const overrides = groupConfigsOf(context.deps.storage).overrides(groupId)
   return [...wanted, ...copying].filter(([name, value]) => !maySee || overrides.get(name) !== value)
 }
 

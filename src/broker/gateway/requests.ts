@@ -54,10 +54,10 @@ export function askCoordinator<A extends Api>(
   request: KafkaRequest<A>,
   outcomesIn: (response: Draft<A['response']>) => readonly Coded[],
 ): Promise<Draft<A['response']> | null> {
-  const { parts } = context
-  const { forwarder } = parts
+  const { deps } = context
+  const { forwarder } = deps
   if (forwarder === null) return handleHere(context, request)
-  return forwardToCoordinator(forwarder, parts, groupId, request, outcomesIn)
+  return forwardToCoordinator(forwarder, deps, groupId, request, outcomesIn)
 }
 
 /** As `askCoordinator`, for requests that only the nodes of a cluster send. */
@@ -80,7 +80,7 @@ export async function askLeaders<A extends Api, Result extends Coded & { readonl
   requestFor: (indexes: readonly number[]) => KafkaRequest<A>,
   resultsIn: (response: Draft<A['response']>) => readonly Result[],
 ): Promise<ReadonlyMap<number, Result>> {
-  const { forwarder, storage } = context.parts
+  const { forwarder, storage } = context.deps
   const hasMoved = (response: Draft<A['response']>) => resultsIn(response).every(one => leaderMoved.has(errorOf(one)))
   const asking = Array.from(Map.groupBy(partitions, ({ leader }) => leader).values(), async led => {
     const { topicId, index } = led[0] as PartitionStore
@@ -125,8 +125,8 @@ export function coordinatorOf({ groups, storage }: CoordinatorDeps, groupId: str
  * Catches up with the metadata, and returns a refusal if that fails. Changes must be validated against current
  * metadata, because another node may just have acknowledged a conflicting change.
  */
-export async function refuseStale({ parts }: RequestContext): Promise<Refused | null> {
-  if (await parts.storage.catchUp()) return null
+export async function refuseStale({ deps }: RequestContext): Promise<Refused | null> {
+  if (await deps.storage.catchUp()) return null
   return { error: 'REQUEST_TIMED_OUT', message: 'No majority of the nodes responds. Nothing was changed.' }
 }
 
@@ -139,8 +139,8 @@ export function topicFor(context: RequestContext, rule: AccessRule, seen: SeenTo
   return outdated(`The topic ${name} was deleted and created again. Nothing was changed.`)
 }
 
-export function refusalOf({ parts, principal }: RequestContext, rule: AccessRule, name: string): Refused | null {
-  return parts.access.check(principal, rule, name) ? null : denied(rule, name)
+export function refusalOf({ deps, principal }: RequestContext, rule: AccessRule, name: string): Refused | null {
+  return deps.access.check(principal, rule, name) ? null : denied(rule, name)
 }
 
 /** The refusal for a change that is based on state which has since changed. */

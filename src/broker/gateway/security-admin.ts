@@ -33,14 +33,14 @@ function asAdmin<T>(gateway: Gateway, rule: AccessRule, work: (context: RequestC
   return gateway.withContext<Done<T>>('users and ACLs', async context => {
     const refusal = gateway.refusal(rule, clusterResource)
     if (refusal !== null) return refusal
-    await context.parts.storage.catchUp()
+    await context.deps.storage.catchUp()
     return work(context)
   })
 }
 
 /** Lists the users, sorted by name. */
 export function listUsers(gateway: Gateway): Promise<Done<{ readonly users: readonly ListedUser[] }>> {
-  return asAdmin(gateway, accessRules.describeUserScramCredentials, ({ parts: { storage, acls } }) => {
+  return asAdmin(gateway, accessRules.describeUserScramCredentials, ({ deps: { storage, acls } }) => {
     const users = [...storage.security.state.users].map(([name, { credentials }]) => ({
       name,
       isSuper: acls.isSuper(principalOf(name)),
@@ -64,7 +64,7 @@ export function setPassword(
       const saltedPassword = await saltPassword(mechanism, password, how)
       upsertions.push({ name, mechanism: mechanismNumbers[mechanism], ...how, saltedPassword })
     }
-    const exists = context.parts.storage.security.state.users.has(name)
+    const exists = context.deps.storage.security.state.users.has(name)
     if (isNew && exists) return { error: 'DUPLICATE_RESOURCE', message: `The user ${name} already exists.` }
     return isNew || exists ? alterUser({ deletions: [], upsertions }, context) : unknownUser(name)
   })
@@ -72,7 +72,7 @@ export function setPassword(
 
 export function deleteUser(gateway: Gateway, name: string): Promise<Done> {
   return asAdmin(gateway, accessRules.alterUserScramCredentials, context => {
-    const user = context.parts.storage.security.state.users.get(name)
+    const user = context.deps.storage.security.state.users.get(name)
     if (user === undefined) return unknownUser(name)
     const mechanisms = scramMechanisms.filter(mechanism => mechanism in user.credentials)
     const deletions = mechanisms.map(mechanism => ({ name, mechanism: mechanismNumbers[mechanism] }))
@@ -92,7 +92,7 @@ const unknownUser = (name: string): Refused => ({ error: 'RESOURCE_NOT_FOUND', m
 export function listAcls(
   gateway: Gateway,
 ): Promise<Done<{ readonly acls: readonly Acl[]; readonly isOn: boolean; readonly isOpenWithoutAcls: boolean }>> {
-  return asAdmin(gateway, accessRules.describeAcls, ({ parts: { storage, acls, configs } }) => ({
+  return asAdmin(gateway, accessRules.describeAcls, ({ deps: { storage, acls, configs } }) => ({
     error: 'NONE',
     acls: [...storage.security.state.acls.all()],
     isOn: acls.isOn,
@@ -141,9 +141,9 @@ export function explainAccess(
   gateway: Gateway,
   question: AuthorizationRequest,
 ): Promise<Done<{ readonly decision: Decision }>> {
-  return asAdmin(gateway, accessRules.describeAcls, ({ parts }) => ({
+  return asAdmin(gateway, accessRules.describeAcls, ({ deps }) => ({
     error: 'NONE',
-    decision: parts.acls.explain(question),
+    decision: deps.acls.explain(question),
   }))
 }
 
@@ -153,7 +153,7 @@ export function lostByChange(
   client: Pick<AuthorizationRequest, 'principal' | 'alias' | 'host'>,
   { additions, removals }: AclChange,
 ): Promise<Done<{ readonly lost: readonly ('DESCRIBE' | 'ALTER')[] }>> {
-  return asAdmin(gateway, accessRules.describeAcls, ({ parts: { storage, acls } }) => {
+  return asAdmin(gateway, accessRules.describeAcls, ({ deps: { storage, acls } }) => {
     const after = new AclIndex()
     for (const acl of storage.security.state.acls.all()) if (acl.resourceType === resourceTypes.CLUSTER) after.add(acl)
     for (const acl of removals) after.remove(acl)

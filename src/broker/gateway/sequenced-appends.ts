@@ -69,7 +69,7 @@ const faultsOfOne: ReadonlySet<KafkaErrorName> = new Set([
 ])
 /** Errors which mean that the leader has lost this producer's sequence state, or never had it. */
 const lostProducer: ReadonlySet<KafkaErrorName> = new Set(['OUT_OF_ORDER_SEQUENCE_NUMBER', 'INVALID_PRODUCER_EPOCH'])
-const nobody = -1 as NodeId
+const none = -1 as NodeId
 
 const crowded: AppendOutcome = {
   error: 'KAFKA_STORAGE_ERROR',
@@ -86,13 +86,13 @@ const leaderless: AppendOutcome = {
 }
 
 export class IdempotentAppender {
-  readonly #parts: IdempotentAppenderDeps
+  readonly #deps: IdempotentAppenderDeps
   /** Lanes by topic and partition, least recently used first. */
   readonly #lanes = new Map<string, Lane>()
   #waitingBytes = 0
 
-  constructor(parts: IdempotentAppenderDeps) {
-    this.#parts = parts
+  constructor(deps: IdempotentAppenderDeps) {
+    this.#deps = deps
   }
 
   /** Appends the records atomically in one batch. Offsets follow the order of the calls. */
@@ -140,7 +140,7 @@ export class IdempotentAppender {
   }
 
   #takeSome({ asks, topicId }: Lane): readonly PendingAppend[] {
-    const maxMessageBytes = this.#parts.storage.topicById(topicId)?.settings.maxMessageBytes ?? batchBytesMax
+    const maxMessageBytes = this.#deps.storage.topicById(topicId)?.settings.maxMessageBytes ?? batchBytesMax
     const bytesMax = Math.min(batchBytesMax, maxMessageBytes)
     let bytes = 0
     let records = 0
@@ -187,7 +187,7 @@ export class IdempotentAppender {
 
   /** Returns null if the cluster cannot allocate a producer id, in which case it could not accept records either. */
   async #newProducer(): Promise<Lane['producer']> {
-    const { clock, producerIds } = this.#parts
+    const { clock, producerIds } = this.#deps
     try {
       return await within(
         clock,
@@ -205,7 +205,7 @@ export class IdempotentAppender {
     records: readonly RecordDraft[],
     { id, sequence }: { id: number; sequence: number },
   ) {
-    const { storage, forwarder } = this.#parts
+    const { storage, forwarder } = this.#deps
     if (storage.topicById(topicId) === undefined) return { outcome: gone, attempts: 0 }
     let attempts = 0
     const answer = await forwarder.ask({
@@ -217,7 +217,7 @@ export class IdempotentAppender {
         const topicData = [{ topicId, partitionData: [{ index, records: ropeOf(batch) }] }]
         return { acks: -1, timeoutMs: waitMs, topicData }
       },
-      leader: () => storage.topicById(topicId)?.partitions[index]?.leader ?? nobody,
+      leader: () => storage.topicById(topicId)?.partitions[index]?.leader ?? none,
       hasMoved: ({ responses }) =>
         leaderMoved.has(kafkaErrorName(responses[0]?.partitionResponses[0]?.errorCode ?? -1)),
       waitMs,

@@ -43,18 +43,18 @@ const settledMax = 1_000
 const waitingMax = 100_000
 
 export class CursorClient {
-  readonly #parts: CursorClientDeps
+  readonly #deps: CursorClientDeps
   #number = 0
   /** Queued reports by coordinator node. An entry exists while `#tell` is running for that node. */
   readonly #settled = new Map<NodeId, Settled[]>()
   readonly #telling = new Set<Promise<void>>()
 
-  constructor(parts: CursorClientDeps) {
-    this.#parts = parts
+  constructor(deps: CursorClientDeps) {
+    this.#deps = deps
   }
 
   async take(groupId: string, topic: Topic, wanted: TakeKind): Promise<Taken> {
-    const { nodeId, boot, incarnation, forwarder, coordinatorOf } = this.#parts
+    const { nodeId, boot, incarnation, forwarder, coordinatorOf } = this.#deps
     let number = ++this.#number
     let asked: NodeId | null = null
     const answer = await forwarder.ask({
@@ -76,7 +76,7 @@ export class CursorClient {
     })
     if (answer === null) {
       if (asked !== null) this.#settle(asked, number, false)
-      return { is: 'refused', refusal: nobodyAnswers }
+      return { is: 'refused', refusal: noResponse }
     }
     const holder = answer.nodeId as NodeId
     const settled = (isSent: boolean) => this.#settle(holder, number, isSent)
@@ -99,7 +99,7 @@ export class CursorClient {
 
   /** Resolves when all pending reports have reached their coordinators, or after `closeMsMax`. */
   async close(): Promise<void> {
-    await within(this.#parts.clock, closeMsMax, Promise.all(this.#telling))
+    await within(this.#deps.clock, closeMsMax, Promise.all(this.#telling))
   }
 
   #settle(holder: NodeId, number: number, isSent: boolean): void {
@@ -112,7 +112,7 @@ export class CursorClient {
   }
 
   async #tell(holder: NodeId): Promise<void> {
-    const { nodeId, boot, forwarder, clock, isUp } = this.#parts
+    const { nodeId, boot, forwarder, clock, isUp } = this.#deps
     const waiting = this.#settled.get(holder) ?? []
     while (waiting.length > 0) {
       const takes = waiting.splice(0, settledMax)
@@ -125,7 +125,7 @@ export class CursorClient {
   }
 }
 
-const nobodyAnswers: Refused = {
+const noResponse: Refused = {
   error: 'COORDINATOR_NOT_AVAILABLE',
   message: 'the node that has the place of this group does not answer',
 }

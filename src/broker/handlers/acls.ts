@@ -29,7 +29,7 @@ export const describeAcls = handler({
       refusalOf(context, accessRules.describeAcls, 'No Authorizer is configured on the broker') ??
       whyNoFilter(toFilter(request))
     if (refusal !== null) return { ...refusal, resources: [] }
-    await context.parts.storage.catchUp()
+    await context.deps.storage.catchUp()
     return { ...refused('NONE'), resources: byResource(matching(context, toFilter(request))) }
   },
 
@@ -50,7 +50,7 @@ export const createAcls = handler({
     const done =
       additions.length === 0
         ? refused('NONE')
-        : toAnswer(await context.parts.storage.security.change({ do: 'changeAcls', removals: [], additions }))
+        : toAnswer(await context.deps.storage.security.change({ do: 'changeAcls', removals: [], additions }))
     return { results: asked.map(({ problem }) => (problem === null ? done : refused('INVALID_REQUEST', problem))) }
   },
 
@@ -65,7 +65,7 @@ export const deleteAcls = handler({
   async handle({ filters }: DeleteAclsRequest, context): Promise<DeleteAclsResponse> {
     const refusal = refusalOf(context, accessRules.deleteAcls)
     if (refusal !== null) return { filterResults: filters.map(() => ({ ...refusal, matchingAcls: [] })) }
-    await context.parts.storage.catchUp()
+    await context.deps.storage.catchUp()
     const found = filters.map(filter => {
       const problem = whyNoFilter(toFilter(filter))
       return { problem, acls: problem === null ? matching(context, toFilter(filter)) : [] }
@@ -74,7 +74,7 @@ export const deleteAcls = handler({
     const done =
       removals.length === 0
         ? deleted
-        : toAnswer(await context.parts.storage.security.change({ do: 'changeAcls', removals, additions: [] }))
+        : toAnswer(await context.deps.storage.security.change({ do: 'changeAcls', removals, additions: [] }))
     return {
       filterResults: found.map(({ problem, acls }) => ({
         ...(problem ?? deleted),
@@ -93,12 +93,12 @@ const deleted = refused('NONE', null)
 type Answer = ReturnType<typeof refused>
 
 function refusalOf(
-  { parts, principal }: RequestContext,
+  { deps, principal }: RequestContext,
   rule: AccessRule,
   errorMessage = 'No Authorizer is configured.',
 ): Answer | null {
-  if (!parts.access.check(principal, rule, clusterResource)) return refused(rule.refusal)
-  return parts.acls.isOn ? null : refused('SECURITY_DISABLED', errorMessage)
+  if (!deps.access.check(principal, rule, clusterResource)) return refused(rule.refusal)
+  return deps.acls.isOn ? null : refused('SECURITY_DISABLED', errorMessage)
 }
 
 /** Without an error, Apache Kafka's message is empty in DescribeAcls and CreateAcls, and null in DeleteAcls. */
@@ -109,8 +109,8 @@ function refused(error: KafkaErrorName, errorMessage: string | null = error === 
 const toAnswer = ({ error, message }: { readonly error: KafkaErrorName; readonly message: string | null }) =>
   refused(error, message)
 
-function matching({ parts }: RequestContext, filter: AclFilter): Acl[] {
-  return [...parts.storage.security.state.acls.all()].filter(acl => matches(filter, acl))
+function matching({ deps }: RequestContext, filter: AclFilter): Acl[] {
+  return [...deps.storage.security.state.acls.all()].filter(acl => matches(filter, acl))
 }
 
 type WrittenFilter = DeleteAclsRequest['filters'][number]

@@ -22,16 +22,16 @@ export const addOffsetsToTxn = handler({
   failed: (_request: AddOffsetsToTxnRequest, error) => ({ errorCode: kafkaErrors[ofFailure(error)] }),
 })
 
-async function add(request: AddOffsetsToTxnRequest, { parts, principal }: RequestContext): Promise<KafkaErrorName> {
+async function add(request: AddOffsetsToTxnRequest, { deps, principal }: RequestContext): Promise<KafkaErrorName> {
   const { transactionalId, producerId, producerEpoch, groupId } = request
   const rule = accessRules.endTxn
-  if (!parts.access.check(principal, rule, transactionalId)) return rule.refusal
-  if (!parts.access.check(principal, accessRules.offsetCommit, groupId)) return accessRules.offsetCommit.refusal
+  if (!deps.access.check(principal, rule, transactionalId)) return rule.refusal
+  if (!deps.access.check(principal, accessRules.offsetCommit, groupId)) return accessRules.offsetCommit.refusal
   if (transactionalId === '') return 'INVALID_REQUEST'
-  const partition = await parts.groups.partitionOf(groupId)
+  const partition = await deps.groups.partitionOf(groupId)
   if (partition === null) return 'COORDINATOR_NOT_AVAILABLE'
   const partitions = [{ topic: offsetsTopicName, partition }]
   const asked = { transactionalId, producerId, producerEpoch, partitions, verifyOnly: false, version: 0 }
-  const { errors } = await parts.transactions.addPartitions(asked)
+  const { errors } = await deps.transactions.addPartitions(asked)
   return errors[0] as KafkaErrorName
 }

@@ -38,7 +38,7 @@ export const addPartitionsToTxn = handler({
     }
     // Version 4+ is meant for brokers, so it requires CLUSTER_ACTION.
     const { refusal } = accessRules.writeTxnMarkers
-    if (!context.parts.access.check(context.principal, accessRules.writeTxnMarkers, clusterResource)) {
+    if (!context.deps.access.check(context.principal, accessRules.writeTxnMarkers, clusterResource)) {
       return { errorCode: kafkaErrors[refusal], resultsByTransaction: [] }
     }
     const resultsByTransaction = request.transactions.map(async ({ topics, ...asked }) => ({
@@ -67,11 +67,11 @@ async function add(
   topics: Topics,
   context: RequestContext,
 ): Promise<ErrorOf> {
-  const { parts, principal, connection, version } = context
+  const { deps, principal, connection, version } = context
   const { transactionalId } = asked
   if (transactionalId === '') return () => 'INVALID_REQUEST'
   const rule = accessRules.endTxn
-  if (!parts.access.check(principal, rule, transactionalId)) return () => rule.refusal
+  if (!deps.access.check(principal, rule, transactionalId)) return () => rule.refusal
   // Skip the topic checks for another node's request: that node has authorized its client, and it may add
   // `__consumer_offsets`.
   const isPeer = connection === peerConnection
@@ -84,7 +84,7 @@ async function add(
     if (refusal !== null) refusals.set(keyOf(place), refusal)
   }
   if (refusals.size > 0) return place => refusals.get(keyOf(place)) ?? 'OPERATION_NOT_ATTEMPTED'
-  const { errors } = await parts.transactions.addPartitions({ ...asked, partitions })
+  const { errors } = await deps.transactions.addPartitions({ ...asked, partitions })
   const outcomes = new Map(partitions.map((place, i) => [keyOf(place), errors[i] as KafkaErrorName]))
   return place => forVersion(outcomes.get(keyOf(place)) as KafkaErrorName, version >= 2)
 }
@@ -92,11 +92,11 @@ async function add(
 function refusalOf(
   { topic, partition }: TopicPartition,
   isPeer: boolean,
-  { parts, principal }: RequestContext,
+  { deps, principal }: RequestContext,
 ): KafkaErrorName | null {
   const rule = topicRules.write
-  if (!isPeer && (isInternalTopic(topic) || !parts.access.check(principal, rule, topic))) return rule.refusal
-  const isThere = parts.storage.topicByName(topic)?.partitions[partition] !== undefined
+  if (!isPeer && (isInternalTopic(topic) || !deps.access.check(principal, rule, topic))) return rule.refusal
+  const isThere = deps.storage.topicByName(topic)?.partitions[partition] !== undefined
   return isThere ? null : 'UNKNOWN_TOPIC_OR_PARTITION'
 }
 

@@ -31,7 +31,7 @@ export const alterPartitionReassignments = handler({
   topicsOf: ({ topics }: AlterPartitionReassignmentsRequest) => topics.map(({ name }) => ({ name })),
 
   async handle(request: AlterPartitionReassignmentsRequest, context): Promise<AlterPartitionReassignmentsResponse> {
-    const { access } = context.parts
+    const { access } = context.deps
     const rule = accessRules.alterPartitionReassignments
     if (!access.check(context.principal, rule, clusterResource)) return failure(request, rule.refusal)
     const asked = byTopic(
@@ -59,7 +59,7 @@ async function reassign(
   { allowReplicationFactorChange, timeoutMs }: AlterPartitionReassignmentsRequest,
   context: RequestContext,
 ): Promise<TopicAnswer> {
-  const { clock, storage } = context.parts
+  const { clock, storage } = context.deps
   const topic = storage.topicByName(name)
   const known = partitions.map(asked => outcomeAtOnce(asked, topic, storage, allowReplicationFactorChange))
   const moves = partitions.flatMap(({ partitionIndex: partition, replicas }, i) =>

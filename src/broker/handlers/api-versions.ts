@@ -22,12 +22,12 @@ export const apiVersions = handler({
   api: apis.apiVersions,
 
   handle(request: ApiVersionsRequest, context): ApiVersionsResponse {
-    const { version, parts, connection } = context
+    const { version, deps, connection } = context
     const named = softwareForm.test(request.clientSoftwareName) && softwareForm.test(request.clientSoftwareVersion)
     if (version >= 3 && !named) return { errorCode: kafkaErrors.INVALID_REQUEST, apiKeys: [] }
-    if (version >= 3) parts.relaying?.noteSoftware(connection)
+    if (version >= 3) deps.relaying?.noteSoftware(connection)
     const isShared = sharedListenerOf(context) !== null
-    const served = isShared ? parts.served.filter(api => !needLeaders.includes(api)) : parts.served
+    const served = isShared ? deps.served.filter(api => !needLeaders.includes(api)) : deps.served
     const features = featuresOf(served)
     return {
       errorCode: kafkaErrors.NONE,

@@ -27,13 +27,13 @@ const matchTypes = { exact: 0, default: 1, any: 2 } as const
 export const describeClientQuotas = handler({
   api: apis.describeClientQuotas,
 
-  async handle(request: DescribeClientQuotasRequest, { parts, principal }): Promise<DescribeClientQuotasResponse> {
+  async handle(request: DescribeClientQuotasRequest, { deps, principal }): Promise<DescribeClientQuotasResponse> {
     const rule = accessRules.describeClientQuotas
-    if (!parts.access.check(principal, rule, clusterResource)) return notDescribed(rule.refusal)
+    if (!deps.access.check(principal, rule, clusterResource)) return notDescribed(rule.refusal)
     const problem = whyNoFilter(request)
     if (problem !== null) return { ...notDescribed('INVALID_REQUEST'), errorMessage: problem }
-    await parts.storage.catchUp()
-    const found = [...parts.storage.security.state.quotas.values()].filter(quotas => matches(request, quotas))
+    await deps.storage.catchUp()
+    const found = [...deps.storage.security.state.quotas.values()].filter(quotas => matches(request, quotas))
     const entries = found.map(({ entity, limits }) => ({
       entity: [...entity].map(([entityType, entityName]) => ({ entityType, entityName })),
       values: [...limits].map(([key, value]) => ({ key, value })),
@@ -76,9 +76,9 @@ type AskedEntry = AlterClientQuotasRequest['entries'][number]
 export const alterClientQuotas = handler({
   api: apis.alterClientQuotas,
 
-  async handle(request: AlterClientQuotasRequest, { parts, principal }): Promise<AlterClientQuotasResponse> {
+  async handle(request: AlterClientQuotasRequest, { deps, principal }): Promise<AlterClientQuotasResponse> {
     const rule = accessRules.alterClientQuotas
-    if (!parts.access.check(principal, rule, clusterResource)) return notAltered(request, rule.refusal)
+    if (!deps.access.check(principal, rule, clusterResource)) return notAltered(request, rule.refusal)
     const asked = request.entries.map(entry => ({ entry, problem: whyNot(entry) }))
     const changes = asked.flatMap(({ entry: { entity, ops }, problem }) =>
       problem !== null
@@ -93,7 +93,7 @@ export const alterClientQuotas = handler({
     const done =
       request.validateOnly || changes.length === 0
         ? ({ error: 'NONE', message: null } as const)
-        : await parts.storage.security.change({ do: 'changeQuotas', changes })
+        : await deps.storage.security.change({ do: 'changeQuotas', changes })
     return {
       entries: asked.map(({ entry: { entity }, problem }) =>
         problem === null

@@ -30,21 +30,21 @@ export const consumerGroupDescribe = handler({
 async function describeOne(
   groupId: string,
   request: ConsumerGroupDescribeRequest,
-  { principal, parts }: RequestContext,
+  { principal, deps }: RequestContext,
 ): Promise<DescribedConsumerGroup> {
   const rule = accessRules.consumerGroupDescribe
-  if (!parts.access.check(principal, rule, groupId)) return refused(groupId, refusal(rule.refusal))
+  if (!deps.access.check(principal, rule, groupId)) return refused(groupId, refusal(rule.refusal))
   if (groupId === '') return refused(groupId, refusal('INVALID_GROUP_ID'))
-  const group = await parts.groups.read(consumerKind, groupId, describe)
+  const group = await deps.groups.read(consumerKind, groupId, describe)
   if (isRefused(group)) return refused(groupId, group)
   const assigned = group.members.flatMap(member => [member.assignment, member.targetAssignment])
   const topics = new Set(assigned.flatMap(({ topicPartitions }) => topicPartitions.map(({ topicName }) => topicName)))
-  if (![...topics].every(topic => parts.access.check(principal, topicRules.describe, topic))) {
+  if (![...topics].every(topic => deps.access.check(principal, topicRules.describe, topic))) {
     const message = 'The group is assigned topics that the client is not authorized to describe.'
     return refused(groupId, refusal(topicRules.describe.refusal, message))
   }
   if (!request.includeAuthorizedOperations) return group
-  return { ...group, authorizedOperations: authorizedOperations(parts.access, principal, 'group', groupId) }
+  return { ...group, authorizedOperations: authorizedOperations(deps.access, principal, 'group', groupId) }
 }
 
 function refused(groupId: string, { error, message }: Refused): DescribedConsumerGroup {

@@ -26,7 +26,7 @@ export const consumerGroupHeartbeat = handler({
 
   async handle(request: ConsumerGroupHeartbeatRequest, context): Promise<ConsumerGroupHeartbeatResponse> {
     const needsId = context.version === 0 && request.memberEpoch === joinEpoch && request.memberId === ''
-    const memberId = needsId ? context.parts.groups.newMemberId() : request.memberId
+    const memberId = needsId ? context.deps.groups.newMemberId() : request.memberId
     const response = await respond({ ...request, memberId }, context)
     return isRefused(response) ? refused(response) : response
   },
@@ -36,27 +36,27 @@ export const consumerGroupHeartbeat = handler({
 
 async function respond(
   request: ConsumerGroupHeartbeatRequest,
-  { principal, parts, clientId, connection }: RequestContext,
+  { principal, deps, clientId, connection }: RequestContext,
 ): Promise<ConsumerGroupHeartbeatResponse | Refused> {
   const { groupId, memberEpoch, subscribedTopicNames } = request
   const rule = accessRules.consumerGroupHeartbeat
-  if (!parts.access.check(principal, rule, groupId)) return refusal(rule.refusal)
-  const mayDescribe = (topic: string) => parts.access.check(principal, topicRules.describe, topic)
+  if (!deps.access.check(principal, rule, groupId)) return refusal(rule.refusal)
+  const mayDescribe = (topic: string) => deps.access.check(principal, topicRules.describe, topic)
   if (subscribedTopicNames?.every(mayDescribe) === false) return refusal(topicRules.describe.refusal)
-  const invalid = heartbeatRefusal(request, groupConfigOf(parts, groupId).consumer)
+  const invalid = heartbeatRefusal(request, groupConfigOf(deps, groupId).consumer)
   if (invalid !== null) return invalid
   if (isInternalGroup(groupId)) return refusal('INVALID_REQUEST', `The group ${groupId} belongs to the broker.`)
 
   const joins = memberEpoch === joinEpoch
-  const groupConfigs = groupConfigsOf(parts.storage)
+  const groupConfigs = groupConfigsOf(deps.storage)
   // A join that would be refused anyway must not raise the feature level, because that rules out a downgrade.
   if (joins && !groupConfigs.hasLevel) {
-    const refused = (await parts.groups.conversionRefusal(consumerKind, groupId)) ?? (await groupConfigs.requireLevel())
+    const refused = (await deps.groups.conversionRefusal(consumerKind, groupId)) ?? (await groupConfigs.requireLevel())
     if (refused !== null) return refused
   }
   const bytes = (subscribedTopicNames ?? []).reduce((sum, { length }) => sum + length, request.memberId.length)
   const sender = { clientId: clientId ?? '', clientHost: connection.clientHost, principal, mayDescribe }
-  return parts.groups.ask<ConsumerGroup, ConsumerGroupHeartbeatResponse>(consumerKind, {
+  return deps.groups.ask<ConsumerGroup, ConsumerGroupHeartbeatResponse>(consumerKind, {
     groupId,
     creates: joins && groupConfigs.hasLevel,
     // Some clients repeat their subscription in every heartbeat. Small ones do not count as new memory, so those

@@ -58,7 +58,7 @@ type Growth = Pick<AskedTopic, 'count' | 'assignments'>
 
 async function grow(topic: Topic, growth: Growth, timeoutMs: number, context: RequestContext): Promise<GrowOutcome> {
   const outcome = await within(
-    context.parts.clock,
+    context.deps.clock,
     changeMsWithin(context, timeoutMs),
     growWhole(topic, growth, context),
   )
@@ -71,7 +71,7 @@ async function growWhole(
   context: RequestContext,
 ): Promise<GrowOutcome> {
   const from = topic.partitions.length
-  const outcome = await context.parts.storage.createPartitions(
+  const outcome = await context.deps.storage.createPartitions(
     topic.id,
     total,
     assignments === null ? undefined : assignmentsOf(assignments),
@@ -113,7 +113,7 @@ class CreatePartitionsValidator {
     if (assignments.length !== added) return `${added} partitions are added, ${assignments.length} are assigned.`
     const replicas = topic.partitions[0]?.replicas.length ?? 0
     for (const { brokerIds } of assignments) {
-      const problem = assignmentProblem(this.#context.parts.storage, brokerIds)
+      const problem = assignmentProblem(this.#context.deps.storage, brokerIds)
       if (problem !== null) return `An assignment ${problem}`
       if (brokerIds.length !== replicas)
         return `An assignment does not match the topic's replication factor of ${replicas}.`

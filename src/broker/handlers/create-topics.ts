@@ -66,7 +66,7 @@ export async function createRequestedTopics(
 }
 
 async function make(spec: TopicSpec, timeoutMs: number, context: RequestContext): Promise<TopicAnswer> {
-  const { clock, topicMaker } = context.parts
+  const { clock, topicMaker } = context.deps
   const outcome = await within(
     clock,
     changeMsWithin(context, timeoutMs),
@@ -88,12 +88,12 @@ class CreateTopicsValidator {
   constructor(context: RequestContext, twice: ReadonlySet<string>) {
     this.#context = context
     this.#twice = twice
-    this.#newNames = new TopicNameValidator(context.parts.storage)
+    this.#newNames = new TopicNameValidator(context.deps.storage)
   }
 
   topic(asked: AskedTopic): Checked<TopicSpec> {
     const { name } = asked
-    const { storage } = this.#context.parts
+    const { storage } = this.#context.deps
     if (this.#twice.has(name)) return refuse('INVALID_REQUEST', 'The topic is named twice in the request.')
     const rule = accessRules.createTopics
     if (!this.#mayCreate(name)) return refuse(rule.refusal, 'Not authorised to create the topic.')
@@ -109,23 +109,23 @@ class CreateTopicsValidator {
     }
     const configs = checkTopicConfigs(
       asked.configs.map(config => [config.name, config.value]),
-      this.#context.parts.configs,
+      this.#context.deps.configs,
     )
     if (configs.error !== null) return refuse('INVALID_CONFIG', configs.error)
-    const conflict = conflictIn(this.#context.parts.configs, configs.configs)
+    const conflict = conflictIn(this.#context.deps.configs, configs.configs)
     if (conflict !== null) return refuse('INVALID_CONFIG', conflict)
     return { error: 'NONE', value: { name, ...size.value, configs: configs.configs } }
   }
 
   #mayCreate(name: string): boolean {
-    const { principal, parts } = this.#context
+    const { principal, deps } = this.#context
     const rule = accessRules.createTopics
     const anywhere = { ...rule, resource: 'cluster' } as const
-    return parts.access.check(principal, anywhere, clusterResource) || parts.access.check(principal, rule, name)
+    return deps.access.check(principal, anywhere, clusterResource) || deps.access.check(principal, rule, name)
   }
 
   #askedSize({ numPartitions, replicationFactor: asked, configs: own }: AskedTopic): Checked<Size> {
-    const { storage, configs } = this.#context.parts
+    const { storage, configs } = this.#context.deps
     const { partitionsDefault } = configs.settings
     const partitions = numPartitions === -1 ? partitionsDefault : numPartitions
     const replicationFactor = asked === -1 ? replicationFactorDefault({ configs, storage }) : asked
@@ -152,7 +152,7 @@ class CreateTopicsValidator {
     const replicas = assignments[0]?.brokerIds.length ?? 0
     for (const { partitionIndex, brokerIds } of assignments) {
       const which = `The assignment of partition ${partitionIndex}`
-      const problem = assignmentProblem(this.#context.parts.storage, brokerIds)
+      const problem = assignmentProblem(this.#context.deps.storage, brokerIds)
       if (problem !== null) return wrong(`${which} ${problem}`)
       if (brokerIds.length !== replicas) return wrong(`${which} has a different number of replicas than the first.`)
     }
@@ -186,13 +186,13 @@ function made(spec: TopicSpec, topicId: TopicId | undefined, context: RequestCon
 }
 
 /** Returns the topic details of version 5+, if the client may describe the topic's configs. */
-function detailsOf(spec: TopicSpec, { parts, principal }: RequestContext): Partial<TopicAnswer> {
+function detailsOf(spec: TopicSpec, { deps, principal }: RequestContext): Partial<TopicAnswer> {
   const rule = accessRules.describeConfigs
-  if (!parts.access.check(principal, rule, spec.name)) return { topicConfigErrorCode: kafkaErrors[rule.refusal] }
+  if (!deps.access.check(principal, rule, spec.name)) return { topicConfigErrorCode: kafkaErrors[rule.refusal] }
   return {
     numPartitions: spec.partitions,
     replicationFactor: spec.replicationFactor,
-    configs: describeTopicConfigs(parts.configs, spec, storageNodeCount(parts.storage)).map(config => ({
+    configs: describeTopicConfigs(deps.configs, spec, storageNodeCount(deps.storage)).map(config => ({
       name: config.name,
       value: config.value,
       readOnly: config.readOnly,

@@ -28,10 +28,10 @@ export const deleteGroups = handler({
 })
 
 async function deleteGroup(groupId: string, context: RequestContext): Promise<KafkaErrorName> {
-  const { principal, parts } = context
+  const { principal, deps } = context
   const rule = accessRules.deleteGroups
-  if (!parts.access.check(principal, rule, groupId)) return rule.refusal
-  const { error, offsets = 0 } = await parts.queueStore.deleteGroup(groupId)
+  if (!deps.access.check(principal, rule, groupId)) return rule.refusal
+  const { error, offsets = 0 } = await deps.queueStore.deleteGroup(groupId)
   if (error === 'NONE') logChange(context, { event: 'group deleted', group: groupId, offsets })
   return error
 }

@@ -87,7 +87,7 @@ async function deleteBefore(
   if (before < 0 || before > highWatermark) return refused(index, 'OFFSET_OUT_OF_RANGE')
   if (before <= partition.logStartOffset) return deleted(index, partition.logStartOffset)
   const cutting = cut(topic, partition, offset(before), context)
-  const outcome = await within(context.parts.clock, changeMsWithin(context, timeoutMs), cutting)
+  const outcome = await within(context.deps.clock, changeMsWithin(context, timeoutMs), cutting)
   if (outcome === null) return refused(index, 'REQUEST_TIMED_OUT')
   return outcome.error === 'NONE' ? deleted(index, outcome.logStartOffset) : refused(index, outcome.error)
 }

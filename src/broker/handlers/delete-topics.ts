@@ -34,7 +34,7 @@ export const deleteTopics = handler({
 
   async handle(request: DeleteTopicsRequest, context): Promise<DeleteTopicsResponse> {
     const asked = askedTopics(request)
-    const { deleteTopics } = context.parts.configs.settings
+    const { deleteTopics } = context.deps.configs.settings
     if (!deleteTopics) return refuseAll(asked, context.version < 3 ? 'INVALID_REQUEST' : 'TOPIC_DELETION_DISABLED')
     const twice = repeated(asked.map(keyOf))
     const once = [...new Map(asked.map(topic => [keyOf(topic), topic])).values()]
@@ -61,7 +61,7 @@ async function remove(asked: Asked, timeoutMs: number, context: RequestContext):
   if (!mayChange(context, apis.deleteTopics, topic.partitions.length)) {
     return refused(asked, tooManyChanges.error, tooManyChanges.message)
   }
-  const { clock } = context.parts
+  const { clock } = context.deps
   const error = await within(clock, changeMsWithin(context, timeoutMs), removeWhole(topic, context))
   const answer = topicAnswer({ name: topic.name, topicId: topic.id }, error ?? 'REQUEST_TIMED_OUT')
   // A concurrent request deleted the topic first. A client that deleted by name may not understand UNKNOWN_TOPIC_ID, so
@@ -79,7 +79,7 @@ async function removeWhole({ id, name, partitions }: Topic, context: RequestCont
     records += highWatermark - logStartOffset
     bytes += storedBytes
   }
-  const { storage, groups } = context.parts
+  const { storage, groups } = context.deps
   const error = await storage.deleteTopic(id)
   if (error !== 'NONE') return error
   groups.topicDeleted(name, id)

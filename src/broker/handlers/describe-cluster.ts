@@ -19,7 +19,7 @@ export const describeCluster = handler({
   api: apis.describeCluster,
 
   handle(request: DescribeClusterRequest, context): DescribeClusterResponse {
-    const { storage, access } = context.parts
+    const { storage, access } = context.deps
     const { endpointType, includeClusterAuthorizedOperations } = request
     if (endpointType === endpointTypes.controllers) {
       return failure('MISMATCHED_ENDPOINT_TYPE', 'This listener serves brokers, not controllers.')
@@ -45,7 +45,7 @@ export const describeCluster = handler({
 function brokers(context: RequestContext, withFenced: boolean) {
   const shared = sharedBrokerOf(context)
   if (shared !== null) return [{ ...shared, brokerId: shared.nodeId, isFenced: false }]
-  return context.parts.storage.nodes().flatMap(node => {
+  return context.deps.storage.nodes().flatMap(node => {
     const endpoint = node.role !== 'storage' && (node.isUp || withFenced) ? endpointOf(node, context) : null
     if (endpoint === null) return []
     const { nodeId: brokerId, ...rest } = endpoint

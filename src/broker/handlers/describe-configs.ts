@@ -46,7 +46,7 @@ export const describeConfigs = handler({
   async handle(request: DescribeConfigsRequest, context): Promise<DescribeConfigsResponse> {
     // Catch up first, because another node may just have acknowledged a change. Without a controller, respond from this
     // node's metadata.
-    if (request.resources.some(needsCatchUp)) await context.parts.storage.catchUp()
+    if (request.resources.some(needsCatchUp)) await context.deps.storage.catchUp()
     const once = new Map(request.resources.map(asked => [resourceKey(asked), asked]))
     return { results: [...once.values()].map(asked => answer(asked, request, context)) }
   },
@@ -97,13 +97,13 @@ function configsOf(
   name: string,
   context: RequestContext,
 ): readonly DescribedConfig<number>[] | ConfigRefusal {
-  const { configs } = context.parts
+  const { configs } = context.deps
   // On a shared listener, the virtual broker id is also accepted, and the receiving node describes itself.
   const wrongName = () =>
     name === String(sharedBrokerOf(context)?.nodeId ?? '') ? null : brokerNameRefusal(context, name)
   if (type === resourceTypes.topic) {
     const topic = findNamedTopic(context, name)
-    return 'error' in topic ? topic : describeTopicConfigs(configs, topic, storageNodeCount(context.parts.storage))
+    return 'error' in topic ? topic : describeTopicConfigs(configs, topic, storageNodeCount(context.deps.storage))
   }
   if (type === resourceTypes.broker) {
     if (name === '') return describeClusterConfigs(configs)
@@ -111,22 +111,22 @@ function configsOf(
   }
   if (name === '') return { error: 'INVALID_REQUEST', message: 'The resource has no name.' }
   if (type === resourceTypes.group)
-    return describeGroupConfigs(configs, groupConfigsOf(context.parts.storage).overrides(name))
+    return describeGroupConfigs(configs, groupConfigsOf(context.deps.storage).overrides(name))
   return (type === resourceTypes.brokerLogger ? wrongName() : null) ?? []
 }
 
 /**
  * Returns this node's effective values for configs that are determined by flags, at the first start or by the machine.
  */
-function factsOf({ parts, connection }: RequestContext): ReadonlyMap<string, string> {
+function factsOf({ deps, connection }: RequestContext): ReadonlyMap<string, string> {
   const { host, port } = connection.advertised
-  const isAlone = parts.storage.nodes().length === 1
+  const isAlone = deps.storage.nodes().length === 1
   return new Map([
-    ...parts.configs.facts(),
+    ...deps.configs.facts(),
     // Unless it is set, the default replication factor depends on the number of nodes.
-    ...(isAlone ? [] : [['default.replication.factor', String(replicationFactorDefault(parts))] as const]),
+    ...(isAlone ? [] : [['default.replication.factor', String(replicationFactorDefault(deps))] as const]),
     ['advertised.listeners', `PLAINTEXT://${host.includes(':') ? `[${host}]` : host}:${port}`],
-    ['node.id', String(parts.storage.nodeId)],
+    ['node.id', String(deps.storage.nodeId)],
     ['process.roles', 'broker,controller'],
   ])
 }

@@ -32,14 +32,14 @@ async function describe(
   request: DescribeGroupsRequest,
   context: RequestContext,
 ): Promise<GroupAnswer> {
-  const { principal, version, parts } = context
+  const { principal, version, deps } = context
   const rule = accessRules.describeGroups
-  if (!parts.access.check(principal, rule, groupId)) return refused(groupId, rule.refusal)
-  const described = await parts.groups.describe(groupId)
+  if (!deps.access.check(principal, rule, groupId)) return refused(groupId, rule.refusal)
+  const described = await deps.groups.describe(groupId)
   const answer = answered(described, version)
   const operations =
     request.includeAuthorizedOperations && answer.errorCode === kafkaErrors.NONE
-      ? authorizedOperations(parts.access, principal, 'group', groupId)
+      ? authorizedOperations(deps.access, principal, 'group', groupId)
       : operationsNotAsked
   return { ...answer, authorizedOperations: operations }
 }

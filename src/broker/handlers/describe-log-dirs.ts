@@ -18,13 +18,13 @@ type TopicAnswer = DescribeLogDirsResponse['results'][number]['topics'][number]
 export const describeLogDirs = handler({
   api: apis.describeLogDirs,
 
-  async handle(request: DescribeLogDirsRequest, { parts, principal }): Promise<DescribeLogDirsResponse> {
+  async handle(request: DescribeLogDirsRequest, { deps, principal }): Promise<DescribeLogDirsResponse> {
     const rule = accessRules.describeLogDirs
-    if (!parts.access.check(principal, rule, clusterResource)) {
+    if (!deps.access.check(principal, rule, clusterResource)) {
       return { errorCode: kafkaErrors[rule.refusal], results: [] }
     }
-    const topics = request.topics === null ? allOf(parts.storage) : askedOf(parts.storage, request.topics)
-    const directories = await parts.storage.logDirs()
+    const topics = request.topics === null ? allOf(deps.storage) : askedOf(deps.storage, request.topics)
+    const directories = await deps.storage.logDirs()
     return {
       results: directories.map(({ path, totalBytes, usableBytes }, index) => ({
         errorCode: kafkaErrors.NONE,

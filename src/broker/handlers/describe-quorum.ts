@@ -23,7 +23,7 @@ export const describeQuorum = handler({
   api: apis.describeQuorum,
 
   handle(request: DescribeQuorumRequest, context): DescribeQuorumResponse {
-    const { access } = context.parts
+    const { access } = context.deps
     const rule = accessRules.describeQuorum
     if (!access.check(context.principal, rule, clusterResource)) return failure(rule.refusal)
     const [topic] = request.topics
@@ -40,8 +40,8 @@ export const describeQuorum = handler({
   failed: (_request: DescribeQuorumRequest, error) => failure(error),
 })
 
-function quorumOf({ parts, version }: RequestContext): PartitionAnswer {
-  const { leaderId, leaderEpoch, highWatermark, voters, observers } = parts.storage.quorum()
+function quorumOf({ deps, version }: RequestContext): PartitionAnswer {
+  const { leaderId, leaderEpoch, highWatermark, voters, observers } = deps.storage.quorum()
   const replicaOf = (member: QuorumMember) => replica(member, version)
   return {
     partitionIndex: 0,

@@ -41,17 +41,17 @@ export const describeShareGroupOffsets = handler({
 })
 
 async function describe({ groupId, topics }: AskedGroup, context: RequestContext): Promise<DescribedGroup> {
-  const { principal, parts } = context
+  const { principal, deps } = context
   const rule = accessRules.describeShareGroupOffsets
-  if (!parts.access.check(principal, rule, groupId)) return refused(groupId, rule.refusal)
-  const mayDescribe = ({ topicName }: AskedTopic) => parts.access.check(principal, topicRules.describe, topicName)
+  if (!deps.access.check(principal, rule, groupId)) return refused(groupId, rule.refusal)
+  const mayDescribe = ({ topicName }: AskedTopic) => deps.access.check(principal, topicRules.describe, topicName)
 
-  const known = await readGroup(parts, groupId, group => (group === null ? [] : topicsOf(group, parts)))
+  const known = await readGroup(deps, groupId, group => (group === null ? [] : topicsOf(group, deps)))
   if (typeof known === 'string') return refused(groupId, known)
   const wanted = (topics ?? known).filter(mayDescribe)
   const hasLag = context.version >= 1 && known.length > 0
-  const ends = await endsOf(hasLag ? wanted : [], parts)
-  const described = await readGroup(parts, groupId, group => describeTopics(wanted, group, hasLag ? ends : null, parts))
+  const ends = await endsOf(hasLag ? wanted : [], deps)
+  const described = await readGroup(deps, groupId, group => describeTopics(wanted, group, hasLag ? ends : null, deps))
   if (typeof described === 'string') return refused(groupId, described)
 
   const denied = (topics ?? []).filter(topic => !mayDescribe(topic))

@@ -34,11 +34,11 @@ export const describeTopicPartitions = handler({
     const all = topics.length === 0
     const isOnAsked = cursor === null || topics.some(({ name }) => name === cursor.topicName)
     if (!all && (!isOnAsked || (cursor?.partitionIndex ?? 0) < 0)) return refuseAll(request, 'INVALID_REQUEST')
-    const names = all ? context.parts.storage.topics().map(({ name }) => name) : topics.map(({ name }) => name)
+    const names = all ? context.deps.storage.topics().map(({ name }) => name) : topics.map(({ name }) => name)
     const from = cursor?.topicName ?? ''
     const ahead = [...new Set(names)].filter(name => name >= from).sort()
     const mayBeSeen = (name: string) =>
-      context.parts.access.check(context.principal, accessRules.describeTopicPartitions, name)
+      context.deps.access.check(context.principal, accessRules.describeTopicPartitions, name)
     const page = pageOf(ahead.filter(mayBeSeen), request, context)
     const hidden = all ? [] : ahead.filter(name => !mayBeSeen(name))
     const { refusal } = accessRules.describeTopicPartitions
@@ -60,7 +60,7 @@ function pageOf(
   const describePartition = partitionDescriber(context)
   for (const topicName of names) {
     if (room === 0) return { topics, nextCursor: { topicName, partitionIndex: 0 } }
-    const topic = context.parts.storage.topicByName(topicName)
+    const topic = context.deps.storage.topicByName(topicName)
     if (topic === undefined) {
       if (asked.length > 0) topics.push(unknown(topicName, context))
       continue
@@ -93,8 +93,8 @@ function unknown(name: string, context: RequestContext): TopicAnswer {
   return { ...problem(name, error), topicAuthorizedOperations: operationsOn(name, context) }
 }
 
-function operationsOn(name: string, { parts, principal }: RequestContext): number {
-  return authorizedOperations(parts.access, principal, 'topic', name)
+function operationsOn(name: string, { deps, principal }: RequestContext): number {
+  return authorizedOperations(deps.access, principal, 'topic', name)
 }
 
 function problem(name: string, error: KafkaErrorName): TopicAnswer {

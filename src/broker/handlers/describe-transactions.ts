@@ -30,12 +30,12 @@ export const describeTransactions = handler({
   }),
 })
 
-async function describe(transactionalId: string, { parts, principal }: RequestContext): Promise<Answered> {
+async function describe(transactionalId: string, { deps, principal }: RequestContext): Promise<Answered> {
   const rule = accessRules.describeTransactions
-  if (!parts.access.check(principal, rule, transactionalId)) return nothing(transactionalId, kafkaErrors[rule.refusal])
+  if (!deps.access.check(principal, rule, transactionalId)) return nothing(transactionalId, kafkaErrors[rule.refusal])
   if (transactionalId === '') return nothing(transactionalId, kafkaErrors.INVALID_REQUEST)
-  const found = await parts.transactions.describe(transactionalId)
-  const seen = found.partitions.filter(({ topic }) => parts.access.check(principal, accessRules.metadata, topic))
+  const found = await deps.transactions.describe(transactionalId)
+  const seen = found.partitions.filter(({ topic }) => deps.access.check(principal, accessRules.metadata, topic))
   return {
     errorCode: kafkaErrors[found.error],
     transactionalId,

@@ -29,7 +29,7 @@ export const electLeaders = handler({
   async handle(request: ElectLeadersRequest, context): Promise<ElectLeadersResponse | null> {
     const { electionType, topicPartitions } = request
     const rule = accessRules.electLeaders
-    const { access, storage } = context.parts
+    const { access, storage } = context.deps
     if (!access.check(context.principal, rule, clusterResource)) return failure(request, rule.refusal, context)
     const isKnown = electionType === electionTypes.preferred || electionType === electionTypes.unclean
     if (!isKnown) return failure(request, 'INVALID_REQUEST', context)
@@ -63,7 +63,7 @@ async function elect(
   { electionType, timeoutMs }: ElectLeadersRequest,
   context: RequestContext,
 ): Promise<PartitionAnswer[]> {
-  const { clock, storage } = context.parts
+  const { clock, storage } = context.deps
   const known = indexes.map(index => outcomeAtOnce(topic?.partitions[index], electionType, storage))
   const elections = indexes.flatMap((index, i) => {
     const leader = topic?.partitions[index]?.replicas[0]

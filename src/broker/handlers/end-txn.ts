@@ -16,14 +16,14 @@ import { handler } from '../request/handler.ts'
 export const endTxn = handler({
   api: transactionApis.endTxn,
 
-  async handle(request: EndTxnRequest, { parts, principal, version }): Promise<EndTxnResponse> {
+  async handle(request: EndTxnRequest, { deps, principal, version }): Promise<EndTxnResponse> {
     const { transactionalId, producerId, producerEpoch, committed } = request
     const rule = accessRules.endTxn
-    if (!parts.access.check(principal, rule, transactionalId)) return failure(rule.refusal)
+    if (!deps.access.check(principal, rule, transactionalId)) return failure(rule.refusal)
     if (transactionalId === '') return failure('INVALID_REQUEST')
     const identity = { producerId, producerEpoch }
     const asked = { transactionalId, ...identity, isCommit: committed, raisesEpoch: version >= 5 }
-    const { error, ...next } = await parts.transactions.end(asked)
+    const { error, ...next } = await deps.transactions.end(asked)
     return { errorCode: kafkaErrors[forVersion(error, version >= 2)], ...next }
   },
 

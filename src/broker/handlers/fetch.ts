@@ -132,9 +132,9 @@ interface Read {
 
 /** Determines the partitions to read, from the request and, in version 7+, from its fetch session. */
 function planOf(request: FetchRequest, context: RequestContext): Plan | KafkaErrorName {
-  const { principal, parts, version, connection } = context
+  const { principal, deps, version, connection } = context
   const { sessionId, sessionEpoch } = request
-  const { fetchSessions } = parts
+  const { fetchSessions } = deps
   const byTopicId = version >= topicIdsSince
   if (sessionId !== 0 && (sessionEpoch === sessionEpochs.initial || sessionEpoch === sessionEpochs.final))
     fetchSessions.close(sessionId, principal)
@@ -185,7 +185,7 @@ function forgottenKeys({ forgottenTopicsData }: FetchRequest): string[] {
  * lease, and whether a relay or a follower could serve the consumer.
  */
 function maySkip(idle: IdlePartitions, request: FetchRequest, context: RequestContext): boolean {
-  const { storage, configs } = context.parts
+  const { storage, configs } = context.deps
   const { rackId } = request
   if (idle.fetches > 0 || !storage.isLeased || isOfFollower(request)) return false
   if (mayBeRelayed(request, context)) return false
@@ -194,7 +194,7 @@ function maySkip(idle: IdlePartitions, request: FetchRequest, context: RequestCo
 
 function mayBeRelayed({ rackId }: FetchRequest, context: RequestContext): boolean {
   if (sharedListenerOf(context) !== null) return true
-  return context.parts.relaying?.hasZones === true && (rackId !== '' || zoneOf(context) !== null)
+  return context.deps.relaying?.hasZones === true && (rackId !== '' || zoneOf(context) !== null)
 }
 
 function isOfFollower({ replicaId, replicaState }: FetchRequest): boolean {
@@ -203,7 +203,7 @@ function isOfFollower({ replicaId, replicaState }: FetchRequest): boolean {
 
 async function readAll(plan: Plan, request: FetchRequest, context: RequestContext): Promise<Read> {
   const partitions = plan.all()
-  const relayed = mayBeRelayed(request, context) ? context.parts.relaying?.read(partitions, request, context) : null
+  const relayed = mayBeRelayed(request, context) ? context.deps.relaying?.read(partitions, request, context) : null
   return { partitions, found: await (relayed ?? readHere(partitions, request, context)) }
 }
 
@@ -214,7 +214,7 @@ async function readActive(
   request: FetchRequest,
   context: RequestContext,
 ): Promise<Read> {
-  const { access, clock, storage } = context.parts
+  const { access, clock, storage } = context.deps
   const { state } = storage.security
   const conditions = [access, context.principal, state, state.version, state.acls.version, request.isolationLevel]
   const active = idle.begin(conditions, clock.monotonicMs())
@@ -262,7 +262,7 @@ export const readHere: ReadHere = async (partitions, request, context) => {
 
 /** Confirms the leadership for results that need it. Returns null if all results can be returned as they are. */
 function confirm(read: Read, request: FetchRequest, context: RequestContext): Promise<readonly ReadResult[]> | null {
-  const { isLeased } = context.parts.storage
+  const { isLeased } = context.deps.storage
   if (!read.found.some(one => needsConfirmation(one, isLeased))) return null
   return confirmed(read.found, read.partitions, request, context).then(
     found => {
@@ -287,20 +287,20 @@ async function find(
   let partitions = active
   let wanted = wantedNow
   if (wanted.some(needsNewerMetadata)) {
-    await context.parts.storage.catchUp()
+    await context.deps.storage.catchUp()
     partitions = withWoken(active, idle)
     idle?.forgetWoken()
     wanted = wantedOf(partitions, request, context)
   }
   const { rackId } = request
-  const { readReferrals } = context.parts
+  const { readReferrals } = context.deps
   const checked = (found: readonly ReadResult[]): Read => ({
     partitions,
     found: rackId === '' ? found : found.map((one, place) => orBackToLeader(wanted[place]!, one, context)),
   })
   wanted = readReferrals.refer(wanted, rackId, context)
   if (rackId !== '') await whenStableKnown(wanted)
-  const { fetchBytesMax, fetchWaitMsMax } = context.parts.configs.settings
+  const { fetchBytesMax, fetchWaitMsMax } = context.deps.configs.settings
   const bytesMax = Math.max(0, Math.min(request.maxBytes, fetchBytesMax))
   const { answerMemory } = context.connection
   const signal = context.endOfWait ?? context.connection.signal
@@ -320,7 +320,7 @@ async function find(
   if (isEnough || waitMs === 0 || hasNoPartitions) return checked(found)
   // Drop the insufficient records and read them again later, so that a waiting fetch holds no record memory.
   if (bytes > 0) found = found.map(withoutRecords)
-  let changed = await context.parts.fetchWaits.until({ wanted, found, idle, bytesMissing, waitMs, signal })
+  let changed = await context.deps.fetchWaits.until({ wanted, found, idle, bytesMissing, waitMs, signal })
   const wokenCount = idle?.woken.length ?? 0
   if (signal.aborted || changed.size + wokenCount + bytes === 0) return checked(found)
   if (wokenCount > 0) {
@@ -362,7 +362,7 @@ async function confirmed(
   request: FetchRequest,
   context: RequestContext,
 ): Promise<readonly ReadResult[]> {
-  const { storage } = context.parts
+  const { storage } = context.deps
   const { isLeased } = storage
   const inDoubt = wantedOf(partitions, request, context).map(
     ({ partition }, place) => needsConfirmation(found[place]!, isLeased) && partition?.isIrreplaceable !== true,

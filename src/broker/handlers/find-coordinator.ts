@@ -42,12 +42,12 @@ export const findCoordinator = handler({
 })
 
 async function find(key: string, keyType: number, context: RequestContext): Promise<Found> {
-  const { principal, parts } = context
+  const { principal, deps } = context
   const kind = kinds.get(keyType)
   if (kind === undefined) return nowhere('INVALID_REQUEST', `There is no coordinator for keys of type ${keyType}.`)
   const { rule, what, coordinatorIn } = kind
-  if (!parts.access.check(principal, rule, key)) return nowhere(rule.refusal, `Not authorised for the ${what}.`)
-  const coordinator = coordinatorIn(parts)
+  if (!deps.access.check(principal, rule, key)) return nowhere(rule.refusal, `Not authorised for the ${what}.`)
+  const coordinator = coordinatorIn(deps)
   const error = await coordinator.find(key)
   if (error !== 'NONE' && error !== 'NOT_COORDINATOR') return nowhere(error, `The ${what} cannot be used yet.`)
   const node = nodeSeenBy(context, coordinator.coordinatorOf(key))
@@ -60,7 +60,7 @@ async function find(key: string, keyType: number, context: RequestContext): Prom
 interface Kind {
   readonly what: 'group' | 'transaction'
   readonly rule: AccessRule
-  readonly coordinatorIn: (parts: BrokerDeps) => Pick<BrokerDeps['groups'], 'find' | 'coordinatorOf'>
+  readonly coordinatorIn: (deps: BrokerDeps) => Pick<BrokerDeps['groups'], 'find' | 'coordinatorOf'>
 }
 
 /**

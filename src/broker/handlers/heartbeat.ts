@@ -8,13 +8,13 @@ import { handler } from '../request/handler.ts'
 export const heartbeat = handler({
   api: apis.heartbeat,
 
-  async handle(request: HeartbeatRequest, { principal, parts }): Promise<HeartbeatResponse> {
+  async handle(request: HeartbeatRequest, { principal, deps }): Promise<HeartbeatResponse> {
     const { groupId, generationId, memberId, groupInstanceId } = request
     const rule = accessRules.heartbeat
-    if (!parts.access.check(principal, rule, groupId)) return answered(rule.refusal)
+    if (!deps.access.check(principal, rule, groupId)) return answered(rule.refusal)
     if (groupId === '') return answered('INVALID_GROUP_ID')
     const asked = { groupId, generation: generationId, memberId, instanceId: groupInstanceId }
-    const { error } = await parts.groups.heartbeat(asked)
+    const { error } = await deps.groups.heartbeat(asked)
     return answered(error)
   },
 

@@ -19,7 +19,7 @@ export const initProducerId = handler({
 
   async handle(request: InitProducerIdRequest, context): Promise<InitProducerIdResponse> {
     const { transactionalId, producerId, producerEpoch } = request
-    const { principal, parts } = context
+    const { principal, deps } = context
     if (transactionalId === '') return failure('INVALID_REQUEST')
     // The producer id and epoch must be given together or not at all.
     const isWhole = (producerId === -1) === (producerEpoch === -1)
@@ -27,13 +27,13 @@ export const initProducerId = handler({
       return isWhole ? initTransactional(transactionalId, request, context) : failure('INVALID_REQUEST')
     }
     // A principal that may write to any topic may also use idempotence (KIP-679).
-    const { access } = parts
+    const { access } = deps
     const isAllowed =
       access.check(principal, accessRules.initProducerId, clusterResource) ||
       access.checkAny?.(principal, accessRules.produce) === true
     if (!isAllowed) return failure(accessRules.initProducerId.refusal)
     if (!isWhole) return failure('INVALID_REQUEST')
-    return { errorCode: kafkaErrors.NONE, producerId: await parts.producerIds.next(), producerEpoch: 0 }
+    return { errorCode: kafkaErrors.NONE, producerId: await deps.producerIds.next(), producerEpoch: 0 }
   },
 
   failed: (_request, error) => failure(ofFailure(error)),
@@ -42,12 +42,12 @@ export const initProducerId = handler({
 async function initTransactional(
   transactionalId: string,
   { transactionTimeoutMs: timeoutMs, producerId, producerEpoch }: InitProducerIdRequest,
-  { principal, parts, version }: RequestContext,
+  { principal, deps, version }: RequestContext,
 ): Promise<InitProducerIdResponse> {
   const rule = accessRules.endTxn
-  if (!parts.access.check(principal, rule, transactionalId)) return failure(rule.refusal)
+  if (!deps.access.check(principal, rule, transactionalId)) return failure(rule.refusal)
   const present = producerId === -1 ? null : { producerId, producerEpoch }
-  const { error, ...identity } = await parts.transactions.init({ transactionalId, timeoutMs, present })
+  const { error, ...identity } = await deps.transactions.init({ transactionalId, timeoutMs, present })
   return { errorCode: kafkaErrors[forVersion(error, version >= 4)], ...identity }
 }
 

@@ -19,12 +19,12 @@ export const joinGroup = handler({
   api: apis.joinGroup,
 
   async handle(request: JoinGroupRequest, context): Promise<JoinGroupResponse> {
-    const { principal, version, parts } = context
+    const { principal, version, deps } = context
     const { groupId, memberId } = request
     const rule = accessRules.joinGroup
-    if (!parts.access.check(principal, rule, groupId)) return refused(rule.refusal, '', version)
+    if (!deps.access.check(principal, rule, groupId)) return refused(rule.refusal, '', version)
     if (groupId === '' || isInternalGroup(groupId)) return refused('INVALID_GROUP_ID', memberId, version)
-    return answered(await parts.groups.join(joinOf(request, context)), version)
+    return answered(await deps.groups.join(joinOf(request, context)), version)
   },
 
   failed: (_request, error, { version }): JoinGroupResponse => refused(error, '', version),

@@ -13,12 +13,12 @@ import { handler } from '../request/handler.ts'
 export const leaveGroup = handler({
   api: apis.leaveGroup,
 
-  async handle(request: LeaveGroupRequest, { principal, version, parts }): Promise<LeaveGroupResponse> {
+  async handle(request: LeaveGroupRequest, { principal, version, deps }): Promise<LeaveGroupResponse> {
     const { groupId } = request
     const rule = accessRules.leaveGroup
-    if (!parts.access.check(principal, rule, groupId)) return refused(rule.refusal)
+    if (!deps.access.check(principal, rule, groupId)) return refused(rule.refusal)
     if (groupId === '') return refused('INVALID_GROUP_ID')
-    const { error, members } = await parts.groups.leave({ groupId, members: leavingOf(request, version) })
+    const { error, members } = await deps.groups.leave({ groupId, members: leavingOf(request, version) })
     if (version < 3) return refused(error === 'NONE' ? (members[0]?.error ?? 'NONE') : error)
     return {
       errorCode: kafkaErrors[error],

@@ -18,16 +18,16 @@ import { handler } from '../request/handler.ts'
 export const listConfigResources = handler({
   api: apis.listConfigResources,
 
-  handle(request: ListConfigResourcesRequest, { parts, principal, version }): ListConfigResourcesResponse {
+  handle(request: ListConfigResourcesRequest, { deps, principal, version }): ListConfigResourcesResponse {
     const rule = accessRules.listConfigResources
-    if (!parts.access.check(principal, rule, clusterResource)) return failure(rule.refusal)
+    if (!deps.access.check(principal, rule, clusterResource)) return failure(rule.refusal)
     const asked = version === 0 ? [resourceTypes.clientMetrics] : request.resourceTypes
     const types = asked.length > 0 ? [...new Set(asked)] : Object.values(resourceTypes)
     if (!types.every(isResourceType)) return failure('UNSUPPORTED_VERSION')
     return {
       errorCode: kafkaErrors.NONE,
       configResources: types.flatMap(resourceType =>
-        namesOf(resourceType, parts.storage).map(resourceName => ({ resourceName, resourceType })),
+        namesOf(resourceType, deps.storage).map(resourceName => ({ resourceName, resourceType })),
       ),
     }
   },

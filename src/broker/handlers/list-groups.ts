@@ -16,7 +16,7 @@ export const listGroups = handler({
     const mayBeSeen = visibility(context)
     const isState = filterOf(request.statesFilter)
     const isType = filterOf(request.typesFilter)
-    const { error, groups } = await context.parts.groups.list()
+    const { error, groups } = await context.deps.groups.list()
     const wanted = groups.filter(({ groupId, type, state }) => isState(state) && isType(type) && mayBeSeen(groupId))
     return {
       errorCode: kafkaErrors[error],
@@ -33,8 +33,8 @@ export const listGroups = handler({
 })
 
 /** A principal with DESCRIBE on the cluster sees all groups. Others see only the groups that they may describe. */
-function visibility({ principal, parts }: RequestContext): (groupId: string) => boolean {
-  const { access } = parts
+function visibility({ principal, deps }: RequestContext): (groupId: string) => boolean {
+  const { access } = deps
   if (access.check(principal, accessRules.listGroups, clusterResource)) return () => true
   return groupId => access.check(principal, accessRules.describeGroups, groupId)
 }

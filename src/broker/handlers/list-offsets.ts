@@ -117,9 +117,9 @@ async function list(
 }
 
 /** Awaits a lookup, and ignores a record at or after `end`, which the consumer may not see yet. */
-async function find(looking: Promise<FoundRecord | null>, end: Offset): Promise<Listed> {
+async function find(pending: Promise<FoundRecord | null>, end: Offset): Promise<Listed> {
   try {
-    const record = await looking
+    const record = await pending
     return found(record !== null && record.offset < end ? record : null)
   } catch (error) {
     if (isWorthARetry(error)) return failure('KAFKA_STORAGE_ERROR')

@@ -22,10 +22,10 @@ export const listPartitionReassignments = handler({
 
   topicsOf: ({ topics }: ListPartitionReassignmentsRequest) => (topics ?? []).map(({ name }) => ({ name })),
 
-  handle({ topics }: ListPartitionReassignmentsRequest, { parts, principal }): ListPartitionReassignmentsResponse {
+  handle({ topics }: ListPartitionReassignmentsRequest, { deps, principal }): ListPartitionReassignmentsResponse {
     const rule = accessRules.listPartitionReassignments
-    if (!parts.access.check(principal, rule, clusterResource)) return answer(rule.refusal)
-    return answer('NONE', moving(parts.storage, topics))
+    if (!deps.access.check(principal, rule, clusterResource)) return answer(rule.refusal)
+    return answer('NONE', moving(deps.storage, topics))
   },
 
   failed: (_request: ListPartitionReassignmentsRequest, error) => answer(error),

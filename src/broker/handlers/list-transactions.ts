@@ -25,20 +25,20 @@ const states: ReadonlySet<string> = new Set([
 export const listTransactions = handler({
   api: apis.listTransactions,
 
-  async handle(request: ListTransactionsRequest, { parts, principal }): Promise<ListTransactionsResponse> {
+  async handle(request: ListTransactionsRequest, { deps, principal }): Promise<ListTransactionsResponse> {
     const { stateFilters, producerIdFilters, durationFilter, transactionalIdPattern } = request
     const pattern =
       transactionalIdPattern === null || transactionalIdPattern === '' ? null : namePattern(transactionalIdPattern)
     if (pattern?.ok === false) return answer('INVALID_REGULAR_EXPRESSION')
     const unknown = [...new Set(stateFilters)].filter(state => !states.has(state))
-    const { error, found } = await parts.transactions.list({
+    const { error, found } = await deps.transactions.list({
       states: stateFilters,
       producerIds: producerIdFilters,
       durationMs: durationFilter,
       pattern,
     })
     const seen = found.filter(({ transactionalId }) =>
-      parts.access.check(principal, accessRules.describeTransactions, transactionalId),
+      deps.access.check(principal, accessRules.describeTransactions, transactionalId),
     )
     return {
       ...answer(error, unknown),

@@ -57,7 +57,7 @@ export const metadata = handler({
 })
 
 function clusterPart(request: MetadataRequest, context: RequestContext) {
-  const { storage, access } = context.parts
+  const { storage, access } = context.deps
   const operations = request.includeClusterAuthorizedOperations
     ? clusterOperations(access, context.principal)
     : operationsNotAsked
@@ -75,7 +75,7 @@ function clusterPart(request: MetadataRequest, context: RequestContext) {
 }
 
 function allTopics(request: MetadataRequest, context: RequestContext): TopicAnswer[] {
-  const { storage, access } = context.parts
+  const { storage, access } = context.deps
   const describePartition = partitionDescriber(context)
   return storage
     .topics()
@@ -116,7 +116,7 @@ function describeByName(
   context: RequestContext,
   making: TopicAutoCreation,
 ): TopicAnswer | Promise<TopicAnswer> {
-  const { storage, access } = context.parts
+  const { storage, access } = context.deps
   const rule = accessRules.metadata
   if (!access.check(context.principal, rule, name)) return problem(rule.refusal, name)
   const topic = storage.topicByName(name)
@@ -136,18 +136,18 @@ class TopicAutoCreation {
   constructor(request: MetadataRequest, context: RequestContext) {
     this.#request = request
     this.#context = context
-    this.allowed = request.allowAutoTopicCreation && context.parts.configs.settings.autoCreateTopics
+    this.allowed = request.allowAutoTopicCreation && context.deps.configs.settings.autoCreateTopics
   }
 
   async make(name: string): Promise<TopicAnswer> {
-    const { storage, access, topicMaker, clock } = this.#context.parts
+    const { storage, access, topicMaker, clock } = this.#context.deps
     if (!access.check(this.#context.principal, mayMake, name)) return problem(mayMake.refusal, name)
     if (isInternalTopic(name)) return this.#makeInternal(name)
     this.#newNames ??= new TopicNameValidator(storage)
     if (this.#newNames.claim(name) !== null) return this.problem('INVALID_TOPIC_EXCEPTION', name)
     if (++this.#made > madePerRequestMax) return this.problem('UNKNOWN_TOPIC_OR_PARTITION', name)
     // As in Kafka, automatic creation is never refused because of the quota; the client is only throttled afterwards.
-    mayChange(this.#context, apis.metadata, this.#context.parts.configs.settings.partitionsDefault)
+    mayChange(this.#context, apis.metadata, this.#context.deps.configs.settings.partitionsDefault)
     const making = topicMaker.ensure(name, logTopicCreation(this.#context))
     const outcome = await within(clock, waitMsWithin(this.#context, makingMsMax), making)
     if (outcome?.error === 'NONE') return describe(outcome.topic, this.#request, this.#context)
@@ -159,7 +159,7 @@ class TopicAutoCreation {
    * before any group exists.
    */
   async #makeInternal(name: string): Promise<TopicAnswer> {
-    const { storage, groups, transactions, clock } = this.#context.parts
+    const { storage, groups, transactions, clock } = this.#context.deps
     const coordinator = name === transactionTopicName ? transactions : groups
     await within(clock, waitMsWithin(this.#context, makingMsMax), coordinator.find(''))
     const topic = storage.topicByName(name)
@@ -193,9 +193,9 @@ function toldOf(outcome: CreateOutcome | null): KafkaErrorName {
   }
 }
 
-function operationsOn(name: string, request: MetadataRequest, { parts, principal }: RequestContext): number {
+function operationsOn(name: string, request: MetadataRequest, { deps, principal }: RequestContext): number {
   if (!request.includeTopicAuthorizedOperations) return operationsNotAsked
-  return authorizedOperations(parts.access, principal, 'topic', name)
+  return authorizedOperations(deps.access, principal, 'topic', name)
 }
 
 function describe(

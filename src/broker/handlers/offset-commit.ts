@@ -27,9 +27,9 @@ export const offsetCommit = handler({
     })),
 
   async handle(request: OffsetCommitRequest, context): Promise<OffsetCommitResponse> {
-    const { principal, parts, version } = context
+    const { principal, deps, version } = context
     const rule = accessRules.offsetCommit
-    if (!parts.access.check(principal, rule, request.groupId)) return answered(request, () => rule.refusal)
+    if (!deps.access.check(principal, rule, request.groupId)) return answered(request, () => rule.refusal)
     const items = request.topics.flatMap(({ name, topicId, partitions }) =>
       commitItems(findTopic(context, topicRules.read, version >= 10, name, topicId), partitions),
     )
@@ -42,9 +42,9 @@ export const offsetCommit = handler({
 async function commit(
   request: OffsetCommitRequest,
   offsets: readonly OffsetToCommit[],
-  { version, parts }: RequestContext,
+  { version, deps }: RequestContext,
 ): Promise<readonly KafkaErrorName[]> {
-  const { errors } = await parts.groups.commit({
+  const { errors } = await deps.groups.commit({
     groupId: request.groupId,
     generation: request.generationIdOrMemberEpoch,
     memberId: request.memberId,

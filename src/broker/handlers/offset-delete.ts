@@ -19,14 +19,14 @@ export const offsetDelete = handler({
   api: apis.offsetDelete,
 
   async handle(request: OffsetDeleteRequest, context): Promise<OffsetDeleteResponse> {
-    const { principal, parts } = context
+    const { principal, deps } = context
     const { groupId } = request
     const rule = accessRules.offsetDelete
-    if (!parts.access.check(principal, rule, groupId)) return refused(rule.refusal)
+    if (!deps.access.check(principal, rule, groupId)) return refused(rule.refusal)
     if (groupId === '') return refused('INVALID_GROUP_ID')
     const topics = request.topics.map(topic => itemsOf(topic, context))
     const wanted = topics.flatMap(({ items }) => items.filter(item => typeof item !== 'string'))
-    const answer = await parts.groups.deleteOffsets(groupId, wanted)
+    const answer = await deps.groups.deleteOffsets(groupId, wanted)
     if (answer.error !== 'NONE') return refused(answer.error)
     const { offsets = 0 } = answer
     if (offsets > 0) logChange(context, { event: 'offsets deleted', group: groupId, offsets })

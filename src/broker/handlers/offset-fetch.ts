@@ -39,7 +39,7 @@ export const offsetFetch = handler({
   async handle(request: OffsetFetchRequest, context): Promise<OffsetFetchResponse> {
     // Catch up first: a coordinator that was replaced without knowing it would return offsets older than those its
     // successor has accepted.
-    const isConfirmed = await context.parts.storage.catchUp()
+    const isConfirmed = await context.deps.storage.catchUp()
     return fetchGroups(request, context, isConfirmed)
   },
 
@@ -92,9 +92,9 @@ function fetchGroup(
   context: RequestContext,
   isConfirmed: boolean,
 ): Promise<GroupAnswer> | GroupAnswer {
-  const { principal, version, parts } = context
+  const { principal, version, deps } = context
   const rule = accessRules.offsetFetch
-  if (!parts.access.check(principal, rule, asked.groupId)) return refused(asked, rule.refusal, version)
+  if (!deps.access.check(principal, rule, asked.groupId)) return refused(asked, rule.refusal, version)
   if (!isConfirmed) return refused(asked, 'COORDINATOR_NOT_AVAILABLE', version)
   return asked.topics === null ? fetchAll(asked, context) : fetchAsked(asked, asked.topics, context)
 }
@@ -104,13 +104,13 @@ function fetchGroup(
  * omits deleted topics.
  */
 async function fetchAll(asked: AskedGroup, context: RequestContext): Promise<GroupAnswer> {
-  const { principal, version, parts } = context
-  const { error, partitions } = await parts.groups.fetchOffsets({ ...asked, partitions: null })
+  const { principal, version, deps } = context
+  const { error, partitions } = await deps.groups.fetchOffsets({ ...asked, partitions: null })
   if (error !== 'NONE') return refused(asked, error, version)
   const topics = [...Map.groupBy(partitions, ({ topic }) => topic)]
-    .filter(([name]) => parts.access.check(principal, topicRules.describe, name))
+    .filter(([name]) => deps.access.check(principal, topicRules.describe, name))
     .flatMap(([name, offsets]) => {
-      const topicId = parts.storage.topicByName(name)?.id
+      const topicId = deps.storage.topicByName(name)?.id
       return version >= 10 && topicId === undefined ? [] : { name, topicId, partitions: offsets.map(offsetAnswer) }
     })
   return { groupId: asked.groupId, topics }
@@ -126,7 +126,7 @@ async function fetchAsked(
     'error' in found ? [] : partitionIndexes.map(partition => ({ topic: found.name, partition })),
   )
   const { groupId, memberId, memberEpoch, requireStable } = asked
-  const answer = await context.parts.groups.fetchOffsets({ groupId, memberId, memberEpoch, partitions, requireStable })
+  const answer = await context.deps.groups.fetchOffsets({ groupId, memberId, memberEpoch, partitions, requireStable })
   if (answer.error !== 'NONE') return refused(asked, answer.error, context.version)
   const offsets = answer.partitions.values()
   return {
@@ -146,7 +146,7 @@ async function fetchAsked(
 function nameOf(topic: AskedTopic, context: RequestContext): { name: string } | { error: KafkaErrorName } {
   const rule = topicRules.describe
   if (context.version < 10) {
-    const allowed = context.parts.access.check(context.principal, rule, topic.name)
+    const allowed = context.deps.access.check(context.principal, rule, topic.name)
     return allowed ? { name: topic.name } : { error: rule.refusal }
   }
   const found = findTopic(context, rule, true, '', topic.topicId as TopicId)

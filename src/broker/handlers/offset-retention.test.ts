@@ -48,13 +48,13 @@ test('what is committed of a group that has had members is kept from then on', a
 test("what the broker's own groups committed stays, however long nobody asks for it", async () => {
   const broker = await testBroker({ 'offsets.retention.check.interval.ms': '3600000' })
   await broker.storage.add('t')
-  const door = broker.broker.door('User:a')
+  const gateway = broker.broker.gateway('User:a')
   const place = async (group: string) => {
-    const done = await answerTo(broker, door.committed(group, 't'))
+    const done = await answerTo(broker, gateway.committed(group, 't'))
     return done.error === 'NONE' ? done.offsets : done.error
   }
   for (const group of ['text', 'somebody']) {
-    assert.equal((await answerTo(broker, door.commit(group, 't', 0, offset(3)))).error, 'NONE')
+    assert.equal((await answerTo(broker, gateway.commit(group, 't', 0, offset(3)))).error, 'NONE')
   }
   await broker.clock.run(30 * dayMs)
   assert.deepEqual([await place('text'), await place('somebody')], [[3], [null]])

@@ -67,7 +67,7 @@ export const produce = handler({
 
   async handle(request: ProduceRequest, context): Promise<ProduceResponse | null> {
     rejectEmptyRequest(request, context)
-    const { clock, produceOrders } = context.parts
+    const { clock, produceOrders } = context.deps
     // No ordering is needed with acks=0, which is never retried, or for requests from other nodes, which are unordered.
     const hasOrder = request.acks !== 0 && context.connection !== peerConnection
     const appends = new InFlightAppends(hasOrder ? produceOrders.of(context.connection) : null)
@@ -119,8 +119,8 @@ export const produce = handler({
  * empty request, and treats the empty response as the acknowledgement of records that it never sent. A closed
  * connection makes it report an error instead. This cannot happen with a single node.
  */
-function rejectEmptyRequest({ topicData, acks }: ProduceRequest, { parts }: RequestContext): void {
-  if (topicData.length > 0 || acks === 0 || parts.storage.nodes().length === 1) return
+function rejectEmptyRequest({ topicData, acks }: ProduceRequest, { deps }: RequestContext): void {
+  if (topicData.length > 0 || acks === 0 || deps.storage.nodes().length === 1) return
   throw new ProtocolError(
     'a produce request has no records; the client would mistake a response for an acknowledgement',
   )
@@ -149,7 +149,7 @@ function appendTopic(
 ): TopicAppends {
   const topic = findTopic(context, accessRules.produce, context.version >= 13, name, topicId)
   const refusal = refuseRequest(request) ?? (typeof topic === 'string' ? null : refuseTopic(topic))
-  const rules = typeof topic === 'string' ? null : rulesOf(topic, context.version, context.parts.clock.nowMs())
+  const rules = typeof topic === 'string' ? null : rulesOf(topic, context.version, context.deps.clock.nowMs())
   const appended = partitionData.map(({ index, records }) => {
     const place = appends.place(context.version >= 13 ? topicId : name, index)
     const one: Appended = { index, place, outcome: timedOutAppend }
@@ -184,11 +184,11 @@ function appendIfAuthorized(
 ): RefusedAppend | Promise<AppendOutcome> {
   if (!mayUseId(request, context)) return notTheirs
   const asked = { transactionalId: request.transactionalId, topic, partition, batch, acks: request.acks as Acks }
-  return appendInTransaction(context.parts.transactionalAppends, asked, context.version)
+  return appendInTransaction(context.deps.transactionalAppends, asked, context.version)
 }
 
-function mayUseId({ transactionalId }: ProduceRequest, { parts, principal }: RequestContext): boolean {
-  return transactionalId === null || parts.access.check(principal, accessRules.endTxn, transactionalId)
+function mayUseId({ transactionalId }: ProduceRequest, { deps, principal }: RequestContext): boolean {
+  return transactionalId === null || deps.access.check(principal, accessRules.endTxn, transactionalId)
 }
 
 /** Passes the batch to the relay. Returns null if this node must append or refuse it locally, as Kafka does. */
@@ -199,7 +199,7 @@ function relayBatch(
   context: RequestContext,
   untilMs: number,
 ): RefusedAppend | Promise<AppendOutcome> | null {
-  const { relaying, storage } = context.parts
+  const { relaying, storage } = context.deps
   const partition = topic.partitions[index]
   if (relaying == null || partition === undefined) return null
   const header = records === null ? null : readBatchHeaderOfRope(records)
@@ -216,9 +216,9 @@ function relayBatch(
 
 /** With `tidelog.produce.forward=false`, only the clients of a zone or of a shared listener need the relay. */
 function usesRelay(context: RequestContext): boolean {
-  const { parts, connection } = context
-  if (parts.relaying == null || !isOfClient(connection)) return false
-  return parts.configs.settings.forwardsProduce || sharedListenerOf(context) !== null || zoneOf(context) !== null
+  const { deps, connection } = context
+  if (deps.relaying == null || !isOfClient(connection)) return false
+  return deps.configs.settings.forwardsProduce || sharedListenerOf(context) !== null || zoneOf(context) !== null
 }
 
 function refuseRequest({ acks }: ProduceRequest): Outcome | null {

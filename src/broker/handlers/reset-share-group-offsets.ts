@@ -30,7 +30,7 @@ export const alterShareGroupOffsets = handler({
 
   async handle({ groupId, topics }, context): Promise<AlterShareGroupOffsetsResponse> {
     const rule = accessRules.alterShareGroupOffsets
-    if (!context.parts.access.check(context.principal, rule, groupId)) return refused(refusal(rule.refusal))
+    if (!context.deps.access.check(context.principal, rule, groupId)) return refused(refusal(rule.refusal))
     const resets: Reset[] = []
     const responses = topics.map(({ topicName, partitions }) => {
       const topic = readableTopic(context, topicName)
@@ -58,7 +58,7 @@ export const deleteShareGroupOffsets = handler({
 
   async handle({ groupId, topics }, context): Promise<DeleteShareGroupOffsetsResponse> {
     const rule = accessRules.deleteShareGroupOffsets
-    if (!context.parts.access.check(context.principal, rule, groupId)) return refused(refusal(rule.refusal))
+    if (!context.deps.access.check(context.principal, rule, groupId)) return refused(refusal(rule.refusal))
     const asked = new Map(topics.map(({ topicName }) => [topicName, readableTopic(context, topicName)]))
     const wanted = new Set(Array.from(asked.values(), idOf))
     const stored = new Set<TopicId>()
@@ -83,7 +83,7 @@ export const deleteShareGroupOffsets = handler({
 
 /** Applies the resets and notifies the partition leaders. Returns the number of partitions that changed. */
 async function reset(
-  { parts: { queueStore } }: RequestContext,
+  { deps: { queueStore } }: RequestContext,
   groupId: string,
   creates: boolean,
   resetsOf: (group: ShareGroup) => readonly Reset[],

@@ -22,12 +22,12 @@ export const describeUserScramCredentials = handler({
 
   async handle(
     { users: asked }: DescribeUserScramCredentialsRequest,
-    { parts, principal },
+    { deps, principal },
   ): Promise<DescribeUserScramCredentialsResponse> {
     const rule = accessRules.describeUserScramCredentials
-    if (!parts.access.check(principal, rule, clusterResource)) return notDescribed(rule.refusal)
-    await parts.storage.catchUp()
-    const { users } = parts.storage.security.state
+    if (!deps.access.check(principal, rule, clusterResource)) return notDescribed(rule.refusal)
+    await deps.storage.catchUp()
+    const { users } = deps.storage.security.state
     const names = (asked ?? []).map(({ name }) => name)
     const wanted = names.length === 0 ? [...users.keys()] : [...new Set(names)]
     const results = wanted.map(name => {
@@ -62,10 +62,10 @@ export const alterUserScramCredentials = handler({
 
   async handle(
     request: AlterUserScramCredentialsRequest,
-    { parts, principal },
+    { deps, principal },
   ): Promise<AlterUserScramCredentialsResponse> {
     const rule = accessRules.alterUserScramCredentials
-    if (!parts.access.check(principal, rule, clusterResource)) return notAltered(request, rule.refusal)
+    if (!deps.access.check(principal, rule, clusterResource)) return notAltered(request, rule.refusal)
     const results = []
     for (const user of usersOf(request)) results.push({ user, ...(await alter(user)) })
     return { results }
@@ -80,7 +80,7 @@ export const alterUserScramCredentials = handler({
         const name = mechanismsByNumber.get(mechanism) ?? 'SCRAM-SHA-256'
         return { user, mechanism, ...credentialOf(name, saltedPassword, how) }
       })
-      const { error, message } = await parts.storage.security.change({
+      const { error, message } = await deps.storage.security.change({
         do: 'changeUsers',
         removals: removals.map(({ mechanism }) => ({ user, mechanism })),
         credentials,

@@ -27,7 +27,7 @@ export const shareAcknowledge = handler({
   topicsOf,
 
   async handle(request, context): Promise<ShareAcknowledgeResponse> {
-    const { shareSessions, queues } = context.parts
+    const { shareSessions, queues } = context.deps
     const member = memberOf(request, accessRules.shareAcknowledge, context)
     if ('errorCode' in member) return member
     const session = shareSessions.resume(member, request.shareSessionEpoch, null)

@@ -57,7 +57,7 @@ export const shareFetch = handler({
   topicsOf,
 
   async handle(request, context): Promise<ShareFetchResponse> {
-    const { shareSessions, clock, configs } = context.parts
+    const { shareSessions, clock, configs } = context.deps
     const member = memberOf(request, accessRules.shareFetch, context)
     if ('errorCode' in member) return member
     const named = partitionsOf(request)
@@ -106,7 +106,7 @@ async function fetch(
   untilMs: number,
   context: RequestContext,
 ): Promise<Fetched[]> {
-  const { queues, shareSessions, clock, configs } = context.parts
+  const { queues, shareSessions, clock, configs } = context.deps
   const { answerMemory } = context.connection
   const { groupId, memberId, signal } = session
   const errorOf = topicChecker(context)
@@ -141,7 +141,7 @@ async function fetch(
   const view = elsewhere.length === 0 ? null : ZoneView.of(context)
   // Relays do not forward ShareFetch, so this client's metadata must name the real leaders from now on.
   if (view !== null && elsewhere.some(partition => view.relayOf(partition) !== null))
-    context.parts.relaying?.noteRack(context, noRelays)
+    context.deps.relaying?.noteRack(context, noRelays)
   if (bytes === 0 && elsewhere.length === 0)
     await pause(context, Math.min(errorPauseMs, untilMs - clock.monotonicMs()), signal)
   return fetched
@@ -150,13 +150,13 @@ async function fetch(
 const nothing = (error: KafkaErrorName): Acquired => ({ error, records: emptyRope, ranges: [] })
 
 /** Returns the partition if it was refused because another node leads it, otherwise null. */
-function ledByOtherNode({ error, topicId, partition: index }: Fetched, { parts: { storage } }: RequestContext) {
+function ledByOtherNode({ error, topicId, partition: index }: Fetched, { deps: { storage } }: RequestContext) {
   const partition = error === 'NOT_LEADER_OR_FOLLOWER' ? storage.topicById(topicId)?.partitions[index] : undefined
   return partition !== undefined && partition.leader >= 0 && partition.leader !== storage.nodeId ? partition : null
 }
 
-async function pause({ parts }: RequestContext, ms: number, signal: AbortSignal): Promise<void> {
-  if (ms > 0 && !signal.aborted) await untilCalled([], parts.clock, ms, signal)
+async function pause({ deps }: RequestContext, ms: number, signal: AbortSignal): Promise<void> {
+  if (ms > 0 && !signal.aborted) await untilCalled([], deps.clock, ms, signal)
 }
 
 function responseOf(
@@ -190,7 +190,7 @@ function responseOf(
   })
   return {
     errorCode: kafkaErrors.NONE,
-    acquisitionLockTimeoutMs: context.parts.queues.lockMs(groupId),
+    acquisitionLockTimeoutMs: context.deps.queues.lockMs(groupId),
     responses,
     nodeEndpoints: hints.nodes?.nodeEndpoints ?? [],
   }

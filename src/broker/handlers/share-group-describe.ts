@@ -27,11 +27,11 @@ export const shareGroupDescribe = handler({
 })
 
 async function describe(groupId: string, withOperations: boolean, context: RequestContext): Promise<DescribedGroup> {
-  const { principal, parts } = context
+  const { principal, deps } = context
   const rule = accessRules.shareGroupDescribe
-  if (!parts.access.check(principal, rule, groupId)) return refused(groupId, refusal(rule.refusal))
+  if (!deps.access.check(principal, rule, groupId)) return refused(groupId, refusal(rule.refusal))
   if (groupId === '') return refused(groupId, refusal('INVALID_GROUP_ID'))
-  const group = await parts.groups.read(shareKind, groupId, ({ state, members }) => ({
+  const group = await deps.groups.read(shareKind, groupId, ({ state, members }) => ({
     groupState: state,
     groupEpoch: members.epoch,
     assignmentEpoch: members.targetEpoch,
@@ -39,12 +39,12 @@ async function describe(groupId: string, withOperations: boolean, context: Reque
   }))
   if (isRefused(group)) return refused(groupId, group)
   const topics = group.members.flatMap(({ assignment }) => assignment.topicPartitions.map(({ topicName }) => topicName))
-  if (![...new Set(topics)].every(topic => parts.access.check(principal, topicRules.describe, topic))) {
+  if (![...new Set(topics)].every(topic => deps.access.check(principal, topicRules.describe, topic))) {
     const message = 'The group consumes topics that the client may not describe.'
     return refused(groupId, refusal(topicRules.describe.refusal, message))
   }
   const operations = withOperations
-    ? authorizedOperations(parts.access, principal, 'group', groupId)
+    ? authorizedOperations(deps.access, principal, 'group', groupId)
     : operationsNotAsked
   return { errorCode: kafkaErrors.NONE, groupId, assignorName, authorizedOperations: operations, ...group }
 }

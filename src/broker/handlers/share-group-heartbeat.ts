@@ -35,20 +35,20 @@ export const shareGroupHeartbeat = handler({
 })
 
 async function heartbeat(request: ShareGroupHeartbeatRequest, context: RequestContext): Promise<Assigned | Refused> {
-  const { principal, parts, clientId, connection } = context
+  const { principal, deps, clientId, connection } = context
   const { groupId, memberEpoch, subscribedTopicNames } = request
   const rule = accessRules.shareGroupHeartbeat
-  if (!parts.access.check(principal, rule, groupId)) return refusal(rule.refusal)
-  const mayDescribe = (topic: string) => parts.access.check(principal, topicRules.describe, topic)
+  if (!deps.access.check(principal, rule, groupId)) return refusal(rule.refusal)
+  const mayDescribe = (topic: string) => deps.access.check(principal, topicRules.describe, topic)
   if (subscribedTopicNames?.every(mayDescribe) === false) return refusal(topicRules.describe.refusal)
   const problem = problemOf(request)
   if (problem !== null) return refusal('INVALID_REQUEST', problem)
 
   const joins = memberEpoch === joinEpoch
-  const withoutLevel = joins ? await parts.queueStore.local.requireLevel(groupId) : null
+  const withoutLevel = joins ? await deps.queueStore.local.requireLevel(groupId) : null
   if (withoutLevel !== null) return withoutLevel
   const beat = heartbeatOf(request, { clientId: clientId ?? '', clientHost: connection.clientHost })
-  return parts.groups.ask<ShareGroup, Assigned>(shareKind, {
+  return deps.groups.ask<ShareGroup, Assigned>(shareKind, {
     groupId,
     creates: joins,
     bytes: joins ? (subscribedTopicNames ?? []).reduce((sum, { length }) => sum + length, memberIdLengthMax) : 0,

@@ -53,9 +53,9 @@ export function refusalOf(error: KafkaErrorName, errorMessage: string | null = n
  * Authorizes and validates the member. As in Kafka, the leader does not ask the coordinator whether the member is in
  * the group.
  */
-export function memberOf({ groupId, memberId }: ShareRequest, rule: AccessRule, { parts, principal }: RequestContext) {
+export function memberOf({ groupId, memberId }: ShareRequest, rule: AccessRule, { deps, principal }: RequestContext) {
   if (groupId === null || groupId === '') return refusalOf('INVALID_REQUEST', 'GroupId must not be empty.')
-  if (!parts.access.check(principal, rule, groupId)) return refusalOf(rule.refusal)
+  if (!deps.access.check(principal, rule, groupId)) return refusalOf(rule.refusal)
   if (memberId === null || memberId === '' || memberId.length > memberIdLengthMax)
     return refusalOf('INVALID_REQUEST', `MemberId must have 1 to ${memberIdLengthMax} characters.`)
   return { groupId, memberId } satisfies Member
@@ -106,7 +106,7 @@ export function acknowledge(
   { isRenewAck, shareSessionEpoch }: ShareRequest,
   context: RequestContext,
 ): Promise<Acknowledged[]> {
-  const { queues, shareSessions, clock } = context.parts
+  const { queues, shareSessions, clock } = context.deps
   const isFinal = shareSessionEpoch === shareEpochs.final
   const errorOf = topicChecker(context)
   const all = partitions.map(async ({ topicId, partition, ranges }): Promise<Acknowledged> => {

@@ -31,20 +31,20 @@ export const streamsGroupDescribe = handler({
 async function describeOne(
   groupId: string,
   request: StreamsGroupDescribeRequest,
-  { principal, parts }: RequestContext,
+  { principal, deps }: RequestContext,
 ): Promise<DescribedStreamsGroup> {
   const rule = accessRules.streamsGroupDescribe
-  if (!parts.access.check(principal, rule, groupId)) return refused(groupId, refusal(rule.refusal))
+  if (!deps.access.check(principal, rule, groupId)) return refused(groupId, refusal(rule.refusal))
   if (groupId === '') return refused(groupId, refusal('INVALID_GROUP_ID'))
-  const group = await parts.groups.read(streamsKind, groupId, describe)
+  const group = await deps.groups.read(streamsKind, groupId, describe)
   if (isRefused(group)) return refused(groupId, group)
   const topics = topicsOf(group.topology?.subtopologies ?? [])
-  if (!topics.every(topic => parts.access.check(principal, topicRules.describe, topic))) {
+  if (!topics.every(topic => deps.access.check(principal, topicRules.describe, topic))) {
     const message = 'The group uses topics that the client is not authorized to describe.'
     return refused(groupId, refusal(topicRules.describe.refusal, message))
   }
   if (!request.includeAuthorizedOperations) return group
-  return { ...group, authorizedOperations: authorizedOperations(parts.access, principal, 'group', groupId) }
+  return { ...group, authorizedOperations: authorizedOperations(deps.access, principal, 'group', groupId) }
 }
 
 function refused(groupId: string, { error, message }: Refused): DescribedStreamsGroup {

@@ -54,10 +54,10 @@ export const streamsGroupHeartbeat = handler({
   failed: (_request, error): StreamsGroupHeartbeatResponse => refused(refusal(error)),
 })
 
-function refusalOf(request: StreamsGroupHeartbeatRequest, { principal, parts }: RequestContext): Refused | null {
+function refusalOf(request: StreamsGroupHeartbeatRequest, { principal, deps }: RequestContext): Refused | null {
   const { groupId, topology } = request
   const rule = accessRules.streamsGroupHeartbeat
-  if (!parts.access.check(principal, rule, groupId)) return refusal(rule.refusal)
+  if (!deps.access.check(principal, rule, groupId)) return refusal(rule.refusal)
   if (isInternalGroup(groupId)) return refusal('INVALID_REQUEST', 'The group belongs to the broker.')
   const invalid = heartbeatRefusal(request)
   if (invalid !== null) return invalid
@@ -66,24 +66,24 @@ function refusalOf(request: StreamsGroupHeartbeatRequest, { principal, parts }: 
     const problem = isInternalTopic(topic) ? `A topology must not use the topic ${topic}.` : topicNameProblem(topic)
     if (problem !== null) return refusal('STREAMS_INVALID_TOPOLOGY', problem)
   }
-  const mayDescribe = topics.every(topic => parts.access.check(principal, topicRules.describe, topic))
+  const mayDescribe = topics.every(topic => deps.access.check(principal, topicRules.describe, topic))
   return mayDescribe ? null : refusal(topicRules.describe.refusal)
 }
 
 async function ask(
   request: StreamsGroupHeartbeatRequest,
-  { parts, clientId, connection }: RequestContext,
+  { deps, clientId, connection }: RequestContext,
 ): Promise<HeartbeatResult | Refused> {
   const { groupId, memberEpoch } = request
   const joins = memberEpoch === joinEpoch
-  const groupConfigs = groupConfigsOf(parts.storage)
+  const groupConfigs = groupConfigsOf(deps.storage)
   // A join that would be refused anyway must not raise the feature level, because that rules out a downgrade.
-  if (joins && !groupConfigs.hasLevel && (await parts.groups.describe(groupId)).members.length === 0) {
+  if (joins && !groupConfigs.hasLevel && (await deps.groups.describe(groupId)).members.length === 0) {
     const withoutLevel = await groupConfigs.requireLevel()
     if (withoutLevel !== null) return withoutLevel
   }
   const sender = { clientId: clientId ?? '', clientHost: connection.clientHost }
-  return parts.groups.ask<StreamsGroup, HeartbeatResult>(streamsKind, {
+  return deps.groups.ask<StreamsGroup, HeartbeatResult>(streamsKind, {
     groupId,
     creates: joins && groupConfigs.hasLevel,
     bytes: addedBytes(request),

@@ -11,14 +11,14 @@ import { handler } from '../request/handler.ts'
 export const syncGroup = handler({
   api: apis.syncGroup,
 
-  async handle(request: SyncGroupRequest, { principal, version, parts }): Promise<SyncGroupResponse> {
+  async handle(request: SyncGroupRequest, { principal, version, deps }): Promise<SyncGroupResponse> {
     const { groupId, generationId, memberId, groupInstanceId, protocolType, protocolName, assignments } = request
     const rule = accessRules.syncGroup
     const unnamed = protocolType === null || protocolName === null
     if (version >= 5 && unnamed) return refused('INCONSISTENT_GROUP_PROTOCOL')
-    if (!parts.access.check(principal, rule, groupId)) return refused(rule.refusal)
+    if (!deps.access.check(principal, rule, groupId)) return refused(rule.refusal)
     if (groupId === '') return refused('INVALID_GROUP_ID')
-    const answer = await parts.groups.sync({
+    const answer = await deps.groups.sync({
       groupId,
       generation: generationId,
       memberId,

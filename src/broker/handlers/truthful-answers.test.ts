@@ -6,7 +6,7 @@ import { apis } from '../../wire/api-keys.ts'
 import { versionsOf } from '../../wire/messages/schema.ts'
 import { batchOf, errorIn, otherNode, type TestBroker, testBroker } from '../testing/test-broker.ts'
 
-const nobody = { check: () => false }
+const none = { check: () => false }
 
 /** A broker with a topic of three partitions, the first of which has a record. */
 async function withTopic(): Promise<TestBroker> {
@@ -53,7 +53,7 @@ test('DescribeLogDirs leaves out what does not exist, and tells nothing twice', 
 })
 
 test('DescribeLogDirs before 3 has no error for who may not look: there are no directories', async () => {
-  const kafka = await testBroker({}, nobody)
+  const kafka = await testBroker({}, none)
   assert.deepEqual((await kafka.ask(apis.describeLogDirs, 2, { topics: null })).results, [])
 })
 
@@ -108,7 +108,7 @@ test('ElectLeaders where the leader is another one, or none, or the kind of elec
 })
 
 test('ElectLeaders 0 refuses by partition, and closes the connection where all are meant', async () => {
-  const kafka = await testBroker({}, nobody)
+  const kafka = await testBroker({}, none)
   const topicPartitions = [{ topic: 't', partitions: [0] }]
   const { replicaElectionResults } = await kafka.ask(apis.electLeaders, 0, { topicPartitions })
   assert.equal(errorIn(replicaElectionResults[0]?.partitionResult[0]), 'CLUSTER_AUTHORIZATION_FAILED')

@@ -25,11 +25,11 @@ export const txnOffsetCommit = handler({
     topics.map(({ name, partitions }) => ({ name, partitions: partitions.map(one => one.partitionIndex) })),
 
   async handle(request: TxnOffsetCommitRequest, context): Promise<TxnOffsetCommitResponse> {
-    const { principal, parts } = context
+    const { principal, deps } = context
     const own = accessRules.txnOffsetCommit
-    if (!parts.access.check(principal, own, request.transactionalId)) return answered(request, () => own.refusal)
+    if (!deps.access.check(principal, own, request.transactionalId)) return answered(request, () => own.refusal)
     const rule = accessRules.offsetCommit
-    if (!parts.access.check(principal, rule, request.groupId)) return answered(request, () => rule.refusal)
+    if (!deps.access.check(principal, rule, request.groupId)) return answered(request, () => rule.refusal)
     const items = request.topics.flatMap(({ name, partitions }) =>
       commitItems(findTopic(context, topicRules.read, false, name, noTopicId), partitions),
     )
@@ -43,10 +43,10 @@ export const txnOffsetCommit = handler({
 async function stage(
   { transactionalId, producerId, producerEpoch, ...request }: TxnOffsetCommitRequest,
   offsets: readonly OffsetToCommit[],
-  { version, parts }: RequestContext,
+  { version, deps }: RequestContext,
 ): Promise<readonly KafkaErrorName[]> {
   const question = { transactionalId, producerId, producerEpoch, topic: offsetsTopicName, adds: version >= 5 }
-  const { errors } = await parts.groups.stage(
+  const { errors } = await deps.groups.stage(
     {
       groupId: request.groupId,
       generation: request.generationId,
@@ -56,7 +56,7 @@ async function stage(
       retentionMs: -1,
       producer: { producerId, producerEpoch },
     },
-    partition => parts.verifier.verify({ ...question, partition }),
+    partition => deps.verifier.verify({ ...question, partition }),
   )
   return errors.map(error => inTermsOf(version, error))
 }

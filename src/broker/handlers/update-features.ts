@@ -13,11 +13,11 @@ import { handler } from '../request/handler.ts'
 export const updateFeatures = handler({
   api: apis.updateFeatures,
 
-  handle({ featureUpdates }: UpdateFeaturesRequest, { parts, principal }): UpdateFeaturesResponse {
+  handle({ featureUpdates }: UpdateFeaturesRequest, { deps, principal }): UpdateFeaturesResponse {
     const rule = accessRules.updateFeatures
-    if (!parts.access.check(principal, rule, clusterResource)) return answer(rule.refusal, null)
+    if (!deps.access.check(principal, rule, clusterResource)) return answer(rule.refusal, null)
     for (const { feature, maxVersionLevel } of featureUpdates) {
-      const known = featuresOf(parts.served).find(({ name }) => name === feature)
+      const known = featuresOf(deps.served).find(({ name }) => name === feature)
       if (known === undefined) {
         return answer('INVALID_UPDATE_VERSION', `This broker has no feature ${feature.slice(0, 100)}.`)
       }

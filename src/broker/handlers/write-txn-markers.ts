@@ -16,17 +16,15 @@ const waitMsMax = 5_000
 export const writeTxnMarkers = handler({
   api: transactionApis.writeTxnMarkers,
 
-  async handle({ markers }: WriteTxnMarkersRequest, { parts, principal }): Promise<WriteTxnMarkersResponse> {
+  async handle({ markers }: WriteTxnMarkersRequest, { deps, principal }): Promise<WriteTxnMarkersResponse> {
     const rule = accessRules.writeTxnMarkers
     // Also accept ALTER on the cluster, so that administrators can run `kafka-transactions abort`.
-    const isAllowed = [rule, accessRules.electLeaders].some(each =>
-      parts.access.check(principal, each, clusterResource),
-    )
+    const isAllowed = [rule, accessRules.electLeaders].some(each => deps.access.check(principal, each, clusterResource))
     const answered = markers.map(async ({ topics, transactionResult, ...marker }) => {
       const write = async (topic: string, partition: number): Promise<KafkaErrorName> => {
         if (!isAllowed) return rule.refusal
-        const written = parts.transactions.writeMarker({ topic, partition }, { ...marker, isCommit: transactionResult })
-        return (await within(parts.clock, waitMsMax, written)) ?? 'REQUEST_TIMED_OUT'
+        const written = deps.transactions.writeMarker({ topic, partition }, { ...marker, isCommit: transactionResult })
+        return (await within(deps.clock, waitMsMax, written)) ?? 'REQUEST_TIMED_OUT'
       }
       const results = topics.map(async ({ name, partitionIndexes }) => ({
         name,

@@ -106,17 +106,17 @@ const done = { errorCode: 0, refusal: null }
 const refused = ({ refusal }: Refusal) => ({ errorCode: -1, refusal })
 
 const handlers: readonly Handler[] = [
-  backupHandler(beginBackupApi, async (backups, { canCopyStore }, { parts, connection }) => {
-    const { clusterId, nodeId } = parts.storage
-    if (canCopyStore && parts.configs.isStateless === true)
-      return { ...done, clusterId, statelessStore: parts.configs.facts?.().get('tidelog.store.url') ?? '' }
+  backupHandler(beginBackupApi, async (backups, { canCopyStore }, { deps, connection }) => {
+    const { clusterId, nodeId } = deps.storage
+    if (canCopyStore && deps.configs.isStateless === true)
+      return { ...done, clusterId, statelessStore: deps.configs.facts?.().get('tidelog.store.url') ?? '' }
     const begun = await backups.begin()
     if ('refusal' in begun) return refused(begun)
     // End the backup when the connection closes, for example because the client was killed.
     const onGone = () => void backups.end(begun.id)
     if (connection.signal.aborted) onGone()
     else connection.signal.addEventListener('abort', onGone, { once: true })
-    const nodes = parts.storage.nodes().length
+    const nodes = deps.storage.nodes().length
     return {
       ...done,
       backup: begun.id,
@@ -125,7 +125,7 @@ const handlers: readonly Handler[] = [
       nodeId,
       nodes,
       files: begun.files.length,
-      hasDisklessTopics: parts.storage.topics().some(({ settings }) => settings.flush === 'store'),
+      hasDisklessTopics: deps.storage.topics().some(({ settings }) => settings.flush === 'store'),
     }
   }),
   backupHandler(listBackupApi, (backups, { backup, from }) => {
@@ -169,7 +169,7 @@ function backupHandler<A extends Api>(
   return handler({
     api: api as Api,
     async handle(request, context) {
-      const { access, storage } = context.parts
+      const { access, storage } = context.deps
       if (!access.check(context.principal, accessRules.writeTxnMarkers, clusterResource)) {
         return {
           ...empty,

@@ -60,7 +60,7 @@ export const changeNodeHandler = handler({
     const action = departureActions.find(known => known === asked)
     if (action === undefined) return refused('INVALID_REQUEST', 'this broker does not know the action')
     const { error, message } = await changeNode(context, { nodeId, action, acceptsDataLoss })
-    const { departures } = context.parts.storage.health
+    const { departures } = context.deps.storage.health
     if (error !== 'NONE') return refused(error, message)
     const drain = departures.drains().find(one => one.nodeId === nodeId)
     return { ...refused('NONE', null), ...drain, state: departures.stateOf(nodeId) }

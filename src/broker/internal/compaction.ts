@@ -19,7 +19,7 @@ const aboutOf = ({
 
 export function stagingHandlers(storage: Storage): readonly Handler[] {
   const failed = (error: KafkaErrorName) => ({ errorCode: kafkaErrors[error] })
-  const nobody = { diskId: '0'.repeat(32) as DiskId, incarnation: 0 }
+  const none = { diskId: '0'.repeat(32) as DiskId, incarnation: 0 }
   return [
     handler({
       api: pieceApi,
@@ -35,9 +35,9 @@ export function stagingHandlers(storage: Storage): readonly Handler[] {
       async handle(request) {
         const { version, bytes: size, checksum } = request
         const vouched = await storage.compactor.received.vouch(aboutOf(request), { version, bytes: size, checksum })
-        return vouched === null ? { ...failed('KAFKA_STORAGE_ERROR'), ...nobody } : { errorCode: 0, ...vouched }
+        return vouched === null ? { ...failed('KAFKA_STORAGE_ERROR'), ...none } : { errorCode: 0, ...vouched }
       },
-      failed: (_request, error) => ({ ...failed(error), ...nobody }),
+      failed: (_request, error) => ({ ...failed(error), ...none }),
     }),
   ]
 }

@@ -81,7 +81,7 @@ const refused = (error: KafkaErrorName, errorMessage: string | null) => ({
 export const giveUpHandler = handler({
   api: giveUpApi,
   async handle({ topic: name, partition: index, acceptsLoss }, context) {
-    const { access, storage } = context.parts
+    const { access, storage } = context.deps
     if (!access.check(context.principal, accessRules.updateFeatures, clusterResource)) {
       return refused('CLUSTER_AUTHORIZATION_FAILED', 'this needs the ALTER operation on the cluster')
     }
@@ -137,7 +137,7 @@ function offsetsOf({ topic, partition, range: { base, end, bytes } }: Lost) {
 
 /** Gives up the sealed ranges. Returns null on success, or the reason for the first failure. */
 async function giveUp(lost: readonly Lost[], context: RequestContext): Promise<string | null> {
-  const { health } = context.parts.storage
+  const { health } = context.deps.storage
   const sealed = lost.filter(({ range }) => range.end !== null)
   for (let from = 0; from < sealed.length; from += proposalsMax) {
     const outcomes = sealed.slice(from, from + proposalsMax).map(async one => {

@@ -43,7 +43,7 @@ const failure = (errorCode: number) => ({ errorCode, controllerId: -1, nodes: []
 export const listNodesHandler = handler({
   api: listNodesApi,
   handle({ leadersOf }, context) {
-    const { storage, access } = context.parts
+    const { storage, access } = context.deps
     const rule = accessRules.describeQuorum
     const own = { nodeId: storage.nodeId, leaders: leadersIn(leadersOf, context) }
     if (!access.check(context.principal, rule, clusterResource))
@@ -61,7 +61,7 @@ export const listNodesHandler = handler({
   failed: (_request, error) => failure(kafkaErrors[error]),
 })
 
-function leadersIn(name: string, { principal, parts: { storage, access } }: RequestContext): number[] {
+function leadersIn(name: string, { principal, deps: { storage, access } }: RequestContext): number[] {
   if (name === '' || !access.check(principal, accessRules.describeTopicPartitions, name)) return []
   return storage.topicByName(name)?.partitions.map(({ leader }) => leader) ?? []
 }

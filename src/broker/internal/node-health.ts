@@ -7,13 +7,13 @@ import { type Handler, handler } from '../request/handler.ts'
 /** Maximum number of corrupt replicas per response. Replicas with unreadable records are listed first. */
 const listedMax = 10_000
 
-export function nodeHealthHandler(storage: Pick<Storage, 'integrity' | 'archive' | 'health' | 'diskless'>): Handler {
+export function nodeHealthHandler(storage: Pick<Storage, 'integrity' | 'tiering' | 'health' | 'diskless'>): Handler {
   return handler({
     api: nodeHealthApi,
     async handle({ probesStore, volume }) {
       const reachesStore = probesStore && (await storage.diskless?.reachesStore(volume)) === true
       const replicas = storage.integrity.corruptReplicas().sort((a, b) => b.unreadable - a.unreadable)
-      const storeProblem = storage.archive?.problem ?? null
+      const storeProblem = storage.tiering?.problem ?? null
       return {
         errorCode: kafkaErrors.NONE,
         corruptReplicas: replicas.slice(0, listedMax),

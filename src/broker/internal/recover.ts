@@ -10,8 +10,8 @@ import { type Handler, handler } from '../request/handler.ts'
 export function recoverHandler(recovery: RecoveryService, others: Survivors | null): Handler {
   return handler({
     api: recoverClusterApi,
-    async handle(request, { principal, parts, connection }) {
-      if (!parts.access.check(principal, accessRules.updateFeatures, clusterResource)) {
+    async handle(request, { principal, deps, connection }) {
+      if (!deps.access.check(principal, accessRules.updateFeatures, clusterResource)) {
         return refusalOf(
           `${principal} needs the ALTER operation on the cluster`,
           kafkaErrors.CLUSTER_AUTHORIZATION_FAILED,

@@ -16,7 +16,7 @@ export function replicaReadHandlers(storage: Storage): readonly Handler[] {
     handler({
       api: readApi,
       async handle({ topicId, index, from, bytesMax, minOne }, { releases }) {
-        const request = { from: from as Offset, bytesMax, minOne, isOfCopy: true }
+        const request = { from: from as Offset, bytesMax, minOne, isOfReplica: true }
         const read = await partitionOf({ topicId, index })?.read(request)
         if (read === undefined) return failed('UNKNOWN_TOPIC_OR_PARTITION')
         if (read.release !== undefined) releases.push(read.release)

@@ -41,7 +41,7 @@ const refused = (error: KafkaErrorName, errorMessage: string | null) => ({
 
 export const replicateTopicHandler = handler({
   api: replicateTopicApi,
-  async handle({ name, replicationFactor: factor, unassigns }, { parts: { storage, access }, principal }) {
+  async handle({ name, replicationFactor: factor, unassigns }, { deps: { storage, access }, principal }) {
     const rule = accessRules.alterPartitionReassignments
     if (!access.check(principal, rule, clusterResource))
       return refused(rule.refusal, 'this needs an ACL that allows ALTER on the cluster')

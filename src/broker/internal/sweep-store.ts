@@ -33,8 +33,8 @@ const clusterAuthorizationFailed = 31
 export function sweepHandler(sweeping: () => Sweeping | null): Handler {
   return handler({
     api: sweepStoreApi,
-    async handle({ goOn }, { principal, parts }) {
-      const isAllowed = parts.access.check(principal, accessRules.updateFeatures, clusterResource)
+    async handle({ goOn }, { principal, deps }) {
+      const isAllowed = deps.access.check(principal, accessRules.updateFeatures, clusterResource)
       if (!isAllowed) return { ...nothing, errorCode: clusterAuthorizationFailed }
       const sweeper = sweeping()
       if (sweeper === null) return nothing

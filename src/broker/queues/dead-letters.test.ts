@@ -25,7 +25,7 @@ async function letters(world: QueueWorld, partition = 0) {
   const read = await world.until(
     world
       .broker()
-      .ownDoor('User:ada')
+      .ownGateway('User:ada')
       .read({ topic: dlq, partition, from: 0 as Offset }),
   )
   return ok(read).records

@@ -80,14 +80,14 @@ const lateAgainMs = 50
 export class DeadLetterWriter {
   /** Why the last attempt failed. */
   problem: string | null = null
-  readonly #parts: DeadLetterDeps
+  readonly #deps: DeadLetterDeps
   readonly #source: Source
   readonly #topicName: string
   #isWriting = false
   #notBeforeMs = 0
 
-  constructor(parts: DeadLetterDeps, source: Source, topicName: string) {
-    this.#parts = parts
+  constructor(deps: DeadLetterDeps, source: Source, topicName: string) {
+    this.#deps = deps
     this.#source = source
     this.#topicName = topicName
   }
@@ -96,15 +96,15 @@ export class DeadLetterWriter {
   start(): void {
     if (this.#isWriting) return
     if (this.#source.core.deadLetters(1).length === 0) this.problem = null
-    else if (this.#parts.clock.monotonicMs() >= this.#notBeforeMs) this.#run().catch(this.#parts.fail)
+    else if (this.#deps.clock.monotonicMs() >= this.#notBeforeMs) this.#run().catch(this.#deps.fail)
   }
 
   async #run(): Promise<void> {
-    const { clock, report } = this.#parts
+    const { clock, report } = this.#deps
     const { groupId, partition } = this.#source
     this.#isWriting = true
     const problem = await this.#writeBatch().catch(error => {
-      if (!canWait(error)) this.#parts.fail(error)
+      if (!canWait(error)) this.#deps.fail(error)
       return String(error.message)
     })
     if (problem !== null && problem !== this.problem && !this.#source.isRetired)
@@ -140,7 +140,7 @@ export class DeadLetterWriter {
     }
     if (drafts.length === 0 || this.#source.isRetired) return null
     const targetPartition = target.partitions[partition.index % target.partitions.length] as PartitionStore
-    const outcome = await this.#parts.append(target, targetPartition, drafts)
+    const outcome = await this.#deps.append(target, targetPartition, drafts)
     if (outcome.error !== 'NONE') return `${target.name} refused them with ${outcome.error}: ${outcome.message}`
     core.deadLettersWritten(offsets)
     return null
@@ -151,18 +151,18 @@ export class DeadLetterWriter {
     for (let attempt = 1; ; attempt++) {
       const record = await reader.record(offset)
       if (record !== 'late' || attempt === lateAttemptsMax) return record
-      await sleep(this.#parts.clock, lateAgainMs)
+      await sleep(this.#deps.clock, lateAgainMs)
     }
   }
 
   /** Returns the dead-letter topic, creating it if allowed, or the reason why it cannot be used. */
   async #target({ topic: name, requiredPrefix, createsTopic }: DeadLetterConfig): Promise<Topic | string> {
-    const { storage } = this.#parts
+    const { storage } = this.#deps
     if (name === this.#topicName) return `The dead-letter topic ${name} is the topic that the records come from.`
     if (!name.startsWith(requiredPrefix))
       return `The name ${name} does not start with ${requiredPrefix} (errors.deadletterqueue.topic.name.prefix).`
     const mayCreate = createsTopic && storage.topicByName(name) === undefined
-    const created = mayCreate ? await this.#parts.createTopic(name, { [enableConfig]: 'true' }) : null
+    const created = mayCreate ? await this.#deps.createTopic(name, { [enableConfig]: 'true' }) : null
     const topic = storage.topicByName(name)
     if (topic === undefined)
       return created === null || created.error === 'NONE' ? `There is no topic ${name}.` : created.message
@@ -185,7 +185,7 @@ export class DeadLetterWriter {
     return {
       key: record?.key ?? null,
       value: record?.value ?? null,
-      timestampMs: this.#parts.clock.nowMs(),
+      timestampMs: this.#deps.clock.nowMs(),
       headers: [
         ...own.map(({ key, value }) => [key, value] as const),
         ...Object.entries(facts).map(([name, value]) => [headerPrefix + name, String(value)] as const),

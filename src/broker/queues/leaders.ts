@@ -21,7 +21,7 @@ type Request<A extends Api> = Body<A['request']>
 
 /** Time allowed for the leader's response, in addition to the request's own maximum wait. */
 const responseMs = 10_000
-const nobody = -1 as NodeId
+const none = -1 as NodeId
 
 export const leaderSilent = failure('LEADER_NOT_AVAILABLE', "The partition's leader does not respond; try again.")
 
@@ -30,28 +30,28 @@ export const leaderSilent = failure('LEADER_NOT_AVAILABLE', "The partition's lea
  * respond.
  */
 export class QueueLeaderRouter {
-  readonly #parts: QueueLeaderRouterDeps
+  readonly #deps: QueueLeaderRouterDeps
 
-  constructor(parts: QueueLeaderRouterDeps) {
-    this.#parts = parts
+  constructor(deps: QueueLeaderRouterDeps) {
+    this.#deps = deps
   }
 
   async lock(request: Request<typeof lockApi>): Promise<LockResult | null> {
     const leader = this.#remote(request.topicId, request.partitions[0])
-    if (leader === null) return this.#parts.local.lock(request)
+    if (leader === null) return this.#deps.local.lock(request)
     const response = await this.#ask(leader, lockApi, request, responseMs)
     return response === null ? null : unpackLock(response)
   }
 
   watch(request: Request<typeof watchApi>) {
     const leader = this.#remote(request.topicId, request.partitions[0])
-    if (leader === null) return this.#parts.local.watch(request)
+    if (leader === null) return this.#deps.local.watch(request)
     return this.#ask(leader, watchApi, request, request.waitMs + responseMs)
   }
 
   acknowledge(request: Request<typeof acknowledgeApi>) {
     const leader = this.#remote(request.topicId, request.receipts[0]?.partition)
-    if (leader === null) return this.#parts.local.acknowledge(request)
+    if (leader === null) return this.#deps.local.acknowledge(request)
     return this.#ask(leader, acknowledgeApi, request, durableMsMax + responseMs)
   }
 
@@ -59,13 +59,13 @@ export class QueueLeaderRouter {
     const request = { ...asked, isScrape: scrape !== undefined }
     const leader = this.#remote(request.topicId, request.partitions[0]?.partition)
     return leader === null
-      ? this.#parts.local.describe(request)
+      ? this.#deps.local.describe(request)
       : this.#ask(leader, describeApi, request, scrape?.waitMs ?? responseMs)
   }
 
   retry(request: Request<typeof retryApi>) {
     const leader = this.#remote(request.topicId, request.partition)
-    if (leader === null) return this.#parts.local.retry(request)
+    if (leader === null) return this.#deps.local.retry(request)
     return this.#ask(leader, retryApi, request, durableMsMax + responseMs)
   }
 
@@ -74,14 +74,14 @@ export class QueueLeaderRouter {
    * leader, for which this node returns the error.
    */
   #remote(topicId: TopicId, index = 0): (() => NodeId) | null {
-    const { storage, forwarder } = this.#parts
-    const leader = () => storage.topicById(topicId)?.partitions[index]?.leader ?? nobody
-    const now = forwarder === null ? nobody : leader()
-    return now === nobody || now === storage.nodeId ? null : leader
+    const { storage, forwarder } = this.#deps
+    const leader = () => storage.topicById(topicId)?.partitions[index]?.leader ?? none
+    const now = forwarder === null ? none : leader()
+    return now === none || now === storage.nodeId ? null : leader
   }
 
   async #ask<A extends Api>(leader: () => NodeId, api: A, body: Draft<A['request']>, waitMs: number) {
-    return (await this.#parts.forwarder?.ask({ api, body: () => body, leader, hasMoved: () => false, waitMs })) ?? null
+    return (await this.#deps.forwarder?.ask({ api, body: () => body, leader, hasMoved: () => false, waitMs })) ?? null
   }
 }
 
@@ -101,7 +101,7 @@ export function byLeader<T>(
   const lists: T[][] = []
   const open = new Map<NodeId, T[]>()
   for (const item of items) {
-    const leader = topic.partitions[partitionOf(item)]?.leader ?? nobody
+    const leader = topic.partitions[partitionOf(item)]?.leader ?? none
     const list = open.get(leader)
     if (list !== undefined && list.length < countMax) list.push(item)
     else open.set(leader, lists[lists.push([item]) - 1] as T[])

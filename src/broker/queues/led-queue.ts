@@ -60,7 +60,7 @@ interface Durability {
 export const durableMsMax = 20_000
 /** Time limit of one call's search for a deliverable record, which may lie behind a million delayed ones. */
 export const searchMsMax = 2_000
-const lookAheadRecords = 10_000
+const readAheadRecords = 10_000
 const lateAgainMs = 5
 const pauseMsMin = 20
 const pauseMsMax = 1_000
@@ -158,12 +158,12 @@ export class QueueDriver implements ChangeSource {
   }
 
   /** Scans ahead for a short time if readiness depends on the records' content (delays or key order). */
-  async lookAhead(): Promise<void> {
+  async readAhead(): Promise<void> {
     const untilMs = this.#host.clock.monotonicMs() + searchMsMax / 4
     const isBehind = () => this.core.opensBatches && (this.core.scanFrom() ?? never) < this.reader.end
-    const isEnough = () => this.core.summary(0).ready >= lookAheadRecords
+    const isEnough = () => this.core.summary(0).ready >= readAheadRecords
     while (!this.#isRetired && isBehind() && !isEnough() && this.#host.clock.monotonicMs() < untilMs) {
-      if ((await this.#inTurn(() => this.reader.scan(lookAheadRecords))) !== null) return
+      if ((await this.#inTurn(() => this.reader.scan(readAheadRecords))) !== null) return
     }
   }
 

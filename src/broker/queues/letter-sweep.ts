@@ -21,19 +21,19 @@ const sweepMs = 10_000
 const requestsMax = 16
 
 export class DeadLetterSweeper {
-  readonly #parts: DeadLetterSweeperDeps
+  readonly #deps: DeadLetterSweeperDeps
   /** Stays set during a sweep, so that sweeps do not overlap. */
   #timer: Timer | null = null
   #isClosed = false
 
-  constructor(parts: DeadLetterSweeperDeps) {
-    this.#parts = parts
+  constructor(deps: DeadLetterSweeperDeps) {
+    this.#deps = deps
     this.arm()
   }
 
   /** Starts the timer if the cluster has the feature level of queues. Call it after every metadata change. */
   arm(): void {
-    const { storage, clock, fail } = this.#parts
+    const { storage, clock, fail } = this.#deps
     if (this.#timer !== null || this.#isClosed || !groupConfigsOf(storage).hasLevel) return
     this.#timer = clock.setTimer(sweepMs, async () => {
       await this.#sweep().catch(fail)
@@ -48,7 +48,7 @@ export class DeadLetterSweeper {
   }
 
   async #sweep(): Promise<void> {
-    const { coordinated, leaders } = this.#parts
+    const { coordinated, leaders } = this.#deps
     const pending = (await coordinated.withPendingLetters()).values()
     const describeNext = async () => {
       for (const { partition, ...queue } of pending)

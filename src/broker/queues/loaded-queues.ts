@@ -64,7 +64,7 @@ const crowded = failure('KAFKA_STORAGE_ERROR', `The leader has ${queuesMax} queu
 const noRoom = failure('KAFKA_STORAGE_ERROR', 'The leader keeps its memory for queues that are in use.')
 
 export class LoadedQueues {
-  readonly #parts: LoadedQueuesDeps
+  readonly #deps: LoadedQueuesDeps
   readonly #host: QueueHost
   readonly #groups = new Map<string, Group>()
   readonly #loading = new Map<string, Promise<QueueDriver | Failure>>()
@@ -78,16 +78,16 @@ export class LoadedQueues {
   #isStopping = false
   #isClosed = false
 
-  constructor(parts: LoadedQueuesDeps) {
-    const { storage, store, clock, compute, fail } = parts
-    this.#parts = parts
+  constructor(deps: LoadedQueuesDeps) {
+    const { storage, store, clock, compute, fail } = deps
+    this.#deps = deps
     this.#host = {
-      ...parts,
+      ...deps,
       // Seeded on first use, so that a node without queues draws no random numbers for them.
-      prng: () => (this.#prng ??= new Prng(parts.random.bytes(4).readUInt32BE())),
+      prng: () => (this.#prng ??= new Prng(deps.random.bytes(4).readUInt32BE())),
       cache: new BatchCache(clock, compute),
       rounds: new QueueWriteRounds({ store, clock, fail }),
-      memory: { bytes: 0, bytesMax: parts.memoryBytesMax ?? withinBudget('ceiling', memoryBytesMaxDefault) },
+      memory: { bytes: 0, bytesMax: deps.memoryBytesMax ?? withinBudget('ceiling', memoryBytesMaxDefault) },
       configOf: groupId => this.configOf(groupId),
       tickBy: atMs => this.#arm(atMs),
       forget: queue => this.#forget(queue),
@@ -127,7 +127,7 @@ export class LoadedQueues {
       stuckLetters: stuck.reduce((sum, { core }) => sum + core.summary(0).deadLettersPending, 0),
       stuck: stuck.slice(0, namedMax).map(({ groupId, partition, letters }) => ({
         groupId,
-        topic: this.#parts.storage.topicById(partition.topicId)?.name ?? '',
+        topic: this.#deps.storage.topicById(partition.topicId)?.name ?? '',
         partition: partition.index,
         problem: letters.problem ?? '',
       })),
@@ -135,14 +135,14 @@ export class LoadedQueues {
   }
 
   configOf(groupId: string): ShareGroupConfig {
-    const { share } = groupConfigOf(this.#parts, groupId)
+    const { share } = groupConfigOf(this.#deps, groupId)
     // A retry group has no delivery limit, so that a dead letter whose retry fails stays available for the next retry.
     return groupId.startsWith(retryGroupPrefix) ? { ...share, deliveryCountLimit: Number.MAX_SAFE_INTEGER } : share
   }
 
   /** Returns the partition if this node leads it, otherwise a failure. */
   led({ topicId, partition: index }: QueueId): PartitionStore | Failure {
-    const { storage } = this.#parts
+    const { storage } = this.#deps
     const topic = storage.topicById(topicId)
     if (topic === undefined) return failure('UNKNOWN_TOPIC_ID', 'The topic was deleted.')
     const partition = topic.partitions[index]
@@ -170,7 +170,7 @@ export class LoadedQueues {
     const partition = this.led(id)
     if ('error' in partition) return partition
     // Without a lease, another node may already lead and deliver the same records.
-    const isCurrent = partition.isReady && (this.#parts.storage.isLeased || partition.isIrreplaceable)
+    const isCurrent = partition.isReady && (this.#deps.storage.isLeased || partition.isIrreplaceable)
     if (!isCurrent || this.#isStopping) return notLeader
     const queue = this.find(groupId, partition)
     if (queue === undefined) return this.#loadOnce(groupId, partition, beginning)
@@ -201,13 +201,13 @@ export class LoadedQueues {
     if (reset.to !== 'duration') return reset.to === 'earliest' ? partition.logStartOffset : partition.highWatermark
     // Read the end offset before the search, so that records which arrive during the search are not skipped.
     const end = partition.highWatermark
-    return (await partition.findByTime(Math.max(this.#parts.clock.nowMs() - reset.durationMs, 0)))?.offset ?? end
+    return (await partition.findByTime(Math.max(this.#deps.clock.nowMs() - reset.durationMs, 0)))?.offset ?? end
   }
 
   /** Stops delivering records and flushes pending acknowledgements. New acknowledgements are still accepted. */
   async handOver(): Promise<void> {
     this.#isStopping = true
-    if (this.#host.rounds.isBusy) await within(this.#parts.clock, flushMsMax, this.#host.rounds.flushed())
+    if (this.#host.rounds.isBusy) await within(this.#deps.clock, flushMsMax, this.#host.rounds.flushed())
   }
 
   async close(): Promise<void> {
@@ -236,7 +236,7 @@ export class LoadedQueues {
   }
 
   async #load(groupId: string, partition: PartitionStore, beginning: Beginning): Promise<QueueDriver | Failure> {
-    const { store, storage, clock } = this.#parts
+    const { store, storage, clock } = this.#deps
     const { topicId, index, leaderEpoch } = partition
     const starter = beginning === null ? 'nobody' : starterOf[beginning]
     const load = (start: Offset | null) =>
@@ -281,12 +281,12 @@ export class LoadedQueues {
   }
 
   #resetOf(groupId: string, beginning: 'earliest' | 'latest'): ShareOffsetReset {
-    const isSet = groupConfigsOf(this.#parts.storage).overrides(groupId).has('share.auto.offset.reset')
+    const isSet = groupConfigsOf(this.#deps.storage).overrides(groupId).has('share.auto.offset.reset')
     return isSet ? this.configOf(groupId).offsetReset : { to: beginning }
   }
 
   #isStillLed({ partition, leaderEpoch }: { partition: PartitionStore; leaderEpoch: number }): boolean {
-    const { storage } = this.#parts
+    const { storage } = this.#deps
     const isLed = partition.leader === storage.nodeId && partition.leaderEpoch === leaderEpoch
     return isLed && storage.topicById(partition.topicId) !== undefined
   }
@@ -297,7 +297,7 @@ export class LoadedQueues {
 
   #fence(groupId: string, fenced: readonly FencedQueue[]): void {
     for (const { topicId, partition: index, ownerEpoch } of fenced) {
-      const partition = this.#parts.storage.topicById(topicId)?.partitions[index]
+      const partition = this.#deps.storage.topicById(topicId)?.partitions[index]
       const queue = partition === undefined ? undefined : this.find(groupId, partition)
       if (queue !== undefined && queue.ownerEpoch < ownerEpoch) queue.refused()
     }
@@ -310,8 +310,8 @@ export class LoadedQueues {
   async #checkOwnership(groupId: string, group: Group): Promise<void> {
     const asked = [...group.queues.values()]
     group.checkAtMs = never
-    const { error, queues } = await this.#parts.store.summaries(groupId)
-    group.checkAtMs = this.#parts.clock.monotonicMs() + checkMs
+    const { error, queues } = await this.#deps.store.summaries(groupId)
+    group.checkAtMs = this.#deps.clock.monotonicMs() + checkMs
     if (error !== 'NONE' && error !== 'GROUP_ID_NOT_FOUND') return
     const epochs = new Map(queues.map(one => [`${one.topicId} ${one.partition}`, one.ownerEpoch]))
     for (const queue of asked) {
@@ -332,7 +332,7 @@ export class LoadedQueues {
 
   #arm(atMs: number): void {
     if (atMs >= this.#timerMs || this.#isClosed) return
-    const { clock, fail } = this.#parts
+    const { clock, fail } = this.#deps
     this.#timer?.cancel()
     this.#timerMs = atMs
     this.#timer = clock.setTimer(Math.max(atMs - clock.monotonicMs(), 0), () => {
@@ -345,7 +345,7 @@ export class LoadedQueues {
   }
 
   #ring(): void {
-    const nowMs = this.#parts.clock.monotonicMs()
+    const nowMs = this.#deps.clock.monotonicMs()
     const isUpkeep = nowMs >= this.#upkeepAtMs
     if (isUpkeep) this.#upkeep(nowMs)
     let nextMs = this.#count > 0 || !this.#host.cache.isEmpty ? this.#upkeepAtMs : never
@@ -371,8 +371,8 @@ export class LoadedQueues {
       const { groupId, partition, core } = this.#all().reduce((a, b) =>
         a.core.memoryBytes < b.core.memoryBytes ? b : a,
       )
-      const largest = `group ${groupId} on ${this.#parts.storage.topicById(partition.topicId)?.name}-${partition.index}`
-      this.#parts.report(
+      const largest = `group ${groupId} on ${this.#deps.storage.topicById(partition.topicId)?.name}-${partition.index}`
+      this.#deps.report(
         `the ${bytesText(memory.bytesMax)} for queues are full on this node: ${memoryFullText}. The largest is ${largest}, with ${bytesText(core.memoryBytes)}.`,
       )
     }
@@ -380,6 +380,6 @@ export class LoadedQueues {
     const unusedSinceMs = nowMs - (isFull ? idleWhenFullMs : idleMs)
     for (const queue of this.#all()) if (queue.usedAtMs <= unusedSinceMs && queue.isIdle) queue.retire()
     for (const [groupId, group] of this.#groups)
-      if (group.checkAtMs <= nowMs) this.#checkOwnership(groupId, group).catch(this.#parts.fail)
+      if (group.checkAtMs <= nowMs) this.#checkOwnership(groupId, group).catch(this.#deps.fail)
   }
 }

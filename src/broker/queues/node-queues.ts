@@ -39,7 +39,7 @@ export class NodeQueues {
   readonly shareSessions: ShareSessions
   /** Serves receipt-based requests, from this node's service and from other nodes. */
   readonly receipts: ReceiptDelivery
-  readonly #parts: NodeQueuesDeps
+  readonly #deps: NodeQueuesDeps
   readonly #service: QueueServiceDeps
   readonly #pools = new Map<string, WaitingTakes>()
   readonly #letterSweep: DeadLetterSweeper
@@ -48,10 +48,10 @@ export class NodeQueues {
   #waiting = 0
   #isClosed = false
 
-  constructor(parts: NodeQueuesDeps) {
-    const { storage, store, clock, forwarder } = parts
-    this.#parts = parts
-    this.loaded = new LoadedQueues({ ...parts, fail: error => this.#report(error) })
+  constructor(deps: NodeQueuesDeps) {
+    const { storage, store, clock, forwarder } = deps
+    this.#deps = deps
+    this.loaded = new LoadedQueues({ ...deps, fail: error => this.#report(error) })
     this.share = new ShareFetchDelivery(this.loaded, clock)
     this.shareSessions = new ShareSessions({
       sessionsMax: groupId => this.loaded.configOf(groupId).sessionsMax,
@@ -122,15 +122,15 @@ export class NodeQueues {
       for (const [other, { size }] of this.#pools) if (size === 0) this.#pools.delete(other)
       this.#sweepAtSize = Math.max(poolsKept, 2 * this.#pools.size)
     }
-    const parts = { ...this.#service, failed: (error: unknown) => this.#report(error) }
-    const pool = new WaitingTakes(parts, groupId, topicId)
+    const deps = { ...this.#service, failed: (error: unknown) => this.#report(error) }
+    const pool = new WaitingTakes(deps, groupId, topicId)
     this.#pools.set(key, pool)
     return pool
   }
 
   /** Releases the locks of undelivered records. If this fails, the locks simply expire. */
   #giveBack(groupId: string, topicId: TopicId, records: readonly TakenRecord[]): void {
-    const topic = this.#parts.storage.topicById(topicId)
+    const topic = this.#deps.storage.topicById(topicId)
     if (topic === undefined) return
     const all = records.map(record => withAction(record, 'giveBack'))
     for (const receipts of byLeader(topic, all, ({ partition }) => partition, itemsMax))
@@ -141,8 +141,8 @@ export class NodeQueues {
   #report(error: unknown): Failure {
     if (error instanceof TidelogError && error.code === 'CLOSED') return stopping
     if (isUndecided(error)) return failure('REQUEST_TIMED_OUT', error.message)
-    if (isFatal(error)) this.#parts.onFatal(error)
-    else this.#parts.onFault(error)
+    if (isFatal(error)) this.#deps.onFatal(error)
+    else this.#deps.onFault(error)
     return failure('UNKNOWN_SERVER_ERROR', 'The queue request failed.')
   }
 }

@@ -48,7 +48,7 @@ const readBytesMax = 1 << 20
 const recordBytesGuess = 256
 
 export class QueueReader {
-  readonly #parts: QueueReaderDeps
+  readonly #deps: QueueReaderDeps
   isCommitted = false
   hasDelays = false
   badDelayHeaders = 0
@@ -58,19 +58,19 @@ export class QueueReader {
    */
   #countedTo = 0
 
-  constructor(parts: QueueReaderDeps) {
-    this.#parts = parts
+  constructor(deps: QueueReaderDeps) {
+    this.#deps = deps
   }
 
   /** The exclusive end of the deliverable offsets, which depends on the isolation level. */
   get end(): number {
-    const { partition } = this.#parts
+    const { partition } = this.#deps
     return this.isCommitted ? (partition.lastStableOffset ?? partition.logStartOffset) : partition.highWatermark
   }
 
   /** Reads ahead until `recordsWanted` records are ready, the end is reached, or one step's work limit is used up. */
   async scan(recordsWanted: number): Promise<ReadMiss | null> {
-    const { core, clock } = this.#parts
+    const { core, clock } = this.#deps
     let work = 0
     for (let from = core.scanFrom(); from !== null && from < this.end; from = core.scanFrom()) {
       const missing = recordsWanted - countOf(core.readyRanges(recordsWanted))
@@ -100,7 +100,7 @@ export class QueueReader {
     const { end } = this
     let bytesLeft = bytesMax
     let from = 0
-    for (const ready of this.#parts.core.readyRanges(recordsMax)) {
+    for (const ready of this.#deps.core.readyRanges(recordsMax)) {
       const to = Math.min(ready.to, end)
       for (from = Math.max(from, ready.from); from < to; ) {
         const range = this.#cached(from) ?? (await this.#read(from, to - from))
@@ -132,7 +132,7 @@ export class QueueReader {
 
   /** Null if the record is deleted, or does not decode. */
   async record(offset: number): Promise<KafkaRecord | null | ReadMiss> {
-    if (offset < this.#parts.partition.logStartOffset) return null
+    if (offset < this.#deps.partition.logStartOffset) return null
     const range = this.#cached(offset) ?? (await this.#read(offset, 1))
     if (typeof range === 'string') return range
     const batch = batchFrom(range, offset)
@@ -145,7 +145,7 @@ export class QueueReader {
    * processed, as a measure of the work.
    */
   async #tell(range: BatchRange, from: number, recordsWanted: number): Promise<number | ReadMiss> {
-    const { core } = this.#parts
+    const { core } = this.#deps
     const opened = core.opensBatches
     const found: Found[] = []
     let to = from
@@ -186,23 +186,23 @@ export class QueueReader {
     if (/^\d{1,15}$/.test(text)) return Number(text)
     if (offset >= this.#countedTo) {
       this.badDelayHeaders++
-      this.#parts.activity.badDelayHeaders++
+      this.#deps.activity.badDelayHeaders++
     }
     this.#countedTo = Math.max(this.#countedTo, offset + 1)
     return 0
   }
 
   #cached(offset: number): BatchRange | null {
-    return this.#parts.cache.find(this.#parts.partition, this.isCommitted, offset)
+    return this.#deps.cache.find(this.#deps.partition, this.isCommitted, offset)
   }
 
   #read(offset: number, records: number): Promise<BatchRange | ReadMiss> {
     const bytes = Math.min(Math.max(records * recordBytesGuess, readBytesMin), readBytesMax)
-    return this.#parts.cache.read(this.#parts.partition, this.isCommitted, offset, bytes).catch(asMiss)
+    return this.#deps.cache.read(this.#deps.partition, this.isCommitted, offset, bytes).catch(asMiss)
   }
 
   #decompress(range: BatchRange, batch: QueueBatch): Promise<ReadMiss | null> {
-    return this.#parts.cache.decompress(range, batch).then(() => null, asMiss)
+    return this.#deps.cache.decompress(range, batch).then(() => null, asMiss)
   }
 }
 

@@ -42,7 +42,7 @@ const letterAgainMs = 20
 /**
  * Maximum number of record timestamp lookups per scrape, since each may read from disk. Later scrapes look up the rest.
  */
-const scrapeLookUpsMax = 200
+const scrapeLookupsMax = 200
 
 export class ReceiptDelivery {
   readonly #queues: LoadedQueues
@@ -125,18 +125,18 @@ export class ReceiptDelivery {
     isScrape,
     partitions,
   }: Request<typeof describeApi>): Promise<Response<typeof describeApi>> {
-    const lookUps = { left: isScrape ? scrapeLookUpsMax : partitions.length }
+    const lookups = { left: isScrape ? scrapeLookupsMax : partitions.length }
     const describing = partitions.map(async ({ partition: index, isStored }): Promise<Described> => {
       const id = { topicId, partition: index }
       const queue = !isStored
         ? null
         : await (isScrape ? this.#queues.observe(groupId, id) : this.#queues.open(groupId, id, null))
-      if (queue instanceof QueueDriver) return this.#describe(queue, lookUps)
+      if (queue instanceof QueueDriver) return this.#describe(queue, lookups)
       if (queue !== null && queue.error !== 'OFFSET_NOT_AVAILABLE') return { ...noCounts, ...coded(queue) }
       const partition = this.#queues.led(id)
       return 'error' in partition
         ? { ...noCounts, ...coded(partition) }
-        : this.#describeNew(groupId, partition, lookUps)
+        : this.#describeNew(groupId, partition, lookups)
     })
     return { ...ok, partitions: await Promise.all(describing) }
   }
@@ -205,8 +205,8 @@ export class ReceiptDelivery {
     return records
   }
 
-  async #describe(queue: QueueDriver, lookUps: LookupBudget): Promise<Described> {
-    await queue.lookAhead()
+  async #describe(queue: QueueDriver, lookups: LookupBudget): Promise<Described> {
+    await queue.readAhead()
     queue.tick()
     const endOffset = queue.reader.end
     const summary = queue.core.summary(endOffset)
@@ -214,20 +214,20 @@ export class ReceiptDelivery {
       ...summary,
       ...ok,
       endOffset,
-      oldestAgeMs: await this.#ageOf(queue.partition, summary.oldestOffset, lookUps),
+      oldestAgeMs: await this.#ageOf(queue.partition, summary.oldestOffset, lookups),
       deadLettersWaiting: summary.deadLettersPending,
       deadLetterProblem: queue.letters.problem,
       badDelayHeaders: queue.reader.badDelayHeaders,
     }
   }
 
-  async #describeNew(groupId: string, partition: PartitionStore, lookUps: LookupBudget): Promise<Described> {
+  async #describeNew(groupId: string, partition: PartitionStore, lookups: LookupBudget): Promise<Described> {
     const unknown = failure('OFFSET_NOT_AVAILABLE', "The leader does not know the partition's offsets at the moment.")
     if (!partition.isReady) return { ...noCounts, ...coded(unknown) }
     try {
       const startOffset = await this.#queues.startOf(groupId, partition, 'earliest')
       const endOffset = partition.highWatermark
-      const oldestAgeMs = await this.#ageOf(partition, startOffset < endOffset ? startOffset : null, lookUps)
+      const oldestAgeMs = await this.#ageOf(partition, startOffset < endOffset ? startOffset : null, lookups)
       return { ...noCounts, startOffset, endOffset, ready: endOffset - startOffset, oldestAgeMs }
     } catch (error) {
       if (canWait(error)) return { ...noCounts, ...coded(unknown) }
@@ -235,9 +235,9 @@ export class ReceiptDelivery {
     }
   }
 
-  async #ageOf(partition: PartitionStore, offset: number | null, lookUps: LookupBudget): Promise<number> {
+  async #ageOf(partition: PartitionStore, offset: number | null, lookups: LookupBudget): Promise<number> {
     if (offset === null) return 0
-    const timeMs = await this.#times.of(partition, offset as Offset, partition, lookUps)
+    const timeMs = await this.#times.of(partition, offset as Offset, partition, lookups)
     return timeMs === null || Number.isNaN(timeMs) ? -1 : Math.max(Math.floor(this.#clock.nowMs() - timeMs), 0)
   }
 }

@@ -44,11 +44,11 @@ const lettersLocked = failure(
 )
 
 export async function retryDeadLetters(
-  parts: DeadLetterRetryDeps,
+  deps: DeadLetterRetryDeps,
   groupId: string,
   letterTopic: Topic,
 ): Promise<Outcome<Retried>> {
-  const retry = new DeadLetterRetry(parts, groupId, letterTopic)
+  const retry = new DeadLetterRetry(deps, groupId, letterTopic)
   const failed = await retry.run()
   const { retried, skipped } = retry
   if (failed === null) return { error: 'NONE', retried, skipped }
@@ -60,13 +60,13 @@ export async function retryDeadLetters(
 class DeadLetterRetry {
   retried = 0
   skipped = 0
-  readonly #parts: DeadLetterRetryDeps
+  readonly #deps: DeadLetterRetryDeps
   readonly #groupId: string
   readonly #letterTopic: Topic
   readonly #letterQueues: { readonly groupId: string; readonly topicId: Topic['id'] }
 
-  constructor(parts: DeadLetterRetryDeps, groupId: string, letterTopic: Topic) {
-    this.#parts = parts
+  constructor(deps: DeadLetterRetryDeps, groupId: string, letterTopic: Topic) {
+    this.#deps = deps
     this.#groupId = groupId
     this.#letterTopic = letterTopic
     this.#letterQueues = { groupId: retryGroupPrefix + groupId, topicId: letterTopic.id }
@@ -77,7 +77,7 @@ class DeadLetterRetry {
     // next retry.
     const responses = await Promise.all(
       this.#letterTopic.partitions.map(({ index }) =>
-        this.#parts.leaders.describe({ ...this.#letterQueues, partitions: [{ partition: index, isStored: false }] }),
+        this.#deps.leaders.describe({ ...this.#letterQueues, partitions: [{ partition: index, isStored: false }] }),
       ),
     )
     const ends = new Map<number, number>()
@@ -88,7 +88,7 @@ class DeadLetterRetry {
       if (failed !== null) return failed
       if (end > 0) ends.set(index, end)
     }
-    const untilMs = this.#parts.clock.monotonicMs() + lockedMsMax
+    const untilMs = this.#deps.clock.monotonicMs() + lockedMsMax
     for (const [index, end] of ends) {
       const failed = await this.#leftByOthers(index, end, untilMs)
       if (failed !== null) return failed
@@ -98,7 +98,7 @@ class DeadLetterRetry {
 
   /** Waits until other retries have finished the dead letters below `end`, and takes over any that they release. */
   async #leftByOthers(index: number, end: number, untilMs: number): Promise<Failure | null> {
-    const { leaders, clock } = this.#parts
+    const { leaders, clock } = this.#deps
     for (;;) {
       const response = await leaders.describe({
         ...this.#letterQueues,
@@ -119,7 +119,7 @@ class DeadLetterRetry {
 
   async #partition(index: number, end: number): Promise<Failure | null> {
     for (let isOver = end === 0; !isOver; ) {
-      const result = await this.#parts.leaders.lock({ ...this.#letterQueues, partitions: [index], takes: [take] })
+      const result = await this.#deps.leaders.lock({ ...this.#letterQueues, partitions: [index], takes: [take] })
       const records = result?.takes[0] ?? []
       const handled = new Set<TakenRecord>()
       const failed =
@@ -137,7 +137,7 @@ class DeadLetterRetry {
 
   /** Requeues the records of the dead letters. Adds to `handled` the dead letters that need no further retry. */
   async #revive(letters: readonly TakenRecord[], handled: Set<TakenRecord>): Promise<Failure | null> {
-    const { storage, store, leaders, refuseSource } = this.#parts
+    const { storage, store, leaders, refuseSource } = this.#deps
     if (letters.length === 0) return null
     // Catch up first, because a dead letter whose topic is unknown to this node is skipped permanently.
     if (!(await storage.catchUp())) return leaderSilent
@@ -184,7 +184,7 @@ class DeadLetterRetry {
   async #acknowledge(records: readonly TakenRecord[], handled: ReadonlySet<TakenRecord>): Promise<Failure | null> {
     if (records.length === 0) return null
     const receipts = records.map(record => withAction(record, handled.has(record) ? 'accept' : 'giveBack'))
-    const response = await this.#parts.leaders.acknowledge({ ...this.#letterQueues, receipts })
+    const response = await this.#deps.leaders.acknowledge({ ...this.#letterQueues, receipts })
     if (response === null) return leaderSilent
     const code = response.errorCodes.find(errorCode => errorCode !== 0)
     const message = 'It was not stored which letters were retried; the next retry may repeat some.'

@@ -26,7 +26,7 @@ const roundBytesMax = 512 << 10
 const retryMs = 50
 
 export class QueueWriteRounds {
-  readonly #parts: QueueWriteRoundsDeps
+  readonly #deps: QueueWriteRoundsDeps
   /**
    * The queues with unsent changes, by group. An entry exists while the group has a round in flight or about to begin.
    */
@@ -35,8 +35,8 @@ export class QueueWriteRounds {
   #round = 0
   #isClosed = false
 
-  constructor(parts: QueueWriteRoundsDeps) {
-    this.#parts = parts
+  constructor(deps: QueueWriteRoundsDeps) {
+    this.#deps = deps
   }
 
   add(groupId: string, queue: ChangeSource): void {
@@ -44,7 +44,7 @@ export class QueueWriteRounds {
     const queues = new Set([queue])
     this.#changing.set(groupId, queues)
     const running = this.#run(groupId, queues)
-      .catch(this.#parts.fail)
+      .catch(this.#deps.fail)
       .finally(() => this.#running.delete(running))
     this.#running.add(running)
   }
@@ -83,7 +83,7 @@ export class QueueWriteRounds {
 
   /** Removes each change from `writes` when it has an outcome. */
   async #send(groupId: string, round: number, writes: Map<ChangeSource, QueueWrite>): Promise<void> {
-    const { store, clock } = this.#parts
+    const { store, clock } = this.#deps
     while (writes.size > 0) {
       const errors = await store.write(groupId, round, [...writes.values()])
       for (const [i, queue] of [...writes.keys()].entries()) {

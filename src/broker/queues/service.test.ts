@@ -279,7 +279,7 @@ test('bad input is refused, and fails no neighbour', async () => {
     await world.until(
       world
         .broker()
-        .ownDoor('User:ada')
+        .ownGateway('User:ada')
         .commit('classic', topic, 0, 0 as Offset),
     ),
   )

@@ -64,16 +64,16 @@ const noReceipt = failure('INVALID_REQUEST', 'This is not a receipt of the topic
 const done = { error: 'NONE', lockMs: 0 } as const
 
 export class QueueService implements Queues {
-  readonly #parts: QueueServiceDeps
+  readonly #deps: QueueServiceDeps
   readonly #caller: QueueCaller
 
-  constructor(parts: QueueServiceDeps, caller: QueueCaller) {
-    this.#parts = parts
+  constructor(deps: QueueServiceDeps, caller: QueueCaller) {
+    this.#deps = deps
     this.#caller = caller
   }
 
   take(request: TakeRequest): Promise<Outcome<Taken>> {
-    return this.#take(request).catch(this.#parts.failed)
+    return this.#take(request).catch(this.#deps.failed)
   }
 
   acknowledge(
@@ -81,20 +81,20 @@ export class QueueService implements Queues {
     topic: string,
     acknowledgements: readonly Acknowledgement[],
   ): ReturnType<Queues['acknowledge']> {
-    return this.#acknowledge(groupId, topic, acknowledgements).catch(this.#parts.failed)
+    return this.#acknowledge(groupId, topic, acknowledgements).catch(this.#deps.failed)
   }
 
   describe(groupId: string, topic?: string, scrape?: Scrape): ReturnType<Queues['describe']> {
-    return this.#describe(groupId, topic, scrape).catch(this.#parts.failed)
+    return this.#describe(groupId, topic, scrape).catch(this.#deps.failed)
   }
 
   retry(groupId: string): Promise<Outcome<Retried>> {
-    return this.#retry(groupId).catch(this.#parts.failed)
+    return this.#retry(groupId).catch(this.#deps.failed)
   }
 
   async #take(request: TakeRequest): Promise<Outcome<Taken>> {
     const { groupId, recordsMax = 1, bytesMax = bytesMaxDefault, waitMs = 0, signal } = request
-    const groupConfigs = groupConfigsOf(this.#parts.storage)
+    const groupConfigs = groupConfigsOf(this.#deps.storage)
     if (!(recordsMax >= 1 && bytesMax >= 1 && waitMs >= 0))
       return failure('INVALID_REQUEST', 'A take needs limits of at least 1, and a wait of at least 0.')
     const found = await this.#readable(groupId, request.topic)
@@ -108,9 +108,9 @@ export class QueueService implements Queues {
       waitMs: Math.min(waitMs, waitMsMax),
       signal,
     }
-    const records = signal?.aborted === true ? [] : await this.#parts.take(groupId, id, take)
+    const records = signal?.aborted === true ? [] : await this.#deps.take(groupId, id, take)
     if ('error' in records) return records
-    const giveBack = () => this.#parts.giveBack(groupId, id, records)
+    const giveBack = () => this.#deps.giveBack(groupId, id, records)
     // An ACL may have been removed during the wait.
     const revoked = this.#refuseGroup(accessRules.offsetCommit, groupId) ?? this.#caller.refusal(topicRules.read, name)
     if (revoked !== null || signal?.aborted === true) {
@@ -125,7 +125,7 @@ export class QueueService implements Queues {
     const found = await this.#readable(groupId, name)
     if (found.error !== 'NONE') return found
     const { topic } = found
-    const mayHaveLocks = groupConfigsOf(this.#parts.storage).hasLevel || (await this.#hasLevelByNow())
+    const mayHaveLocks = groupConfigsOf(this.#deps.storage).hasLevel || (await this.#hasLevelByNow())
     const results: Outcome<Acknowledged>[] = []
     const asked = []
     for (const [place, { receipt: text, type, delayMs }] of acknowledgements.entries()) {
@@ -142,7 +142,7 @@ export class QueueService implements Queues {
       }
     }
     const sending = byLeader(topic, asked, ({ partition }) => partition, itemsMax).map(async receipts => {
-      const response = await this.#parts.leaders.acknowledge({ groupId, topicId: topic.id, receipts })
+      const response = await this.#deps.leaders.acknowledge({ groupId, topicId: topic.id, receipts })
       for (const [i, { place, action }] of receipts.entries()) {
         const error = kafkaErrorName(response?.errorCodes[i] ?? -1)
         const lockMs = receiptActions[action] === 'renew' ? (response?.lockMs ?? 0) : 0
@@ -154,7 +154,7 @@ export class QueueService implements Queues {
   }
 
   async #describe(groupId: string, name: string | undefined, scrape?: Scrape): ReturnType<Queues['describe']> {
-    const { storage, store } = this.#parts
+    const { storage, store } = this.#deps
     const refusal = this.#refuseGroup(accessRules.describeGroups, groupId)
     if (refusal !== null) return refusal
     const named = name === undefined ? null : await this.#caller.topic(topicRules.describe, name)
@@ -188,7 +188,7 @@ export class QueueService implements Queues {
     const descriptions: QueueDescription[] = []
     const asking = byLeader(topic, asked, ({ partition }) => partition, partitionsPerRequestMax).map(
       async partitions => {
-        const response = await this.#parts.leaders.describe({ groupId, topicId: topic.id, partitions }, scrape)
+        const response = await this.#deps.leaders.describe({ groupId, topicId: topic.id, partitions }, scrape)
         for (const [i, { partition }] of partitions.entries()) {
           const told = response?.partitions[i] ?? null
           const problem = (failureIn(response) ?? failureIn(told))?.message ?? null
@@ -205,14 +205,14 @@ export class QueueService implements Queues {
     const refusal = this.#refuseGroup(accessRules.offsetCommit, groupId)
     if (refusal !== null) return refusal
     // The config may just have been set through another node.
-    await this.#parts.storage.catchUp()
-    const name = this.#parts.configOf(groupId).deadLetters?.topic
+    await this.#deps.storage.catchUp()
+    const name = this.#deps.configOf(groupId).deadLetters?.topic
     if (name === undefined)
       return failure('INVALID_CONFIG', `The group ${groupId} has no errors.deadletterqueue.topic.name.`)
     const found = await this.#caller.topic(topicRules.read, name)
     if (found.error !== 'NONE') return found
     const refuseSource = (source: string) => this.#caller.refusal(topicRules.read, source)
-    return retryDeadLetters({ ...this.#parts, refuseSource }, groupId, found.topic)
+    return retryDeadLetters({ ...this.#deps, refuseSource }, groupId, found.topic)
   }
 
   #readable(groupId: string, topic: string): Failure | ReturnType<QueueCaller['topic']> {
@@ -232,8 +232,8 @@ export class QueueService implements Queues {
    * requests.
    */
   async #hasLevelByNow(): Promise<boolean> {
-    await this.#parts.storage.catchUp()
-    return groupConfigsOf(this.#parts.storage).hasLevel
+    await this.#deps.storage.catchUp()
+    return groupConfigsOf(this.#deps.storage).hasLevel
   }
 }
 

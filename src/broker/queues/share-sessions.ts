@@ -47,13 +47,13 @@ export const partitionKey = ({ topicId, partition }: QueuePartition): string => 
 const memberKey = ({ groupId, memberId }: Member): string => `${memberId.length} ${memberId}${groupId}`
 
 export class ShareSessions {
-  readonly #parts: ShareSessionsDeps
+  readonly #deps: ShareSessionsDeps
   readonly #sessions = new Map<string, Session>()
   readonly #byConnection = new WeakMap<AbortSignal, Set<Session>>()
   #partitionCount = 0
 
-  constructor(parts: ShareSessionsDeps) {
-    this.#parts = parts
+  constructor(deps: ShareSessionsDeps) {
+    this.#deps = deps
   }
 
   get size(): number {
@@ -65,7 +65,7 @@ export class ShareSessions {
     if (update.connection.aborted) return 'SHARE_SESSION_NOT_FOUND'
     const key = memberKey({ groupId, memberId })
     const former = this.#sessions.get(key)
-    const isFull = former === undefined && this.#sessions.size >= this.#parts.sessionsMax(groupId)
+    const isFull = former === undefined && this.#sessions.size >= this.#deps.sessionsMax(groupId)
     if (isFull || !this.#hasRoom(update.added.length - (former?.partitions.size ?? 0)))
       return 'SHARE_SESSION_LIMIT_REACHED'
     if (former !== undefined) this.#drop(former)
@@ -106,11 +106,11 @@ export class ShareSessions {
   end(session: ShareSession): void {
     if (session.signal.aborted) return
     this.#drop(session as Session)
-    this.#parts.onEnd(session)
+    this.#deps.onEnd(session)
   }
 
   #hasRoom(growth: number): boolean {
-    return this.#partitionCount + growth <= (this.#parts.partitionsMax ?? partitionsMaxDefault)
+    return this.#partitionCount + growth <= (this.#deps.partitionsMax ?? partitionsMaxDefault)
   }
 
   #update(session: Session, { added, forgotten, connection }: SessionUpdate): void {

@@ -57,7 +57,7 @@ const lasting: ReadonlySet<KafkaErrorName> = new Set(['GROUP_ID_NOT_FOUND', 'INV
 const topicGone = failure('UNKNOWN_TOPIC_OR_PARTITION', 'The topic was deleted.')
 
 export class WaitingTakes {
-  readonly #parts: WaitingTakesDeps
+  readonly #deps: WaitingTakesDeps
   readonly #groupId: string
   readonly #topicId: TopicId
   /** In order of arrival. */
@@ -75,8 +75,8 @@ export class WaitingTakes {
   #turn = 0
   #isScheduled = false
 
-  constructor(parts: WaitingTakesDeps, groupId: string, topicId: TopicId) {
-    this.#parts = parts
+  constructor(deps: WaitingTakesDeps, groupId: string, topicId: TopicId) {
+    this.#deps = deps
     this.#groupId = groupId
     this.#topicId = topicId
   }
@@ -100,7 +100,7 @@ export class WaitingTakes {
         recordsMax,
         bytesMax,
         number: ++this.#arrivals,
-        graceUntilMs: this.#parts.clock.monotonicMs() + leaderlessMsMax,
+        graceUntilMs: this.#deps.clock.monotonicMs() + leaderlessMsMax,
         timer: null,
         isAtLeader: false,
         end,
@@ -177,14 +177,14 @@ export class WaitingTakes {
   /** Ends a take that got no records. The result is empty only if no leader failed; otherwise it is that failure. */
   #endEmpty(waiter: Waiter): void {
     const failure = this.#sources.find(source => source.failure !== null)?.failure ?? null
-    const mayPass = failure?.error === 'NOT_LEADER_OR_FOLLOWER' && this.#parts.clock.monotonicMs() < waiter.graceUntilMs
+    const mayPass = failure?.error === 'NOT_LEADER_OR_FOLLOWER' && this.#deps.clock.monotonicMs() < waiter.graceUntilMs
     if (mayPass) this.#postpone(waiter, watchAgainMs)
     else waiter.end(failure ?? [])
   }
 
   #postpone(waiter: Waiter, waitMs: number): void {
     this.#overdue.delete(waiter)
-    waiter.timer = this.#parts.clock.setTimer(waitMs, () => {
+    waiter.timer = this.#deps.clock.setTimer(waitMs, () => {
       this.#overdue.add(waiter)
       // An earlier failure may be outdated, so renumber the take to make it query every leader again.
       if (this.#sources.some(source => source.failure !== null)) waiter.number = ++this.#arrivals
@@ -203,12 +203,12 @@ export class WaitingTakes {
     if (waiters.length === takesPerRequestMax) this.schedule()
     try {
       const request = { groupId: this.#groupId, topicId: this.#topicId, partitions, takes: waiters }
-      const result = await this.#parts.leaders.lock(request)
+      const result = await this.#deps.leaders.lock(request)
       const takes = result?.takes ?? []
       for (const [i, records] of takes.entries()) {
         const waiter = waiters[i] as Waiter
         if (this.#waiters.has(waiter)) waiter.end(records)
-        else this.#parts.giveBack(this.#groupId, this.#topicId, records)
+        else this.#deps.giveBack(this.#groupId, this.#topicId, records)
       }
       source.failure = failureIn(result)
       source.mayHaveRecords ||= result?.isDrained === false
@@ -224,7 +224,7 @@ export class WaitingTakes {
   }
 
   async #watch(source: Source): Promise<void> {
-    const { leaders, clock } = this.#parts
+    const { leaders, clock } = this.#deps
     const { partitions } = source
     source.isWatched = true
     try {
@@ -248,7 +248,7 @@ export class WaitingTakes {
    * to completion, and still serve their takes.
    */
   #followLeaders(): boolean {
-    const partitions = this.#parts.storage.topicById(this.#topicId)?.partitions
+    const partitions = this.#deps.storage.topicById(this.#topicId)?.partitions
     if (partitions === undefined) return false
     const known = this.#leaders
     if (partitions.length === known.length && partitions.every(({ leader }, i) => leader === known[i])) return true
@@ -265,7 +265,7 @@ export class WaitingTakes {
   }
 
   #guard(work: Promise<void>): void {
-    work.catch(error => this.endAll(this.#parts.failed(error)))
+    work.catch(error => this.endAll(this.#deps.failed(error)))
   }
 }
 

@@ -54,16 +54,16 @@ export async function decodeRecords(
     const end = advance(header.baseOffset, header.lastOffsetDelta + 1)
     const isLeftOut = isHidden(header) || (header.attributes & controlBit) !== 0
     if (end <= next) continue
-    const unfolded = isLeftOut ? [] : await decodeBatch(header, body, compute)
-    if (typeof unfolded === 'string') return { records, next, damage: { why: unfolded, next: end } }
-    for (const record of unfolded) {
+    const decompressed = isLeftOut ? [] : await decodeBatch(header, body, compute)
+    if (typeof decompressed === 'string') return { records, next, damage: { why: decompressed, next: end } }
+    for (const record of decompressed) {
       if (record.offset < next) continue
       if (records.length === recordsMax) return { records, next, damage: null }
       records.push(record)
       next = advance(record.offset, 1)
     }
     next = end
-    bytes += unfolded.length === 0 ? 0 : decompressedBytesOf(unfolded)
+    bytes += decompressed.length === 0 ? 0 : decompressedBytesOf(decompressed)
   }
   return { records, next, damage: null }
 }

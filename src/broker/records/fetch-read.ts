@@ -111,7 +111,7 @@ export async function readInOrder(
   const found: ReadResult[] = []
   let left = Math.min(bytesMax, memory.roomBytes)
   let first = true
-  const patience = { spentMs: 0 }
+  const waitBudget = { spentMs: 0 }
   let ahead: Reading | null = null
   try {
     for (let place = 0; place < wanted.length; place++) {
@@ -121,14 +121,14 @@ export async function readInOrder(
         found.push(known)
         continue
       }
-      const { partition, lastStableOffset, to, read } = ahead ?? begin(want, left, first, patience, memory)
+      const { partition, lastStableOffset, to, read } = ahead ?? begin(want, left, first, waitBudget, memory)
       const next = wanted[place + 1]
       ahead = null
       // Start the next read early only if this read's result cannot change its limits.
       const isNextSure =
         read instanceof Promise && !first && next !== undefined && left - want.bytesMax >= next.bytesMax
       if (isNextSure && withoutReading(next, left, first, changed.has(place + 1)) === null) {
-        ahead = begin(next, left, first, patience, memory)
+        ahead = begin(next, left, first, waitBudget, memory)
       }
       const told: ReadOutcome = read instanceof Promise ? await read : read
       const isAsRead = to === null || isAllCommitted(partition, want.from, to, told)
@@ -158,7 +158,7 @@ function begin(
   want: PartitionRead,
   left: number,
   minOne: boolean,
-  patience: { spentMs: number },
+  waitBudget: { spentMs: number },
   memory: ResponseMemory,
 ): Reading {
   const partition = want.partition!
@@ -167,7 +167,9 @@ function begin(
   const { from, isUnseen } = want
   const bytesMax = Math.min(want.bytesMax, left, memory.roomBytes)
   const request =
-    to === null ? { from, bytesMax, minOne, patience, isUnseen } : { from, bytesMax, minOne, patience, isUnseen, to }
+    to === null
+      ? { from, bytesMax, minOne, waitBudget, isUnseen }
+      : { from, bytesMax, minOne, waitBudget, isUnseen, to }
   const read = charged(memory, bytesMax, () => partition.read(request))
   // Prevent an unhandled rejection; the caller awaits the read later and gets the error then.
   if (read instanceof Promise) read.catch(() => undefined)

@@ -63,29 +63,29 @@ function append(partition: TestPartition, producerId = -1): Promise<unknown> {
 
 /** Counts how often the broker asks any of the partitions for anything. */
 function countLooks(topic: TestTopic): { count: number } {
-  const looks = { count: 0 }
+  const checks = { count: 0 }
   const partitions = topic.partitions as TestPartition[]
   for (const [index, partition] of partitions.entries()) {
     partitions[index] = new Proxy(partition, {
       get(target, name) {
-        looks.count++
+        checks.count++
         const value = Reflect.get(target, name)
         return typeof value === 'function' ? value.bind(target) : value
       },
     })
   }
-  return looks
+  return checks
 }
 
 async function looksPerRecord(partitions: number, hasSession: boolean, rackId = ''): Promise<number> {
   const broker = await testBroker()
   const topic = await broker.storage.add('t', partitions)
   const busy = topic.partitions[3]!
-  const looks = countLooks(topic)
+  const checks = countLooks(topic)
   const positions = positionsIn(topic)
   const fetch = consumerOf(broker, 17, hasSession, rackId)
   for (let round = 0; round < 3; round++) {
-    looks.count = 0
+    checks.count = 0
     const waiting = fetch(positions, { maxWaitMs: 500 })
     await settle()
     await append(busy)
@@ -96,7 +96,7 @@ async function looksPerRecord(partitions: number, hasSession: boolean, rackId = 
     )
     positions[3]!.fetchOffset++
   }
-  return looks.count
+  return checks.count
 }
 
 test('a fetch over 1,000 partitions of which one changed looks at them as often as one over 10, with or without a session', async () => {

@@ -34,7 +34,7 @@ export class RecordTimestampCache {
    * Returns the timestamp in ms since 1970, or `noNextRecord`. Returns null if it is unknown or the lookup budget is
    * used up.
    */
-  async of(partition: PartitionStore, offset: Offset, extent: Extent, lookUps: LookupBudget): Promise<number | null> {
+  async of(partition: PartitionStore, offset: Offset, extent: Extent, lookups: LookupBudget): Promise<number | null> {
     const key = keyOf(partition, offset)
     const { highWatermark, storedBytes } = extent
     const known = this.#entries.get(key)
@@ -43,8 +43,8 @@ export class RecordTimestampCache {
       return known.time
     }
     this.#entries.delete(key)
-    if (lookUps.left <= 0) return null
-    lookUps.left--
+    if (lookups.left <= 0) return null
+    lookups.left--
     const isBehindLeader = partition.highWatermark < highWatermark
     const time = await partition.timeOf(offset)
     if (time === null || (time === noNextRecord && isBehindLeader)) return null

@@ -44,7 +44,7 @@ type Queues = Map<number, Waiting[]>
 const passing: ReadonlySet<KafkaErrorName> = new Set(['NOT_ENOUGH_REPLICAS', 'CONCURRENT_TRANSACTIONS'])
 
 export class TransactionalAppends {
-  readonly #parts: TransactionalAppendsDeps
+  readonly #deps: TransactionalAppendsDeps
   readonly #queues = new WeakMap<PartitionStore, Queues>()
   /**
    * Batches that were refused and may be retried. Later batches of the same producer must not be appended in their
@@ -52,8 +52,8 @@ export class TransactionalAppends {
    */
   readonly #missed = new WeakMap<PartitionStore, MissedProducerBatches>()
 
-  constructor(parts: TransactionalAppendsDeps) {
-    this.#parts = parts
+  constructor(deps: TransactionalAppendsDeps) {
+    this.#deps = deps
   }
 
   append(given: TransactionalBatch): Promise<AppendOutcome> {
@@ -66,14 +66,14 @@ export class TransactionalAppends {
       const waiting = { ...asked, resolve }
       if (queue === undefined) this.#begin([waiting])
       else queue.push(waiting)
-    }).finally(this.#parts.onBegin)
+    }).finally(this.#deps.onBegin)
   }
 
   /** Whether the producer's transaction is open in the partition. False once its marker is being written. */
   #isOpen({ partition, batch }: TransactionalBatch): boolean {
     const { producerId, producerEpoch } = batch.header
     if (partition.openTransaction(producerId)?.producerEpoch !== producerEpoch) return false
-    return !this.#parts.markers.verificationsOf(partition).isEnding(producerId)
+    return !this.#deps.markers.verificationsOf(partition).isEnding(producerId)
   }
 
   #begin(queue: Waiting[]): void {
@@ -87,7 +87,7 @@ export class TransactionalAppends {
   #verify(queue: Waiting[]): Promise<void> {
     const { transactionalId, topic, partition, batch, adds } = queue[0] as Waiting
     const { producerId, producerEpoch } = batch.header
-    const { verifier, markers } = this.#parts
+    const { verifier, markers } = this.#deps
     const { leaderEpoch } = partition
     const question = { transactionalId, producerId, producerEpoch, topic, partition: partition.index, adds }
     return markers.verificationsOf(partition).ask(
@@ -118,7 +118,7 @@ export class TransactionalAppends {
    * the restored records, which may have been aborted.
    */
   #isLeftOpen({ topic, partition, batch }: TransactionalBatch): boolean {
-    const { storage } = this.#parts
+    const { storage } = this.#deps
     const { history } = storage
     const open = partition.openTransaction(batch.header.producerId)
     const topicId = open === null ? undefined : storage.topicByName(topic)?.id
@@ -127,7 +127,7 @@ export class TransactionalAppends {
   }
 
   #outcome({ partition, batch, acks }: Waiting, error: KafkaErrorName): Promise<AppendOutcome> | Refused {
-    const at = { leaderEpoch: partition.leaderEpoch, nowMs: this.#parts.clock.monotonicMs() }
+    const at = { leaderEpoch: partition.leaderEpoch, nowMs: this.#deps.clock.monotonicMs() }
     const missed = this.#missed.get(partition)
     if (error !== 'NONE') {
       const batches = missed ?? new MissedProducerBatches()

@@ -22,8 +22,8 @@ function queueAt(leader: number) {
   const partition = { leader, onChange }
   const node = { mayWait: true }
   let rounds = 0
-  const parts = { clock, nextRoundId: () => ++rounds, mayWait: () => node.mayWait }
-  const queue = new AppendQueue(partition as unknown as PartitionStore, parts)
+  const deps = { clock, nextRoundId: () => ++rounds, mayWait: () => node.mayWait }
+  const queue = new AppendQueue(partition as unknown as PartitionStore, deps)
   const sent: string[] = []
   const told: Record<string, string> = {}
   const underWay = new Map<string, (outcome: AppendOutcome) => void>()

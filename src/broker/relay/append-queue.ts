@@ -104,7 +104,7 @@ interface Entry {
 
 export class AppendQueue {
   readonly #partition: PartitionStore
-  readonly #parts: QueueDeps
+  readonly #deps: QueueDeps
   #round: AppendRound | null = null
   /**
    * Batches that wait for the next round. Each belongs to a request in flight, so the request budget bounds this list.
@@ -116,9 +116,9 @@ export class AppendQueue {
   #backoffMs = backoffMsMin
   #stopWaiting: (() => void) | null = null
 
-  constructor(partition: PartitionStore, parts: QueueDeps) {
+  constructor(partition: PartitionStore, deps: QueueDeps) {
     this.#partition = partition
-    this.#parts = parts
+    this.#deps = deps
   }
 
   add(batch: QueuedBatch): Promise<AppendOutcome> {
@@ -139,7 +139,7 @@ export class AppendQueue {
     const round = this.#round
     if (round?.leader === leader && round.refusedAt === Number.POSITIVE_INFINITY) return round
     if (round !== null && round.underWay > 0) return null
-    this.#round = new AppendRound(this.#parts.nextRoundId(), leader)
+    this.#round = new AppendRound(this.#deps.nextRoundId(), leader)
     return this.#round
   }
 
@@ -152,7 +152,7 @@ export class AppendQueue {
       outcome => {
         if (outcome.error !== 'NONE' && affectsOrder(outcome.error)) this.#onRefusal(entry, place, outcome)
         else {
-          this.#resetPatience()
+          this.#resetBackoff()
           entry.resolve(outcome)
         }
         this.#onOutcome(round)
@@ -171,7 +171,7 @@ export class AppendQueue {
     }
     place.refused(refusal)
     entry.refusal = refusal
-    this.#refusedSinceMs ??= this.#parts.clock.monotonicMs()
+    this.#refusedSinceMs ??= this.#deps.clock.monotonicMs()
     this.#wait(entry)
   }
 
@@ -189,7 +189,7 @@ export class AppendQueue {
   /** Calls `#wake` when the backoff is over or the partition's leader changes. */
   #watch(): void {
     const { leader } = this.#partition
-    const timer: Timer = this.#parts.clock.setTimer(this.#backoffMs, () => this.#wake())
+    const timer: Timer = this.#deps.clock.setTimer(this.#backoffMs, () => this.#wake())
     const unsubscribe = this.#partition.onChange(() => {
       // Defer to a microtask: this callback may run inside a step of the chain's core, which cannot accept a batch
       // then.
@@ -212,15 +212,15 @@ export class AppendQueue {
       // The round may never finish, so abandon it. The waiting batches fail now, and its later refusals go straight to
       // the client.
       this.#round = null
-      this.#resetPatience()
+      this.#resetBackoff()
       for (const entry of this.#takeWaiting()) refuse(entry, entry.refusal ?? timedOutAppend)
     } else if (this.#waiting.length > 0) this.#watch()
   }
 
   /** Fails the waiting batches that will not be resent. All outcomes of the round must be known. */
   #refuseFinal(): void {
-    const refusedMs = this.#parts.clock.monotonicMs() - (this.#refusedSinceMs ?? Number.POSITIVE_INFINITY)
-    const mayResend = refusedMs < refusedMsMax && this.#parts.mayWait()
+    const refusedMs = this.#deps.clock.monotonicMs() - (this.#refusedSinceMs ?? Number.POSITIVE_INFINITY)
+    const mayResend = refusedMs < refusedMsMax && this.#deps.mayWait()
     let shared: Refused | null = null
     for (const entry of this.#takeWaiting()) {
       const { refusal } = entry
@@ -233,7 +233,7 @@ export class AppendQueue {
       else refuse(entry, told)
       if (told !== null && retriable.has(told.error)) shared ??= told
     }
-    if (this.#waiting.length === 0) this.#resetPatience()
+    if (this.#waiting.length === 0) this.#resetBackoff()
   }
 
   #resend(): void {
@@ -251,10 +251,10 @@ export class AppendQueue {
   }
 
   #isLate({ batch }: Entry): boolean {
-    return this.#parts.clock.monotonicMs() >= batch.untilMs - marginMs
+    return this.#deps.clock.monotonicMs() >= batch.untilMs - marginMs
   }
 
-  #resetPatience(): void {
+  #resetBackoff(): void {
     this.#refusedSinceMs = null
     this.#backoffMs = backoffMsMin
   }

@@ -66,7 +66,7 @@ const bulkBytesMin = 256
 const failureMemoryMs = 1000
 
 export class RelayCalls {
-  readonly #parts: RelayCallsDeps
+  readonly #deps: RelayCallsDeps
   readonly #outbox: RelayOutbox
   readonly #waiting = new Map<number, Waiting>()
   /** By sender, a promise that resolves when all its ordered calls so far have started. */
@@ -77,15 +77,15 @@ export class RelayCalls {
   #servedBytes = 0
   #isClosed = false
 
-  constructor(parts: RelayCallsDeps) {
-    this.#parts = parts
-    this.#outbox = new RelayOutbox(parts)
-    this.#unsubscribe = parts.storage.onChange(() => this.#forgetEndedNodes())
+  constructor(deps: RelayCallsDeps) {
+    this.#deps = deps
+    this.#outbox = new RelayOutbox(deps)
+    this.#unsubscribe = deps.storage.onChange(() => this.#forgetEndedNodes())
   }
 
   /** The longest time for which sends to any live node have been failing. */
   get unreachableMs(): number {
-    const sinceMs = this.#parts.clock.monotonicMs() - failureMemoryMs
+    const sinceMs = this.#deps.clock.monotonicMs() - failureMemoryMs
     let longestMs = 0
     for (const { firstMs, lastMs } of this.#failures.values())
       if (lastMs > sinceMs) longestMs = Math.max(longestMs, lastMs - firstMs)
@@ -102,7 +102,7 @@ export class RelayCalls {
     body: Draft<A['request']>,
     { timeoutMs, kind, delaysStop = false }: CallOptions,
   ): Promise<Body<A['response']> | typeof unsent | null> {
-    const { clock, storage, nextId } = this.#parts
+    const { clock, storage, nextId } = this.#deps
     const whole = encodeRequest(api, 0, { correlationId: 0, clientId: null }, body)
     const isFull = this.#waiting.size >= waitingMax || (this.#outbox.isFull && whole.length > callBytes)
     if (this.#isClosed || isFull) return unsent
@@ -124,7 +124,7 @@ export class RelayCalls {
 
   #noteFate(to: NodeId, fate: DeliveryStatus): void {
     if (fate === 'arrived') return void this.#failures.delete(to)
-    const nowMs = this.#parts.clock.monotonicMs()
+    const nowMs = this.#deps.clock.monotonicMs()
     const known = this.#failures.get(to)
     if (known === undefined) this.#failures.set(to, { firstMs: nowMs, lastMs: nowMs })
     else known.lastMs = nowMs
@@ -148,7 +148,7 @@ export class RelayCalls {
   /** Waits for the responses to the calls that delay a stop. */
   async finish(waitMs: number): Promise<void> {
     const awaited = [...this.#waiting.values()].flatMap(one => one.awaited ?? [])
-    if (awaited.length > 0) await within(this.#parts.clock, waitMs, Promise.all(awaited))
+    if (awaited.length > 0) await within(this.#deps.clock, waitMs, Promise.all(awaited))
   }
 
   close(): void {
@@ -163,7 +163,7 @@ export class RelayCalls {
    * few tries.
    */
   async #load({ object, position, crc32c, frames }: Delivery): Promise<Rope | null> {
-    const { clock, objects } = this.#parts
+    const { clock, objects } = this.#deps
     if (objects === null) return null
     const length = frames.reduce((sum, frame) => sum + frame.length, 0)
     for (let tries = 1; tries <= getTriesMax && !this.#isClosed; tries++) {
@@ -191,7 +191,7 @@ export class RelayCalls {
   async #serve(from: NodeId, id: number, callKind: number, frame: Rope | null): Promise<void> {
     const isDirect = callKind === frameKinds.direct
     const isRefused = frame === null || this.#isClosed
-    const response = isRefused ? null : await this.#parts.serve(frame, peerConnection)
+    const response = isRefused ? null : await this.#deps.serve(frame, peerConnection)
     const failure = isRefused && isDirect ? frameKinds.refusal : frameKinds.failure
     const kind = response === null ? failure : isDirect ? frameKinds.directResponse : frameKinds.response
     const reply = { id, kind, bytes: response ?? emptyRope, onDone: () => response?.release?.() }
@@ -210,7 +210,7 @@ export class RelayCalls {
   #forgetEndedNodes(): void {
     if (this.#waiting.size + this.#failures.size === 0) return
     const running = new Map(
-      this.#parts.storage.nodes().flatMap(one => (one.isUp ? [[one.nodeId, one.incarnation]] : [])),
+      this.#deps.storage.nodes().flatMap(one => (one.isUp ? [[one.nodeId, one.incarnation]] : [])),
     )
     for (const nodeId of this.#failures.keys()) if (!running.has(nodeId)) this.#failures.delete(nodeId)
     for (const [id, { to, incarnation }] of this.#waiting) if (running.get(to) !== incarnation) this.#settle(id, null)

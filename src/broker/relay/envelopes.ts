@@ -34,11 +34,11 @@ export interface EnvelopeDeps {
 
 /** Sends envelopes. Runs on the node that the client is connected to. */
 export class EnvelopeSender {
-  readonly #parts: EnvelopeDeps
+  readonly #deps: EnvelopeDeps
   readonly #ids = new WeakMap<ConnectionContext, number>()
 
-  constructor(parts: EnvelopeDeps) {
-    this.#parts = parts
+  constructor(deps: EnvelopeDeps) {
+    this.#deps = deps
   }
 
   /**
@@ -68,7 +68,7 @@ export class EnvelopeSender {
    * EndTxn could end the producer's next transaction.
    */
   async #follow(plain: Handler, route: Enveloped, first: NodeId, request: Request, context: RequestContext) {
-    const { storage, clock } = context.parts
+    const { storage, clock } = context.deps
     const untilMs = clock.monotonicMs() + followMsMax
     for (let to = first; ; to = route.partsOf(request, context)[0]?.[0] as NodeId) {
       const isHere = to === storage.nodeId
@@ -77,7 +77,7 @@ export class EnvelopeSender {
         ? plain.handle(request, context)
         : this.#send(to, plain.api, route, request, context))
       const isMoving = route.hasMoved !== undefined && (response === null || route.hasMoved(response))
-      if (!isMoving || !this.#parts.mayWait()) return response
+      if (!isMoving || !this.#deps.mayWait()) return response
       await sleep(clock, retryMs)
       if (clock.monotonicMs() >= untilMs || context.connection.signal.aborted) return response
     }
@@ -94,17 +94,17 @@ export class EnvelopeSender {
     body: Request,
     context: RequestContext,
   ): Promise<HandlerResponse<Api>> {
-    const { connection, principal, clientId, version, deadlineMs, parts } = context
-    const id = this.#ids.get(connection) ?? this.#parts.nextId()
+    const { connection, principal, clientId, version, deadlineMs, deps } = context
+    const id = this.#ids.get(connection) ?? this.#deps.nextId()
     this.#ids.set(connection, id)
     const request = withoutLength(encodeRequest(api, version, { correlationId: 0, clientId }, body))
     const { alias = null, clientHost } = connection
     const how = {
-      timeoutMs: Math.max(deadlineMs - parts.clock.monotonicMs(), 0),
+      timeoutMs: Math.max(deadlineMs - deps.clock.monotonicMs(), 0),
       kind: 'direct',
       delaysStop: route.hasMoved !== undefined,
     } as const
-    const told = await this.#parts
+    const told = await this.#deps
       .calls()
       .call(to, envelopeApi, { connection: id, principal, alias, clientHost, request }, how)
     if (told === null || told === unsent || told.response === null) return null

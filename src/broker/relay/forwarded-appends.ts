@@ -35,11 +35,11 @@ export interface ForwardingDeps extends QueueDeps {
 export class ForwardedAppends {
   /** Number of batches that other nodes have appended for this node's clients. */
   forwardedCount = 0
-  readonly #parts: ForwardingDeps
+  readonly #deps: ForwardingDeps
   readonly #queues = new WeakMap<ConnectionContext, WeakMap<PartitionStore, AppendQueue>>()
 
-  constructor(parts: ForwardingDeps) {
-    this.#parts = parts
+  constructor(deps: ForwardingDeps) {
+    this.#deps = deps
   }
 
   append(given: ProducedBatch, header: BatchHeader, place: ProduceOrderSlot | null, context: RequestContext) {
@@ -57,23 +57,23 @@ export class ForwardedAppends {
   #queueOf(connection: ConnectionContext, partition: PartitionStore): AppendQueue {
     const known = this.#queues.get(connection)?.get(partition)
     if (known !== undefined) return known
-    const queue = new AppendQueue(partition, this.#parts)
+    const queue = new AppendQueue(partition, this.#deps)
     this.#queues.set(connection, (this.#queues.get(connection) ?? new WeakMap()).set(partition, queue))
     return queue
   }
 
   #attempt(batch: ProducedBatch, place: AppendRoundSlot, context: RequestContext): Refused | Promise<AppendOutcome> {
-    const { storage } = this.#parts
+    const { storage } = this.#deps
     const { partition, records } = batch
     const { leader } = place.round
     const view = ZoneView.of(context)
     if (leader === storage.nodeId) {
       if (view !== null && partition.isStored) partition.noteZone(view.zone, records?.length ?? 0)
-      return appendProduced(batch, place, context.parts)
+      return appendProduced(batch, place, context.deps)
     }
     if (view?.isRelayedHere(partition) === true) return this.#forward(batch, place, view.zone, true)
     if (storage.topicById(partition.topicId) === undefined) return noPartition('UNKNOWN_TOPIC_OR_PARTITION')
-    const isOn = context.parts.configs.settings.forwardsProduce || sharedListenerOf(context) !== null
+    const isOn = context.deps.configs.settings.forwardsProduce || sharedListenerOf(context) !== null
     if (!isOn || (leader >= 0 && !takesForwarded(storage, leader))) return noPartition('NOT_LEADER_OR_FOLLOWER')
     // Without a lease this node's metadata may be stale.
     return leader < 0 || !storage.isLeased ? notLeaderYet : this.#forward(batch, place, view?.zone ?? '', false)
@@ -82,7 +82,7 @@ export class ForwardedAppends {
   async #forward(batch: ProducedBatch, place: AppendRoundSlot, zone: string, isAcrossZones: boolean) {
     const { partition, records, acks, produceVersion, transactionalId, untilMs } = batch
     const { round, number, order } = place
-    const timeoutMs = Math.max(Math.ceil(untilMs - this.#parts.clock.monotonicMs()), 0)
+    const timeoutMs = Math.max(Math.ceil(untilMs - this.#deps.clock.monotonicMs()), 0)
     const request = {
       stream: round.id,
       number,
@@ -99,7 +99,7 @@ export class ForwardedAppends {
     }
     const kind = isAcrossZones ? 'ordered' : 'direct'
     const how = { timeoutMs, kind, delaysStop: true } as const
-    const response = await this.#parts.calls().call(round.leader, relayedAppendApi, request, how)
+    const response = await this.#deps.calls().call(round.leader, relayedAppendApi, request, how)
     if (response === null || response === unsent) return response === null ? noResponse : unreachable
     const outcome = outcomeOf(response)
     if (outcome.error === 'NONE') this.forwardedCount++

@@ -62,7 +62,7 @@ const deliveryBytesMax = 4 << 20
 const inline: Place = { object: '', position: 0, crc32c: 0 }
 
 export class RelayOutbox {
-  readonly #parts: RelayOutboxDeps
+  readonly #deps: RelayOutboxDeps
   readonly #routes = new Map<NodeId, Route>()
   readonly #recent = new DecayingByteCount()
   #collected = new Map<NodeId, Frame[]>()
@@ -74,8 +74,8 @@ export class RelayOutbox {
   #timer: Timer | null = null
   #isClosed = false
 
-  constructor(parts: RelayOutboxDeps) {
-    this.#parts = parts
+  constructor(deps: RelayOutboxDeps) {
+    this.#deps = deps
   }
 
   get isFull(): boolean {
@@ -109,7 +109,7 @@ export class RelayOutbox {
    * these calls.
    */
   sendBulk(to: NodeId, given: Frame): void {
-    const { clock, objects } = this.#parts
+    const { clock, objects } = this.#deps
     if (objects === null) return void this.sendNow(to, given)
     const { objectBytesMin, partBytesMin } = objects.limits
     const frame = this.#held(given)
@@ -132,14 +132,14 @@ export class RelayOutbox {
 
   /** Avoids the object store for `avoidMs`, after it has failed for this node or for the node `of`. */
   avoidStore(of?: NodeId): void {
-    const untilMs = this.#parts.clock.monotonicMs() + avoidMs
+    const untilMs = this.#deps.clock.monotonicMs() + avoidMs
     if (of === undefined) this.#avoidsUntilMs = untilMs
     else this.#routeTo(of).avoidsUntilMs = untilMs
   }
 
   close(): void {
     this.#isClosed = true
-    if (this.#parts.objects !== null) this.#flush(this.#parts.objects)
+    if (this.#deps.objects !== null) this.#flush(this.#deps.objects)
   }
 
   #schedule(objects: RelayStore, nowMs: number): void {
@@ -148,11 +148,11 @@ export class RelayOutbox {
     // Use a timer even if the flush is due, so that the other batches of the same request are included.
     const delayMs = this.#collectedBytes >= objectBytesMax ? 0 : Math.max(dueMs - nowMs, 0)
     this.#timer?.cancel()
-    this.#timer = this.#parts.clock.setTimer(delayMs, () => this.#flush(objects))
+    this.#timer = this.#deps.clock.setTimer(delayMs, () => this.#flush(objects))
   }
 
   #flush(objects: RelayStore): void {
-    const { clock } = this.#parts
+    const { clock } = this.#deps
     const { objectBytesMin, partBytesMin } = objects.limits
     const parts = Array.from(this.#collected, ([to, frames]) => ({ to, frames, bytes: bytesOf(frames) }))
     this.#timer?.cancel()
@@ -179,7 +179,7 @@ export class RelayOutbox {
 
   /** Uploads an object. Returns its key, or null if it was not stored in time. */
   async #put(objects: RelayStore, body: Rope): Promise<string | null> {
-    const { clock } = this.#parts
+    const { clock } = this.#deps
     // Hold the memory, because the upload may continue after the frames are released.
     const release = holdMemory(body.chunks)
     const putting = objects.put(body).catch(() => '')
@@ -195,7 +195,7 @@ export class RelayOutbox {
   }
 
   async #deliver(to: NodeId, frames: readonly Frame[], place: Place): Promise<void> {
-    const { nodeId, clock, forwarder, onSent } = this.#parts
+    const { nodeId, clock, forwarder, onSent } = this.#deps
     const bytes = bytesOf(frames)
     const delivery = {
       ...place,

@@ -61,7 +61,7 @@ export class Relay implements Relaying {
   /** Bytes of calls and responses sent to other zones, by destination zone. */
   readonly sentBytes = new Map<string, { network: number; store: number }>()
   readonly peerHandlers: readonly Handler[]
-  readonly #parts: RelayDeps
+  readonly #deps: RelayDeps
   readonly #appends: ForwardedAppends
   readonly #envelopes: EnvelopeSender
   readonly #racks = new BoundedMap<string, { readonly rack: string; readonly toldMs: number }>(clientsMax)
@@ -73,9 +73,9 @@ export class Relay implements Relaying {
   #lastId: number | null = null
   #isClosed = false
 
-  constructor(parts: RelayDeps) {
-    this.#parts = parts
-    const { storage, clock, readHere, serve } = parts
+  constructor(deps: RelayDeps) {
+    this.#deps = deps
+    const { storage, clock, readHere, serve } = deps
     const calls = () => this.#calls
     const nextId = () => this.#nextId()
     const mayWait = () => !this.#isClosed && !storage.isCutOff
@@ -102,7 +102,7 @@ export class Relay implements Relaying {
   }
 
   get hasZones(): boolean {
-    return this.#parts.objects !== null
+    return this.#deps.objects !== null
   }
 
   get forwardedBatches(): number {
@@ -112,14 +112,14 @@ export class Relay implements Relaying {
   /** Wraps a handler so that client requests are forwarded according to the API's route. */
   withRelay(given: Handler): Handler {
     const route = routes.get(given.api) as Route
-    const plain = lookupApis.includes(given.api) ? relayedLookup(given, this.#parts.forwarder) : given
+    const plain = lookupApis.includes(given.api) ? relayedLookup(given, this.#deps.forwarder) : given
     const moving = typeof route === 'object' && route.hasMoved !== undefined ? route : null
     return {
       ...plain,
       handle: (request, context) => {
         if (sharedListenerOf(context) === null) {
           const follows =
-            moving !== null && isOfClient(context.connection) && context.parts.configs.settings.forwardsProduce
+            moving !== null && isOfClient(context.connection) && context.deps.configs.settings.forwardsProduce
           return follows ? this.#envelopes.handle(plain, moving, request, context) : plain.handle(request, context)
         }
         this.#closeIfCutOff(route, context)
@@ -136,7 +136,7 @@ export class Relay implements Relaying {
    * only by reconnecting.
    */
   #closeIfCutOff(route: Route, { connection }: RequestContext): void {
-    const { storage, clock } = this.#parts
+    const { storage, clock } = this.#deps
     const isCutOff = storage.isCutOff || (this.#madeCalls?.unreachableMs ?? 0) >= unreachableMsMax
     if (!isCutOff) return void this.#cutOffSinceMs.delete(connection)
     const sinceMs = this.#cutOffSinceMs.get(connection) ?? clock.monotonicMs()
@@ -148,7 +148,7 @@ export class Relay implements Relaying {
   readonly append: Relaying['append'] = (...given) => this.#appends.append(...given)
 
   readonly read: Relaying['read'] = (partitions, request, context) => {
-    this.#reads ??= new FetchRelay(this.#calls, this.#parts.clock, this.#parts.readHere)
+    this.#reads ??= new FetchRelay(this.#calls, this.#deps.clock, this.#deps.readHere)
     return this.#reads.read(partitions, request, context)
   }
 
@@ -157,7 +157,7 @@ export class Relay implements Relaying {
    * Metadata lists that node as a replica, and it may send Metadata to any node.
    */
   noteRack(asker: ZonedRequester, rack: string): void {
-    const { storage, clock, forwarder } = this.#parts
+    const { storage, clock, forwarder } = this.#deps
     const client = nameOf(asker)
     const known = this.#racks.get(client)
     if (known?.rack === rack && clock.monotonicMs() - known.toldMs < tellAgainMs) return
@@ -180,7 +180,7 @@ export class Relay implements Relaying {
    * Whether the client may be kafkajs with other brokers to talk to. kafkajs drops the records of a failed request if
    * the other brokers respond. It is recognized by not naming its software in ApiVersions, which current clients do.
    */
-  mayDropRecords(asker: Pick<RequestContext, 'parts' | 'connection'>): boolean {
+  mayDropRecords(asker: Pick<RequestContext, 'deps' | 'connection'>): boolean {
     return !this.#withSoftware.has(asker.connection) && sharedListenerOf(asker) === null
   }
 
@@ -195,19 +195,19 @@ export class Relay implements Relaying {
     if (this.#madeCalls !== null) return this.#madeCalls
     const nextId = () => this.#nextId()
     const onSent = this.#count.bind(this)
-    this.#madeCalls = new RelayCalls({ ...this.#parts, nodeId: this.#parts.storage.nodeId, nextId, onSent })
+    this.#madeCalls = new RelayCalls({ ...this.#deps, nodeId: this.#deps.storage.nodeId, nextId, onSent })
     if (this.#isClosed) this.#madeCalls.close()
     return this.#madeCalls
   }
 
   /** Ids start at a random value, so that they differ between processes. */
   #nextId(): number {
-    this.#lastId ??= Buffer.from(this.#parts.random.bytes(6)).readUIntBE(0, 6) * 16
+    this.#lastId ??= Buffer.from(this.#deps.random.bytes(6)).readUIntBE(0, 6) * 16
     return ++this.#lastId
   }
 
   #count(to: NodeId, via: 'network' | 'store', bytes: number): void {
-    const zone = this.#parts.storage.nodes().find(({ nodeId }) => nodeId === to)?.rack ?? ''
+    const zone = this.#deps.storage.nodes().find(({ nodeId }) => nodeId === to)?.rack ?? ''
     const sent = this.sentBytes.get(zone) ?? { network: 0, store: 0 }
     sent[via] += bytes
     this.sentBytes.set(zone, sent)

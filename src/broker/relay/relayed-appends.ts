@@ -51,7 +51,7 @@ export function relayedAppendHandler(): Handler {
       const appending = place.refusal ?? (isBehindLost ? behindRefused : appendHere(request, place, context))
       const outcome =
         appending instanceof Promise
-          ? ((await within(context.parts.clock, request.timeoutMs, appending)) ?? timedOutAppend)
+          ? ((await within(context.deps.clock, request.timeoutMs, appending)) ?? timedOutAppend)
           : appending
       if (outcome.error !== 'NONE') place.refused(outcome)
       return responseOf(outcome)
@@ -61,17 +61,17 @@ export function relayedAppendHandler(): Handler {
 }
 
 function placeOf(arrivals: StreamState, { number, settled, topicId, index, mayWait }: Request): OrderedPlace {
-  const standing = () => {
+  const refusalNow = () => {
     const first = arrivals.refused?.get(`${topicId}-${index}`) ?? 0
     return first > settled && first < number ? behindRefused : null
   }
   return {
-    order: { id: arrivals.id, mayWait, arrive: standing },
+    order: { id: arrivals.id, mayWait, arrive: refusalNow },
     get refusal() {
-      return standing()
+      return refusalNow()
     },
     refused({ error }) {
-      if (!retriable.has(error) || standing() !== null) return
+      if (!retriable.has(error) || refusalNow() !== null) return
       arrivals.refused ??= new Map()
       arrivals.refused.set(`${topicId}-${index}`, number)
     },
@@ -85,16 +85,16 @@ function placeOf(arrivals: StreamState, { number, settled, topicId, index, mayWa
 function appendHere(
   { topicId, index, records, acks, timeoutMs, produceVersion, transactionalId, zone }: Request,
   place: OrderedPlace,
-  { parts }: RequestContext,
+  { deps }: RequestContext,
 ): Refused | Promise<AppendOutcome> {
-  const { storage, clock } = parts
+  const { storage, clock } = deps
   const topic = storage.topicById(topicId)
   const partition = topic?.partitions[index]
   if (topic === undefined || partition?.leader !== storage.nodeId) return notLeaderYet
   if (partition.isStored) partition.noteZone(zone, records?.length ?? 0)
   const untilMs = clock.monotonicMs() + timeoutMs
   const batch = { topic, partition, records, acks: acks as Acks, produceVersion, transactionalId, untilMs }
-  return appendProduced(batch, place, parts)
+  return appendProduced(batch, place, deps)
 }
 
 function responseOf(outcome: AppendOutcome): Response {

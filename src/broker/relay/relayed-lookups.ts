@@ -45,11 +45,11 @@ const keyOf = (topic: TopicItem, index: number) => `${index} ${nameOf(topic)}`
 
 export function relayedLookup(plain: Handler, forwarder: Pick<RequestForwarder, 'askNode'>): Handler {
   async function relay(request: Lookup, own: Lookup, view: ZoneView | null, context: RequestContext): Promise<Lookup> {
-    const isRelayed = (one: PartitionStore) => view?.isRelayedHere(one) ?? hasRemoteLeader(context.parts.storage, one)
+    const isRelayed = (one: PartitionStore) => view?.isRelayedHere(one) ?? hasRemoteLeader(context.deps.storage, one)
     const writers = new Map<string, NodeId>()
     for (const topic of own.topics) {
       for (const item of topic.partitions ?? []) {
-        const partition = context.parts.storage.topicByName(nameOf(topic))?.partitions[indexOf(item)]
+        const partition = context.deps.storage.topicByName(nameOf(topic))?.partitions[indexOf(item)]
         if (partition === undefined || !notLeader.has(item.errorCode) || !isRelayed(partition)) continue
         writers.set(keyOf(topic, partition.index), partition.leader)
       }

@@ -100,7 +100,7 @@ export class FetchRelay {
     const view = zone === null ? null : new ZoneView(context, zone)
     if ((view === null && sharedListenerOf(context) === null) || replicaId >= 0 || replicaState.replicaId >= 0)
       return []
-    const isRelayed = (one: PartitionStore) => view?.isRelayedHere(one) ?? hasRemoteLeader(context.parts.storage, one)
+    const isRelayed = (one: PartitionStore) => view?.isRelayedHere(one) ?? hasRemoteLeader(context.deps.storage, one)
     const readings = this.#readings.get(context.connection) ?? new WeakMap<PartitionStore, Reading>()
     this.#readings.set(context.connection, readings)
     const seen = new Set<PartitionStore>()
@@ -122,7 +122,7 @@ export class FetchRelay {
     request: FetchRequest,
     context: RequestContext,
   ): Promise<ReadResult[]> {
-    const { fetchBytesMax, fetchWaitMsMax } = context.parts.configs.settings
+    const { fetchBytesMax, fetchWaitMsMax } = context.deps.configs.settings
     const places = new Set(relayed.map(({ place }) => place))
     const own = partitions.filter((_, place) => !places.has(place))
     const ended = new AbortController()

@@ -39,19 +39,19 @@ export interface Enveloped<A extends Api = Api> {
 }
 
 type Request<A extends Api> = Body<A['request']>
-type Coordinator = (key: string, parts: BrokerDeps) => NodeId
+type Coordinator = (key: string, deps: BrokerDeps) => NodeId
 
 /**
  * If there is no coordinator, this node handles the request: it returns an error or creates the coordinators' topic.
  */
 const orHere = (nodeId: NodeId, { storage }: BrokerDeps) => (nodeId < 0 ? storage.nodeId : nodeId)
-const ofGroup: Coordinator = (groupId, parts) => orHere(parts.groups.coordinatorOf(groupId), parts)
-const ofTransaction: Coordinator = (id, parts) => orHere(parts.transactions.coordinatorOf(id), parts)
+const ofGroup: Coordinator = (groupId, deps) => orHere(deps.groups.coordinatorOf(groupId), deps)
+const ofTransaction: Coordinator = (id, deps) => orHere(deps.transactions.coordinatorOf(id), deps)
 
 const route = <A extends Api>(api: A, how: Enveloped<A>) => [api, how as unknown as Enveloped] as const
 
-const whole = <A extends Api>(api: A, nodeOf: (request: Request<A>, parts: BrokerDeps) => NodeId) =>
-  route(api, { partsOf: (request, { parts }) => [[nodeOf(request, parts), request]] })
+const whole = <A extends Api>(api: A, nodeOf: (request: Request<A>, deps: BrokerDeps) => NodeId) =>
+  route(api, { partsOf: (request, { deps }) => [[nodeOf(request, deps), request]] })
 
 /**
  * Route for transaction requests, which follow a moving coordinator. After a coordinator error in the middle of a
@@ -63,7 +63,7 @@ const inTransaction = <A extends Api>(
   errorOf: (response: Draft<A['response']>) => number | undefined,
 ) =>
   route(api, {
-    partsOf: (request, { parts }) => [[ofTransaction(idOf(request), parts), request]],
+    partsOf: (request, { deps }) => [[ofTransaction(idOf(request), deps), request]],
     hasMoved: response => coordinatorMoved.has(kafkaErrorName(errorOf(response) ?? kafkaErrors.NONE)),
   })
 
@@ -79,13 +79,13 @@ function split<A extends Api>(
 ) {
   return route(api, {
     list,
-    partsOf(request, { parts }) {
+    partsOf(request, { deps }) {
       const asked = request as { readonly groupId?: string } & Record<string, (string | { groupId: string })[]>
       const byNode = Map.groupBy(asked[field] ?? [], one =>
-        coordinator(typeof one === 'string' ? one : one.groupId, parts),
+        coordinator(typeof one === 'string' ? one : one.groupId, deps),
       )
       // OffsetFetch before version 8 has one group and no list.
-      if (byNode.size === 0) return [[coordinator(asked.groupId ?? '', parts), request]]
+      if (byNode.size === 0) return [[coordinator(asked.groupId ?? '', deps), request]]
       return Array.from(byNode, ([nodeId, items]) => [nodeId, { ...asked, [field]: items } as Request<A>])
     },
   })
@@ -99,7 +99,7 @@ function toAllCoordinators<A extends Api>(api: A, list: keyof Body<A['response']
   return route(api, {
     list,
     unreachable: 'COORDINATOR_NOT_AVAILABLE',
-    partsOf(request, { parts: { storage } }) {
+    partsOf(request, { deps: { storage } }) {
       const leaders = storage.topicByName(topic)?.partitions.map(({ leader }) => leader) ?? []
       return Array.from(new Set([storage.nodeId, ...leaders]), nodeId => [nodeId, request])
     },
@@ -136,7 +136,7 @@ export const routes: ReadonlyMap<Api, Route> = new Map<Api, Route>([
   ...[apis.produce, apis.fetch, ...lookupApis].map(api => [api, 'leaders'] as const),
   ...[apis.shareGroupHeartbeat, apis.shareFetch, apis.shareAcknowledge].map(api => [api, 'nowhere'] as const),
 
-  ...ofOneGroup.map(api => whole(api, ({ groupId }, parts) => ofGroup(groupId, parts))),
+  ...ofOneGroup.map(api => whole(api, ({ groupId }, deps) => ofGroup(groupId, deps))),
   split(apis.offsetFetch, 'groups', 'groups', ofGroup),
   split(apis.describeGroups, 'groups', 'groups', ofGroup),
   split(apis.deleteGroups, 'groupsNames', 'results', ofGroup),
@@ -146,8 +146,8 @@ export const routes: ReadonlyMap<Api, Route> = new Map<Api, Route>([
   split(apis.describeShareGroupOffsets, 'groups', 'groups', ofGroup),
   toAllCoordinators(apis.listGroups, 'groups', offsetsTopicName),
 
-  whole(apis.initProducerId, ({ transactionalId: id }, parts) =>
-    id === null ? parts.storage.nodeId : ofTransaction(id, parts),
+  whole(apis.initProducerId, ({ transactionalId: id }, deps) =>
+    id === null ? deps.storage.nodeId : ofTransaction(id, deps),
   ),
   // Route by the first transaction. Only brokers send several, and they do not use a client listener.
   inTransaction(
@@ -167,10 +167,10 @@ export const routes: ReadonlyMap<Api, Route> = new Map<Api, Route>([
   // Route by the first partition, because `kafka-transactions abort` names only one.
   route(apis.writeTxnMarkers, {
     unreachable: 'NOT_LEADER_OR_FOLLOWER',
-    partsOf(request, { parts }) {
+    partsOf(request, { deps }) {
       const topic = request.markers[0]?.topics[0]
-      const partition = parts.storage.topicByName(topic?.name ?? '')?.partitions[topic?.partitionIndexes[0] ?? 0]
-      return [[orHere(partition?.leader ?? (-1 as NodeId), parts), request]]
+      const partition = deps.storage.topicByName(topic?.name ?? '')?.partitions[topic?.partitionIndexes[0] ?? 0]
+      return [[orHere(partition?.leader ?? (-1 as NodeId), deps), request]]
     },
   }),
 
@@ -178,7 +178,7 @@ export const routes: ReadonlyMap<Api, Route> = new Map<Api, Route>([
   // that does not respond appears as an offline directory.
   route(apis.describeLogDirs, {
     list: 'results',
-    partsOf: (request, { parts }) => parts.storage.nodes().map(({ nodeId }) => [nodeId, request]),
+    partsOf: (request, { deps }) => deps.storage.nodes().map(({ nodeId }) => [nodeId, request]),
     shown(response, nodeId) {
       const results = response?.results ?? [{ errorCode: kafkaErrors.KAFKA_STORAGE_ERROR, logDir: '', topics: [] }]
       return { ...response, results: results.map(one => ({ ...one, logDir: `${nodeId}:${one.logDir}` })) }

@@ -11,6 +11,6 @@ export function logTopicCreation(context: RequestContext): (spec: TopicSpec) => 
 }
 
 /** Logs a change that the request's client made. */
-export function logChange({ parts, clientId, connection }: RequestContext, event: RequestedEvent): void {
-  parts.onEvent?.({ ...event, by: { clientId, address: connection.clientHost.replace(/^\//, '') } })
+export function logChange({ deps, clientId, connection }: RequestContext, event: RequestedEvent): void {
+  deps.onEvent?.({ ...event, by: { clientId, address: connection.clientHost.replace(/^\//, '') } })
 }

@@ -21,9 +21,9 @@ const zoneInClientId = /(?:^|[^A-Za-z0-9])tidelog_zone=([^,;\s]+)/
  * Returns the client's zone, taken from its listener or else from its client id. Null if neither gives one, without an
  * object store, and on a shared listener.
  */
-export function zoneOf({ parts, connection, clientId }: ZonedRequester): string | null {
-  if (parts.relaying?.hasZones !== true || sharedListenerOf({ parts, connection }) !== null) return null
-  const { listenerZones } = parts.configs.settings
+export function zoneOf({ deps, connection, clientId }: ZonedRequester): string | null {
+  if (deps.relaying?.hasZones !== true || sharedListenerOf({ deps, connection }) !== null) return null
+  const { listenerZones } = deps.configs.settings
   const ofListener = listenerZones.size === 0 ? undefined : listenerZones.get(connection.listener.toUpperCase())
   if (ofListener !== undefined) return ofListener
   return clientId?.includes(zoneKey) === true ? (zoneInClientId.exec(clientId)?.[1] ?? null) : null
@@ -40,7 +40,7 @@ export class ZoneView {
     this.zone = zone
     this.#asker = asker
     this.#members = nodesSeenBy(asker).flatMap(({ nodeId, rack }) => (rack === zone ? [nodeId] : []))
-    for (const { nodeId, rack, isUp } of asker.parts.storage.nodes())
+    for (const { nodeId, rack, isUp } of asker.deps.storage.nodes())
       if (isUp && rack !== zone) this.#outside.add(nodeId)
   }
 
@@ -52,7 +52,7 @@ export class ZoneView {
 
   /** Like `of`, for responses that name leaders. Also returns null for a share consumer. */
   static shownTo(asker: ZonedRequester): ZoneView | null {
-    return asker.parts.relaying?.rackOf(asker) === noRelays ? null : ZoneView.of(asker)
+    return asker.deps.relaying?.rackOf(asker) === noRelays ? null : ZoneView.of(asker)
   }
 
   /**
@@ -72,12 +72,12 @@ export class ZoneView {
    * needs no new leader epoch.
    */
   isRelayedHere(partition: PartitionStore): boolean {
-    return this.#isWrittenOutside(partition) && this.#members.includes(this.#asker.parts.storage.nodeId)
+    return this.#isWrittenOutside(partition) && this.#members.includes(this.#asker.deps.storage.nodeId)
   }
 
   #isWrittenOutside({ isStored, leader, topicId }: PartitionStore): boolean {
     if (!isStored || !this.#outside.has(leader)) return false
-    return this.#asker.parts.storage.topicById(topicId)?.internal === false
+    return this.#asker.deps.storage.topicById(topicId)?.internal === false
   }
 }
 

@@ -69,7 +69,7 @@ export interface RequestContext {
   readonly releaseRequest?: (() => void) | undefined
   /** If set, this signal ends a fetch's wait instead of the connection's signal. */
   readonly endOfWait?: AbortSignal
-  readonly parts: BrokerDeps
+  readonly deps: BrokerDeps
 }
 
 /** The components that all handlers share. */
@@ -119,7 +119,7 @@ export const peerConnection: ConnectionContext = {
   signal: new AbortController().signal,
 }
 
-export type ZonedRequester = Pick<RequestContext, 'parts' | 'connection' | 'clientId'>
+export type ZonedRequester = Pick<RequestContext, 'deps' | 'connection' | 'clientId'>
 
 /**
  * The interface through which handlers use the relay (`broker/relay/`), which forwards clients' requests to other

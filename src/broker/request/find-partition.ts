@@ -9,7 +9,7 @@ import type { RequestContext, ZonedRequester } from './context.ts'
 import { sharedListenerOf } from './nodes.ts'
 
 /** The requesting principal and the broker's components. */
-type Asker = Pick<RequestContext, 'principal' | 'parts'>
+type Asker = Pick<RequestContext, 'principal' | 'deps'>
 
 /** Authorizes and looks up a topic, by id if `byId` is set and otherwise by name. */
 export function findTopic(
@@ -19,7 +19,7 @@ export function findTopic(
   name: string,
   id: TopicId,
 ): Topic | KafkaErrorName {
-  const { storage, access } = context.parts
+  const { storage, access } = context.deps
   const topic = byId ? storage.topicById(id) : storage.topicByName(name)
   // An unauthorized client gets the same error whether or not the name exists. An unknown id needs no such protection,
   // because ids cannot be guessed.
@@ -34,7 +34,7 @@ export function findTopic(
  * a replica does not compare epochs.
  */
 export function findPartition(
-  context: Pick<Asker, 'parts'>,
+  context: Pick<Asker, 'deps'>,
   topic: Topic | KafkaErrorName,
   index: number,
   currentLeaderEpoch: number,
@@ -42,7 +42,7 @@ export function findPartition(
   if (typeof topic === 'string') return topic
   const partition = topic.partitions[index]
   if (partition === undefined) return 'UNKNOWN_TOPIC_OR_PARTITION'
-  const { nodeId } = context.parts.storage
+  const { nodeId } = context.deps.storage
   const { leader, leaderEpoch } = partition
   const isCurrent = currentLeaderEpoch < 0 || currentLeaderEpoch === leaderEpoch
   if (leader === nodeId && isCurrent) return partition
@@ -56,10 +56,10 @@ export function findPartition(
  * the one that its successor has reported.
  */
 export async function confirmedFinder(
-  context: Pick<Asker, 'parts'>,
+  context: Pick<Asker, 'deps'>,
   asked: readonly { readonly name: string; readonly partitions: readonly number[] }[],
 ): Promise<PartitionFinder> {
-  const { storage } = context.parts
+  const { storage } = context.deps
   const isReplaceable = (one?: PartitionStore) => one?.leader === storage.nodeId && !one.isIrreplaceable
   const isNeeded = asked.some(({ name, partitions }) => {
     const topic = storage.topicByName(name)
@@ -84,13 +84,13 @@ export type PartitionFinder = (
  * for one request only.
  */
 export function partitionDescriber(asker: ZonedRequester) {
-  const { parts } = asker
+  const { deps } = asker
   const isShared = sharedListenerOf(asker) !== null
   const ownZone = ZoneView.shownTo(asker)
-  const rack = ownZone === null && !isShared ? (parts.relaying?.rackOf(asker) ?? null) : null
+  const rack = ownZone === null && !isShared ? (deps.relaying?.rackOf(asker) ?? null) : null
   const view = rack === null || rack === noRelays ? ownZone : new ZoneView(asker, rack)
   const alive = new Set<number>()
-  for (const { nodeId, isUp } of parts.storage.nodes()) if (isUp) alive.add(nodeId)
+  for (const { nodeId, isUp } of deps.storage.nodes()) if (isUp) alive.add(nodeId)
   const isGone = (nodeId: number) => !alive.has(nodeId)
   const describe = ({ index, leader, leaderEpoch, replicas, inSyncReplicas }: PartitionStore) => {
     const isLed = alive.has(leader)

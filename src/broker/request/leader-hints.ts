@@ -21,7 +21,7 @@ export class LeaderHints {
   /** Returns the fields to add to a partition's response, or null if the error has no leader hint. */
   of(error: KafkaErrorName, name: string, id: TopicId, index: number) {
     if (!taught.has(error) || sharedListenerOf(this.#context) !== null) return null
-    const { storage } = this.#context.parts
+    const { storage } = this.#context.deps
     const partition = (storage.topicByName(name) ?? storage.topicById(id))?.partitions[index]
     if (partition === undefined) return null
     const { leader, leaderEpoch } = partition

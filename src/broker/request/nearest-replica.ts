@@ -46,7 +46,7 @@ export class ReadReplicaSelector {
    * response with a redirect must be sent without waiting.
    */
   refer(wanted: PartitionRead[], rack: string, context: RequestContext): PartitionRead[] {
-    if (!context.parts.configs.settings.followersServe || rack === '' || isOwnRack(rack, context)) return wanted
+    if (!context.deps.configs.settings.followersServe || rack === '' || isOwnRack(rack, context)) return wanted
     const near = new Set(nodesSeenBy(context).flatMap(node => (node.rack === rack ? [node.nodeId] : [])))
     if (near.size === 0) return wanted
     return wanted.map(want => {
@@ -56,7 +56,7 @@ export class ReadReplicaSelector {
       const relay = partition.isStored ? relayFor(partition, rack, context) : null
       const candidates = relay === null ? partition.readReplicas(from).filter(nodeId => near.has(nodeId)) : [relay]
       if (candidates.length === 0 || !this.#mayRefer(context.connection, partition, want)) return want
-      if (relay !== null) context.parts.relaying?.noteRack(context, rack)
+      if (relay !== null) context.deps.relaying?.noteRack(context, rack)
       const { highWatermark, lastStableOffset, logStartOffset, index } = partition
       const ends = { highWatermark, lastStableOffset: lastStableOffset ?? -1, logStartOffset }
       const referral = { ...referralTo(candidates[index % candidates.length]!), ...ends }
@@ -83,13 +83,13 @@ export class ReadReplicaSelector {
  * precedence over the rack.
  */
 function relayFor(partition: PartitionStore, rack: string, context: RequestContext): NodeId | null {
-  const isByRack = context.parts.relaying != null && zoneOf(context) === null
+  const isByRack = context.deps.relaying != null && zoneOf(context) === null
   return isByRack ? new ZoneView(context, rack).relayOf(partition) : null
 }
 
 /** Whether this node, as a follower, would serve a consumer of that rack. */
-export function isOwnRack(rack: string, { parts }: RequestContext): boolean {
-  const { storage } = parts
+export function isOwnRack(rack: string, { deps }: RequestContext): boolean {
+  const { storage } = deps
   return rack !== '' && storage.nodes().some(node => node.nodeId === storage.nodeId && node.rack === rack)
 }
 
@@ -103,7 +103,7 @@ export function followedPartition(
   { partition: index, currentLeaderEpoch }: { readonly partition: number; readonly currentLeaderEpoch: number },
   refusal: KafkaErrorName,
 ): PartitionStore | ReadResult {
-  const { storage } = context.parts
+  const { storage } = context.deps
   const partition = topic.partitions[index]
   if (partition === undefined || partition.leader === storage.nodeId) return nothingFound(refusal)
   if (currentLeaderEpoch < 0 || currentLeaderEpoch === partition.leaderEpoch) {
@@ -132,7 +132,7 @@ export function orBackToLeader(want: PartitionRead, found: ReadResult, context: 
   return isServed ? found : backToLeader(partition, context)
 }
 
-function backToLeader({ leader }: PartitionStore, { parts: { storage } }: RequestContext): ReadResult {
+function backToLeader({ leader }: PartitionStore, { deps: { storage } }: RequestContext): ReadResult {
   return leader < 0 || leader === storage.nodeId ? nothingFound('NOT_LEADER_OR_FOLLOWER') : referralTo(leader)
 }
 

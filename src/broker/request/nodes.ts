@@ -17,7 +17,7 @@ export interface NodeEndpoint {
   readonly rack: string | null
 }
 
-type Asker = Pick<RequestContext, 'parts' | 'connection'>
+type Asker = Pick<RequestContext, 'deps' | 'connection'>
 
 /**
  * Cache for `sharedListenerOf`, which every request calls. It is keyed by the node list, which stays the same object
@@ -26,9 +26,9 @@ type Asker = Pick<RequestContext, 'parts' | 'connection'>
 const sharings = new WeakMap<readonly ClusterNode[], Map<string, SharedListener | null>>()
 
 /** Returns the client's listener if several brokers advertise it at one address, otherwise null. */
-export function sharedListenerOf({ parts, connection }: Asker): SharedListener | null {
-  if (parts.relaying == null || !isOfClient(connection)) return null
-  const nodes = parts.storage.nodes()
+export function sharedListenerOf({ deps, connection }: Asker): SharedListener | null {
+  if (deps.relaying == null || !isOfClient(connection)) return null
+  const nodes = deps.storage.nodes()
   const known = sharings.get(nodes)?.get(connection.listener)
   if (known !== undefined) return known
   const shared = sharedListener(connection.listener, nodes)
@@ -40,7 +40,7 @@ export function sharedListenerOf({ parts, connection }: Asker): SharedListener |
 export function sharedBrokerOf(asker: Asker): NodeEndpoint | null {
   const shared = sharedListenerOf(asker)
   if (shared === null) return null
-  const { storage } = asker.parts
+  const { storage } = asker.deps
   // While the brokers advertise different addresses, a broker with its own address advertises that one and so keeps its
   // clients.
   const own = shared.others.includes(storage.nodeId) ? storage.nodes().find(one => one.nodeId === storage.nodeId) : null
@@ -62,14 +62,14 @@ export function hasRemoteLeader(storage: Storage, { leader }: PartitionStore): b
 export function nodesSeenBy(asker: Asker): readonly NodeEndpoint[] {
   const shared = sharedBrokerOf(asker)
   if (shared !== null) return [shared]
-  return asker.parts.storage
+  return asker.deps.storage
     .nodes()
     .flatMap(node => (node.isUp && hasBrokerRole(node) ? (endpointOf(node, asker) ?? []) : []))
 }
 
 /** Returns a node's endpoint as this client sees it, or null if the client cannot reach the node. */
 export function nodeSeenBy(asker: Asker, nodeId: NodeId): NodeEndpoint | null {
-  const node = asker.parts.storage.nodes().find(each => each.nodeId === nodeId)
+  const node = asker.deps.storage.nodes().find(each => each.nodeId === nodeId)
   return node?.isUp === true ? (sharedBrokerOf(asker) ?? endpointOf(node, asker)) : null
 }
 
@@ -79,7 +79,7 @@ export function nodeSeenBy(asker: Asker, nodeId: NodeId): NodeEndpoint | null {
  */
 export function controllerSeenBy(asker: Asker): NodeId {
   if (sharedListenerOf(asker) !== null) return sharedBrokerId
-  const { storage } = asker.parts
+  const { storage } = asker.deps
   const { leaderId } = storage.quorum()
   const nodes = storage.nodes()
   if (nodes.find(({ nodeId }) => nodeId === leaderId)?.role !== 'storage') return leaderId
@@ -91,10 +91,10 @@ export function controllerSeenBy(asker: Asker): NodeId {
  */
 export function endpointOf(
   { nodeId, rack: registered, addresses }: ClusterNode,
-  { parts, connection }: Asker,
+  { deps, connection }: Asker,
 ): NodeEndpoint | null {
-  const isSelf = nodeId === parts.storage.nodeId
-  const rack = registered ?? (isSelf ? parts.configs.settings.rack : null)
+  const isSelf = nodeId === deps.storage.nodeId
+  const rack = registered ?? (isSelf ? deps.configs.settings.rack : null)
   if (addresses.length === 0) return isSelf ? { nodeId, ...hostAndPort(connection.advertised), rack } : null
   const address = addressFor(connection.listener, addresses)
   if (address === undefined) return null

@@ -3,7 +3,7 @@ import type { RequestContext } from './context.ts'
 
 /** Returns the client's `timeoutMs`, capped at the time left until the request's deadline. */
 export function waitMsWithin(context: RequestContext, timeoutMs: number): number {
-  const untilDeadlineMs = context.deadlineMs - context.parts.clock.monotonicMs()
+  const untilDeadlineMs = context.deadlineMs - context.deps.clock.monotonicMs()
   return Math.max(0, Math.min(timeoutMs, untilDeadlineMs))
 }
 

@@ -191,7 +191,7 @@ export class EngineCluster implements AsyncDisposable {
       settings: {
         log: testLogSettings,
         retentionCheckMs,
-        archive: configs.settings.archive,
+        tiering: configs.settings.tiering,
         compaction: configs.settings.compaction,
         absenceMs: configs.settings.absenceMs,
         scrub: configs.settings.scrub,

@@ -29,7 +29,7 @@ import { type Clock, sleep } from '../../io/clock.ts'
 import { forwarding } from './forwarding.ts'
 import { movedAway, type TestPartition, TestStorage, type TestTopic } from './test-storage.ts'
 
-const nobody = -1 as NodeId
+const none = -1 as NodeId
 const done: ChangeOutcome = { error: 'NONE', message: null }
 
 export class ScriptedCluster {
@@ -83,10 +83,10 @@ export class ScriptedCluster {
   down(id: number, keepsTail = true): void {
     this.node(id).isUp = false
     const live = [...this.nodes.values()].filter(({ isUp }) => isUp).map(({ nodeId }) => nodeId)
-    if (this.controller === id) this.controller = live[0] ?? nobody
+    if (this.controller === id) this.controller = live[0] ?? none
     for (const partition of this.#partitions()) {
       partition.inSyncReplicas = partition.inSyncReplicas.filter(each => each !== id)
-      if (partition.leader === id) partition.moveTo(partition.inSyncReplicas[0] ?? nobody, keepsTail)
+      if (partition.leader === id) partition.moveTo(partition.inSyncReplicas[0] ?? none, keepsTail)
     }
     this.changed()
   }
@@ -97,7 +97,7 @@ export class ScriptedCluster {
     for (const partition of this.#partitions()) {
       if (!partition.replicas.includes(id as NodeId)) continue
       partition.inSyncReplicas = [...partition.inSyncReplicas, id as NodeId]
-      if (partition.leader === nobody) partition.moveTo(id as NodeId)
+      if (partition.leader === none) partition.moveTo(id as NodeId)
     }
     this.changed()
   }
@@ -115,7 +115,7 @@ export class ScriptedCluster {
 
   reassign(partition: TestPartition, replicas: readonly NodeId[]): void {
     this.#give(partition, replicas)
-    if (!replicas.includes(partition.leader)) partition.moveTo(partition.inSyncReplicas[0] ?? nobody)
+    if (!replicas.includes(partition.leader)) partition.moveTo(partition.inSyncReplicas[0] ?? none)
     this.changed()
   }
 
@@ -127,7 +127,7 @@ export class ScriptedCluster {
     const isNew = partition.highWatermark === 0 && partition.leaderEpoch === 0
     partition.replicas = [...replicas]
     partition.inSyncReplicas = replicas.filter(id => this.node(id).isUp)
-    if (isNew) partition.leader = partition.inSyncReplicas[0] ?? nobody
+    if (isNew) partition.leader = partition.inSyncReplicas[0] ?? none
   }
 
   #partitions(): TestPartition[] {

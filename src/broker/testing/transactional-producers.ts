@@ -56,13 +56,20 @@ export class Producers {
   }
 
   /** What programs read that are no Kafka clients, at any node. */
-  async checkDoor(broker: Broker): Promise<void> {
-    const door = broker.door('User:a')
-    const end = await door.offsetAt('t', 0, 'latest', true)
+  async checkProducer(broker: Broker): Promise<void> {
+    const gateway = broker.gateway('User:a')
+    const end = await gateway.offsetAt('t', 0, 'latest', true)
     assert.ok(end.error === 'NONE' && end.offset !== null)
     const values: string[] = []
     for (let from = 0 as Offset; from < end.offset; ) {
-      const read = await door.read({ topic: 't', partition: 0, from, bytesMax: 300, recordsMax: 2, isCommitted: true })
+      const read = await gateway.read({
+        topic: 't',
+        partition: 0,
+        from,
+        bytesMax: 300,
+        recordsMax: 2,
+        isCommitted: true,
+      })
       assert.ok(read.error === 'NONE')
       assert.equal(read.highWatermark, end.offset)
       values.push(...read.records.map(({ value }) => String(value)))

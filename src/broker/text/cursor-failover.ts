@@ -38,7 +38,7 @@ export interface Term {
 }
 
 export class CursorFailover implements CursorTakeover {
-  readonly #parts: TakeServerDeps
+  readonly #deps: TakeServerDeps
   readonly #left: UncommittedPositions
   readonly #groupId: string
   readonly #topic: Topic
@@ -47,8 +47,8 @@ export class CursorFailover implements CursorTakeover {
   /** The nodes that returned positions. */
   readonly #told = new Set<NodeId>()
 
-  constructor(parts: TakeServerDeps, left: UncommittedPositions, groupId: string, topic: Topic, term: Term) {
-    this.#parts = parts
+  constructor(deps: TakeServerDeps, left: UncommittedPositions, groupId: string, topic: Topic, term: Term) {
+    this.#deps = deps
     this.#left = left
     this.#groupId = groupId
     this.#topic = topic
@@ -56,7 +56,7 @@ export class CursorFailover implements CursorTakeover {
   }
 
   async begin(): Promise<readonly UncommittedPosition[] | Refused> {
-    const { storage, groups } = this.#parts
+    const { storage, groups } = this.#deps
     const others = storage.nodes().filter(({ nodeId }) => nodeId !== storage.nodeId && !this.#answered.has(nodeId))
     await Promise.all(others.map(({ nodeId }) => this.#ask(nodeId)))
     const places = await this.#left.of(this.#groupId, this.#topic.id)
@@ -69,7 +69,7 @@ export class CursorFailover implements CursorTakeover {
    * group were reset to an old offset.
    */
   begun(): void {
-    const { forwarder } = this.#parts
+    const { forwarder } = this.#deps
     this.#left.begun(this.#groupId, this.#topic.id, this.#term.epoch)
     for (const nodeId of this.#told) void forwarder.askNode(nodeId, leaveApi, this.#asked(true), answerMs)
   }
@@ -79,7 +79,7 @@ export class CursorFailover implements CursorTakeover {
    * next term asks.
    */
   async #ask(nodeId: NodeId): Promise<void> {
-    const { storage, clock, forwarder } = this.#parts
+    const { storage, clock, forwarder } = this.#deps
     const isUp = () => storage.nodes().some(node => node.nodeId === nodeId && node.isUp)
     const endMs = clock.monotonicMs() + answersMsMax
     for (;;) {
@@ -99,10 +99,10 @@ export class CursorFailover implements CursorTakeover {
   }
 
   async #commit(places: readonly UncommittedPosition[]): Promise<readonly UncommittedPosition[] | Refused> {
-    const { door } = this.#parts
+    const { gateway } = this.#deps
     const groupId = this.#groupId
     const { name } = this.#topic
-    const done = await door.committed(groupId, name)
+    const done = await gateway.committed(groupId, name)
     if (done.error !== 'NONE') return done
     const begun: UncommittedPosition[] = []
     for (const [partition, committed] of done.offsets.entries()) {
@@ -110,7 +110,7 @@ export class CursorFailover implements CursorTakeover {
       if (holding.length === 0) continue
       const offset = Math.max(committed ?? 0, ...holding.map(place => place.offset)) as Offset
       const isBehind = offset > (committed ?? 0)
-      const { error } = isBehind ? await door.commit(groupId, name, partition, offset) : { error: 'NONE' }
+      const { error } = isBehind ? await gateway.commit(groupId, name, partition, offset) : { error: 'NONE' }
       if (notOurs.has(error)) continue
       if (error !== 'NONE') return notCommitted
       const sent = new Set(holding.flatMap(place => place.sent).filter(each => each >= offset))

@@ -13,7 +13,7 @@ import { type CursorDeps, type Entry, PartitionCursor, type UncommittedPosition 
 export const movedOn: Refused = { error: 'NOT_COORDINATOR', message: 'another node has the place of this group' }
 
 export class TopicCursor {
-  readonly #parts: CursorDeps
+  readonly #deps: CursorDeps
   readonly #partitions: PartitionCursor[] = []
   #turn = 0
   /** False once the group is known to have no members, and always for internal groups, which clients cannot join. */
@@ -24,10 +24,10 @@ export class TopicCursor {
   #begun: readonly UncommittedPosition[] | null
   #isOver = false
 
-  constructor(parts: CursorDeps) {
-    this.#parts = parts
-    this.#mayHaveMembers = !isInternalGroup(parts.groupId)
-    this.#begun = parts.beginning === undefined ? [] : null
+  constructor(deps: CursorDeps) {
+    this.#deps = deps
+    this.#mayHaveMembers = !isInternalGroup(deps.groupId)
+    this.#begun = deps.beginning === undefined ? [] : null
   }
 
   /** Whether the cursor can be dropped without losing state. */
@@ -45,22 +45,22 @@ export class TopicCursor {
     return this.#inTurn(() => this.#take(topic, wanted))
   }
 
-  /** Stops handing out records, and waits up to `patienceMs` for the outcomes of replies in flight. */
-  async #settle(patienceMs: number): Promise<void> {
+  /** Stops handing out records, and waits up to `waitMsMax` for the outcomes of replies in flight. */
+  async #settle(waitMsMax: number): Promise<void> {
     this.#isOver = true
     const settled = Promise.all(this.#partitions.map(partition => partition.untilSettled()))
-    await within(this.#parts.clock, patienceMs, settled)
+    await within(this.#deps.clock, waitMsMax, settled)
   }
 
-  async close(patienceMs = 0): Promise<void> {
-    if (patienceMs > 0) await this.#settle(patienceMs)
+  async close(waitMsMax = 0): Promise<void> {
+    if (waitMsMax > 0) await this.#settle(waitMsMax)
     await Promise.all(this.#partitions.map(partition => partition.close()))
   }
 
   /** Ends the cursor and returns its positions, which the next term commits. A take in progress gets no record. */
-  async leave(patienceMs: number): Promise<readonly UncommittedPosition[]> {
-    await this.#settle(patienceMs)
-    const places = await Promise.all(this.#partitions.map(partition => partition.leave(patienceMs)))
+  async leave(waitMsMax: number): Promise<readonly UncommittedPosition[]> {
+    await this.#settle(waitMsMax)
+    const places = await Promise.all(this.#partitions.map(partition => partition.leave(waitMsMax)))
     const untouched = this.#begun?.filter(({ partition }) => partition >= this.#partitions.length) ?? []
     return [...places.filter(place => place !== null), ...untouched]
   }
@@ -81,7 +81,7 @@ export class TopicCursor {
     const unbegun = await this.#begin()
     if (unbegun !== null) return { is: 'refused', refusal: unbegun }
     if (wanted === 'nothing') return { is: 'nothing' }
-    const refusal = (await this.#refuseMembers()) ?? (await this.#look(topic))
+    const refusal = (await this.#refuseMembers()) ?? (await this.#check(topic))
     if (refusal !== null) return { is: 'refused', refusal }
     const count = this.#partitions.length
     for (let i = 0; i < count; i++) {
@@ -108,7 +108,7 @@ export class TopicCursor {
   }
 
   async #begin(): Promise<Refused | null> {
-    const { beginning } = this.#parts
+    const { beginning } = this.#deps
     if (this.#begun !== null || beginning === undefined) return null
     const begun = await beginning.begin()
     if ('error' in begun) return begun
@@ -120,8 +120,8 @@ export class TopicCursor {
 
   async #refuseMembers(): Promise<Refused | null> {
     if (!this.#mayHaveMembers) return null
-    const { door, groupId } = this.#parts
-    const done = await door.joined(groupId)
+    const { gateway, groupId } = this.#deps
+    const done = await gateway.joined(groupId)
     if (done.error !== 'NONE') return done
     if (done.isJoined) return { error: 'NON_EMPTY_GROUP', message: `group ${groupId} has members` }
     this.#mayHaveMembers = false
@@ -132,23 +132,23 @@ export class TopicCursor {
    * Syncs with the group's committed offsets, which another client may have changed, and adds cursors for new
    * partitions.
    */
-  async #look({ name, partitions: stores }: Topic): Promise<Refused | null> {
-    const { door, groupId } = this.#parts
+  async #check({ name, partitions: stores }: Topic): Promise<Refused | null> {
+    const { gateway, groupId } = this.#deps
     const onRefused = () => {
       this.#mayHaveMembers = !isInternalGroup(groupId)
     }
     while (this.#partitions.length < stores.length) {
       const index = this.#partitions.length
       const heritage = this.#begun?.find(({ partition }) => partition === index)
-      this.#partitions.push(new PartitionCursor(this.#parts, index, onRefused, heritage))
+      this.#partitions.push(new PartitionCursor(this.#deps, index, onRefused, heritage))
     }
-    for (const partition of this.#partitions) partition.beginLook()
-    const done = await door.committed(groupId, name)
+    for (const partition of this.#partitions) partition.beginCheck()
+    const done = await gateway.committed(groupId, name)
     if (this.#isOver) return movedOn
     for (const [index, partition] of this.#partitions.entries()) {
       const store = stores[index]
-      if (done.error !== 'NONE' || store === undefined) partition.abandonLook()
-      else partition.endLook(done.offsets[index] ?? null, store)
+      if (done.error !== 'NONE' || store === undefined) partition.abandonCheck()
+      else partition.endCheck(done.offsets[index] ?? null, store)
     }
     return done.error === 'NONE' ? null : done
   }

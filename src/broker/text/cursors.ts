@@ -17,7 +17,7 @@ export interface CursorBounds {
 const boundsDefault: CursorBounds = { cursorsMax: 10_000, readAheadBytesMax: 16 * 1024 * 1024 }
 
 /** Maximum number of cursors scanned for one to evict. */
-const looksMax = 100
+const checksMax = 100
 /** When a new term begins, replies in flight have this long to complete. After that they count as not sent. */
 const leaveMsMax = 1_000
 /** Timeout of the final commits at shutdown. */
@@ -31,7 +31,7 @@ interface Held {
 }
 
 export class TextCursors {
-  readonly #door: CursorGateway
+  readonly #gateway: CursorGateway
   readonly #clock: Clock
   readonly #bounds: CursorBounds
   readonly #readAhead: ReadAheadBudget
@@ -40,8 +40,8 @@ export class TextCursors {
   /** The cursors, least recently used first. */
   readonly #cursors = new Map<string, Held>()
 
-  constructor(door: CursorGateway, clock: Clock, bounds: Partial<CursorBounds> = {}) {
-    this.#door = door
+  constructor(gateway: CursorGateway, clock: Clock, bounds: Partial<CursorBounds> = {}) {
+    this.#gateway = gateway
     this.#clock = clock
     this.left = new UncommittedPositions(clock)
     this.#bounds = { ...boundsDefault, ...bounds }
@@ -97,18 +97,18 @@ export class TextCursors {
   }
 
   /**
-   * Resolves when the sent records are committed, or after a timeout. Replies in flight get `patienceMs` to complete.
+   * Resolves when the sent records are committed, or after a timeout. Replies in flight get `waitMsMax` to complete.
    * Another node can still request the positions afterwards.
    */
-  async close(patienceMs = 0): Promise<void> {
-    const closed = Promise.all([...this.#cursors.values()].map(({ cursor }) => cursor.close(patienceMs)))
+  async close(waitMsMax = 0): Promise<void> {
+    const closed = Promise.all([...this.#cursors.values()].map(({ cursor }) => cursor.close(waitMsMax)))
     await within(this.#clock, closeMsMax, closed)
   }
 
   #newCursor(groupId: string, topic: string, topicId: TopicId, beginning: CursorTakeover | undefined): TopicCursor {
     if (this.#cursors.size >= this.#bounds.cursorsMax) this.#forgetOne()
-    const parts = { door: this.#door, clock: this.#clock, readAhead: this.#readAhead, groupId, topic, topicId }
-    return new TopicCursor({ ...parts, beginning })
+    const deps = { gateway: this.#gateway, clock: this.#clock, readAhead: this.#readAhead, groupId, topic, topicId }
+    return new TopicCursor({ ...deps, beginning })
   }
 
   /**
@@ -118,9 +118,9 @@ export class TextCursors {
    */
   #forgetOne(): void {
     let stuck: string | null = null
-    let looks = 0
+    let checks = 0
     for (const [key, { cursor }] of this.#cursors) {
-      if (looks++ >= looksMax) break
+      if (checks++ >= checksMax) break
       if (cursor.isIdle) {
         this.#forget(key)
         return

@@ -25,7 +25,7 @@ import type { AheadHolder, ReadAheadBudget } from './read-ahead.ts'
 export type CursorGateway = Pick<Gateway, 'topic' | 'marksHere' | 'marks' | 'read' | 'committed' | 'commit' | 'joined'>
 
 export interface CursorDeps {
-  readonly door: CursorGateway
+  readonly gateway: CursorGateway
   readonly clock: Clock
   readonly readAhead: ReadAheadBudget
   readonly groupId: string
@@ -83,10 +83,10 @@ const sentMax = 10_000
 /** Commit errors that are not worth a retry: the group has members, or the topic was deleted. */
 const notOurs: ReadonlySet<string> = new Set(['UNKNOWN_MEMBER_ID', 'UNKNOWN_TOPIC_OR_PARTITION'])
 /** Maximum number of read attempts in one call of `head`, in case the log keeps changing. */
-const looksMax = 100
+const checksMax = 100
 
 export class PartitionCursor implements AheadHolder {
-  readonly #parts: CursorDeps
+  readonly #deps: CursorDeps
   readonly #partition: number
   /** Called when a commit is refused for good, so that the cursor may no longer move the group's offsets. */
   readonly #onRefused: () => void
@@ -95,7 +95,7 @@ export class PartitionCursor implements AheadHolder {
    * A generation number, incremented whenever the cursor is repositioned. Records handed out in an earlier generation
    * are ignored.
    */
-  #life = 0
+  #generation = 0
   #position = 0 as Offset
   #ahead: readonly KafkaRecord[] = []
   #aheadAt = 0
@@ -121,7 +121,7 @@ export class PartitionCursor implements AheadHolder {
    * another client.
    */
   #ours = new Set<Offset | null>()
-  #isLooking = false
+  #isChecking = false
   #committing: Offset | null = null
   #commits: Promise<void> = Promise.resolve()
   #retry: Timer | null = null
@@ -129,13 +129,8 @@ export class PartitionCursor implements AheadHolder {
   #hasLeft = false
   #settling: PromiseWithResolvers<void> | null = null
 
-  constructor(
-    parts: CursorDeps,
-    partition: number,
-    onRefused: () => void,
-    heritage: UncommittedPosition | null = null,
-  ) {
-    this.#parts = parts
+  constructor(deps: CursorDeps, partition: number, onRefused: () => void, heritage: UncommittedPosition | null = null) {
+    this.#deps = deps
     this.#partition = partition
     this.#onRefused = onRefused
     this.#heritage = heritage
@@ -151,20 +146,20 @@ export class PartitionCursor implements AheadHolder {
     return this.#outstanding.size === 0 && this.#committing === null && this.#retry !== null
   }
 
-  // Starts a check for commits by other clients. Call `beginLook`, fetch the group's committed offset, and pass it to
-  // `endLook`.
+  // Starts a check for commits by other clients. Call `beginCheck`, fetch the group's committed offset, and pass it to
+  // `endCheck`.
 
-  beginLook(): void {
-    this.#isLooking = true
+  beginCheck(): void {
+    this.#isChecking = true
   }
 
-  endLook(found: Offset | null, { logStartOffset }: PartitionStore): void {
+  endCheck(found: Offset | null, { logStartOffset }: PartitionStore): void {
     if (!this.#isPlaced || !this.#ours.has(found)) this.#place(found, logStartOffset)
-    this.abandonLook()
+    this.abandonCheck()
   }
 
-  abandonLook(): void {
-    this.#isLooking = false
+  abandonCheck(): void {
+    this.#isChecking = false
   }
 
   /** Discards the position, so that the next check takes it from the committed offset. */
@@ -186,7 +181,7 @@ export class PartitionCursor implements AheadHolder {
 
   /** Forgets all records that were handed out or read ahead. */
   #forget(): void {
-    this.#life++
+    this.#generation++
     this.#outstanding.clear()
     this.#returned.length = 0
     this.#marksRead = null
@@ -197,14 +192,14 @@ export class PartitionCursor implements AheadHolder {
 
   /** Returns the next entry without consuming it. */
   async head(of: Topic, store: PartitionStore): Promise<Head> {
-    for (let look = 0; look < looksMax; look++) {
-      const here = this.#parts.door.marksHere(of, store)
+    for (let check = 0; check < checksMax; check++) {
+      const here = this.#deps.gateway.marksHere(of, store)
       const marks = here ?? this.#marksRead
       const known = marks === null ? null : this.#knownHead(marks)
       // Only the leader can be sure that there are no more records, so otherwise read again.
       if (known !== null && (here !== null || known !== 'nothing')) return known
       const from = this.#position
-      const { topic, readAhead } = this.#parts
+      const { topic, readAhead } = this.#deps
       const ask = {
         topic,
         partition: this.#partition,
@@ -214,11 +209,11 @@ export class PartitionCursor implements AheadHolder {
         isCommitted: true,
       }
       if (!this.#isThere()) return { error: 'UNKNOWN_TOPIC_OR_PARTITION', message: 'the topic was deleted meanwhile' }
-      const read = await this.#parts.door.read(ask)
+      const read = await this.#deps.gateway.read(ask)
       invariant(this.#position === from, 'one at a time looks ahead')
       // The log's offset range moved during the read. Refresh it and try again.
       if (read.error === 'OFFSET_OUT_OF_RANGE') {
-        const ends = here === null ? await this.#parts.door.marks(of, store) : null
+        const ends = here === null ? await this.#deps.gateway.marks(of, store) : null
         if (ends !== null && 'message' in ends) return ends
         this.#marksRead = ends
         continue
@@ -271,7 +266,7 @@ export class PartitionCursor implements AheadHolder {
   dropAhead(): void {
     this.#ahead = []
     this.#aheadAt = 0
-    this.#parts.readAhead.release(this)
+    this.#deps.readAhead.release(this)
   }
 
   #move(to: Offset): void {
@@ -289,9 +284,9 @@ export class PartitionCursor implements AheadHolder {
     if (this.#returned[0] === entry) this.#returned.shift()
     else this.#pass(entry)
     this.#outstanding.add(entry)
-    const life = this.#life
+    const generation = this.#generation
     return isSent => {
-      if (life !== this.#life || !this.#outstanding.delete(entry)) return
+      if (generation !== this.#generation || !this.#outstanding.delete(entry)) return
       if (this.#outstanding.size === 0) this.#settling?.resolve()
       if (!isSent) {
         const at = this.#returned.findIndex(({ offset }) => offset > entry.offset)
@@ -332,7 +327,7 @@ export class PartitionCursor implements AheadHolder {
       if (outcome === 'done') {
         this.#committed = target
         for (const offset of this.#sent) if (offset < target) this.#sent.delete(offset)
-        if (!this.#isLooking) this.#ours = new Set([target])
+        if (!this.#isChecking) this.#ours = new Set([target])
       } else if (outcome === 'again') {
         this.#retryLater()
         return
@@ -345,10 +340,10 @@ export class PartitionCursor implements AheadHolder {
   }
 
   async #commit(target: Offset): Promise<'done' | 'again' | 'not ours'> {
-    const { door, groupId, topic } = this.#parts
+    const { gateway, groupId, topic } = this.#deps
     if (!this.#isThere()) return 'not ours'
     try {
-      const { error } = await door.commit(groupId, topic, this.#partition, target)
+      const { error } = await gateway.commit(groupId, topic, this.#partition, target)
       if (error === 'NONE') return 'done'
       const isLost = notOurs.has(error)
       return isLost ? 'not ours' : 'again'
@@ -363,13 +358,13 @@ export class PartitionCursor implements AheadHolder {
    * Callers use the gateway right after this check, with no `await` in between.
    */
   #isThere(): boolean {
-    const found = this.#parts.door.topic(this.#parts.topic)
-    return found.error === 'NONE' && found.topic.id === this.#parts.topicId
+    const found = this.#deps.gateway.topic(this.#deps.topic)
+    return found.error === 'NONE' && found.topic.id === this.#deps.topicId
   }
 
   #retryLater(): void {
     if (this.#isClosed) return
-    this.#retry = this.#parts.clock.setTimer(retryMs, () => {
+    this.#retry = this.#deps.clock.setTimer(retryMs, () => {
       this.#retry = null
       this.#commitSoon()
     })
@@ -389,7 +384,7 @@ export class PartitionCursor implements AheadHolder {
   async leave(waitMs: number): Promise<UncommittedPosition | null> {
     this.#hasLeft = true
     this.#end()
-    await within(this.#parts.clock, waitMs, Promise.all([this.#commits]))
+    await within(this.#deps.clock, waitMs, Promise.all([this.#commits]))
     if (!this.#isPlaced) return this.#heritage
     const offset = this.#target()
     const sent = [...this.#sent].filter(each => each >= offset)

@@ -7,7 +7,7 @@ import type { CursorGateway } from './partition-cursor.ts'
 
 export interface TakeServerDeps {
   /** A gateway limited to the groups that this node coordinates. Calls for other groups are refused. */
-  readonly door: CursorGateway
+  readonly gateway: CursorGateway
   readonly storage: Storage
   readonly clock: Clock
   readonly groups: GroupCoordinator

@@ -48,7 +48,7 @@ const sweepMs = 1_000
 const closeMsMax = 500
 
 export class CursorServer {
-  readonly #parts: TakeServerDeps
+  readonly #deps: TakeServerDeps
   readonly #cursors: TextCursors
   readonly #takes = new Map<string, Take>()
   /**
@@ -63,9 +63,9 @@ export class CursorServer {
   /** For requests of other nodes. */
   readonly handlers: readonly Handler[]
 
-  constructor(parts: TakeServerDeps) {
-    this.#parts = parts
-    this.#cursors = new TextCursors(parts.door, parts.clock)
+  constructor(deps: TakeServerDeps) {
+    this.#deps = deps
+    this.#cursors = new TextCursors(deps.gateway, deps.clock)
     this.handlers = [
       handler({
         api: takeApi,
@@ -124,7 +124,7 @@ export class CursorServer {
     if (known != null) return known
     if (this.#closing !== null) return Promise.resolve(this.#refused(movedOn))
     if (this.#takes.size >= takesMax) return Promise.resolve(this.#refused(crowded))
-    const take: Take = { asked, beganMs: this.#parts.clock.monotonicMs(), answer: null, settled: null, isSent: null }
+    const take: Take = { asked, beganMs: this.#deps.clock.monotonicMs(), answer: null, settled: null, isSent: null }
     this.#takes.set(key, take)
     this.#sweeper ??= this.#sweepLater()
     take.answer = this.#answer(key, take)
@@ -145,7 +145,7 @@ export class CursorServer {
   }
 
   async #next({ groupId, topicId, wanted }: Asked): Promise<Taken> {
-    const { groups, storage } = this.#parts
+    const { groups, storage } = this.#deps
     const error = await groups.find(groupId)
     if (error !== 'NONE') return { is: 'refused', refusal: { error, message: `group ${groupId}: ${error}` } }
     if (storage.topicById(topicId) === undefined) await storage.catchUp()
@@ -154,7 +154,7 @@ export class CursorServer {
     const term = this.#currentTerm(groupId)
     if (term === null) return { is: 'refused', refusal: movedOn }
     const { epoch } = term
-    const begin = () => new CursorFailover(this.#parts, this.#cursors.left, groupId, topic, term)
+    const begin = () => new CursorFailover(this.#deps, this.#cursors.left, groupId, topic, term)
     const cursor = this.#cursors.of(groupId, topic, epoch, begin)
     const taken = await cursor.take(topic, wantedKinds[wanted] ?? 'text')
     if (!('settled' in taken) || this.#currentTerm(groupId)?.epoch === epoch) return taken
@@ -165,7 +165,7 @@ export class CursorServer {
 
   /** Returns the term in which this node coordinates the group. Null if it does not, or cannot be sure that it does. */
   #currentTerm(groupId: string): Term | null {
-    const { groups, storage } = this.#parts
+    const { groups, storage } = this.#deps
     const term = groups.termOf(groupId)
     if (term === null || this.#closing !== null || !storage.isLeased) return null
     if (groups.coordinatorOf(groupId) !== storage.nodeId) return null
@@ -174,7 +174,7 @@ export class CursorServer {
 
   #answerOf(taken: Taken): Answer {
     const outcome = outcomeKinds.indexOf(taken.is)
-    const { nodeId } = this.#parts.storage
+    const { nodeId } = this.#deps.storage
     const nothing = { errorCode: kafkaErrors.NONE, message: '', nodeId, outcome, text: null }
     if (taken.is === 'refused') return this.#refused(taken.refusal)
     if (taken.is === 'text') return { ...nothing, text: Buffer.from(taken.text) }
@@ -182,7 +182,7 @@ export class CursorServer {
   }
 
   #refused({ error, message }: Refused): Answer {
-    const { nodeId } = this.#parts.storage
+    const { nodeId } = this.#deps.storage
     return { errorCode: kafkaErrors[error], message, nodeId, outcome: outcomeKinds.indexOf('refused'), text: null }
   }
 
@@ -196,7 +196,7 @@ export class CursorServer {
   }
 
   #sweepLater(): Timer {
-    const { clock, storage } = this.#parts
+    const { clock, storage } = this.#deps
     return clock.setTimer(sweepMs, () => {
       // A node counts as down only after two sweeps, because one that shuts down gracefully may still send its final
       // reports.

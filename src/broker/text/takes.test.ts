@@ -24,7 +24,7 @@ async function scene(count: number) {
   const open = (id: number) => {
     const { broker, storage } = all.node(id)
     const facts = { nodeId: storage.nodeId, clusterId: 'c', raft: () => assert.fail('nobody asks'), address: () => '' }
-    texts.set(id, new TextService({ door: broker.door('User:me'), clock: all.clock, ...facts }))
+    texts.set(id, new TextService({ gateway: broker.gateway('User:me'), clock: all.clock, ...facts }))
   }
   const passing = <T>(asked: Promise<T>, msMax?: number) => passingIn(all, asked, msMax)
   const ask = (id: number, command: string): Promise<TextReply> => texts.get(id)!.run(parseCommand(command))
@@ -362,7 +362,7 @@ test('who cannot know whether there is a topic does not say that there is none',
 test('SKIP passes what is no text, whichever node is asked, and clients cannot speak as nodes do', async () => {
   const { all, passing, say, near, far } = await scene(1)
   const value = Buffer.from([0xff])
-  assert.equal((await passing(all.node(near).broker.door('User:me').produce('logs', 0, [{ value }]))).error, 'NONE')
+  assert.equal((await passing(all.node(near).broker.gateway('User:me').produce('logs', 0, [{ value }]))).error, 'NONE')
   assert.equal(await say(far, 'GET logs'), 'ERR value is not text')
   assert.equal(await say(near, 'SKIP logs'), 'OK')
   assert.equal(await say(far, 'SKIP logs'), 'EMPTY')

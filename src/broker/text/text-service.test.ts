@@ -41,14 +41,14 @@ const clock: Clock = {
   },
 }
 
-function bindAll(door: CursorGateway, commit: CursorGateway['commit']): CursorGateway {
+function bindAll(gateway: CursorGateway, commit: CursorGateway['commit']): CursorGateway {
   return {
-    topic: name => door.topic(name),
-    marksHere: (topic, partition) => door.marksHere(topic, partition),
-    marks: (topic, partition) => door.marks(topic, partition),
-    read: ask => door.read(ask),
-    committed: (groupId, topic) => door.committed(groupId, topic),
-    joined: groupId => door.joined(groupId),
+    topic: name => gateway.topic(name),
+    marksHere: (topic, partition) => gateway.marksHere(topic, partition),
+    marks: (topic, partition) => gateway.marks(topic, partition),
+    read: ask => gateway.read(ask),
+    committed: (groupId, topic) => gateway.committed(groupId, topic),
+    joined: groupId => gateway.joined(groupId),
     commit,
   }
 }
@@ -59,7 +59,7 @@ async function rig(disk: MemoryDisk, options: TestNodeOptions & { bounds?: Parti
   const { engine, broker } = node
   const { bounds = {} } = options
   const text = new TextService({
-    door: broker.door('User:t'),
+    gateway: broker.gateway('User:t'),
     clock,
     nodeId: engine.nodeId,
     clusterId: engine.clusterId,
@@ -85,14 +85,14 @@ async function rig(disk: MemoryDisk, options: TestNodeOptions & { bounds?: Parti
 }
 
 /** Over a door of which some calls are others. */
-function changed({ node: { broker, engine } }: Rig, change: (door: Gateway) => Partial<Gateway>): TextService {
-  const door = broker.door('User:t')
-  const changes = change(door)
+function changed({ node: { broker, engine } }: Rig, change: (gateway: Gateway) => Partial<Gateway>): TextService {
+  const gateway = broker.gateway('User:t')
+  const changes = change(gateway)
   const get = (_target: Gateway, name: keyof Gateway) =>
-    changes[name] ?? (name === 'queues' ? door.queues : door[name].bind(door))
+    changes[name] ?? (name === 'queues' ? gateway.queues : gateway[name].bind(gateway))
   const { nodeId, clusterId } = engine
   const rest = { clock, nodeId, clusterId, raft: () => engine.raft, address: () => '' }
-  return new TextService({ door: new Proxy(door, { get: get as ProxyHandler<Gateway>['get'] & {} }), ...rest })
+  return new TextService({ gateway: new Proxy(gateway, { get: get as ProxyHandler<Gateway>['get'] & {} }), ...rest })
 }
 
 /** As a Kafka client appends. */
@@ -110,7 +110,7 @@ async function append(
 }
 
 async function committed({ node }: Rig, topic: string, group = 'text'): Promise<unknown> {
-  const done = await node.broker.door('User:x').committed(group, topic)
+  const done = await node.broker.gateway('User:x').committed(group, topic)
   return done.error === 'NONE' ? done.offsets : done.error
 }
 
@@ -218,8 +218,8 @@ describe('commands', () => {
     )
     const part = fc.oneof({ weight: 4, arbitrary: word }, { weight: 1, arbitrary: fc.string({ maxLength: 9 }) })
     await fc.assert(
-      fc.asyncProperty(fc.array(part, { maxLength: 5 }), async parts => {
-        assert.match(await one.say(parts.join(' ')), /^(OK|OK .*|EMPTY|ERR .+|\{.*\})$/s)
+      fc.asyncProperty(fc.array(part, { maxLength: 5 }), async deps => {
+        assert.match(await one.say(deps.join(' ')), /^(OK|OK .*|EMPTY|ERR .+|\{.*\})$/s)
       }),
       { numRuns: 80 },
     )
@@ -380,10 +380,10 @@ describe('a cursor', () => {
     for (const topic of ['slow', 'fast'])
       for (const command of ['REGISTER', 'PUT']) await one.say(`${command} ${topic} x`)
     const hang = Promise.withResolvers<void>()
-    const slow = changed(one, door => ({
+    const slow = changed(one, gateway => ({
       read: async ask => {
         if (ask.topic === 'slow') await hang.promise
-        return door.read(ask)
+        return gateway.read(ask)
       },
     }))
     const waiting = slow.run(parseCommand('GET slow'))
@@ -427,7 +427,7 @@ describe('a cursor', () => {
 
   it('takes the partitions of a topic in turn', async () => {
     await using one = await rig(new MemoryDisk())
-    await one.node.broker.door('User:t').createTopic('t', { partitions: 3 })
+    await one.node.broker.gateway('User:t').createTopic('t', { partitions: 3 })
     for (let i = 0; i < 3; i++) for (const value of 'ab') await append(one, 't', [{ value: `${i}${value}` }], {}, i)
     const got = []
     for (let i = 0; i < 7; i++) got.push(await one.say('GET t'))
@@ -461,7 +461,7 @@ describe('a cursor', () => {
     for (const value of 'abc') await one.say(`PUT t ${value}`)
     for (const value of 'ab') assert.equal(await one.say('GET t'), `OK ${value}`)
     const c = await one.ask('GET t')
-    await one.node.broker.door('User:t').deleteTopic('t')
+    await one.node.broker.gateway('User:t').deleteTopic('t')
     assert.equal(await one.say('GET t'), 'ERR unknown topic t')
     await one.say('REGISTER t')
     c.settled?.(true)
@@ -475,9 +475,9 @@ describe('a cursor', () => {
     await using one = await rig(new MemoryDisk())
     for (const command of ['REGISTER t', 'PUT t old']) await one.say(command)
     const [asked, hang] = [Promise.withResolvers<void>(), Promise.withResolvers<void>()]
-    const late = changed(one, door => ({
+    const late = changed(one, gateway => ({
       committed: async (...ask) => {
-        const done = await door.committed(...ask)
+        const done = await gateway.committed(...ask)
         asked.resolve()
         await hang.promise
         return done
@@ -485,7 +485,7 @@ describe('a cursor', () => {
     }))
     const waiting = late.run(parseCommand('GET t'))
     await asked.promise
-    await one.node.broker.door('User:t').deleteTopic('t')
+    await one.node.broker.gateway('User:t').deleteTopic('t')
     for (const command of ['REGISTER t', 'PUT t new']) assert.equal(await one.say(command), 'OK')
     hang.resolve()
     assert.equal((await waiting).text, 'ERR unknown topic t')
@@ -499,11 +499,11 @@ describe('a cursor', () => {
     for (const value of 'abcd') await one.say(`PUT t ${value}`)
     for (const value of 'abc') assert.equal(await one.say('GET t'), `OK ${value}`)
     await untilCommitted(one, 't', [3])
-    const door = one.node.broker.door('User:tool')
-    await door.commit('text', 't', 0, offset(1))
+    const gateway = one.node.broker.gateway('User:tool')
+    await gateway.commit('text', 't', 0, offset(1))
     assert.deepEqual([await one.say('GET t'), await one.say('GET t')], ['OK b', 'OK c'])
     await untilCommitted(one, 't', [3])
-    await door.commit('text', 't', 0, offset(100))
+    await gateway.commit('text', 't', 0, offset(100))
     assert.equal(await one.say('GET t'), 'EMPTY', 'there is nothing that far')
     assert.equal(await one.say('PUT t e'), 'OK')
     assert.equal(await one.say('GET t'), 'OK e')
@@ -558,13 +558,13 @@ describe('a cursor', () => {
     await using one = await rig(new MemoryDisk())
     await one.say('REGISTER t')
     for (const text of ['a', 'b']) await one.say(`PUT t ${text}`)
-    const door: CursorGateway = one.node.broker.door('User:t')
+    const gateway: CursorGateway = one.node.broker.gateway('User:t')
     let isRefused = true
     const commit: Gateway['commit'] = async (...place) =>
-      isRefused ? { error: 'COORDINATOR_NOT_AVAILABLE', message: 'not now' } : door.commit(...place)
-    const found = door.topic('t')
+      isRefused ? { error: 'COORDINATOR_NOT_AVAILABLE', message: 'not now' } : gateway.commit(...place)
+    const found = gateway.topic('t')
     assert.ok(found.error === 'NONE')
-    const cursors = new TextCursors(bindAll(door, commit), clock, { cursorsMax: 4 })
+    const cursors = new TextCursors(bindAll(gateway, commit), clock, { cursorsMax: 4 })
     const take = async (group: string) => {
       const taken = await cursors.of(group, found.topic).take(found.topic, 'text')
       assert.ok(taken.is === 'text')

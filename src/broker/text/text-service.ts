@@ -24,7 +24,7 @@ export interface TextServiceDeps {
    * The gateway for the cursors, which all clients share. Each client is authorized before a cursor is used on its
    * behalf.
    */
-  readonly door: Gateway
+  readonly gateway: Gateway
   readonly clock: Clock
   readonly nodeId: NodeId
   readonly clusterId: string
@@ -54,13 +54,13 @@ const ok: TextReply = { text: 'OK' }
 const empty: TextReply = { text: 'EMPTY' }
 
 export class TextService {
-  readonly #parts: TextServiceDeps
+  readonly #deps: TextServiceDeps
   readonly #cursors: TextCursors
   readonly #registering = new Map<string, Promise<TextReply>>()
 
-  constructor(parts: TextServiceDeps) {
-    this.#parts = parts
-    this.#cursors = new TextCursors(parts.door, parts.clock, parts.bounds)
+  constructor(deps: TextServiceDeps) {
+    this.#deps = deps
+    this.#cursors = new TextCursors(deps.gateway, deps.clock, deps.bounds)
   }
 
   /**
@@ -68,7 +68,7 @@ export class TextService {
    * concurrently. For any other command, the caller must first wait for the client's earlier commands. `client` is the
    * gateway with the client's ACLs and quotas. `signal` ends the wait of a `TAKE`.
    */
-  async run(command: TextCommand, client = this.#parts.door, signal: AbortSignal = never): Promise<TextReply> {
+  async run(command: TextCommand, client = this.#deps.gateway, signal: AbortSignal = never): Promise<TextReply> {
     const bytes = 'payload' in command ? 'producer_byte_rate' : 'consumer_byte_rate'
     // Acknowledgements are exempt from the byte quota, so that a lock does not expire while the client is throttled for
     // the bytes that it took.
@@ -115,13 +115,13 @@ export class TextService {
     return this.#cursors.close()
   }
 
-  async #metrics(door: Gateway): Promise<TextReply> {
-    const refusal = door.refusal(textRules.metrics, clusterResource)
+  async #metrics(gateway: Gateway): Promise<TextReply> {
+    const refusal = gateway.refusal(textRules.metrics, clusterResource)
     if (refusal !== null) return errorOf(refusal, '')
-    const { clock, nodeId, clusterId, raft, address } = this.#parts
-    const topics = door.topics()
+    const { clock, nodeId, clusterId, raft, address } = this.#deps
+    const topics = gateway.topics()
     const partitions = topics.reduce((sum, topic) => sum + topic.partitions.length, 0)
-    const voters = await door.voters()
+    const voters = await gateway.voters()
     const metrics = metricsOf(raft(), {
       nodeId,
       clusterId,
@@ -130,17 +130,17 @@ export class TextService {
       partitions,
       nowMs: clock.nowMs(),
       voters,
-      addressOf: id => door.addressOf(id, 'text'),
+      addressOf: id => gateway.addressOf(id, 'text'),
     })
     return { text: JSON.stringify(metrics, null, 2), line: JSON.stringify(metrics) }
   }
 
-  async #register(door: Gateway, name: string): Promise<TextReply> {
+  async #register(gateway: Gateway, name: string): Promise<TextReply> {
     if (newTopicNameProblem(name) !== null) return noName
-    if (door.topic(name).error === 'NONE') return ok
+    if (gateway.topic(name).error === 'NONE') return ok
     // Share a creation in progress only within one principal, because other principals may have different permissions.
-    const key = `${name} ${door.principal()}`
-    const making = this.#registering.get(key) ?? this.#makeTopic(door, name)
+    const key = `${name} ${gateway.principal()}`
+    const making = this.#registering.get(key) ?? this.#makeTopic(gateway, name)
     this.#registering.set(key, making)
     try {
       return await making
@@ -149,13 +149,13 @@ export class TextService {
     }
   }
 
-  async #makeTopic(door: Gateway, name: string): Promise<TextReply> {
-    const { clock } = this.#parts
-    const made = await door.registerTopic(name)
+  async #makeTopic(gateway: Gateway, name: string): Promise<TextReply> {
+    const { clock } = this.#deps
+    const made = await gateway.registerTopic(name)
     if (made.error === 'NONE') return ok
     if (made.error !== 'TOPIC_ALREADY_EXISTS') return errorOf(made, name)
-    await door.find(name)
-    for (let poll = 0; door.topic(name).error !== 'NONE'; poll++) {
+    await gateway.find(name)
+    for (let poll = 0; gateway.topic(name).error !== 'NONE'; poll++) {
       if (poll === registerPollsMax) return errorOf(made, name)
       await sleep(clock, registerPollMs)
     }
@@ -180,9 +180,9 @@ export class TextService {
   }
 }
 
-async function put(door: Gateway, name: string, payload: string): Promise<TextReply> {
+async function put(gateway: Gateway, name: string, payload: string): Promise<TextReply> {
   if (newTopicNameProblem(name) !== null) return noName
-  const done = await door.produce(name, null, [{ value: Buffer.from(payload) }])
+  const done = await gateway.produce(name, null, [{ value: Buffer.from(payload) }])
   return done.error === 'NONE' ? ok : errorOf(done, name)
 }
 
@@ -192,20 +192,24 @@ async function onQueue(topic: string, work: () => Promise<QueueReply>): Promise<
   return 'text' in reply ? reply : errorOf(reply, topic)
 }
 
-async function withTopic(door: Gateway, name: string, work: (topic: Topic) => Promise<TextReply>): Promise<TextReply> {
+async function withTopic(
+  gateway: Gateway,
+  name: string,
+  work: (topic: Topic) => Promise<TextReply>,
+): Promise<TextReply> {
   if (topicNameProblem(name) !== null) return noName
-  const known = door.topic(name)
-  const found = known.error === 'NONE' ? known : await door.find(name)
+  const known = gateway.topic(name)
+  const found = known.error === 'NONE' ? known : await gateway.find(name)
   return found.error === 'NONE' ? work(found.topic) : errorOf(found, name)
 }
 
-async function state(door: Gateway, topic: Topic): Promise<TextReply> {
-  const told = await door.views(topic.partitions.slice(0, partitionsMax))
+async function state(gateway: Gateway, topic: Topic): Promise<TextReply> {
+  const told = await gateway.views(topic.partitions.slice(0, partitionsMax))
   return { text: JSON.stringify(stateOf(told, topic.partitions.length)) }
 }
 
 async function fetch(
-  door: Gateway,
+  gateway: Gateway,
   topic: Topic,
   asked: Extract<TextCommand, { readonly do: 'fetch' }>,
 ): Promise<TextReply> {
@@ -215,12 +219,12 @@ async function fetch(
   const segment = chainOf(partition)[number - 1]
   if (segment === undefined) return { text: `ERR unknown segment ${number}` }
   const { base } = segment
-  const marks = door.marksHere(topic, partition) ?? (await door.marks(topic, partition))
+  const marks = gateway.marksHere(topic, partition) ?? (await gateway.marks(topic, partition))
   if ('message' in marks) return errorOf(marks, topic.name)
   const end = () => segment.end ?? marks.highWatermark
   for (let from = Math.max(base + offset, marks.logStartOffset); from < end(); ) {
     const ask = { topic: topic.name, partition: index, from: from as Offset, bytesMax: 1, recordsMax: 1 }
-    const read = await door.read(ask)
+    const read = await gateway.read(ask)
     if (read.error !== 'NONE') return errorOf(read, topic.name)
     const [record] = read.records
     if (record === undefined && read.next === from) return empty

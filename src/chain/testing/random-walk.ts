@@ -10,7 +10,7 @@ import type { Prng } from '../../base/prng.ts'
 import type { TransactionPart } from '../../wire/control-batch.ts'
 import type { Acks, ChainEffect } from '../events.ts'
 import { producerOf, readLimit } from '../queries.ts'
-import { isArchived, isReleased, type SealReason, unsealed } from '../segment.ts'
+import { isReleased, isUploaded, type SealReason, unsealed } from '../segment.ts'
 import { checkLocal } from './local-invariants.ts'
 import type { MemoryStore } from './memory-store.ts'
 import { partition, ScriptWorld } from './script-world.ts'
@@ -28,7 +28,7 @@ export interface WalkOptions {
   /** The log start advances, over all that is sealed. */
   readonly isTrimmed?: boolean
   /** Sealed segments go to an archive, and their copies are released. */
-  readonly isArchived?: boolean
+  readonly isUploaded?: boolean
 }
 
 interface Sent {
@@ -62,7 +62,7 @@ export class Walk {
   readonly #placesWanted = new Map<number, { reason: SealReason; avoid: readonly number[] }>()
   readonly reached = new Map<string, number>()
   /** What was uploaded, by segment: offsets and checksums. */
-  readonly #archive = new Map<SegmentId, ReadonlyMap<number, number>>()
+  readonly #uploaded = new Map<SegmentId, ReadonlyMap<number, number>>()
   readonly #producers: readonly Producer[] = [1, 2, 3].map(id => {
     return { id, part: null, sequence: -1, crc: 0, base: 0, waits: 0 }
   })
@@ -120,7 +120,7 @@ export class Walk {
   #act(): void {
     const { world } = this
     if (this.#options.isTrimmed === true && this.#below(60) === 0) this.#trim()
-    if (this.#options.isArchived === true && this.#below(10) === 0) this.#archiveOrRelease()
+    if (this.#options.isUploaded === true && this.#below(10) === 0) this.#uploadOrRelease()
     const chance = this.#below(1000)
     const id = this.#node()
     if (chance < 120) this.#produce(this.#below(10) === 0 ? id : this.#writer())
@@ -161,14 +161,14 @@ export class Walk {
   }
 
   /** From a complete copy, as an uploader would. The newest sealed segment stays: it knows the producers at its end. */
-  #archiveOrRelease(): void {
+  #uploadOrRelease(): void {
     const { record } = this.world
     const sealed = record?.chain.filter(segment => segment.state === 'sealed') ?? []
     const segment = sealed[this.#below(sealed.length)]
     if (record === null || segment === undefined || segment.end === null) return
     const { version } = record
     const { id, base, end, checksum } = segment
-    if (isArchived(segment)) {
+    if (isUploaded(segment)) {
       if (segment === sealed.at(-1) || isReleased(segment)) return
       invariant(this.world.apply({ do: 'releaseCopies', version, segment: id }).kind === 'done', 'it is archived')
       this.#count('releases')
@@ -177,7 +177,7 @@ export class Walk {
     const holders = (segment.complete ?? []).map(nodeId => this.world.node(Number(nodeId)).store)
     const source = holders.find(store => store.batches(id).at(-1)?.end === end)
     if (source === undefined) return
-    this.#archive.set(id, contentsOf(source, id))
+    this.#uploaded.set(id, contentsOf(source, id))
     const range = { object: 'p1-1-1', position: 0, length: 1, crc: checksum, base, end, etag: '' }
     this.world.apply({ do: 'setArchived', version, segment: id, archive: [range] })
   }
@@ -458,7 +458,7 @@ export class Walk {
     const bytes = new Map<number, number>()
     for (const segment of this.world.record!.chain) {
       const holders = segment.complete ?? segment.replicas.map(({ nodeId }) => nodeId)
-      let longest = isArchived(segment) ? (this.#archive.get(segment.id) ?? new Map<number, number>()) : new Map()
+      let longest = isUploaded(segment) ? (this.#uploaded.get(segment.id) ?? new Map<number, number>()) : new Map()
       if (isReleased(segment)) this.#checkReleased(segment.id)
       for (const nodeId of holders) {
         const mine = contentsOf(this.world.node(Number(nodeId)).store, segment.id)
@@ -481,7 +481,7 @@ export class Walk {
     }
     this.#checkSequences(bytes)
     // Retention may take what is known of a producer, and an archive is not looked into.
-    if (this.#options.isTrimmed !== true && this.#options.isArchived !== true) this.#checkTransaction()
+    if (this.#options.isTrimmed !== true && this.#options.isUploaded !== true) this.#checkTransaction()
   }
 
   /** The writer knows where the open transaction begins, as the log has it. */

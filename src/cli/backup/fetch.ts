@@ -47,13 +47,13 @@ export interface FetchDeps {
 
 const wantedMax = 200
 
-export async function fetchFiles(files: readonly Fetched[], parts: FetchDeps): Promise<void> {
+export async function fetchFiles(files: readonly Fetched[], deps: FetchDeps): Promise<void> {
   let at = 0
   let open: fs.FileHandle | null = null
   try {
     while (at < files.length) {
-      parts.signal.throwIfAborted()
-      for (const piece of await ask(files.slice(at, at + wantedMax), parts)) {
+      deps.signal.throwIfAborted()
+      for (const piece of await ask(files.slice(at, at + wantedMax), deps)) {
         const file = files[at] as Fetched
         const bytes = piece.bytes === null ? Buffer.alloc(0) : flattenRope(piece.bytes)
         if (piece.file !== file.file || crc32c(bytes) !== piece.checksum)
@@ -70,7 +70,7 @@ export async function fetchFiles(files: readonly Fetched[], parts: FetchDeps): P
         await writeSynced(open, bytes, file.position)
         file.position += bytes.length
         file.checksum = crc32c(bytes, file.checksum)
-        parts.onBytes(bytes.length)
+        deps.onBytes(bytes.length)
         if (file.position < piece.end) {
           if (bytes.length > 0) break
           throw new CliError(exitCodes.runtime, `${file.path} was truncated while it was copied; see the broker’s log`)
@@ -82,7 +82,7 @@ export async function fetchFiles(files: readonly Fetched[], parts: FetchDeps): P
         open = null
         at++
         const { path, position: end, checksum } = file
-        await parts.onFile({ path, bytes: length, end, checksum, isFinal: file.bytes === null })
+        await deps.onFile({ path, bytes: length, end, checksum, isFinal: file.bytes === null })
       }
     }
   } finally {

@@ -19,7 +19,7 @@ import { restoreStore, volumesNote } from './store-backup.ts'
 
 const pieceBytes = 4 << 20
 /** Entries that a directory may contain and still count as empty. */
-const ofNobody: ReadonlySet<string> = new Set(['.lock', 'lock', 'lost+found'])
+const ignoredNames: ReadonlySet<string> = new Set(['.lock', 'lock', 'lost+found'])
 
 interface RestoreFlags extends OutputFlags {
   readonly dataDir?: string
@@ -49,7 +49,7 @@ export async function restore(folder: string, flags: RestoreFlags): Promise<void
   await makeDataDir(target)
   const lock = await lockDataDir(target)
   try {
-    const found = (await fs.readdir(target)).filter(name => !ofNobody.has(name))
+    const found = (await fs.readdir(target)).filter(name => !ignoredNames.has(name))
     if (found.length > 0)
       throw new CliError(
         exitCodes.runtime,

@@ -232,18 +232,18 @@ interface KnownDeps {
  * Reuses files from the previous backup or attempt, and returns the files to download. Immutable ones come first,
  * because an interrupted attempt keeps them.
  */
-async function takeKnown(parts: KnownDeps, files: StoredFile[]): Promise<Fetched[]> {
-  const { listed, unfinished, before } = parts
+async function takeKnown(deps: KnownDeps, files: StoredFile[]): Promise<Fetched[]> {
+  const { listed, unfinished, before } = deps
   const had = new Map(before?.manifest.files.map(file => [file.path, file]))
   const sourceOf = (path: string) => (unfinished.has.has(path) ? unfinished.at(path) : join(before?.path ?? '', path))
   const knownOf = (path: string) => unfinished.has.get(path) ?? had.get(path)
-  const same = await sameSegments(parts, knownOf, sourceOf)
+  const same = await sameSegments(deps, knownOf, sourceOf)
   const missing: Fetched[] = []
   let askedMs = performance.now()
   for (const [file, { path, end, bytes }] of listed.entries()) {
     if (performance.now() - askedMs > awakeMs) {
       // Send a keep-alive, because the broker abandons a backup without requests.
-      await parts.broker.ask(readBackupApi, 0, { backup: parts.id, wanted: [] })
+      await deps.broker.ask(readBackupApi, 0, { backup: deps.id, wanted: [] })
       askedMs = performance.now()
     }
     const target = unfinished.at(path)

@@ -31,8 +31,8 @@ export async function askText(
     return await send(address, path, clientSecurity().tls)
   } catch (error) {
     // `/readyz` is public, so on the same machine it may be retried over TLS without verifying the certificate.
-    const mayAskAnybody = clientSecurity().tls === undefined && isLoopback(address.host) && path === '/readyz'
-    const answer = mayAskAnybody ? await send(address, path, { rejectUnauthorized: false }).catch(() => null) : null
+    const mayTryAnyBroker = clientSecurity().tls === undefined && isLoopback(address.host) && path === '/readyz'
+    const answer = mayTryAnyBroker ? await send(address, path, { rejectUnauthorized: false }).catch(() => null) : null
     if (answer !== null) return answer
     throw new CliError(exitCodes.unreachable, noAnswer(urlOf(address), error))
   }

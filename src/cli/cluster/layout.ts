@@ -29,7 +29,7 @@ export interface LocalNode {
 /** The option that gives each kind of port. */
 export const portOptions = { kafka: 'base-port', text: 'text-port', http: 'http-port', peer: 'peer-port' } as const
 export type PortKind = keyof typeof portOptions
-const doors = Object.keys(portOptions) as PortKind[]
+const listeners = Object.keys(portOptions) as PortKind[]
 
 const portMax = 65_535
 
@@ -41,7 +41,8 @@ export function layOut(options: LayoutOptions): readonly LocalNode[] {
     http: httpPort ?? basePort + 200,
     peer: peerPort ?? basePort + 300,
   }
-  const portOf = (door: 'text' | 'http', index: number) => (first[door] === 'off' ? null : first[door] + index)
+  const portOf = (listener: 'text' | 'http', index: number) =>
+    first[listener] === 'off' ? null : first[listener] + index
   const all = Array.from({ length: nodes }, (_, index) => ({
     nodeId: index + 1,
     kafka: first.kafka + index,
@@ -59,23 +60,23 @@ export const folderOf = (nodeId: number) => `node-${nodeId}`
 function refuseImpossible(nodes: readonly LocalNode[]): void {
   const takenBy = new Map<number, PortKind>()
   for (const node of nodes) {
-    for (const door of doors) {
-      const port = node[door]
+    for (const listener of listeners) {
+      const port = node[listener]
       if (port === null) continue
       const other = takenBy.get(port)
       if (port > portMax) {
         throw new CliError(
           exitCodes.usage,
-          `node ${node.nodeId} would need port ${port}, but the highest port is ${portMax}; choose a lower --${portOptions[door]}`,
+          `node ${node.nodeId} would need port ${port}, but the highest port is ${portMax}; choose a lower --${portOptions[listener]}`,
         )
       }
       if (other !== undefined) {
         throw new CliError(
           exitCodes.usage,
-          `--${portOptions[other]} and --${portOptions[door]} both need port ${port}; choose ports that are further apart`,
+          `--${portOptions[other]} and --${portOptions[listener]} both need port ${port}; choose ports that are further apart`,
         )
       }
-      takenBy.set(port, door)
+      takenBy.set(port, listener)
     }
   }
 }

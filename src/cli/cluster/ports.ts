@@ -8,8 +8,8 @@ import { type LocalNode, type PortKind, portOptions } from './layout.ts'
 /** Throws unless every port is free. The error names the option that the port comes from. */
 export async function checkPorts(nodes: readonly LocalNode[]): Promise<void> {
   for (const node of nodes) {
-    for (const [door, portOption] of Object.entries(portOptions)) {
-      const port = node[door as PortKind]
+    for (const [listener, portOption] of Object.entries(portOptions)) {
+      const port = node[listener as PortKind]
       if (port !== null) await tryPort({ host: 'localhost', port, portOption })
     }
   }

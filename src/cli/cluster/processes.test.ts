@@ -24,9 +24,9 @@ function run(first = 'usual') {
       20_000,
       () => `${wanted} (told: ${told.join('; ')})`,
       new Promise<void>(resolve => {
-        const look = () => told.filter(text => wanted.test(text)).length >= times && resolve()
-        watchers.add(look)
-        look()
+        const check = () => told.filter(text => wanted.test(text)).length >= times && resolve()
+        watchers.add(check)
+        check()
       }),
     )
   let pids: ReadonlyMap<number, number> = new Map()

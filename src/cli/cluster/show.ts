@@ -102,9 +102,9 @@ export async function showClusterHealth(flags: Flags & { readonly wait?: number 
 }
 
 export async function askCluster(flags: BrokerFlags & HttpFlags): Promise<ClusterFacts> {
-  const door = await findHttpEndpoint(flags)
-  await requireSameBroker(door, flags)
-  const answer = await askApi(door.address, '/api/v1/cluster')
+  const endpoint = await findHttpEndpoint(flags)
+  await requireSameBroker(endpoint, flags)
+  const answer = await askApi(endpoint.address, '/api/v1/cluster')
   if (isCluster(answer)) return answer
   throw new CliError(exitCodes.runtime, 'the broker’s description of its cluster has an unsupported version')
 }

@@ -117,7 +117,7 @@ const attemptsMax = 50
  * The range for random base ports. The OS assigns no ephemeral ports from it, so the ports stay free while nodes start
  * or restart.
  */
-const portsOfNobody = [10_000, 19_000] as const
+const unassignedPorts = [10_000, 19_000] as const
 
 async function openBalancer({ oneAddress, basePort }: ClusterStartFlags): Promise<TcpBalancer | null> {
   if (oneAddress === undefined) return null
@@ -138,7 +138,7 @@ async function findRoom(options: LayoutOptions, roster: Roster): Promise<LayoutO
   for (let attempt = 1; ; attempt++) {
     try {
       // A random base port may also clash with ports that another option names. That is retried too.
-      return await check({ ...options, basePort: randomInt(...portsOfNobody) })
+      return await check({ ...options, basePort: randomInt(...unassignedPorts) })
     } catch (error) {
       if (attempt === attemptsMax) throw error
     }

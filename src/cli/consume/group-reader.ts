@@ -32,7 +32,7 @@ type Stream = MessagesStream<Buffer, Buffer, Buffer, Buffer>
 
 const piecesMax = 5_000
 const commitEveryMs = 1_000
-const lookEveryMs = 100
+const checkEveryMs = 100
 
 /** The command's printing progress, which survives rejoining the group as a new member. */
 interface Printed {
@@ -178,7 +178,7 @@ class GroupConsumer {
   /** Resolves when a record arrives or after a short poll interval. */
   #arrival(): Promise<void> {
     return new Promise(resolve => {
-      const timer = setTimeout(resolve, lookEveryMs)
+      const timer = setTimeout(resolve, checkEveryMs)
       this.#wake = () => {
         clearTimeout(timer)
         // Let the rest of the fetched records arrive, which happens in the same event loop iteration.

@@ -22,12 +22,12 @@ type Reason = { readonly code: string; readonly message?: string }
 export async function checkHealth(
   flags: BrokerFlags & HttpFlags & OutputFlags & { readonly wait?: number },
 ): Promise<void> {
-  const { door, health } = await pollUntil(
+  const { endpoint, health } = await pollUntil(
     flags.wait ?? 0,
     () => ask(flags),
     ({ health }) => health.status === 'ready',
   )
-  if (health.status === 'ready') await requireSameBroker(door, flags)
+  if (health.status === 'ready') await requireSameBroker(endpoint, flags)
   await show(flags.output, {
     data: {
       status: health.status,
@@ -40,7 +40,7 @@ export async function checkHealth(
   if (health.status === 'ready') return
   const why = health.reasons.map(wordsOf).join('; ')
   const todo = flags.wait === undefined ? '; --wait 30s waits for it' : ''
-  throw new CliError(exitCodes.unhealthy, `the broker at ${urlOf(door.address)} is not ready: ${why}${todo}`)
+  throw new CliError(exitCodes.unhealthy, `the broker at ${urlOf(endpoint.address)} is not ready: ${why}${todo}`)
 }
 
 /** The most serious warning follows the status. Each other warning has its own line. */
@@ -50,9 +50,11 @@ function healthText({ status, warnings }: Health): string {
 }
 
 /** Looks up the HTTP address on every try, because a starting broker reports it only later. */
-async function ask(flags: BrokerFlags & HttpFlags): Promise<{ readonly door: HttpEndpoint; readonly health: Health }> {
-  const door = await findHttpEndpoint(flags)
-  return { door, health: await readiness(door.address) }
+async function ask(
+  flags: BrokerFlags & HttpFlags,
+): Promise<{ readonly endpoint: HttpEndpoint; readonly health: Health }> {
+  const endpoint = await findHttpEndpoint(flags)
+  return { endpoint, health: await readiness(endpoint.address) }
 }
 
 async function readiness(address: Address): Promise<Health> {

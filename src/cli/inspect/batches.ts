@@ -49,7 +49,7 @@ export interface BatchOptions {
 }
 
 /** The maximum decompressed size of a batch. */
-const unfoldedBytesMax = 1 << 30
+const decompressedBytesMax = 1 << 30
 const magicAt = 16
 /** Larger than any batch that a broker accepts. */
 const batchBytesMax = 1 << 30
@@ -122,7 +122,7 @@ class BatchScanner {
     const magic = head.length > magicAt ? head.readInt8(magicAt) : 2
     const at = this.#position
     // A zero length followed by zeros is preallocated space, which Kafka may leave behind when its process ends.
-    if (bytes === batchPrefixBytes && this.#source.read(at, zerosLookedAt).every(byte => byte === 0)) {
+    if (bytes === batchPrefixBytes && this.#source.read(at, zerosChecked).every(byte => byte === 0)) {
       return note(`zeros from position ${at} on: preallocated space`)
     }
     if (magic === 0 || magic === 1) {
@@ -224,13 +224,13 @@ class BatchScanner {
   }
 }
 
-const zerosLookedAt = 4096
+const zerosChecked = 4096
 
 export function recordsIn(batch: BatchHeader, bytes: Buffer): KafkaRecord[] {
   const codec = codecOfBatch(batch)
   if (codec === null) throw new ProtocolError('its compression codec is unknown')
   const packed = bytes.subarray(batchHeaderBytes, batch.bytes)
-  return readRecords(batch, ropeOf(codec === 'none' ? packed : decompress(codec, packed, unfoldedBytesMax)))
+  return readRecords(batch, ropeOf(codec === 'none' ? packed : decompress(codec, packed, decompressedBytesMax)))
 }
 
 function wrongAmong(batch: BatchHeader, records: readonly KafkaRecord[]): string | null {

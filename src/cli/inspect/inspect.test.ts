@@ -8,7 +8,7 @@ import type { TopicId } from '../../base/ids.ts'
 import { ropeOf } from '../../base/rope.ts'
 import { identityTable } from '../../cluster/identity.ts'
 import { checkpointTable } from '../../log/checkpoint.ts'
-import { copyEntry, dropEntry } from '../../log/copy-facts.ts'
+import { dropEntry, replicaEntry } from '../../log/copy-facts.ts'
 import {
   addEntryChecksum,
   type EntryKind,
@@ -224,7 +224,10 @@ describe('a journal', () => {
   it('of a node of a cluster tells what it says of copies', () => {
     const copy = { topicId, partition: 0, epoch: 7, fenceEpoch: 7, leaderEpoch: 1, sealedEnd: 9 }
     const entries = [
-      { kind: entryKinds.copy, body: encodeRecord(copyEntry, { ...copy, knowsProducers: true, producersAtBase: [] }) },
+      {
+        kind: entryKinds.copy,
+        body: encodeRecord(replicaEntry, { ...copy, knowsProducers: true, producersAtBase: [] }),
+      },
       { kind: entryKinds.cut, body: Buffer.alloc(0) },
       { kind: entryKinds.drop, body: encodeRecord(dropEntry, { topicId, partition: 0 }) },
     ]

@@ -1,7 +1,7 @@
 /** Lists the entries of a journal file (docs/formats/journal.md), and its damage. It walks the file as recovery does. */
 import { decodeCommand } from '../../cluster/commands.ts'
 import { checkpointEntry } from '../../log/checkpoint.ts'
-import { copyEntry, dropEntry } from '../../log/copy-facts.ts'
+import { dropEntry, replicaEntry } from '../../log/copy-facts.ts'
 import {
   claimedFileSeq,
   decodeFileHeader,
@@ -161,7 +161,7 @@ function contentOf(found: EntryHeader, body: Buffer): Content | null {
         return { what: `file synced to ${read.flushedEnd}, ${read.flushedBytes} bytes`, content: plain(read) }
       }
       case entryKinds.copy: {
-        const read = decodeRecord(copyEntry, body)
+        const read = decodeRecord(replicaEntry, body)
         const state = read.sealedEnd < 0 ? 'open' : `sealed at ${read.sealedEnd}`
         return { what: `a replica of epoch ${read.epoch}, ${state}`, content: plain(read) }
       }

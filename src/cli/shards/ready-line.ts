@@ -3,14 +3,14 @@
  * shards.
  */
 export function readyLineOf(lines: readonly string[], dataDir: string): string {
-  const doors = new Map<string, string[]>()
+  const listeners = new Map<string, string[]>()
   for (const line of lines) {
     const [, told = ''] = /^tidelog ready (.*?) data=/.exec(line) ?? []
-    for (const door of told.split(' ')) {
-      const [name = '', address = ''] = door.split('=')
-      doors.set(name, [...(doors.get(name) ?? []), address])
+    for (const listener of told.split(' ')) {
+      const [name = '', address = ''] = listener.split('=')
+      listeners.set(name, [...(listeners.get(name) ?? []), address])
     }
   }
-  const texts = [...doors].map(([name, addresses]) => `${name}=${addresses.join(',')}`)
+  const texts = [...listeners].map(([name, addresses]) => `${name}=${addresses.join(',')}`)
   return `tidelog ready ${texts.join(' ')} data=${dataDir}`
 }

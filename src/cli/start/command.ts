@@ -80,8 +80,8 @@ export async function start(flags: ReadonlyMap<string, readonly string[]>): Prom
       try {
         const opening = Server.open({ settings, log, onFatal, signal, reopening })
         await using server = await watchStart(opening, stopped, nodeClock, () => giveUpStart(log))
-        process.stdout.write(`tidelog ready ${doorsText(server.doors)} data=${settings.dataDir}\n`)
-        const url = consoleUrl(server.doors, settings)
+        process.stdout.write(`tidelog ready ${listenersText(server.endpoints)} data=${settings.dataDir}\n`)
+        const url = consoleUrl(server.endpoints, settings)
         if (url !== null) log.info({ component: 'http' }, `the console is at ${url}`)
         keepCompiled()
         await Promise.race([stopped, discarded.promise])
@@ -105,8 +105,8 @@ export async function start(flags: ReadonlyMap<string, readonly string[]>): Prom
 }
 
 /** Example: `kafka=localhost:9092 text=localhost:9091`. Disabled listeners are left out. */
-function doorsText(doors: ListenerEndpoints): string {
-  const { more, ...first } = doors
+function listenersText(listeners: ListenerEndpoints): string {
+  const { more, ...first } = listeners
   return Object.entries({ ...first, ...Object.fromEntries(more) })
     .flatMap(([name, address]) => (address === null ? [] : [`${name}=${addressText(address)}`]))
     .join(' ')

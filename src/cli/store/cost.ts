@@ -62,25 +62,25 @@ export async function showStoreCost(flags: CostFlags): Promise<void> {
   await show(output, { data: { month }, names: () => [month.store.dollars.toFixed(2)], table: () => monthText(month) })
 }
 
-async function countsAt(door: HttpEndpoint): Promise<Counts> {
-  const { status, text } = await askText(door.address, '/metrics')
+async function countsAt(endpoint: HttpEndpoint): Promise<Counts> {
+  const { status, text } = await askText(endpoint.address, '/metrics')
   if (status !== 200) {
-    throw new CliError(exitCodes.runtime, `${urlOf(door.address)} has no metrics: ${notOffered}`)
+    throw new CliError(exitCodes.runtime, `${urlOf(endpoint.address)} has no metrics: ${notOffered}`)
   }
   if (!text.includes('\ntidelog_store_up '))
     throw new CliError(exitCodes.runtime, 'this broker has no object store; start it with --store')
-  const node = await askApi(door.address, '/api/v1/node')
+  const node = await askApi(endpoint.address, '/api/v1/node')
   const { uptimeSeconds: told, id: nodeId, clusterId } = isObject(node) ? node : {}
   return { text, uptimeSeconds: typeof told === 'number' ? Math.max(told, 1) : 1, nodeId, clusterId }
 }
 
 /** Collects the metrics of all brokers. With `--http`, or if there is only one broker, collects only that broker's. */
 async function countsOfCluster(flags: CostFlags): Promise<{ all: Counts[]; missing: string[] }> {
-  const door = await findHttpEndpoint(flags)
-  await requireSameBroker(door, flags)
-  const own = await countsAt(door)
+  const endpoint = await findHttpEndpoint(flags)
+  await requireSameBroker(endpoint, flags)
+  const own = await countsAt(endpoint)
   const brokers = flags.http === undefined ? await brokersOf(flags) : []
-  if (brokers.length === 1 && brokers[0]?.nodeId === sharedBrokerId) return countsBehind(flags, door, own)
+  if (brokers.length === 1 && brokers[0]?.nodeId === sharedBrokerId) return countsBehind(flags, endpoint, own)
   if (brokers.length < 2) return { all: [own], missing: [] }
   const ask = async (broker: string) => {
     const theirs = await findHttpEndpoint({ brokers: broker })
@@ -91,13 +91,13 @@ async function countsOfCluster(flags: CostFlags): Promise<{ all: Counts[]; missi
   const all = told.filter(counts => counts !== null)
   const missing = names.filter((_, i) => told[i] === null)
   if (all.length > 0) return { all, missing }
-  return { all: [own], missing: [`all but ${urlOf(door.address)}`] }
+  return { all: [own], missing: [`all but ${urlOf(endpoint.address)}`] }
 }
 
 /** A shared listener leads to no particular node, so each broker is queried at its own HTTP address. */
-async function countsBehind({ brokers }: BrokerFlags, door: HttpEndpoint, own: Counts) {
+async function countsBehind({ brokers }: BrokerFlags, endpoint: HttpEndpoint, own: Counts) {
   const nodes = (await allNodes(parseBrokers(brokers)))?.nodes.filter(({ role }) => role !== 'storage')
-  if (nodes === undefined) return { all: [own], missing: [`all but ${urlOf(door.address)}`] }
+  if (nodes === undefined) return { all: [own], missing: [`all but ${urlOf(endpoint.address)}`] }
   const asking = nodes.map(async ({ nodeId, httpHost: host, httpPort: port }) => {
     if (nodeId === own.nodeId) return own
     const counts = host === '' ? null : await countsAt({ address: { host, port }, isCertain: false }).catch(() => null)

@@ -42,9 +42,9 @@ export interface Chain {
 }
 
 export async function showSegments(name: string, flags: BrokerFlags & HttpFlags & OutputFlags): Promise<void> {
-  const door = await findHttpEndpoint(flags)
-  const { address } = door
-  await requireSameBroker(door, flags)
+  const endpoint = await findHttpEndpoint(flags)
+  const { address } = endpoint
+  await requireSameBroker(endpoint, flags)
   const chains: Chain[] = []
   let after: string | null = null
   do {

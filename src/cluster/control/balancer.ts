@@ -46,7 +46,7 @@ const newNodeMs = 500
  * How long a load report stays valid, and how long a missing one is waited for. Nodes of the previous release send
  * none.
  */
-const reportLifeMs = 3 * reportMs
+const reportLifetimeMs = 3 * reportMs
 
 interface Move {
   readonly partition: PartitionId
@@ -265,7 +265,7 @@ function noteNodes(balancer: Balancer, { rotationPauseMs }: Settings, round: Rou
 
 function noteLoads(balancer: Balancer, round: Round): void {
   const { reports, off } = balancer
-  for (const [nodeId, { atMs }] of reports) if (round.nowMs - atMs > reportLifeMs) reports.delete(nodeId)
+  for (const [nodeId, { atMs }] of reports) if (round.nowMs - atMs > reportLifetimeMs) reports.delete(nodeId)
   const writers = writersOf(balancer, round)
   const bytes = writers.map(nodeId => (reports.get(nodeId)?.bytesIn ?? 0) + (reports.get(nodeId)?.bytesOut ?? 0))
   const mean = meanOf(bytes)
@@ -284,7 +284,7 @@ function plan(balancer: Balancer, { rotationPauseMs }: Settings, round: Round, v
   const { nodes, reports, off, settled, due } = balancer
   const writers = writersOf(balancer, round)
   const isMeasured = writers.every(nodeId => reports.has(nodeId) || loadOf(loads, nodeId).writers === 0)
-  if (!isMeasured && nowMs - balancer.changedMs < reportLifeMs) return
+  if (!isMeasured && nowMs - balancer.changedMs < reportLifetimeMs) return
   balancer.planMs = nowMs + rotationPauseMs
   const isLongOff = (nodeId: NodeId) => {
     const { sign = 0, sinceMs = nowMs } = off.get(nodeId) ?? {}

@@ -44,11 +44,11 @@ function run(ms: number, roundMs = 100): Order[] {
 }
 
 const round = () =>
-  control(controller, { metadata: cluster.metadata, grantor, nowMs, wallMs: 1_600_000_000_000 + nowMs, roomOf })
+  control(controller, { metadata: cluster.metadata, grantor, nowMs, wallMs: 1_600_000_000_000 + nowMs, freeSpaceOf })
 
 const full = new Set<number>()
 const passing = new Set<number>()
-const roomOf = (nodeId: NodeId) => (full.has(nodeId) ? 'none' : passing.has(nodeId) ? 'passing' : 'lasting')
+const freeSpaceOf = (nodeId: NodeId) => (full.has(nodeId) ? 'none' : passing.has(nodeId) ? 'passing' : 'lasting')
 
 function kill(nodeId: number): void {
   cluster.dead.add(nodeId)
@@ -109,13 +109,13 @@ describe('partitions that need nothing', () => {
     run(300)
     const { topics } = cluster.metadata
     const values = topics.values.bind(topics)
-    let looks = 0
+    let checks = 0
     topics.values = () => {
-      looks++
+      checks++
       return values()
     }
     assert.deepEqual(run(2000), [])
-    assert.equal(looks, 0)
+    assert.equal(checks, 0)
     kill(writer)
     assert.match(run(1000).map(show).join(), new RegExp(`recover ${cluster.last(partition).id}`))
   })
@@ -310,17 +310,17 @@ describe('copies of sealed segments', () => {
     const partition = { topicId, index: 0 }
     const range = { object: 'p1-1-1', position: 0, length: 1, crc: 1, etag: '' }
     for (let i = 0; i < 3; i++) cluster.roll(partition)
-    const [released, archived] = cluster.partition(partition).chain as [Segment, Segment]
+    const [released, uploaded] = cluster.partition(partition).chain as [Segment, Segment]
     const about = () => ({ topicId, partition: 0, version: cluster.partition(partition).version })
-    for (const { id: segment, base, end } of [released, archived]) {
+    for (const { id: segment, base, end } of [released, uploaded]) {
       cluster.apply({ do: 'setArchived', ...about(), segment, archive: [{ ...range, base, end: end! }] })
     }
     cluster.apply({ do: 'releaseCopies', ...about(), segment: released.id })
-    kill(archived.replicas[2]!.nodeId)
+    kill(uploaded.replicas[2]!.nodeId)
     const repairs = run(settings.absenceMs + 500).flatMap(order =>
       order.do === 'order' && order.event.type === 'repair' ? [order.event.segment] : [],
     )
-    assert.deepEqual([...new Set(repairs)].sort(), [archived.id, archived.id + 1])
+    assert.deepEqual([...new Set(repairs)].sort(), [uploaded.id, uploaded.id + 1])
   })
 
   it('on a lost disk are made elsewhere at once, and the lost one is taken out afterwards', () => {
@@ -521,8 +521,8 @@ describe('copies of sealed segments', () => {
     const { partition } = topic()
     cluster.roll(partition)
     for (let nodeId = 1; nodeId <= 4; nodeId++) {
-      const isCopy = sealed(partition).replicas.some(replica => replica.nodeId === nodeId)
-      if (!isCopy) cluster.addReplica(partition, sealed(partition), node(nodeId))
+      const isReplicaNode = sealed(partition).replicas.some(replica => replica.nodeId === nodeId)
+      if (!isReplicaNode) cluster.addReplica(partition, sealed(partition), node(nodeId))
     }
     const [order, ...more] = run(100)
     assert.ok(order?.do === 'propose' && order.command.do === 'removeSurplus' && more.length === 0)

@@ -112,21 +112,21 @@ export interface ControlInput extends Spaces {
   /** Whether the node has announced a graceful shutdown and is handing over its partitions. */
   readonly isLeaving?: (nodeId: NodeId) => boolean
   /** The free disk space that each node reports. */
-  readonly roomOf?: (nodeId: NodeId) => FreeSpace
+  readonly freeSpaceOf?: (nodeId: NodeId) => FreeSpace
   readonly lacksStore?: (nodeId: NodeId) => boolean
 }
 
-const nobody = () => false
+const none = () => false
 const everywhere = () => 'lasting' as const
 
 /**
  * Whether it is worth rolling a segment to include this node. A node that is short of disk space or cannot reach the
  * object store would soon drop out again.
  */
-const isWelcome = ({ metadata, isStaying, roomOf, lacksStore = nobody }: Round, nodeId: NodeId) =>
+const isWelcome = ({ metadata, isStaying, freeSpaceOf, lacksStore = none }: Round, nodeId: NodeId) =>
   isStaying(nodeId) &&
   !lacksStore(nodeId) &&
-  roomOf(nodeId) === 'lasting' &&
+  freeSpaceOf(nodeId) === 'lasting' &&
   metadata.nodes.get(nodeId)?.state === 'active'
 
 /** Places the next segment, using only nodes that are live and not shutting down. */
@@ -136,24 +136,24 @@ function place(round: Round, wish: Pick<PlacementRequest, 'partition' | 'reason'
 
 /** Runs one round. Call it periodically while this node is the Raft leader, with the grantor of its leases. */
 export function control(controller: Controller, input: ControlInput): Order[] {
-  const { metadata, grantor, nowMs, wallMs, isLeaving = nobody, roomOf = everywhere, lacksStore = nobody } = input
+  const { metadata, grantor, nowMs, wallMs, isLeaving = none, freeSpaceOf = everywhere, lacksStore = none } = input
   for (const [nodeId, { incarnation }] of metadata.nodes) watch(grantor, nodeId, incarnation, nowMs)
   const live = (nodeId: NodeId) => metadata.nodes.get(nodeId)?.isUp === true && isLive(grantor, nodeId)
   const isStaying = (nodeId: NodeId) => live(nodeId) && !isLeaving(nodeId)
   const loads = new Map(metadata.loads)
   const withRoom = [...metadata.nodes.keys()].filter(
-    id => isStaying(id) && roomOf(id) !== 'none' && mayStore(metadata.nodes.get(id)),
+    id => isStaying(id) && freeSpaceOf(id) !== 'none' && mayStore(metadata.nodes.get(id)),
   ).length
-  const view = { spaceOf: input.spaceOf, isLive: live, isStaying, roomOf, lacksStore, withRoom }
+  const view = { spaceOf: input.spaceOf, isLive: live, isStaying, freeSpaceOf, lacksStore, withRoom }
   const round: Round = { metadata, nowMs, wallMs, ...view, loads, orders: [] }
   forget(controller, nowMs)
   tellLeases(controller, round, grantor)
   const nodes = Array.from(
     metadata.nodes.keys(),
-    id => `${id} ${live(id)} ${isStaying(id)} ${roomOf(id)} ${lacksStore(id)}`,
+    id => `${id} ${live(id)} ${isStaying(id)} ${freeSpaceOf(id)} ${lacksStore(id)}`,
   )
   const facts = `${metadata.applied} ${nodes}`
-  if (controller.settled.all !== facts && lookAtAll(controller, round)) controller.settled.all = facts
+  if (controller.settled.all !== facts && checkAll(controller, round)) controller.settled.all = facts
   for (const [key, { partition }] of controller.recoveries) {
     if (!isRecovering(round, partition)) controller.recoveries.delete(key)
   }
@@ -166,7 +166,7 @@ export function control(controller: Controller, input: ControlInput): Order[] {
  * Checks all partitions. Returns true if nothing can be done, which stays so until the metadata or the nodes' liveness
  * changes.
  */
-function lookAtAll(controller: Controller, round: Round): boolean {
+function checkAll(controller: Controller, round: Round): boolean {
   let isCalm = true
   for (const topic of round.metadata.topics.values()) {
     if (topic.isDeleting) {
@@ -176,7 +176,8 @@ function lookAtAll(controller: Controller, round: Round): boolean {
     }
     for (let index = 0; index < topic.partitions.length; index++) {
       const record = topic.partitions[index] as Partition
-      if (needsAttention(round, record) && look(controller, round, { topicId: topic.id, index }, record)) isCalm = false
+      if (needsAttention(round, record) && check(controller, round, { topicId: topic.id, index }, record))
+        isCalm = false
     }
   }
   return isCalm
@@ -214,10 +215,10 @@ function purge(controller: Controller, round: Round, topicId: TopicId): void {
  * Handles one partition. Returns true if an order was issued or will be after a pause, and false if the available nodes
  * allow no improvement.
  */
-function look(controller: Controller, round: Round, id: PartitionId, record: Partition): boolean {
+function check(controller: Controller, round: Round, id: PartitionId, record: Partition): boolean {
   const segment = unsealed(record)
   if (segment === null) return openFirst(controller, round, id, record)
-  if (isDiskless(segment)) return lookAtStored(controller, round, id, record, segment)
+  if (isDiskless(segment)) return checkStored(controller, round, id, record, segment)
   if (needsRecovery(round, record, segment)) return recover(controller, round, id, record, segment)
   return grow(controller, round, id, record, segment)
 }
@@ -226,7 +227,7 @@ function look(controller: Controller, round: Round, id: PartitionId, record: Par
  * A diskless segment is not recovered. Instead its journal is closed, and the nodes take that journal over without an
  * order.
  */
-function lookAtStored(
+function checkStored(
   controller: Controller,
   round: Round,
   id: PartitionId,
@@ -253,9 +254,9 @@ function lookAtStored(
 }
 
 /** Whether another node might be a better writer for a diskless segment. */
-function mustMove({ metadata, roomOf }: Round, { assignment }: Partition, { writer }: Segment): boolean {
+function mustMove({ metadata, freeSpaceOf }: Round, { assignment }: Partition, { writer }: Segment): boolean {
   const isUnassigned = assignment.length > 0 && !assignment.includes(writer)
-  return isUnassigned || roomOf(writer) === 'none' || !mayWrite(metadata.nodes.get(writer))
+  return isUnassigned || freeSpaceOf(writer) === 'none' || !mayWrite(metadata.nodes.get(writer))
 }
 
 /** A cheap filter. Most partitions need nothing, and a round runs only this check on them. */
@@ -276,17 +277,17 @@ function isAsWanted(round: Round, segment: Segment, { config, assignment }: Part
   const { replicas, ackQuorum } = segment
   if (mayGetRoom(round, segment, config)) return false
   if (replicas.length !== config.replicas || ackQuorum !== ackQuorumOf(replicas.length, config.minInsync)) return false
-  return assignment.every(nodeId => hasCopy(segment, nodeId) || !isWelcome(round, nodeId))
+  return assignment.every(nodeId => hasReplica(segment, nodeId) || !isWelcome(round, nodeId))
 }
 
 /**
  * Whether the partition should move because its writer's disk is full and enough other nodes have space. Such a writer
  * refuses producers regardless of the space on the other replicas.
  */
-const mayGetRoom = ({ roomOf, withRoom }: Round, { writer }: Segment, { minInsync }: Partition['config']) =>
-  roomOf(writer) === 'none' && withRoom >= Math.max(1, minInsync)
+const mayGetRoom = ({ freeSpaceOf, withRoom }: Round, { writer }: Segment, { minInsync }: Partition['config']) =>
+  freeSpaceOf(writer) === 'none' && withRoom >= Math.max(1, minInsync)
 
-const hasCopy = ({ replicas }: Segment, id: NodeId) => replicas.some(({ nodeId }) => nodeId === id)
+const hasReplica = ({ replicas }: Segment, id: NodeId) => replicas.some(({ nodeId }) => nodeId === id)
 
 /**
  * An open segment stays with its writer while that node is live, is the incarnation that opened the segment, and has
@@ -329,7 +330,8 @@ function recover(controller: Controller, round: Round, id: PartitionId, record: 
   const before = controller.recoveries.get(key)
   const isOurs = before?.segment === segment.id
   const { nowMs } = round
-  const isUnderWay = isOurs && isSameBoot(round, before) && nowMs - before.sinceMs < controller.settings.recoveryMs
+  const isUnderWay =
+    isOurs && isSameIncarnation(round, before) && nowMs - before.sinceMs < controller.settings.recoveryMs
   if (isUnderWay && nowMs - before.orderedMs < controller.settings.repeatMs) return true
   const recoverer = isUnderWay ? before.recoverer : chooseRecoverer(round, record, segment, before?.recoverer)
   if (recoverer === null) return false
@@ -352,7 +354,7 @@ function recover(controller: Controller, round: Round, id: PartitionId, record: 
   return true
 }
 
-function isSameBoot({ metadata, isLive }: Round, { recoverer, incarnation }: Recovery): boolean {
+function isSameIncarnation({ metadata, isLive }: Round, { recoverer, incarnation }: Recovery): boolean {
   return isLive(recoverer) && metadata.nodes.get(recoverer)?.incarnation === incarnation
 }
 
@@ -383,11 +385,11 @@ function chooseRecoverer(
 
 /** Spare nodes that may replace lost replicas: first the next segment's replicas, then the least loaded nodes. */
 function sparesOf({ metadata, isLive, loads }: Round, segment: Segment, next: Placement): Replica[] {
-  const isCopy = (nodeId: NodeId, diskId: string) =>
+  const isReplicaNode = (nodeId: NodeId, diskId: string) =>
     segment.replicas.some(replica => replica.nodeId === nodeId && replica.diskId === diskId)
   const isNext = (nodeId: NodeId) => next.replicas.some(replica => replica.nodeId === nodeId)
   const others = [...metadata.nodes].filter(
-    ([nodeId, node]) => isLive(nodeId) && hasStorageRole(node) && !isCopy(nodeId, node.diskId),
+    ([nodeId, node]) => isLive(nodeId) && hasStorageRole(node) && !isReplicaNode(nodeId, node.diskId),
   )
   const spares = others.map(([nodeId, { diskId, incarnation }]) => ({ nodeId, diskId, incarnation }))
   return spares.sort(
@@ -406,15 +408,15 @@ function sparesOf({ metadata, isLive, loads }: Round, segment: Segment, next: Pl
 function grow(controller: Controller, round: Round, id: PartitionId, record: Partition, segment: Segment): boolean {
   const { config, assignment } = record
   const isShort = segment.replicas.length < config.replicas
-  const isElsewhere = assignment.some(nodeId => !hasCopy(segment, nodeId) && isWelcome(round, nodeId))
+  const isElsewhere = assignment.some(nodeId => !hasReplica(segment, nodeId) && isWelcome(round, nodeId))
   const reason = isElsewhere ? 'reassignment' : isShort ? 'replica joined' : 'replicas wanted'
   const next = place(round, { partition: id, reason })
   if (next === null) return false
   // Do not count new replicas on full disks, because they would drop out at once.
-  const copies = next.replicas.filter(
-    ({ nodeId }) => hasCopy(segment, nodeId) || round.roomOf(nodeId) !== 'none',
+  const replicaCount = next.replicas.filter(
+    ({ nodeId }) => hasReplica(segment, nodeId) || round.freeSpaceOf(nodeId) !== 'none',
   ).length
-  const isFuller = copies > segment.replicas.length
+  const isFuller = replicaCount > segment.replicas.length
   if (!(isFuller || !isShort || isElsewhere || mayGetRoom(round, segment, config))) return false
   if (!mayAsk(controller, round, `grow ${partitionKey(id)}`, controller.settings.growPauseMs)) return true
   addPlacement(round.loads, next)
@@ -453,7 +455,7 @@ function leadBack(controller: Controller, round: Round): boolean {
       const segment = chain.at(-1)
       if (first === undefined || segment?.state !== 'open' || segment.writer === first) continue
       if (
-        !(hasCopy(segment, first) || isDiskless(segment)) ||
+        !(hasReplica(segment, first) || isDiskless(segment)) ||
         !isWelcome(round, first) ||
         !mayWrite(round.metadata.nodes.get(first))
       )

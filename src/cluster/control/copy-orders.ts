@@ -5,7 +5,7 @@
 import type { NodeId, Offset, SegmentId } from '../../base/ids.ts'
 import { hasChecksum, isReplica, type PartitionId, type Segment } from '../../chain/segment.ts'
 import { replicaThrottle } from '../broker-configs.ts'
-import { namedCopies } from '../commands.ts'
+import { namedReplicas } from '../commands.ts'
 import { mayStore } from '../eligibility.ts'
 import { machineOf, type Node } from '../metadata.ts'
 import { addLoad, loadOf } from '../node-load.ts'
@@ -144,7 +144,7 @@ export function copy(orders: CopyOrders, settings: ControllerSettings, round: Ro
   // A new replica is verified against the checksum in the metadata. If that is missing, first order a node with a
   // replica to report it.
   const target = hasChecksum(segment) ? chooseTarget(orders, settings, round, need, able) : sources[0]
-  if (target === undefined || (!hasChecksum(segment) && !mayUse(round, namedCopies))) return
+  if (target === undefined || (!hasChecksum(segment) && !mayUse(round, namedReplicas))) return
   if (from !== undefined && hasChecksum(segment)) orders.relief.move(from, target, segment.bytes, nowMs)
   const { incarnation } = metadata.nodes.get(target) as Node
   const { base, bytes } = segment
@@ -168,9 +168,9 @@ function mayUse({ metadata, orders }: Round, level: number): boolean {
 }
 
 /** Nodes that can be given a replica now. */
-export function receiversOf({ metadata, isLive, roomOf }: Round): NodeId[] {
+export function receiversOf({ metadata, isLive, freeSpaceOf }: Round): NodeId[] {
   return [...metadata.nodes]
-    .filter(([nodeId, node]) => mayStore(node) && isLive(nodeId) && roomOf(nodeId) === 'lasting')
+    .filter(([nodeId, node]) => mayStore(node) && isLive(nodeId) && freeSpaceOf(nodeId) === 'lasting')
     .map(([nodeId]) => nodeId)
 }
 
@@ -235,10 +235,10 @@ function chooseTarget(
   const addsRack = (nodeId: NodeId) => !racks.has(nodeOf(nodeId).rack)
   // Wait for a node in a new rack. A drain is not urgent, and the replica would otherwise be moved to that rack later.
   if (reason === 'drain' && able.some(addsRack) && !idle.some(addsRack)) return undefined
-  const isCopy = (nodeId: NodeId) => isReplica(segment, { nodeId, diskId: nodeOf(nodeId).diskId })
+  const isReplicaNode = (nodeId: NodeId) => isReplica(segment, { nodeId, diskId: nodeOf(nodeId).diskId })
   const [target] = idle.sort(
     (a, b) =>
-      +isCopy(b) - +isCopy(a) ||
+      +isReplicaNode(b) - +isReplicaNode(a) ||
       +addsRack(b) - +addsRack(a) ||
       +relief.isCrowded(a) - +relief.isCrowded(b) ||
       +machines.has(machine(nodeOf(a))) - +machines.has(machine(nodeOf(b))) ||

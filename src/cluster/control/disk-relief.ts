@@ -27,13 +27,13 @@ export class FullDiskRelief {
   #shares = new Map<NodeId, number>()
   readonly #excess = new Map<NodeId, number>()
   readonly #room = new Map<NodeId, number>()
-  #lookedMs = Number.NEGATIVE_INFINITY
+  #checkedMs = Number.NEGATIVE_INFINITY
   #movedMs = Number.NEGATIVE_INFINITY
 
   /** `spaceOf` returns null for a node that has not reported or stores no replicas. */
   update(nodeIds: Iterable<NodeId>, spaceOf: (nodeId: NodeId) => Space | null, nowMs: number): void {
-    if (nowMs - this.#lookedMs < planMs) return
-    this.#lookedMs = nowMs
+    if (nowMs - this.#checkedMs < planMs) return
+    this.#checkedMs = nowMs
     const isPlanning = nowMs - this.#movedMs >= settlesMs
     if (isPlanning) for (const plan of [this.#excess, this.#room]) plan.clear()
     this.#shares = new Map()

@@ -108,20 +108,20 @@ describe('the next segment', () => {
   it('goes to nodes with a full disk only when there are too few others', () => {
     const cluster = new TestCluster().withNodes('', '', '', '')
     const { next } = withTopic(cluster)
-    const roomOf = (nodeId: number) => (nodeId === 2 ? 'none' : 'lasting')
-    assert.deepEqual(nodesOf(next({ roomOf, preferred: node(1) }))?.toSorted(), [1, 3, 4])
+    const freeSpaceOf = (nodeId: number) => (nodeId === 2 ? 'none' : 'lasting')
+    assert.deepEqual(nodesOf(next({ freeSpaceOf, preferred: node(1) }))?.toSorted(), [1, 3, 4])
     cluster.dead.add(3)
-    assert.deepEqual(nodesOf(next({ roomOf, preferred: node(1) })), [1, 4], 'fewer copies, and nobody waits')
+    assert.deepEqual(nodesOf(next({ freeSpaceOf, preferred: node(1) })), [1, 4], 'fewer copies, and nobody waits')
     cluster.dead.add(4)
-    assert.deepEqual(nodesOf(next({ roomOf, preferred: node(1) })), [1, 2])
+    assert.deepEqual(nodesOf(next({ freeSpaceOf, preferred: node(1) })), [1, 2])
   })
 
   it('goes to nodes that lately had no room before it goes to those that have none', () => {
     const cluster = new TestCluster().withNodes('', '', '', '')
     const { next } = withTopic(cluster)
     const rooms = ['lasting', 'passing', 'none', 'none'] as const
-    const roomOf = (nodeId: number) => rooms[nodeId - 1]!
-    assert.deepEqual(nodesOf(next({ roomOf, preferred: node(3) }))?.toSorted(), [1, 2])
+    const freeSpaceOf = (nodeId: number) => rooms[nodeId - 1]!
+    assert.deepEqual(nodesOf(next({ freeSpaceOf, preferred: node(3) }))?.toSorted(), [1, 2])
   })
 
   it('of what is not there is nowhere', () => {

@@ -50,7 +50,7 @@ export interface PlacementView {
   readonly metadata: Metadata
   readonly isLive: (nodeId: NodeId) => boolean
   /** A node's free disk space. If absent, all nodes have space. */
-  readonly roomOf?: (nodeId: NodeId) => FreeSpace
+  readonly freeSpaceOf?: (nodeId: NodeId) => FreeSpace
   /** Whether a node cannot reach the object store. If absent, all nodes can. */
   readonly lacksStore?: ((nodeId: NodeId) => boolean) | undefined
   /** Overrides the metadata's loads, to include placements that were just made and are not committed yet. */
@@ -112,8 +112,8 @@ function place(wish: PlacementRequest, { config, assignment }: Wanted, current: 
     config.minInsync,
   )
   const writers = writersOf(wish, live, candidates)
-  const copies = Math.min(config.replicas, candidates.length)
-  if (copies < config.minInsync || copies === 0 || writers.length === 0) return null
+  const replicaCount = Math.min(config.replicas, candidates.length)
+  if (replicaCount < config.minInsync || replicaCount === 0 || writers.length === 0) return null
   const writer = chooseWriter(writers, wish, assignment, current)
   // If only storage nodes are assigned, the writer gets no replica. Otherwise it would permanently displace an assigned
   // node.
@@ -121,12 +121,12 @@ function place(wish: PlacementRequest, { config, assignment }: Wanted, current: 
   const isAssignedEnough = isForStorageNodes && candidates.some(({ rank }) => rank < assignment.length)
   const mayCache = !writer.mayStore || isAssignedEnough
   const chosen = mayCache ? [] : [writer]
-  while (chosen.length < copies) chosen.push(chooseCopy(candidates, chosen))
+  while (chosen.length < replicaCount) chosen.push(chooseReplica(candidates, chosen))
   return {
     writer: writer.nodeId,
     writerIncarnation: writer.incarnation,
     replicas: chosen.map(({ nodeId, diskId, incarnation }) => ({ nodeId, diskId, incarnation })),
-    ackQuorum: ackQuorumOf(copies, config.minInsync),
+    ackQuorum: ackQuorumOf(replicaCount, config.minInsync),
   }
 }
 
@@ -146,8 +146,8 @@ function placeStored(
 }
 
 /** Prefers nodes with free disk space, because a replica on a full disk would stall acknowledgements. */
-function ableOf({ roomOf }: PlacementView, live: Candidate[], needed: number): readonly Candidate[] {
-  return withMostFreeSpace(live, ({ nodeId }) => roomOf?.(nodeId) ?? 'lasting', Math.max(1, needed))
+function ableOf({ freeSpaceOf }: PlacementView, live: Candidate[], needed: number): readonly Candidate[] {
+  return withMostFreeSpace(live, ({ nodeId }) => freeSpaceOf?.(nodeId) ?? 'lasting', Math.max(1, needed))
 }
 
 /** A node with both roles may be the writer only if it could also hold a replica. */
@@ -169,7 +169,7 @@ function candidatesOf(wish: PlacementRequest, assignment: readonly NodeId[], cur
     const { diskId, incarnation, rack } = registered
     if (!isLive(nodeId) || avoid.includes(nodeId)) continue
     const isCurrent = current?.replicas.some(replica => replica.nodeId === nodeId) ?? false
-    const { writers, copies } = loadOf(loads, nodeId)
+    const { writers, copies: replicaCount } = loadOf(loads, nodeId)
     // Subtract the partition's own load, which moves with it.
     const isOpen = current?.end === null
     const at = assignment.indexOf(nodeId)
@@ -182,7 +182,7 @@ function candidatesOf(wish: PlacementRequest, assignment: readonly NodeId[], cur
       mayWrite: mayWrite(registered),
       mayStore: mayStore(registered),
       writers: isOpen && current?.writer === nodeId ? writers - 1 : writers,
-      copies: isOpen && isCurrent ? copies - 1 : copies,
+      copies: isOpen && isCurrent ? replicaCount - 1 : replicaCount,
       isCurrent,
       rank: at < 0 ? assignment.length : at,
       lot: lotOf(seed, nodeId),
@@ -217,7 +217,7 @@ function nextInTurn(able: readonly Candidate[], { nodeId }: Candidate): Candidat
   return least(able, (a, b) => +(a.nodeId < nodeId) - +(b.nodeId < nodeId) || a.nodeId - b.nodeId)
 }
 
-function chooseCopy(candidates: readonly Candidate[], chosen: readonly Candidate[]): Candidate {
+function chooseReplica(candidates: readonly Candidate[], chosen: readonly Candidate[]): Candidate {
   const sharing = (domain: 'rack' | 'machine', { [domain]: where }: Candidate) =>
     chosen.filter(one => one[domain] === where).length
   return least(
@@ -226,7 +226,7 @@ function chooseCopy(candidates: readonly Candidate[], chosen: readonly Candidate
       a.rank - b.rank ||
       sharing('rack', a) - sharing('rack', b) ||
       sharing('machine', a) - sharing('machine', b) ||
-      byCopies(a, b),
+      byReplicaCount(a, b),
   )
 }
 
@@ -234,7 +234,7 @@ type Order = (a: Candidate, b: Candidate) => number
 
 const byLot: Order = (a, b) => a.lot - b.lot || a.nodeId - b.nodeId
 const byStay: Order = (a, b) => +b.isCurrent - +a.isCurrent
-const byCopies: Order = (a, b) => a.copies - b.copies || byStay(a, b) || byLot(a, b)
+const byReplicaCount: Order = (a, b) => a.copies - b.copies || byStay(a, b) || byLot(a, b)
 const byWriters: Order = (a, b) => a.writers - b.writers || byStay(a, b) || a.copies - b.copies || byLot(a, b)
 
 function least(candidates: readonly Candidate[], order: Order): Candidate {

@@ -52,7 +52,7 @@ class Audited extends TestCluster {
       if (this.#nowMs % 60_000 === 0) this.#measure()
       const { metadata, isLive } = this
       const orders: Order[] = []
-      const round = { metadata, nowMs: this.#nowMs, isLive, roomOf: () => 'lasting', loads: new Map(), orders }
+      const round = { metadata, nowMs: this.#nowMs, isLive, freeSpaceOf: () => 'lasting', loads: new Map(), orders }
       const spaceOf = (nodeId: NodeId) => this.#spaces.get(nodeId) ?? null
       repair(this.repairs, settings, { ...(round as unknown as Round), spaceOf })
       for (const order of orders) this.#obey(order)
@@ -177,7 +177,7 @@ describe('the auditor', () => {
   it('looks at what has changed, and at everything after a change of a node, over several rounds', () => {
     const cluster = new Audited('', '', '').fill(1500, 1)
     const partition = cluster.metadata.partition.bind(cluster.metadata)
-    const looks = (rounds: number) => {
+    const checks = (rounds: number) => {
       let count = 0
       cluster.metadata.partition = one => {
         count++
@@ -186,15 +186,15 @@ describe('the auditor', () => {
       cluster.run(rounds * roundMs)
       return count
     }
-    assert.deepEqual([looks(1), looks(1), looks(100)], [1000, 500, 0])
+    assert.deepEqual([checks(1), checks(1), checks(100)], [1000, 500, 0])
     cluster.roll(cluster.partitions[7] as PartitionId)
-    assert.equal(looks(100), 1)
+    assert.equal(checks(100), 1)
     // No node can take its replicas, and that is found out once.
     cluster.wipe(3)
     cluster.dead.add(3)
-    assert.ok(looks(10) >= 1500)
-    looks(100)
-    assert.equal(looks(100), 0)
+    assert.ok(checks(10) >= 1500)
+    checks(100)
+    assert.equal(checks(100), 0)
   })
 
   it('continues in the middle of a long chain', () => {

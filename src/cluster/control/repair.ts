@@ -12,8 +12,8 @@
 import type { DiskId, NodeId, Offset, SegmentId } from '../../base/ids.ts'
 import {
   hasChecksum,
-  isArchived,
   isDiskless,
+  isUploaded,
   needsNoReplica,
   type Partition,
   type PartitionId,
@@ -113,7 +113,7 @@ export function repair(repairs: Repairs, settings: ControllerSettings, round: Ro
   if (repairs.hasCopyEnded && queue.isEmpty) retryWaiting(repairs, nowMs)
   queue.work(metadata, audit.budget, (id, record, from) => auditChain(audit, id, record, from))
   countLanes(repairs, round)
-  const urgency = ({ reason, segment }: Need) => 2 * reasons.indexOf(reason) + +isArchived(segment)
+  const urgency = ({ reason, segment }: Need) => 2 * reasons.indexOf(reason) + +isUploaded(segment)
   let needs = audit.needs.sort(
     ({ need: a }, { need: b }) => urgency(a) - urgency(b) || a.sources.length - b.sources.length,
   )
@@ -150,7 +150,7 @@ function factsOf({ absences, relief }: Repairs, { absenceMs }: ControllerSetting
   for (const [nodeId, node] of round.metadata.nodes) {
     const awayMs = round.nowMs - (absences.get(nodeId) ?? Number.POSITIVE_INFINITY)
     const absence = +(awayMs >= 0) + +(awayMs >= lastReplicaWaitsMs) + +(awayMs >= absenceMs)
-    facts += ` ${nodeId} ${node.diskId} ${node.state} ${mayStore(node)} ${node.rack} ${absence} ${round.roomOf(nodeId)}`
+    facts += ` ${nodeId} ${node.diskId} ${node.state} ${mayStore(node)} ${node.rack} ${absence} ${round.freeSpaceOf(nodeId)}`
   }
   return facts
 }
@@ -271,18 +271,18 @@ function needOf(audit: Audit, id: PartitionId, record: Partition, segment: Segme
   const wanted = record.config.replicas
   const sources = sourcesOf(round, segment)
   if (sources.length === 0) return null
-  const isInStore = isArchived(segment)
+  const isInStore = isUploaded(segment)
   const isLast = sources.length === 1 && !isInStore
   const there = segment.replicas.filter(replica => isComplete(segment, replica) && mayReturn(audit, replica, isLast))
   // A drain does not copy segments that the object store has.
   const isExcused = ({ nodeId }: Replica) =>
     isInStore && record.movedFrom.length === 0 && nodes.get(nodeId)?.state === 'draining'
-  const standing = there.filter(replica => mayStore(nodes.get(replica.nodeId)) || isExcused(replica))
+  const staying = there.filter(replica => mayStore(nodes.get(replica.nodeId)) || isExcused(replica))
   const isAwaited = (nodeId: NodeId) => !sources.includes(nodeId) && round.isLive(nodeId) && mayStore(nodes.get(nodeId))
   const targets = there.some(isExcused) ? [] : record.assignment.filter(isAwaited)
   const about = { id, segment, sources, targets }
-  if (standing.length < wanted || targets.length > 0) {
-    return { ...about, reason: there.length < wanted ? 'missing' : standing.length < wanted ? 'drain' : 'assigned' }
+  if (staying.length < wanted || targets.length > 0) {
+    return { ...about, reason: there.length < wanted ? 'missing' : staying.length < wanted ? 'drain' : 'assigned' }
   }
   const isAtRest = sources.length === wanted && segment.replicas.length === wanted && !there.some(isExcused)
   if (!isAtRest || record.assignment.length > 0) return null
@@ -377,7 +377,7 @@ function removeSurplus({ repairs, round }: Audit, id: PartitionId, record: Parti
  * to acknowledge. Each such replica is ordered to verify itself and report.
  */
 function salvage(repairs: Repairs, round: Round, id: PartitionId, segment: Segment): void {
-  if (isArchived(segment)) removeLost(repairs, round, id, segment)
+  if (isUploaded(segment)) removeLost(repairs, round, id, segment)
   if (repairs.removals.has(segment.id) || !hasChecksum(segment)) return
   for (const { nodeId } of segment.replicas.filter(replica => isThere(round, replica))) {
     repairs.removals.set(segment.id, round.nowMs)

@@ -12,11 +12,11 @@ export type FreeSpace = 'lasting' | 'passing' | 'none'
  */
 export function withMostFreeSpace<Node>(
   nodes: readonly Node[],
-  roomOf: (node: Node) => FreeSpace,
+  freeSpaceOf: (node: Node) => FreeSpace,
   enough: number,
 ): readonly Node[] {
-  const lasting = nodes.filter(node => roomOf(node) === 'lasting')
+  const lasting = nodes.filter(node => freeSpaceOf(node) === 'lasting')
   if (lasting.length >= enough) return lasting
-  const withRoom = nodes.filter(node => roomOf(node) !== 'none')
+  const withRoom = nodes.filter(node => freeSpaceOf(node) !== 'none')
   return withRoom.length >= enough ? withRoom : nodes
 }

@@ -50,7 +50,7 @@ export interface Round extends Spaces {
   readonly isLive: (nodeId: NodeId) => boolean
   /** Whether the node is live and not shutting down, so that it may be given new work. */
   readonly isStaying: (nodeId: NodeId) => boolean
-  readonly roomOf: (nodeId: NodeId) => FreeSpace
+  readonly freeSpaceOf: (nodeId: NodeId) => FreeSpace
   readonly lacksStore?: (nodeId: NodeId) => boolean
   /** The number of storing nodes that are live, are not shutting down, and have free disk space. */
   readonly withRoom: number

@@ -65,7 +65,7 @@ function Member({ name, node, opened, highlight }: MemberProps) {
   const { members } = node
   const [begin, end, unit] = node.type === 'object' ? ['{', '}', 'field'] : ['[', ']', 'item']
   const size = plural(members.length, unit)
-  const isUnfolded = isOpen && members.length > 0
+  const isExpanded = isOpen && members.length > 0
   return (
     <div>
       <div class="json-line">
@@ -81,9 +81,9 @@ function Member({ name, node, opened, highlight }: MemberProps) {
           </button>
         )}
         {label}
-        <span class="muted">{isUnfolded ? begin : members.length === 0 ? begin + end : `${begin} ${size} ${end}`}</span>
+        <span class="muted">{isExpanded ? begin : members.length === 0 ? begin + end : `${begin} ${size} ${end}`}</span>
       </div>
-      {isUnfolded && (
+      {isExpanded && (
         <>
           <div class="json-members">
             {members.slice(0, shown).map((member, index) => (

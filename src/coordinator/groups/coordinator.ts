@@ -107,11 +107,11 @@ const boundsDefault: CoordinatorBounds = {
 const forgetTopicsMs = 1_000
 
 export class GroupCoordinator implements AsyncDisposable {
-  readonly #parts: CoordinatorDeps
+  readonly #deps: CoordinatorDeps
   readonly #settings: GroupSettings
   readonly #bounds: CoordinatorBounds
   readonly #requests: PendingRequests<GroupResponse>
-  readonly #home: StateTopicManager<GroupShard>
+  readonly #topicManager: StateTopicManager<GroupShard>
   /** The topics at the last check, kept to detect deletions. */
   #topics: readonly Topic[]
   #forgetTimer: Timer | null = null
@@ -119,14 +119,14 @@ export class GroupCoordinator implements AsyncDisposable {
   #closing: Promise<void> | null = null
 
   /** Starts loading the partitions of `__consumer_offsets` that this node leads, if the topic exists. */
-  constructor(parts: CoordinatorDeps) {
-    this.#parts = parts
-    this.#requests = new PendingRequests(error => parts.onFatal?.(error))
-    this.#settings = groupSettings(parts.configs)
-    this.#bounds = { ...boundsDefault, ...parts.bounds }
-    this.#topics = parts.storage.topics()
-    this.#home = this.#newHome()
-    this.#unsubscribe = parts.storage.onChange(() => this.#watchTopics())
+  constructor(deps: CoordinatorDeps) {
+    this.#deps = deps
+    this.#requests = new PendingRequests(error => deps.onFatal?.(error))
+    this.#settings = groupSettings(deps.configs)
+    this.#bounds = { ...boundsDefault, ...deps.bounds }
+    this.#topics = deps.storage.topics()
+    this.#topicManager = this.#newHome()
+    this.#unsubscribe = deps.storage.onChange(() => this.#watchTopics())
     this.#watchTopics()
   }
 
@@ -134,14 +134,14 @@ export class GroupCoordinator implements AsyncDisposable {
    * Returns NONE if this node coordinates the group and is ready, and NOT_COORDINATOR if another node coordinates it.
    */
   async find(groupId: string): Promise<KafkaErrorName> {
-    const part = this.#home.current(await this.#part(groupId, true))
-    if (typeof part !== 'string') return 'NONE'
-    return part === 'NOT_COORDINATOR' ? part : 'COORDINATOR_NOT_AVAILABLE'
+    const shard = this.#topicManager.current(await this.#shard(groupId, true))
+    if (typeof shard !== 'string') return 'NONE'
+    return shard === 'NOT_COORDINATOR' ? shard : 'COORDINATOR_NOT_AVAILABLE'
   }
 
   /** Whether `__consumer_offsets` exists, as far as this node knows. */
   get hasTopic(): boolean {
-    return this.#home.hasTopic
+    return this.#topicManager.hasTopic
   }
 
   /**
@@ -149,7 +149,7 @@ export class GroupCoordinator implements AsyncDisposable {
    * not exist yet.
    */
   termOf(groupId: string): { readonly partition: number; readonly epoch: number } | null {
-    return this.#home.termOf(groupId)
+    return this.#topicManager.termOf(groupId)
   }
 
   /**
@@ -157,7 +157,7 @@ export class GroupCoordinator implements AsyncDisposable {
    * available yet.
    */
   partitionOf(groupId: string): Promise<number | null> {
-    return this.#home.partitionOf(groupId)
+    return this.#topicManager.partitionOf(groupId)
   }
 
   /**
@@ -167,34 +167,34 @@ export class GroupCoordinator implements AsyncDisposable {
   async appendMarker(partition: number, marker: TransactionMarker): Promise<KafkaErrorName> {
     this.#requests.assertSound()
     if (this.#closing !== null || this.#requests.size >= this.#bounds.waitingMax) return 'NOT_LEADER_OR_FOLLOWER'
-    const found = await this.#home.partAt(partition)
+    const found = await this.#topicManager.partAt(partition)
     this.#requests.assertSound()
     if (found === null) return 'UNKNOWN_TOPIC_OR_PARTITION'
-    const part = this.#home.current(found)
-    if (part === null || typeof part === 'string') return 'NOT_LEADER_OR_FOLLOWER'
-    return part.endTransaction(marker)
+    const shard = this.#topicManager.current(found)
+    if (shard === null || typeof shard === 'string') return 'NOT_LEADER_OR_FOLLOWER'
+    return shard.endTransaction(marker)
   }
 
   /** The node that coordinates the group, or -1 if the group has no coordinator at present. */
   coordinatorOf(groupId: string): NodeId {
-    return this.#home.coordinatorOf(groupId)
+    return this.#topicManager.coordinatorOf(groupId)
   }
 
   async join(request: JoinRequest): Promise<JoinResult> {
     const { groupId, memberId } = request
     // Copy the metadata: the member outlives the request, whose buffers are views of the connection's receive buffer.
     const protocols = request.protocols.map(({ name, metadata }) => ({ name, metadata: Buffer.from(metadata) }))
-    const part = this.#home.current(await this.#part(groupId, true))
-    if (typeof part === 'string') return refusedJoin(memberId, part)
+    const shard = this.#topicManager.current(await this.#shard(groupId, true))
+    if (typeof shard === 'string') return refusedJoin(memberId, shard)
     const bytes = protocols.reduce((sum, { metadata }) => sum + metadata.length, 0)
     if (
-      this.#isCrowded(part, groupId) ||
+      this.#isCrowded(shard, groupId) ||
       this.#memberBytes() + bytes > withinBudget('ceiling', this.#bounds.memberBytesMax)
     ) {
       return refusedJoin(memberId, 'COORDINATOR_NOT_AVAILABLE')
     }
     const uuid = this.newMemberId()
-    const answer = this.#ask(part, groupId, number => ({
+    const answer = this.#ask(shard, groupId, number => ({
       do: 'join',
       request: number,
       join: { ...request, protocols },
@@ -208,43 +208,43 @@ export class GroupCoordinator implements AsyncDisposable {
       memberId,
       assignment: Buffer.from(assignment),
     }))
-    const part = this.#home.current(await this.#part(request.groupId, false))
-    if (typeof part === 'string') return refusedSync(part)
+    const shard = this.#topicManager.current(await this.#shard(request.groupId, false))
+    if (typeof shard === 'string') return refusedSync(shard)
     const sync = { ...request, assignments }
     return unwrap(
-      await this.#ask(part, request.groupId, number => ({ do: 'sync', request: number, sync })),
+      await this.#ask(shard, request.groupId, number => ({ do: 'sync', request: number, sync })),
       refusedSync,
     )
   }
 
   /** As in Kafka, a heartbeat succeeds while the group's partition is loading, so the member is not disturbed. */
   async heartbeat(request: HeartbeatRequest): Promise<ClassicHeartbeatResult> {
-    const part = this.#home.current(await this.#part(request.groupId, false))
-    if (typeof part === 'string') return { error: part === 'COORDINATOR_LOAD_IN_PROGRESS' ? 'NONE' : part }
+    const shard = this.#topicManager.current(await this.#shard(request.groupId, false))
+    if (typeof shard === 'string') return { error: shard === 'COORDINATOR_LOAD_IN_PROGRESS' ? 'NONE' : shard }
     const ask = (number: number): UntimedGroupEvent => ({ do: 'heartbeat', request: number, heartbeat: request })
-    return (await this.#ask(part, request.groupId, ask)) as ClassicHeartbeatResult
+    return (await this.#ask(shard, request.groupId, ask)) as ClassicHeartbeatResult
   }
 
   async leave(request: LeaveRequest): Promise<LeaveResult> {
-    const part = this.#home.current(await this.#part(request.groupId, false))
-    if (typeof part === 'string') return { error: part, members: [] }
+    const shard = this.#topicManager.current(await this.#shard(request.groupId, false))
+    if (typeof shard === 'string') return { error: shard, members: [] }
     const ask = (number: number): UntimedGroupEvent => ({ do: 'leave', request: number, leave: request })
-    return unwrap<LeaveResult>(await this.#ask(part, request.groupId, ask), error => ({ error, members: [] }))
+    return unwrap<LeaveResult>(await this.#ask(shard, request.groupId, ask), error => ({ error, members: [] }))
   }
 
   /** Handles a request to a consumer, share or streams group. */
   async ask<M extends Membership, R>(kind: GroupKind<M>, asked: KindRequest<M, R>): Promise<R | Refused> {
     const { groupId, creates, bytes = 0 } = asked
-    const part = this.#home.current(await this.#part(groupId, creates))
-    if (typeof part === 'string') return refusal(part)
+    const shard = this.#topicManager.current(await this.#shard(groupId, creates))
+    if (typeof shard === 'string') return refusal(shard)
     if (bytes > 0 && this.#memberBytes() + bytes > withinBudget('ceiling', this.#bounds.memberBytesMax)) {
       return refusal('COORDINATOR_NOT_AVAILABLE', 'The coordinator has no memory left for more group members.')
     }
-    const answer = await this.#ask(part, groupId, request => ({
+    const answer = await this.#ask(shard, groupId, request => ({
       do: 'ask',
       request,
       type: kind.type,
-      create: creates && part !== null ? () => kind.create(groupId, this.#parts) : null,
+      create: creates && shard !== null ? () => kind.create(groupId, this.#deps) : null,
       run: (membership, step) => asked.run(membership as M, step, request),
     }))
     return (answer as { response: R | Refused }).response
@@ -255,11 +255,11 @@ export class GroupCoordinator implements AsyncDisposable {
    * Changes nothing.
    */
   async conversionRefusal(kind: GroupKind, groupId: string): Promise<Refused | null> {
-    const part = this.#home.current(await this.#part(groupId, false))
-    if (typeof part === 'string') return refusal(part)
-    const group = this.#look(part, groupId)
+    const shard = this.#topicManager.current(await this.#shard(groupId, false))
+    if (typeof shard === 'string') return refusal(shard)
+    const group = this.#peek(shard, groupId)
     if (group.membership?.type === kind.type) return null
-    const problem = takeOver(startStep(group, momentOf(this.#parts.clock)), kind.create(groupId, this.#parts))
+    const problem = takeOver(startStep(group, momentOf(this.#deps.clock)), kind.create(groupId, this.#deps))
     return problem === null ? null : refusal('GROUP_ID_NOT_FOUND', problem)
   }
 
@@ -269,22 +269,22 @@ export class GroupCoordinator implements AsyncDisposable {
     groupId: string,
     read: (membership: M) => R,
   ): Promise<R | Refused> {
-    const part = this.#home.current(await this.#part(groupId, false))
-    if (typeof part === 'string') return refusal(part)
-    const group = this.#look(part, groupId)
+    const shard = this.#topicManager.current(await this.#shard(groupId, false))
+    if (typeof shard === 'string') return refusal(shard)
+    const group = this.#peek(shard, groupId)
     if (group.membership?.type === kind.type) return read(group.membership as M)
     return refusal('GROUP_ID_NOT_FOUND', whyNotOfKind(group, kind.type))
   }
 
   /** Removes every member from a group of any kind, as if each had left. */
   async dismissMembers(groupId: string): Promise<void> {
-    const part = this.#home.current(await this.#part(groupId, false))
-    if (part === null || typeof part === 'string') return
-    const { membership, members } = part.look(groupId)
+    const shard = this.#topicManager.current(await this.#shard(groupId, false))
+    if (shard === null || typeof shard === 'string') return
+    const { membership, members } = shard.peek(groupId)
     const leaving = Array.from(members.values(), ({ memberId, instanceId }) => ({ memberId, instanceId, reason: null }))
     if (leaving.length > 0) await this.leave({ groupId, members: leaving })
     if (!membership?.hasMembers) return
-    await this.#ask(part, groupId, request => ({
+    await this.#ask(shard, groupId, request => ({
       do: 'ask',
       request,
       type: membership.type,
@@ -299,7 +299,7 @@ export class GroupCoordinator implements AsyncDisposable {
   /** Resolves when the offsets are durable. */
   async commit(request: CommitRequest): Promise<OffsetCommitResult> {
     const { groupId } = request
-    return this.#commit(this.#home.current(await this.#part(groupId, true)), request)
+    return this.#commit(this.#topicManager.current(await this.#shard(groupId, true)), request)
   }
 
   /**
@@ -312,27 +312,28 @@ export class GroupCoordinator implements AsyncDisposable {
     verify: (partition: number) => Promise<KafkaErrorName>,
   ): Promise<OffsetCommitResult> {
     const { groupId, producer } = request
-    const part = this.#home.current(await this.#part(groupId, true))
-    if (part === null || typeof part === 'string') return refusedCommit(request, part ?? 'COORDINATOR_NOT_AVAILABLE')
-    if (part.hasTransaction(producer)) return this.#commit(part, request)
-    return part.verifications.ask(
+    const shard = this.#topicManager.current(await this.#shard(groupId, true))
+    if (shard === null || typeof shard === 'string') return refusedCommit(request, shard ?? 'COORDINATOR_NOT_AVAILABLE')
+    if (shard.hasTransaction(producer)) return this.#commit(shard, request)
+    return shard.verifications.ask(
       producer,
-      () => verify(this.#home.termOf(groupId)?.partition ?? 0),
-      error => (error === 'NONE' ? this.#commit(this.#home.current(part), request) : refusedCommit(request, error)),
+      () => verify(this.#topicManager.termOf(groupId)?.partition ?? 0),
+      error =>
+        error === 'NONE' ? this.#commit(this.#topicManager.current(shard), request) : refusedCommit(request, error),
     )
   }
 
   /** Delivers the commit to the group before the first `await`. */
-  async #commit(part: GroupShard | null | Refusal, request: CommitRequest): Promise<OffsetCommitResult> {
+  async #commit(shard: GroupShard | null | Refusal, request: CommitRequest): Promise<OffsetCommitResult> {
     const { groupId } = request
-    if (typeof part === 'string') return refusedCommit(request, part)
-    if (this.#isCrowded(part, groupId)) return refusedCommit(request, 'COORDINATOR_NOT_AVAILABLE')
+    if (typeof shard === 'string') return refusedCommit(request, shard)
+    if (this.#isCrowded(shard, groupId)) return refusedCommit(request, 'COORDINATOR_NOT_AVAILABLE')
     // If a topic was deleted while this request waited for its partition, the group has already handled the deletion.
     // An offset committed for that topic now would never be removed.
     const isThere = request.offsets.map(({ topic, topicId }) => !this.#isTopicGone(topic, topicId))
     const commit = { ...request, offsets: request.offsets.filter((_, i) => isThere[i]) }
     const ask = (number: number): UntimedGroupEvent => ({ do: 'commit', request: number, commit })
-    const { errors } = (await this.#ask(part, groupId, ask)) as OffsetCommitResult
+    const { errors } = (await this.#ask(shard, groupId, ask)) as OffsetCommitResult
     const outcomes = errors.values()
     return { errors: isThere.map(there => (there ? outcomes.next().value! : 'UNKNOWN_TOPIC_OR_PARTITION')) }
   }
@@ -340,9 +341,9 @@ export class GroupCoordinator implements AsyncDisposable {
   /** Returns only durable offsets. */
   async fetchOffsets(request: FetchOffsetsRequest): Promise<FetchOffsetsResult> {
     const { groupId, partitions, requireStable } = request
-    const part = this.#home.current(await this.#part(groupId, false))
-    if (typeof part === 'string') return { error: part, partitions: [] }
-    const group = this.#look(part, groupId)
+    const shard = this.#topicManager.current(await this.#shard(groupId, false))
+    if (typeof shard === 'string') return { error: shard, partitions: [] }
+    const group = this.#peek(shard, groupId)
     const error = group.membership?.fetchError(request) ?? 'NONE'
     if (error !== 'NONE') return { error, partitions: [] }
     return fetchOffsets(group, partitions, (...topic) => this.#isTopicGone(...topic), requireStable)
@@ -354,8 +355,8 @@ export class GroupCoordinator implements AsyncDisposable {
     isWanted: (topic: string) => boolean,
     max: number,
   ): Promise<FirstOffsets | Refusal> {
-    const part = this.#home.current(await this.#part(groupId, false))
-    return typeof part === 'string' ? part : firstOffsets(this.#look(part, groupId), isWanted, max)
+    const shard = this.#topicManager.current(await this.#shard(groupId, false))
+    return typeof shard === 'string' ? shard : firstOffsets(this.#peek(shard, groupId), isWanted, max)
   }
 
   /** DescribeGroups, which knows only classic groups and groups with classic members. */
@@ -369,11 +370,11 @@ export class GroupCoordinator implements AsyncDisposable {
   }
 
   async #describe(groupId: string, read: (group: Group) => DescribedGroup): Promise<DescribedGroup> {
-    const part = this.#home.current(await this.#part(groupId, false))
-    if (typeof part === 'string') {
-      return { error: part, message: null, groupId, state: 'Dead', protocolType: '', protocol: '', members: [] }
+    const shard = this.#topicManager.current(await this.#shard(groupId, false))
+    if (typeof shard === 'string') {
+      return { error: shard, message: null, groupId, state: 'Dead', protocolType: '', protocol: '', members: [] }
     }
-    return read(this.#look(part, groupId))
+    return read(this.#peek(shard, groupId))
   }
 
   /**
@@ -381,23 +382,23 @@ export class GroupCoordinator implements AsyncDisposable {
    */
   async list(): Promise<{ readonly error: KafkaErrorName; readonly groups: readonly ListedGroup[] }> {
     if (this.#closing !== null) return { error: 'COORDINATOR_NOT_AVAILABLE', groups: [] }
-    await this.#home.untilLoaded()
-    const parts = this.#home.all()
-    const groups = parts.flatMap(part => (part.isLoaded ? [...part.groups()].map(listed) : []))
-    const error = parts.every(part => part.isLoaded) ? 'NONE' : 'COORDINATOR_LOAD_IN_PROGRESS'
+    await this.#topicManager.untilLoaded()
+    const shards = this.#topicManager.all()
+    const groups = shards.flatMap(shard => (shard.isLoaded ? [...shard.groups()].map(listed) : []))
+    const error = shards.every(shard => shard.isLoaded) ? 'NONE' : 'COORDINATOR_LOAD_IN_PROGRESS'
     return { error, groups: groups.filter(group => group !== null).filter(isVisible) }
   }
 
   async deleteGroup(groupId: string): Promise<DeleteResponse> {
-    const part = this.#home.current(await this.#part(groupId, false))
-    if (typeof part === 'string') return { error: part }
-    return (await this.#ask(part, groupId, number => ({ do: 'delete', request: number }))) as DeleteResponse
+    const shard = this.#topicManager.current(await this.#shard(groupId, false))
+    if (typeof shard === 'string') return { error: shard }
+    return (await this.#ask(shard, groupId, number => ({ do: 'delete', request: number }))) as DeleteResponse
   }
 
   async deleteOffsets(groupId: string, partitions: readonly TopicPartition[]): Promise<DeleteOffsetsResult> {
-    const part = this.#home.current(await this.#part(groupId, false))
-    if (typeof part === 'string') return { error: part, partitions: [] }
-    const answer = this.#ask(part, groupId, number => ({ do: 'deleteOffsets', request: number, partitions }))
+    const shard = this.#topicManager.current(await this.#shard(groupId, false))
+    if (typeof shard === 'string') return { error: shard, partitions: [] }
+    const answer = this.#ask(shard, groupId, number => ({ do: 'deleteOffsets', request: number, partitions }))
     return (await answer) as DeleteOffsetsResult
   }
 
@@ -406,7 +407,7 @@ export class GroupCoordinator implements AsyncDisposable {
    * loads.
    */
   topicDeleted(topic: string, topicId: TopicId): void {
-    for (const part of this.#home.all()) if (part.isLoaded) part.topicDeleted(topic, topicId)
+    for (const shard of this.#topicManager.all()) if (shard.isLoaded) shard.topicDeleted(topic, topicId)
   }
 
   /** Responds to all waiting requests. Waits for writes in progress until the log reports their outcome. */
@@ -422,23 +423,23 @@ export class GroupCoordinator implements AsyncDisposable {
   async #close(): Promise<void> {
     this.#unsubscribe()
     this.#forgetTimer?.cancel()
-    await this.#home.close()
+    await this.#topicManager.close()
     this.#requests.close()
   }
 
   /** The loaded shard that holds the group. Null if `__consumer_offsets` does not exist and `makesTopic` is false. */
-  async #part(groupId: string, makesTopic: boolean): Promise<GroupShard | null | Refusal> {
+  async #shard(groupId: string, makesTopic: boolean): Promise<GroupShard | null | Refusal> {
     this.#requests.assertSound()
     if (this.#closing !== null || this.#requests.size >= this.#bounds.waitingMax) return 'COORDINATOR_NOT_AVAILABLE'
-    const part = await this.#home.find(groupId, makesTopic)
+    const shard = await this.#topicManager.find(groupId, makesTopic)
     this.#requests.assertSound()
-    return part
+    return shard
   }
 
   /** In a cluster, topics can also be deleted through other nodes, so a metadata change schedules a check. */
   #watchTopics(): void {
-    if (this.#closing !== null || this.#parts.storage.nodes().length === 1) return
-    this.#forgetTimer ??= this.#parts.clock.setTimer(forgetTopicsMs, () => this.#forgetTopics())
+    if (this.#closing !== null || this.#deps.storage.nodes().length === 1) return
+    this.#forgetTimer ??= this.#deps.clock.setTimer(forgetTopicsMs, () => this.#forgetTopics())
   }
 
   /**
@@ -449,15 +450,15 @@ export class GroupCoordinator implements AsyncDisposable {
   #forgetTopics(): void {
     this.#forgetTimer = null
     const former = this.#topics
-    this.#topics = this.#parts.storage.topics()
+    this.#topics = this.#deps.storage.topics()
     if (former === this.#topics) return
     for (const { name, id } of former) {
-      if (this.#parts.storage.topicById(id) === undefined) this.topicDeleted(name, id)
+      if (this.#deps.storage.topicById(id) === undefined) this.topicDeleted(name, id)
     }
   }
 
   #newHome(): StateTopicManager<GroupShard> {
-    const { storage, clock, configs } = this.#parts
+    const { storage, clock, configs } = this.#deps
     const { settings } = configs
     return new StateTopicManager({
       storage,
@@ -472,7 +473,7 @@ export class GroupCoordinator implements AsyncDisposable {
         ['compression.type', 'producer'],
         ['segment.bytes', String(this.#bounds.segmentBytes ?? settings.offsetsTopicSegmentBytes)],
       ]),
-      newPart: (topic, index, isOurs) => this.#newPart(topic, index, isOurs),
+      newShard: (topic, index, isOurs) => this.#newShard(topic, index, isOurs),
       loadWaitMs: this.#bounds.loadWaitMs,
       waitingMax: this.#bounds.waitingMax,
       expiryCheckMs: settings.offsetsRetentionCheckIntervalMs,
@@ -480,13 +481,13 @@ export class GroupCoordinator implements AsyncDisposable {
     })
   }
 
-  #newPart(topic: Topic, index: number, isOurs: () => boolean): GroupShard {
-    const { storage, clock, onReport = () => {}, onEvent = () => {} } = this.#parts
+  #newShard(topic: Topic, index: number, isOurs: () => boolean): GroupShard {
+    const { storage, clock, onReport = () => {}, onEvent = () => {} } = this.#deps
     const fail = (error: unknown) => this.#requests.fail(error)
     return new GroupShard({
       clock,
       settings: this.#settings,
-      kindParts: this.#parts,
+      kindDeps: this.#deps,
       log: (live, staged) =>
         new CoordinatorStateLog({
           name: `${offsetsTopicName}-${index}`,
@@ -514,47 +515,47 @@ export class GroupCoordinator implements AsyncDisposable {
   }
 
   #isTopicGone(name: string, topicId: TopicId): boolean {
-    const found = this.#parts.storage.topicByName(name)
+    const found = this.#deps.storage.topicByName(name)
     return found === undefined || (topicId !== noTopicId && found.id !== topicId)
   }
 
   /** Whether a new group must be refused because too many groups exist only in memory (`fleetingMax`). */
-  #isCrowded(part: GroupShard | null, groupId: string): boolean {
-    if (part === null || part.has(groupId)) return false
-    const fleeting = this.#home.all().reduce((sum, each) => sum + each.fleeting, 0)
+  #isCrowded(shard: GroupShard | null, groupId: string): boolean {
+    if (shard === null || shard.has(groupId)) return false
+    const fleeting = this.#topicManager.all().reduce((sum, each) => sum + each.fleeting, 0)
     return fleeting >= this.#bounds.fleetingMax
   }
 
   #memberBytes(): number {
-    return this.#home.all().reduce((sum, part) => sum + part.memberBytes, 0)
+    return this.#topicManager.all().reduce((sum, shard) => sum + shard.memberBytes, 0)
   }
 
-  /** If `part` is null, no group exists at all, and the request is run against an empty placeholder group. */
-  #ask(part: GroupShard | null, groupId: string, ask: (request: number) => UntimedGroupEvent): Promise<GroupResponse> {
+  /** If `shard` is null, no group exists at all, and the request is run against an empty placeholder group. */
+  #ask(shard: GroupShard | null, groupId: string, ask: (request: number) => UntimedGroupEvent): Promise<GroupResponse> {
     return this.#requests.ask(request => {
-      if (part === null) this.#askNobody(groupId, ask(request))
-      else part.tell(groupId, ask(request))
+      if (shard === null) this.#dispatchUnrequested(groupId, ask(request))
+      else shard.tell(groupId, ask(request))
     })
   }
 
-  #askNobody(groupId: string, happening: UntimedGroupEvent): void {
-    const { clock } = this.#parts
+  #dispatchUnrequested(groupId: string, happening: UntimedGroupEvent): void {
+    const { clock } = this.#deps
     for (const effect of stepGroup(this.#noGroup(groupId), { at: momentOf(clock), ...happening } as GroupEvent)) {
       if (effect.do === 'answer') this.#requests.answer(effect.request, effect.answer)
     }
   }
 
-  #look(part: GroupShard | null, groupId: string): Group {
-    return part === null ? this.#noGroup(groupId) : part.look(groupId)
+  #peek(shard: GroupShard | null, groupId: string): Group {
+    return shard === null ? this.#noGroup(groupId) : shard.peek(groupId)
   }
 
   #noGroup(groupId: string): Group {
-    return newGroup(groupId, this.#settings, this.#parts.clock.nowMs())
+    return newGroup(groupId, this.#settings, this.#deps.clock.nowMs())
   }
 
   /** A random UUID. */
   newMemberId(): string {
-    const bytes = this.#parts.random.bytes(16)
+    const bytes = this.#deps.random.bytes(16)
     bytes.writeUInt8(((bytes[6] ?? 0) & 0x0f) | 0x40, 6)
     bytes.writeUInt8(((bytes[8] ?? 0) & 0x3f) | 0x80, 8)
     return bytes.toString('hex').replace(/^(.{8})(.{4})(.{4})(.{4})/, '$1-$2-$3-$4-')

@@ -30,7 +30,7 @@ import type { GroupKind, KindDeps, Membership } from './model/membership.ts'
 export interface GroupShardDeps {
   readonly clock: Clock
   readonly settings: GroupSettings
-  readonly kindParts: KindDeps
+  readonly kindDeps: KindDeps
   /** Creates the state log. `live` and `staged` supply the groups' current records for a rewrite. */
   readonly log: (
     live: () => Iterable<Live<GroupRecord>>,
@@ -70,7 +70,7 @@ export function loadRecord(
 
 export class GroupShard {
   readonly verifications = new TransactionVerifications()
-  readonly #parts: GroupShardDeps
+  readonly #deps: GroupShardDeps
   readonly #log: CoordinatorStateLog<GroupRecord>
   readonly #deadlines: DeadlineTimers<GroupEntry>
   readonly #kept = new Map<string, GroupEntry>()
@@ -82,16 +82,16 @@ export class GroupShard {
   #isLoaded = false
   #closed = false
 
-  constructor(parts: GroupShardDeps) {
-    this.#parts = parts
-    const { clock, fail } = parts
+  constructor(deps: GroupShardDeps) {
+    this.#deps = deps
+    const { clock, fail } = deps
     this.#deadlines = new DeadlineTimers({
       clock,
       nextMs: kept => nextDeadlineMs(kept.group),
       onDue: kept => this.#step(kept.group, { do: 'time' }),
       fail,
     })
-    this.#log = parts.log(
+    this.#log = deps.log(
       () => this.#live(),
       () => this.#liveStaged(),
     )
@@ -135,7 +135,7 @@ export class GroupShard {
    * see these offsets, and the next load would drop them again, so nothing waits for the tombstones to be durable.
    */
   #dropStale({ groupId, offsets }: Group): void {
-    const stale = takeOffsets(offsets, (topic, { topicId }) => this.#parts.isTopicGone(topic, topicId))
+    const stale = takeOffsets(offsets, (topic, { topicId }) => this.#deps.isTopicGone(topic, topicId))
     if (stale.length === 0) return
     const tombstones = stale.map(
       ({ topic, partition }) => ({ of: 'offset', groupId, topic, partition, value: null }) as const,
@@ -148,7 +148,7 @@ export class GroupShard {
   }
 
   /** Returns the group, or a new empty one if it does not exist, for read-only requests. */
-  look(groupId: string): Group {
+  peek(groupId: string): Group {
     return this.#kept.get(groupId)?.group ?? this.#newGroup(groupId)
   }
 
@@ -159,7 +159,7 @@ export class GroupShard {
   /** Delivers an event to a group. Responses arrive through the `answer` callback, now or later. */
   tell(groupId: string, happening: UntimedGroupEvent): void {
     invariant(this.#isLoaded, 'a part is asked when it is loaded')
-    this.#step(this.look(groupId), happening)
+    this.#step(this.peek(groupId), happening)
   }
 
   /**
@@ -196,7 +196,7 @@ export class GroupShard {
       if (group === undefined || staged === undefined) continue
       // Do not commit offsets of a topic that was deleted since they were staged. A new topic with the same name must
       // not inherit them.
-      takeOffsets(staged.offsets, (topic, { topicId }) => this.#parts.isTopicGone(topic, topicId))
+      takeOffsets(staged.offsets, (topic, { topicId }) => this.#deps.isTopicGone(topic, topicId))
       this.#step(group, { do: 'transactionEnded', producerId, isCommit })
     }
   }
@@ -207,7 +207,7 @@ export class GroupShard {
 
   /** Deletes offsets whose retention has ended, and the empty groups that are left without offsets. */
   expire(): void {
-    const nowMs = this.#parts.clock.nowMs()
+    const nowMs = this.#deps.clock.nowMs()
     for (const { group } of [...this.#kept.values()]) {
       const dueMs = nextExpiryMs(group)
       if (dueMs !== null && dueMs <= nowMs) this.#step(group, { do: 'expire' })
@@ -221,20 +221,20 @@ export class GroupShard {
     this.#closed = true
     for (const { group, timer } of [...this.#kept.values()]) {
       timer?.cancel()
-      this.#perform(group, stepGroup(group, { at: momentOf(this.#parts.clock), do: 'close', error }))
+      this.#perform(group, stepGroup(group, { at: momentOf(this.#deps.clock), do: 'close', error }))
     }
     await this.#log.close()
   }
 
   #apply(record: GroupRecord, producer: ProducerIdentity | null): void {
-    const kept = this.#keep(this.look(record.groupId))
+    const kept = this.#keep(this.peek(record.groupId))
     const { group } = kept
-    loadRecord(group, record, producer, kind => kind.create(group.groupId, this.#parts.kindParts))
+    loadRecord(group, record, producer, kind => kind.create(group.groupId, this.#deps.kindDeps))
     this.#keepOrForget(group)
   }
 
   #step(group: Group, happening: UntimedGroupEvent): void {
-    this.#perform(group, stepGroup(group, { at: momentOf(this.#parts.clock), ...happening } as GroupEvent))
+    this.#perform(group, stepGroup(group, { at: momentOf(this.#deps.clock), ...happening } as GroupEvent))
     this.#keepOrForget(group)
     const kept = this.#kept.get(group.groupId)
     if (kept !== undefined && this.#isLoaded && !this.#closed) this.#deadlines.arm(kept)
@@ -244,7 +244,7 @@ export class GroupShard {
     for (const effect of effects) {
       switch (effect.do) {
         case 'answer':
-          this.#parts.answer(effect.request, effect.answer)
+          this.#deps.answer(effect.request, effect.answer)
           break
         case 'write': {
           const { write, records, producer } = effect
@@ -252,7 +252,7 @@ export class GroupShard {
           break
         }
         case 'tell':
-          this.#parts.onNews(group.groupId, effect.news)
+          this.#deps.onNews(group.groupId, effect.news)
           break
         default:
           unreachable(effect)
@@ -319,6 +319,6 @@ export class GroupShard {
   }
 
   #newGroup(groupId: string): Group {
-    return newGroup(groupId, this.#parts.settings, this.#parts.clock.nowMs())
+    return newGroup(groupId, this.#deps.settings, this.#deps.clock.nowMs())
   }
 }

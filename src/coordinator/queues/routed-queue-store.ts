@@ -49,17 +49,17 @@ const unavailable = 'COORDINATOR_NOT_AVAILABLE'
 export class RoutedQueueStore implements QueueStore {
   /** For the groups that this node coordinates. */
   readonly local: CoordinatedQueues
-  readonly #parts: RoutedQueueStoreDeps
+  readonly #deps: RoutedQueueStoreDeps
   readonly #listeners = new Set<Listener>()
 
-  constructor(parts: RoutedQueueStoreDeps) {
-    this.#parts = parts
-    this.local = new CoordinatedQueues(parts)
+  constructor(deps: RoutedQueueStoreDeps) {
+    this.#deps = deps
+    this.local = new CoordinatedQueues(deps)
   }
 
   async load(groupId: string, request: LoadRequest): Promise<LoadedQueue | Refused> {
     // A coordinator of an earlier release would not understand the request.
-    const refused = invalidGroupId(groupId) ?? (await groupConfigsOf(this.#parts.storage).requireLevel())
+    const refused = invalidGroupId(groupId) ?? (await groupConfigsOf(this.#deps.storage).requireLevel())
     if (refused !== null) return refused
     const parts: Buffer[] = []
     let portion = await this.#claim(groupId, request)
@@ -85,7 +85,7 @@ export class RoutedQueueStore implements QueueStore {
   }
 
   async summaries(groupId: string): Promise<QueueSummaries> {
-    const { storage } = this.#parts
+    const { storage } = this.#deps
     if (invalidGroupId(groupId) !== null) return { error: 'INVALID_GROUP_ID', queues: [] }
     if (!groupConfigsOf(storage).hasLevel) {
       if (!(await storage.catchUp())) return { error: unavailable, queues: [] }
@@ -106,7 +106,7 @@ export class RoutedQueueStore implements QueueStore {
   async deleteGroup(groupId: string): Promise<DeleteResponse> {
     const [{ queues }, outcome] = await Promise.all([
       this.local.summaries(groupId),
-      this.#parts.groups.deleteGroup(groupId),
+      this.#deps.groups.deleteGroup(groupId),
     ])
     const fenced = queues.map(queue => ({ ...queue, ownerEpoch: queue.ownerEpoch + 1 }))
     if (outcome.error === 'NONE') await this.tellLeaders(groupId, fenced)
@@ -115,7 +115,7 @@ export class RoutedQueueStore implements QueueStore {
 
   /** Resolves when the leaders have dropped the queues, or have not responded in time. */
   async tellLeaders(groupId: string, queues: readonly FencedQueue[]): Promise<void> {
-    const { storage, forwarder } = this.#parts
+    const { storage, forwarder } = this.#deps
     const leaderOf = ({ topicId, partition }: FencedQueue) =>
       storage.topicById(topicId)?.partitions[partition]?.leader ?? (-1 as NodeId)
     const told = Array.from(Map.groupBy(queues, leaderOf), async ([leader, led]) => {
@@ -137,7 +137,7 @@ export class RoutedQueueStore implements QueueStore {
       bytes += step.value
       if (bytes < decodedBytesPerStep) continue
       bytes = 0
-      await sleep(this.#parts.clock, 0)
+      await sleep(this.#deps.clock, 0)
     }
   }
 
@@ -152,12 +152,12 @@ export class RoutedQueueStore implements QueueStore {
    * forwarder waits while the coordinator moves.
    */
   #isLocal(groupId: string): boolean {
-    const { forwarder, groups, storage } = this.#parts
+    const { forwarder, groups, storage } = this.#deps
     return forwarder === null || (groups.coordinatorOf(groupId) === storage.nodeId && storage.isLeased)
   }
 
   async #ask<A extends Api>(groupId: string, api: A, body: Draft<A['request']>): Promise<Body<A['response']> | null> {
-    const { forwarder, groups, storage } = this.#parts
+    const { forwarder, groups, storage } = this.#deps
     if (forwarder === null) return null
     return forwarder.ask({
       api,

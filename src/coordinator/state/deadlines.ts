@@ -15,10 +15,10 @@ export interface DeadlineTimersDeps<T extends Timed> {
 }
 
 export class DeadlineTimers<T extends Timed> {
-  readonly #parts: DeadlineTimersDeps<T>
+  readonly #deps: DeadlineTimersDeps<T>
 
-  constructor(parts: DeadlineTimersDeps<T>) {
-    this.#parts = parts
+  constructor(deps: DeadlineTimersDeps<T>) {
+    this.#deps = deps
   }
 
   /**
@@ -26,7 +26,7 @@ export class DeadlineTimers<T extends Timed> {
    * as heartbeats do, costs nothing.
    */
   arm(timed: T): void {
-    const { clock, nextMs } = this.#parts
+    const { clock, nextMs } = this.#deps
     const dueMs = nextMs(timed)
     if (timed.timer !== null && dueMs !== null && timed.timerMs <= dueMs) return
     timed.timer?.cancel()
@@ -37,7 +37,7 @@ export class DeadlineTimers<T extends Timed> {
   }
 
   #ring(timed: T): void {
-    const { clock, nextMs, onDue, fail } = this.#parts
+    const { clock, nextMs, onDue, fail } = this.#deps
     timed.timer = null
     try {
       const dueMs = nextMs(timed)

@@ -185,7 +185,7 @@ const notOurs: AppendOutcome = {
   message: 'The leader epoch of this coordinator has ended.',
 }
 /** While skipping corrupt records, the replay yields to the event loop after this many offsets. */
-const offsetsPerTurn = 1000
+const offsetsPerStep = 1000
 const retryReadMs = 1000
 const readsBeforeReport = 3
 /** The retry delay after a read timed out. It is short because that read has already waited for the object store. */
@@ -197,7 +197,7 @@ const recordOverheadBytes = 32
 const markerBytes = 78
 
 export class CoordinatorStateLog<R> {
-  readonly #parts: CoordinatorStateLogDeps<R>
+  readonly #deps: CoordinatorStateLogDeps<R>
   #queue: (Write | Mark)[] = []
   #queuedBytes = 0
   /** Records of unknown types by key, in log order. */
@@ -213,8 +213,8 @@ export class CoordinatorStateLog<R> {
   #pumping: Promise<void> | null = null
   #closed = false
 
-  constructor(parts: CoordinatorStateLogDeps<R>) {
-    this.#parts = parts
+  constructor(deps: CoordinatorStateLogDeps<R>) {
+    this.#deps = deps
   }
 
   /**
@@ -224,8 +224,8 @@ export class CoordinatorStateLog<R> {
    * supply the records, or until the log is closed.
    */
   async replay(to: ReplayHandler<R>): Promise<void> {
-    const { store } = this.#parts
-    while (!store.isReady && !this.#isOver()) await sleep(this.#parts.clock, notReadyMs)
+    const { store } = this.#deps
+    while (!store.isReady && !this.#isOver()) await sleep(this.#deps.clock, notReadyMs)
     const end = store.highWatermark
     const replaying: Replaying<R> = { to, odd: new SkippedRecords(), open: new Map() }
     const { odd, open } = replaying
@@ -236,19 +236,19 @@ export class CoordinatorStateLog<R> {
       const outcome = await this.#read(at)
       // No replica of this segment is left. Keep waiting: only the operator may decide to continue without it.
       if (outcome.error === 'CORRUPT_MESSAGE' && store.redundancy.unreadable.some(range => isWithin(range, at))) {
-        await sleep(this.#parts.clock, retryReadMs)
+        await sleep(this.#deps.clock, retryReadMs)
         continue
       }
       if (outcome.error === 'CORRUPT_MESSAGE') {
         hasLost = true
         lostFrom ??= at
         at = advance(at, 1)
-        if ((at - lostFrom) % offsetsPerTurn === 0) await sleep(this.#parts.clock, 0)
+        if ((at - lostFrom) % offsetsPerStep === 0) await sleep(this.#deps.clock, 0)
         continue
       }
       if (outcome.isLate === true) {
         // The object store did not return the records in time, or it is already closed and this log is about to be.
-        await sleep(this.#parts.clock, retryLateMs)
+        await sleep(this.#deps.clock, retryLateMs)
         continue
       }
       if (lostFrom !== null) this.#reportLoss(lostFrom, at)
@@ -260,22 +260,22 @@ export class CoordinatorStateLog<R> {
         // only if it persists.
         if (outcome.error !== 'KAFKA_STORAGE_ERROR') odd.note(`a read ended with ${outcome.error}`)
         if (++failedReads === readsBeforeReport)
-          this.#parts.report(
-            `${this.#parts.name}: offset ${at} cannot be read (${outcome.error}); the coordinator waits for a replica that has it`,
+          this.#deps.report(
+            `${this.#deps.name}: offset ${at} cannot be read (${outcome.error}); the coordinator waits for a replica that has it`,
           )
-        await sleep(this.#parts.clock, retryReadMs)
+        await sleep(this.#deps.clock, retryReadMs)
         continue
       }
       at = this.#replayBatches(outcome.records, at, replaying)
       outcome.release?.()
       // Yield, so that a long replay does not block the event loop.
-      await sleep(this.#parts.clock, 0)
+      await sleep(this.#deps.clock, 0)
     }
     if (lostFrom !== null) this.#reportLoss(lostFrom, end)
     const gaps = store.segments().filter(one => isGivenUp(one) && one.state === 'sealed')
     for (const gap of gaps) this.#reportLoss(gap.base, gap.end as Offset)
     if (hasLost || gaps.length > 0) for (const each of open.values()) await this.#endAsItDid(each, to)
-    for (const sentence of odd.sentences()) this.#parts.report(`${this.#parts.name}: ${sentence}`)
+    for (const sentence of odd.sentences()) this.#deps.report(`${this.#deps.name}: ${sentence}`)
     this.#liveBytes = this.#measure()
   }
 
@@ -304,7 +304,7 @@ export class CoordinatorStateLog<R> {
 
   /** The producer's open transaction in this partition, or null if it has none. */
   openTransaction(producerId: number): OpenTransaction | null {
-    return this.#parts.store.openTransaction(producerId)
+    return this.#deps.store.openTransaction(producerId)
   }
 
   /** Fails the queued writes, and waits up to `closeMsMax` for the appends in flight. */
@@ -313,7 +313,7 @@ export class CoordinatorStateLog<R> {
     this.#refuseQueue('COORDINATOR_NOT_AVAILABLE')
     if (this.#pumping === null) return
     const idle = this.#pumping.then(() => 'idle')
-    await within(this.#parts.clock, closeMsMax, idle)
+    await within(this.#deps.clock, closeMsMax, idle)
   }
 
   #enqueue(each: Write | Mark, bytes: number): void {
@@ -349,16 +349,16 @@ export class CoordinatorStateLog<R> {
   #end(error: unknown): void {
     this.#closed = true
     this.#refuseQueue('COORDINATOR_NOT_AVAILABLE')
-    this.#parts.fail(error)
+    this.#deps.fail(error)
   }
 
   /** Whether this log is closed or another leader may have taken over the partition. */
   #isOver(): boolean {
-    return this.#closed || !this.#parts.isOurs()
+    return this.#closed || !this.#deps.isOurs()
   }
 
   #recordsBytesMax(): number {
-    return this.#parts.batchBytesMax() - batchHeaderBytes
+    return this.#deps.batchBytesMax() - batchHeaderBytes
   }
 
   /**
@@ -414,7 +414,7 @@ export class CoordinatorStateLog<R> {
   }
 
   async #append(records: readonly KeyAndValue[], producer: ProducerIdentity | null): Promise<AppendOutcome> {
-    const { store, clock } = this.#parts
+    const { store, clock } = this.#deps
     if (this.#isOver()) return notOurs
     const staged = producer === null ? {} : { ...producer, transactional: true }
     const bytes = buildBatch(records, { baseTimestamp: clock.nowMs(), ...staged })
@@ -425,7 +425,7 @@ export class CoordinatorStateLog<R> {
 
   async #mark(marker: TransactionMarker): Promise<KafkaErrorName> {
     if (this.#isOver()) return notOurs.error
-    const { error } = await this.#parts.store.appendMarker(marker)
+    const { error } = await this.#deps.store.appendMarker(marker)
     if (error === 'NONE') this.#bytes += markerBytes
     return error
   }
@@ -444,12 +444,12 @@ export class CoordinatorStateLog<R> {
   }
 
   #isRewriteDue(): boolean {
-    if (this.#movingStart || this.#parts.clock.monotonicMs() < this.#rewriteNotBeforeMs) return false
-    return this.#bytes > Math.max(this.#parts.rewriteBytesMin, growthFactor * this.#liveBytes)
+    if (this.#movingStart || this.#deps.clock.monotonicMs() < this.#rewriteNotBeforeMs) return false
+    return this.#bytes > Math.max(this.#deps.rewriteBytesMin, growthFactor * this.#liveBytes)
   }
 
   *#pieces(): Generator<() => readonly Unit[]> {
-    const { encode, staged, live } = this.#parts
+    const { encode, staged, live } = this.#deps
     for (const each of staged?.() ?? []) {
       yield () => each().map(({ producer, records }) => ({ producer, records: records.map(encode) }))
     }
@@ -459,7 +459,7 @@ export class CoordinatorStateLog<R> {
 
   /** Rewrites the next pieces, in one batch or, for a large piece, in several. */
   async #rewriteSome(rewrite: Rewrite): Promise<'more' | 'done' | 'refused'> {
-    const { rewriteBatchBytes } = this.#parts
+    const { rewriteBatchBytes } = this.#deps
     const pieces: Unit[] = []
     let isDone = false
     for (let bytes = 0; bytes < rewriteBatchBytes / 2 && !isDone; ) {
@@ -483,7 +483,7 @@ export class CoordinatorStateLog<R> {
 
   /** Delays the next attempt, because every rewrite that does not complete only makes the log larger. */
   #rewriteLater(): void {
-    this.#rewriteNotBeforeMs = this.#parts.clock.monotonicMs() + rewriteRetryMs
+    this.#rewriteNotBeforeMs = this.#deps.clock.monotonicMs() + rewriteRetryMs
   }
 
   /**
@@ -491,11 +491,11 @@ export class CoordinatorStateLog<R> {
    * is no live state, the log starts at its end.
    */
   async #moveStart({ from, bytesBefore, bytes }: Rewrite): Promise<void> {
-    const { store } = this.#parts
+    const { store } = this.#deps
     const start = from ?? store.highWatermark
     this.#movingStart = true
     try {
-      if ((await this.#parts.whenStored?.()) === false || this.#isOver()) {
+      if ((await this.#deps.whenStored?.()) === false || this.#isOver()) {
         this.#rewriteLater()
         return
       }
@@ -520,7 +520,7 @@ export class CoordinatorStateLog<R> {
   }
 
   async #read(from: Offset): Promise<ReadOutcome> {
-    return this.#parts.store.read({ from, bytesMax: readBytesMax, minOne: true })
+    return this.#deps.store.read({ from, bytesMax: readBytesMax, minOne: true })
   }
 
   /**
@@ -528,7 +528,7 @@ export class CoordinatorStateLog<R> {
    * again, so its staged records would otherwise wait forever.
    */
   async #endAsItDid({ producer, firstOffset }: Open, to: ReplayHandler<R>): Promise<void> {
-    const { store } = this.#parts
+    const { store } = this.#deps
     if (store.openTransaction(producer.producerId) !== null) return
     const aborted = await this.#abortedAt(firstOffset)
     if (aborted === null) return
@@ -543,10 +543,10 @@ export class CoordinatorStateLog<R> {
   async #abortedAt(offset: Offset): Promise<readonly AbortedTransaction[] | null> {
     while (!this.#isOver()) {
       try {
-        return await this.#parts.store.abortedIn(offset, advance(offset, 1))
+        return await this.#deps.store.abortedIn(offset, advance(offset, 1))
       } catch (error) {
         if (!canWait(error)) throw error
-        await sleep(this.#parts.clock, retryReadMs)
+        await sleep(this.#deps.clock, retryReadMs)
       }
     }
     return null
@@ -585,10 +585,10 @@ export class CoordinatorStateLog<R> {
     try {
       for (const { offset, key, value } of readRecords(header, sliceRope(batch, batchHeaderBytes, batch.length))) {
         if (offset < from) continue
-        const record = this.#parts.decode(key, value)
+        const record = this.#deps.decode(key, value)
         if (isUnknown(record) && record.isKept && key !== null && producer === null) this.#keepUnknown(key, value)
         if (isUnknown(record)) odd.note(record.why)
-        else to.record(this.#parts.setBack?.(record, offset as Offset) ?? record, producer)
+        else to.record(this.#deps.setBack?.(record, offset as Offset) ?? record, producer)
       }
     } catch (error) {
       if (!(error instanceof ProtocolError)) throw error
@@ -603,7 +603,7 @@ export class CoordinatorStateLog<R> {
   }
 
   #reportLoss(from: Offset, to: Offset): void {
-    const { name, lossMeans, report } = this.#parts
+    const { name, lossMeans, report } = this.#deps
     report(`${name}: offsets ${from} to ${to - 1} are lost: ${lossMeans}`)
   }
 
@@ -618,7 +618,7 @@ export class CoordinatorStateLog<R> {
    */
   #encodeAll(records: readonly R[]): readonly KeyAndValue[] | null {
     try {
-      return records.map(this.#parts.encode)
+      return records.map(this.#deps.encode)
     } catch (error) {
       if (error instanceof ProtocolError) return null
       throw error

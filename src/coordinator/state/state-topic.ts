@@ -22,14 +22,14 @@ export interface StateShard {
 export interface LedShard<P extends StateShard> {
   /** Whether this node has led the partition without interruption since the shard was created. */
   readonly isOurs: () => boolean
-  readonly part: P
+  readonly shard: P
   /** Resolves when the shard is loaded or closed. */
   readonly loading: { readonly promise: Promise<'settled'>; readonly resolve: (value: 'settled') => void }
 }
 
 export interface StateTopicDeps<P extends StateShard> {
   readonly storage: Pick<Storage, 'nodeId' | 'nodes'>
-  readonly newPart: (topic: Topic, index: number, isOurs: () => boolean) => P
+  readonly newShard: (topic: Topic, index: number, isOurs: () => boolean) => P
   readonly fail: (error: unknown) => void
 }
 
@@ -39,16 +39,16 @@ const loadConcurrency = 4
 export class StateTopic<P extends StateShard> {
   readonly id: TopicId
   readonly #topic: Topic
-  readonly #parts: StateTopicDeps<P>
+  readonly #deps: StateTopicDeps<P>
   readonly #led: (LedShard<P> | null)[]
   readonly #queue: LedShard<P>[] = []
   #loaders = 0
   #isClosed = false
 
-  constructor(topic: Topic, parts: StateTopicDeps<P>) {
+  constructor(topic: Topic, deps: StateTopicDeps<P>) {
     this.id = topic.id
     this.#topic = topic
-    this.#parts = parts
+    this.#deps = deps
     this.#led = topic.partitions.map(() => null)
     this.follow()
   }
@@ -69,7 +69,7 @@ export class StateTopic<P extends StateShard> {
     const led = this.#led[index] ?? null
     if (led?.isOurs() && !this.#isClosed) return led
     if (led !== null) this.#end(index, led)
-    const leads = store.leader === this.#parts.storage.nodeId && !this.#isClosed
+    const leads = store.leader === this.#deps.storage.nodeId && !this.#isClosed
     return leads ? this.#begin(index, store) : null
   }
 
@@ -90,27 +90,27 @@ export class StateTopic<P extends StateShard> {
     this.#isClosed = true
     const all = this.all()
     for (const { loading } of all) loading.resolve('settled')
-    await Promise.all(all.map(({ part }) => part.close('COORDINATOR_NOT_AVAILABLE')))
+    await Promise.all(all.map(({ shard }) => shard.close('COORDINATOR_NOT_AVAILABLE')))
   }
 
   #begin(index: number, store: PartitionStore): LedShard<P> {
-    const { storage } = this.#parts
+    const { storage } = this.#deps
     const { leaderEpoch } = store
     // A standalone broker may begin a new leader epoch while it runs. The shard stays valid, because no other node can
     // have written in between.
     const isSame = () => store.leaderEpoch === leaderEpoch || storage.nodes().length === 1
     const isOurs = () => store.leader === storage.nodeId && isSame()
-    const part = this.#parts.newPart(this.#topic, index, isOurs)
-    const led = { isOurs, part, loading: Promise.withResolvers<'settled'>() }
+    const shard = this.#deps.newShard(this.#topic, index, isOurs)
+    const led = { isOurs, shard, loading: Promise.withResolvers<'settled'>() }
     this.#led[index] = led
     this.#queue.push(led)
     this.#load()
     return led
   }
 
-  #end(index: number, { part, loading }: LedShard<P>): void {
+  #end(index: number, { shard, loading }: LedShard<P>): void {
     this.#led[index] = null
-    part.close('NOT_COORDINATOR').catch(this.#parts.fail)
+    shard.close('NOT_COORDINATOR').catch(this.#deps.fail)
     loading.resolve('settled')
   }
 
@@ -123,12 +123,12 @@ export class StateTopic<P extends StateShard> {
     }
   }
 
-  async #loadOne({ part, loading }: LedShard<P>): Promise<void> {
+  async #loadOne({ shard, loading }: LedShard<P>): Promise<void> {
     try {
-      await part.load()
+      await shard.load()
       loading.resolve('settled')
     } catch (error) {
-      this.#parts.fail(error)
+      this.#deps.fail(error)
     }
     this.#loaders--
     this.#load()

@@ -32,7 +32,7 @@ export interface StateTopicManagerDeps<P extends LoadableShard> {
   /** Null to use the default for all topics. */
   readonly minInsyncReplicas: number | null
   readonly configs: ReadonlyMap<string, string>
-  readonly newPart: (topic: Topic, index: number, isOurs: () => boolean) => P
+  readonly newShard: (topic: Topic, index: number, isOurs: () => boolean) => P
   /** How long a request waits for its shard to load, or for the topic to be created. */
   readonly loadWaitMs: number
   /** The maximum number of requests that wait for a shard to load. Further requests fail without waiting. */
@@ -45,7 +45,7 @@ export interface StateTopicManagerDeps<P extends LoadableShard> {
 export type Refusal = Exclude<KafkaErrorName, 'NONE'>
 
 export class StateTopicManager<P extends LoadableShard> {
-  readonly #parts: StateTopicManagerDeps<P>
+  readonly #deps: StateTopicManagerDeps<P>
   readonly #unsubscribe: () => void
   #topic: StateTopic<P> | null = null
   #making: Promise<StateTopic<P> | null> | null = null
@@ -56,10 +56,10 @@ export class StateTopicManager<P extends LoadableShard> {
   #isClosed = false
 
   /** Starts loading the partitions that this node leads, if the topic exists. */
-  constructor(parts: StateTopicManagerDeps<P>) {
-    this.#parts = parts
-    parts.storage.health.expectReplicas(parts.topicName, parts.replicationFactor)
-    this.#unsubscribe = parts.storage.onChange(() => this.follow())
+  constructor(deps: StateTopicManagerDeps<P>) {
+    this.#deps = deps
+    deps.storage.health.expectReplicas(deps.topicName, deps.replicationFactor)
+    this.#unsubscribe = deps.storage.onChange(() => this.follow())
     this.follow()
   }
 
@@ -70,7 +70,7 @@ export class StateTopicManager<P extends LoadableShard> {
 
   /** The loaded shard that holds `name`. Null if the topic does not exist and `makesTopic` is false. */
   async find(name: string, makesTopic: boolean): Promise<P | null | Refusal> {
-    await this.#look()
+    await this.#check()
     if (this.#topic === null && !makesTopic) return null
     const topic = await this.#need()
     return topic === null ? 'COORDINATOR_NOT_AVAILABLE' : this.#loaded(topic, partitionFor(name, topic.partitions))
@@ -78,7 +78,7 @@ export class StateTopicManager<P extends LoadableShard> {
 
   /** The loaded shard of one partition. Null if the partition does not exist. */
   async partAt(partition: number): Promise<P | null | Refusal> {
-    await this.#look()
+    await this.#check()
     const topic = this.#topic
     return topic === null || partition >= topic.partitions ? null : this.#loaded(topic, partition)
   }
@@ -107,7 +107,7 @@ export class StateTopicManager<P extends LoadableShard> {
   current(found: P | null | Refusal): P | null | Refusal {
     if (typeof found === 'string') return found
     // Without a lease the shard's state may be stale: another node may have taken over without this node knowing.
-    if (this.#isClosed || !this.#parts.storage.isLeased) return 'COORDINATOR_NOT_AVAILABLE'
+    if (this.#isClosed || !this.#deps.storage.isLeased) return 'COORDINATOR_NOT_AVAILABLE'
     if (found === null) return null
     if (found.isClosed) return 'NOT_COORDINATOR'
     return found.isLoaded ? found : 'COORDINATOR_LOAD_IN_PROGRESS'
@@ -120,22 +120,22 @@ export class StateTopicManager<P extends LoadableShard> {
   }
 
   all(): readonly P[] {
-    return this.#topic?.all().map(({ part }) => part) ?? []
+    return this.#topic?.all().map(({ shard }) => shard) ?? []
   }
 
   /** Waits up to `loadWaitMs` until all shards that this node leads are loaded. */
   async untilLoaded(): Promise<void> {
     const loading = this.#topic?.all().map(each => each.loading.promise) ?? []
-    await this.#patiently(Promise.all(loading).then(() => 'settled'))
+    await this.#awaitLoading(Promise.all(loading).then(() => 'settled'))
   }
 
   /** Handles a metadata change: leaders may have moved, or nodes may have joined. */
   follow(): void {
     if (this.#isClosed) return
-    const topic = this.#topic === null ? this.#parts.storage.topicByName(this.#parts.topicName) : undefined
+    const topic = this.#topic === null ? this.#deps.storage.topicByName(this.#deps.topicName) : undefined
     if (topic !== undefined) this.#open(topic)
     this.#topic?.follow()
-    this.#fit().catch(this.#parts.fail)
+    this.#fit().catch(this.#deps.fail)
   }
 
   /** Responds to all waiting requests. Waits for writes in progress until the log reports their outcome. */
@@ -147,24 +147,24 @@ export class StateTopicManager<P extends LoadableShard> {
   }
 
   /** Catches up on the metadata if the topic is unknown here, because another node may have created it. */
-  async #look(): Promise<void> {
+  async #check(): Promise<void> {
     if (this.#topic !== null || this.#isClosed) return
-    await this.#parts.storage.catchUp()
+    await this.#deps.storage.catchUp()
     this.follow()
   }
 
   async #need(): Promise<StateTopic<P> | null> {
-    await this.#look()
+    await this.#check()
     if (this.#isClosed) return null
-    const topic = this.#topic ?? (await within(this.#parts.clock, this.#parts.loadWaitMs, this.#made()))
+    const topic = this.#topic ?? (await within(this.#deps.clock, this.#deps.loadWaitMs, this.#made()))
     return topic === 'nowhere' ? null : topic
   }
 
   async #loaded(topic: StateTopic<P>, partition: number): Promise<P | Refusal> {
     const led = topic.led(partition)
     if (led === null) return 'NOT_COORDINATOR'
-    if (!led.part.isLoaded) await this.#patiently(led.loading.promise)
-    return led.part
+    if (!led.shard.isLoaded) await this.#awaitLoading(led.loading.promise)
+    return led.shard
   }
 
   /**
@@ -189,13 +189,13 @@ export class StateTopicManager<P extends LoadableShard> {
   }
 
   async #fitOnce(): Promise<void> {
-    const { storage, topicName } = this.#parts
+    const { storage, topicName } = this.#deps
     const topic = storage.topicByName(topicName)
     if (topic === undefined) return
     if (storage.nodes().length === 1) return this.#fitOneNode(topic)
     if (storage.quorum().leaderId !== storage.nodeId) return
     if (await this.#shrink(topic)) return
-    const factor = this.#bounded(this.#parts.replicationFactor)
+    const factor = this.#bounded(this.#deps.replicationFactor)
     if (topic.replicationFactor < factor) {
       await storage.replicate(topic.id, factor)
       return
@@ -203,8 +203,8 @@ export class StateTopicManager<P extends LoadableShard> {
     const minInsync = this.#minInsyncOf(factor)
     if (minInsync === null) return
     const isLow = Number(topic.configs.get(minInsyncConfig) ?? 0) < minInsync
-    const hasCopies = topic.partitions.every(({ redundancy }) => redundancy.acknowledging.length >= minInsync)
-    if (!isLow || !hasCopies) return
+    const hasReplicas = topic.partitions.every(({ redundancy }) => redundancy.acknowledging.length >= minInsync)
+    if (!isLow || !hasReplicas) return
     const configs = new Map(topic.configs).set(minInsyncConfig, String(minInsync))
     await storage.configureTopic(topic.id, topic.version, configs)
   }
@@ -215,7 +215,7 @@ export class StateTopicManager<P extends LoadableShard> {
    * to return.
    */
   async #shrink({ id, version, configs, settings, replicationFactor, partitions }: Topic): Promise<boolean> {
-    const { storage, minInsyncReplicas } = this.#parts
+    const { storage, minInsyncReplicas } = this.#deps
     if (!storage.nodes().some(({ state }) => state === 'draining')) return false
     const left = stayingStorageCount(storage.nodes())
     // Lower `min.insync.replicas` first, or writes would be refused between the two changes.
@@ -232,7 +232,7 @@ export class StateTopicManager<P extends LoadableShard> {
    * above 1 would refuse every write.
    */
   async #fitOneNode({ id, version, configs, replicationFactor }: Topic): Promise<void> {
-    const { storage, minInsyncReplicas } = this.#parts
+    const { storage, minInsyncReplicas } = this.#deps
     if (minInsyncReplicas === null || replicationFactor === 1 || Number(configs.get(minInsyncConfig) ?? 1) === 1) return
     await storage.configureTopic(id, version, new Map([...configs].filter(([name]) => name !== minInsyncConfig)))
   }
@@ -242,20 +242,20 @@ export class StateTopicManager<P extends LoadableShard> {
    * because with three replicas the default is 2.
    */
   #minInsyncOf(replicas: number): number | null {
-    const wanted = this.#parts.minInsyncReplicas
+    const wanted = this.#deps.minInsyncReplicas
     if (wanted === null || replicas < (wanted === 1 ? 3 : 2)) return null
     return Math.min(wanted, replicas)
   }
 
   #bounded(replicas: number): number {
-    return Math.min(replicas, stayingStorageCount(this.#parts.storage.nodes()))
+    return Math.min(replicas, stayingStorageCount(this.#deps.storage.nodes()))
   }
 
-  async #patiently(loading: Promise<string>): Promise<void> {
-    if (this.#waiting >= this.#parts.waitingMax) return
+  async #awaitLoading(loading: Promise<string>): Promise<void> {
+    if (this.#waiting >= this.#deps.waitingMax) return
     this.#waiting++
     try {
-      await within(this.#parts.clock, this.#parts.loadWaitMs, loading)
+      await within(this.#deps.clock, this.#deps.loadWaitMs, loading)
     } finally {
       this.#waiting--
     }
@@ -275,8 +275,8 @@ export class StateTopicManager<P extends LoadableShard> {
   }
 
   async #make(): Promise<StateTopic<P> | null> {
-    const { storage, topicName, partitions, configs } = this.#parts
-    const replicationFactor = this.#bounded(this.#parts.replicationFactor)
+    const { storage, topicName, partitions, configs } = this.#deps
+    const replicationFactor = this.#bounded(this.#deps.replicationFactor)
     const minInsync = this.#minInsyncOf(replicationFactor)
     const all = new Map(configs)
     if (minInsync !== null) all.set(minInsyncConfig, String(minInsync))
@@ -288,18 +288,18 @@ export class StateTopicManager<P extends LoadableShard> {
   }
 
   #open(topic: Topic): StateTopic<P> {
-    const { storage, newPart, fail } = this.#parts
-    this.#topic = new StateTopic(topic, { storage, newPart, fail })
+    const { storage, newShard, fail } = this.#deps
+    this.#topic = new StateTopic(topic, { storage, newShard, fail })
     this.#scheduleExpiry()
     return this.#topic
   }
 
   #scheduleExpiry(): void {
-    const { clock, expiryCheckMs, fail } = this.#parts
+    const { clock, expiryCheckMs, fail } = this.#deps
     this.#expiryTimer = clock.setTimer(expiryCheckMs, () => {
       try {
         this.follow()
-        for (const part of this.all()) if (part.isLoaded && mayDeleteByAge(clock)) part.expire()
+        for (const shard of this.all()) if (shard.isLoaded && mayDeleteByAge(clock)) shard.expire()
       } catch (error) {
         fail(error)
       }

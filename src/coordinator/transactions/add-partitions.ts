@@ -10,10 +10,10 @@ import { epochMax, isDecided, type Transaction } from './state.ts'
 import { respond, type StepContext, write } from './step-context.ts'
 import type { StoredTransaction } from './transaction-record.ts'
 
-export function add(turn: StepContext, request: RequestNumber, asked: AddPartitionsRequest): void {
-  const { transaction, at } = turn
+export function add(context: StepContext, request: RequestNumber, asked: AddPartitionsRequest): void {
+  const { transaction, at } = context
   const { partitions, verifyOnly } = asked
-  const answerAll = (error: KafkaErrorName) => respond(turn, request, { errors: partitions.map(() => error) })
+  const answerAll = (error: KafkaErrorName) => respond(context, request, { errors: partitions.map(() => error) })
   const refusal = refusalOf(transaction, asked)
   if (refusal !== 'NONE') {
     answerAll(refusal)
@@ -23,7 +23,7 @@ export function add(turn: StepContext, request: RequestNumber, asked: AddPartiti
   const known = stored.state === 'Ongoing' ? stored.partitions : noPartitions
   if (verifyOnly) {
     const errors = partitions.map(each => (hasPartition(known, each) ? 'NONE' : 'TRANSACTION_ABORTABLE'))
-    respond(turn, request, { errors })
+    respond(context, request, { errors })
     return
   }
   if (partitions.every(each => hasPartition(known, each))) {
@@ -36,7 +36,7 @@ export function add(turn: StepContext, request: RequestNumber, asked: AddPartiti
     return
   }
   write(
-    turn,
+    context,
     {
       ...stored,
       state: 'Ongoing',

@@ -31,13 +31,13 @@ const waitMsMax = 5_000
 const waitingMax = 100_000
 
 export class CoordinatorVerifier implements TransactionVerifier {
-  readonly #parts: CoordinatorVerifierDeps
+  readonly #deps: CoordinatorVerifierDeps
   /** By producer: the checks that arrive while a request for that producer is in flight. */
   readonly #gathering = new Map<string, PendingVerification[]>()
   #waiting = 0
 
-  constructor(parts: CoordinatorVerifierDeps) {
-    this.#parts = parts
+  constructor(deps: CoordinatorVerifierDeps) {
+    this.#deps = deps
   }
 
   async verify(question: VerificationRequest): Promise<KafkaErrorName> {
@@ -80,7 +80,7 @@ export class CoordinatorVerifier implements TransactionVerifier {
   }
 
   async #ask(questions: readonly VerificationRequest[]): Promise<readonly KafkaErrorName[]> {
-    const { transactions, nodeId, forwarder } = this.#parts
+    const { transactions, nodeId, forwarder } = this.#deps
     const { transactionalId, producerId, producerEpoch, adds } = questions[0] as VerificationRequest
     const partitions = questions.map(({ topic, partition }) => ({ topic, partition }))
     const request = { transactionalId, producerId, producerEpoch, partitions, verifyOnly: !adds, version: adds ? 2 : 0 }
@@ -100,7 +100,7 @@ export class CoordinatorVerifier implements TransactionVerifier {
     const answer = await forwarder.ask({
       api: transactionApis.addPartitionsToTxn,
       body: () => ({ transactions: [{ transactionalId, producerId, producerEpoch, verifyOnly, topics }] }),
-      leader: () => this.#parts.transactions.coordinatorOf(transactionalId),
+      leader: () => this.#deps.transactions.coordinatorOf(transactionalId),
       hasMoved: ({ resultsByTransaction: [result] }) => {
         const code = result?.topicResults[0]?.resultsByPartition[0]?.partitionErrorCode
         return code !== undefined && coordinatorMoved.has(kafkaErrorName(code))

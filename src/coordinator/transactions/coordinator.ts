@@ -76,7 +76,7 @@ export interface TransactionBounds {
   /** How long a request waits for its partition to be loaded. */
   readonly loadWaitMs: number
   /** How long a request waits for the previous transaction to complete. */
-  readonly patienceMs: number
+  readonly waitMsMax: number
   /** The maximum number of waiting requests. Further requests are refused. */
   readonly waitingMax: number
   /** The maximum number of transactional ids on this node. At this limit new ids are refused until some expire. */
@@ -88,17 +88,17 @@ const boundsDefault: TransactionBounds = {
   rewriteBytesMin: 1 << 20,
   rewriteBatchBytes: 256 * 1024,
   loadWaitMs: 5_000,
-  patienceMs: 5_000,
+  waitMsMax: 5_000,
   waitingMax: 100_000,
   idsMax: 1_000_000,
   expiryCheckMs: 600_000,
 }
 
 export class TransactionCoordinator implements AsyncDisposable {
-  readonly #parts: TransactionCoordinatorDeps
+  readonly #deps: TransactionCoordinatorDeps
   readonly #bounds: TransactionBounds
   readonly #settings: TransactionSettings
-  readonly #home: StateTopicManager<TransactionShard>
+  readonly #topicManager: StateTopicManager<TransactionShard>
   readonly #markers: MarkerSender
   readonly #requests: PendingRequests<TransactionResult>
   #closing: Promise<void> | null = null
@@ -107,11 +107,11 @@ export class TransactionCoordinator implements AsyncDisposable {
    * Starts loading the partitions that this node leads, and resumes the transactions that were decided but not
    * completed.
    */
-  constructor(parts: TransactionCoordinatorDeps) {
-    this.#parts = parts
-    this.#requests = new PendingRequests(error => parts.onFatal?.(error))
-    this.#bounds = { ...boundsDefault, ...parts.bounds }
-    const { storage, clock, configs, forwarder, markers } = parts
+  constructor(deps: TransactionCoordinatorDeps) {
+    this.#deps = deps
+    this.#requests = new PendingRequests(error => deps.onFatal?.(error))
+    this.#bounds = { ...boundsDefault, ...deps.bounds }
+    const { storage, clock, configs, forwarder, markers } = deps
     const { settings } = configs
     this.#settings = {
       ...transactionDefaults,
@@ -120,7 +120,7 @@ export class TransactionCoordinator implements AsyncDisposable {
     }
     const fail = (error: unknown) => this.#requests.fail(error)
     this.#markers = new MarkerSender({ storage, clock, writer: markers, forwarder, fail })
-    this.#home = new StateTopicManager({
+    this.#topicManager = new StateTopicManager({
       storage,
       clock,
       topicName: transactionTopicName,
@@ -134,7 +134,7 @@ export class TransactionCoordinator implements AsyncDisposable {
         ['compression.type', 'producer'],
         ['segment.bytes', String(settings.transactionTopicSegmentBytes)],
       ]),
-      newPart: (topic, index, isOurs) => this.#newPart(topic, index, isOurs),
+      newShard: (topic, index, isOurs) => this.#newShard(topic, index, isOurs),
       loadWaitMs: this.#bounds.loadWaitMs,
       waitingMax: this.#bounds.waitingMax,
       expiryCheckMs: this.#bounds.expiryCheckMs,
@@ -147,14 +147,14 @@ export class TransactionCoordinator implements AsyncDisposable {
    * coordinates it.
    */
   async find(transactionalId: string): Promise<KafkaErrorName> {
-    const part = this.#home.current(await this.#part(transactionalId, true))
-    if (typeof part !== 'string') return 'NONE'
-    return part === 'NOT_COORDINATOR' ? part : 'COORDINATOR_NOT_AVAILABLE'
+    const shard = this.#topicManager.current(await this.#shard(transactionalId, true))
+    if (typeof shard !== 'string') return 'NONE'
+    return shard === 'NOT_COORDINATOR' ? shard : 'COORDINATOR_NOT_AVAILABLE'
   }
 
   /** The node that coordinates the transactional id, or -1 if there is no coordinator at present. */
   coordinatorOf(transactionalId: string): NodeId {
-    return this.#home.coordinatorOf(transactionalId)
+    return this.#topicManager.coordinatorOf(transactionalId)
   }
 
   /**
@@ -194,9 +194,9 @@ export class TransactionCoordinator implements AsyncDisposable {
   }
 
   async describe(transactionalId: string): Promise<DescribedTransaction> {
-    const part = this.#home.current(await this.#part(transactionalId, false))
-    const error = typeof part === 'string' ? part : 'TRANSACTIONAL_ID_NOT_FOUND'
-    const transaction = part === null || typeof part === 'string' ? null : part.look(transactionalId)
+    const shard = this.#topicManager.current(await this.#shard(transactionalId, false))
+    const error = typeof shard === 'string' ? shard : 'TRANSACTIONAL_ID_NOT_FOUND'
+    const transaction = shard === null || typeof shard === 'string' ? null : shard.peek(transactionalId)
     return describeTransaction(transactionalId, transaction, error)
   }
 
@@ -208,11 +208,11 @@ export class TransactionCoordinator implements AsyncDisposable {
     filter: ListFilter,
   ): Promise<{ readonly error: KafkaErrorName; readonly found: readonly ListedTransaction[] }> {
     if (this.#closing !== null) return { error: 'COORDINATOR_NOT_AVAILABLE', found: [] }
-    await this.#home.untilLoaded()
-    const parts = this.#home.all()
-    if (!parts.every(part => part.isLoaded)) return { error: 'COORDINATOR_LOAD_IN_PROGRESS', found: [] }
-    const isWanted = isListed(filter, this.#parts.clock.nowMs())
-    const found = parts.flatMap(part => [...part.transactions()].filter(isWanted).map(listed))
+    await this.#topicManager.untilLoaded()
+    const shards = this.#topicManager.all()
+    if (!shards.every(shard => shard.isLoaded)) return { error: 'COORDINATOR_LOAD_IN_PROGRESS', found: [] }
+    const isWanted = isListed(filter, this.#deps.clock.nowMs())
+    const found = shards.flatMap(shard => [...shard.transactions()].filter(isWanted).map(listed))
     return { error: 'NONE', found }
   }
 
@@ -221,13 +221,13 @@ export class TransactionCoordinator implements AsyncDisposable {
    * node cannot tell yet.
    */
   async areCommitted(logs: readonly LedLog[], left: readonly EndedTransaction[]): Promise<readonly boolean[] | null> {
-    await this.#home.untilLoaded()
-    const parts = this.#partsWith(logs)
-    return parts && left.map(each => parts.some(({ restored }) => restored.isCommitted(each)))
+    await this.#topicManager.untilLoaded()
+    const shards = this.#shardsWith(logs)
+    return shards && left.map(each => shards.some(({ restored }) => restored.isCommitted(each)))
   }
 
   fatesOf(logs: readonly LedLog[], open: readonly OpenInPartition[]): readonly TransactionStatus[] | null {
-    const transactions = this.#partsWith(logs)?.flatMap(part => [...part.transactions()])
+    const transactions = this.#shardsWith(logs)?.flatMap(shard => [...shard.transactions()])
     return transactions === undefined ? null : statusesOf(transactions, open)
   }
 
@@ -235,16 +235,16 @@ export class TransactionCoordinator implements AsyncDisposable {
    * Returns this node's shards, or null unless it coordinates all of `logs` in these epochs or later ones. A former
    * coordinator must not report a transaction as unknown.
    */
-  #partsWith(logs: readonly LedLog[]): readonly TransactionShard[] | null {
-    const parts = this.#home.all()
-    if (this.#closing !== null || !parts.every(part => part.isLoaded && !part.isClosed)) return null
-    const epochs = new Map(parts.map(({ place }) => [place.index, place.leaderEpoch]))
-    return logs.every(({ index, leaderEpoch }) => (epochs.get(index) ?? -1) >= leaderEpoch) ? parts : null
+  #shardsWith(logs: readonly LedLog[]): readonly TransactionShard[] | null {
+    const shards = this.#topicManager.all()
+    if (this.#closing !== null || !shards.every(shard => shard.isLoaded && !shard.isClosed)) return null
+    const epochs = new Map(shards.map(({ place }) => [place.index, place.leaderEpoch]))
+    return logs.every(({ index, leaderEpoch }) => (epochs.get(index) ?? -1) >= leaderEpoch) ? shards : null
   }
 
   /** Writes a marker to a partition that this node leads. */
   writeMarker(place: TopicPartition, marker: TransactionMarker): Promise<KafkaErrorName> {
-    return this.#parts.markers.write(place, marker)
+    return this.#deps.markers.write(place, marker)
   }
 
   /** Responds to all waiting requests. Waits for writes in progress until the log reports their outcome. */
@@ -258,51 +258,51 @@ export class TransactionCoordinator implements AsyncDisposable {
   }
 
   async #close(): Promise<void> {
-    await this.#home.close()
+    await this.#topicManager.close()
     this.#markers.close()
     this.#requests.close()
   }
 
-  async #part(transactionalId: string, makesTopic: boolean): Promise<TransactionShard | null | Refusal> {
+  async #shard(transactionalId: string, makesTopic: boolean): Promise<TransactionShard | null | Refusal> {
     this.#requests.assertSound()
     if (this.#closing !== null || this.#requests.size >= this.#bounds.waitingMax) return 'COORDINATOR_NOT_AVAILABLE'
-    const part = await this.#home.find(transactionalId, makesTopic)
+    const shard = await this.#topicManager.find(transactionalId, makesTopic)
     this.#requests.assertSound()
-    return part
+    return shard
   }
 
   /**
    * Delivers a request to the transaction's core and returns the response. On CONCURRENT_TRANSACTIONS, waits and
-   * retries for up to `patienceMs`.
+   * retries for up to `waitMsMax`.
    */
   async #tell(
     transactionalId: string,
     makesTopic: boolean,
     happening: (request: number, freshId: number | null) => UntimedTransactionEvent,
   ): Promise<TransactionResult | Refusal> {
-    const { clock, producerIds } = this.#parts
-    const endMs = clock.monotonicMs() + this.#bounds.patienceMs
+    const { clock, producerIds } = this.#deps
+    const endMs = clock.monotonicMs() + this.#bounds.waitMsMax
     for (;;) {
-      const found = this.#home.current(await this.#part(transactionalId, makesTopic))
+      const found = this.#topicManager.current(await this.#shard(transactionalId, makesTopic))
       if (found === null) return 'INVALID_PRODUCER_ID_MAPPING'
       if (typeof found === 'string') return found
       if (makesTopic && !found.has(transactionalId) && this.#isCrowded()) return 'COORDINATOR_NOT_AVAILABLE'
-      const freshId = wantsFreshId(found.look(transactionalId)) ? await producerIds.next() : null
-      const part = this.#home.current(found)
-      if (part === null || typeof part === 'string') return part ?? 'COORDINATOR_NOT_AVAILABLE'
-      const answer = await this.#requests.ask(request => part.tell(transactionalId, happening(request, freshId)))
+      const freshId = wantsFreshId(found.peek(transactionalId)) ? await producerIds.next() : null
+      const shard = this.#topicManager.current(found)
+      if (shard === null || typeof shard === 'string') return shard ?? 'COORDINATOR_NOT_AVAILABLE'
+      const answer = await this.#requests.ask(request => shard.tell(transactionalId, happening(request, freshId)))
       const leftMs = endMs - clock.monotonicMs()
       if (!isConcurrent(answer) || leftMs <= 0) return answer
-      await part.untilAtRest(transactionalId, leftMs)
+      await shard.untilAtRest(transactionalId, leftMs)
     }
   }
 
   #isCrowded(): boolean {
-    return this.#home.all().reduce((sum, part) => sum + part.size, 0) >= this.#bounds.idsMax
+    return this.#topicManager.all().reduce((sum, shard) => sum + shard.size, 0) >= this.#bounds.idsMax
   }
 
-  #newPart(topic: Topic, index: number, isOurs: () => boolean): TransactionShard {
-    const { storage, clock, onReport = () => {}, onEvent = () => {} } = this.#parts
+  #newShard(topic: Topic, index: number, isOurs: () => boolean): TransactionShard {
+    const { storage, clock, onReport = () => {}, onEvent = () => {} } = this.#deps
     const store = topic.partitions[index] as Topic['partitions'][number]
     const fail = (error: unknown) => this.#requests.fail(error)
     const own = { topicId: topic.id, index }

@@ -53,22 +53,22 @@ const response = message({
 })
 export const outcomesApi = peerApi('TransactionOutcomes', request, response)
 
-const lookMs = 200
-const lookAgainMs = 1_000
+const checkMs = 200
+const checkAgainMs = 1_000
 const answerMsMax = 5_000
 
 export class DanglingTransactions {
-  readonly #parts: DanglingTransactionsDeps
+  readonly #deps: DanglingTransactionsDeps
   readonly #unsubscribe: () => void
   /** For each partition, the leader epoch in which it was found to have no dangling transactions left. */
   readonly #done = new WeakMap<PartitionStore, number>()
   #timer: Timer | null = null
-  #isLooking = false
+  #isChecking = false
   #isClosed = false
 
-  constructor(parts: DanglingTransactionsDeps) {
-    this.#parts = parts
-    this.#unsubscribe = parts.storage.onChange(() => this.#follow())
+  constructor(deps: DanglingTransactionsDeps) {
+    this.#deps = deps
+    this.#unsubscribe = deps.storage.onChange(() => this.#follow())
     this.#follow()
   }
 
@@ -80,28 +80,28 @@ export class DanglingTransactions {
 
   /** Schedules a scan if the cluster was restored. Other clusters need none. */
   #follow(): void {
-    const { history, topics } = this.#parts.storage
-    if (this.#isClosed || this.#timer !== null || this.#isLooking) return
-    const [first] = topics.call(this.#parts.storage)
-    if (first !== undefined && history.restoredEnd({ topicId: first.id, index: 0 }) !== null) this.#lookIn(lookMs)
+    const { history, topics } = this.#deps.storage
+    if (this.#isClosed || this.#timer !== null || this.#isChecking) return
+    const [first] = topics.call(this.#deps.storage)
+    if (first !== undefined && history.restoredEnd({ topicId: first.id, index: 0 }) !== null) this.#checkIn(checkMs)
   }
 
-  #lookIn(ms: number): void {
-    this.#timer = this.#parts.clock.setTimer(ms, () => {
+  #checkIn(ms: number): void {
+    this.#timer = this.#deps.clock.setTimer(ms, () => {
       this.#timer = null
-      this.#isLooking = true
-      this.#look()
+      this.#isChecking = true
+      this.#check()
         .then(isDone => {
-          this.#isLooking = false
-          if (!isDone && !this.#isClosed) this.#lookIn(lookAgainMs)
+          this.#isChecking = false
+          if (!isDone && !this.#isClosed) this.#checkIn(checkAgainMs)
         })
-        .catch(this.#parts.fail)
+        .catch(this.#deps.fail)
     })
   }
 
   /** Ends the dangling transactions in the partitions that this node leads. Returns true if none is left. */
-  async #look(): Promise<boolean> {
-    const { storage } = this.#parts
+  async #check(): Promise<boolean> {
+    const { storage } = this.#deps
     let isDone = true
     for (const topic of storage.topics()) {
       for (const partition of topic.partitions) {
@@ -118,7 +118,7 @@ export class DanglingTransactions {
   }
 
   async #endIn(topic: Topic, partition: PartitionStore): Promise<boolean> {
-    const { history } = this.#parts.storage
+    const { history } = this.#deps.storage
     const end = history.restoredEnd({ topicId: topic.id, index: partition.index }) ?? (0 as Offset)
     const left = partition.producers().filter(each => each.transactionStart >= 0 && each.transactionStart < end)
     if (left.length === 0) return true
@@ -136,9 +136,9 @@ export class DanglingTransactions {
   ): Promise<boolean> {
     const place = { topic: name, partition: index }
     const marker = { producerId, producerEpoch, isCommit, coordinatorEpoch: Math.max(coordinatorEpoch, 0) }
-    const error = await this.#parts.markers.write(place, marker, true)
+    const error = await this.#deps.markers.write(place, marker, true)
     if (error !== 'NONE') return false
-    this.#parts.onEvent({
+    this.#deps.onEvent({
       event: 'transaction left open',
       ...place,
       producerId,
@@ -149,7 +149,7 @@ export class DanglingTransactions {
 
   /** Asks all coordinators whether each transaction was committed. Returns null if any of them cannot tell yet. */
   async #areCommitted(left: readonly ActiveProducer[]): Promise<readonly boolean[] | null> {
-    const { storage, transactions, forwarder } = this.#parts
+    const { storage, transactions, forwarder } = this.#deps
     const asked = left.map(({ producerId, producerEpoch, lastTimestampMs: openMs }) => {
       return { producerId, producerEpoch, openMs }
     })

@@ -10,24 +10,24 @@ import type { KafkaErrorName } from '../../wire/kafka-errors.ts'
 import type { RequestNumber } from './events.ts'
 import type { EndRequest, ProducerIdentity } from './requests.ts'
 import { epochMax, isExhausted } from './state.ts'
-import { nobody, respondWithIdentity, type StepContext, write } from './step-context.ts'
+import { none, respondWithIdentity, type StepContext, write } from './step-context.ts'
 import type { StoredTransaction } from './transaction-record.ts'
 
-export function end(turn: StepContext, request: RequestNumber, asked: EndRequest, freshId: number | null): void {
-  const { stored, writing } = turn.transaction
+export function end(context: StepContext, request: RequestNumber, asked: EndRequest, freshId: number | null): void {
+  const { stored, writing } = context.transaction
   if (stored === null) {
-    respondWithIdentity(turn, request, writing === null ? 'INVALID_PRODUCER_ID_MAPPING' : 'CONCURRENT_TRANSACTIONS')
+    respondWithIdentity(context, request, writing === null ? 'INVALID_PRODUCER_ID_MAPPING' : 'CONCURRENT_TRANSACTIONS')
     return
   }
   const outcome = asked.raisesEpoch ? judge(stored, asked) : judgeByEpoch(stored, asked)
   if (outcome === 'decide') {
-    if (writing !== null) respondWithIdentity(turn, request, 'CONCURRENT_TRANSACTIONS')
-    else decide(turn, request, asked, stored, freshId)
+    if (writing !== null) respondWithIdentity(context, request, 'CONCURRENT_TRANSACTIONS')
+    else decide(context, request, asked, stored, freshId)
   } else if (outcome === 'NONE') {
-    respondWithIdentity(turn, request, 'NONE', asked.raisesEpoch ? stored : nobody)
+    respondWithIdentity(context, request, 'NONE', asked.raisesEpoch ? stored : none)
   } else {
     // The request may be a retry of the decision that is being written. It then succeeds once that write is durable.
-    respondWithIdentity(turn, request, writing === null ? outcome : 'CONCURRENT_TRANSACTIONS')
+    respondWithIdentity(context, request, writing === null ? outcome : 'CONCURRENT_TRANSACTIONS')
   }
 }
 
@@ -103,7 +103,7 @@ function judgeByEpoch(stored: StoredTransaction, asked: EndRequest): Judgement {
 }
 
 function decide(
-  turn: StepContext,
+  context: StepContext,
   request: RequestNumber,
   { isCommit, raisesEpoch }: EndRequest,
   stored: StoredTransaction,
@@ -111,13 +111,13 @@ function decide(
 ): void {
   const needsId = raisesEpoch && isExhausted(stored.producerEpoch)
   if (needsId && freshId === null) {
-    respondWithIdentity(turn, request, 'CONCURRENT_TRANSACTIONS')
+    respondWithIdentity(context, request, 'CONCURRENT_TRANSACTIONS')
     return
   }
-  const value = decided(stored, isCommit, raisesEpoch, turn.at.nowMs, needsId ? freshId : null)
-  const next = raisesEpoch ? identityAfter(value) : nobody
-  const formerEpoch = raisesEpoch ? stored.producerEpoch : turn.transaction.formerEpoch
-  write(turn, value, { of: 'end', request, answer: { error: 'NONE', ...next } }, formerEpoch)
+  const value = decided(stored, isCommit, raisesEpoch, context.at.nowMs, needsId ? freshId : null)
+  const next = raisesEpoch ? identityAfter(value) : none
+  const formerEpoch = raisesEpoch ? stored.producerEpoch : context.transaction.formerEpoch
+  write(context, value, { of: 'end', request, answer: { error: 'NONE', ...next } }, formerEpoch)
 }
 
 export function decided(

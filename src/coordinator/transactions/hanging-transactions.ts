@@ -59,7 +59,7 @@ interface Watched {
 }
 
 export class HangingTransactions {
-  readonly #parts: HangingTransactionsDeps
+  readonly #deps: HangingTransactionsDeps
   #watched = new Map<string, Watched>()
   readonly #unsubscribe: () => void
   #timer: Timer | null = null
@@ -67,16 +67,16 @@ export class HangingTransactions {
   #isScanDue = false
   #isClosed = false
 
-  constructor(parts: HangingTransactionsDeps) {
-    this.#parts = parts
-    parts.storage.health.addProblems(() => this.problems())
-    this.#unsubscribe = parts.storage.onChange(() => this.wake())
+  constructor(deps: HangingTransactionsDeps) {
+    this.#deps = deps
+    deps.storage.health.addProblems(() => this.problems())
+    this.#unsubscribe = deps.storage.onChange(() => this.wake())
     this.wake()
   }
 
   /** To be called when this node may have a new open transaction: a producer began one, or the node became a leader. */
   wake(): void {
-    this.#isScanDue ||= this.#parts.storage.topicByName(transactionTopicName) !== undefined
+    this.#isScanDue ||= this.#deps.storage.topicByName(transactionTopicName) !== undefined
     this.#schedule()
   }
 
@@ -87,7 +87,7 @@ export class HangingTransactions {
   }
 
   problems(): NodeProblem[] {
-    const { clock, storage } = this.#parts
+    const { clock, storage } = this.#deps
     const nowMs = clock.monotonicMs()
     const stuck = [...this.#watched.values()].filter(
       one => nowMs - one.sinceMs > one.timeoutMs + overdueMs && isStillOpen(one),
@@ -104,11 +104,11 @@ export class HangingTransactions {
 
   #schedule(): void {
     if (this.#isClosed || this.#timer !== null || !this.#isScanDue) return
-    this.#timer = this.#parts.clock.setTimer(scanMs, () => {
+    this.#timer = this.#deps.clock.setTimer(scanMs, () => {
       this.#scan().then(() => {
         this.#timer = null
         this.#schedule()
-      }, this.#parts.fail)
+      }, this.#deps.fail)
     })
   }
 
@@ -128,14 +128,14 @@ export class HangingTransactions {
         if (running != null) one.timeoutMs = running.timeoutMs
         else if (!fates.includes(null) && isStillOpen(one)) {
           const isCommit = fates.some(fate => fate?.isCommitted)
-          this.#end(one, isCommit).catch(this.#parts.fail)
+          this.#end(one, isCommit).catch(this.#deps.fail)
         }
       }
     }
   }
 
   #openNow(before: ReadonlyMap<string, Watched>): Map<string, Watched> {
-    const { storage, clock, timeoutMsMax } = this.#parts
+    const { storage, clock, timeoutMsMax } = this.#deps
     const found = new Map<string, Watched>()
     for (const { id, name: topic, partitions } of storage.topics()) {
       for (const partition of partitions) {
@@ -158,7 +158,7 @@ export class HangingTransactions {
 
   /** Asks every node that leads a partition of `__transaction_state`. A node's response is null if it cannot tell. */
   #ask(watched: readonly Watched[]): Promise<(readonly TransactionStatus[] | null)[]> {
-    const { storage, transactions, forwarder } = this.#parts
+    const { storage, transactions, forwarder } = this.#deps
     const open = watched.map(({ topic, partition, producer }): OpenInPartition => {
       const { producerId, producerEpoch, lastTimestampMs: openMs } = producer
       return { topic, partition: partition.index, producerId, producerEpoch, openMs }
@@ -178,8 +178,8 @@ export class HangingTransactions {
     const { producerId, producerEpoch, coordinatorEpoch } = producer
     const place = { topic, partition: partition.index }
     const marker = { producerId, producerEpoch, isCommit, coordinatorEpoch: Math.max(coordinatorEpoch, 0) }
-    if ((await this.#parts.markers.write(place, marker)) !== 'NONE') return
-    this.#parts.onEvent({ event: 'hanging transaction', ...place, producerId, outcome: isCommit ? 'commit' : 'abort' })
+    if ((await this.#deps.markers.write(place, marker)) !== 'NONE') return
+    this.#deps.onEvent({ event: 'hanging transaction', ...place, producerId, outcome: isCommit ? 'commit' : 'abort' })
   }
 }
 

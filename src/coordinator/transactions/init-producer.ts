@@ -11,27 +11,27 @@ import { respondWithIdentity, type StepContext, write } from './step-context.ts'
 import type { StoredTransaction } from './transaction-record.ts'
 import { fence } from './writes.ts'
 
-export function init(turn: StepContext, request: RequestNumber, asked: InitRequest, freshId: number | null): void {
-  const { transaction } = turn
+export function init(context: StepContext, request: RequestNumber, asked: InitRequest, freshId: number | null): void {
+  const { transaction } = context
   const { stored, writing, settings } = transaction
   const { present, timeoutMs } = asked
   if (timeoutMs <= 0 || timeoutMs > settings.timeoutMsMax) {
-    respondWithIdentity(turn, request, 'INVALID_TRANSACTION_TIMEOUT')
+    respondWithIdentity(context, request, 'INVALID_TRANSACTION_TIMEOUT')
   } else if (writing !== null || isDecided(transaction)) {
-    respondWithIdentity(turn, request, 'CONCURRENT_TRANSACTIONS')
+    respondWithIdentity(context, request, 'CONCURRENT_TRANSACTIONS')
   } else if (stored !== null && present !== null && !isKnown(stored, transaction.formerEpoch, present)) {
-    respondWithIdentity(turn, request, 'PRODUCER_FENCED')
+    respondWithIdentity(context, request, 'PRODUCER_FENCED')
   } else if (stored?.state === 'Ongoing') {
     // A producer that had missed a response could not have begun a transaction since. So an older epoch marks a stale
     // request from a producer that has moved on.
     if (present !== null && present.producerEpoch !== stored.producerEpoch) {
-      respondWithIdentity(turn, request, 'PRODUCER_FENCED')
+      respondWithIdentity(context, request, 'PRODUCER_FENCED')
     } else {
       const { producerId, producerEpoch } = stored
-      fence(turn, stored, request, { of: 'replaced', producerId, producerEpoch })
+      fence(context, stored, request, { of: 'replaced', producerId, producerEpoch })
     }
   } else {
-    begin(turn, request, asked, stored, freshId)
+    begin(context, request, asked, stored, freshId)
   }
 }
 
@@ -46,13 +46,13 @@ function isKnown(stored: StoredTransaction, formerEpoch: number, present: Produc
 }
 
 function begin(
-  turn: StepContext,
+  context: StepContext,
   request: RequestNumber,
   { present, timeoutMs }: InitRequest,
   stored: StoredTransaction | null,
   freshId: number | null,
 ): void {
-  const { transaction, at } = turn
+  const { transaction, at } = context
   // The maximum epoch is never given to a producer. In that case a producer that missed a response gets a new id
   // instead.
   const missedAnswer =
@@ -63,7 +63,7 @@ function begin(
   const isNewId = !missedAnswer && (stored === null || isExhausted(stored.producerEpoch))
   if (isNewId && freshId === null) {
     // The state has changed since the driver checked whether a new id is needed.
-    respondWithIdentity(turn, request, 'CONCURRENT_TRANSACTIONS')
+    respondWithIdentity(context, request, 'CONCURRENT_TRANSACTIONS')
     return
   }
   const next = identityOf(stored, isNewId ? freshId : null, missedAnswer)
@@ -80,7 +80,7 @@ function begin(
   }
   const before = present === null || stored === null ? -1 : stored.producerEpoch
   write(
-    turn,
+    context,
     value,
     { of: 'init', request, answer: { error: 'NONE', ...next } },
     missedAnswer ? transaction.formerEpoch : before,

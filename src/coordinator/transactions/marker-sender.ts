@@ -54,7 +54,7 @@ const checkedPerMs = 500
 const retryMsMax = 1_000
 
 export class MarkerSender {
-  readonly #parts: MarkerSenderDeps
+  readonly #deps: MarkerSenderDeps
   readonly #queues = new Map<NodeId, MarkerDelivery[]>()
   readonly #requests = new Map<NodeId, number>()
   /**
@@ -65,8 +65,8 @@ export class MarkerSender {
   #timer: Timer | null = null
   #isClosed = false
 
-  constructor(parts: MarkerSenderDeps) {
-    this.#parts = parts
+  constructor(deps: MarkerSenderDeps) {
+    this.#deps = deps
   }
 
   /** The number of markers that are queued or wait for a retry. */
@@ -99,21 +99,21 @@ export class MarkerSender {
     }
     errand.leader = store.leader
     errand.attempts++
-    const { storage, forwarder } = this.#parts
+    const { storage, forwarder } = this.#deps
     if (store.leader === storage.nodeId) void this.#writeHere(errand)
     else if (store.leader < 0 || forwarder === null) this.#retry(errand)
     else this.#enqueue(store.leader, errand)
   }
 
   #storeOf({ place }: MarkerDelivery): PartitionStore | undefined {
-    return this.#parts.storage.topicByName(place.topic)?.partitions[place.partition]
+    return this.#deps.storage.topicByName(place.topic)?.partitions[place.partition]
   }
 
   async #writeHere(errand: MarkerDelivery): Promise<void> {
     try {
-      this.#settle(errand, await this.#parts.writer.write(errand.place, errand.of.marker))
+      this.#settle(errand, await this.#deps.writer.write(errand.place, errand.of.marker))
     } catch (error) {
-      this.#parts.fail(error)
+      this.#deps.fail(error)
     }
   }
 
@@ -141,7 +141,7 @@ export class MarkerSender {
         transactionVersion: marker.transactionVersion ?? 0,
         topics: [{ name: place.topic, partitionIndexes: [place.partition] }],
       }))
-      const { forwarder } = this.#parts
+      const { forwarder } = this.#deps
       const answer = await forwarder?.askNode(node, transactionApis.writeTxnMarkers, { markers }, answerMsMax)
       for (const [i, errand] of errands.entries()) {
         const code = answer?.markers[i]?.topics[0]?.partitions[0]?.errorCode
@@ -151,7 +151,7 @@ export class MarkerSender {
         )
       }
     } catch (error) {
-      this.#parts.fail(error)
+      this.#deps.fail(error)
     }
     this.#requests.set(node, (this.#requests.get(node) ?? 1) - 1)
     this.#flush(node)
@@ -169,26 +169,26 @@ export class MarkerSender {
     try {
       marking.onMarked(place)
     } catch (error) {
-      this.#parts.fail(error)
+      this.#deps.fail(error)
     }
   }
 
   #retry(errand: MarkerDelivery): void {
     if (this.#isClosed) return
     const delayMs = backoffMs(errand.attempts, checkMs, retryMsMax)
-    errand.notBeforeMs = this.#parts.clock.monotonicMs() + delayMs
+    errand.notBeforeMs = this.#deps.clock.monotonicMs() + delayMs
     this.#later.push(errand)
     this.#check()
   }
 
   #check(): void {
     const waitMs = Math.max(checkMs, this.#later.length / checkedPerMs)
-    this.#timer ??= this.#parts.clock.setTimer(waitMs, () => this.#tryAgain())
+    this.#timer ??= this.#deps.clock.setTimer(waitMs, () => this.#tryAgain())
   }
 
   #tryAgain(): void {
     this.#timer = null
-    const nowMs = this.#parts.clock.monotonicMs()
+    const nowMs = this.#deps.clock.monotonicMs()
     const all = this.#later
     this.#later = []
     for (const errand of all) {

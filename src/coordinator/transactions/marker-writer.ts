@@ -19,12 +19,12 @@ export interface MarkerWriterDeps {
 const underWayMax = 100_000
 
 export class MarkerWriter {
-  readonly #parts: MarkerWriterDeps
+  readonly #deps: MarkerWriterDeps
   readonly #underWay = new Map<string, Promise<KafkaErrorName>>()
   readonly #verifications = new WeakMap<PartitionStore, TransactionVerifications>()
 
-  constructor(parts: MarkerWriterDeps) {
-    this.#parts = parts
+  constructor(deps: MarkerWriterDeps) {
+    this.#deps = deps
   }
 
   /** The pending verifications of a data partition. The group coordinator keeps those of `__consumer_offsets`. */
@@ -54,7 +54,7 @@ export class MarkerWriter {
   }
 
   #isLeftOpen({ topic, partition }: TopicPartition, { producerId }: TransactionMarker): boolean {
-    const { storage } = this.#parts
+    const { storage } = this.#deps
     const { history } = storage
     const found = storage.topicByName(topic)
     const store = found?.partitions[partition]
@@ -65,7 +65,7 @@ export class MarkerWriter {
   }
 
   async #write({ topic, partition }: TopicPartition, marker: TransactionMarker): Promise<KafkaErrorName> {
-    const { storage, groups } = this.#parts
+    const { storage, groups } = this.#deps
     const store = storage.topicByName(topic)?.partitions[partition]
     if (store === undefined) return 'UNKNOWN_TOPIC_OR_PARTITION'
     if (store.leader !== storage.nodeId) return 'NOT_LEADER_OR_FOLLOWER'

@@ -54,23 +54,23 @@ interface TransactionEntry extends Timed {
 }
 
 export class TransactionShard implements StateShard {
-  readonly #parts: TransactionShardDeps
+  readonly #deps: TransactionShardDeps
   readonly #log: CoordinatorStateLog<TransactionRecord>
   readonly #deadlines: DeadlineTimers<TransactionEntry>
   readonly #kept = new Map<string, TransactionEntry>()
   #isLoaded = false
   #closed = false
 
-  constructor(parts: TransactionShardDeps) {
-    this.#parts = parts
-    const { clock, fail } = parts
+  constructor(deps: TransactionShardDeps) {
+    this.#deps = deps
+    const { clock, fail } = deps
     this.#deadlines = new DeadlineTimers({
       clock,
       nextMs: kept => nextDeadlineMs(kept.transaction),
       onDue: kept => this.#step(kept.transaction, { do: 'time' }),
       fail,
     })
-    this.#log = parts.log(() => this.#live())
+    this.#log = deps.log(() => this.#live())
   }
 
   /** True once this shard has given up its transactions, whether or not another shard has taken them over. */
@@ -83,11 +83,11 @@ export class TransactionShard implements StateShard {
   }
 
   get restored(): RestoredTransactionOutcomes {
-    return this.#parts.restored
+    return this.#deps.restored
   }
 
   get place(): ReturnType<TransactionShardDeps['place']> {
-    return this.#parts.place()
+    return this.#deps.place()
   }
 
   get size(): number {
@@ -109,8 +109,8 @@ export class TransactionShard implements StateShard {
   }
 
   /** Returns the transaction, or a new empty one if the id is unknown, for read-only requests. */
-  look(transactionalId: string): Transaction {
-    return this.#kept.get(transactionalId)?.transaction ?? newTransaction(transactionalId, this.#parts.settings)
+  peek(transactionalId: string): Transaction {
+    return this.#kept.get(transactionalId)?.transaction ?? newTransaction(transactionalId, this.#deps.settings)
   }
 
   *transactions(): Generator<Transaction> {
@@ -120,7 +120,7 @@ export class TransactionShard implements StateShard {
   /** Delivers an event to a transaction. Responses arrive through the `answer` callback, now or later. */
   tell(transactionalId: string, happening: UntimedTransactionEvent): void {
     invariant(this.#isLoaded, 'a part is asked when it is loaded')
-    this.#step(this.look(transactionalId), happening)
+    this.#step(this.peek(transactionalId), happening)
   }
 
   /**
@@ -130,7 +130,7 @@ export class TransactionShard implements StateShard {
     const kept = this.#kept.get(transactionalId)
     if (kept === undefined || !isBusy(kept.transaction)) return
     const { promise, resolve } = Promise.withResolvers<void>()
-    const timer = this.#parts.clock.setTimer(waitMs, resolve)
+    const timer = this.#deps.clock.setTimer(waitMs, resolve)
     kept.onRest.add(resolve)
     await promise
     kept.onRest.delete(resolve)
@@ -139,7 +139,7 @@ export class TransactionShard implements StateShard {
 
   /** Deletes the transactional ids that have expired. */
   expire(): void {
-    const nowMs = this.#parts.clock.nowMs()
+    const nowMs = this.#deps.clock.nowMs()
     for (const { transaction } of [...this.#kept.values()]) {
       const dueMs = expiryMs(transaction)
       if (dueMs !== null && dueMs <= nowMs) this.#step(transaction, { do: 'expire' })
@@ -156,13 +156,13 @@ export class TransactionShard implements StateShard {
   }
 
   #apply({ transactionalId, value }: TransactionRecord): void {
-    const { transaction } = this.#keep(this.look(transactionalId))
+    const { transaction } = this.#keep(this.peek(transactionalId))
     transaction.stored = value
     if (value === null) this.#kept.delete(transactionalId)
   }
 
   #step(transaction: Transaction, happening: UntimedTransactionEvent): void {
-    const effects = stepTransaction(transaction, { at: momentOf(this.#parts.clock), ...happening } as TransactionEvent)
+    const effects = stepTransaction(transaction, { at: momentOf(this.#deps.clock), ...happening } as TransactionEvent)
     if (isKept(transaction)) {
       const kept = this.#keep(transaction)
       if (this.#isLoaded) this.#deadlines.arm(kept)
@@ -176,7 +176,7 @@ export class TransactionShard implements StateShard {
     const { transactionalId } = transaction
     switch (effect.do) {
       case 'answer':
-        this.#parts.answer(effect.request, effect.answer)
+        this.#deps.answer(effect.request, effect.answer)
         return
       case 'write':
         this.#log.write([{ transactionalId, value: effect.value }], error =>
@@ -184,15 +184,15 @@ export class TransactionShard implements StateShard {
         )
         return
       case 'mark':
-        this.#parts.markers.send({
-          marker: { ...effect.decision, coordinatorEpoch: this.#parts.coordinatorEpoch() },
+        this.#deps.markers.send({
+          marker: { ...effect.decision, coordinatorEpoch: this.#deps.coordinatorEpoch() },
           partitions: effect.partitions,
           isOver: () => this.#closed,
           onMarked: partition => this.#step(transaction, { do: 'marked', partition }),
         })
         return
       case 'tell':
-        this.#parts.onNews(transactionalId, effect.news)
+        this.#deps.onNews(transactionalId, effect.news)
         return
       default:
         unreachable(effect)

@@ -21,15 +21,15 @@ export function respond({ effects }: StepContext, request: RequestNumber, given:
 
 /** Responds to an `init` or `end` request. */
 export function respondWithIdentity(
-  turn: StepContext,
+  context: StepContext,
   request: RequestNumber,
   error: KafkaErrorName,
-  { producerId, producerEpoch }: ProducerIdentity = nobody,
+  { producerId, producerEpoch }: ProducerIdentity = none,
 ): void {
-  respond(turn, request, { error, producerId, producerEpoch })
+  respond(context, request, { error, producerId, producerEpoch })
 }
 
-export const nobody: ProducerIdentity = { producerId: -1, producerEpoch: -1 }
+export const none: ProducerIdentity = { producerId: -1, producerEpoch: -1 }
 
 /** Starts a write. `formerEpoch` becomes the transaction's `formerEpoch` once `value` is durable. */
 export function write(

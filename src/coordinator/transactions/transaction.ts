@@ -17,11 +17,11 @@ import { completeWhenMarked, expire, loaded, marked, onTime, refuse, settle } fr
 
 /** Advances the transactional id by one event. The driver performs the effects in order. */
 export function stepTransaction(transaction: Transaction, event: TransactionEvent): TransactionEffect[] {
-  const turn: StepContext = { transaction, at: event.at, effects: [] }
-  if (transaction.closed === null) perform(turn, event)
-  else if ('request' in event) refuseRequest(turn, event, transaction.closed)
+  const context: StepContext = { transaction, at: event.at, effects: [] }
+  if (transaction.closed === null) perform(context, event)
+  else if ('request' in event) refuseRequest(context, event, transaction.closed)
   check(transaction)
-  return turn.effects
+  return context.effects
 }
 
 /** When the next `time` event is due, by the monotonic clock, or null if there is no deadline at present. */
@@ -34,35 +34,35 @@ export function wantsFreshId({ stored }: Transaction): boolean {
   return stored === null || isExhausted(stored.producerEpoch)
 }
 
-function perform(turn: StepContext, event: TransactionEvent): void {
+function perform(context: StepContext, event: TransactionEvent): void {
   switch (event.do) {
     case 'init':
-      init(turn, event.request, event.init, event.freshId)
+      init(context, event.request, event.init, event.freshId)
       return
     case 'add':
-      add(turn, event.request, event.add)
+      add(context, event.request, event.add)
       return
     case 'end':
-      end(turn, event.request, event.end, event.freshId)
+      end(context, event.request, event.end, event.freshId)
       return
     case 'written':
-      settle(turn, event.error)
+      settle(context, event.error)
       return
     case 'marked':
-      marked(turn, event.partition)
-      completeWhenMarked(turn)
+      marked(context, event.partition)
+      completeWhenMarked(context)
       return
     case 'loaded':
-      loaded(turn, event.isTorn)
+      loaded(context, event.isTorn)
       return
     case 'time':
-      onTime(turn)
+      onTime(context)
       return
     case 'expire':
-      expire(turn)
+      expire(context)
       return
     case 'close':
-      close(turn, event.error)
+      close(context, event.error)
       return
     default:
       unreachable(event)
@@ -70,21 +70,21 @@ function perform(turn: StepContext, event: TransactionEvent): void {
 }
 
 /** A write in flight may still become durable, but this coordinator will not acknowledge it. */
-function close(turn: StepContext, error: KafkaErrorName): void {
-  const { transaction } = turn
-  if (transaction.writing !== null) refuse(turn, transaction.writing.then, error)
+function close(context: StepContext, error: KafkaErrorName): void {
+  const { transaction } = context
+  if (transaction.writing !== null) refuse(context, transaction.writing.then, error)
   transaction.writing = null
   transaction.deadlineMs = Number.POSITIVE_INFINITY
   transaction.closed = error
 }
 
 function refuseRequest(
-  turn: StepContext,
+  context: StepContext,
   event: Extract<TransactionEvent, { readonly request: number }>,
   error: KafkaErrorName,
 ): void {
-  if (event.do === 'add') respond(turn, event.request, { errors: event.add.partitions.map(() => error) })
-  else respond(turn, event.request, { error, producerId: -1, producerEpoch: -1 })
+  if (event.do === 'add') respond(context, event.request, { errors: event.add.partitions.map(() => error) })
+  else respond(context, event.request, { error, producerId: -1, producerEpoch: -1 })
 }
 
 function check(transaction: Transaction): void {

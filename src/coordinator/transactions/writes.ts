@@ -17,39 +17,39 @@ import type { StoredTransaction } from './transaction-record.ts'
 const retryMs = 1_000
 
 /** Handles the outcome of the write in flight. */
-export function settle(turn: StepContext, error: KafkaErrorName): void {
-  const { transaction } = turn
+export function settle(context: StepContext, error: KafkaErrorName): void {
+  const { transaction } = context
   const { writing } = transaction
   if (writing === null) return
   transaction.writing = null
   if (error !== 'NONE') {
-    refuse(turn, writing.then, forClient(error))
+    refuse(context, writing.then, forClient(error))
     const isOwn = writing.then.of === 'completion' || writing.then.of === 'fence'
-    if (isOwn) transaction.deadlineMs = turn.at.monotonicMs + retryMs
+    if (isOwn) transaction.deadlineMs = context.at.monotonicMs + retryMs
     return
   }
   const before = transaction.stored
   transaction.stored = writing.value
   transaction.formerEpoch = writing.formerEpoch
-  if (before?.state !== 'Ongoing' || writing.value?.state !== 'Ongoing') startClock(turn)
+  if (before?.state !== 'Ongoing' || writing.value?.state !== 'Ongoing') startClock(context)
   // Respond to the client before sending markers, because a durable decision is final.
-  fulfil(turn, writing.then)
-  if (isDecided(transaction)) mark(turn)
+  fulfil(context, writing.then)
+  if (isDecided(transaction)) mark(context)
 }
 
-function fulfil(turn: StepContext, then: AfterWrite): void {
+function fulfil(context: StepContext, then: AfterWrite): void {
   switch (then.of) {
     case 'init':
     case 'add':
     case 'end':
-      respond(turn, then.request, then.answer)
+      respond(context, then.request, then.answer)
       return
     case 'fence':
-      turn.effects.push({ do: 'tell', news: then.news })
-      if (then.request !== null) respondWithIdentity(turn, then.request, 'CONCURRENT_TRANSACTIONS')
+      context.effects.push({ do: 'tell', news: then.news })
+      if (then.request !== null) respondWithIdentity(context, then.request, 'CONCURRENT_TRANSACTIONS')
       return
     case 'expiry':
-      turn.effects.push({ do: 'tell', news: { of: 'expired' } })
+      context.effects.push({ do: 'tell', news: { of: 'expired' } })
       return
     case 'completion':
       return
@@ -59,17 +59,17 @@ function fulfil(turn: StepContext, then: AfterWrite): void {
 }
 
 /** Fails the request that waits for a write that will not complete. */
-export function refuse(turn: StepContext, then: AfterWrite, error: KafkaErrorName): void {
+export function refuse(context: StepContext, then: AfterWrite, error: KafkaErrorName): void {
   switch (then.of) {
     case 'add':
-      respond(turn, then.request, { errors: then.answer.errors.map(() => error) })
+      respond(context, then.request, { errors: then.answer.errors.map(() => error) })
       return
     case 'init':
     case 'end':
-      respondWithIdentity(turn, then.request, error)
+      respondWithIdentity(context, then.request, error)
       return
     case 'fence':
-      if (then.request !== null) respondWithIdentity(turn, then.request, error)
+      if (then.request !== null) respondWithIdentity(context, then.request, error)
       return
     case 'completion':
     case 'expiry':
@@ -91,8 +91,8 @@ function forClient(error: KafkaErrorName): KafkaErrorName {
 }
 
 /** Sends the markers of a decided transaction to all of its partitions. */
-function mark(turn: StepContext): void {
-  const { transaction, effects } = turn
+function mark(context: StepContext): void {
+  const { transaction, effects } = context
   const { producerId, producerEpoch, state, partitions, version } = transaction.stored as StoredTransaction
   transaction.unmarked = copyOf(partitions)
   const isCommit = state === 'PrepareCommit'
@@ -103,15 +103,15 @@ function mark(turn: StepContext): void {
       partitions,
     })
   }
-  completeWhenMarked(turn)
+  completeWhenMarked(context)
 }
 
 export function marked({ transaction }: StepContext, partition: TopicPartition): void {
   takePartition(transaction.unmarked, partition)
 }
 
-export function completeWhenMarked(turn: StepContext): void {
-  const { transaction, at } = turn
+export function completeWhenMarked(context: StepContext): void {
+  const { transaction, at } = context
   const { stored, unmarked, writing } = transaction
   if (stored === null || !isDecided(transaction) || unmarked.size > 0 || writing !== null) return
   const next = identityAfter(stored)
@@ -124,7 +124,7 @@ export function completeWhenMarked(turn: StepContext): void {
     partitions: noPartitions,
     updatedMs: at.nowMs,
   }
-  write(turn, value, { of: 'completion' })
+  write(context, value, { of: 'completion' })
 }
 
 /**
@@ -132,25 +132,25 @@ export function completeWhenMarked(turn: StepContext): void {
  * new epoch when it calls InitProducerId again.
  */
 export function fence(
-  turn: StepContext,
+  context: StepContext,
   stored: StoredTransaction,
   request: RequestNumber | null,
   news: TransactionNews,
 ): void {
-  const value = decided(stored, false, true, turn.at.nowMs, null)
-  write(turn, value, { of: 'fence', request, news }, stored.producerEpoch)
+  const value = decided(stored, false, true, context.at.nowMs, null)
+  write(context, value, { of: 'fence', request, news }, stored.producerEpoch)
 }
 
 /** Resumes the transaction after the whole log has been replayed. */
-export function loaded(turn: StepContext, isTorn: boolean): void {
-  const { transaction, at } = turn
+export function loaded(context: StepContext, isTorn: boolean): void {
+  const { transaction, at } = context
   const { stored } = transaction
   transaction.formerEpoch = formerEpochOf(stored)
   if (isDecided(transaction)) {
-    mark(turn)
+    mark(context)
   } else if (stored?.state === 'Ongoing') {
     const { producerId, producerEpoch } = stored
-    if (isTorn) fence(turn, stored, null, { of: 'torn', producerId, producerEpoch })
+    if (isTorn) fence(context, stored, null, { of: 'torn', producerId, producerEpoch })
     // Clamped, so that a wall clock that was set back does not extend the timeout.
     const leftMs = Math.min(Math.max(stored.startMs + stored.timeoutMs - at.nowMs, 0), stored.timeoutMs)
     transaction.deadlineMs = at.monotonicMs + (at.isInDoubt === true ? stored.timeoutMs : leftMs)
@@ -166,16 +166,16 @@ function formerEpochOf(stored: StoredTransaction | null): number {
   return stored.producerEpoch === 0 ? epochMax - 1 : stored.producerEpoch - 1
 }
 
-export function onTime(turn: StepContext): void {
-  const { transaction, at } = turn
+export function onTime(context: StepContext): void {
+  const { transaction, at } = context
   const { stored, writing, deadlineMs } = transaction
   if (stored === null || writing !== null || at.monotonicMs < deadlineMs) return
   transaction.deadlineMs = Number.POSITIVE_INFINITY
   if (stored.state === 'Ongoing') {
     const { producerId, producerEpoch, timeoutMs } = stored
-    fence(turn, stored, null, { of: 'timed out', producerId, producerEpoch, timeoutMs })
+    fence(context, stored, null, { of: 'timed out', producerId, producerEpoch, timeoutMs })
   } else {
-    completeWhenMarked(turn)
+    completeWhenMarked(context)
   }
 }
 
@@ -184,10 +184,10 @@ function startClock({ transaction, at }: StepContext): void {
   transaction.deadlineMs = stored?.state === 'Ongoing' ? at.monotonicMs + stored.timeoutMs : Number.POSITIVE_INFINITY
 }
 
-export function expire(turn: StepContext): void {
-  const { transaction, at } = turn
+export function expire(context: StepContext): void {
+  const { transaction, at } = context
   if (at.nowMs < (expiryMs(transaction) ?? Number.POSITIVE_INFINITY)) return
-  write(turn, null, { of: 'expiry' })
+  write(context, null, { of: 'expiry' })
 }
 
 /** When an idle transactional id expires, by the wall clock. Null if the id is not idle. */

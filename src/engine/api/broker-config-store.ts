@@ -16,16 +16,16 @@ export interface BrokerConfigStoreDeps {
 
 export class BrokerConfigStore {
   /** Exposed because group configs are read and changed through the same functions. */
-  readonly parts: BrokerConfigStoreDeps
+  readonly deps: BrokerConfigStoreDeps
   readonly #known = new Map<NodeId, DynamicConfigs>()
 
-  constructor(parts: BrokerConfigStoreDeps) {
-    this.parts = parts
+  constructor(deps: BrokerConfigStoreDeps) {
+    this.deps = deps
   }
 
   /** The configs according to this node's metadata, which may lag. */
   get stored(): StoredBrokerConfigs {
-    return this.parts.metadata()?.brokerConfigs ?? noBrokerConfigs
+    return this.deps.metadata()?.brokerConfigs ?? noBrokerConfigs
   }
 
   /** A node's dynamic configs. Returns the same object until they change. */
@@ -39,7 +39,7 @@ export class BrokerConfigStore {
 
   /** The nodes that run a release without dynamic broker configs. */
   get outdatedNodes(): readonly NodeId[] {
-    const metadata = this.parts.metadata()
+    const metadata = this.deps.metadata()
     return metadata === null ? [] : outdatedNodes(metadata, dynamicConfigs)
   }
 
@@ -49,7 +49,7 @@ export class BrokerConfigStore {
    */
   change(scope: number, version: number, configs: ReadonlyMap<string, string>): Promise<Outcome> {
     const list = [...configs].map(([name, value]) => ({ name, value }))
-    return this.parts.propose({ do: 'configureBrokers', scope, version, configs: list })
+    return this.deps.propose({ do: 'configureBrokers', scope, version, configs: list })
   }
 }
 

@@ -46,15 +46,15 @@ const retryMs = 20
 const clientId = 'tidelog'
 
 export class RequestForwarder {
-  readonly #parts: ForwardDeps
+  readonly #deps: ForwardDeps
 
-  constructor(parts: ForwardDeps) {
-    this.#parts = parts
+  constructor(deps: ForwardDeps) {
+    this.#deps = deps
   }
 
   /** Returns null if no leader responded in time. The request may still have been executed. */
   async ask<A extends Api>(request: Forwarded<A>): Promise<Body<A['response']> | null> {
-    const { clock } = this.#parts
+    const { clock } = this.#deps
     const endMs = clock.monotonicMs() + request.waitMs
     /** Since when there has been no leader other than `silent`, the node that last failed to serve the request. */
     let leaderlessMs: number | null = null
@@ -97,7 +97,7 @@ export class RequestForwarder {
   ): Promise<DeliveryStatus> {
     const frame = frameOf(api, newestOf(api), body)
     try {
-      await this.#parts.calls.call(nodeId, frame, waitMs)
+      await this.#deps.calls.call(nodeId, frame, waitMs)
       return 'arrived'
     } catch (error) {
       return error instanceof TidelogError && error.code === 'OVERLOADED' ? 'unsent' : 'unknown'
@@ -109,7 +109,7 @@ export class RequestForwarder {
    * other nodes might then wait forever.
    */
   async #isThere(nodeId: NodeId, waitMs: number): Promise<boolean> {
-    const { storage } = this.#parts
+    const { storage } = this.#deps
     if (nodeId === storage.nodeId) return storage.isLeased
     return (await this.#call(nodeId, apis.apiVersions, 0, {}, Math.min(waitMs, checkMs))) !== null
   }
@@ -120,7 +120,7 @@ export class RequestForwarder {
     request: Forwarded<A>,
     leftMs: number,
   ): Promise<Body<A['response']> | null> {
-    const { storage, clock } = this.#parts
+    const { storage, clock } = this.#deps
     const { promise: over, resolve: end } = Promise.withResolvers<null>()
     const unsubscribe = storage.onChange(() => {
       if (request.leader() !== leader) end(null)
@@ -154,7 +154,7 @@ export class RequestForwarder {
     let answer: Rope
     try {
       // The timeout may already have expired.
-      answer = await this.#parts.calls.call(to, frame, Math.max(timeoutMs, 0))
+      answer = await this.#deps.calls.call(to, frame, Math.max(timeoutMs, 0))
     } catch {
       return null
     }
@@ -163,10 +163,10 @@ export class RequestForwarder {
 
   async #untilMoved(leaderOf: () => NodeId, former: NodeId, waitMs: number): Promise<void> {
     const { promise, resolve } = Promise.withResolvers<void>()
-    const unsubscribe = this.#parts.storage.onChange(() => {
+    const unsubscribe = this.#deps.storage.onChange(() => {
       if (leaderOf() !== former) resolve()
     })
-    const timer = this.#parts.clock.setTimer(waitMs, resolve)
+    const timer = this.#deps.clock.setTimer(waitMs, resolve)
     await promise
     unsubscribe()
     timer.cancel()

@@ -51,13 +51,13 @@ export interface GroupConfigStoreDeps {
 const nothingStored = new StoredGroupConfigs(() => {})
 
 export class GroupConfigStore {
-  readonly #parts: GroupConfigStoreDeps
+  readonly #deps: GroupConfigStoreDeps
   readonly #listeners = new Set<() => void>()
   #followed = { stored: nothingStored, changes: 0 }
   #raising: Promise<LevelRefusal | null> | null = null
 
-  constructor(parts: GroupConfigStoreDeps) {
-    this.#parts = parts
+  constructor(deps: GroupConfigStoreDeps) {
+    this.#deps = deps
   }
 
   /** The group's config overrides according to this node's metadata. Returns the same object until they change. */
@@ -86,7 +86,7 @@ export class GroupConfigStore {
 
   /** Whether the cluster is at the feature level of consumer, share and streams groups. It never goes back. */
   get hasLevel(): boolean {
-    return (this.#parts.metadata()?.featureLevel ?? 0) >= queues
+    return (this.#deps.metadata()?.featureLevel ?? 0) >= queues
   }
 
   /**
@@ -113,7 +113,7 @@ export class GroupConfigStore {
     if (groupId === '') return { error: 'INVALID_REQUEST', message: 'The group id is empty.' }
     for (let attempt = 0, misses = 0; attempt < attemptsMax; attempt++) {
       // Catch up first, or a lagging node would treat the removal of a config that it has not seen yet as already done.
-      if (!(await this.#parts.catchUp())) {
+      if (!(await this.#deps.catchUp())) {
         if (++misses === catchUpMissesMax) return undecided
         continue
       }
@@ -139,13 +139,13 @@ export class GroupConfigStore {
   }
 
   get #stored(): StoredGroupConfigs {
-    return this.#parts.metadata()?.groupConfigs ?? nothingStored
+    return this.#deps.metadata()?.groupConfigs ?? nothingStored
   }
 
   async #raiseLevel(): Promise<LevelRefusal | null> {
     // Catch up first, because the last node may just have been upgraded. Checking before proposing also keeps retrying
     // clients from filling the metadata log.
-    if (this.#parts.metadata() === null || !(await this.#parts.catchUp())) return noController
+    if (this.#deps.metadata() === null || !(await this.#deps.catchUp())) return noController
     if (this.hasLevel) return null
     const outdated = this.#whyOutdated()
     if (outdated !== null) return outdated
@@ -154,7 +154,7 @@ export class GroupConfigStore {
   }
 
   #whyOutdated(): LevelRefusal | null {
-    const metadata = this.#parts.metadata()
+    const metadata = this.#deps.metadata()
     const outdated = metadata === null ? [] : outdatedNodes(metadata, queues)
     if (outdated.length === 0) return null
     const nodes = outdated.length === 1 ? `node ${outdated[0]} runs` : `nodes ${outdated.join(', ')} run`
@@ -173,7 +173,7 @@ export class GroupConfigStore {
   /** Proposes a command. Returns null if its outcome is unknown. */
   async #decide(command: Command): Promise<Outcome | null> {
     try {
-      const outcome = await this.#parts.propose(command)
+      const outcome = await this.#deps.propose(command)
       this.follow()
       return outcome
     } catch (error) {

@@ -13,7 +13,7 @@ const stores = new WeakMap<ConfigStorage, GroupConfigStore>()
 export function groupConfigsOf(storage: ConfigStorage): GroupConfigStore {
   const known = stores.get(storage)
   if (known !== undefined) return known
-  const store = new GroupConfigStore({ ...storage.brokerConfigs.parts, catchUp: () => storage.catchUp() })
+  const store = new GroupConfigStore({ ...storage.brokerConfigs.deps, catchUp: () => storage.catchUp() })
   storage.onChange(() => store.follow())
   stores.set(storage, store)
   return store

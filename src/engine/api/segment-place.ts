@@ -1,13 +1,13 @@
 /** Where a segment is stored according to its metadata: on which other nodes, and whether in the object store. */
 
 import type { NodeId } from '../../base/ids.ts'
-import { isArchived, type Segment } from '../../chain/segment.ts'
+import { isUploaded, type Segment } from '../../chain/segment.ts'
 import type { Node } from '../../node/node.ts'
 import type { SegmentPlace } from './storage.ts'
 
 export function placeOf(segment: Segment): SegmentPlace {
   // An empty segment has no objects in the store, so it counts as on disk.
-  if (segment.archive.length === 0 || !isArchived(segment)) return 'disk'
+  if (segment.archive.length === 0 || !isUploaded(segment)) return 'disk'
   return segment.replicas.length === 0 ? 'store' : 'both'
 }
 

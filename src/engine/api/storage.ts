@@ -120,13 +120,13 @@ export interface Storage {
   quorum(): Quorum
   readonly health: Health
   /** The broker calls this to supply the way to read segments of which this node has no replica. */
-  readElsewhere(others: RemoteReplicas): void
+  readRemotely(others: RemoteReplicas): void
   /** Receives the segments that other nodes have compacted. */
   readonly compactor: { readonly received: ReplicaReceiver }
   /** What other nodes need from this one to repair a corrupt replica. */
   readonly integrity: RepairService
   /** Tiered storage, including the uploader that takes the controller's upload orders. Null without an object store. */
-  readonly archive: {
+  readonly tiering: {
     readonly uploader: UploadService
     readonly relayObjects: RelayStore
     readonly problem: string | null
@@ -605,9 +605,9 @@ export interface ReadRequest {
   /** True if the broker only needs the batch's header, so the read does not count as traffic. */
   readonly isLookup?: boolean
   /** True if another node is reading this node's own replica, so the read is served only from local data. */
-  readonly isOfCopy?: boolean
+  readonly isOfReplica?: boolean
   /** The total time that all reads of one fetch have waited for the object store. Each read adds its wait. */
-  readonly patience?: { spentMs: number }
+  readonly waitBudget?: { spentMs: number }
 }
 
 export interface ReadOutcome {

@@ -88,12 +88,12 @@ for (const isOneSilent of [false, true]) {
     for (const one of ids) {
       await cluster.until(`node ${one} has nothing else`, () => {
         const chain = cluster.node(one).engine.node.metadata.partition({ topicId: id, index: 0 })?.chain ?? []
-        const copies = (partitionAt(one) as unknown as { log: { copies: readonly { id: number }[] } }).log.copies
-        return copies.length === chain.length && copies.every((copy, i) => copy.id === chain[i]?.id)
+        const replicas = (partitionAt(one) as unknown as { log: { replicas: readonly { id: number }[] } }).log.replicas
+        return replicas.length === chain.length && replicas.every((replica, i) => replica.id === chain[i]?.id)
       })
       const partition = partitionAt(one) as PartitionStore
       assert.deepEqual(await readAll(partition), left)
-      const { records } = await partition.read({ from: 1 as Offset, bytesMax: 1, minOne: true, isOfCopy: true })
+      const { records } = await partition.read({ from: 1 as Offset, bytesMax: 1, minOne: true, isOfReplica: true })
       const { producerId, recordCount } = readBatchHeader(flattenRope(records))
       assert.deepEqual([producerId, recordCount], [1, 0])
     }
@@ -194,7 +194,7 @@ for (const isAskedLate of [false, true]) {
     })
     const { log } = partitionAt(late.engine.nodeId) as unknown as { log: PartitionLog }
     await cluster.until('its replica has a seal file', () =>
-      log.copies.some(copy => copy.id === first()?.id && copy.isFlushed),
+      log.replicas.some(replica => replica.id === first()?.id && replica.isFlushed),
     )
     if (isAskedLate) for (const asked of unanswered) assert.equal(await vouch(...asked), null)
     skippedMs = 61_000

@@ -18,7 +18,7 @@ type Read = (request: ReadRequest) => ReadOutcome | Promise<ReadOutcome>
  */
 export function readWithRecords(record: Partition | null, request: ReadRequest, read: Read): ReturnType<Read> {
   const isCompacted = record !== null && segmentAt(record, request.from)?.sealReason === 'compaction'
-  if (!isCompacted || request.isOfCopy === true) return read(request)
+  if (!isCompacted || request.isOfReplica === true) return read(request)
   const seen = { ...request, isUnseen: false }
   return withoutEmpty(read(seen), from => read({ ...seen, from }))
 }

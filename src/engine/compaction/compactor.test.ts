@@ -24,14 +24,14 @@ test('what the life before compacted is judged by records of this boot only', as
 
   // Registered by the leader's word: nothing of the metadata's log has come yet.
   const chain = { isCurrent: false }
-  let looks = 0
+  let checks = 0
   const topics = () => {
-    looks++
+    checks++
     return []
   }
   const compactor = new Compactor({
     store,
-    copies: { staged } as never,
+    replicas: { staged } as never,
     compute: inlineCompute,
     settings,
     node: () => ({ chain }) as never,
@@ -41,15 +41,15 @@ test('what the life before compacted is judged by records of this boot only', as
     onEvent: () => {},
     fail: error => assert.fail(error as Error),
   })
-  const look = async () => {
-    const before = looks
-    while (looks === before) await clock.run(settings.idleMs)
+  const check = async () => {
+    const before = checks
+    while (checks === before) await clock.run(settings.idleMs)
   }
   compactor.start()
-  await look()
+  await check()
   assert.equal((await disk.list(folder)).length, 2)
   chain.isCurrent = true
-  await look()
+  await check()
   assert.deepEqual(await disk.list(folder), [])
   await compactor.close()
   await store.close()

@@ -49,7 +49,7 @@ import { prepareStore, roundStoreOf } from './round-store.ts'
 
 export interface CompactorDeps {
   readonly store: LogStore
-  readonly copies: LocalReplicas
+  readonly replicas: LocalReplicas
   readonly compute: Compute
   /** Undefined for the defaults. */
   readonly settings: CompactionSettings | undefined
@@ -96,7 +96,7 @@ const storeRests = 4
  * The minimum interval between scans, even if a partition asks for an earlier one, because each scan visits all
  * partitions.
  */
-const lookMsMin = 1000
+const checkMsMin = 1000
 /** The delay before a retry after the partition's metadata record has changed concurrently. */
 const staleMs = 50
 /** The free disk space that must remain for the journal and other writers, in addition to the new segment. */
@@ -106,7 +106,7 @@ export class Compactor {
   counts: CompactionCounts = { rounds: 0, segments: 0, records: 0, bytes: 0 }
   /** Receives the segments that other nodes have compacted. */
   readonly received: CompactedReplicaReceiver
-  readonly #parts: CompactorDeps
+  readonly #deps: CompactorDeps
   readonly #settings: CompactionSettings
   /** For each postponed partition, the time until which it is skipped. */
   readonly #postponed = new Map<string, number>()
@@ -126,15 +126,15 @@ export class Compactor {
    */
   #storeAgainMs = 0
 
-  constructor(parts: CompactorDeps) {
-    this.#parts = parts
-    this.#settings = parts.settings ?? compactionSettings
-    this.received = new CompactedReplicaReceiver(parts, this.#settings.silentMsMax)
+  constructor(deps: CompactorDeps) {
+    this.#deps = deps
+    this.#settings = deps.settings ?? compactionSettings
+    this.received = new CompactedReplicaReceiver(deps, this.#settings.silentMsMax)
   }
 
   /** Call once this incarnation is registered with the cluster. */
   start(): void {
-    if (!this.#isClosed && this.#working === null) this.#look()
+    if (!this.#isClosed && this.#working === null) this.#checkForWork()
   }
 
   /** Resolves when compaction no longer touches the disk. */
@@ -150,21 +150,21 @@ export class Compactor {
     if (this.#isClosed || this.#restsForMs === null || this.#restsForMs <= this.#settings.idleMs) return
     this.#timer?.cancel()
     this.#postponed.clear()
-    this.#timer = this.#parts.store.io.clock.setTimer(0, () => this.#look())
+    this.#timer = this.#deps.store.io.clock.setTimer(0, () => this.#checkForWork())
     this.#restsForMs = null
   }
 
-  #look(): void {
+  #checkForWork(): void {
     this.#restsForMs = null
     this.#working = this.#work()
       .catch(error => {
-        if (!isClosed(error)) this.#parts.fail(error)
+        if (!isClosed(error)) this.#deps.fail(error)
       })
       .finally(() => {
         if (this.#isClosed) return
         this.#restsForMs = this.#settings.idleMs
-        const waitMs = Math.min(this.#settings.idleMs, Math.max(this.#againMs, lookMsMin))
-        this.#timer = this.#parts.store.io.clock.setTimer(waitMs, () => this.#look())
+        const waitMs = Math.min(this.#settings.idleMs, Math.max(this.#againMs, checkMsMin))
+        this.#timer = this.#deps.store.io.clock.setTimer(waitMs, () => this.#checkForWork())
       })
   }
 
@@ -183,7 +183,7 @@ export class Compactor {
     try {
       // Discard an earlier incarnation's staged files only once the chain is current. A node can be registered while
       // its metadata is still at its last snapshot, which lacks the segments that it compacted since.
-      if (this.#parts.node().chain?.isCurrent === true) await this.#parts.copies.staged.discardFormer()
+      if (this.#deps.node().chain?.isCurrent === true) await this.#deps.replicas.staged.discardFormer()
       await this.received.sweep()
     } catch (error) {
       // The next scan removes the remaining files.
@@ -192,10 +192,10 @@ export class Compactor {
   }
 
   async #dirtiest(): Promise<Candidate | null> {
-    const nowMs = this.#parts.store.io.clock.monotonicMs()
+    const nowMs = this.#deps.store.io.clock.monotonicMs()
     let dirtiest: Candidate | null = null
     const meter = new StepMeter()
-    for (const topic of this.#parts.topics()) {
+    for (const topic of this.#deps.topics()) {
       if (!topic.settings.compacts || topic.internal) continue
       for (const partition of topic.partitions) {
         const id = { topicId: topic.id, index: partition.index }
@@ -204,8 +204,8 @@ export class Compactor {
         const plan = await this.#planOf(topic, partition, id).catch(error =>
           this.#leave({ topic, partition, id }, error),
         )
-        const segments = this.#parts.node().metadata.partition(id)?.chain.length ?? 1
-        if (meter.isFullWith(segments)) await sleep(this.#parts.store.io.clock, 0)
+        const segments = this.#deps.node().metadata.partition(id)?.chain.length ?? 1
+        if (meter.isFullWith(segments)) await sleep(this.#deps.store.io.clock, 0)
         if (this.#isClosed) return null
         if (plan === null) continue
         if (dirtiest === null || plan.dirtyRatio > dirtiest.plan.dirtyRatio) dirtiest = { topic, partition, id, plan }
@@ -216,7 +216,7 @@ export class Compactor {
 
   /** Returns null if no round is due or a due round cannot begin. Each reason for the latter is logged once. */
   async #planOf(topic: Topic, partition: PartitionStore, id: PartitionId): Promise<Plan | null> {
-    const { onEvent, rewriting, node } = this.#parts
+    const { onEvent, rewriting, node } = this.#deps
     // If broker defaults made the topic compacted or tiered, no command has raised the feature level yet, and the
     // topic's uploads wait for that.
     if (topic.settings.isTiered && rewriting !== undefined && node().metadata.featureLevel < diskless)
@@ -232,10 +232,10 @@ export class Compactor {
   }
 
   get #planning(): PlannerDeps {
-    const { store, copies, node, rewriting } = this.#parts
+    const { store, replicas, node, rewriting } = this.#deps
     const { clock } = store.io
     const isStoreOpen = rewriting?.isOpen() === true && clock.monotonicMs() >= this.#storeAgainMs
-    return { clock, node: node(), copies, isStoreOpen }
+    return { clock, node: node(), replicas, isStoreOpen }
   }
 
   /**
@@ -245,22 +245,22 @@ export class Compactor {
   #producersOf(partition: PartitionStore, id: PartitionId): LastOfProducer[] {
     if (partition.isReady)
       return partition.producers().map(({ producerId, producerEpoch: epoch, end }) => ({ producerId, epoch, end }))
-    const open = this.#parts.node().metadata.partition(id)?.chain.at(-1)
-    const stored = open === undefined ? undefined : this.#parts.copies.find(open.id)
-    const known = stored?.log.producersOf(stored.copy)
+    const open = this.#deps.node().metadata.partition(id)?.chain.at(-1)
+    const stored = open === undefined ? undefined : this.#deps.replicas.find(open.id)
+    const known = stored?.log.producersOf(stored.replica)
     if (known == null) throw new SegmentDeleted()
     return known.map(one => ({ producerId: one.producerId, epoch: one.epoch, end: newestBatch(one)?.end ?? null }))
   }
 
   async #compact(candidate: Candidate): Promise<void> {
     const { topic, partition, id, plan } = candidate
-    const { compute } = this.#parts
+    const { compute } = this.#deps
     try {
-      const log = this.#parts.copies.logOf(id)
+      const log = this.#deps.replicas.logOf(id)
       const { segmentBytes, indexIntervalBytes, deleteRetentionMs } = topic.settings
       const isWanted = (record: PartitionRecord, old: readonly SegmentId[]) => this.#isWanted(id, record, old, 'store')
       const done = await runRound(plan, {
-        store: await roundStoreOf(this.#parts.rewriting ?? null, id, plan, isWanted),
+        store: await roundStoreOf(this.#deps.rewriting ?? null, id, plan, isWanted),
         log,
         compute,
         mapBytesMax: this.#settings.mapBytesMax,
@@ -284,10 +284,10 @@ export class Compactor {
       // No segment was rewritten: the partition's metadata changed during the round, or the key map is too small for
       // one record.
       if (done.segments === 0) this.#postpone(id, this.#settings.idleMs)
-      else this.#parts.onEvent({ event: 'compaction', topic: topic.name, partition: partition.index, ...done })
+      else this.#deps.onEvent({ event: 'compaction', topic: topic.name, partition: partition.index, ...done })
     } catch (error) {
       if ((isStoreError(error) || isUndecided(error)) && plan.segments.some(({ place }) => place !== 'disk'))
-        this.#storeAgainMs = this.#parts.store.io.clock.monotonicMs() + storeRests * this.#settings.idleMs
+        this.#storeAgainMs = this.#deps.store.io.clock.monotonicMs() + storeRests * this.#settings.idleMs
       this.#leave(candidate, error)
     }
   }
@@ -307,7 +307,7 @@ export class Compactor {
     const isSoonOver = code === 'OVERLOADED' || isStoreError(error) || (isDamaged && this.#haveRepaired(id, why))
     // Postpone the partition, so that other partitions are considered before its next round.
     this.#postpone(id, isSoonOver ? this.#settings.idleMs : isDamaged ? damagedAgainMs : failedAgainMs)
-    this.#parts.onEvent({ event: 'compaction failed', topic: topic.name, partition: partition.index, why })
+    this.#deps.onEvent({ event: 'compaction failed', topic: topic.name, partition: partition.index, why })
     return null
   }
 
@@ -315,24 +315,24 @@ export class Compactor {
    * Reports the segment file that an error message names as unreadable. Returns whether the replica can be repaired.
    */
   #haveRepaired(id: PartitionId, message: string): boolean {
-    const { copies, store } = this.#parts
-    const copy = copies.logOf(id).copies.find(({ logPath }) => message.includes(logPath))
-    if (copy === undefined) return false
-    store.descriptors.onUnreadable(copy.logPath)
-    return copies.checks?.isAvoided(copy.id) === true
+    const { replicas, store } = this.#deps
+    const replica = replicas.logOf(id).replicas.find(({ logPath }) => message.includes(logPath))
+    if (replica === undefined) return false
+    store.descriptors.onUnreadable(replica.logPath)
+    return replicas.checks?.isAvoided(replica.id) === true
   }
 
   #postpone(id: PartitionId, delayMs: number): void {
-    this.#postponed.set(keyOf(id), this.#parts.store.io.clock.monotonicMs() + delayMs)
+    this.#postponed.set(keyOf(id), this.#deps.store.io.clock.monotonicMs() + delayMs)
   }
 
   #check(partition: PartitionStore, id: PartitionId): void {
     if (this.#isClosed) throw new TidelogError('CLOSED', 'compaction stops with the node')
-    const record = this.#parts.node().metadata.partition(id)
+    const record = this.#deps.node().metadata.partition(id)
     const open = record?.chain.at(-1)
     // A round continues across rolls, even though a replica learns of the next segment slightly later than the metadata
     // does.
-    const goesOn = open !== undefined && writesToCache(open) && isReplica(open, this.#parts.node().peer)
+    const goesOn = open !== undefined && writesToCache(open) && isReplica(open, this.#deps.node().peer)
     if (!partition.isReady && !goesOn) throw new SegmentDeleted()
   }
 
@@ -341,18 +341,18 @@ export class Compactor {
       segmentBytes,
       segments.reduce((sum, { bytes }) => sum + bytes, 0),
     )
-    const { freeBytes } = await this.#parts.store.io.disk.space()
+    const { freeBytes } = await this.#deps.store.io.disk.space()
     if (freeBytes < wanted + freeBytesMin)
       throw new TidelogError('DISK_FULL', 'there is no disk space for a new segment')
-    const outcome = await this.#parts.propose({ do: 'takeSegmentId' })
+    const outcome = await this.#deps.propose({ do: 'takeSegmentId' })
     if (!outcome.ok) throw new TidelogError('REFUSED', outcome.message)
     return outcome.value as SegmentId
   }
 
   async #discard(partition: PartitionId, { id, base }: Pick<CompactedSegment, 'id' | 'base'>): Promise<void> {
     const staged = { partition, id, base }
-    this.#parts.copies.staged.add(staged)
-    await this.#parts.copies.staged.discard(staged)
+    this.#deps.replicas.staged.add(staged)
+    await this.#deps.replicas.staged.discard(staged)
   }
 
   /**
@@ -360,18 +360,18 @@ export class Compactor {
    * shows whether it was applied.
    */
   async #replace(id: PartitionId, made: CompactedSegment, check: () => void): Promise<boolean> {
-    this.#parts.copies.staged.add({ partition: id, id: made.id, base: made.base })
-    const given = this.#givenCopies(id, made, check)
+    this.#deps.replicas.staged.add({ partition: id, id: made.id, base: made.base })
+    const given = this.#senderFor(id, made, check)
     try {
-      await given?.copies.give(given.to).catch(async error => {
-        given.copies.end()
+      await given?.replicas.give(given.to).catch(async error => {
+        given.replicas.end()
         // No command has named the segment yet, so its files can be deleted.
         if (!isClosed(error)) await this.#discard(id, made)
         throw error
       })
-      return await this.#propose(id, made, given?.copies ?? null)
+      return await this.#propose(id, made, given?.replicas ?? null)
     } finally {
-      given?.copies.end()
+      given?.replicas.end()
     }
   }
 
@@ -381,7 +381,7 @@ export class Compactor {
    * and rely on the files here. So before the files are deleted, a no-op command raises the version.
    */
   async #propose(id: PartitionId, made: CompactedSegment, given: CompactedReplicaSender | null): Promise<boolean> {
-    const { node, propose } = this.#parts
+    const { node, propose } = this.#deps
     const { id: segment, old } = made
     let undecided = -1
     let isRefused = false
@@ -426,8 +426,8 @@ export class Compactor {
     target: 'disk' | 'store',
   ): boolean {
     // Not while an old replica is corrupt: the contents of a lost seal file would then be lost on all replicas.
-    if (old.some(id => this.#parts.copies.checks?.isAvoided(id) === true)) return false
-    const topic = this.#parts.topics().find(one => one.id === topicId)
+    if (old.some(id => this.#deps.replicas.checks?.isAvoided(id) === true)) return false
+    const topic = this.#deps.topics().find(one => one.id === topicId)
     const partition = topic?.partitions[index]
     const knowsProducers =
       partition !== undefined &&
@@ -445,23 +445,23 @@ export class Compactor {
 
   /** The nodes that have the complete new segment, this node first. */
   async #holders(version: number, given: CompactedReplicaSender | null): Promise<Replica[]> {
-    const { nodeId, diskId, incarnation } = this.#parts.node().peer
+    const { nodeId, diskId, incarnation } = this.#deps.node().peer
     return [{ nodeId, diskId, incarnation }, ...((await given?.vouched(version)) ?? [])]
   }
 
   /** Prepares sending the new segment to the other live nodes that have the old ones. Null if there are none. */
-  #givenCopies(
+  #senderFor(
     id: PartitionId,
     made: CompactedSegment,
     check: () => void,
-  ): { copies: CompactedReplicaSender; to: NodeId[] } | null {
-    const { node, others, store } = this.#parts
+  ): { replicas: CompactedReplicaSender; to: NodeId[] } | null {
+    const { node, others, store } = this.#deps
     const ask = others()?.ask
     const newest = modelOf(node().metadata.partition(id), made.old)
     const holders = newest?.complete ?? newest?.replicas.map(({ nodeId }) => nodeId) ?? []
     const to = holders.filter(one => one !== node().peer.nodeId && node().isLive(one))
     if (ask === undefined || newest === undefined || to.length === 0) return null
-    return { copies: new CompactedReplicaSender({ store, ask, check, needed: newest.ackQuorum - 1 }, id, made), to }
+    return { replicas: new CompactedReplicaSender({ store, ask, check, needed: newest.ackQuorum - 1 }, id, made), to }
   }
 
   /**
@@ -469,7 +469,7 @@ export class Compactor {
    */
   async #sleep(delayMs: number): Promise<void> {
     await new Promise<void>(resolve => {
-      const timer = this.#parts.store.io.clock.setTimer(delayMs, resolve)
+      const timer = this.#deps.store.io.clock.setTimer(delayMs, resolve)
       this.#wake = () => {
         timer.cancel()
         resolve()

@@ -4,14 +4,14 @@
  */
 import type { Offset } from '../../base/ids.ts'
 import {
-  archivedBytes,
-  isArchived,
   isDiskless,
   isGivenUp,
   isReleased,
+  isUploaded,
   type PartitionId,
   type Partition as PartitionRecord,
   type Segment,
+  uploadedBytes,
   writesToCache,
 } from '../../chain/segment.ts'
 import { compactingNode } from '../../cluster/compacting-node.ts'
@@ -26,7 +26,7 @@ import type { PartitionStore } from '../api/storage.ts'
 export interface PlannerDeps {
   readonly clock: Clock
   readonly node: Node
-  readonly copies: LocalReplicas
+  readonly replicas: LocalReplicas
   /** Whether this node may write to the object store. */
   readonly isStoreOpen: boolean
 }
@@ -45,39 +45,39 @@ const fetchesMax = 4
 const never = Number.POSITIVE_INFINITY
 
 /** Whether this node is the one that compacts the partition, and knows enough of its producers for that. */
-export function compactsHere({ node, copies }: PlannerDeps, partition: PartitionStore, id: PartitionId): boolean {
+export function compactsHere({ node, replicas }: PlannerDeps, partition: PartitionStore, id: PartitionId): boolean {
   const record = node.metadata.partition(id)
   const open = record?.chain.at(-1)
   if (record === null || open === undefined) return false
   if (!writesToCache(open)) return partition.isReady
-  const knowsProducers = open.state === 'open' && copies.find(open.id)?.copy.producers != null
+  const knowsProducers = open.state === 'open' && replicas.find(open.id)?.replica.producers != null
   return knowsProducers && node.chain?.isCurrent === true && compactingNode(node.metadata, record) === node.peer.nodeId
 }
 
 export async function prospectOf(
-  parts: PlannerDeps,
+  deps: PlannerDeps,
   settings: TopicSettings,
   partition: PartitionStore,
   id: PartitionId,
 ): Promise<Prospect> {
-  const { clock, node } = parts
+  const { clock, node } = deps
   const { minDirtyRatio, minCompactionLagMs: minLagMs, maxCompactionLagMs: maxLagMs } = settings
   const record = node.metadata.partition(id)
   const { lastStableOffset } = partition
   const nothing = { plan: null, obstacle: null }
   if (record === null || lastStableOffset === null) return { ...nothing, againMs: maxLagMs }
-  const rollMs = rollInTime(parts, id, record, maxLagMs)
+  const rollMs = rollInTime(deps, id, record, maxLagMs)
   // A leader without a replica only rolls the segment; another node compacts.
-  if (!compactsHere(parts, partition, id)) return { ...nothing, againMs: rollMs }
+  if (!compactsHere(deps, partition, id)) return { ...nothing, againMs: rollMs }
   // `min.compaction.lag.ms` protects records by their age, so it needs a clock that can be trusted.
   if (minLagMs > 0 && !mayDeleteByAge(clock)) return { ...nothing, againMs: rollMs }
   // Skip lost segments. The operator has accepted that their records are gone, so no tombstone has anything to delete
   // there.
   const segments = record.chain.filter(segment => segment.state === 'sealed' && !isGivenUp(segment) && !isHole(segment))
   const sealed: SealedSegment[] = []
-  for (const segment of segments) sealed.push(await factsOf(parts, segment, placeOf(segment, settings)))
+  for (const segment of segments) sealed.push(await factsOf(deps, segment, placeOf(segment, settings)))
   // A segment that belongs in the object store is compacted only after its upload.
-  const awaited = segments.find((one, i) => sealed[i]?.place !== 'disk' && !(isArchived(one) && parts.isStoreOpen))
+  const awaited = segments.find((one, i) => sealed[i]?.place !== 'disk' && !(isUploaded(one) && deps.isStoreOpen))
   const usableEnd = Math.min(lastStableOffset, awaited?.base ?? never) as Offset
   const nowMs = clock.nowMs()
   const plan = planOf(sealed, usableEnd, { minDirtyRatio, minLagMs, maxLagMs }, nowMs)
@@ -87,50 +87,50 @@ export async function prospectOf(
     return { ...nothing, againMs: overdueMs < 0 ? rollMs : Math.min(rollMs, overdueMs + 1) }
   }
   const needed = segments.filter((_, i) => plan.segments[i]?.place === 'disk')
-  const obstacle = whyTooFew(parts, needed) ?? fetchLacking(parts, id, record, needed)
+  const obstacle = whyTooFew(deps, needed) ?? fetchLacking(deps, id, record, needed)
   // The flusher has yet to write a segment that was just sealed or fetched.
-  const isAtHand = !parts.copies.logOf(id).flush.awaitsSeal
+  const isAtHand = !deps.replicas.logOf(id).flush.awaitsSeal
   return { plan: obstacle === null && isAtHand ? plan : null, obstacle, againMs: 0 }
 }
 
 export function placeOf(segment: Segment, { flush, isTiered, isCopyingOff }: TopicSettings): Place {
   if (isDiskless(segment)) return 'stored'
-  if (flush === 'store' || (isTiered && (!isCopyingOff || isArchived(segment)))) return 'tiered'
+  if (flush === 'store' || (isTiered && (!isCopyingOff || isUploaded(segment)))) return 'tiered'
   return isReleased(segment) ? 'returning' : 'disk'
 }
 
 /** Whether a restore found no data of this segment. */
-const isHole = (segment: Segment) => isReleased(segment) && archivedBytes(segment) === 0
+const isHole = (segment: Segment) => isReleased(segment) && uploadedBytes(segment) === 0
 
 /**
  * Rolls the open segment if it is older than `maxLagMs`, and returns the delay until the next check. An empty segment
  * is checked again too, because it may get its first record at any moment.
  */
 function rollInTime(
-  { clock, node, copies }: PlannerDeps,
+  { clock, node, replicas }: PlannerDeps,
   id: PartitionId,
   { chain }: PartitionRecord,
   maxLagMs: number,
 ) {
   const open = chain.at(-1)
-  const copy = open === undefined ? undefined : copies.find(open.id)?.copy
-  if (open === undefined || copy === undefined || copy.progress.suspect) return never
+  const replica = open === undefined ? undefined : replicas.find(open.id)?.replica
+  if (open === undefined || replica === undefined || replica.progress.suspect) return never
   const leftMs = open.createdAtMs + maxLagMs - clock.nowMs()
   if (leftMs >= 0) return leftMs + 1
-  if (copy.isEmpty) return maxLagMs
+  if (replica.isEmpty) return maxLagMs
   node.partitions.roll(id, 'age')
   return 0
 }
 
-async function factsOf({ copies }: PlannerDeps, segment: Segment, place: Place): Promise<SealedSegment> {
+async function factsOf({ replicas }: PlannerDeps, segment: Segment, place: Place): Promise<SealedSegment> {
   const { id, base, bytes, maxTimestamp, leaderEpoch, createdAtMs } = segment
   const end = segment.end as Offset
-  const copy = copies.find(id)?.copy
+  const replica = replicas.find(id)?.replica
   let cleanedTo: number = base
   // A compacted segment that is not on this disk counts as clean; it is not fetched just to check. A replica copied
   // from another node has a `cleanedTo` of -1 in its seal file.
   if (segment.sealReason === 'compaction' && place === 'disk')
-    cleanedTo = copy?.isFlushed ? ((await sealOf(copy))?.cleanedTo ?? base) : end
+    cleanedTo = replica?.isFlushed ? ((await sealOf(replica))?.cleanedTo ?? base) : end
   // A segment that was compacted on disk and uploaded afterwards is compacted once more.
   if (place === 'stored' || place === 'tiered') cleanedTo = segment.cleanedTo ?? base
   return {
@@ -150,9 +150,9 @@ async function factsOf({ copies }: PlannerDeps, segment: Segment, place: Place):
  * Returns why the old segments have too few usable replicas, or null. The new segment goes to the nodes that have the
  * old ones, so without enough of them the work would be wasted.
  */
-function whyTooFew({ node, copies }: PlannerDeps, segments: readonly Segment[]): string | null {
+function whyTooFew({ node, replicas }: PlannerDeps, segments: readonly Segment[]): string | null {
   for (const { id, complete, ackQuorum } of segments) {
-    if (copies.checks?.isAvoided(id) === true) return `this node's replica of segment ${id} is being repaired`
+    if (replicas.checks?.isAvoided(id) === true) return `this node's replica of segment ${id} is being repaired`
     const { length } = (complete ?? []).filter(nodeId => nodeId === node.peer.nodeId || node.isLive(nodeId))
     if (length < ackQuorum) return `segment ${id} has ${length} of the ${ackQuorum} replicas that compaction needs`
   }
@@ -164,18 +164,19 @@ function whyTooFew({ node, copies }: PlannerDeps, segments: readonly Segment[]):
  * the log from its start, or a tombstone could be removed before the record that it deletes.
  */
 function fetchLacking(
-  { node, copies }: PlannerDeps,
+  { node, replicas }: PlannerDeps,
   partition: PartitionId,
   { assignment }: PartitionRecord,
   segments: readonly Segment[],
 ): string | null {
   const { nodeId } = node.peer
-  const lacking = segments.filter(({ id }) => copies.find(id)?.copy.end == null)
+  const lacking = segments.filter(({ id }) => replicas.find(id)?.replica.end == null)
   if (lacking.length === 0) return null
   // This node is not an assigned replica, so the controller would immediately remove the fetched replicas.
   if (assignment.length > 0 && !assignment.includes(nodeId))
     return 'this node lacks segments of the partition, and leads it only in place of an assigned replica'
-  if (node.roomOf(nodeId) !== 'lasting') return 'this node lacks segments of the partition, and has no space for them'
+  if (node.freeSpaceOf(nodeId) !== 'lasting')
+    return 'this node lacks segments of the partition, and has no space for them'
   for (const { id: segment, complete } of lacking.slice(0, fetchesMax))
     node.partitions.order({ type: 'repair', partition, segment, sources: complete ?? [] })
   return 'this node is fetching segments of the partition that it lacks'

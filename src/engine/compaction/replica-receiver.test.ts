@@ -19,7 +19,7 @@ async function start(silentMsMax?: number) {
   const received = new CompactedReplicaReceiver(
     {
       store,
-      copies: { staged, find: () => undefined, hasFiles: () => false, logOf: () => ({ files }) } as never,
+      replicas: { staged, find: () => undefined, hasFiles: () => false, logOf: () => ({ files }) } as never,
       compute: inlineCompute,
       node: () => node as never,
     },

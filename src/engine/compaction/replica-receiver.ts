@@ -28,7 +28,7 @@ import type { Piece, ReplicaConfirmation } from '../api/services.ts'
 
 export interface ReplicaReceiverDeps {
   readonly store: LogStore
-  readonly copies: LocalReplicas
+  readonly replicas: LocalReplicas
   readonly compute: Compute
   readonly node: () => Node
 }
@@ -57,17 +57,17 @@ const receivingMax = 16
 const freeBytesMin = 64 << 20
 
 export class CompactedReplicaReceiver {
-  readonly #parts: ReplicaReceiverDeps
+  readonly #deps: ReplicaReceiverDeps
   readonly #silentMsMax: number
   readonly #receiving = new Map<SegmentId, Receiving>()
 
-  constructor(parts: ReplicaReceiverDeps, silentMsMax = 60_000) {
-    this.#parts = parts
+  constructor(deps: ReplicaReceiverDeps, silentMsMax = 60_000) {
+    this.#deps = deps
     this.#silentMsMax = silentMsMax
   }
 
   async take(staged: Staged, piece: Piece): Promise<KafkaErrorName> {
-    const { store, node } = this.#parts
+    const { store, node } = this.#deps
     if (node().metadata.partition(staged.partition) === null) return 'UNKNOWN_TOPIC_OR_PARTITION'
     const before = this.#receiving.get(staged.id)
     const isClosed = before !== undefined && (before.version >= 0 || before.checking !== null || before.isGivenUp)
@@ -89,7 +89,7 @@ export class CompactedReplicaReceiver {
   }
 
   async #write(staged: Staged, { isSeal, position, data }: Piece): Promise<KafkaErrorName> {
-    const { store } = this.#parts
+    const { store } = this.#deps
     if ((await store.io.disk.space()).freeBytes < freeBytesMin) return 'KAFKA_STORAGE_ERROR'
     try {
       return await backgroundIoOf(store).take(async () => {
@@ -109,7 +109,7 @@ export class CompactedReplicaReceiver {
    * it has none.
    */
   async vouch(staged: Staged, said: ReplicaConfirmation): Promise<{ diskId: DiskId; incarnation: number } | null> {
-    const { store, node } = this.#parts
+    const { store, node } = this.#deps
     const known = this.#receiving.get(staged.id)
     if (known === undefined || known.isGivenUp || known.writes > 0 || this.#isTooLate(staged)) return null
     known.heardMs = store.io.clock.monotonicMs()
@@ -126,7 +126,7 @@ export class CompactedReplicaReceiver {
 
   async #stage(known: Receiving, said: ReplicaConfirmation): Promise<boolean> {
     const isStaged = (await this.#isWhole(known.staged, said)) && !this.#isTooLate(known.staged)
-    if (isStaged) this.#parts.copies.staged.add(known.staged)
+    if (isStaged) this.#deps.replicas.staged.add(known.staged)
     else await this.#removeAll(known)
     return isStaged
   }
@@ -136,7 +136,7 @@ export class CompactedReplicaReceiver {
    * transfer and have only the later pieces.
    */
   async #isWhole(staged: Staged, { bytes, checksum }: ReplicaConfirmation): Promise<boolean> {
-    const { store, copies, compute } = this.#parts
+    const { store, replicas, compute } = this.#deps
     const { disk } = store.io
     const path = pathOf(staged)
     try {
@@ -147,8 +147,8 @@ export class CompactedReplicaReceiver {
       await syncFolder(disk, folderOf(staged))
       const seal = await SealFile.open(`${path}.seal`, store.descriptors)
       const record = recordOfSeal(staged.partition, staged, seal)
-      const copy = SegmentReplica.flushed({ record, path, descriptors: store.descriptors, seal })
-      const sum = await sumOfFile(copy, copies.logOf(staged.partition), compute)
+      const replica = SegmentReplica.flushed({ record, path, descriptors: store.descriptors, seal })
+      const sum = await sumOfFile(replica, replicas.logOf(staged.partition), compute)
       return sum.bytes === bytes && sum.checksum === checksum
     } catch (error) {
       if ((error instanceof TidelogError && error.code === 'CORRUPT') || systemCode(error) === 'ENOENT') return false
@@ -158,11 +158,11 @@ export class CompactedReplicaReceiver {
 
   /** Deletes the received segments that the chain can no longer include. */
   async sweep(): Promise<void> {
-    const { store, copies, node } = this.#parts
+    const { store, replicas, node } = this.#deps
     const nowMs = store.io.clock.monotonicMs()
     for (const known of this.#receiving.values()) {
       const { staged, version, heardMs, checking, writes } = known
-      if (version >= 0 && !copies.staged.has(staged.id)) this.#receiving.delete(staged.id)
+      if (version >= 0 && !replicas.staged.has(staged.id)) this.#receiving.delete(staged.id)
       else if (checking === null && writes === 0 && nowMs - heardMs > this.#silentMsMax) {
         const now = node().metadata.partition(staged.partition)?.version ?? Number.POSITIVE_INFINITY
         if (now > version) await this.#giveUp(known)
@@ -171,11 +171,11 @@ export class CompactedReplicaReceiver {
   }
 
   async #giveUp(known: Receiving): Promise<void> {
-    const { store, copies } = this.#parts
+    const { store, replicas } = this.#deps
     const { staged } = known
     if (!this.#hasReplica(staged)) return this.#beforeReplica(staged, this.#removeAll(known))
     // Until the replica is flushed, it may be writing its seal file under the same temporary name.
-    if (copies.find(staged.id)?.copy.isFlushed === false) return
+    if (replicas.find(staged.id)?.replica.isFlushed === false) return
     const temporary = ['log', 'seal'].map(ending => `${pathOf(staged)}.${ending}.tmp`)
     await removeSegmentFiles({ disk: store.io.disk, descriptors: store.descriptors }, folderOf(staged), temporary, [])
     this.#receiving.delete(staged.id)
@@ -186,18 +186,18 @@ export class CompactedReplicaReceiver {
     // If the removal fails, the next sweep treats the segment like one that was never completed.
     known.version = -1
     known.isGivenUp = true
-    if (this.#parts.copies.staged.has(staged.id)) await this.#parts.copies.staged.discard(staged)
-    else await removeStaged({ disk: this.#parts.store.io.disk, descriptors: this.#parts.store.descriptors }, staged)
+    if (this.#deps.replicas.staged.has(staged.id)) await this.#deps.replicas.staged.discard(staged)
+    else await removeStaged({ disk: this.#deps.store.io.disk, descriptors: this.#deps.store.descriptors }, staged)
     this.#receiving.delete(staged.id)
   }
 
   /** Also true for a dropped replica whose files still exist. */
   #hasReplica({ id }: Staged): boolean {
-    return this.#parts.copies.find(id) !== undefined || this.#parts.copies.hasFiles(id)
+    return this.#deps.replicas.find(id) !== undefined || this.#deps.replicas.hasFiles(id)
   }
 
   #isTooLate(staged: Staged): boolean {
-    const record = this.#parts.node().metadata.partition(staged.partition)
+    const record = this.#deps.node().metadata.partition(staged.partition)
     return record === null || record.chain.some(({ id }) => id === staged.id) || this.#hasReplica(staged)
   }
 
@@ -206,9 +206,9 @@ export class CompactedReplicaReceiver {
    * new replicas.
    */
   #beforeReplica<T>(staged: Staged, work: Promise<T>): Promise<T> {
-    const { copies, node } = this.#parts
+    const { replicas, node } = this.#deps
     if (node().metadata.partition(staged.partition) === null) return work
-    return copies.logOf(staged.partition).files.beforeCopies([`${pathOf(staged)}.log`], work)
+    return replicas.logOf(staged.partition).files.beforeReplicas([`${pathOf(staged)}.log`], work)
   }
 }
 

@@ -34,14 +34,14 @@ const bytesPerMsMin = 4096
 const lateMsMin = 1000
 
 export class CompactedReplicaSender {
-  readonly #parts: ReplicaSenderDeps
+  readonly #deps: ReplicaSenderDeps
   readonly #about: PartitionId & { readonly segment: number; readonly base: number }
   readonly #made: CompactedSegment
   #holders: readonly NodeId[] = []
   #isOver = false
 
-  constructor(parts: ReplicaSenderDeps, { topicId, index }: PartitionId, made: CompactedSegment) {
-    this.#parts = parts
+  constructor(deps: ReplicaSenderDeps, { topicId, index }: PartitionId, made: CompactedSegment) {
+    this.#deps = deps
     this.#made = made
     this.#about = { topicId, index, segment: made.id, base: made.base }
   }
@@ -60,7 +60,7 @@ export class CompactedReplicaSender {
     const waitMs = pieceMsMax + bytes / bytesPerMsMin
     const replicas = await this.#enough(
       this.#holders.map(async nodeId => {
-        const answer = await this.#parts.ask(nodeId, vouchApi, { ...this.#about, version, bytes, checksum }, waitMs)
+        const answer = await this.#deps.ask(nodeId, vouchApi, { ...this.#about, version, bytes, checksum }, waitMs)
         return answer?.errorCode === 0 ? { nodeId, diskId: answer.diskId, incarnation: answer.incarnation } : null
       }),
     )
@@ -77,7 +77,7 @@ export class CompactedReplicaSender {
    * Collects the successful results. Waits for all attempts, but only for a grace period once enough have succeeded.
    */
   async #enough<T>(attempts: readonly Promise<T | null>[]): Promise<T[]> {
-    const { needed, store } = this.#parts
+    const { needed, store } = this.#deps
     const found: T[] = []
     const { promise: late, resolve: stop } = Promise.withResolvers<void>()
     const { clock } = store.io
@@ -96,7 +96,7 @@ export class CompactedReplicaSender {
   }
 
   async #giveOne(nodeId: NodeId): Promise<boolean> {
-    const { store, ask, check } = this.#parts
+    const { store, ask, check } = this.#deps
     const { topicId, index } = this.#about
     const path = segmentPath(folderOfPartition(topicId, index), this.#made)
     for (const ending of ['log', 'seal'] as const) {

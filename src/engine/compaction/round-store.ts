@@ -15,8 +15,8 @@ import { StoreReads } from '../rewriting/store-reads.ts'
 const storedMsMax = 10_000
 
 /** Raises the feature level to the one that allows compacted segments in the object store. */
-export async function prepareStore({ node, life }: SegmentRewriteDeps): Promise<void> {
-  const refusal = await life.within(() => raiseLevel(node(), diskless))
+export async function prepareStore({ node, lifetime }: SegmentRewriteDeps): Promise<void> {
+  const refusal = await lifetime.within(() => raiseLevel(node(), diskless))
   if (refusal?.ok === false) throw new TidelogError('REFUSED', refusal.message)
 }
 
@@ -25,20 +25,20 @@ export async function prepareStore({ node, life }: SegmentRewriteDeps): Promise<
  * replaced.
  */
 export async function roundStoreOf(
-  parts: SegmentRewriteDeps | null,
+  deps: SegmentRewriteDeps | null,
   partition: PartitionId,
   { segments }: Plan,
   isWanted: (record: Partition, old: readonly SegmentId[]) => boolean,
 ): Promise<RoundStore | null> {
   if (segments.every(({ place }) => place === 'disk')) return null
-  if (parts === null) throw new TidelogError('REFUSED', 'it has segments in an object store, and this node has none')
-  const { node, life, settings } = parts
-  await prepareStore(parts)
+  if (deps === null) throw new TidelogError('REFUSED', 'it has segments in an object store, and this node has none')
+  const { node, lifetime, settings } = deps
+  await prepareStore(deps)
   // As with local retention, replicas are deleted only when the store has the metadata that a restore needs to find the
   // uploaded records.
   if (segments.some(({ place }) => place === 'tiered'))
-    await life.within(() => node().stored.wait(node().metadata.applied, storedMsMax))
-  const reads = new StoreReads(parts, rewriteStore(parts), partition)
+    await lifetime.within(() => node().stored.wait(node().metadata.applied, storedMsMax))
+  const reads = new StoreReads(deps, rewriteStore(deps), partition)
   return {
     batchesOf: ({ id }) => reads.batchesOf(id),
     async inheritedBy(group) {
@@ -47,7 +47,7 @@ export async function roundStoreOf(
       return { producers, producersAtBase: null, knowsProducers: true, timesSettled }
     },
     begin(group) {
-      const rewrite = new SegmentRewrite(parts, {
+      const rewrite = new SegmentRewrite(deps, {
         partition,
         segments: group,
         objectBytes: settings.objectBytes,

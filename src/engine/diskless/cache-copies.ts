@@ -2,7 +2,7 @@
  * Manages this node's cache copies of diskless segments. Sealed ones are uploaded, and uploaded ones are evicted when
  * they are old or space is needed.
  */
-import { isArchived, isInJournal } from '../../chain/segment.ts'
+import { isInJournal, isUploaded } from '../../chain/segment.ts'
 import type { JournalSegment } from '../../cluster/journals.ts'
 import { proposeOrNull } from '../tiering/parts.ts'
 import type { Upload } from '../tiering/upload-queue.ts'
@@ -16,51 +16,52 @@ const releasesMax = 64
 /** How many of the largest open segments are rolled at each check while the disk is short of space. */
 const rollsMax = 8
 
-export function dueUploads({ node, copies }: DisklessDeps, segments: readonly JournalSegment[]): Upload[] {
+export function dueUploads({ node, replicas }: DisklessDeps, segments: readonly JournalSegment[]): Upload[] {
   const { topics } = node().metadata
   return segments.flatMap(({ partition, segment }) => {
     if (topics.get(partition.topicId)?.isDeleting !== false) return []
-    const isDue = segment.state === 'sealed' && isInJournal(segment) && copies.find(segment.id)?.copy.isFlushed === true
+    const isDue =
+      segment.state === 'sealed' && isInJournal(segment) && replicas.find(segment.id)?.replica.isFlushed === true
     return isDue ? { topic: topics.get(partition.topicId)?.name ?? '', partition, segment: segment.id } : []
   })
 }
 
-export const cachedBytes = ({ copies }: DisklessDeps, { segment }: JournalSegment): number =>
-  copies.find(segment.id)?.copy.bytes ?? 0
+export const cachedBytes = ({ replicas }: DisklessDeps, { segment }: JournalSegment): number =>
+  replicas.find(segment.id)?.replica.bytes ?? 0
 
 /**
  * Evicts the cache copies that are due. `segments` are those of this node's journal, oldest first. Resolves to whether
  * more are due.
  */
-export async function evict(parts: DisklessDeps, segments: readonly JournalSegment[]): Promise<boolean> {
-  const { node, nodeId, settings, clock, copies } = parts
-  const isShort = node().roomOf(nodeId) !== 'lasting'
-  let bytes = segments.reduce((sum, one) => sum + cachedBytes(parts, one), 0)
+export async function evict(deps: DisklessDeps, segments: readonly JournalSegment[]): Promise<boolean> {
+  const { node, nodeId, settings, clock, replicas: copies } = deps
+  const isShort = node().freeSpaceOf(nodeId) !== 'lasting'
+  let bytes = segments.reduce((sum, one) => sum + cachedBytes(deps, one), 0)
   const due: JournalSegment[] = []
   for (const one of segments) {
     const { id, state, replicas, createdAtMs } = one.segment
-    if (state !== 'sealed' || replicas.length === 0 || !isArchived(one.segment)) continue
-    const isUseless = copies.find(id)?.copy.progress.suspect !== false || clock.nowMs() - createdAtMs > keptMs
+    if (state !== 'sealed' || replicas.length === 0 || !isUploaded(one.segment)) continue
+    const isUseless = copies.find(id)?.replica.progress.suspect !== false || clock.nowMs() - createdAtMs > keptMs
     if (!isShort && !isUseless && bytes <= settings.cacheBytes) continue
-    bytes -= cachedBytes(parts, one)
+    bytes -= cachedBytes(deps, one)
     due.push(one)
   }
-  if (isShort) rollLargest(parts, segments)
+  if (isShort) rollLargest(deps, segments)
   // A command applies to one version of the partition's record, so only one is sent for each partition at a time.
   const first = [...Map.groupBy(due, ({ partition }) => node().metadata.partition(partition))].slice(0, releasesMax)
   const releases = first.map(([record, [one]]) => {
     if (record === null || one === undefined) return null
     const about = { topicId: one.partition.topicId, partition: one.partition.index, version: record.version }
-    return proposeOrNull(parts, { do: 'releaseCopies', ...about, segment: one.segment.id })
+    return proposeOrNull(deps, { do: 'releaseCopies', ...about, segment: one.segment.id })
   })
   const outcomes = await Promise.all(releases)
   return due.length > first.length && outcomes.some(outcome => outcome?.ok === true)
 }
 
-function rollLargest(parts: DisklessDeps, segments: readonly JournalSegment[]): void {
-  const open = segments.filter(one => one.segment.state === 'open' && cachedBytes(parts, one) >= rolledBytesMin)
-  open.sort((a, b) => cachedBytes(parts, b) - cachedBytes(parts, a))
-  for (const { partition } of open.slice(0, rollsMax)) parts.node().partitions.roll(partition, 'size')
+function rollLargest(deps: DisklessDeps, segments: readonly JournalSegment[]): void {
+  const open = segments.filter(one => one.segment.state === 'open' && cachedBytes(deps, one) >= rolledBytesMin)
+  open.sort((a, b) => cachedBytes(deps, b) - cachedBytes(deps, a))
+  for (const { partition } of open.slice(0, rollsMax)) deps.node().partitions.roll(partition, 'size')
 }
 
 /** Rolling a smaller segment frees too little space to justify an object and a metadata record. */

@@ -34,7 +34,7 @@ export interface DisklessFigures {
   readonly takeovers: number
 }
 
-const lookMsMax = 1000
+const checkMsMax = 1000
 /** The health report shows a problem once producers have waited this long. */
 const warnMs = 10_000
 /**
@@ -46,7 +46,7 @@ const drainMsMax = 2000
 const leaveMsMax = 5000
 
 export class DisklessService implements CacheWatcher {
-  readonly #parts: DisklessDeps
+  readonly #deps: DisklessDeps
   readonly #takeovers: JournalTakeovers
   readonly #uploader: SegmentUploader
   readonly #reach: StoreReachability
@@ -64,21 +64,21 @@ export class DisklessService implements CacheWatcher {
   #isLeaving = false
   #hadRoomMs = 0
 
-  constructor(parts: DisklessDeps, hooks: UploadHooks) {
-    this.#parts = parts
-    this.#volume = parts.volume && new JournalVolume(parts, parts.volume, () => this.#writer?.followPlace())
-    this.#takeovers = new JournalTakeovers(parts, ({ store }) =>
-      store === '' ? parts.urgentStore : (this.#volume?.storeOf(store) ?? null),
+  constructor(deps: DisklessDeps, hooks: UploadHooks) {
+    this.#deps = deps
+    this.#volume = deps.volume && new JournalVolume(deps, deps.volume, () => this.#writer?.followPlace())
+    this.#takeovers = new JournalTakeovers(deps, ({ store }) =>
+      store === '' ? deps.urgentStore : (this.#volume?.storeOf(store) ?? null),
     )
     this.#reach = new StoreReachability(
-      parts,
-      () => (this.#writer?.stillMs ?? 0) >= lookMsMax || this.#takeovers.count > 0,
+      deps,
+      () => (this.#writer?.stillMs ?? 0) >= checkMsMax || this.#takeovers.count > 0,
     )
     const cached = {
-      due: () => dueUploads(parts, this.#segments()),
+      due: () => dueUploads(deps, this.#segments()),
       onFailed: (segment: SegmentId, why: string) => this.#writer?.close(`segment ${segment} ${why}`),
     }
-    this.#uploader = new SegmentUploader({ ...parts, storeFor: () => parts.storeFor('journal') }, { ...hooks, cached })
+    this.#uploader = new SegmentUploader({ ...deps, storeFor: () => deps.storeFor('journal') }, { ...hooks, cached })
   }
 
   /** Call once the node is registered. */
@@ -90,21 +90,21 @@ export class DisklessService implements CacheWatcher {
   /** Call after the metadata has changed. */
   changed(): void {
     if (!this.#isStarted) return
-    const { metadata, peer } = this.#parts.node()
+    const { metadata, peer } = this.#deps.node()
     if (!this.#isCaughtUp && metadata.nodes.get(peer.nodeId)?.incarnation === peer.incarnation) {
       this.#isCaughtUp = true
       this.#takeovers.start()
-      if (this.hasVolume) this.#lookIn(0)
+      if (this.hasVolume) this.#checkIn(0)
     }
     const { records } = metadata.journals
     if (this.#isCaughtUp && this.#usesJournals) this.#watchStore()
     let closed = 0
     for (const { state } of records.values()) if (state === 'closed') closed++
-    if (closed > this.#takeovers.count) this.#lookIn(0)
+    if (closed > this.#takeovers.count) this.#checkIn(0)
   }
 
   #watchStore(): void {
-    const { storeCheck, node } = this.#parts
+    const { storeCheck, node } = this.#deps
     if (!storeCheck.isPassed) this.#run('the check of the store', () => storeCheck.whenPassed(() => this.#usesJournals))
     if (!node().isAlone) this.#run('the watch of the store', () => this.#reach.watch(() => this.#usesJournals))
   }
@@ -118,13 +118,13 @@ export class DisklessService implements CacheWatcher {
   }
 
   get #usesJournals(): boolean {
-    const { journals, isStateless } = this.#parts.node().metadata
+    const { journals, isStateless } = this.#deps.node().metadata
     return isStateless || journals.records.size > 0
   }
 
   /** Why the store cannot fence writers. Null for a cluster with plain tiered storage, which needs no fencing. */
   get #unfitness(): string | null {
-    return this.#usesJournals ? this.#parts.storeCheck.problem : null
+    return this.#usesJournals ? this.#deps.storeCheck.problem : null
   }
 
   get isWaiting(): boolean {
@@ -133,9 +133,9 @@ export class DisklessService implements CacheWatcher {
 
   /** Before a graceful shutdown, waits briefly so that batches with acks=0 reach the object store too. */
   async drain(): Promise<void> {
-    const { clock, life } = this.#parts
+    const { clock, lifetime } = this.#deps
     const untilMs = clock.monotonicMs() + drainMsMax
-    while (this.isWaiting && !life.isOver && clock.monotonicMs() < untilMs) await life.sleep(20)
+    while (this.isWaiting && !lifetime.isOver && clock.monotonicMs() < untilMs) await lifetime.sleep(20)
   }
 
   get hasVolume(): boolean {
@@ -145,14 +145,15 @@ export class DisklessService implements CacheWatcher {
   /** Before a graceful stop: the journal moves to the object store, so that its takeover needs no volume. */
   async leaveVolume(): Promise<void> {
     if (this.#isLeaving) return
-    const { clock, life } = this.#parts
+    const { clock, lifetime } = this.#deps
     const untilMs = clock.monotonicMs() + leaveMsMax
     this.#isLeaving = true
     this.#writer?.followPlace()
-    while (this.#writer?.mayBeOnVolume === true && !life.isOver && clock.monotonicMs() < untilMs) await life.sleep(20)
+    while (this.#writer?.mayBeOnVolume === true && !lifetime.isOver && clock.monotonicMs() < untilMs)
+      await lifetime.sleep(20)
   }
 
-  /** Call after `life` has ended. */
+  /** Call after `lifetime` has ended. */
   async close(): Promise<void> {
     this.#isStarted = false
     this.#timer?.cancel()
@@ -165,7 +166,7 @@ export class DisklessService implements CacheWatcher {
    * instead.
    */
   async whyUnfit(): Promise<string | null> {
-    const { node, storeCheck } = this.#parts
+    const { node, storeCheck } = this.#deps
     if (node().metadata.journals.records.size > 0 && storeCheck.problem === null) return null
     try {
       return await storeCheck.whyUnfit()
@@ -178,15 +179,15 @@ export class DisklessService implements CacheWatcher {
 
   // ── appends
 
-  opened(partition: PartitionId, copy: SegmentReplica): void {
-    const { partitions, metadata } = this.#parts.node()
-    const journal = partitions.segmentRecord(partition, copy.id)?.journal
-    if (journal !== undefined) this.#opened.set(copy, { journal, applied: metadata.applied })
+  opened(partition: PartitionId, replica: SegmentReplica): void {
+    const { partitions, metadata } = this.#deps.node()
+    const journal = partitions.segmentRecord(partition, replica.id)?.journal
+    if (journal !== undefined) this.#opened.set(replica, { journal, applied: metadata.applied })
   }
 
-  appended(copy: SegmentReplica, batch: Batch, bytes: Rope): void {
-    const opened = this.#opened.get(copy)
-    if (opened !== undefined) this.#writerOf(opened.journal)?.append(copy.id, batch, bytes, opened.applied)
+  appended(replica: SegmentReplica, batch: Batch, bytes: Rope): void {
+    const opened = this.#opened.get(replica)
+    if (opened !== undefined) this.#writerOf(opened.journal)?.append(replica.id, batch, bytes, opened.applied)
   }
 
   /** Whether a batch for a segment of this journal may be appended now. */
@@ -203,15 +204,15 @@ export class DisklessService implements CacheWatcher {
   /** A node has one open journal at a time. */
   #writerOf(id: number): JournalWriter | null {
     if (this.#writer?.id === id) return this.#writer
-    const journal = this.#parts.node().metadata.journals.records.get(id)
+    const journal = this.#deps.node().metadata.journals.records.get(id)
     if (journal?.state !== 'open') return null
     this.#writer?.stop()
     const wanted = () => this.#wantedPlace()
-    this.#writer = new JournalWriter(this.#parts, journal, wanted, () => {
+    this.#writer = new JournalWriter(this.#deps, journal, wanted, () => {
       for (const waiter of this.#waiters) waiter()
     })
-    this.#hadRoomMs = this.#parts.clock.monotonicMs()
-    if (this.#timer === null) this.#lookIn(lookMsMax)
+    this.#hadRoomMs = this.#deps.clock.monotonicMs()
+    if (this.#timer === null) this.#checkIn(checkMsMax)
     return this.#writer
   }
 
@@ -220,7 +221,7 @@ export class DisklessService implements CacheWatcher {
    * disappear with it.
    */
   #wantedPlace(): JournalPlace {
-    const { node, nodeId, urgentStore } = this.#parts
+    const { node, nodeId, urgentStore } = this.#deps
     const isStaying = !this.#isLeaving && node().metadata.nodes.get(nodeId)?.state === 'active'
     return (isStaying ? this.#volume?.usable : null) ?? { id: '', store: urgentStore }
   }
@@ -231,7 +232,7 @@ export class DisklessService implements CacheWatcher {
     return {
       waitingBytes: this.#writer?.waitingBytes ?? 0,
       journalBytes: this.#writer?.gatherer.untrimmedBytes ?? 0,
-      cacheBytes: this.#segments().reduce((sum, one) => sum + cachedBytes(this.#parts, one), 0),
+      cacheBytes: this.#segments().reduce((sum, one) => sum + cachedBytes(this.#deps, one), 0),
       closedJournals: this.#takeovers.count,
       takeovers: this.#takeovers.completed,
     }
@@ -256,30 +257,30 @@ export class DisklessService implements CacheWatcher {
   // ── in the background
 
   #segments(): JournalSegment[] {
-    return this.#writer === null ? [] : this.#parts.node().metadata.journals.segmentsOf(this.#writer.id)
+    return this.#writer === null ? [] : this.#deps.node().metadata.journals.segmentsOf(this.#writer.id)
   }
 
-  #lookIn(delayMs: number): void {
+  #checkIn(delayMs: number): void {
     this.#timer?.cancel()
-    this.#timer = this.#parts.clock.setTimer(Math.min(delayMs, this.#parts.settings.taskIntervalMs), () => {
+    this.#timer = this.#deps.clock.setTimer(Math.min(delayMs, this.#deps.settings.taskIntervalMs), () => {
       this.#timer = null
-      if (this.#parts.node().isOver || this.#parts.life.isOver) return
-      this.#takeovers.look()
-      this.#lookAtOwn()
-      this.#lookAtVolume()
-      if (this.#writer !== null || this.#takeovers.count > 0 || this.hasVolume) this.#lookIn(lookMsMax)
+      if (this.#deps.node().isOver || this.#deps.lifetime.isOver) return
+      this.#takeovers.check()
+      this.#checkOwnJournal()
+      this.#checkVolume()
+      if (this.#writer !== null || this.#takeovers.count > 0 || this.hasVolume) this.#checkIn(checkMsMax)
     })
   }
 
-  #lookAtVolume(): void {
+  #checkVolume(): void {
     const volume = this.#volume
     if (volume === null || !this.#isCaughtUp) return
-    this.#run('the volume', () => volume.look())
+    this.#run('the volume', () => volume.check())
     this.#run('the sweep of the volume', () => volume.sweep())
   }
 
-  #lookAtOwn(): void {
-    const { node, nodeId, clock } = this.#parts
+  #checkOwnJournal(): void {
+    const { node, nodeId, clock } = this.#deps
     const writer = this.#writer
     if (writer === null) return
     if (node().metadata.journals.records.get(writer.id)?.state !== 'open') {
@@ -287,24 +288,24 @@ export class DisklessService implements CacheWatcher {
       this.#writer = null
       return
     }
-    writer.look()
-    const corrupt = this.#parts.corruptSegments().find(id => {
+    writer.check()
+    const corrupt = this.#deps.corruptSegments().find(id => {
       const found = node().metadata.journals.segment(writer.id, id)
       return found !== undefined && isInJournal(found.segment)
     })
     if (corrupt !== undefined) writer.close(`the cache copy of segment ${corrupt} is corrupt`)
-    if (node().roomOf(nodeId) !== 'none') this.#hadRoomMs = clock.monotonicMs()
+    if (node().freeSpaceOf(nodeId) !== 'none') this.#hadRoomMs = clock.monotonicMs()
     else if (clock.monotonicMs() - this.#hadRoomMs > fullMsMax) writer.close('the disk is full')
-    this.#run('uploads', () => this.#uploader.look())
+    this.#run('uploads', () => this.#uploader.check())
     this.#run('eviction', async () => {
-      while (await evict(this.#parts, this.#segments()));
+      while (await evict(this.#deps, this.#segments()));
     })
   }
 
   /** Starts a task unless one with this name is still running. */
   #run(name: string, task: () => Promise<void>): void {
     if (this.#work.has(name)) return
-    const { fail, report } = this.#parts
+    const { fail, report } = this.#deps
     const failed = (error: unknown) => {
       if (error instanceof InvariantViolation) fail(error)
       else if (!isClosed(error))
@@ -312,7 +313,7 @@ export class DisklessService implements CacheWatcher {
     }
     this.#work.set(
       name,
-      this.#parts.life
+      this.#deps.lifetime
         .watch(`${name} of stored segments`, task())
         .catch(failed)
         .finally(() => this.#work.delete(name)),

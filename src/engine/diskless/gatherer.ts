@@ -51,7 +51,7 @@ const rollFromCount = 48
 const rollsMax = 256
 const pieceBytes = 2 << 20
 /** Gathering yields to the event loop after this many batch ranges. */
-const stretchesPerTurn = 200
+const rangesPerStep = 200
 const retryMs = 1000
 const keysMax = 1000
 /**
@@ -60,10 +60,10 @@ const keysMax = 1000
  */
 const gatherFromCount = 4096
 const untrimmedCountMax = 65_536
-const moveLookMs = 50
+const moveCheckMs = 50
 
 export class JournalGatherer {
-  readonly #parts: DisklessDeps
+  readonly #deps: DisklessDeps
   readonly #journal: number
   readonly #hooks: GathererHooks
   readonly #ledger = new JournalLedger()
@@ -80,8 +80,8 @@ export class JournalGatherer {
   #sinceMs: number | null = null
   #isWorking = false
 
-  constructor(parts: DisklessDeps, journal: number, place: JournalPlace, hooks: GathererHooks) {
-    this.#parts = parts
+  constructor(deps: DisklessDeps, journal: number, place: JournalPlace, hooks: GathererHooks) {
+    this.#deps = deps
     this.#journal = journal
     this.#place = place
     this.#hooks = hooks
@@ -94,7 +94,7 @@ export class JournalGatherer {
   /** Whether the untrimmed journal has reached its limit, so that producers must wait. */
   get isBehind(): boolean {
     if (this.#acknowledgedBelow - this.#from >= untrimmedCountMax) return true
-    return this.#ledger.untrimmedBytes >= 2 * this.#parts.settings.sharedBytes
+    return this.#ledger.untrimmedBytes >= 2 * this.#deps.settings.sharedBytes
   }
 
   /**
@@ -106,7 +106,7 @@ export class JournalGatherer {
   }
 
   acknowledged(object: SentObject): void {
-    this.#sinceMs ??= this.#parts.clock.monotonicMs()
+    this.#sinceMs ??= this.#deps.clock.monotonicMs()
     this.#acknowledgedBelow = object.number + 1
     this.#newestHasRecords = object.bytes > 0
     this.#ledger.acknowledged(object)
@@ -114,7 +114,7 @@ export class JournalGatherer {
     if (this.#isDue) this.#work()
   }
 
-  look(): void {
+  check(): void {
     this.#ledger.settle(this.#commitOf)
     this.#rollOldest()
     if (this.#isDue || this.#needed().length < this.#shared.length) this.#work()
@@ -127,13 +127,13 @@ export class JournalGatherer {
   async moveTo(place: JournalPlace): Promise<void> {
     this.#nextPlace = place
     while (this.#nextPlace !== null) {
-      this.look()
-      await this.#pause(moveLookMs)
+      this.check()
+      await this.#pause(moveCheckMs)
     }
   }
 
   get #isDue(): boolean {
-    const { clock, settings } = this.#parts
+    const { clock, settings } = this.#deps
     if (this.#shared.length >= sharedObjectsMax) return false
     if (this.#nextPlace !== null) return true
     if (this.#sinceMs === null) return false
@@ -146,13 +146,13 @@ export class JournalGatherer {
   readonly #commitOf: CommitOf = id => {
     const segment = this.#pending(id)?.segment
     if (segment?.end !== null) return { end: segment?.end ?? -1, isFinal: true }
-    const { chain } = this.#parts.node()
+    const { chain } = this.#deps.node()
     return { end: (chain && commitAsWriter(chain, id)) ?? segment.base, isFinal: false }
   }
 
   /** The segment if it still needs the journal. Null if it is uploaded or deleted. */
   #pending(id: SegmentId): JournalSegment | null {
-    const { metadata } = this.#parts.node()
+    const { metadata } = this.#deps.node()
     const found = metadata.journals.segment(this.#journal, id)
     return found !== undefined && isInJournal(found.segment) && metadata.partition(found.partition) !== null
       ? found
@@ -164,7 +164,7 @@ export class JournalGatherer {
   }
 
   #rollOldest(): void {
-    const { partitions } = this.#parts.node()
+    const { partitions } = this.#deps.node()
     const overdue = this.#shared.slice(0, Math.max(this.#shared.length - rollFromCount + 1, 0))
     let left = rollsMax
     for (const id of new Set(overdue.flatMap(({ segments }) => segments))) {
@@ -178,7 +178,7 @@ export class JournalGatherer {
     this.#isWorking = true
     this.#gatherAndTrim().then(() => {
       this.#isWorking = false
-      if (this.#isDue && this.#ledger.ungatheredBytes >= this.#parts.settings.sharedBytes) this.#work()
+      if (this.#isDue && this.#ledger.ungatheredBytes >= this.#deps.settings.sharedBytes) this.#work()
     }, this.#hooks.onError)
   }
 
@@ -192,7 +192,7 @@ export class JournalGatherer {
       from = gathered.from
       this.#gatheredBelow = this.#acknowledgedBelow
       if (gathered.isAll) place = this.#nextPlace ?? before
-      this.#sinceMs = gathered.isAll ? null : this.#parts.clock.monotonicMs()
+      this.#sinceMs = gathered.isAll ? null : this.#deps.clock.monotonicMs()
       added.push(...(await this.#put(gathered.stretches)))
     }
     const shared = [...this.#needed(), ...added]
@@ -211,17 +211,17 @@ export class JournalGatherer {
   }
 
   async #put(stretches: readonly Gathered[]): Promise<Shared[]> {
-    const { clusterId, nextName, urgentStore, life } = this.#parts
+    const { clusterId, nextName, urgentStore, lifetime } = this.#deps
     const writer = new SharedObjectWriter(clusterId, this.#journal, nextName())
     for (const [i, stretch] of stretches.entries()) {
       const batches = await this.#read(stretch)
       const found = this.#pending(stretch.segment)
       if (found !== null) writer.add(found.partition, found.segment, { ...stretch, batches })
-      if ((i + 1) % stretchesPerTurn === 0) await this.#pause(0)
+      if ((i + 1) % rangesPerStep === 0) await this.#pause(0)
     }
     if (writer.isEmpty) return []
     const object = writer.finish()
-    life.check()
+    lifetime.check()
     await withRetries(
       () => putShared(urgentStore, object),
       waitMs => this.#pause(Math.min(waitMs, retryMs)),
@@ -236,9 +236,9 @@ export class JournalGatherer {
   async #read({ segment, base, end }: Gathered): Promise<Buffer[]> {
     const batches: Buffer[] = []
     for (let from = base; from < end; ) {
-      const found = this.#parts.copies.find(segment)
+      const found = this.#deps.replicas.find(segment)
       if (found === undefined) break
-      const read = await found.log.readCopy(found.copy, { from, bytesMax: pieceBytes, minOne: true }, end)
+      const read = await found.log.readReplica(found.replica, { from, bytesMax: pieceBytes, minOne: true }, end)
       const piece = Buffer.concat(read.records.chunks)
       read.release?.()
       if (piece.length === 0) break
@@ -254,12 +254,12 @@ export class JournalGatherer {
    * response was applied, and prevents a delayed duplicate from being applied.
    */
   async #trim(from: number, shared: readonly Shared[], store: string): Promise<void> {
-    const record = () => this.#parts.node().metadata.journals.records.get(this.#journal)
+    const record = () => this.#deps.node().metadata.journals.records.get(this.#journal)
     const version = record()?.version ?? 0
     const refs = shared.map(({ ref }) => ref)
     while (record()?.version !== version + 1) {
       if (record()?.state !== 'open') throw new TidelogError('CLOSED', 'the journal is closed')
-      const outcome = await proposeOrNull(this.#parts, {
+      const outcome = await proposeOrNull(this.#deps, {
         do: 'trimJournal',
         journal: this.#journal,
         version,
@@ -273,8 +273,8 @@ export class JournalGatherer {
 
   /** Deletes trimmed objects. Any that cannot be deleted here are removed later with the journal's folders. */
   async #delete(store: ObjectStore, numbers: readonly number[], shared: readonly Shared[]): Promise<void> {
-    const { clusterId, storeFor } = this.#parts
-    await whenStored(this.#parts)
+    const { clusterId, storeFor } = this.#deps
+    await whenStored(this.#deps)
     const numbered = numbers.map(number => journalObjectKey(clusterId, this.#journal, number))
     await this.#remove(store, numbered)
     await this.#remove(
@@ -298,7 +298,7 @@ export class JournalGatherer {
   }
 
   async #pause(ms: number): Promise<void> {
-    await this.#parts.life.sleep(ms)
+    await this.#deps.lifetime.sleep(ms)
     if (this.#hooks.isStopped()) throw new TidelogError('CLOSED', 'the journal is closed')
   }
 }

@@ -20,7 +20,7 @@ const trialBytes = 1 << 20
 export class JournalVolume {
   /** Why the journal cannot be on the volume; null while it can. */
   problem: string | null = null
-  readonly #parts: DisklessDeps
+  readonly #deps: DisklessDeps
   readonly #volume: Volume
   readonly #onChange: () => void
   #mounted: MountedVolume | null = null
@@ -29,8 +29,8 @@ export class JournalVolume {
   /** The journals that a takeover still needed when the latest sweep began; null before the first sweep. */
   #spared: readonly number[] | null = null
 
-  constructor(parts: DisklessDeps, volume: Volume, onChange: () => void) {
-    this.#parts = parts
+  constructor(deps: DisklessDeps, volume: Volume, onChange: () => void) {
+    this.#deps = deps
     this.#volume = volume
     this.#onChange = onChange
   }
@@ -46,7 +46,7 @@ export class JournalVolume {
   }
 
   /** Checks the volume. Call only once the local metadata includes this node's registration. */
-  async look(): Promise<void> {
+  async check(): Promise<void> {
     try {
       await this.#open()
       await this.#tryAgain()
@@ -61,10 +61,10 @@ export class JournalVolume {
    * mount point with nothing mounted.
    */
   async #open(): Promise<void> {
-    const { node, life, random, report } = this.#parts
+    const { node, lifetime, random, report } = this.#deps
     const isMissed = [...node().metadata.journals.records.values()].some(one => one.state === 'closed' && one.store)
     const newId = isMissed || this.#hasSeenId ? null : Buffer.from(random.bytes(16)).toString('hex')
-    const found = await life.within(() => this.#volume.open(newId))
+    const found = await lifetime.within(() => this.#volume.open(newId))
     if (found?.id !== this.#mounted?.id) {
       this.#mounted = found && { id: found.id, store: this.#watched(found.store) }
       this.#spared = null
@@ -77,7 +77,7 @@ export class JournalVolume {
   }
 
   async #tryAgain(): Promise<void> {
-    const { clock, nodeId, report } = this.#parts
+    const { clock, nodeId, report } = this.#deps
     const store = this.#mounted?.store
     if (this.problem === null || store === undefined || clock.monotonicMs() < this.#trialMs) return
     const [key, bytes] = [`check/${nodeId}`, Buffer.alloc(trialBytes)]
@@ -90,7 +90,7 @@ export class JournalVolume {
   }
 
   #failed(why: string, forMs: number): void {
-    const { clock, report } = this.#parts
+    const { clock, report } = this.#deps
     this.#trialMs = clock.monotonicMs() + forMs
     if (this.problem !== null) return
     this.problem = `the journal store ${this.#volume.path} cannot be used, and the object store acknowledges records instead: ${why}`
@@ -99,12 +99,12 @@ export class JournalVolume {
   }
 
   #watched(store: ObjectStore): ObjectStore {
-    const { clock, life } = this.#parts
+    const { clock, lifetime } = this.#deps
     return {
       put: async (...request) => {
         const timer = clock.setTimer(silentMs, () => this.#failed(`a write takes more than ${silentMs} ms`, restMs))
         try {
-          return await life.within(() => store.put(...request))
+          return await lifetime.within(() => store.put(...request))
         } catch (error) {
           if (isStoreError(error)) this.#failed(error.message, restMs)
           throw error
@@ -112,9 +112,9 @@ export class JournalVolume {
           timer.cancel()
         }
       },
-      get: (...request) => life.within(() => store.get(...request)),
-      list: (...request) => life.within(() => store.list(...request)),
-      remove: keys => life.within(() => store.remove(keys)),
+      get: (...request) => lifetime.within(() => store.get(...request)),
+      list: (...request) => lifetime.within(() => store.list(...request)),
+      remove: keys => lifetime.within(() => store.remove(keys)),
       close: () => Promise.resolve(),
     }
   }
@@ -124,7 +124,7 @@ export class JournalVolume {
    * may not see this volume.
    */
   async sweep(): Promise<void> {
-    const { node, clusterId } = this.#parts
+    const { node, clusterId } = this.#deps
     const store = this.#mounted?.store
     if (store === undefined || this.#spared?.some(id => this.#isOver(id)) === false) {
       this.#spared &&= this.#needed()
@@ -141,7 +141,7 @@ export class JournalVolume {
           return id !== undefined && id < nextSegmentId && this.#isOver(id) && !isSeal(entry)
         })
         if (garbage.length === 0) continue
-        await whenStored(this.#parts)
+        await whenStored(this.#deps)
         await store.remove(garbage.map(({ key }) => key))
       }
       this.#spared = spared
@@ -152,10 +152,10 @@ export class JournalVolume {
   }
 
   #needed(): number[] {
-    return [...this.#parts.node().metadata.journals.records.keys()].filter(id => !this.#isOver(id))
+    return [...this.#deps.node().metadata.journals.records.keys()].filter(id => !this.#isOver(id))
   }
 
   #isOver(journal: number): boolean {
-    return (this.#parts.node().metadata.journals.records.get(journal)?.state ?? 'taken in') === 'taken in'
+    return (this.#deps.node().metadata.journals.records.get(journal)?.state ?? 'taken in') === 'taken in'
   }
 }

@@ -58,7 +58,7 @@ const volumeAckMs = 2
 export class JournalWriter {
   readonly id: number
   readonly gatherer: JournalGatherer
-  readonly #parts: DisklessDeps
+  readonly #deps: DisklessDeps
   readonly #journal: Journal
   readonly #wanted: () => JournalPlace
   readonly #onRoom: () => void
@@ -76,15 +76,15 @@ export class JournalWriter {
   #isStopped = false
 
   /** `wanted` returns where the journal should be now. */
-  constructor(parts: DisklessDeps, journal: Journal, wanted: () => JournalPlace, onRoom: () => void) {
+  constructor(deps: DisklessDeps, journal: Journal, wanted: () => JournalPlace, onRoom: () => void) {
     this.id = journal.id
-    this.#parts = parts
+    this.#deps = deps
     this.#journal = journal
     this.#wanted = wanted
-    this.#place = { id: '', store: parts.urgentStore }
+    this.#place = { id: '', store: deps.urgentStore }
     this.#onRoom = onRoom
-    this.#queue = new JournalQueue({ objectBytes: parts.settings.journalObjectBytes, ackMs: parts.settings.ackMs })
-    this.gatherer = new JournalGatherer(parts, journal.id, this.#place, {
+    this.#queue = new JournalQueue({ objectBytes: deps.settings.journalObjectBytes, ackMs: deps.settings.ackMs })
+    this.gatherer = new JournalGatherer(deps, journal.id, this.#place, {
       isStopped: () => this.#isStopped,
       onTrimmed: () => this.#progress(),
       onError: error => this.#failed(error),
@@ -111,9 +111,9 @@ export class JournalWriter {
    */
   async #moveTo(place: JournalPlace): Promise<void> {
     await this.gatherer.moveTo(place)
-    await whenStored(this.#parts)
+    await whenStored(this.#deps)
     if (this.#isStopped) return
-    const { ackMs } = this.#parts.settings
+    const { ackMs } = this.#deps.settings
     const unacknowledged = this.#queue.startOver(place.id === '' ? ackMs : Math.min(ackMs, volumeAckMs))
     this.#place = place
     for (const object of unacknowledged) this.#put(object, place).catch(error => this.#failed(error))
@@ -129,12 +129,12 @@ export class JournalWriter {
   /** For how long batches have waited without any being acknowledged. */
   get stillMs(): number {
     const isWaiting = this.waitingBytes > 0 || this.gatherer.isBehind
-    return isWaiting ? this.#parts.clock.monotonicMs() - this.#progressMs : 0
+    return isWaiting ? this.#deps.clock.monotonicMs() - this.#progressMs : 0
   }
 
   admits(bytes: number): Admittance {
     const { waitingBytes } = this
-    const windowBytes = Math.min(windowBytesMax, this.#parts.copies.stuckBytesMax)
+    const windowBytes = Math.min(windowBytesMax, this.#deps.replicas.stuckBytesMax)
     if (!this.gatherer.isBehind && (waitingBytes === 0 || waitingBytes + bytes <= windowBytes)) return 'take'
     return this.stillMs >= stalledMs ? 'refuse' : 'wait'
   }
@@ -142,7 +142,7 @@ export class JournalWriter {
   /** `openedAt` is the metadata's applied index at which the segment was known to be open. */
   append(id: SegmentId, batch: Batch, cached: Rope, openedAt: number): void {
     if (this.#isStopped) return
-    const { clock, node } = this.#parts
+    const { clock, node } = this.#deps
     if (this.waitingBytes === 0) this.#progressMs = clock.monotonicMs()
     const known = this.#segments.get(id)
     const atBase = known === undefined ? (node().chain?.segments.get(id)?.producersAtBase ?? null) : null
@@ -162,27 +162,27 @@ export class JournalWriter {
   #begin(id: SegmentId, base: Offset, producers: ProducerTable, openedAt: number): OpenSegment {
     const segment: OpenSegment = { producers, end: base, heldBytes: 0, cancelWait: () => {} }
     this.#segments.set(id, segment)
-    segment.cancelWait = this.#parts.node().stored.when(openedAt, () => {
+    segment.cancelWait = this.#deps.node().stored.when(openedAt, () => {
       const { heldBytes } = segment
       segment.heldBytes = null
       if (heldBytes === null || heldBytes === 0) return
       this.#heldBytes -= heldBytes
-      this.#parts.node().partitions.journaled(id, segment.end)
+      this.#deps.node().partitions.journaled(id, segment.end)
       this.#progress()
     })
     return segment
   }
 
   /** Periodic maintenance. Among other things, forgets the segments that are no longer open. */
-  look(): void {
-    const { journals } = this.#parts.node().metadata
+  check(): void {
+    const { journals } = this.#deps.node().metadata
     for (const [id, segment] of this.#segments) {
       if (journals.segment(this.id, id)?.segment.end === null) continue
       segment.cancelWait()
       this.#heldBytes -= segment.heldBytes ?? 0
       this.#segments.delete(id)
     }
-    this.gatherer.look()
+    this.gatherer.check()
     this.followPlace()
     this.#endQuietly()
   }
@@ -208,13 +208,13 @@ export class JournalWriter {
   close(why: string): void {
     if (this.#isStopped) return
     this.stop()
-    const { node, life, report } = this.#parts
+    const { node, lifetime, report } = this.#deps
     const isOpen = () => node().metadata.journals.records.get(this.id)?.state === 'open' && !node().isOver
     if (isOpen()) report({ event: 'archive problem', what: `this node closes its journal ${this.id}: ${why}` })
     const closing = async () => {
       while (isOpen()) {
-        const outcome = await proposeOrNull(this.#parts, { do: 'closeJournal', journal: this.id })
-        if (outcome?.ok !== true) await life.sleep(retryMsMax)
+        const outcome = await proposeOrNull(this.#deps, { do: 'closeJournal', journal: this.id })
+        if (outcome?.ok !== true) await lifetime.sleep(retryMsMax)
       }
     }
     closing().catch(error => this.#failed(error))
@@ -224,7 +224,7 @@ export class JournalWriter {
   #schedule(): void {
     const { dueMs } = this.#queue
     if (dueMs === null || this.#isStopped || dueMs >= (this.#timer?.dueMs ?? Number.POSITIVE_INFINITY)) return
-    const { clock } = this.#parts
+    const { clock } = this.#deps
     this.#timer?.timer.cancel()
     const timer = clock.setTimer(Math.max(dueMs - clock.monotonicMs(), 0), () => {
       this.#timer = null
@@ -238,15 +238,15 @@ export class JournalWriter {
   }
 
   async #put(object: SentObject, place: JournalPlace): Promise<void> {
-    if (!this.#parts.storeCheck.isPassed) await this.#parts.storeCheck.whenPassed(() => !this.#isStopped)
+    if (!this.#deps.storeCheck.isPassed) await this.#deps.storeCheck.whenPassed(() => !this.#isStopped)
     const { store } = place
-    const { clusterId, life } = this.#parts
+    const { clusterId, lifetime } = this.#deps
     const key = journalObjectKey(clusterId, this.id, object.number)
     const { body, crc32c } = encodeJournalObject(clusterId, this.#journal, object)
     // If the response to an earlier attempt was lost, the key already holds this same object, which counts as success.
     const put = async () => (await store.put(key, body, crc32c, true)) === 'stored' || (await hasBody(store, key, body))
     const isStored = await withRetries(put, async waitMs => {
-      await life.sleep(Math.min(waitMs, retryMsMax))
+      await lifetime.sleep(Math.min(waitMs, retryMsMax))
       if (this.#isStopped || this.#place !== place)
         throw new TidelogError('CLOSED', 'the journal is closed, or has moved')
     })
@@ -262,7 +262,7 @@ export class JournalWriter {
       const segment = this.#segments.get(id)
       if (segment === undefined) continue
       segment.end = end
-      if (segment.heldBytes === null) this.#parts.node().partitions.journaled(id, end)
+      if (segment.heldBytes === null) this.#deps.node().partitions.journaled(id, end)
       else {
         segment.heldBytes += bytesOf(batches)
         this.#heldBytes += bytesOf(batches)
@@ -273,13 +273,13 @@ export class JournalWriter {
   }
 
   #progress(): void {
-    this.#progressMs = this.#parts.clock.monotonicMs()
+    this.#progressMs = this.#deps.clock.monotonicMs()
     this.#onRoom()
   }
 
   #failed(error: unknown): void {
     if (isClosed(error)) return
-    if (error instanceof InvariantViolation) this.#parts.fail(error)
+    if (error instanceof InvariantViolation) this.#deps.fail(error)
     else this.close(error instanceof Error ? error.message : String(error))
   }
 }

@@ -20,7 +20,7 @@ export interface DisklessDeps extends TieringDeps {
 }
 
 /** Resolves when any future restore will include this node's current metadata. There is no timeout. */
-export function whenStored({ node, life }: Pick<TieringDeps, 'node' | 'life'>): Promise<void> {
+export function whenStored({ node, lifetime }: Pick<TieringDeps, 'node' | 'lifetime'>): Promise<void> {
   const { stored, metadata } = node()
-  return life.within(() => new Promise(resolve => stored.when(metadata.applied, resolve)))
+  return lifetime.within(() => new Promise(resolve => stored.when(metadata.applied, resolve)))
 }

@@ -22,7 +22,7 @@ const pauseMsMax = 1000
 const unfitForMs = 60_000
 
 export class StoreCheck {
-  readonly #parts: TieringDeps
+  readonly #deps: TieringDeps
   readonly #isOpen: () => boolean
   #hasCluster = false
   #trial: Promise<string | null> | null = null
@@ -30,8 +30,8 @@ export class StoreCheck {
   #unfit: { readonly why: string; readonly atMs: number } | null = null
 
   /** `isOpen` says whether tiered storage has already found the cluster in the store, which it checks independently. */
-  constructor(parts: TieringDeps, isOpen: () => boolean) {
-    this.#parts = parts
+  constructor(deps: TieringDeps, isOpen: () => boolean) {
+    this.#deps = deps
     this.#isOpen = isOpen
   }
 
@@ -48,7 +48,7 @@ export class StoreCheck {
   /** Resolves once both checks have passed. Rejects with `CLOSED` when `isWanted` returns false. */
   async whenPassed(isWanted: () => boolean): Promise<void> {
     for (let pauseMs = firstPauseMs; !this.isPassed; pauseMs = nextBackoffMs(pauseMs, pauseMsMax)) {
-      if (!(await this.#passes())) await this.#parts.life.sleep(pauseMs)
+      if (!(await this.#passes())) await this.#deps.lifetime.sleep(pauseMs)
       if (!isWanted()) throw new TidelogError('CLOSED', 'the journal has moved on')
     }
   }
@@ -59,7 +59,7 @@ export class StoreCheck {
   async whyUnfit(): Promise<string | null> {
     const unfit = this.#unfit
     if (this.#isFencing) return null
-    if (unfit !== null && this.#parts.clock.monotonicMs() - unfit.atMs < unfitForMs) return unfit.why
+    if (unfit !== null && this.#deps.clock.monotonicMs() - unfit.atMs < unfitForMs) return unfit.why
     this.#trial ??= this.#try().finally(() => {
       this.#trial = null
     })
@@ -67,14 +67,20 @@ export class StoreCheck {
   }
 
   async #try(): Promise<string | null> {
-    const { urgentStore: store, node, random, life, clock, report } = this.#parts
+    const { urgentStore: store, node, random, lifetime, clock, report } = this.#deps
     const { journals, isStateless } = node().metadata
     const isInUse = isStateless || journals.records.size > 0
     const folder = checkFolder(random)
     // After a failure, repeat the thorough test, so that a store that fails only some races cannot pass on a quick
     // retry.
     const count = isInUse && this.#unfit === null ? rounds.quick : rounds.thorough
-    const why = await whyNotAtomic({ store, folder, rounds: count, sleep: waitMs => life.sleep(waitMs), goesOn: true })
+    const why = await whyNotAtomic({
+      store,
+      folder,
+      rounds: count,
+      sleep: waitMs => lifetime.sleep(waitMs),
+      goesOn: true,
+    })
     const isNews = why !== null && this.#unfit === null
     this.#isFencing = why === null
     this.#unfit = why === null ? null : { why, atMs: clock.monotonicMs() }
@@ -83,11 +89,11 @@ export class StoreCheck {
   }
 
   async #passes(): Promise<boolean> {
-    const { urgentStore, clusterId, node } = this.#parts
+    const { urgentStore, clusterId, node } = this.#deps
     try {
       if (!this.#hasCluster) {
         const found = await listMetadata(urgentStore, clusterId)
-        this.#hasCluster ||= found.copies.length > 0 && newestEra(found) === node().metadata.era
+        this.#hasCluster ||= found.snapshots.length > 0 && newestEra(found) === node().metadata.era
       }
       return this.#hasCluster && (await this.whyUnfit()) === null
     } catch (error) {

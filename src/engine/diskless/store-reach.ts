@@ -21,9 +21,9 @@ import { isClosed } from '../tiering/lifetime.ts'
 import { proposeOrNull } from '../tiering/parts.ts'
 import type { DisklessDeps } from './parts.ts'
 
-const lookMs = 1000
+const checkMs = 1000
 /** The node probes the store after this many consecutive checks have found stalled work. */
-const waitingLooksMin = 3
+const waitingChecksMin = 3
 /** Long enough for three attempts. */
 const probeMsMax = 4000
 /**
@@ -35,7 +35,7 @@ const strikesMin = 2
 const askedMax = 2
 
 export class StoreReachability {
-  readonly #parts: DisklessDeps
+  readonly #deps: DisklessDeps
   readonly #isWaiting: () => boolean
   /**
    * A node that fails repeatedly is excluded for longer each time, with the same backoff as a disk that keeps filling
@@ -43,23 +43,23 @@ export class StoreReachability {
    */
   readonly #lasting = new FullDiskBackoff()
   #isOut = false
-  #waitingLooks = 0
+  #waitingChecks = 0
   #strikes = 0
   #storedThrough = 0
   #turn = 0
   #probing: Promise<boolean> | null = null
 
   /** `isWaiting` says whether a journal is stalled on this node. */
-  constructor(parts: DisklessDeps, isWaiting: () => boolean) {
-    this.#parts = parts
+  constructor(deps: DisklessDeps, isWaiting: () => boolean) {
+    this.#deps = deps
     this.#isWaiting = isWaiting
   }
 
   /** Runs until the node has nothing to watch, or rejects with `CLOSED` when the node stops. */
   async watch(isWanted: () => boolean): Promise<void> {
     while (isWanted() || this.#isOut) {
-      await this.#parts.life.sleep(lookMs)
-      await this.#look()
+      await this.#deps.lifetime.sleep(checkMs)
+      await this.#check()
     }
   }
 
@@ -72,14 +72,14 @@ export class StoreReachability {
   }
 
   async #put(): Promise<boolean> {
-    const { storeCheck, urgentStore, random, clock, life } = this.#parts
+    const { storeCheck, urgentStore, random, clock, lifetime } = this.#deps
     if (!storeCheck.isPassed) {
-      await life.sleep(probeMsMax).catch(() => {})
+      await lifetime.sleep(probeMsMax).catch(() => {})
       return storeCheck.isPassed
     }
     const [key, bytes] = [`${checkFolder(random)}probe`, Buffer.of(0)]
     const putting = urgentStore.put(key, ropeOf(bytes), crc32c(bytes), false)
-    putting.then(() => removeSoonAfterPut(urgentStore, [key], waitMs => life.sleep(waitMs))).catch(() => {})
+    putting.then(() => removeSoonAfterPut(urgentStore, [key], waitMs => lifetime.sleep(waitMs))).catch(() => {})
     try {
       return (await within(clock, probeMsMax, putting)) !== null
     } catch (error) {
@@ -88,15 +88,15 @@ export class StoreReachability {
     }
   }
 
-  async #look(): Promise<void> {
-    const { node, clock } = this.#parts
-    this.#waitingLooks = this.#waits() ? this.#waitingLooks + 1 : 0
+  async #check(): Promise<void> {
+    const { node, clock } = this.#deps
+    this.#waitingChecks = this.#waits() ? this.#waitingChecks + 1 : 0
     // Only if all nodes are upgraded: an earlier release would move the partitions back immediately.
-    const isSuspect = this.#waitingLooks >= waitingLooksMin && outdatedNodes(node().metadata, forwarding).length === 0
+    const isSuspect = this.#waitingChecks >= waitingChecksMin && outdatedNodes(node().metadata, forwarding).length === 0
     const isAsked = this.#isOut || (isSuspect && !node().isAlone)
     if (!isAsked || (await this.probe())) {
       this.#strikes = 0
-      if (this.#isOut && this.#lasting.look(false, clock.monotonicMs())) this.#setOut(false)
+      if (this.#isOut && this.#lasting.check(false, clock.monotonicMs())) this.#setOut(false)
       return
     }
     if (this.#isOut) this.#lasting.failsOn(clock.monotonicMs())
@@ -108,14 +108,14 @@ export class StoreReachability {
    * journals of all nodes wait for.
    */
   #waits(): boolean {
-    const { isLeader, stored } = this.#parts.node()
+    const { isLeader, stored } = this.#deps.node()
     const isStill = stored.through === this.#storedThrough
     this.#storedThrough = stored.through
-    return this.#isWaiting() || !this.#parts.storeCheck.isPassed || (isLeader && isStill && !stored.has(stored.wanted))
+    return this.#isWaiting() || !this.#deps.storeCheck.isPassed || (isLeader && isStill && !stored.has(stored.wanted))
   }
 
   async #giveWay(): Promise<void> {
-    const { node, nodeId, clock } = this.#parts
+    const { node, nodeId, clock } = this.#deps
     const { metadata, peer, isLeader, raft } = node()
     const journal = metadata.journals.openOf(nodeId, peer.incarnation)
     const wasOut = this.#isOut
@@ -129,32 +129,32 @@ export class StoreReachability {
     this.#strikes = (writer ?? voter) === null ? 0 : this.#strikes + 1
     if (this.#strikes < strikesMin) return
     if (!wasOut) {
-      this.#lasting.look(true, clock.monotonicMs())
+      this.#lasting.check(true, clock.monotonicMs())
       this.#setOut(true)
       // Give the node that takes over time to learn that this node cannot reach the store.
-      await this.#parts.life.sleep(lookMs / 2)
+      await this.#deps.lifetime.sleep(checkMs / 2)
     }
     if (voter !== null) node().transferLead(voter)
     if (writer !== null && journal !== undefined)
-      await proposeOrNull(this.#parts, { do: 'closeJournal', journal: journal.id })
+      await proposeOrNull(this.#deps, { do: 'closeJournal', journal: journal.id })
   }
 
   /**
    * Asks a few nodes that satisfy `isFit` to probe the store. Returns one that succeeded and sees `volume`, or null.
    */
   async #whoReaches(isFit: (nodeId: NodeId) => boolean, volume: string): Promise<NodeId | null> {
-    const { others, isStaying, lacksStore } = this.#parts.node()
+    const { others, isStaying, lacksStore } = this.#deps.node()
     const fit = others.filter(id => isFit(id) && isStaying(id) && !lacksStore(id))
     const from = (this.#turn * askedMax) % Math.max(fit.length, 1)
     const asked = [...fit.slice(from), ...fit.slice(0, from)].slice(0, askedMax)
     const reaching = asked.map(async id =>
-      (await this.#parts.probeAt(id, volume, probeMsMax + lookMs)) ? id : Promise.reject(),
+      (await this.#deps.probeAt(id, volume, probeMsMax + checkMs)) ? id : Promise.reject(),
     )
-    return this.#parts.life.within(() => Promise.any(reaching).catch(() => null))
+    return this.#deps.lifetime.within(() => Promise.any(reaching).catch(() => null))
   }
 
   #setOut(isOut: boolean): void {
-    const { node, report } = this.#parts
+    const { node, report } = this.#deps
     this.#isOut = isOut
     node().noteStoreReach(!isOut)
     report(

@@ -39,7 +39,7 @@ const tellAgainMs = 60_000
 
 export class JournalTakeovers {
   completed = 0
-  readonly #parts: DisklessDeps
+  readonly #deps: DisklessDeps
   readonly #storeOf: (journal: Journal) => ObjectStore | null
   readonly #watched = new Map<number, Watched>()
   /**
@@ -49,14 +49,14 @@ export class JournalTakeovers {
   #awaited: ReadonlySet<number> = new Set()
 
   /** `storeOf` returns null for a journal on a volume that this node does not see. */
-  constructor(parts: DisklessDeps, storeOf: (journal: Journal) => ObjectStore | null) {
-    this.#parts = parts
+  constructor(deps: DisklessDeps, storeOf: (journal: Journal) => ObjectStore | null) {
+    this.#deps = deps
     this.#storeOf = storeOf
   }
 
   /** Call once the local metadata includes this node's registration. */
   start(): void {
-    const journals = [...this.#parts.node().metadata.journals.records.values()]
+    const journals = [...this.#deps.node().metadata.journals.records.values()]
     this.#awaited = new Set(
       journals.filter(({ state, store }) => state === 'closed' && store !== '').map(({ id }) => id),
     )
@@ -71,8 +71,8 @@ export class JournalTakeovers {
     return [...this.#watched.values()].find(({ problem }) => problem !== null)?.problem ?? null
   }
 
-  look(): void {
-    const { node, clock } = this.#parts
+  check(): void {
+    const { node, clock } = this.#deps
     const { records } = node().metadata.journals
     const nowMs = clock.monotonicMs()
     for (const id of this.#watched.keys()) if (records.get(id)?.state !== 'closed') this.#watched.delete(id)
@@ -102,13 +102,13 @@ export class JournalTakeovers {
    * might see the volume has had its time.
    */
   #mayGiveUp({ id }: Journal, waitedMs: number): boolean {
-    const { logs, node } = this.#parts
+    const { logs, node } = this.#deps
     const up = [...node().metadata.nodes.values()].filter(({ isUp }) => isUp)
     return logs.settings.acceptDataLoss && this.#awaited.has(id) && waitedMs >= up.length * turnMs
   }
 
   #tell(journal: Journal, watched: Watched, why: string): void {
-    const { clock, report } = this.#parts
+    const { clock, report } = this.#deps
     watched.problem = `the stored partitions of node ${journal.nodeId} wait for the takeover of its journal: ${why}`
     if (clock.monotonicMs() - watched.toldMs < tellAgainMs) return
     watched.toldMs = clock.monotonicMs()
@@ -120,14 +120,14 @@ export class JournalTakeovers {
    * others follow in circular id order, so that the journals of different nodes go to different nodes.
    */
   #rank({ nodeId: owner }: Journal): number {
-    const { node, nodeId } = this.#parts
+    const { node, nodeId } = this.#deps
     const place = (id: NodeId) => ((id - owner) >>> 0) + (node().lacksStore(id) ? 2 ** 32 : 0)
     const up = [...node().metadata.nodes].filter(([, { isUp }]) => isUp)
     return up.filter(([id]) => place(id) < place(nodeId)).length
   }
 
   async #attempt(journal: Journal, store: ObjectStore | null, watched: Watched): Promise<void> {
-    const { clock, node, fail } = this.#parts
+    const { clock, node, fail } = this.#deps
     watched.isUnderWay = true
     try {
       await this.#takeOver(journal, store)
@@ -144,12 +144,12 @@ export class JournalTakeovers {
   }
 
   async #takeOver(journal: Journal, journalStore: ObjectStore | null): Promise<void> {
-    const { clusterId, urgentStore, nextName, node, clock, logs, report } = this.#parts
-    await this.#parts.storeCheck.whenPassed(() => node().metadata.journals.records.get(journal.id)?.state === 'closed')
+    const { clusterId, urgentStore, nextName, node, clock, logs, report } = this.#deps
+    await this.#deps.storeCheck.whenPassed(() => node().metadata.journals.records.get(journal.id)?.state === 'closed')
     const pending = pendingSegments(node().metadata, journal.id)
     if (pending.length === 0) return
     // Consumers and retrying producers will see the recovered records, so a restore must find these segments too.
-    const stored = whenStored(this.#parts)
+    const stored = whenStored(this.#deps)
     stored.catch(() => {})
     const losses: string[] = []
     const onLoss = (what: string) => {
@@ -169,7 +169,7 @@ export class JournalTakeovers {
     await stored
     let count = 0
     for (const command of takeInCommands(journal.id, taken, clock.nowMs(), this.#placer())) {
-      const outcome = await proposeOrNull(this.#parts, command)
+      const outcome = await proposeOrNull(this.#deps, command)
       if (outcome?.ok !== true) throw new TidelogError('REFUSED', outcome?.message ?? 'the controller does not respond')
       count += outcome.value
     }
@@ -182,10 +182,19 @@ export class JournalTakeovers {
   }
 
   #placer() {
-    const loads = new Map(this.#parts.node().metadata.loads)
+    const loads = new Map(this.#deps.node().metadata.loads)
     return (partition: PartitionId) => {
-      const { metadata, isStaying: isLive, roomOf, lacksStore } = this.#parts.node()
-      const next = placeNext({ metadata, isLive, roomOf, lacksStore, loads, partition, avoid: [], reason: 'recovery' })
+      const { metadata, isStaying: isLive, freeSpaceOf, lacksStore } = this.#deps.node()
+      const next = placeNext({
+        metadata,
+        isLive,
+        freeSpaceOf,
+        lacksStore,
+        loads,
+        partition,
+        avoid: [],
+        reason: 'recovery',
+      })
       if (next !== null) addPlacement(loads, next)
       return next
     }
@@ -193,7 +202,7 @@ export class JournalTakeovers {
 
   #retrying(store: ObjectStore): JournalStore {
     return retryingStore(store, (waitMs, error) =>
-      waitMs > retryMsMax ? Promise.reject(error) : this.#parts.life.sleep(waitMs),
+      waitMs > retryMsMax ? Promise.reject(error) : this.#deps.lifetime.sleep(waitMs),
     )
   }
 }

@@ -41,7 +41,7 @@ export interface ClusterHealthDeps {
   readonly node: () => Node
   readonly storage: Pick<
     Storage,
-    'nodes' | 'quorum' | 'health' | 'topics' | 'onChange' | 'integrity' | 'archive' | 'recovery'
+    'nodes' | 'quorum' | 'health' | 'topics' | 'onChange' | 'integrity' | 'tiering' | 'recovery'
   >
   readonly others: () => RemoteReplicas | null
   readonly isDiskFull: () => boolean
@@ -58,7 +58,7 @@ const loggedMax = 1000
 export class ClusterHealth implements Health {
   readonly census: RedundancyCache
   readonly departures: NodeDepartures
-  readonly #parts: ClusterHealthDeps
+  readonly #deps: ClusterHealthDeps
   readonly #sources: (() => readonly NodeProblem[])[] = []
   readonly #noteSources: (() => readonly ClusterNote[])[] = []
   readonly #expected = new Map<string, number>()
@@ -68,15 +68,15 @@ export class ClusterHealth implements Health {
   #wasSharing = false
   #unsubscribe: (() => void) | null = null
 
-  constructor(parts: ClusterHealthDeps) {
-    this.#parts = parts
-    this.#logs = new Debounce(parts.clock, logDelayMs, () => void this.#look())
-    this.departures = new NodeDepartures(parts.clock, parts.node, () => parts.storage.topics())
-    this.census = new RedundancyCache(parts.clock, parts.node)
+  constructor(deps: ClusterHealthDeps) {
+    this.#deps = deps
+    this.#logs = new Debounce(deps.clock, logDelayMs, () => void this.#check())
+    this.departures = new NodeDepartures(deps.clock, deps.node, () => deps.storage.topics())
+    this.census = new RedundancyCache(deps.clock, deps.node)
   }
 
   start(): void {
-    this.#unsubscribe ??= this.#parts.storage.onChange(() => this.#logSoon())
+    this.#unsubscribe ??= this.#deps.storage.onChange(() => this.#logSoon())
     this.#logSoon()
   }
 
@@ -87,7 +87,7 @@ export class ClusterHealth implements Health {
 
   /** Call when a node has registered or gone down, which may change which nodes share an address. */
   nodesChanged(): void {
-    const isSharing = sharingFindings(this.#parts.node().metadata.nodes).notes.length > 0
+    const isSharing = sharingFindings(this.#deps.node().metadata.nodes).notes.length > 0
     if (isSharing || this.#wasSharing) this.#logSoon()
   }
 
@@ -97,17 +97,17 @@ export class ClusterHealth implements Health {
 
   replicasDue({ name, replicationFactor }: Pick<Topic, 'name' | 'replicationFactor'>): number {
     const expected = this.#expected.get(name)
-    const due = expected === undefined ? 0 : Math.min(expected, stayingStorageCount(this.#parts.storage.nodes()))
+    const due = expected === undefined ? 0 : Math.min(expected, stayingStorageCount(this.#deps.storage.nodes()))
     return due > replicationFactor ? due : 0
   }
 
   findings(): Findings {
-    const node = this.#parts.node()
+    const node = this.#deps.node()
     const skew = node.ports.clusterClock?.skew
     const notes = (skew === undefined ? [] : skewTexts(skew)).map(message => ({ code: 'CLOCK_SKEW', message }) as const)
-    const stopped = this.#parts.storage.archive?.problem ?? null
+    const stopped = this.#deps.storage.tiering?.problem ?? null
     const ofStore = stopped === null ? [] : [storeStopped(node.peer.nodeId as NodeId, stopped)]
-    const warning = this.#parts.storage.archive?.warning ?? null
+    const warning = this.#deps.storage.tiering?.warning ?? null
     const failing =
       warning === null ? [] : [{ code: 'STORE_FAILING', message: `node ${node.peer.nodeId}: ${warning}` } as const]
     const { problems: ofTakeovers, waitingForVolume } = takeoverFindings(node.metadata)
@@ -133,13 +133,13 @@ export class ClusterHealth implements Health {
   }
 
   ownProblems(): readonly NodeProblem[] {
-    const missing = this.#parts.storage.archive?.missingObjects() ?? []
+    const missing = this.#deps.storage.tiering?.missingObjects() ?? []
     return [...missing, ...this.#diskProblems(), ...this.#sources.flatMap(source => source())]
   }
 
   /** Other nodes take over the partitions of a full node where they can, so only those that it still leads cannot be written. */
   #diskProblems(): NodeProblem[] {
-    const { isDiskFull, node, storage } = this.#parts
+    const { isDiskFull, node, storage } = this.#deps
     if (!isDiskFull()) return []
     const { nodeId } = node().peer
     const unnamed = { places: [], total: 0 }
@@ -168,21 +168,21 @@ export class ClusterHealth implements Health {
   }
 
   get waitsForStore(): boolean {
-    return this.#parts.waitsForStore()
+    return this.#deps.waitsForStore()
   }
 
   get serviceFailures(): readonly string[] {
-    return this.#parts.serviceFailures()
+    return this.#deps.serviceFailures()
   }
 
   get isRestoring(): boolean {
-    return this.#parts.node().awaitsNewLife
+    return this.#deps.node().awaitsNewGeneration
   }
 
   async askNodes(): ReturnType<Health['askNodes']> {
     await this.countReplicas()
-    const ask = this.#parts.others()?.ask
-    const responses = ask === undefined ? [] : [...(await askNodeHealth(this.#parts.node(), ask))]
+    const ask = this.#deps.others()?.ask
+    const responses = ask === undefined ? [] : [...(await askNodeHealth(this.#deps.node(), ask))]
     const replicas = new Map(responses.map(([nodeId, health]) => [nodeId, health?.corruptReplicas ?? null]))
     const storeProblems = responses.flatMap(([nodeId, health]) =>
       health?.storeProblem == null ? [] : [storeStopped(nodeId, health.storeProblem)],
@@ -201,18 +201,18 @@ export class ClusterHealth implements Health {
   }
 
   #corruptionWith(ofOthers: ReplicasByNode): CorruptionReport {
-    const node = this.#parts.node()
-    const own = this.#parts.storage.integrity.corruptReplicas()
+    const node = this.#deps.node()
+    const own = this.#deps.storage.integrity.corruptReplicas()
     return reportOf(node, new Map(ofOthers).set(node.peer.nodeId, own))
   }
 
   async proposeRepair(command: Command): Promise<Outcome> {
-    const node = this.#parts.node()
+    const node = this.#deps.node()
     return (await raiseLevelPastDownNodes(node, repairs)) ?? node.propose(command)
   }
 
   #logSoon(): void {
-    if (this.#parts.node().others.length > 0) this.#logs.request()
+    if (this.#deps.node().others.length > 0) this.#logs.request()
   }
 
   /**
@@ -224,20 +224,20 @@ export class ClusterHealth implements Health {
   }
 
   #loggedTopics(): Promise<ReadonlySet<Topic['id']>> {
-    const { storage, clock, node } = this.#parts
+    const { storage, clock, node } = this.#deps
     const segmentsOf = ({ id }: Topic, index: number) =>
       node().metadata.partition({ topicId: id, index })?.chain.length ?? -1
     return runSteps(clock, loggedTopics(storage.topics(), segmentsOf))
   }
 
-  async #look(): Promise<void> {
-    const { storage } = this.#parts
+  async #check(): Promise<void> {
+    const { storage } = this.#deps
     const ids = await this.#loggedTopics()
     if (!this.#logs.isStopped) this.#log(storage.topics().filter(({ id }) => ids.has(id)))
   }
 
   #log(topics: readonly Topic[]): void {
-    const { storage, onEvent } = this.#parts
+    const { storage, onEvent } = this.#deps
     const { problems, notes, lost } = viewCluster(storage, topics, loggedMax)
     if (problems.some(({ code }) => code === 'METADATA_BEHIND')) {
       this.#logSoon()

@@ -9,7 +9,7 @@ import type { Node } from '../../node/node.ts'
 import { nodesText } from '../api/cluster-findings.ts'
 import type { Drain, Obstacle } from '../api/departures.ts'
 
-export type Observer = Pick<Node, 'metadata' | 'raft' | 'roomOf'>
+export type Observer = Pick<Node, 'metadata' | 'raft' | 'freeSpaceOf'>
 
 type Cause = readonly [Obstacle['code'], message: string]
 
@@ -79,7 +79,7 @@ function whyNotCopied(node: Observer, pending: Pending, leaving: NodeId, staying
   const assigned = metadata.partition(partition)?.assignment.filter(id => !holders.includes(id) && isUp(node, id)) ?? []
   const others = staying.filter(nodeId => !holders.includes(nodeId))
   const targets = assigned.length > 0 && !assigned.includes(leaving) ? assigned : others
-  const able = targets.filter(nodeId => isUp(node, nodeId) && node.roomOf(nodeId) === 'lasting')
+  const able = targets.filter(nodeId => isUp(node, nodeId) && node.freeSpaceOf(nodeId) === 'lasting')
   if (able.length === 0) {
     const say = (nodeIds: readonly NodeId[], one: string, several: string) =>
       nodeIds.length === 0 ? [] : [`${nodesText(nodeIds)} ${nodeIds.length === 1 ? one : several}`]

@@ -5,11 +5,11 @@ import { OperatedCluster } from '../testing/health.ts'
 test('a cluster is not healthy while a restored node has yet to report what its backup lacks', async () => {
   await using world = await OperatedCluster.start(3)
   const { node } = world.cluster.node(2).engine
-  node.awaitsNewLife = true
+  node.awaitsNewGeneration = true
   const { status, problems } = await world.health(1)
   assert.equal(status, 'degraded')
   assert.deepEqual(problems, [{ code: 'CATCHING_UP', message: 'node 2 is still checking the replicas in its backup' }])
-  node.lifeBegun()
+  node.generationBegun()
   assert.equal((await world.health(1)).status, 'healthy')
 })
 

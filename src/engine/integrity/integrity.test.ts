@@ -4,7 +4,7 @@ import { describe, test } from 'node:test'
 import type { Offset } from '../../base/ids.ts'
 import { giveUpApi } from '../../broker/internal/give-up.ts'
 import { type TimedCluster, timedCluster } from '../../broker/testing/timed-cluster.ts'
-import { isArchived } from '../../chain/segment.ts'
+import { isUploaded } from '../../chain/segment.ts'
 import { folderOfPartition, segmentPath } from '../../log/paths.ts'
 import type { FileSystem } from '../../sim/testing/file-system.ts'
 import { apis } from '../../wire/api-keys.ts'
@@ -81,7 +81,7 @@ async function settled(world: TimedCluster, name = 't'): Promise<void> {
   await world.until('all replicas are complete', () =>
     world.chain(name).every(({ id, end, complete, replicas }) => {
       const isFlushed = (nodeId: number) =>
-        world.partition(nodeId, name).log.copies.some(copy => copy.id === id && copy.isFlushed)
+        world.partition(nodeId, name).log.replicas.some(replica => replica.id === id && replica.isFlushed)
       return end === null || (complete?.length === replicas.length && complete.every(isFlushed))
     }),
   )
@@ -219,7 +219,7 @@ describe('one of three replicas of a sealed segment', () => {
 describe('the open segment', () => {
   const inFiles = (world: World) =>
     world.until('the files have it', () =>
-      [1, 2, 3].every(id => world.partition(id).log.copies.at(-1)?.progress.flushedEnd === world.written.length),
+      [1, 2, 3].every(id => world.partition(id).log.replicas.at(-1)?.progress.flushedEnd === world.written.length),
     )
 
   test('is rolled and repaired, on the leader and on a follower', async () => {
@@ -239,7 +239,7 @@ describe('the open segment', () => {
   test('does not stop its node where the file is missing when it is sealed', async () => {
     await using world = await start(scrubbing)
     for (let i = 0; i < 3; i++) await world.append('large', 'v'.repeat(100_000))
-    await world.until('the file has it', () => world.partition(2).log.copies[0]?.progress.flushedEnd === 3)
+    await world.until('the file has it', () => world.partition(2).log.replicas[0]?.progress.flushedEnd === 3)
     const [path, bytes] = [world.pathOf(0), Buffer.from(world.filesOf(2).peek(`${world.pathOf(0)}.log`))]
     world.filesOf(2).remove(`${path}.log`)
     await world.partition(2).log.store.descriptors.forget(`${path}.log`)
@@ -292,7 +292,7 @@ describe('several corrupt replicas', () => {
     for (const id of [1, 2]) {
       const read = await world
         .partition(id)
-        .read({ from: 3 as Offset, bytesMax: 1 << 20, minOne: true, isOfCopy: true })
+        .read({ from: 3 as Offset, bytesMax: 1 << 20, minOne: true, isOfReplica: true })
       assert.equal(read.records.length, 2 * batchBytes)
     }
   })
@@ -358,7 +358,7 @@ describe('health', () => {
   test('is failing for the only replica of an open segment, which can be given up after a restart', async () => {
     await using world = await start(scrubbing, [2])
     for (let i = 0; i < 3; i++) await world.fill(false)
-    await world.until('the file has it', () => (world.partition(2).log.copies[0]?.progress.flushedEnd ?? 0) > 2)
+    await world.until('the file has it', () => (world.partition(2).log.replicas[0]?.progress.flushedEnd ?? 0) > 2)
     flipIn(2)(world.filesOf(2), world.pathOf(0))
     await allSay(world, 'failing', /t-0 offset 2 and perhaps later ones.*restart node 2/)
     assert.deepEqual(await giveUp(world, 't', 0), [[0, -1, true, false]])
@@ -447,7 +447,7 @@ test('the only replica is read around and repaired from the object store', async
   await using world = await start(quiet, [2], new MemoryStore())
   await world.fill()
   const [path, bytes] = [world.pathOf(0), Buffer.from(world.filesOf(2).peek(`${world.pathOf(0)}.log`))]
-  await world.until('it is uploaded', () => isArchived(world.chain()[0]!))
+  await world.until('it is uploaded', () => isUploaded(world.chain()[0]!))
   await world.damageAtRest({ 2: flipIn(2) })
   assert.deepEqual(await world.read(), world.written)
   await assertRepaired(world, [2], path, bytes)

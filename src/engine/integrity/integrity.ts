@@ -35,7 +35,7 @@ interface Case {
   readonly partition: PartitionId
   readonly id: SegmentId
   /** Null if the replica is missing, or the chain's core is replicating it again from scratch. */
-  copy: SegmentReplica | null
+  replica: SegmentReplica | null
   /** A description of the corruption; null while it is only suspected. */
   why: string | null
   /** Whether the chain's core has marked the replica as damaged and waits for the decision of `whatOfDamaged`. */
@@ -61,8 +61,8 @@ const retryMsMax = 10_000
 const unreadableAttempts = 3
 
 export class ReplicaIntegrity implements ReplicaChecks, RepairService {
-  readonly #parts: IntegrityDeps
-  readonly #life: ServiceLifetime
+  readonly #deps: IntegrityDeps
+  readonly #lifetime: ServiceLifetime
   readonly #verifier: ReplicaVerifier
   readonly #scrubber: DiskScrubber
   readonly #cases = new Map<SegmentId, Case>()
@@ -74,17 +74,17 @@ export class ReplicaIntegrity implements ReplicaChecks, RepairService {
   #scrubbing: Promise<void> | null = null
   #counts = { corrupt: 0, found: 0, repaired: 0 }
 
-  constructor(parts: IntegrityDeps) {
-    this.#parts = parts
-    this.#life = new ServiceLifetime(parts.store.io.clock)
-    this.#verifier = new ReplicaVerifier(parts, this.#life)
-    this.#scrubber = new DiskScrubber(parts, this.#life, this.#verifier, {
+  constructor(deps: IntegrityDeps) {
+    this.#deps = deps
+    this.#lifetime = new ServiceLifetime(deps.store.io.clock)
+    this.#verifier = new ReplicaVerifier(deps, this.#lifetime)
+    this.#scrubber = new DiskScrubber(deps, this.#lifetime, this.#verifier, {
       has: id => this.#cases.has(id),
       corrupt: (id, why) => this.#confirm(this.#open(id), why),
       suspect: id => this.#open(id),
     })
-    parts.copies.checks = this
-    parts.store.descriptors.onUnreadable = path => this.#open(segmentIdOfPath(path))
+    deps.replicas.checks = this
+    deps.store.descriptors.onUnreadable = path => this.#open(segmentIdOfPath(path))
   }
 
   get figures(): IntegrityFigures {
@@ -99,7 +99,7 @@ export class ReplicaIntegrity implements ReplicaChecks, RepairService {
 
   /** Resolves when neither the scrubber nor a repair touches the disk any more. */
   async close(): Promise<void> {
-    this.#life.end()
+    this.#lifetime.end()
     for (const { timer } of this.#cases.values()) timer?.cancel()
     await Promise.all([this.#scrubbing, ...this.#working])
   }
@@ -108,39 +108,39 @@ export class ReplicaIntegrity implements ReplicaChecks, RepairService {
 
   lacks(partition: PartitionId, id: SegmentId): void {
     // A backup that is older than the metadata is not corrupt; `recovery/restored-node.ts` corrects the metadata.
-    if (this.#parts.node().awaitsNewLife) return
-    const stored = this.#parts.copies.find(id)
+    if (this.#deps.node().awaitsNewGeneration) return
+    const stored = this.#deps.replicas.find(id)
     if (stored !== undefined && this.#standingOf(id) === 'damaged') this.whatOfDamaged(id)
     else if (!this.#cases.has(id)) this.#confirm(this.#add(partition, id, null), 'its records are not on this disk')
   }
 
   whatOfDamaged(id: SegmentId): 'keep' | 'discard' | 'rebuilt' {
-    const copy = this.#parts.copies.find(id)?.copy
-    if (copy !== undefined && this.#rebuilt.has(copy) && !this.#cases.has(id)) return 'rebuilt'
+    const replica = this.#deps.replicas.find(id)?.replica
+    if (replica !== undefined && this.#rebuilt.has(replica) && !this.#cases.has(id)) return 'rebuilt'
     const found = this.#open(id)
-    if (found === null || copy === undefined) return 'discard'
-    if (found.copy !== copy) Object.assign(found, { copy, mayDiscard: false })
+    if (found === null || replica === undefined) return 'discard'
+    if (found.replica !== replica) Object.assign(found, { replica, mayDiscard: false })
     found.isDamagedInCore = true
-    this.#confirm(found, `${copy.logPath} has lost records, or may have`)
+    this.#confirm(found, `${replica.logPath} has lost records, or may have`)
     return found.mayDiscard ? 'discard' : 'keep'
   }
 
-  mayCount(id: SegmentId, isFromEarlierBoot: boolean): boolean {
-    const { copy, log } = this.#parts.copies.find(id) ?? {}
-    if (copy === undefined || log === undefined) return false
+  mayCount(id: SegmentId, isFromEarlierIncarnation: boolean): boolean {
+    const { replica, log } = this.#deps.replicas.find(id) ?? {}
+    if (replica === undefined || log === undefined) return false
     // A new replica counts only once it is flushed to its segment file. So a new disk fills at the flusher's pace, and
     // is complete when health reports it so.
-    const node = this.#parts.node()
+    const node = this.#deps.node()
     const segment = node.partitions.segmentRecord({ topicId: log.topicId, index: log.index }, id)
-    if (!copy.isFlushed && segment !== null && !isReplica(segment, node.peer)) return false
-    if (isFromEarlierBoot && !this.#verified.has(copy)) this.#open(id)
-    return this.#cases.get(id)?.copy !== copy
+    if (!replica.isFlushed && segment !== null && !isReplica(segment, node.peer)) return false
+    if (isFromEarlierIncarnation && !this.#verified.has(replica)) this.#open(id)
+    return this.#cases.get(id)?.replica !== replica
   }
 
   isAvoided(id: SegmentId): boolean {
     const found = this.#cases.get(id)
-    if (found?.copy == null || found.blocked?.isFinal === true) return false
-    const segment = this.#parts.node().partitions.segmentRecord(found.partition, id)
+    if (found?.replica == null || found.blocked?.isFinal === true) return false
+    const segment = this.#deps.node().partitions.segmentRecord(found.partition, id)
     return segment !== null && this.#sourcesOf(found, segment).exist
   }
 
@@ -155,12 +155,12 @@ export class ReplicaIntegrity implements ReplicaChecks, RepairService {
   }
 
   async sealOf(id: SegmentId): Promise<SealBody | null> {
-    const copy = this.#parts.copies.find(id)?.copy
-    return copy?.isFlushed === true ? sealOf(copy).catch(nullIfPassing) : null
+    const replica = this.#deps.replicas.find(id)?.replica
+    return replica?.isFlushed === true ? sealOf(replica).catch(nullIfPassing) : null
   }
 
   roll(partition: PartitionId, id: SegmentId): boolean {
-    const node = this.#parts.node()
+    const node = this.#deps.node()
     return (
       node.partitions.segmentRecord(partition, id)?.state === 'open' &&
       node.partitions.roll(partition, 'replicas wanted')
@@ -171,15 +171,15 @@ export class ReplicaIntegrity implements ReplicaChecks, RepairService {
 
   /** Returns the repair case of a replica, and opens one if necessary. Null if this node has no such replica. */
   #open(id: SegmentId | null): Case | null {
-    const stored = id === null ? undefined : this.#parts.copies.find(id)
+    const stored = id === null ? undefined : this.#deps.replicas.find(id)
     if (id === null || stored === undefined) return null
     const { topicId, index } = stored.log
-    return this.#cases.get(id) ?? this.#add({ topicId, index }, id, stored.copy)
+    return this.#cases.get(id) ?? this.#add({ topicId, index }, id, stored.replica)
   }
 
-  #add(partition: PartitionId, id: SegmentId, copy: SegmentReplica | null): Case {
+  #add(partition: PartitionId, id: SegmentId, replica: SegmentReplica | null): Case {
     const unknown = { why: null, blocked: null, search: null, toldWhyNot: null, timer: null }
-    const found: Case = { partition, id, copy, ...unknown, isDamagedInCore: false, mayDiscard: false, attempts: 0 }
+    const found: Case = { partition, id, replica, ...unknown, isDamagedInCore: false, mayDiscard: false, attempts: 0 }
     this.#cases.set(id, found)
     // Start from a timer, never inside the step of the core that called.
     this.#retry(found, 0)
@@ -192,7 +192,7 @@ export class ReplicaIntegrity implements ReplicaChecks, RepairService {
     found.attempts = 0
     this.#counts.corrupt++
     this.#counts.found++
-    this.#parts.onEvent({ event: 'replica corrupt', ...this.#about(found), why })
+    this.#deps.onEvent({ event: 'replica corrupt', ...this.#about(found), why })
   }
 
   #end(found: Case, isRepaired: boolean): void {
@@ -201,17 +201,17 @@ export class ReplicaIntegrity implements ReplicaChecks, RepairService {
     this.#counts.corrupt--
     if (!isRepaired) return
     this.#counts.repaired++
-    this.#parts.onEvent({ event: 'replica repaired', ...this.#about(found) })
+    this.#deps.onEvent({ event: 'replica repaired', ...this.#about(found) })
   }
 
   #about({ partition, id }: Case) {
-    const topic = this.#parts.node().metadata.topics.get(partition.topicId)?.name ?? partition.topicId
+    const topic = this.#deps.node().metadata.topics.get(partition.topicId)?.name ?? partition.topicId
     return { topic, partition: partition.index, segment: id }
   }
 
   #retry(found: Case, delayMs: number): void {
-    if (this.#life.isOver) return
-    found.timer = this.#parts.store.io.clock.setTimer(delayMs, () => {
+    if (this.#lifetime.isOver) return
+    found.timer = this.#deps.store.io.clock.setTimer(delayMs, () => {
       this.#due.add(found)
       this.#work()
     })
@@ -219,7 +219,7 @@ export class ReplicaIntegrity implements ReplicaChecks, RepairService {
 
   #work(): void {
     for (const found of this.#due) {
-      if (this.#scrubbing === null || this.#life.isOver || this.#working.size >= workersMax) return
+      if (this.#scrubbing === null || this.#lifetime.isOver || this.#working.size >= workersMax) return
       this.#due.delete(found)
       const working: Promise<void> = this.#attempt(found)
         .catch(error => this.#fail(error))
@@ -232,7 +232,7 @@ export class ReplicaIntegrity implements ReplicaChecks, RepairService {
   }
 
   async #attempt(found: Case): Promise<void> {
-    const { clock } = this.#parts.store.io
+    const { clock } = this.#deps.store.io
     const beganMs = clock.monotonicMs()
     let waitMs = 0
     try {
@@ -256,24 +256,24 @@ export class ReplicaIntegrity implements ReplicaChecks, RepairService {
       if (systemCode(error) === 'EIO' && found.attempts + 1 >= unreadableAttempts) this.#confirm(found, why)
     } else if (found.toldWhyNot !== why) {
       found.toldWhyNot = why
-      this.#parts.onEvent({ event: 'replica not repaired', ...this.#about(found), why })
+      this.#deps.onEvent({ event: 'replica not repaired', ...this.#about(found), why })
     }
   }
 
   #fail(error: unknown): void {
-    if (!isClosed(error)) this.#parts.fail(error)
+    if (!isClosed(error)) this.#deps.fail(error)
   }
 
   // ── one attempt
 
   /** Advances the repair case as far as is possible now. The caller retries unless the case has ended. */
   async #advance(found: Case): Promise<void> {
-    const { copies, node } = this.#parts
+    const { replicas, node } = this.#deps
     // Before the first lease the metadata may be older than the disk.
     if (node().chain?.isCurrent !== true) return
-    if (found.copy !== copies.find(found.id)?.copy) found.copy = null
-    if (found.why === null && found.copy !== null && this.#segmentOf(found) !== null)
-      await this.#verify(found, found.copy)
+    if (found.replica !== replicas.find(found.id)?.replica) found.replica = null
+    if (found.why === null && found.replica !== null && this.#segmentOf(found) !== null)
+      await this.#verify(found, found.replica)
     const segment = this.#segmentOf(found)
     if (found.why === null || segment === null) return this.#end(found, false)
     const sources = this.#sourcesOf(found, segment)
@@ -281,19 +281,19 @@ export class ReplicaIntegrity implements ReplicaChecks, RepairService {
     if (segment.end === null) return sources.askForRoll()
     // A cache copy is not repaired. The next change of the partition's metadata record evicts it, so a roll is
     // requested to cause one.
-    if (found.copy?.isCache === true && !isReplica(segment, node().peer)) {
+    if (found.replica?.isCache === true && !isReplica(segment, node().peer)) {
       node().partitions.roll(found.partition, 'replicas wanted')
       return
     }
-    if (found.copy === null && this.#isComplete(found.id)) return this.#end(found, true)
+    if (found.replica === null && this.#isComplete(found.id)) return this.#end(found, true)
     await this.#markIncomplete(found, segment)
-    if (found.copy === null) {
+    if (found.replica === null) {
       if (!isReplica(segment, node().peer)) this.#end(found, false)
-    } else if (found.copy.isFlushed) await this.#rebuild(found, found.copy, segment, sources)
+    } else if (found.replica.isFlushed) await this.#rebuild(found, found.replica, segment, sources)
     else if (found.isDamagedInCore && !found.mayDiscard) {
-      const { copy } = found
-      if (copy.bytes > 0) await sources.proveComplete(bytes => this.#pace(copy, bytes))
-      found.mayDiscard = found.copy === copy
+      const { replica } = found
+      if (replica.bytes > 0) await sources.proveComplete(bytes => this.#pace(replica, bytes))
+      found.mayDiscard = found.replica === replica
       found.attempts = 0
     }
   }
@@ -303,46 +303,46 @@ export class ReplicaIntegrity implements ReplicaChecks, RepairService {
    * another complete replica may supply is not scanned.
    */
   async #searchUnreadable(found: Case): Promise<void> {
-    const { copies, node } = this.#parts
+    const { replicas, node } = this.#deps
     const segment = this.#segmentOf(found)
     if (found.why === null || segment === null || node().chain?.isCurrent !== true) return
     const sources = this.#sourcesOf(found, segment)
     const blockedAt = found.blocked?.isFinal === true ? found.blocked.offset : null
     const isLast = segment.complete?.every(nodeId => nodeId === node().peer.nodeId) === true
     if (sources.exist && blockedAt === null && !isLast) return
-    const own = copies.find(found.id)
+    const own = replicas.find(found.id)
     const logStart = node().metadata.partition(found.partition)?.logStartOffset ?? 0
     const from = Math.max(blockedAt ?? segment.base, logStart) as Offset
-    const end = segment.end ?? own?.copy.progress.flushedEnd ?? segment.base
+    const end = segment.end ?? own?.replica.progress.flushedEnd ?? segment.base
     const { search } = found
     // Reuse the last result. An open segment is not scanned again just because it has grown.
     if (search?.from === from && (search.end === end || segment.end === null)) return
-    const afterPiece = (bytes: number) => (own === undefined ? this.#sleepFor(bytes) : this.#pace(own.copy, bytes))
+    const afterPiece = (bytes: number) => (own === undefined ? this.#sleepFor(bytes) : this.#pace(own.replica, bytes))
     found.search = { from, end, unreadable: await firstUnreadable({ from, end, own, sources, afterPiece }) }
   }
 
-  async #verify(found: Case, copy: SegmentReplica): Promise<void> {
+  async #verify(found: Case, replica: SegmentReplica): Promise<void> {
     const why = await this.#verifier.verify(found.id)
-    if (why === null) this.#verified.add(copy)
+    if (why === null) this.#verified.add(replica)
     else this.#confirm(found, why)
   }
 
   /** The segment's metadata, or null if it no longer needs any replica. */
   #segmentOf({ partition, id }: Case): Segment | null {
-    const segment = this.#parts.node().partitions.segmentRecord(partition, id)
+    const segment = this.#deps.node().partitions.segmentRecord(partition, id)
     return segment === null || segment.state === 'deleting' || needsNoReplica(segment) ? null : segment
   }
 
   #sourcesOf({ partition }: Case, segment: Segment): RepairSources {
-    return new RepairSources(this.#parts, this.#life, this, partition, segment)
+    return new RepairSources(this.#deps, this.#lifetime, this, partition, segment)
   }
 
   #standingOf(id: SegmentId) {
-    return this.#parts.node().chain?.segments.get(id)?.standing
+    return this.#deps.node().chain?.segments.get(id)?.standing
   }
 
   #isComplete(id: SegmentId): boolean {
-    return this.#standingOf(id) === 'clean' && this.#parts.node().chain?.segments.get(id)?.isSealDurable === true
+    return this.#standingOf(id) === 'clean' && this.#deps.node().chain?.segments.get(id)?.isSealDurable === true
   }
 
   /**
@@ -350,16 +350,16 @@ export class ReplicaIntegrity implements ReplicaChecks, RepairService {
    * outdated node holds back the feature level or the cluster has no quorum.
    */
   async #markIncomplete({ partition: { topicId, index } }: Case, { id, complete }: Segment): Promise<void> {
-    const { nodeId, diskId, incarnation } = this.#parts.node().peer
+    const { nodeId, diskId, incarnation } = this.#deps.node().peer
     if (complete === null || complete.length < 2 || !complete.includes(nodeId)) return
     const replica = { nodeId, diskId, incarnation }
     const command = { do: 'markIncomplete', topicId, partition: index, segment: id, replica } as const
-    await this.#life.within(() => this.#parts.propose(command)).catch(nullIfPassing)
+    await this.#lifetime.within(() => this.#deps.propose(command)).catch(nullIfPassing)
   }
 
-  async #rebuild(found: Case, copy: SegmentReplica, record: Segment, sources: RepairSources): Promise<void> {
-    const { copies, node } = this.#parts
-    const log = copies.logOf(found.partition)
+  async #rebuild(found: Case, replica: SegmentReplica, record: Segment, sources: RepairSources): Promise<void> {
+    const { replicas, node } = this.#deps
+    const log = replicas.logOf(found.partition)
     // First retry the batch that blocked the last attempt, because fetching one batch is cheaper than writing a file.
     if (found.blocked !== null) {
       await sources.fetch(found.blocked.offset)
@@ -370,17 +370,17 @@ export class ReplicaIntegrity implements ReplicaChecks, RepairService {
       segment: { ...record, end: record.end as Offset },
       known: await sources.known(),
       fetch: (from: Offset) => sources.fetch(from),
-      afterPiece: (bytes: number) => this.#pace(copy, bytes),
+      afterPiece: (bytes: number) => this.#pace(replica, bytes),
     }
-    this.#verifier.check(copy)
-    await copy.holding(async () => {
+    this.#verifier.check(replica)
+    await replica.holding(async () => {
       const isRebuilt =
-        (await rebuildReplica(log, copy, { ...how, usesOwn: true })) ||
-        (await rebuildReplica(log, copy, { ...how, usesOwn: false }))
+        (await rebuildReplica(log, replica, { ...how, usesOwn: true })) ||
+        (await rebuildReplica(log, replica, { ...how, usesOwn: false }))
       if (!isRebuilt) throw new TidelogError('CORRUPT', "the other replicas do not match the segment's checksum")
     })
-    this.#verifier.check(copy)
-    const rebuilt = copies.load(found.partition, record)
+    this.#verifier.check(replica)
+    const rebuilt = replicas.load(found.partition, record)
     this.#verified.add(rebuilt)
     this.#rebuilt.add(rebuilt)
     this.#end(found, true)
@@ -392,14 +392,14 @@ export class ReplicaIntegrity implements ReplicaChecks, RepairService {
     })
   }
 
-  async #pace(copy: SegmentReplica, bytes: number): Promise<void> {
+  async #pace(replica: SegmentReplica, bytes: number): Promise<void> {
     await this.#sleepFor(bytes)
-    this.#verifier.check(copy)
+    this.#verifier.check(replica)
   }
 
   /** Throttles to the rate at which the chain's core copies segments. */
   async #sleepFor(bytes: number): Promise<void> {
-    await this.#life.sleep((bytes * 1000) / this.#parts.node().settings.chain.repairBytesPerSecond)
+    await this.#lifetime.sleep((bytes * 1000) / this.#deps.node().settings.chain.repairBytesPerSecond)
   }
 }
 

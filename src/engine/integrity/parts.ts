@@ -13,7 +13,7 @@ import type { TieredReads } from '../tiering/tiered-reads.ts'
 
 export interface IntegrityDeps {
   readonly store: LogStore
-  readonly copies: LocalReplicas
+  readonly replicas: LocalReplicas
   readonly compute: Compute
   /** Undefined disables scrubbing. */
   readonly scrub: ScrubSettings | undefined
@@ -21,7 +21,7 @@ export interface IntegrityDeps {
   /** Returns null if there are no other nodes. */
   readonly others: () => RemoteReplicas | null
   /** Null without an object store. */
-  readonly archived: (partition: PartitionId) => TieredReads | null
+  readonly tieredReads: (partition: PartitionId) => TieredReads | null
   /** Proposes a command, after raising the cluster's feature level if the command needs that. */
   readonly propose: (command: Command) => Promise<Outcome>
   readonly onEvent: (event: BrokerEvent) => void

@@ -2,7 +2,7 @@
 import { TidelogError } from '../../base/errors.ts'
 import type { NodeId, Offset } from '../../base/ids.ts'
 import { flattenRope } from '../../base/rope.ts'
-import { isArchived, type PartitionId, predecessor, type Segment } from '../../chain/segment.ts'
+import { isUploaded, type PartitionId, predecessor, type Segment } from '../../chain/segment.ts'
 import { repairs } from '../../cluster/commands.ts'
 import { pieceBytes } from '../../log/background-pace.ts'
 import type { PartitionLog } from '../../log/partition-log.ts'
@@ -36,21 +36,21 @@ export class BatchUnavailable extends TidelogError {
 const callMs = 2000
 
 export class RepairSources {
-  readonly #parts: IntegrityDeps
-  readonly #life: ServiceLifetime
+  readonly #deps: IntegrityDeps
+  readonly #lifetime: ServiceLifetime
   readonly #own: RepairService
   readonly #partition: PartitionId
   readonly #segment: Segment
 
   constructor(
-    parts: IntegrityDeps,
-    life: ServiceLifetime,
+    deps: IntegrityDeps,
+    lifetime: ServiceLifetime,
     own: RepairService,
     partition: PartitionId,
     segment: Segment,
   ) {
-    this.#parts = parts
-    this.#life = life
+    this.#deps = deps
+    this.#lifetime = lifetime
     this.#own = own
     this.#partition = { topicId: partition.topicId, index: partition.index }
     this.#segment = segment
@@ -58,19 +58,19 @@ export class RepairSources {
 
   /** Whether the segment has another replica or is in the object store. */
   get exist(): boolean {
-    return this.#replicas.length > 0 || isArchived(this.#segment)
+    return this.#replicas.length > 0 || isUploaded(this.#segment)
   }
 
   get #replicas(): NodeId[] {
-    return otherReplicas(this.#parts.node(), this.#segment)
+    return otherReplicas(this.#deps.node(), this.#segment)
   }
 
   async fetch(from: Offset): Promise<Buffer> {
-    const { node, others, archived } = this.#parts
+    const { node, others, tieredReads } = this.#deps
     const id = this.#partition
-    const sources = { id, node: node(), others, archived: archived(id) }
+    const sources = { id, node: node(), others, tieredReads: tieredReads(id) }
     const request = { from, bytesMax: pieceBytes, minOne: true }
-    const read = await this.#life.within(() => readRemote(sources, request, 'corrupt'))
+    const read = await this.#lifetime.within(() => readRemote(sources, request, 'corrupt'))
     const records = Buffer.from(flattenRope(read.records))
     read.release?.()
     if (records.length === 0) throw new BatchUnavailable(from, read.error === 'CORRUPT_MESSAGE')
@@ -84,8 +84,8 @@ export class RepairSources {
     const sum = new SegmentChecksummer(segment)
     while (sum.end < segment.end) {
       const request = { from: sum.end, bytesMax: pieceBytes, minOne: true }
-      const read = await this.#life.within(async () => {
-        return this.#parts.others()?.read(this.#partition, holders, request, () => {})
+      const read = await this.#lifetime.within(async () => {
+        return this.#deps.others()?.read(this.#partition, holders, request, () => {})
       })
       if (read == null) throw new BatchUnavailable(sum.end, false)
       await afterPiece(sum.take(flattenRope(read.records)).length)
@@ -112,7 +112,7 @@ export class RepairSources {
     // of them.
     if (segment.sealReason !== 'compaction') {
       if (segment.base === 0) return { producersAtBase: [] }
-      const before = predecessor(this.#parts.node().metadata.partition(this.#partition) ?? { chain: [] }, segment.id)
+      const before = predecessor(this.#deps.node().metadata.partition(this.#partition) ?? { chain: [] }, segment.id)
       const seal = before === undefined ? null : await this.#own.sealOf(before.id)
       if (seal?.knowsProducers === true) return { producersAtBase: toProducers(seal.producers) }
     }
@@ -121,22 +121,22 @@ export class RepairSources {
 
   async askForRoll(): Promise<void> {
     const { writer, id } = this.#segment
-    if (writer === this.#parts.node().peer.nodeId) this.#own.roll(this.#partition, id)
+    if (writer === this.#deps.node().peer.nodeId) this.#own.roll(this.#partition, id)
     else await this.#ask(writer, rollSegmentApi)
   }
 
   async #ask<A extends typeof readSealApi | typeof rollSegmentApi>(nodeId: NodeId, api: A) {
-    const { node, others } = this.#parts
+    const { node, others } = this.#deps
     const ask = others()?.ask
     if (ask === undefined || (node().metadata.nodes.get(nodeId)?.featureLevel ?? 0) < repairs) return null
     const body = { ...this.#partition, segment: this.#segment.id }
-    return this.#life.within(() => ask(nodeId, api, body as never, callMs))
+    return this.#lifetime.within(() => ask(nodeId, api, body as never, callMs))
   }
 }
 
 interface Own {
   readonly log: PartitionLog
-  readonly copy: SegmentReplica
+  readonly replica: SegmentReplica
 }
 
 export interface Search {
@@ -156,8 +156,8 @@ export async function firstUnreadable({ from, end, own, sources, afterPiece }: S
   for (let next = from; next < end; ) {
     let piece: Buffer
     try {
-      const isInFile = own !== undefined && next < own.copy.progress.flushedEnd
-      piece = (isInFile ? await readValid(own.log, own.copy, next) : null) ?? (await sources.fetch(next))
+      const isInFile = own !== undefined && next < own.replica.progress.flushedEnd
+      piece = (isInFile ? await readValid(own.log, own.replica, next) : null) ?? (await sources.fetch(next))
     } catch (error) {
       if (error instanceof BatchUnavailable && error.isFinal) return next
       throw error

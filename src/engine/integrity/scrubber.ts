@@ -26,37 +26,37 @@ const waitMsMin = 10
 export class DiskScrubber {
   bytes = 0
   passes = 0
-  readonly #parts: IntegrityDeps
-  readonly #life: ServiceLifetime
+  readonly #deps: IntegrityDeps
+  readonly #lifetime: ServiceLifetime
   readonly #verifier: ReplicaVerifier
   readonly #findings: Findings
   #owedMs = 0
 
-  constructor(parts: IntegrityDeps, life: ServiceLifetime, verifier: ReplicaVerifier, findings: Findings) {
-    this.#parts = parts
-    this.#life = life
+  constructor(deps: IntegrityDeps, lifetime: ServiceLifetime, verifier: ReplicaVerifier, findings: Findings) {
+    this.#deps = deps
+    this.#lifetime = lifetime
     this.#verifier = verifier
     this.#findings = findings
   }
 
   /** Rejects with `CLOSED` when the node stops. */
   async run(): Promise<void> {
-    const { scrub, store } = this.#parts
+    const { scrub, store } = this.#deps
     if (scrub === undefined || scrub.bytesPerSecond === 0) return
     const { clock } = store.io
-    await this.#life.sleep(Math.min(firstPassMs, scrub.intervalMs))
+    await this.#lifetime.sleep(Math.min(firstPassMs, scrub.intervalMs))
     for (;;) {
       const nextMs = clock.monotonicMs() + scrub.intervalMs
       await this.#pass(scrub)
       this.passes++
-      do await this.#life.sleep(Math.min(Math.max(nextMs - clock.monotonicMs(), waitMsMin), firstPassMs))
+      do await this.#lifetime.sleep(Math.min(Math.max(nextMs - clock.monotonicMs(), waitMsMin), firstPassMs))
       while (clock.monotonicMs() < nextMs)
     }
   }
 
   async #pass(settings: ScrubSettings): Promise<void> {
-    const { copies, store } = this.#parts
-    const ids = copies.all().flatMap(({ id, hasFile }) => (hasFile ? [id] : []))
+    const { replicas, store } = this.#deps
+    const ids = replicas.all().flatMap(({ id, hasFile }) => (hasFile ? [id] : []))
     // Start at a varying position, so that a node that restarts before it finishes a pass does not always check the
     // same replicas.
     const first = Math.floor(store.io.clock.nowMs()) % ids.length
@@ -82,12 +82,12 @@ export class DiskScrubber {
   }
 
   async #pace(bytes: number, { bytesPerSecond }: ScrubSettings): Promise<void> {
-    this.#life.check()
+    this.#lifetime.check()
     this.#owedMs += (bytes * 1000) / bytesPerSecond
     while (this.#owedMs >= waitMsMin) {
       const waitMs = Math.min(this.#owedMs, firstPassMs)
       this.#owedMs -= waitMs
-      await this.#life.sleep(waitMs)
+      await this.#lifetime.sleep(waitMs)
     }
   }
 }

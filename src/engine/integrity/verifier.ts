@@ -10,23 +10,23 @@ import type { IntegrityDeps } from './parts.ts'
 export class ReplicaGone extends Error {}
 
 export class ReplicaVerifier {
-  readonly #parts: IntegrityDeps
-  readonly #life: ServiceLifetime
+  readonly #deps: IntegrityDeps
+  readonly #lifetime: ServiceLifetime
   /**
    * A pool of page-aligned buffers, which are costly to allocate. It grows to the highest number of concurrent
    * verifications.
    */
   readonly #idlePages: Buffer[] = []
 
-  constructor(parts: IntegrityDeps, life: ServiceLifetime) {
-    this.#parts = parts
-    this.#life = life
+  constructor(deps: IntegrityDeps, lifetime: ServiceLifetime) {
+    this.#deps = deps
+    this.#lifetime = lifetime
   }
 
   /** Throws if the node is stopping, or if the replica has been deleted or replaced. */
-  check(copy: SegmentReplica): void {
-    this.#life.check()
-    if (this.#parts.copies.find(copy.id)?.copy !== copy) throw new ReplicaGone()
+  check(replica: SegmentReplica): void {
+    this.#lifetime.check()
+    if (this.#deps.replicas.find(replica.id)?.replica !== replica) throw new ReplicaGone()
   }
 
   /**
@@ -34,23 +34,24 @@ export class ReplicaVerifier {
    * scrub delays no deletion. Errors in files that are being deleted are ignored.
    */
   async verify(id: SegmentId, pace?: (bytes: number) => Promise<void>): Promise<string | null> {
-    const { copies, compute, node } = this.#parts
-    const stored = copies.find(id)
+    const { replicas, compute, node } = this.#deps
+    const stored = replicas.find(id)
     if (stored === undefined) throw new ReplicaGone()
-    const { log, copy } = stored
+    const { log, replica } = stored
     const segment = node().partitions.segmentRecord(log, id)
-    const checksum = segment?.end === copy.end ? segment.checksum : 0
-    const pages = copy.bytes < pieceBytes ? null : (this.#idlePages.pop() ?? compute.sharedPages?.(pieceBytes) ?? null)
-    const memory = pages ?? Buffer.allocUnsafeSlow(Math.min(Math.max(copy.bytes, 4096), pieceBytes))
+    const checksum = segment?.end === replica.end ? segment.checksum : 0
+    const pages =
+      replica.bytes < pieceBytes ? null : (this.#idlePages.pop() ?? compute.sharedPages?.(pieceBytes) ?? null)
+    const memory = pages ?? Buffer.allocUnsafeSlow(Math.min(Math.max(replica.bytes, 4096), pieceBytes))
     const afterPiece = async (bytes: number) => {
       await pace?.(bytes)
-      this.check(copy)
+      this.check(replica)
     }
     try {
-      const why = await verifyReplica(log, copy, { memory, isAligned: pages !== null, checksum, afterPiece })
-      this.check(copy)
+      const why = await verifyReplica(log, replica, { memory, isAligned: pages !== null, checksum, afterPiece })
+      this.check(replica)
       // Forget the ranges that were verified earlier, or sendfile would keep sending them unchecked.
-      if (why !== null) log.store.checked.forget(copy)
+      if (why !== null) log.store.checked.forget(replica)
       return why
     } finally {
       if (pages !== null) this.#idlePages.push(pages)

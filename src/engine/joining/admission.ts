@@ -43,7 +43,7 @@ export async function admit(admitter: Admitter, request: JoinRequest): Promise<J
 
 async function decide({ node, clusterId, known }: Admitter, request: JoinRequest): Promise<JoinResponse> {
   const { diskId } = request
-  if (!node.isRegistered || node.awaitsNewLife || !(node.isAlone || (await node.catchUp()))) {
+  if (!node.isRegistered || node.awaitsNewGeneration || !(node.isAlone || (await node.catchUp()))) {
     return { is: 'wait', why: `node ${node.peer.nodeId} has no contact with a controller` }
   }
   const wanted = request.wanted === anyNode ? formerNodeAt(node, request) : request.wanted

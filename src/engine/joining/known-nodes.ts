@@ -52,12 +52,12 @@ export interface KnownNodesDeps {
   readonly onFailure: (error: unknown) => void
 }
 
-type Member = Pick<Node, 'metadata' | 'peer' | 'awaitsNewLife' | 'request'>
+type Member = Pick<Node, 'metadata' | 'peer' | 'awaitsNewGeneration' | 'request'>
 
 const publishMs = 10_000
 
 export class KnownNodes {
-  readonly #parts: KnownNodesDeps
+  readonly #deps: KnownNodesDeps
   #others: readonly PeerAddress[]
   /** The metadata from which `#others` was last derived; null before the first `follow`. */
   #seen: readonly unknown[] | null = null
@@ -65,14 +65,14 @@ export class KnownNodes {
   #saving: Promise<void> | null = null
   #isPublishing = false
 
-  constructor(parts: KnownNodesDeps) {
-    this.#parts = parts
-    this.#others = parts.atStart
+  constructor(deps: KnownNodesDeps) {
+    this.#deps = deps
+    this.#others = deps.atStart
   }
 
   /** All nodes, including this one. */
   get all(): readonly PeerAddress[] {
-    return [this.#parts.self, ...this.#others]
+    return [this.#deps.self, ...this.#others]
   }
 
   /** Call whenever the metadata has changed. */
@@ -80,7 +80,7 @@ export class KnownNodes {
     const { metadata, peer } = node
     // Ignore metadata from before this start: it may be older than the file, and a backup's metadata has the addresses
     // of the original cluster.
-    const isCurrent = metadata.nodes.get(peer.nodeId)?.incarnation === peer.incarnation && !node.awaitsNewLife
+    const isCurrent = metadata.nodes.get(peer.nodeId)?.incarnation === peer.incarnation && !node.awaitsNewGeneration
     if (!isCurrent || metadata.featureLevel < elastic) return
     this.#publish(node)
     const isFirst = this.#seen === null
@@ -88,7 +88,7 @@ export class KnownNodes {
     if (others !== null && (isFirst || !areEqual(others, this.#others))) {
       this.#isUnsaved = true
       this.#others = others
-      this.#parts.onChange(others)
+      this.#deps.onChange(others)
     }
     if (this.#isUnsaved) this.#saving ??= this.#save()
   }
@@ -106,7 +106,7 @@ export class KnownNodes {
   }
 
   #othersIn(metadata: Metadata): PeerAddress[] {
-    const { self, founders } = this.#parts
+    const { self, founders } = this.#deps
     const before = new Map([...founders, ...this.#others].map(other => [other.nodeId, other]))
     const expected = founders.map(({ nodeId }) => nodeId).filter(nodeId => !hasLeft(metadata, nodeId))
     const nodeIds = new Set<NodeId>([...expected, ...metadata.nodes.keys()])
@@ -118,7 +118,7 @@ export class KnownNodes {
   }
 
   #publish(node: Member): void {
-    const { nodeId, host, port } = this.#parts.self
+    const { nodeId, host, port } = this.#deps.self
     const recorded = node.metadata.peers.get(nodeId)
     if (this.#isPublishing || (recorded?.host === host && recorded.port === port)) return
     this.#isPublishing = true
@@ -134,12 +134,12 @@ export class KnownNodes {
     try {
       while (this.#isUnsaved) {
         this.#isUnsaved = false
-        await savePeersFile(this.#parts.disk, this.#others)
+        await savePeersFile(this.#deps.disk, this.#others)
       }
     } catch (error) {
       this.#isUnsaved = true
       // A full disk is not fatal: the old file is still there, and the next metadata change retries.
-      if (!isDiskFull(error)) this.#parts.onFailure(error)
+      if (!isDiskFull(error)) this.#deps.onFailure(error)
     }
     this.#saving = null
   }

@@ -7,7 +7,7 @@
 import { TidelogError } from '../../base/errors.ts'
 import type { DiskId, NodeId } from '../../base/ids.ts'
 import {
-  inLife,
+  inGeneration,
   isRejoining,
   journalDiskOf,
   type NodeIdentity,
@@ -35,7 +35,7 @@ export async function rejoin(
   const { confirmed, attempted, takesBack, hasLostState } = identity
   return saveIdentity(disk, {
     ...identity,
-    ...inLife,
+    ...inGeneration,
     nodeId,
     diskId: randomId(random) as string as DiskId,
     journalDiskId: journalDiskOf(identity),

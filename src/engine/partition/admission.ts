@@ -69,18 +69,18 @@ const waitMsMax = 10_000
  * The interval at which waiting batches are checked for timeouts, and for capacity that was not signalled. A batch is
  * refused this long before its deadline, so that the refusal precedes the request's timeout response.
  */
-const lookMs = 250
+const checkMs = 250
 /**
  * The limit on the bytes that are queued for validation. Batches of Kafka requests are bounded by the request budget
  * instead.
  */
-const looksBytesMax = 32 << 20
+const validatingBytesMax = 32 << 20
 
 export class AppendAdmission {
-  readonly #parts: AppendAdmissionDeps
+  readonly #deps: AppendAdmissionDeps
   readonly #missed = new MissedProducerBatches()
   /** Batches that are being validated, and those queued behind them. */
-  readonly #looks = new OrderedQueue<ValidationResult>()
+  readonly #validations = new OrderedQueue<ValidationResult>()
   #waiting: Waiting[] = []
   /** When a waiting batch was last taken. */
   #movedMs = Number.NEGATIVE_INFINITY
@@ -89,14 +89,14 @@ export class AppendAdmission {
   /** Once set, the error for all further batches. */
   #end: Refused | null = null
 
-  constructor(parts: AppendAdmissionDeps) {
-    this.#parts = parts
+  constructor(deps: AppendAdmissionDeps) {
+    this.#deps = deps
   }
 
   add(batch: Batch, acks: Acks, resolve: Resolve): void {
     if (this.#end !== null) resolve(this.#end)
-    else if (this.#looks.isEmpty && !this.#mustBeLookedInto(batch)) this.#admit(batch, acks, resolve)
-    else this.#lookFirst(batch, acks, resolve)
+    else if (this.#validations.isEmpty && !this.#needsValidation(batch)) this.#admit(batch, acks, resolve)
+    else this.#validateFirst(batch, acks, resolve)
   }
 
   /**
@@ -121,17 +121,17 @@ export class AppendAdmission {
 
   /** Call when the partition's leader or leader epoch has changed. */
   leaderChanged(): void {
-    this.#missed.follow(this.#parts.ownEpoch())
+    this.#missed.follow(this.#deps.ownEpoch())
   }
 
   #moment(): Moment | null {
-    const leaderEpoch = this.#parts.ownEpoch()
-    return leaderEpoch === null ? null : { leaderEpoch, nowMs: this.#parts.clock.monotonicMs() }
+    const leaderEpoch = this.#deps.ownEpoch()
+    return leaderEpoch === null ? null : { leaderEpoch, nowMs: this.#deps.clock.monotonicMs() }
   }
 
   /** Appends waiting batches while there is capacity. */
   drain(): void {
-    const { room, clock } = this.#parts
+    const { room, clock } = this.#deps
     while (this.#waiting.length > 0 && this.#end === null) {
       const { batch, acks, resolve } = this.#waiting[0] as Waiting
       const refusal = batch.place?.refusal ?? null
@@ -144,10 +144,10 @@ export class AppendAdmission {
         if (room.isDiskFull) this.#refuseWaiting(() => diskFull)
         return
       }
-      if (!this.#parts.isOpenFor(batch)) return
+      if (!this.#deps.isOpenFor(batch)) return
       this.#waiting.shift()
       this.#movedMs = clock.monotonicMs()
-      this.#parts.take(batch, acks, resolve)
+      this.#deps.take(batch, acks, resolve)
     }
     if (this.#waiting.length > 0) return
     this.#waitTimer?.cancel()
@@ -163,7 +163,7 @@ export class AppendAdmission {
       this.#waitTimer?.cancel()
       this.#stopListening?.()
     }
-    this.#looks.end(refusal)
+    this.#validations.end(refusal)
     this.#refuseWaiting(() => refusal)
   }
 
@@ -171,39 +171,39 @@ export class AppendAdmission {
    * Queues a batch for validation. Batches behind one that is being validated wait for it, even if they need no
    * validation themselves.
    */
-  #lookFirst(batch: Batch, acks: Acks, resolve: Resolve): void {
+  #validateFirst(batch: Batch, acks: Acks, resolve: Resolve): void {
     const bytes = batch.bytes.length
     const hasRoom =
       batch.untilMs !== undefined ||
-      this.#looks.isEmpty ||
-      this.#looks.weight + bytes <= withinBudget('ceiling', looksBytesMax)
-    this.#looks.add(bytes, hasRoom ? this.#look(batch) : tooManyLooks, looked => {
-      if (looked.error === 'NONE') this.#admit({ ...batch, ...looked.batch }, acks, resolve)
-      else resolve(looked.error === 'KAFKA_STORAGE_ERROR' ? this.miss(batch, looked) : looked)
+      this.#validations.isEmpty ||
+      this.#validations.weight + bytes <= withinBudget('ceiling', validatingBytesMax)
+    this.#validations.add(bytes, hasRoom ? this.#validate(batch) : tooManyValidations, validated => {
+      if (validated.error === 'NONE') this.#admit({ ...batch, ...validated.batch }, acks, resolve)
+      else resolve(validated.error === 'KAFKA_STORAGE_ERROR' ? this.miss(batch, validated) : validated)
     })
   }
 
-  #mustBeLookedInto({ header }: Batch): boolean {
-    return needsValidation(this.#parts.settings(), header, this.#parts.clock.nowMs())
+  #needsValidation({ header }: Batch): boolean {
+    return needsValidation(this.#deps.settings(), header, this.#deps.clock.nowMs())
   }
 
-  #look(batch: Batch): ValidationResult | Promise<ValidationResult> {
-    const { clock, compute, gate } = this.#parts
-    const settings = this.#parts.settings()
-    if (!this.#mustBeLookedInto(batch)) return { error: 'NONE', batch }
+  #validate(batch: Batch): ValidationResult | Promise<ValidationResult> {
+    const { clock, compute, gate } = this.#deps
+    const settings = this.#deps.settings()
+    if (!this.#needsValidation(batch)) return { error: 'NONE', batch }
     if (canValidateInline(settings, batch.header)) return validateRecordsInline(batch, settings, clock.nowMs())
-    const looking = gate.pass(
+    const validating = gate.pass(
       batch.bytes.length,
-      async () => this.#end ?? validateRecords(batch, this.#parts.settings(), clock.nowMs(), compute),
+      async () => this.#end ?? validateRecords(batch, this.#deps.settings(), clock.nowMs(), compute),
       // Wait until the deadline only if validation is mandatory. A batch that can be stored without it should not delay
       // its producer.
-      needsFullValidation(settings, batch.header) && batch.untilMs !== undefined ? batch.untilMs - lookMs : null,
+      needsFullValidation(settings, batch.header) && batch.untilMs !== undefined ? batch.untilMs - checkMs : null,
     )
-    return looking.then(
-      looked => looked ?? withoutValidation(batch, settings, clock.nowMs()) ?? tooManyLooks,
+    return validating.then(
+      validated => validated ?? withoutValidation(batch, settings, clock.nowMs()) ?? tooManyValidations,
       error => {
-        this.#parts.fail(error)
-        return failedLook
+        this.#deps.fail(error)
+        return failedValidation
       },
     )
   }
@@ -216,13 +216,13 @@ export class AppendAdmission {
       return
     }
     const mustWait =
-      this.#waiting.length > 0 || !this.#parts.room.hasRoom(batch.bytes.length) || !this.#parts.isOpenFor(batch)
+      this.#waiting.length > 0 || !this.#deps.room.hasRoom(batch.bytes.length) || !this.#deps.isOpenFor(batch)
     if (mustWait) this.#wait(batch, acks, resolve)
-    else this.#parts.take(batch, acks, resolve)
+    else this.#deps.take(batch, acks, resolve)
   }
 
   #wait(batch: Batch, acks: Acks, resolve: Resolve): void {
-    const { clock, room } = this.#parts
+    const { clock, room } = this.#deps
     if (room.isDiskFull && !room.hasRoom(batch.bytes.length)) {
       resolve(this.miss(batch, diskFull))
       return
@@ -234,7 +234,7 @@ export class AppendAdmission {
 
   #armWaitTimer(): void {
     if (this.#waiting.length === 0 || this.#waitTimer !== null) return
-    this.#waitTimer = this.#parts.clock.setTimer(lookMs, () => {
+    this.#waitTimer = this.#deps.clock.setTimer(checkMs, () => {
       this.#waitTimer = null
       this.drain()
       this.#refuseWaiting(waiting => this.#whyNoLonger(waiting))
@@ -243,9 +243,9 @@ export class AppendAdmission {
   }
 
   #whyNoLonger({ batch, sinceMs }: Waiting): Refused | null {
-    const { clock, room } = this.#parts
+    const { clock, room } = this.#deps
     const { untilMs, place, bytes } = batch
-    const endMs = untilMs === undefined ? Math.max(sinceMs, this.#movedMs) + waitMsMax : untilMs - lookMs
+    const endMs = untilMs === undefined ? Math.max(sinceMs, this.#movedMs) + waitMsMax : untilMs - checkMs
     if (clock.monotonicMs() < endMs) return place?.refusal ?? null
     return room.hasRoom(bytes.length) ? slowReplicas : slowDisk
   }
@@ -267,5 +267,5 @@ export function refuse(error: Refused['error'], message: string): Refused {
 export const slowReplicas = refuse('KAFKA_STORAGE_ERROR', 'the replicas do not keep up')
 const slowDisk = refuse('KAFKA_STORAGE_ERROR', 'the disk does not keep up')
 const diskFull = refuse('KAFKA_STORAGE_ERROR', 'the disk is full')
-const tooManyLooks = refuse('KAFKA_STORAGE_ERROR', 'the decompression queue is full')
-const failedLook = refuse('UNKNOWN_SERVER_ERROR', 'the batch could not be validated')
+const tooManyValidations = refuse('KAFKA_STORAGE_ERROR', 'the decompression queue is full')
+const failedValidation = refuse('UNKNOWN_SERVER_ERROR', 'the batch could not be validated')

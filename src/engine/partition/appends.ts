@@ -23,7 +23,7 @@ export class PartitionAppends {
 
   constructor(state: PartitionState, rolls: PartitionRolls) {
     const { node, log } = state
-    const { clock, compute, gate, settings, fail } = state.parts
+    const { clock, compute, gate, settings, fail } = state.deps
     this.#state = state
     this.#rolls = rolls
     this.#admission = new AppendAdmission({
@@ -65,7 +65,7 @@ export class PartitionAppends {
       })
     }
     const stops = [this.#state.log.onRoom(wake), this.#state.onChange(wake)]
-    const { diskless } = this.#state.parts
+    const { diskless } = this.#state.deps
     if (diskless !== null && this.#state.last?.journal !== undefined) stops.push(diskless.onRoom(wake))
     return () => {
       for (const stop of stops) stop()
@@ -76,7 +76,7 @@ export class PartitionAppends {
   #admittanceOf({ bytes }: Batch): Admittance {
     const journal = this.#state.last?.journal
     if (journal === undefined || !this.#state.isReady) return 'take'
-    return this.#state.parts.diskless?.admits(journal, bytes.length) ?? 'refuse'
+    return this.#state.deps.diskless?.admits(journal, bytes.length) ?? 'refuse'
   }
 
   /** Call when the partition's leader or leader epoch has changed. */
@@ -110,12 +110,12 @@ export class PartitionAppends {
       )
     }
     if (acks !== -1) return null
-    const copies = this.#state.last?.replicas.length ?? 0
+    const replicas = this.#state.last?.replicas.length ?? 0
     const wanted = this.#state.record?.config.replicas ?? 0
     const members = membersOf(this.#state.node)
-    const minInsyncReplicas = unmetMinInsync(this.#state.parts.settings(), { wanted, open: copies }, members)
+    const minInsyncReplicas = unmetMinInsync(this.#state.deps.settings(), { wanted, open: replicas }, members)
     if (minInsyncReplicas === null) return null
-    const there = copies === 1 ? 'there is one replica' : `there are ${copies} replicas`
+    const there = replicas === 1 ? 'there is one replica' : `there are ${replicas} replicas`
     const refusal = refuse('NOT_ENOUGH_REPLICAS', `min.insync.replicas is ${minInsyncReplicas} and ${there}`)
     return minInsyncReplicas <= Math.min(wanted, members.all) ? this.#unwritten(refusal) : refusal
   }
@@ -131,7 +131,7 @@ export class PartitionAppends {
   }
 
   #take(batch: Batch, acks: Acks, resolve: (outcome: AppendOutcome) => void): void {
-    const { node, clock } = this.#state.parts
+    const { node, clock } = this.#state.deps
     const { producerId, producerEpoch } = batch.header
     if (this.#admission.isAfterMissed(batch.header)) {
       // If the core has state for the producer, it detects sequence gaps itself.
@@ -167,7 +167,7 @@ export class PartitionAppends {
       payload,
       isOfOwnEpoch: batch.isOfOwnEpoch === true,
       sender: batch.place?.order.id,
-      limits: this.#state.parts.settings(),
+      limits: this.#state.deps.settings(),
     }
     node.partitions.produce(this.#state.id, toChain, acks === -1 ? 'all' : acks, result => {
       resolve(this.#outcomeOf(result, batch, appendTimeMs))
@@ -188,7 +188,7 @@ export class PartitionAppends {
    * batch's checksum.
    */
   #timed({ header, bytes }: Batch): { header: BatchHeader; appendTimeMs: number } {
-    if (this.#state.parts.settings().timestampType !== 'LogAppendTime') return { header, appendTimeMs: -1 }
+    if (this.#state.deps.settings().timestampType !== 'LogAppendTime') return { header, appendTimeMs: -1 }
     const now = this.#rolls.appendedAtMs
     return { header: stampLogAppendTime(bytes, header, now), appendTimeMs: now }
   }

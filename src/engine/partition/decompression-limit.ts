@@ -15,7 +15,7 @@ export interface DecompressionSettings {
 }
 
 /** Two at a time, so that one batch is decompressed while the previous one is compressed again. */
-export const defaultLookLimits: DecompressionSettings = { atOnceMax: 2, bytesMax: 64 << 20, waitMsMax: 5000 }
+export const defaultDecompressionSettings: DecompressionSettings = { atOnceMax: 2, bytesMax: 64 << 20, waitMsMax: 5000 }
 
 interface Waiting {
   readonly until: number
@@ -32,7 +32,7 @@ export class DecompressionLimit {
   #timer: Timer | null = null
   #timerUntil = Number.POSITIVE_INFINITY
 
-  constructor(clock: Clock, limits = defaultLookLimits) {
+  constructor(clock: Clock, limits = defaultDecompressionSettings) {
     this.#clock = clock
     this.#limits = limits
   }

@@ -1,7 +1,7 @@
 /** What a partition reports about itself to admin requests, metrics and the HTTP API. Nothing is read from disk for it. */
 import type { NodeId, Offset } from '../../base/ids.ts'
 import { producersOf } from '../../chain/queries.ts'
-import { archivedEnd } from '../../chain/segment.ts'
+import { uploadedEnd } from '../../chain/segment.ts'
 import { newestBatch } from '../../log/producers.ts'
 import { placeOf } from '../api/segment-place.ts'
 import type { ActiveProducer, SegmentFacts, Tiers } from '../api/storage.ts'
@@ -11,7 +11,7 @@ import type { PartitionState } from './state.ts'
 /** Excludes segments below the log start offset, which are about to be deleted. Kafka does not count them either. */
 export function storedBytesOf(state: PartitionState): number {
   let bytes = 0
-  for (const segment of state.log.copies) {
+  for (const segment of state.log.replicas) {
     if (segment.end === null || segment.end > state.logStartOffset) bytes += segment.bytes
   }
   return bytes
@@ -20,12 +20,12 @@ export function storedBytesOf(state: PartitionState): number {
 export function tiersOf(state: PartitionState): Tiers | null {
   const chain = state.record?.chain ?? []
   const storedEnd = chain.findLast(({ archive }) => archive.length > 0)
-  if (storedEnd === undefined && !state.parts.settings().isTiered) return null
-  const here = new Set(state.log.copies.map(({ id }) => id))
+  if (storedEnd === undefined && !state.deps.settings().isTiered) return null
+  const here = new Set(state.log.replicas.map(({ id }) => id))
   const away = chain.findLast(({ id, end }) => end !== null && !here.has(id))
   return {
     localStart: Math.max(away?.end ?? 0, state.logStartOffset) as Offset,
-    storedEnd: storedEnd === undefined ? null : archivedEnd(storedEnd),
+    storedEnd: storedEnd === undefined ? null : uploadedEnd(storedEnd),
   }
 }
 
@@ -45,7 +45,7 @@ export function activeProducersOf(state: PartitionState): readonly ActiveProduce
 
 export function segmentsOf(partition: PartitionState, times: LegacySegmentTimestamps): readonly SegmentFacts[] {
   const { nodes } = partition.node.metadata
-  const here = new Map(partition.log.copies.map(segment => [segment.id, segment]))
+  const here = new Map(partition.log.replicas.map(segment => [segment.id, segment]))
   return (partition.record?.chain ?? []).map(segment => {
     const { id, base, end, state, writer, writeEpoch, createdAtMs, sealReason } = segment
     const stored = end === null ? (here.get(id) ?? segment) : segment
@@ -54,7 +54,20 @@ export function segmentsOf(partition: PartitionState, times: LegacySegmentTimest
     const place = placeOf(segment)
     const exists = (nodeId: NodeId) =>
       segment.replicas.some(one => one.nodeId === nodeId && one.diskId === nodes.get(nodeId)?.diskId)
-    const copies = (segment.complete ?? segment.replicas.map(({ nodeId }) => nodeId)).filter(exists)
-    return { id, base, end, state, writer, writeEpoch, bytes, maxTimestamp, createdAtMs, sealReason, place, copies }
+    const replicas = (segment.complete ?? segment.replicas.map(({ nodeId }) => nodeId)).filter(exists)
+    return {
+      id,
+      base,
+      end,
+      state,
+      writer,
+      writeEpoch,
+      bytes,
+      maxTimestamp,
+      createdAtMs,
+      sealReason,
+      place,
+      copies: replicas,
+    }
   })
 }

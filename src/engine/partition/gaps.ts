@@ -4,7 +4,7 @@
  */
 import type { Offset } from '../../base/ids.ts'
 import { ropeOf } from '../../base/rope.ts'
-import { archivedEnd, isGivenUp, type Partition, type Segment } from '../../chain/segment.ts'
+import { isGivenUp, type Partition, type Segment, uploadedEnd } from '../../chain/segment.ts'
 import { buildBatch } from '../../wire/build-batch.ts'
 import type { ReadOutcome, ReadRequest } from '../api/storage.ts'
 
@@ -12,7 +12,7 @@ import type { ReadOutcome, ReadRequest } from '../api/storage.ts'
 const batchOffsetsMax = 0x7fff_ffff
 
 /** The part of a segment that the object store has is not in the gap. */
-export const isInGap = (segment: Segment, offset: Offset) => isGivenUp(segment) && offset >= archivedEnd(segment)
+export const isInGap = (segment: Segment, offset: Offset) => isGivenUp(segment) && offset >= uploadedEnd(segment)
 
 /** The end offset of the gap that `segment` is part of. */
 function endOfGap({ chain }: Partition, segment: Segment): Offset {

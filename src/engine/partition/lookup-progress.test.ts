@@ -15,17 +15,17 @@ function deletedReplicas(count: number) {
     return [{ base, end, maxTimestamp: base, sealedAtMs: null, find }]
   }
   const segments = Array.from({ length: count }, (_, base) => ({ base, end: base + 1, isDropped: true }))
-  return { searched, lookUp: { log: { logStartOffset: 1 }, segments, inPlaceOf } as unknown as TimeLookup }
+  return { searched, lookup: { log: { logStartOffset: 1 }, segments, inPlaceOf } as unknown as TimeLookup }
 }
 
 test('a lookup by time searches each retained segment once, in order', async () => {
-  const { searched, lookUp } = deletedReplicas(6)
-  assert.equal((await findByTime(lookUp, 4))?.offset, 4)
+  const { searched, lookup } = deletedReplicas(6)
+  assert.equal((await findByTime(lookup, 4))?.offset, 4)
   assert.deepEqual(searched, [1, 2, 3, 4])
 })
 
 test('so does the lookup of the highest timestamp, from the newest segment on', async () => {
-  const { searched, lookUp } = deletedReplicas(4)
-  assert.equal((await findMaxTimestamp(lookUp))?.offset, 3)
+  const { searched, lookup } = deletedReplicas(4)
+  assert.equal((await findMaxTimestamp(lookup))?.offset, 3)
   assert.deepEqual(searched, [3, 2, 1])
 })

@@ -4,7 +4,7 @@
  */
 import { TidelogError } from '../../base/errors.ts'
 import type { Offset, SegmentId } from '../../base/ids.ts'
-import { archivedEnd, isGivenUp, type PartitionId, type Partition as PartitionRecord } from '../../chain/segment.ts'
+import { isGivenUp, type PartitionId, type Partition as PartitionRecord, uploadedEnd } from '../../chain/segment.ts'
 import type { Node } from '../../node/node.ts'
 import { canWait } from '../api/faults.ts'
 import { otherReplicas } from '../api/segment-place.ts'
@@ -24,7 +24,7 @@ import {
 } from './time-lookup.ts'
 
 /** The maximum number of attempts for a lookup whose replicas are deleted or found corrupt meanwhile. */
-const looksMax = 10
+const checksMax = 10
 
 export class PartitionLookups {
   readonly #state: PartitionState
@@ -36,19 +36,19 @@ export class PartitionLookups {
   }
 
   async findByTime(timestampMs: number, within?: Offset): Promise<FoundRecord | null> {
-    return this.#looking(within, lookUp => findByTime(lookUp, timestampMs))
+    return this.#withLookup(within, lookup => findByTime(lookup, timestampMs))
   }
 
   async offsetNearTime(timestampMs: number): Promise<Offset | null> {
-    return (await this.#looking(undefined, lookUp => findNearTime(lookUp, timestampMs)))?.offset ?? null
+    return (await this.#withLookup(undefined, lookup => findNearTime(lookup, timestampMs)))?.offset ?? null
   }
 
   async findMaxTimestamp(within?: Offset): Promise<FoundRecord | null> {
-    return this.#looking(within, findMaxTimestamp)
+    return this.#withLookup(within, findMaxTimestamp)
   }
 
-  async #looking<T>(within: Offset | undefined, find: (lookUp: TimeLookup) => Promise<T>) {
-    for (let look = 0; look < looksMax; look++) {
+  async #withLookup<T>(within: Offset | undefined, find: (lookup: TimeLookup) => Promise<T>) {
+    for (let check = 0; check < checksMax; check++) {
       const segments = this.#segments(within)
       const searched = [...segments]
       const inPlaceOf: TimeLookup['inPlaceOf'] = gone => {
@@ -58,11 +58,11 @@ export class PartitionLookups {
         searched.push(...now)
         return now
       }
-      const { log, parts } = this.#state
-      const lookUp = { log, compute: parts.compute, times: this.#times, segments, inPlaceOf }
+      const { log, deps } = this.#state
+      const lookup = { log, compute: deps.compute, times: this.#times, segments, inPlaceOf }
       const metCorruption = () => searched.some(segment => 'id' in segment && this.#isAvoided(segment.id))
       try {
-        const found = await find(lookUp)
+        const found = await find(lookup)
         if (!metCorruption()) return found
       } catch (error) {
         if (!(error instanceof ReplicaDeleted || (canWait(error) && metCorruption()))) throw error
@@ -72,32 +72,32 @@ export class PartitionLookups {
   }
 
   #isAvoided(id: SegmentId): boolean {
-    return this.#state.parts.copies.checks?.isAvoided(id) === true
+    return this.#state.deps.replicas.checks?.isAvoided(id) === true
   }
 
   #segments(within?: Offset): TimeLookup['segments'] {
     if (within !== undefined && this.#state.node.partitions.readLimit(this.#state.id, within).kind !== 'here') {
       throw new TidelogError('OVERLOADED', 'this node does not have the segment')
     }
-    const here = this.#state.log.copies.filter(({ base, end }) => {
+    const here = this.#state.log.replicas.filter(({ base, end }) => {
       return within === undefined || (base <= within && (end === null || within < end))
     })
     if (within !== undefined && here.some(({ id }) => this.#isAvoided(id)))
       throw new TidelogError('OVERLOADED', "this node's replica of the segment is being repaired")
-    const elsewhere = within === undefined ? this.#elsewhere() : []
+    const elsewhere = within === undefined ? this.#remoteSegments() : []
     return elsewhere.length === 0 ? here : inOrder(here, elsewhere)
   }
 
-  #elsewhere(): RemoteSegment[] {
+  #remoteSegments(): RemoteSegment[] {
     const record = this.#state.record
     if (record === null) return []
-    const { id, node, others, archived, log } = this.#state
-    const lookUp = { log, compute: this.#state.parts.compute }
-    return segmentsElsewhere(id, record, {
+    const { id, node, others, tieredReads, log } = this.#state
+    const lookup = { log, compute: this.#state.deps.compute }
+    return remoteSegments(id, record, {
       node,
       others: others(),
-      archived,
-      lookUp,
+      tieredReads,
+      lookup,
       isAvoided: id => this.#isAvoided(id),
     })
   }
@@ -106,8 +106,8 @@ export class PartitionLookups {
 export interface RemoteLookupDeps {
   readonly node: Node
   readonly others: RemoteReplicas | null
-  readonly archived: TieredReads | null
-  readonly lookUp: Pick<TimeLookup, 'log' | 'compute'>
+  readonly tieredReads: TieredReads | null
+  readonly lookup: Pick<TimeLookup, 'log' | 'compute'>
   /** Whether this node's replica may be corrupt. */
   readonly isAvoided: (segment: SegmentId) => boolean
 }
@@ -116,19 +116,19 @@ export interface RemoteLookupDeps {
  * The segments of which this node has no complete and valid replica. They are searched in the object store or on other
  * nodes.
  */
-function segmentsElsewhere(id: PartitionId, record: PartitionRecord, asked: RemoteLookupDeps): RemoteSegment[] {
-  const { node, others, archived, lookUp, isAvoided } = asked
+function remoteSegments(id: PartitionId, record: PartitionRecord, asked: RemoteLookupDeps): RemoteSegment[] {
+  const { node, others, tieredReads, lookup, isAvoided } = asked
   return record.chain.flatMap((segment, i) => {
     const { base, maxTimestamp } = segment
-    const end = isGivenUp(segment) ? archivedEnd(segment) : segment.end
+    const end = isGivenUp(segment) ? uploadedEnd(segment) : segment.end
     const from = Math.max(base, record.logStartOffset) as Offset
     const limit = end !== null && end <= from ? null : node.partitions.readLimit(id, from)
     if (limit?.kind !== 'elsewhere' && limit?.kind !== 'archived' && !isAvoided(segment.id)) return []
     const sealedAtMs = record.chain[i + 1]?.createdAtMs ?? null
     const about = { base, end, maxTimestamp, sealedAtMs }
-    if (archived !== null && end !== null && archived.covers((end - 1) as Offset)) {
-      const batches = (sinceMs: number) => archived.batches(from, end, sinceMs)
-      return [{ ...about, find: timestampMs => findAmong(lookUp, batches, timestampMs) }]
+    if (tieredReads !== null && end !== null && tieredReads.covers((end - 1) as Offset)) {
+      const batches = (sinceMs: number) => tieredReads.batches(from, end, sinceMs)
+      return [{ ...about, find: timestampMs => findAmong(lookup, batches, timestampMs) }]
     }
     const find = async (timestampMs: number | null) => {
       const found = (await others?.find(id, otherReplicas(node, segment), from, timestampMs)) ?? null

@@ -54,11 +54,11 @@ export class Partition implements PartitionStore {
   /** The leader and its epoch at the last change of the metadata. */
   #led: Leadership | null
 
-  constructor(id: PartitionId, parts: PartitionDeps) {
+  constructor(id: PartitionId, deps: PartitionDeps) {
     this.topicId = id.topicId
     this.index = id.index
-    this.#state = new PartitionState(id, parts)
-    this.#openedAtMs = parts.clock.nowMs()
+    this.#state = new PartitionState(id, deps)
+    this.#openedAtMs = deps.clock.nowMs()
     this.#led = this.#state.leadership
   }
 
@@ -71,7 +71,7 @@ export class Partition implements PartitionStore {
   }
 
   get #times(): LegacySegmentTimestamps {
-    this.#madeTimes ??= new LegacySegmentTimestamps(this.#state.log, this.#state.parts.compute)
+    this.#madeTimes ??= new LegacySegmentTimestamps(this.#state.log, this.#state.deps.compute)
     if (this.#state.isClosed) this.#madeTimes.close()
     return this.#madeTimes
   }
@@ -81,7 +81,7 @@ export class Partition implements PartitionStore {
     return this.#madeTransactions
   }
 
-  get #lookUps(): PartitionLookups {
+  get #lookups(): PartitionLookups {
     return new PartitionLookups(this.#state, this.#times)
   }
 
@@ -126,7 +126,7 @@ export class Partition implements PartitionStore {
 
   get redundancy(): Redundancy {
     const record = this.#state.record
-    return record === null ? wholeHistory(0, []) : this.#state.parts.census.of(record)
+    return record === null ? wholeHistory(0, []) : this.#state.deps.census.of(record)
   }
 
   get assignment(): readonly NodeId[] {
@@ -144,9 +144,9 @@ export class Partition implements PartitionStore {
   }
 
   get mayHaveRival(): boolean {
-    const { record, node, parts } = this.#state
+    const { record, node, deps } = this.#state
     const leaseMs = grantedMs(node.settings.liveness)
-    return !this.isIrreplaceable && hasRecentTakeover(record?.chain ?? [], parts.clock.nowMs(), leaseMs)
+    return !this.isIrreplaceable && hasRecentTakeover(record?.chain ?? [], deps.clock.nowMs(), leaseMs)
   }
 
   get isReadReplica(): boolean {
@@ -245,7 +245,7 @@ export class Partition implements PartitionStore {
   }
 
   transactionsIn(within: Offset): Promise<SegmentTransactions | null> {
-    return this.#transactions.ofOwnCopy(within)
+    return this.#transactions.ofOwnReplica(within)
   }
 
   mayHaveAborted(from: Offset): boolean {
@@ -267,7 +267,7 @@ export class Partition implements PartitionStore {
   }
 
   appendMarker(marker: TransactionMarker): Promise<AppendOutcome> {
-    return this.append(markerBatch(marker, this.#state.parts.clock.nowMs()), -1)
+    return this.append(markerBatch(marker, this.#state.deps.clock.nowMs()), -1)
   }
 
   // ── reads
@@ -281,15 +281,15 @@ export class Partition implements PartitionStore {
   }
 
   findByTime(timestampMs: number, within?: Offset): Promise<FoundRecord | null> {
-    return this.#lookUps.findByTime(timestampMs, within)
+    return this.#lookups.findByTime(timestampMs, within)
   }
 
   offsetNearTime(timestampMs: number): Promise<Offset | null> {
-    return this.#lookUps.offsetNearTime(timestampMs)
+    return this.#lookups.offsetNearTime(timestampMs)
   }
 
   findMaxTimestamp(within?: Offset): Promise<FoundRecord | null> {
-    return this.#lookUps.findMaxTimestamp(within)
+    return this.#lookups.findMaxTimestamp(within)
   }
 
   // ── change notifications

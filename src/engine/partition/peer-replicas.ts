@@ -97,14 +97,14 @@ export class PeerReplicas implements RemoteReplicas {
   readonly #clock: Clock
   readonly #underWay = new Map<NodeId, number>()
 
-  constructor(parts: {
+  constructor(deps: {
     readonly forwarder: RequestForwarder
     readonly storage: Pick<Storage, 'nodes'>
     readonly clock: Clock
   }) {
-    this.#forwarder = parts.forwarder
-    this.#storage = parts.storage
-    this.#clock = parts.clock
+    this.#forwarder = deps.forwarder
+    this.#storage = deps.storage
+    this.#clock = deps.clock
   }
 
   async read(

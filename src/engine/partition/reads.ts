@@ -26,10 +26,10 @@ export class PartitionReads {
   }
 
   read(request: ReadRequest): Promise<ReadOutcome> | ReadOutcome {
-    const { record, parts } = this.#state
+    const { record, deps } = this.#state
     const outcome = readWithRecords(record, request, one => this.#readOnce(one))
     // Only `read_committed` fetches set `to`.
-    if (request.to === undefined || !parts.settings().compacts) return outcome
+    if (request.to === undefined || !deps.settings().compacts) return outcome
     return watchedForReplacement(outcome, request.from, record, () => this.#state.record)
   }
 
@@ -38,7 +38,7 @@ export class PartitionReads {
     const limit = this.#state.node.partitions.readLimit(this.#state.id, request.from)
     switch (limit.kind) {
       case 'gone':
-        return request.isOfCopy === true ? this.#readUnserved(request) : this.#outcome('OFFSET_OUT_OF_RANGE')
+        return request.isOfReplica === true ? this.#readUnserved(request) : this.#outcome('OFFSET_OUT_OF_RANGE')
       case 'unknown':
         return this.#outcome('UNKNOWN_TOPIC_OR_PARTITION')
       case 'wait':
@@ -46,7 +46,7 @@ export class PartitionReads {
       case 'elsewhere':
       case 'archived':
         if ((request.to ?? Number.POSITIVE_INFINITY) <= request.from) return this.#outcome('NONE')
-        if (request.isOfCopy === true) return this.#readUnserved(request)
+        if (request.isOfReplica === true) return this.#readUnserved(request)
         return this.#readGap(request) ?? this.#readRemote(request, 'no replica')
       case 'here':
         return this.#readHere(limit.segment, request, Math.min(limit.end, request.to ?? limit.end) as Offset)
@@ -74,16 +74,17 @@ export class PartitionReads {
    * replica, and those below the log start offset. That node needs them to repair its replica of the segment.
    */
   #readUnserved(request: ReadRequest): Promise<ReadOutcome> | ReadOutcome {
-    const { node, parts, record } = this.#state
+    const { node, deps, record } = this.#state
     const segment = segmentAt(record ?? { chain: [] }, request.from)
     if (segment?.state !== 'sealed') return this.#outcome('KAFKA_STORAGE_ERROR')
-    const copy = parts.copies.find(segment.id)?.copy
-    if (copy === undefined || request.from >= copy.nextOffset) return this.#outcome('REPLICA_NOT_AVAILABLE')
+    const replica = deps.replicas.find(segment.id)?.replica
+    if (replica === undefined || request.from >= replica.nextOffset) return this.#outcome('REPLICA_NOT_AVAILABLE')
     // A replica that is damaged without missing data has batches that are each valid but together do not match the
     // segment's checksum, so none can be trusted.
-    const hasLost = copy.holes.length > 0 || copy.progress.suspect
-    if (!hasLost && node.chain?.segments.get(copy.id)?.standing === 'damaged') return this.#outcome('CORRUPT_MESSAGE')
-    return this.#readHere(copy.id, request, Math.min(copy.nextOffset, segment.end as Offset) as Offset)
+    const hasLost = replica.holes.length > 0 || replica.progress.suspect
+    if (!hasLost && node.chain?.segments.get(replica.id)?.standing === 'damaged')
+      return this.#outcome('CORRUPT_MESSAGE')
+    return this.#readHere(replica.id, request, Math.min(replica.nextOffset, segment.end as Offset) as Offset)
   }
 
   /**
@@ -96,11 +97,11 @@ export class PartitionReads {
   }
 
   #readHere(id: number, request: ReadRequest, end: Offset): Promise<ReadOutcome> | ReadOutcome {
-    const segment = this.#state.log.copies.findLast(one => one.id === id)
+    const segment = this.#state.log.replicas.findLast(one => one.id === id)
     if (segment === undefined) return this.#outcome('KAFKA_STORAGE_ERROR')
     if (end <= request.from) return this.#outcome('NONE')
     try {
-      const read = this.#state.log.readCopy(segment, request, end)
+      const read = this.#state.log.readReplica(segment, request, end)
       if (!(read instanceof Promise)) return this.#read(request, read, true)
       return read.then(
         done => (done.error === 'NONE' ? this.#read(request, done, false) : this.#missed(request, 'corrupt')),
@@ -118,7 +119,7 @@ export class PartitionReads {
   #missed(request: ReadRequest, miss: Miss): Promise<ReadOutcome> | ReadOutcome {
     // A read that failed because the partition was deleted is not a disk error.
     if (this.#state.isClosed) return this.#outcome('UNKNOWN_TOPIC_OR_PARTITION')
-    return request.isOfCopy === true ? this.#outcome(errorsForNodes[miss]) : this.#readRemote(request, miss)
+    return request.isOfReplica === true ? this.#outcome(errorsForNodes[miss]) : this.#readRemote(request, miss)
   }
 
   #read(request: ReadRequest, { error, records, release }: SegmentRead, isFromMemory: boolean): ReadOutcome {
@@ -147,12 +148,12 @@ export class PartitionReads {
 
   /** Like `nextRecordTime`. Returns null if the record cannot be read. */
   async timeOf(offset: Offset, partition: Readable): Promise<number | null> {
-    const { archived, node, id, logStartOffset, highWatermark } = this.#state
+    const { tieredReads, node, id, logStartOffset, highWatermark } = this.#state
     if (this.#state.isClosed || offset < logStartOffset || offset >= highWatermark) return null
     // Lag is requested constantly and object store requests cost money, so the segment's creation time serves as an
     // approximation.
-    const isOnlyArchived = archived?.covers(offset) === true && node.partitions.readLimit(id, offset).kind !== 'here'
-    if (isOnlyArchived && highWatermark - offset > markersAtEndMax)
+    const isOnlyInStore = tieredReads?.covers(offset) === true && node.partitions.readLimit(id, offset).kind !== 'here'
+    if (isOnlyInStore && highWatermark - offset > markersAtEndMax)
       return segmentAt(this.#state.record ?? { chain: [] }, offset)?.createdAtMs ?? null
     try {
       return await nextRecordTime(partition, offset)

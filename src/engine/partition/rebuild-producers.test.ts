@@ -1,7 +1,7 @@
 import { test } from 'node:test'
 import { timedCluster } from '../../broker/testing/timed-cluster.ts'
 import { Producers } from '../../broker/testing/transactional-producers.ts'
-import { isArchived } from '../../chain/segment.ts'
+import { isUploaded } from '../../chain/segment.ts'
 import { SealFile, writeSealFile } from '../../log/seal-file.ts'
 import { MemoryStore } from '../tiering/testing/tiering.ts'
 
@@ -23,15 +23,15 @@ for (const isTiered of [false, true]) {
       await all.seal()
       await all.until('the next leader is ready', () => knowsProducers() && all.chain().length === producerId + 1)
     }
-    const sealed = (id: number) => all.partition(id).log.copies.filter(({ end }) => end !== null)
+    const sealed = (id: number) => all.partition(id).log.replicas.filter(({ end }) => end !== null)
     await all.until('all are flushed', () => [1, 2, 3].flatMap(sealed).every(({ isFlushed }) => isFlushed))
-    if (isTiered) await all.until('all are uploaded', () => all.chain().slice(0, -1).every(isArchived))
+    if (isTiered) await all.until('all are uploaded', () => all.chain().slice(0, -1).every(isUploaded))
 
     for (const id of [1, 2, 3]) {
       const { descriptors } = all.partition(id).log.store
-      for (const copy of sealed(id)) {
-        const { body } = await SealFile.open(copy.sealPath, descriptors)
-        await writeSealFile(all.cluster.node(id).disk, copy.sealPath, { ...body, ...unknown }, [])
+      for (const replica of sealed(id)) {
+        const { body } = await SealFile.open(replica.sealPath, descriptors)
+        await writeSealFile(all.cluster.node(id).disk, replica.sealPath, { ...body, ...unknown }, [])
       }
       await all.cluster.stop(id)
       await all.cluster.restart(id)

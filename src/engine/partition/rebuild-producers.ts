@@ -7,7 +7,7 @@ import { TidelogError } from '../../base/errors.ts'
 import type { Offset, SegmentId } from '../../base/ids.ts'
 import { flattenRope, ropeOf } from '../../base/rope.ts'
 import { asksForProducers } from '../../chain/queries.ts'
-import { isArchived, isGivenUp } from '../../chain/segment.ts'
+import { isGivenUp, isUploaded } from '../../chain/segment.ts'
 import { type Clock, sleep } from '../../io/clock.ts'
 import { noteBatch, type ProducerState, type ProducerTable, tableOf } from '../../log/producers.ts'
 import { endOf } from '../../log/read.ts'
@@ -20,7 +20,7 @@ import type { Tiering } from '../tiering/tiering.ts'
 export interface RebuildDeps {
   readonly clock: Clock
   readonly node: Node
-  readonly archive: Tiering | null
+  readonly tiering: Tiering | null
 }
 
 const readBytesMax = 1 << 20
@@ -31,7 +31,7 @@ const retryMs = 200
  * batches that must be replayed are lost.
  */
 export async function rebuildProducers(
-  { clock, node, archive }: RebuildDeps,
+  { clock, node, tiering }: RebuildDeps,
   partition: PartitionStore | undefined,
   segment: SegmentId,
 ): Promise<readonly ProducerState[] | null> {
@@ -39,9 +39,9 @@ export async function rebuildProducers(
   const upTo = chain.slice(0, chain.findIndex(({ id }) => id === segment) + 1)
   const end = upTo.at(-1)?.end ?? null
   if (partition === undefined || end === null) return null
-  const known = upTo.findLast(one => isGivenUp(one) || (archive !== null && isArchived(one)))
-  const isInStore = archive !== null && known !== undefined && !isGivenUp(known)
-  const table = tableOf(isInStore ? await archive.producersAtEnd(partition, known.id) : [])
+  const known = upTo.findLast(one => isGivenUp(one) || (tiering !== null && isUploaded(one)))
+  const isInStore = tiering !== null && known !== undefined && !isGivenUp(known)
+  const table = tableOf(isInStore ? await tiering.producersAtEnd(partition, known.id) : [])
   for (let from = known?.end ?? (0 as Offset); ; ) {
     from = Math.max(from, partition.logStartOffset) as Offset
     if (from >= end) return [...table.values()]

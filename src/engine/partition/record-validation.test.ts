@@ -59,12 +59,12 @@ function batchOf(records: readonly RecordDraft[], options: BatchOptions = {}): B
 const packedAs = (codec: Packed) => ({ compression: { codec, compress: packers[codec] } })
 const three: readonly RecordDraft[] = ['a', 'b', 'c'].map(key => ({ key, value: `the value of ${key}`.repeat(20) }))
 
-const done = (looked: ValidationResult): Batch => {
-  assert.equal(looked.error, 'NONE')
-  return (looked as { batch: Batch }).batch
+const done = (checked: ValidationResult): Batch => {
+  assert.equal(checked.error, 'NONE')
+  return (checked as { batch: Batch }).batch
 }
-const errorsOf = (looked: ValidationResult) =>
-  looked.error === 'NONE' ? [] : [looked.error, ...(looked.recordErrors ?? []).map(({ batchIndex }) => batchIndex)]
+const errorsOf = (checked: ValidationResult) =>
+  checked.error === 'NONE' ? [] : [checked.error, ...(checked.recordErrors ?? []).map(({ batchIndex }) => batchIndex)]
 
 test('only topics that are compacted, or name another codec, have their batches looked into', () => {
   const plain = batchOf(three).header
@@ -184,8 +184,8 @@ test('what goes wrong here is no fault of the producer, who tries again', async 
   const batch = batchOf(three, packedAs('gzip'))
   const zstd = settings({ 'compression.type': 'zstd' })
   for (const code of ['OVERLOADED', 'CLOSED'] as const) {
-    const looked = await validateRecords(batch, zstd, now, failing(new TidelogError(code, 'busy')))
-    assert.equal(looked.error, 'KAFKA_STORAGE_ERROR')
+    const checked = await validateRecords(batch, zstd, now, failing(new TidelogError(code, 'busy')))
+    assert.equal(checked.error, 'KAFKA_STORAGE_ERROR')
   }
   await assert.rejects(validateRecords(batch, zstd, now, failing(new Error('a fault of the program'))))
 })

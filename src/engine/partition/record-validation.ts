@@ -144,13 +144,13 @@ async function timeBatch(
   const rules = timestampRules(settings, nowMs)
   try {
     const codec = codecOfBatch(header) ?? 'none'
-    const times = await compute.timesOf(codec, recordsOf(batch), header, unfoldedMaxOf(settings))
+    const times = await compute.timesOf(codec, recordsOf(batch), header, decompressedMaxOf(settings))
     if (times === null || !(times.max === noTimestamp || isTimestampInRange(times.max, rules))) return null
     if (times.min !== Number.POSITIVE_INFINITY && !isTimestampInRange(times.min, rules)) return null
     return withMaxTimestamp(batch, settings, nowMs, times.max)
   } catch (error) {
-    const cannotLook = error instanceof TidelogError && (error.code === 'TOO_LARGE' || error.code === 'REFUSED')
-    if (cannotLook) return asWrittenNow(batch, nowMs)
+    const cannotValidate = error instanceof TidelogError && (error.code === 'TOO_LARGE' || error.code === 'REFUSED')
+    if (cannotValidate) return asWrittenNow(batch, nowMs)
     throw error
   }
 }
@@ -192,14 +192,14 @@ function recordsOf({ bytes }: Batch): Rope {
   return sliceRope(bytes, batchHeaderBytes, bytes.length)
 }
 
-function unfoldedMaxOf({ maxMessageBytes }: TopicSettings): number {
+function decompressedMaxOf({ maxMessageBytes }: TopicSettings): number {
   return Math.max(decompressedBytesMax, maxMessageBytes)
 }
 
 async function decompressRecords(batch: Batch, settings: TopicSettings, compute: Compute): Promise<Rope> {
   const codec = codecOfBatch(batch.header) ?? 'none'
   if (codec === 'none') return recordsOf(batch)
-  return ropeOf(await compute.decompress(codec, recordsOf(batch), unfoldedMaxOf(settings)))
+  return ropeOf(await compute.decompress(codec, recordsOf(batch), decompressedMaxOf(settings)))
 }
 
 /** Validates each record's key and timestamp. Throws a `ProtocolError` if the records are malformed. */

@@ -16,7 +16,7 @@ export interface RemoteSources {
   readonly id: PartitionId
   readonly node: Node
   readonly others: () => RemoteReplicas | null
-  readonly archived: TieredReads | null
+  readonly tieredReads: TieredReads | null
 }
 
 /** Why a source returned no records. Only `unavailable` is transient. */
@@ -73,9 +73,9 @@ async function fromReplicas(
   return misses.includes('corrupt') ? 'corrupt' : 'absent'
 }
 
-async function fromStore({ archived }: RemoteSources, request: ReadRequest): Promise<TieredReadOutcome | Miss> {
-  if (archived?.covers(request.from) !== true) return 'absent'
-  const read = await archived.read(request)
+async function fromStore({ tieredReads }: RemoteSources, request: ReadRequest): Promise<TieredReadOutcome | Miss> {
+  if (tieredReads?.covers(request.from) !== true) return 'absent'
+  const read = await tieredReads.read(request)
   if (read.error === 'NONE') return read
   return read.error === 'CORRUPT_MESSAGE' ? 'corrupt' : 'unavailable'
 }

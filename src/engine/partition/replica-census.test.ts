@@ -18,14 +18,14 @@ test('a chain is gone through once, and again only when it or a node has changed
   const { cluster, census, first, second } = start()
   cluster.roll(first)
   const [sealed, open] = cluster.partition(first).chain as [Segment, Segment]
-  let looks = 0
-  const watched = Object.defineProperty({ ...sealed }, 'state', { get: () => ++looks && 'sealed' })
+  let checks = 0
+  const watched = Object.defineProperty({ ...sealed }, 'state', { get: () => ++checks && 'sealed' })
   const record = { ...cluster.partition(first), chain: [...Array<Segment>(1000).fill(watched), open] }
   assert.equal(census.of(record).inSync.length, 3)
-  assert.equal(looks, 1000)
+  assert.equal(checks, 1000)
   cluster.roll(second)
   census.of(record)
-  assert.equal(looks, 1000)
+  assert.equal(checks, 1000)
   cluster.wipe(1)
   assert.equal(census.of(record).missingBytes, 100_000)
 })

@@ -26,7 +26,7 @@ export class PartitionRetention {
 
   /** The leader's periodic check: rolls the open segment if it is old enough, then applies retention. Returns what was deleted. */
   async check(open: SegmentReplica, rolls: PartitionRolls): Promise<Retained | null> {
-    const { settings, clock } = this.#state.parts
+    const { settings, clock } = this.#state.deps
     const rules = retentionRules(settings())
     const now = deletionTimeMs(clock)
     const expiring = rolls.rollIfOld(open, rules.retentionMs, now)
@@ -71,11 +71,11 @@ export class PartitionRetention {
 
   #sealed(): RetainedSegment[] {
     const chain = this.#state.record?.chain ?? []
-    const here = new Set(this.#state.log.copies.map(({ id }) => id))
+    const here = new Set(this.#state.log.replicas.map(({ id }) => id))
     return chain.flatMap((segment, i) => {
       const { id, base, end, bytes, state } = segment
       if (end === null || state === 'deleting') return []
-      const sealedAtMs = chain[i + 1]?.createdAtMs ?? this.#state.parts.clock.nowMs()
+      const sealedAtMs = chain[i + 1]?.createdAtMs ?? this.#state.deps.clock.nowMs()
       // Release 0.1.0 may have recorded a maximum timestamp that is too low. If the segment is not here to check,
       // assume the latest possible: its seal time.
       const isCertain = hasChecksum(segment) || here.has(id)
@@ -95,7 +95,7 @@ export class PartitionRetention {
    */
   async #askForTimes(start: Offset, { retentionMs, retentionBytes }: RetentionRules, nowMs: number): Promise<boolean> {
     const tooLarge = this.#retainedFrom({ retentionMs: -1, retentionBytes }, nowMs)
-    for (const segment of this.#state.log.copies) {
+    for (const segment of this.#state.log.replicas) {
       if (this.#state.isClosed || segment.end === null || segment.end > start) return false
       const isSealedLongAgo = nowMs - this.#times.sealedAtMs(segment) > retentionMs
       if (segment.end <= tooLarge || isSealedLongAgo || segment.isDropped) continue

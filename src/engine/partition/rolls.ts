@@ -65,20 +65,20 @@ export class PartitionRolls {
   rollIfFull(): void {
     const open = this.#state.open
     if (open === null || open.isEmpty || open.progress.suspect) return
-    const { segmentBytes, segmentRecords } = this.#state.parts.settings()
+    const { segmentBytes, segmentRecords } = this.#state.deps.settings()
     const hasAllRecords = segmentRecords > 0 && open.nextOffset - open.base >= segmentRecords
     if (hasAllRecords || open.bytes >= segmentBytes) this.#roll(open, 'size')
   }
 
   #isAged({ createdAtMs }: SegmentReplica): boolean {
-    const { segmentMs, segmentJitterMs } = this.#state.parts.settings()
+    const { segmentMs, segmentJitterMs } = this.#state.deps.settings()
     return (
-      this.#state.parts.clock.nowMs() - createdAtMs >= segmentMs - Math.min(segmentJitterMs * this.#jitter, segmentMs)
+      this.#state.deps.clock.nowMs() - createdAtMs >= segmentMs - Math.min(segmentJitterMs * this.#jitter, segmentMs)
     )
   }
 
   #roll({ id }: SegmentReplica, reason: SealReason): void {
-    const now = this.#state.parts.clock.monotonicMs()
+    const now = this.#state.deps.clock.monotonicMs()
     if (this.#rolling?.segment === id && now - this.#rolling.askedMs < rollAgainMs) return
     this.#rolling = { segment: id, askedMs: now }
     this.#state.node.partitions.roll(this.#state.id, reason)
@@ -123,7 +123,7 @@ export class PartitionRolls {
       const stop = this.#state.onChange(() => {
         if (isOver()) end()
       })
-      const timer = waitMs === Number.POSITIVE_INFINITY ? null : this.#state.parts.clock.setTimer(waitMs, end)
+      const timer = waitMs === Number.POSITIVE_INFINITY ? null : this.#state.deps.clock.setTimer(waitMs, end)
       this.#roll(open, reason)
     })
   }

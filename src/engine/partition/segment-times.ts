@@ -81,7 +81,7 @@ export class LegacySegmentTimestamps {
    * later.
    */
   sealedAtMs(segment: SegmentReplica): number {
-    const next = segment.end === null ? null : this.#log.copyAt(segment.end)
+    const next = segment.end === null ? null : this.#log.replicaAt(segment.end)
     // If this node lacks the next segment, the time is unknown, so the current time is used.
     return next !== null && next.base === segment.end ? next.createdAtMs : this.#log.store.io.clock.nowMs()
   }

@@ -25,39 +25,39 @@ export interface PartitionDeps {
   /** The decompression limit, shared by all partitions of the node. */
   readonly gate: DecompressionLimit
   readonly node: Node
-  readonly copies: LocalReplicas
+  readonly replicas: LocalReplicas
   readonly census: RedundancyCache
   /** Returns null if there are no other nodes. */
   readonly others: () => RemoteReplicas | null
   readonly settings: () => TopicSettings
   /** Null without an object store. */
-  readonly archive: Tiering | null
+  readonly tiering: Tiering | null
   readonly diskless: DisklessService | null
   /** Called on a disk failure or a broken invariant. The process must stop. */
   readonly fail: (error: unknown) => void
 }
 
-const nobody = -1 as NodeId
+const none = -1 as NodeId
 
 export class PartitionState {
   readonly id: PartitionId
-  readonly parts: PartitionDeps
+  readonly deps: PartitionDeps
   readonly node: Node
   readonly others: PartitionDeps['others']
   readonly log: PartitionLog
   /** Null without an object store. */
-  readonly archived: TieredReads | null
+  readonly tieredReads: TieredReads | null
   readonly traffic = { recordsIn: 0, bytesIn: 0, bytesOut: 0, fromZones: null as Map<string, number> | null }
   readonly #listeners = new Set<() => void>()
   #isClosed = false
 
-  constructor(id: PartitionId, parts: PartitionDeps) {
+  constructor(id: PartitionId, deps: PartitionDeps) {
     this.id = id
-    this.parts = parts
-    this.node = parts.node
-    this.others = parts.others
-    this.log = parts.copies.logOf(id)
-    this.archived = parts.archive?.readsOf(id) ?? null
+    this.deps = deps
+    this.node = deps.node
+    this.others = deps.others
+    this.log = deps.replicas.logOf(id)
+    this.tieredReads = deps.tiering?.readsOf(id) ?? null
   }
 
   get record(): PartitionRecord | null {
@@ -72,7 +72,7 @@ export class PartitionState {
   /** This node's replica of the unsealed segment. */
   get open(): SegmentReplica | null {
     const id = this.last?.id
-    return this.log.copies.findLast(segment => segment.id === id) ?? null
+    return this.log.replicas.findLast(segment => segment.id === id) ?? null
   }
 
   /** The leader is the writer of the open segment, as long as that incarnation of the node is up. */
@@ -85,7 +85,7 @@ export class PartitionState {
   }
 
   get leader(): NodeId {
-    return this.leadership?.leader ?? nobody
+    return this.leadership?.leader ?? none
   }
 
   get leaderEpoch(): LeaderEpoch {

@@ -103,7 +103,7 @@ describe('a look-up by time', () => {
       const partition = node.engine.topicByName('t')!.partitions[0]
       assert.ok(partition instanceof Partition)
       await partition.seal()
-      const [sealed] = partition.log.copies
+      const [sealed] = partition.log.replicas
       while (!sealed!.isFlushed) await new Promise(resolve => setTimeout(resolve, 5))
       const { size } = disk.files.file(sealed!.logPath)
       disk.files.flip(sealed!.logPath, Math.floor(size / 2) + 20, 2)

@@ -92,14 +92,14 @@ interface Batch {
 }
 
 /** The first record at or after the log start, below the high watermark, whose timestamp is at least `timestampMs`. */
-export async function findByTime(lookUp: TimeLookup, timestampMs: number): Promise<FoundRecord | null> {
-  const { log } = lookUp
-  for (const segment of segmentsNow(lookUp, 'oldest first')) {
+export async function findByTime(lookup: TimeLookup, timestampMs: number): Promise<FoundRecord | null> {
+  const { log } = lookup
+  for (const segment of segmentsNow(lookup, 'oldest first')) {
     if (isBelowStart(log, segment)) continue
     const found =
       'find' in segment
-        ? await findElsewhere(segment, timestampMs, timestampMs)
-        : await holding(segment, () => findInSegment(lookUp, segment, timestampMs))
+        ? await findRemotely(segment, timestampMs, timestampMs)
+        : await holding(segment, () => findInSegment(lookup, segment, timestampMs))
     if (found !== null) return found
   }
   return null
@@ -110,22 +110,22 @@ export async function findByTime(lookUp: TimeLookup, timestampMs: number): Promi
  * searched exactly.
  */
 export async function findNearTime(
-  lookUp: TimeLookup,
+  lookup: TimeLookup,
   timestampMs: number,
 ): Promise<Pick<FoundRecord, 'offset'> | null> {
-  const { log, times } = lookUp
+  const { log, times } = lookup
   const inIndex = async (segment: SegmentReplica) => {
-    if (!(await mayHold(lookUp, segment, timestampMs))) return null
-    if (times.asked(segment) !== null) return findInSegment(lookUp, segment, timestampMs)
+    if (!(await mayHold(lookup, segment, timestampMs))) return null
+    if (times.asked(segment) !== null) return findInSegment(lookup, segment, timestampMs)
     if (segment.maxTimestamp < timestampMs) return null
     const { offset } = await pointNearTime(log, segment, timestampMs)
     return { offset: Math.max(offset, log.logStartOffset) as Offset }
   }
-  for (const segment of segmentsNow(lookUp, 'oldest first')) {
+  for (const segment of segmentsNow(lookup, 'oldest first')) {
     if (isBelowStart(log, segment)) continue
     const found =
       'find' in segment
-        ? await findElsewhere(segment, timestampMs, timestampMs)
+        ? await findRemotely(segment, timestampMs, timestampMs)
         : await holding(segment, () => inIndex(segment))
     if (found !== null) return found
   }
@@ -133,7 +133,7 @@ export async function findNearTime(
 }
 
 /** Searches a remote segment, unless it certainly has no record at or after `atLeastMs`. */
-async function findElsewhere(
+async function findRemotely(
   segment: RemoteSegment,
   timestampMs: number | null,
   atLeastMs: number,
@@ -148,44 +148,44 @@ async function findElsewhere(
  * batches whose headers state a timestamp of at least `sinceMs`.
  */
 export async function findAmong(
-  lookUp: Reading,
+  lookup: Reading,
   batches: (sinceMs: number) => AsyncIterable<Batch>,
   timestampMs: number | null,
 ): Promise<FoundRecord | null> {
-  if (timestampMs === null) return maxAmong(lookUp, batches(noTimestamp))
+  if (timestampMs === null) return maxAmong(lookup, batches(noTimestamp))
   for await (const batch of batches(timestampMs - headerLagMsMax)) {
     if (batch.isStated && latestIn(batch.header) < timestampMs) continue
-    const found = await findInBatch(lookUp, batch, recordMs => recordMs >= timestampMs)
+    const found = await findInBatch(lookup, batch, recordMs => recordMs >= timestampMs)
     if (found !== null) return found
   }
   return null
 }
 
 async function findInSegment(
-  lookUp: TimeLookup,
+  lookup: TimeLookup,
   segment: SegmentReplica,
   timestampMs: number,
 ): Promise<FoundRecord | null> {
-  if (!(await mayHold(lookUp, segment, timestampMs))) return null
-  for await (const batch of batchesThatMayHold(lookUp, segment, timestampMs)) {
-    const found = await findInBatch(lookUp, batch, recordMs => recordMs >= timestampMs)
+  if (!(await mayHold(lookup, segment, timestampMs))) return null
+  for await (const batch of batchesThatMayHold(lookup, segment, timestampMs)) {
+    const found = await findInBatch(lookup, batch, recordMs => recordMs >= timestampMs)
     if (found !== null) return found
   }
   return null
 }
 
 /** The first of the records with the highest timestamp. */
-export async function findMaxTimestamp(lookUp: TimeLookup): Promise<FoundRecord | null> {
-  const { log } = lookUp
+export async function findMaxTimestamp(lookup: TimeLookup): Promise<FoundRecord | null> {
+  const { log } = lookup
   let best: FoundRecord | null = null
   // Search newest first: the maximum is most likely there, and older segments can then be skipped.
-  for (const segment of segmentsNow(lookUp, 'newest first')) {
+  for (const segment of segmentsNow(lookup, 'newest first')) {
     if (isBelowStart(log, segment)) continue
     const atLeastMs: number = best?.timestampMs ?? noTimestamp
     const found: FoundRecord | null =
       'find' in segment
-        ? await findElsewhere(segment, null, atLeastMs)
-        : await holding(segment, () => maxOfSegment(lookUp, segment, atLeastMs))
+        ? await findRemotely(segment, null, atLeastMs)
+        : await holding(segment, () => maxOfSegment(lookup, segment, atLeastMs))
     if (found !== null && found.timestampMs >= atLeastMs) best = found
   }
   return best
@@ -232,25 +232,25 @@ async function* batchesThatMayHold(
  * batches are then searched.
  */
 async function maxOfSegment(
-  lookUp: TimeLookup,
+  lookup: TimeLookup,
   segment: SegmentReplica,
   atLeastMs: number,
 ): Promise<FoundRecord | null> {
-  if (!(await mayHold(lookUp, segment, atLeastMs))) return null
-  const highest = lookUp.times.maxTimestampOf(segment)
-  const found = await maxSince(lookUp, segment, highest)
-  return found !== null && found.timestampMs >= highest ? found : maxSince(lookUp, segment, noTimestamp)
+  if (!(await mayHold(lookup, segment, atLeastMs))) return null
+  const highest = lookup.times.maxTimestampOf(segment)
+  const found = await maxSince(lookup, segment, highest)
+  return found !== null && found.timestampMs >= highest ? found : maxSince(lookup, segment, noTimestamp)
 }
 
-function maxSince(lookUp: TimeLookup, segment: SegmentReplica, timestampMs: number): Promise<FoundRecord | null> {
-  return maxAmong(lookUp, batchesThatMayHold(lookUp, segment, timestampMs))
+function maxSince(lookup: TimeLookup, segment: SegmentReplica, timestampMs: number): Promise<FoundRecord | null> {
+  return maxAmong(lookup, batchesThatMayHold(lookup, segment, timestampMs))
 }
 
-async function maxAmong(lookUp: Reading, batches: AsyncIterable<Batch>): Promise<FoundRecord | null> {
+async function maxAmong(lookup: Reading, batches: AsyncIterable<Batch>): Promise<FoundRecord | null> {
   let best: FoundRecord | null = null
   for await (const batch of batches) {
     if (batch.isStated && best !== null && latestIn(batch.header) <= best.timestampMs) continue
-    const found = await maxInBatch(lookUp, batch)
+    const found = await maxInBatch(lookup, batch)
     if (found !== null && found.timestampMs > (best?.timestampMs ?? Number.NEGATIVE_INFINITY)) best = found
   }
   return best
@@ -270,26 +270,26 @@ function latestIn(header: BatchHeader): number {
  * cannot be read.
  */
 async function findInBatch(
-  lookUp: Reading,
+  lookup: Reading,
   batch: Batch,
   satisfies: (timestampMs: number) => boolean,
 ): Promise<FoundRecord | null> {
   let found: FoundRecord | null = null
-  const isRead = await walkBatch(lookUp, batch, record => {
+  const isRead = await walkBatch(lookup, batch, record => {
     if (satisfies(record.timestampMs)) found = record
     return found === null
   })
-  return found ?? (isRead ? null : startOf(lookUp, batch))
+  return found ?? (isRead ? null : startOf(lookup, batch))
 }
 
 /** The first of the records at or above the log start with the highest timestamp. */
-async function maxInBatch(lookUp: Reading, batch: Batch): Promise<FoundRecord | null> {
+async function maxInBatch(lookup: Reading, batch: Batch): Promise<FoundRecord | null> {
   const found: { best: FoundRecord | null } = { best: null }
-  const isRead = await walkBatch(lookUp, batch, record => {
+  const isRead = await walkBatch(lookup, batch, record => {
     if (found.best === null || record.timestampMs > found.best.timestampMs) found.best = record
     return true
   })
-  return isRead ? found.best : startOf(lookUp, batch)
+  return isRead ? found.best : startOf(lookup, batch)
 }
 
 function startOf({ log: { logStartOffset } }: Reading, { header }: Batch): FoundRecord {

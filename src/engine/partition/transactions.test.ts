@@ -184,7 +184,7 @@ describe('transactions of a partition', () => {
     assert.ok(partition().segments().length > 5)
     const client = cluster.node(leader())
     for (const from of [0, 17, 40]) await producers.check(client, partition(), from)
-    for (const id of [1, 2, 3, 4]) await producers.checkDoor(cluster.node(id).broker)
+    for (const id of [1, 2, 3, 4]) await producers.checkProducer(cluster.node(id).broker)
   })
 
   it('are read out of the object store like from disks', async () => {

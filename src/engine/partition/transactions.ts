@@ -48,10 +48,10 @@ export class PartitionTransactions {
     if (newest === undefined) return highWatermark
     if (this.#atBase?.base === highWatermark) return this.#atBase.stable
     // The metadata may list the next segment a moment before its local replica exists.
-    const last = log.copies.at(-1)
-    const copy = this.#copyOf(newest) ?? (last !== undefined && last.nextOffset >= highWatermark ? last : null)
-    if (copy === null) return highWatermark === 0 ? highWatermark : null
-    return copy.producers === null ? null : copy.stableEnd(highWatermark)
+    const last = log.replicas.at(-1)
+    const replica = this.#replicaOf(newest) ?? (last !== undefined && last.nextOffset >= highWatermark ? last : null)
+    if (replica === null) return highWatermark === 0 ? highWatermark : null
+    return replica.producers === null ? null : replica.stableEnd(highWatermark)
   }
 
   /**
@@ -78,7 +78,7 @@ export class PartitionTransactions {
 
   mayHaveAborted(from: Offset): boolean {
     const segment = this.#segmentAt(from)
-    return segment === null || (this.#wholeCopyOf(segment)?.mayNameTransactions ?? true)
+    return segment === null || (this.#completeReplicaOf(segment)?.mayNameTransactions ?? true)
   }
 
   /**
@@ -117,27 +117,27 @@ export class PartitionTransactions {
     return [...found.values()].sort((a, b) => a.firstOffset - b.firstOffset)
   }
 
-  async ofOwnCopy(within: Offset): Promise<SegmentTransactions | null> {
+  async ofOwnReplica(within: Offset): Promise<SegmentTransactions | null> {
     const { id, node } = this.#state
     const segment = node.partitions.readLimit(id, within).kind === 'here' ? this.#segmentAt(within) : null
-    const copy = segment && this.#wholeCopyOf(segment)
-    return copy === null || segment?.end === null ? null : copy.holding(() => copy.transactions())
+    const replica = segment && this.#completeReplicaOf(segment)
+    return replica === null || segment?.end === null ? null : replica.holding(() => replica.transactions())
   }
 
   async #stretchAt(offset: Offset): Promise<Stretch> {
     const segment = this.#segmentAt(offset)
     if (segment === null) return { aborted: [], open: [], end: null }
-    const { id, node, others, archived } = this.#state
+    const { id, node, others, tieredReads } = this.#state
     if (isInGap(segment, offset)) return { aborted: [], open: [], end: segment.end, isGivenUp: true }
     const limit = node.partitions.readLimit(id, offset)
-    const copy = this.#wholeCopyOf(segment)
-    const isHere = copy !== null && (limit.kind === 'here' || segment.end === null)
-    const own = isHere ? await copy.holding(() => copy.transactions()).catch(nullIfCorrupt) : null
+    const replica = this.#completeReplicaOf(segment)
+    const isHere = replica !== null && (limit.kind === 'here' || segment.end === null)
+    const own = isHere ? await replica.holding(() => replica.transactions()).catch(nullIfCorrupt) : null
     if (own !== null && own.hasGap !== true) return { ...own, end: segment.end }
     // The best incomplete result so far, used if no other source has a better one.
     let partial: Stretch | null = isHere ? { ...(own ?? lost), end: segment.end } : null
-    if (archived?.covers(offset) === true) {
-      const { known, end } = await archived.transactionsAt(offset)
+    if (tieredReads?.covers(offset) === true) {
+      const { known, end } = await tieredReads.transactionsAt(offset)
       if (known !== null && known.hasGap !== true) return { ...known, end }
       if (own === null) partial = { ...(known ?? lost), end }
     }
@@ -157,13 +157,13 @@ export class PartitionTransactions {
   }
 
   /** Null for a replica that lacks the end of a sealed segment, because it does not know the transactions there. */
-  #wholeCopyOf(segment: Segment): SegmentReplica | null {
-    const copy = this.#copyOf(segment)
-    return copy !== null && !copy.isFlushed && copy.nextOffset < (segment.end ?? 0) ? null : copy
+  #completeReplicaOf(segment: Segment): SegmentReplica | null {
+    const replica = this.#replicaOf(segment)
+    return replica !== null && !replica.isFlushed && replica.nextOffset < (segment.end ?? 0) ? null : replica
   }
 
-  #copyOf({ id }: Segment): SegmentReplica | null {
-    return this.#state.log.copies.findLast(copy => copy.id === id) ?? null
+  #replicaOf({ id }: Segment): SegmentReplica | null {
+    return this.#state.log.replicas.findLast(replica => replica.id === id) ?? null
   }
 }
 

@@ -6,7 +6,7 @@ import { isVoter, majorityOf, membershipEntryOf } from '../../raft/membership.ts
 
 /** Longer than an election, and long enough for the running nodes to connect to each other. */
 export const settleMs = 5000
-const lookMs = 1000
+const checkMs = 1000
 const repeatMs = 60_000
 
 type Watched = Pick<Node, 'leader' | 'raft' | 'peer' | 'connectedPeers'>
@@ -47,7 +47,7 @@ export class QuorumLossDetector {
     if (this.#node().leader !== null) this.#reset()
     else if (this.#sinceMs === null && !this.#isClosed) {
       this.#sinceMs = this.#clock.monotonicMs()
-      this.#timer = this.#clock.setTimer(settleMs, () => this.#look())
+      this.#timer = this.#clock.setTimer(settleMs, () => this.#check())
     }
   }
 
@@ -63,8 +63,8 @@ export class QuorumLossDetector {
     this.#warned = null
   }
 
-  #look(): void {
-    this.#timer = this.#clock.setTimer(lookMs, () => this.#look())
+  #check(): void {
+    this.#timer = this.#clock.setTimer(checkMs, () => this.#check())
     const advice = adviceOf(this.#node(), this.#isStateless)
     if (advice === null) return
     const atMs = this.#clock.monotonicMs()

@@ -5,7 +5,7 @@ import { TidelogError } from '../../base/errors.ts'
 import type { LogIndex, NodeId, Term } from '../../base/ids.ts'
 import { Prng } from '../../base/prng.ts'
 import { type Command, newestFeatureLevel } from '../../cluster/commands.ts'
-import { inLife, loadIdentity, type NodeIdentity, newIdentity, ofOlderState } from '../../cluster/identity.ts'
+import { inGeneration, loadIdentity, type NodeIdentity, newIdentity, ofOlderState } from '../../cluster/identity.ts'
 import { beginGenerationCommand } from '../../cluster/lives.ts'
 import { encodeMetadata } from '../../cluster/snapshot.ts'
 import { id, node, TestCluster } from '../../cluster/testing/cluster.ts'
@@ -62,7 +62,7 @@ class Starting {
 
 it('damage begins none, and only leaves ids out', async () => {
   const alone = new Starting('')
-  await alone.start(node(1), { ...inLife, mayHaveLost: true })
+  await alone.start(node(1), { ...inGeneration, mayHaveLost: true })
   assert.deepEqual(alone.proposed, ['allocateProducerIds'])
 })
 

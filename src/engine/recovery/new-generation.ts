@@ -74,8 +74,8 @@ export async function afterLostJournal(
   if (!isGone && identity.confirmed <= recorded && recorded <= attempted) return identity
   // A cluster node that was started without its cluster options.
   if (((await loadKnownNodes(store.io.disk, identity)) ?? []).length > 0) return identity
-  const life = identity.newLife === goesOn && { newLife: sameEra, segmentIdBefore: metadata.nextSegmentId }
-  return { ...identity, ...life, confirmed: 0, attempted: Math.max(attempted, recorded) }
+  const generation = identity.newLife === goesOn && { newLife: sameEra, segmentIdBefore: metadata.nextSegmentId }
+  return { ...identity, ...generation, confirmed: 0, attempted: Math.max(attempted, recorded) }
 }
 
 /**
@@ -85,12 +85,12 @@ export async function afterLostJournal(
  */
 export function afterLostSeal(
   identity: NewGenerationDeps['identity'],
-  { metadata, copiesOf, acceptDataLoss }: LostSealDeps,
+  { metadata, replicasOf, acceptDataLoss }: LostSealDeps,
 ): NewGenerationDeps['identity'] | TidelogError {
   if (identity.newLife !== goesOn) return identity
   const lost = metadata.allPartitions().find(id => {
     const last = metadata.partition(id)?.chain.at(-1)
-    return last?.state === 'open' && copiesOf(id).some(copy => copy.id === last.id && copy.end !== null)
+    return last?.state === 'open' && replicasOf(id).some(replica => replica.id === last.id && replica.end !== null)
   })
   if (lost === undefined) return identity
   if (acceptDataLoss) return { ...identity, newLife: sameEra, segmentIdBefore: metadata.nextSegmentId }
@@ -103,25 +103,25 @@ export function afterLostSeal(
 
 interface LostSealDeps {
   readonly metadata: Metadata
-  readonly copiesOf: (partition: PartitionId) => readonly SegmentReplica[]
+  readonly replicasOf: (partition: PartitionId) => readonly SegmentReplica[]
   readonly acceptDataLoss: boolean
 }
 
 /** Begins a new generation or skips producer ids if necessary. Returns null if this start needs neither. */
-export function beginGenerationIfNeeded(parts: NewGenerationDeps): Promise<void> | null {
-  return parts.identity.newLife === goesOn && !parts.mayHaveLost ? null : begin(parts)
+export function beginGenerationIfNeeded(deps: NewGenerationDeps): Promise<void> | null {
+  return deps.identity.newLife === goesOn && !deps.mayHaveLost ? null : begin(deps)
 }
 
-async function begin(parts: NewGenerationDeps): Promise<void> {
-  const { identity, mayHaveLost, report, clock, propose, saveMetadata, noteBegun } = parts
+async function begin(deps: NewGenerationDeps): Promise<void> {
+  const { identity, mayHaveLost, report, clock, propose, saveMetadata, noteBegun } = deps
   if (mayHaveLost) {
     report({ event: 'damage', what: 'the newest changes of topics and producer ids may be among what is lost' })
     // Every release supports this command.
     await skipProducerIds({ nodeId: identity.nodeId as NodeId, clock, propose })
   }
   if (identity.newLife === goesOn) return
-  if (!(await isBegun(parts, Math.max(identity.newLife, sameEra)))) return
-  if ((await parts.reconcile?.()) === false) return
+  if (!(await isBegun(deps, Math.max(identity.newLife, sameEra)))) return
+  if ((await deps.reconcile?.()) === false) return
   try {
     // Save locally before a snapshot of the new era is uploaded. A start that finds an era in the store that its local
     // snapshot does not know assumes that another instance of the cluster owns it.
@@ -148,8 +148,8 @@ async function isBegun({ identity, node, propose, clock }: NewGenerationDeps, er
     // Every node restored from a backup wants to begin a new generation, but the first one has already done so, perhaps
     // hours ago.
     if (identity.newLife === sameEra && hasBegunSince(identity.segmentIdBefore, metadata)) return done()
-    const life = beginGenerationCommand(metadata, Math.max(era, metadata.era), clock.nowMs())
-    return propose(life, generationRequestId(life, metadata))
+    const generation = beginGenerationCommand(metadata, Math.max(era, metadata.era), clock.nowMs())
+    return propose(generation, generationRequestId(generation, metadata))
   })
   // STALE means that another node has already begun the generation.
   return outcome.ok || outcome.error === 'STALE'

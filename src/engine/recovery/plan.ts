@@ -4,7 +4,6 @@
  */
 import type { NodeId, SegmentId } from '../../base/ids.ts'
 import {
-  archivedEnd,
   fenceQuorumOf,
   isDiskless,
   isReplica,
@@ -13,6 +12,7 @@ import {
   partitionKey,
   type Segment,
   unsealed,
+  uploadedEnd,
   writesToCache,
 } from '../../chain/segment.ts'
 import { isLost } from '../../cluster/chain-changes.ts'
@@ -116,7 +116,7 @@ export class RecoveryPlanner {
     for (const segment of partition.chain) {
       if (segment.end === null ? !mustEnd || isDiskless(segment) : !isLost(segment, this.#context)) continue
       const remnant = this.#longestOf(segment)
-      const from = Math.max(remnant.end, archivedEnd(segment))
+      const from = Math.max(remnant.end, uploadedEnd(segment))
       if (segment.end === null) {
         // Keep only one replica, because a sole replica is trusted even after a crash with `tidelog.flush=relaxed`.
         remnants.push({ ...remnant, nodes: remnant.nodes.slice(0, 1) })

@@ -51,12 +51,12 @@ const lossesMax = 50_000
 
 export class DisasterRecovery implements RecoveryService {
   readonly watch: QuorumLossDetector
-  readonly #parts: DisasterRecoveryDeps
+  readonly #deps: DisasterRecoveryDeps
   #ofLog: { readonly end: string; readonly metadata: Metadata } | null = null
 
-  constructor(parts: DisasterRecoveryDeps) {
-    this.#parts = parts
-    this.watch = new QuorumLossDetector(parts.clock, parts.node, parts.warn, parts.isStateless)
+  constructor(deps: DisasterRecoveryDeps) {
+    this.#deps = deps
+    this.watch = new QuorumLossDetector(deps.clock, deps.node, deps.warn, deps.isStateless)
   }
 
   /**
@@ -64,7 +64,7 @@ export class DisasterRecovery implements RecoveryService {
    * snapshot, which may predate the first user. Its whole log is used in that case.
    */
   get newestMetadata(): Metadata {
-    const node = this.#parts.node()
+    const node = this.#deps.node()
     if (!node.isRegistered && node.leader === null && node.raft.membership.length > 1) return this.#metadataOfLog()
     this.#ofLog = null
     return node.metadata
@@ -74,19 +74,19 @@ export class DisasterRecovery implements RecoveryService {
    * Whether this node knows the cluster's users and ACLs. A node with a new disk has none, and would allow everything.
    */
   get canAuthorize(): boolean {
-    const { raft, peer } = this.#parts.node()
+    const { raft, peer } = this.#deps.node()
     return membershipEntryOf(raft.membership, peer) !== null
   }
 
   survey({ segments, unknownFrom }: SurveyRequest): Survey {
-    const { peer, raft, isRegistered, chain } = this.#parts.node()
+    const { peer, raft, isRegistered, chain } = this.#deps.node()
     const wanted = new Set(segments)
-    const held = this.#parts.replicas().filter(({ segment }) => wanted.has(segment) || segment >= unknownFrom)
+    const held = this.#deps.replicas().filter(({ segment }) => wanted.has(segment) || segment >= unknownFrom)
     const isCorrupt = ({ segment, standing }: RestoredSegment) =>
       (chain?.segments.get(segment)?.standing ?? standing) === 'damaged'
     return {
       ...peer,
-      incarnation: isRegistered ? peer.incarnation : this.#parts.confirmed,
+      incarnation: isRegistered ? peer.incarnation : this.#deps.confirmed,
       controller: raft.leader ?? (-1 as NodeId),
       lastTerm: raft.lastTerm,
       lastIndex: raft.last,
@@ -108,7 +108,7 @@ export class DisasterRecovery implements RecoveryService {
       return refusalOf('this node has a new data directory; ask a node that still has its data')
     }
     if (request.topic !== null) return this.#recoverPartitions(request, request.topic, others)
-    const { node, clock } = this.#parts
+    const { node, clock } = this.#deps
     if (node().leader === null) await sleep(clock, Math.max(settleMs - this.watch.waitedMs, 0))
     return node().leader === null ? this.#recoverCluster(request, others, isForwarded) : this.#refuseWithController()
   }
@@ -116,7 +116,7 @@ export class DisasterRecovery implements RecoveryService {
   // ── the whole cluster
 
   async #recoverCluster(request: RecoverRequest, others: Survivors, isForwarded: boolean): Promise<RecoverResponse> {
-    const node = this.#parts.node()
+    const node = this.#deps.node()
     const logEnd = this.#logEnd
     const metadata = metadataAtStart(node.log, [])
     const isKnown = ({ nodeId, diskId }: Pick<Survey, 'nodeId' | 'diskId'>) =>
@@ -162,8 +162,8 @@ export class DisasterRecovery implements RecoveryService {
     plans: readonly PartitionPlan[],
     response: RecoverResponse,
   ): Promise<RecoverResponse> {
-    const { clock, random, warn } = this.#parts
-    const node = this.#parts.node()
+    const { clock, random, warn } = this.#deps
+    const node = this.#deps.node()
     const nowMs = clock.nowMs()
     const { skippedIds, leaderEpoch } = beginGenerationCommand(metadata, metadata.era, nowMs)
     const command: CommandOf<'recoverCluster'> = {
@@ -195,7 +195,7 @@ export class DisasterRecovery implements RecoveryService {
   }
 
   #refuseWithController(): RecoverResponse {
-    const { metadata, leader } = this.#parts.node()
+    const { metadata, leader } = this.#deps.node()
     const up = upNodes(metadata)
     const stuck = metadata.allPartitions().filter(id => lacksFenceQuorum(metadata.partition(id) as Partition, up))
     const commands = [...Map.groupBy(stuck, ({ topicId }) => topicId)].map(([topicId, ids]) => {
@@ -210,7 +210,7 @@ export class DisasterRecovery implements RecoveryService {
   // ── partitions of a cluster that has a controller
 
   async #recoverPartitions(request: RecoverRequest, name: string, others: Survivors): Promise<RecoverResponse> {
-    const node = this.#parts.node()
+    const node = this.#deps.node()
     if (!node.isRegistered || !(await node.catchUp())) {
       return refusalOf('the cluster has no controller; if its majority is lost for good, recover it without --topic')
     }
@@ -244,11 +244,11 @@ export class DisasterRecovery implements RecoveryService {
     if (tooOld !== null) return refusalOf(tooOld.message)
     for (const { id, remnants, losses } of plans) {
       const about = { topicId: id.topicId, partition: id.index, version: before(id).version, remnants }
-      const nowMs = this.#parts.clock.nowMs()
+      const nowMs = this.#deps.clock.nowMs()
       const outcome = await node.propose({ do: 'recoverPartition', ...about, survivors: response.survivors, nowMs })
       if (!outcome.ok) return refusalOf(`${name}-${id.index}: ${changedMeanwhile}`)
       const end = losses.find(({ to }) => to < 0)?.from
-      this.#parts.warn(
+      this.#deps.warn(
         `an operator recovered ${name}-${id.index}, which continues at offset ${end}; acknowledged records may be lost`,
       )
     }
@@ -266,12 +266,12 @@ export class DisasterRecovery implements RecoveryService {
   /** The metadata with every entry of this node's log applied, committed or not. */
   #metadataOfLog(): Metadata {
     const end = this.#logEnd
-    if (this.#ofLog?.end !== end) this.#ofLog = { end, metadata: metadataAtStart(this.#parts.node().log, []) }
+    if (this.#ofLog?.end !== end) this.#ofLog = { end, metadata: metadataAtStart(this.#deps.node().log, []) }
     return this.#ofLog.metadata
   }
 
   get #logEnd(): string {
-    const { last, lastTerm } = this.#parts.node().raft
+    const { last, lastTerm } = this.#deps.node().raft
     return `${lastTerm} ${last}`
   }
 }

@@ -4,11 +4,11 @@
  */
 import type { RestoredSegment } from '../../chain/events.ts'
 import {
-  archivedEnd,
   isReplica,
   leaderEpochsPerGeneration,
   type PartitionId,
   partitionKey,
+  uploadedEnd,
 } from '../../chain/segment.ts'
 import type { Command } from '../../cluster/commands.ts'
 import type { Metadata } from '../../cluster/metadata.ts'
@@ -40,29 +40,29 @@ interface Correction {
   readonly loss: string | null
 }
 
-const lookMs = 1000
+const checkMs = 1000
 const othersMs = 1000
 const proposalsMax = 64
 /** The maximum number of items named in one log line. */
 const namedMax = 50
 
 export class RestoredNode {
-  readonly #parts: RestoredNodeDeps
+  readonly #deps: RestoredNodeDeps
   /** The partitions whose first offset in the new generation is not known yet. */
   #pending: readonly BackedUp[]
   #timer: Timer | null = null
 
   /** `own` is the metadata in this node's backup. */
-  constructor(parts: RestoredNodeDeps, own: Metadata) {
-    this.#parts = parts
-    const held = parts.replicas().filter(({ base, end }) => end > base)
+  constructor(deps: RestoredNodeDeps, own: Metadata) {
+    this.#deps = deps
+    const held = deps.replicas().filter(({ base, end }) => end > base)
     const byPartition = Map.groupBy(held, ({ partition }) => partitionKey(partition))
     this.#pending = own.allPartitions().flatMap(id => {
       const end = byPartition.get(partitionKey(id))?.reduce((most, one) => Math.max(most, one.end), 0)
       const name = `${own.topics.get(id.topicId)?.name}-${id.index}`
       return end === undefined ? [] : [{ id, name, end, leaderEpoch: own.partition(id)?.leaderEpoch ?? 0 }]
     })
-    parts.warn(
+    deps.warn(
       'this node starts from a backup: records written after the earliest backup of the cluster may be missing, and each node logs those that its own backup has. To lose the fewest, start all nodes within 10 s of each other, or the newest backup first',
     )
   }
@@ -72,8 +72,8 @@ export class RestoredNode {
    * that; the next start tries again.
    */
   async reconcile(): Promise<boolean> {
-    const { clock, warn } = this.#parts
-    this.#look()
+    const { clock, warn } = this.#deps
+    this.#check()
     const lost: string[] = []
     const isShort = ({ command }: Correction) => command.do === 'shortenReplica'
     const first = this.#corrections()
@@ -95,7 +95,7 @@ export class RestoredNode {
 
   /** Proposes the corrections, and adds the records that they give up to `lost`. */
   async #record(corrections: readonly Correction[], lost: string[]): Promise<boolean> {
-    const { clock, propose } = this.#parts
+    const { clock, propose } = this.#deps
     let isDone = true
     for (let from = 0; from < corrections.length; from += proposalsMax) {
       const some = corrections.slice(from, from + proposalsMax).map(async ({ command, loss }) => {
@@ -118,8 +118,8 @@ export class RestoredNode {
    * metadata does not list as complete.
    */
   #corrections(): Correction[] {
-    const { metadata, peer: replica } = this.#parts.node()
-    const held = new Map(this.#parts.replicas().map(one => [one.segment, one]))
+    const { metadata, peer: replica } = this.#deps.node()
+    const held = new Map(this.#deps.replicas().map(one => [one.segment, one]))
     return metadata.allPartitions().flatMap(id =>
       (metadata.partition(id)?.chain ?? []).flatMap((segment): Correction[] => {
         if (segment.state !== 'sealed' || segment.end === null || !isReplica(segment, replica)) return []
@@ -131,7 +131,7 @@ export class RestoredNode {
         }
         if (end >= segment.end) return []
         const name = `${metadata.topics.get(id.topicId)?.name}-${id.index}`
-        const loss = `offsets ${Math.max(end, archivedEnd(segment))} to ${segment.end - 1} of ${name}`
+        const loss = `offsets ${Math.max(end, uploadedEnd(segment))} to ${segment.end - 1} of ${name}`
         return [{ command: { do: 'shortenReplica', ...about, end, bytes }, loss }]
       }),
     )
@@ -141,8 +141,8 @@ export class RestoredNode {
    * Logs the backed-up records that the cluster continued without. A partition continues at the base offset of its
    * first segment with a leader epoch of the new generation.
    */
-  #look(): void {
-    const { metadata } = this.#parts.node()
+  #check(): void {
+    const { metadata } = this.#deps.node()
     const missing: string[] = []
     this.#pending = this.#pending.filter(({ id, name, leaderEpoch, end }) => {
       const chain = metadata.partition(id)?.chain
@@ -156,11 +156,11 @@ export class RestoredNode {
       return false
     })
     if (missing.length > 0) {
-      this.#parts.warn(
+      this.#deps.warn(
         `missing although this node's backup has them, as the cluster continued from another backup: ${listOf(missing)}`,
       )
     }
-    if (this.#pending.length > 0) this.#timer = this.#parts.clock.setTimer(lookMs, () => this.#look())
+    if (this.#pending.length > 0) this.#timer = this.#deps.clock.setTimer(checkMs, () => this.#check())
   }
 }
 

@@ -8,7 +8,7 @@ import { TidelogError } from '../../base/errors.ts'
 import type { Offset } from '../../base/ids.ts'
 import { flattenRope } from '../../base/rope.ts'
 import type { RestoredSegment } from '../../chain/events.ts'
-import { archivedEnd, isArchived, isDiskless, isGivenUp, type Partition, type Segment } from '../../chain/segment.ts'
+import { isDiskless, isGivenUp, isUploaded, type Partition, type Segment, uploadedEnd } from '../../chain/segment.ts'
 import { isLost } from '../../cluster/chain-changes.ts'
 import { type Command, rejoins } from '../../cluster/commands.ts'
 import { otherHolders } from '../../cluster/holdings.ts'
@@ -27,7 +27,7 @@ export interface TakeBackDeps {
   readonly clock: Clock
   readonly disk: Disk
   readonly node: Node
-  readonly copies: Pick<LocalReplicas, 'restored' | 'find'>
+  readonly replicas: Pick<LocalReplicas, 'restored' | 'find'>
   /** The disk has every acknowledged record of the segments that this or an earlier incarnation wrote. */
   readonly wholeThrough: number
   readonly warn: (message: string) => void
@@ -37,28 +37,29 @@ export const leftOverFolder = 'left-over'
 const proposalsMax = 64
 const readBytes = 1 << 20
 
-export async function takeBack(parts: TakeBackDeps): Promise<void> {
-  const { clock, node, copies, warn } = parts
+export async function takeBack(deps: TakeBackDeps): Promise<void> {
+  const { clock, node, replicas, warn } = deps
   const [taken, saved]: [string[], string[]] = [[], []]
   const nameOf = ({ partition }: RestoredSegment) =>
     `${node.metadata.topics.get(partition.topicId)?.name}-${partition.index}`
-  const offers = copies.restored(true).flatMap(copy => {
-    const offer = offerOf(parts, copy)
-    return offer === null ? [] : [{ copy, offer }]
+  const offers = replicas.restored(true).flatMap(restored => {
+    const offer = offerOf(deps, restored)
+    return offer === null ? [] : [{ replica: restored, offer }]
   })
-  if (offers.some(({ offer }) => offer === 'for recovery' || offer.do === 'takeBack')) await raiseLevel(parts)
+  if (offers.some(({ offer }) => offer === 'for recovery' || offer.do === 'takeBack')) await raiseLevel(deps)
   for (let from = 0; from < offers.length; from += proposalsMax) {
-    const some = offers.slice(from, from + proposalsMax).map(async ({ copy, offer }) => {
+    const some = offers.slice(from, from + proposalsMax).map(async ({ replica: restored, offer }) => {
       const isTaken = offer !== 'for recovery' && (await untilDecided(clock, () => node.propose(offer))).ok
-      if (isTaken && copy.end > copy.base) taken.push(`offsets ${copy.base} to ${copy.end - 1} of ${nameOf(copy)}`)
+      if (isTaken && restored.end > restored.base)
+        taken.push(`offsets ${restored.base} to ${restored.end - 1} of ${nameOf(restored)}`)
     })
     await Promise.all(some)
   }
-  for (const copy of copies.restored(true)) {
-    const from = firstLeftOver(node.metadata.partition(copy.partition), copy)
-    if (from >= copy.end) continue
-    const path = `${leftOverFolder}/${nameOf(copy)}.${from}.${copy.segment}.log`
-    await saveRecords(parts, copy, from, path)
+  for (const restored of replicas.restored(true)) {
+    const from = firstLeftOver(node.metadata.partition(restored.partition), restored)
+    if (from >= restored.end) continue
+    const path = `${leftOverFolder}/${nameOf(restored)}.${from}.${restored.segment}.log`
+    await saveRecords(deps, restored, from, path)
     saved.push(path)
   }
   if (taken.length > 0) warn(`the cluster took back from this data directory: ${listOf(taken)}`)
@@ -73,20 +74,25 @@ export async function takeBack(parts: TakeBackDeps): Promise<void> {
  * The command that offers a replica to the cluster, or null if the cluster does not need it. `for recovery` means that
  * an operator must decide where the segment ends, and `cluster recover --topic` will count this replica.
  */
-function offerOf({ node, wholeThrough }: TakeBackDeps, copy: RestoredSegment): Command | 'for recovery' | null {
+function offerOf({ node, wholeThrough }: TakeBackDeps, restored: RestoredSegment): Command | 'for recovery' | null {
   const { metadata, peer: replica } = node
-  const partition = metadata.partition(copy.partition)
-  const segment = partition?.chain.find(({ id }) => id === copy.segment)
+  const partition = metadata.partition(restored.partition)
+  const segment = partition?.chain.find(({ id }) => id === restored.segment)
   if (partition === null || segment === undefined || isDiskless(segment)) return null
-  const about = { topicId: copy.partition.topicId, partition: copy.partition.index, segment: segment.id, replica }
-  const command = { do: 'takeBack', ...about, end: copy.end, bytes: copy.bytes ?? 0 } as const
+  const about = {
+    topicId: restored.partition.topicId,
+    partition: restored.partition.index,
+    segment: segment.id,
+    replica,
+  }
+  const command = { do: 'takeBack', ...about, end: restored.end, bytes: restored.bytes ?? 0 } as const
   if (segment.end === null) {
     const disks = [...metadata.nodes].map(([nodeId, { diskId }]) => ({ nodeId, diskId }))
     if (!lacksFenceQuorum(partition, disks)) return null
     return segment.replicas.length === 1 && segment.writerIncarnation <= wholeThrough ? command : 'for recovery'
   }
-  if (segment.state !== 'sealed' || isArchived(segment) || copy.end <= archivedEnd(segment)) return null
-  const isWhole = copy.end >= segment.end
+  if (segment.state !== 'sealed' || isUploaded(segment) || restored.end <= uploadedEnd(segment)) return null
+  const isWhole = restored.end >= segment.end
   if (isGivenUp(segment) || (!isWhole && isLost(segment, metadata))) return command
   // Only live nodes count, because a node that is down may never return.
   const isServed = otherHolders(metadata.nodes, segment, replica.nodeId).some(nodeId => node.isLive(nodeId))
@@ -117,14 +123,14 @@ function firstLeftOver(partition: Partition | null, { segment: id, base, end }: 
 }
 
 /** Saves the records in the format of Kafka's segment files. */
-async function saveRecords({ disk, copies }: TakeBackDeps, held: RestoredSegment, first: Offset, path: string) {
-  const { log, copy } = copies.find(held.segment) as NonNullable<ReturnType<LocalReplicas['find']>>
+async function saveRecords({ disk, replicas }: TakeBackDeps, held: RestoredSegment, first: Offset, path: string) {
+  const { log, replica: restored } = replicas.find(held.segment) as NonNullable<ReturnType<LocalReplicas['find']>>
   await disk.makeDirectory(leftOverFolder)
   await disk.remove(path)
   const file = await disk.open(path, 'create')
   try {
     for (let [from, position] = [first, 0]; from < held.end; ) {
-      const read = await log.readCopy(copy, { from, bytesMax: readBytes, minOne: true }, held.end)
+      const read = await log.readReplica(restored, { from, bytesMax: readBytes, minOne: true }, held.end)
       const bytes = Buffer.from(flattenRope(read.records))
       read.release?.()
       if (bytes.length === 0) break

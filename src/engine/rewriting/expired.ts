@@ -6,7 +6,7 @@
  *     its replicas have that state ──► forgetArchive
  *     only the store has it        ──► an object with that state and an empty batch replaces it
  */
-import { isArchived, isDiskless, isGivenUp, type Partition, type Segment } from '../../chain/segment.ts'
+import { isDiskless, isGivenUp, isUploaded, type Partition, type Segment } from '../../chain/segment.ts'
 import { completeReplicas } from '../../cluster/chain-changes.ts'
 import { diskless, untiering } from '../../cluster/commands.ts'
 import type { Metadata } from '../../cluster/metadata.ts'
@@ -32,7 +32,7 @@ export function expiredInStore(metadata: Metadata, { chain, logStartOffset }: Pa
   if (end === null || end > logStartOffset || bytes <= batchHeaderBytes * Math.ceil((end - base) / batchOffsetsMax))
     return null
   const isOnDisks = !isDiskless(segment) && completeReplicas(segment, metadata) >= segment.ackQuorum
-  return isOnDisks || isArchived(segment) ? { segment, isOnDisks } : null
+  return isOnDisks || isUploaded(segment) ? { segment, isOnDisks } : null
 }
 
 /** The records stay while a node runs an earlier release that lacks the necessary command. */

@@ -7,9 +7,9 @@
  * only once or twice.
  */
 import {
-  isArchived,
   isDiskless,
   isGivenUp,
+  isUploaded,
   type Partition,
   type SealReason,
   type Segment,
@@ -49,7 +49,7 @@ export function mergeRulesOf(settings: TopicSettings): MergeRules {
 export function nextMerge({ chain, logStartOffset }: Partition, rules: MergeRules): readonly Segment[] | null {
   const newest = chain.findLastIndex(({ end }) => end !== null)
   const isAtRest = (one: Segment) =>
-    one.state === 'sealed' && isDiskless(one) && isArchived(one) && !isGivenUp(one) && (one.end ?? 0) > logStartOffset
+    one.state === 'sealed' && isDiskless(one) && isUploaded(one) && !isGivenUp(one) && (one.end ?? 0) > logStartOffset
   for (let first = 0, end = 1; first <= newest; first = end++) {
     if (!isAtRest(chain[first]!)) continue
     // The newest sealed segment is not merged, because consumers read it from its cache copy.

@@ -32,7 +32,7 @@ interface Due {
 
 export class SegmentMerger implements TieringTask {
   readonly name = 'merging segments in the object store'
-  readonly #parts: SegmentRewriteDeps
+  readonly #deps: SegmentRewriteDeps
   readonly #settingsOf: (topic: Topic) => TopicSettings
   /** Partition records in which no merge can become due under these settings, however much time passes. */
   readonly #settled = new WeakMap<Partition, TopicSettings>()
@@ -43,19 +43,19 @@ export class SegmentMerger implements TieringTask {
    * `settingsOf` returns a topic's settings as configured. `Topic.settings` instead has the shortened `segment.ms` that
    * gets its segments uploaded soon.
    */
-  constructor(parts: SegmentRewriteDeps, settingsOf: (topic: Topic) => TopicSettings) {
-    this.#parts = parts
+  constructor(deps: SegmentRewriteDeps, settingsOf: (topic: Topic) => TopicSettings) {
+    this.#deps = deps
     this.#settingsOf = settingsOf
   }
 
-  async look(): Promise<void> {
-    const { topics, life } = this.#parts
+  async check(): Promise<void> {
+    const { topics, lifetime } = this.#deps
     const meter = new StepMeter()
     const due: Due[] = []
     for (const topic of topics()) {
       for (const partition of topic.partitions) {
         if (this.#runOf({ topic, partition }) !== null) due.push({ topic, partition })
-        if (meter.isFullWith(1)) await life.sleep(0)
+        if (meter.isFullWith(1)) await lifetime.sleep(0)
       }
     }
     this.#isStoreAway = false
@@ -63,8 +63,8 @@ export class SegmentMerger implements TieringTask {
   }
 
   #runOf({ topic, partition }: Due): readonly Segment[] | Expired | null {
-    const { node, clock, isOpen } = this.#parts
-    if (!knowsProducers(partition) || !isOpen() || !isTopicUnchanged(this.#parts, topic)) return null
+    const { node, clock, isOpen } = this.#deps
+    if (!knowsProducers(partition) || !isOpen() || !isTopicUnchanged(this.#deps, topic)) return null
     const record = node().metadata.partition(partition)
     if (record === null || this.#settled.get(record) === topic.settings) return null
     if ((this.#postponed.get(partition) ?? 0) > clock.monotonicMs()) return null
@@ -76,7 +76,7 @@ export class SegmentMerger implements TieringTask {
   }
 
   async #mergeAll(due: Due): Promise<void> {
-    const { clock, report } = this.#parts
+    const { clock, report } = this.#deps
     try {
       for (let run = this.#runOf(due); run !== null && !this.#isStoreAway; run = this.#runOf(due)) {
         if (!(await ('segment' in run ? this.#erase(due, run) : this.#merge(due, run)))) return
@@ -97,24 +97,24 @@ export class SegmentMerger implements TieringTask {
 
   async #erase(due: Due, { segment, isOnDisks }: Expired): Promise<boolean> {
     if (!isOnDisks) return this.#merge(due, [segment], true)
-    const version = this.#parts.node().metadata.partition(due.partition)?.version ?? -1
+    const version = this.#deps.node().metadata.partition(due.partition)?.version ?? -1
     const about = { topicId: due.topic.id, partition: due.partition.index, version, segment: segment.id }
-    return (await proposeOrNull(this.#parts, { do: 'forgetArchive', ...about }))?.ok === true
+    return (await proposeOrNull(this.#deps, { do: 'forgetArchive', ...about }))?.ok === true
   }
 
   async #merge({ topic, partition }: Due, segments: readonly Segment[], isExpired = false): Promise<boolean> {
-    const parts = this.#parts
+    const deps = this.#deps
     const id: PartitionId = { topicId: topic.id, index: partition.index }
-    const reads = new StoreReads(parts, rewriteStore(parts), id)
-    const objectBytes = Math.min(parts.settings.objectBytes, mergedBytesMax)
-    const rewrite = new SegmentRewrite(parts, { partition: id, segments, objectBytes, reads })
+    const reads = new StoreReads(deps, rewriteStore(deps), id)
+    const objectBytes = Math.min(deps.settings.objectBytes, mergedBytesMax)
+    const rewrite = new SegmentRewrite(deps, { partition: id, segments, objectBytes, reads })
     try {
       for (const segment of segments) {
         const all = isExpired ? emptyBatchesOf(segment) : reads.batchesOf(segment.id)
         for await (const batches of all) await rewrite.add(batches)
       }
       const cleanedTo = isExpired ? (segments.at(-1)?.end ?? null) : null
-      return await rewrite.replace(cleanedTo, () => knowsProducers(partition) && isTopicUnchanged(parts, topic))
+      return await rewrite.replace(cleanedTo, () => knowsProducers(partition) && isTopicUnchanged(deps, topic))
     } finally {
       await rewrite.end()
     }

@@ -36,14 +36,14 @@ const retryMsMax = 2000
 /** The delay before a retry after the partition's metadata record has changed concurrently. */
 const staleMs = 50
 /** `add` yields after this many batches, so that it blocks the event loop for only about a millisecond. */
-const batchesPerTurn = 2000
+const batchesPerStep = 2000
 
-export function rewriteStore({ storeFor, life }: TieringDeps): RewriteStore {
+export function rewriteStore({ storeFor, lifetime }: TieringDeps): RewriteStore {
   const store = storeFor('upload')
   const ask = <T>(request: () => Promise<T>) =>
     withRetries(
-      () => life.within(request),
-      (waitMs, error) => (waitMs > retryMsMax ? Promise.reject(error) : life.sleep(waitMs)),
+      () => lifetime.within(request),
+      (waitMs, error) => (waitMs > retryMsMax ? Promise.reject(error) : lifetime.sleep(waitMs)),
     )
   return {
     get: (...args) => ask(() => store.get(...args)),
@@ -61,11 +61,11 @@ export interface Run {
 }
 
 export class SegmentRewrite {
-  readonly #parts: SegmentRewriteDeps
+  readonly #deps: SegmentRewriteDeps
   readonly #store: RewriteStore
   readonly #run: Run
   readonly #old: readonly SegmentId[]
-  readonly #archive: UploadedRange[] = []
+  readonly #uploaded: UploadedRange[] = []
   /** The keys of uploaded objects that no applied or pending command refers to. `end` deletes them. */
   #unnamed: string[] = []
   #name: ObjectName
@@ -74,12 +74,12 @@ export class SegmentRewrite {
   #checksum = 0
   #maxTimestamp = -1
 
-  constructor(parts: SegmentRewriteDeps, run: Run) {
-    this.#parts = parts
-    this.#store = rewriteStore(parts)
+  constructor(deps: SegmentRewriteDeps, run: Run) {
+    this.#deps = deps
+    this.#store = rewriteStore(deps)
     this.#run = run
     this.#old = run.segments.map(({ id }) => id)
-    this.#name = parts.nextMendingName()
+    this.#name = deps.nextRepairName()
     this.#writer = this.#writerAt(run.segments[0]!.base)
   }
 
@@ -92,16 +92,16 @@ export class SegmentRewrite {
       if (this.#writer.bytes >= this.#run.objectBytes) await this.#put(null)
       const room = this.#run.objectBytes - this.#writer.bytes
       let at = from
-      for (let count = 0; at < batches.length && at - from < room && count < batchesPerTurn; count++) {
+      for (let count = 0; at < batches.length && at - from < room && count < batchesPerStep; count++) {
         this.#checksum = crc32c(batches.subarray(at, at + batchUnsummedBytes), this.#checksum)
         at += readBatchHeader(batches, at).bytes
       }
       this.#writer.add(batches.subarray(from, at), 0)
       from = at
-      if (from < batches.length) await this.#parts.life.sleep(0)
+      if (from < batches.length) await this.#deps.lifetime.sleep(0)
     }
     this.#bytes += batches.length
-    await this.#parts.pace.take(batches.length)
+    await this.#deps.pace.take(batches.length)
   }
 
   /**
@@ -109,20 +109,20 @@ export class SegmentRewrite {
    * `isWanted` is checked for each version of the partition's record for which the command is proposed.
    */
   async replace(cleanedTo: Offset | null, isWanted: (record: Partition) => boolean): Promise<boolean> {
-    const { node, life } = this.#parts
+    const { node, lifetime } = this.#deps
     const { partition: id, reads, segments } = this.#run
     const old = this.#old
     await this.#put({ producers: await reads.producersAtEnd(old.at(-1)!), isAll: true })
     const stated = cleanedTo === null ? segments.map(one => one.maxTimestamp) : []
     // A checksum of 0 stands for one that is not known.
-    const facts = { bytes: this.#bytes, checksum: this.#checksum || 1, archive: this.#archive, replicas: [] }
+    const facts = { bytes: this.#bytes, checksum: this.#checksum || 1, archive: this.#uploaded, replicas: [] }
     const made = { ...facts, maxTimestamp: Math.max(this.#maxTimestamp, ...stated), cleanedTo: cleanedTo ?? notCleaned }
     const keys = this.#unnamed
     let proposed = -1
-    for (; ; await life.sleep(staleMs)) {
+    for (; ; await lifetime.sleep(staleMs)) {
       const record = node().metadata.partition(id)
       if (record === null) return false
-      if (record.chain.some(({ archive }) => archive[0]?.object === this.#archive[0]?.object)) return true
+      if (record.chain.some(({ archive }) => archive[0]?.object === this.#uploaded[0]?.object)) return true
       const areThere = old.map(one => record.chain.some(other => other.id === one && other.state === 'sealed'))
       // The objects are unreferenced again if the proposed command can no longer apply. It applies to one version of
       // the record only, and would have removed all old segments.
@@ -133,7 +133,7 @@ export class SegmentRewrite {
       const { nodeId, diskId, incarnation } = node().peer
       const about = { topicId: id.topicId, partition: id.index, version: proposed, old, id: 0 as SegmentId }
       const proposer = { nodeId, diskId, incarnation }
-      const outcome = await proposeOrNull(this.#parts, { do: 'rewriteSealed', ...about, proposer, ...made })
+      const outcome = await proposeOrNull(this.#deps, { do: 'rewriteSealed', ...about, proposer, ...made })
       if (outcome?.ok === true) return true
       if (outcome !== null && outcome.error !== 'STALE') throw new TidelogError('REFUSED', outcome.message)
       if (node().metadata.nodes.get(nodeId)?.incarnation !== incarnation) return false
@@ -146,14 +146,14 @@ export class SegmentRewrite {
    */
   async end(): Promise<void> {
     const keys = this.#unnamed.splice(0)
-    if (keys.length > 0 && this.#parts.isOpen()) await this.#store.remove(keys).catch(() => {})
+    if (keys.length > 0 && this.#deps.isOpen()) await this.#store.remove(keys).catch(() => {})
   }
 
   /**
    * Uploads the current object. `known` is the producer state at the segment's end, passed for the last object only.
    */
   async #put(known: KnownAtEnd | null): Promise<void> {
-    const { clusterId, nextMendingName, isOpen } = this.#parts
+    const { clusterId, nextRepairName, isOpen } = this.#deps
     const { partition, reads } = this.#run
     const writer = this.#writer
     const transactions = writer.scan.found
@@ -166,9 +166,9 @@ export class SegmentRewrite {
     await this.#store.put(key, body, crc32c, false)
     if (!(await hasBody(this.#store, key, body)))
       throw new TidelogError('STORE_UNKNOWN', `${key} differs when it is read back from the object store`)
-    this.#archive.push(rangeOf(object, part))
+    this.#uploaded.push(rangeOf(object, part))
     this.#maxTimestamp = Math.max(this.#maxTimestamp, part.maxTimestamp)
-    this.#name = nextMendingName()
+    this.#name = nextRepairName()
     this.#writer = this.#writerAt(part.end)
   }
 
@@ -179,7 +179,7 @@ export class SegmentRewrite {
   #writerAt(base: Offset): PartitionObjectWriter {
     const { partition, segments } = this.#run
     const about = { partition, id: 0 as SegmentId, leaderEpoch: segments[0]!.leaderEpoch, base }
-    return new PartitionObjectWriter(this.#parts.clusterId, this.#name, about)
+    return new PartitionObjectWriter(this.#deps.clusterId, this.#name, about)
   }
 }
 

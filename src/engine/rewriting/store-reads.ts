@@ -7,12 +7,12 @@ import type { Offset, SegmentId } from '../../base/ids.ts'
 import { BoundedMap } from '../../base/newest-map.ts'
 import { flattenRope, sliceRope } from '../../base/rope.ts'
 import {
-  archivedBytes,
-  isArchived,
   isDiskless,
+  isUploaded,
   type PartitionId,
   type Segment,
   type UploadedRange,
+  uploadedBytes,
 } from '../../chain/segment.ts'
 import type { ObjectRange, ObjectStore } from '../../io/object-store.ts'
 import { SegmentDeleted } from '../../log/compaction/round.ts'
@@ -33,7 +33,7 @@ const directoriesMax = 128
 const readsMax = 3
 
 export class StoreReads {
-  readonly #parts: Pick<TieringDeps, 'clusterId' | 'node'>
+  readonly #deps: Pick<TieringDeps, 'clusterId' | 'node'>
   readonly #store: Pick<ObjectStore, 'get'>
   readonly #id: PartitionId
   readonly #directories = new BoundedMap<string, ObjectPart>(directoriesMax)
@@ -44,8 +44,8 @@ export class StoreReads {
    */
   #tail: (GetResult & { readonly key: string }) | null = null
 
-  constructor(parts: Pick<TieringDeps, 'clusterId' | 'node'>, store: Pick<ObjectStore, 'get'>, id: PartitionId) {
-    this.#parts = parts
+  constructor(deps: Pick<TieringDeps, 'clusterId' | 'node'>, store: Pick<ObjectStore, 'get'>, id: PartitionId) {
+    this.#deps = deps
     this.#store = store
     this.#id = id
   }
@@ -56,7 +56,7 @@ export class StoreReads {
    */
   async *batchesOf(id: SegmentId): AsyncGenerator<Buffer> {
     const segment = this.#segment(id)
-    if (archivedBytes(segment) !== segment.bytes) throw lacking(segment)
+    if (uploadedBytes(segment) !== segment.bytes) throw lacking(segment)
     for (const range of segment.archive) {
       const part = tieredPart(this.#keyOf(range), await this.#again(range, () => this.#partOf(range)))
       if (part.hasHoles) throw lacking(segment)
@@ -87,7 +87,7 @@ export class StoreReads {
    */
   async producersAtEnd(id: SegmentId): Promise<ProducerState[]> {
     const segment = this.#segment(id)
-    const chain = this.#parts.node().metadata.partition(this.#id)?.chain ?? []
+    const chain = this.#deps.node().metadata.partition(this.#id)?.chain ?? []
     const archive = chain.slice(0, chain.indexOf(segment) + 1).flatMap(one => one.archive)
     const endedMs = endTimesOf(chain)
     const partsOf = async (range: UploadedRange) => {
@@ -99,15 +99,15 @@ export class StoreReads {
   }
 
   #segment(id: SegmentId): Segment {
-    const chain = this.#parts.node().metadata.partition(this.#id)?.chain
+    const chain = this.#deps.node().metadata.partition(this.#id)?.chain
     const segment = chain?.find(one => one.id === id)
     // Tiered storage may have been disabled for the topic meanwhile.
-    if (segment?.state !== 'sealed' || !isArchived(segment)) throw new SegmentDeleted()
+    if (segment?.state !== 'sealed' || !isUploaded(segment)) throw new SegmentDeleted()
     return segment
   }
 
   #keyOf({ base, object }: UploadedRange): string {
-    return partitionObjectKey({ clusterId: this.#parts.clusterId, partition: this.#id, base, object })
+    return partitionObjectKey({ clusterId: this.#deps.clusterId, partition: this.#id, base, object })
   }
 
   async #partOf(range: UploadedRange): Promise<ObjectPart> {
@@ -142,7 +142,7 @@ export class StoreReads {
         if (!isOfObject(error)) throw error
         this.#tail = null
         // An object that the metadata no longer refers to may be deleted at any time, which is not corruption.
-        const chain = this.#parts.node().metadata.partition(this.#id)?.chain ?? []
+        const chain = this.#deps.node().metadata.partition(this.#id)?.chain ?? []
         const isNamed = chain.some(one => one.state === 'sealed' && one.archive.some(range => range.object === object))
         if (!isNamed) throw new SegmentDeleted()
         if (reads === readsMax) throw new TidelogError('CORRUPT', (error as Error).message, error)

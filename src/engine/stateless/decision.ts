@@ -108,14 +108,14 @@ function restartOrWait(situation: Situation, others: readonly Other[]): Decision
     return wait('the other nodes may still have or elect a controller')
   // A fenced node never restarts the cluster, or two clusters that share a store would keep taking it from each other.
   const candidates = present.filter(({ phase }) => phase !== 'fenced').map(one => one.nodeId)
-  if (candidates.length === 0) return wait(standingDown)
+  if (candidates.length === 0) return wait(steppingDown)
   const first = Math.min(...candidates)
   if (first !== nodeId) return wait(`node ${first} is about to start the cluster`)
   return isSilent || stored === null ? { do: 'restart' } : wait(watchingStore)
 }
 
 export const watchingStore = 'checking that no other cluster writes to the object store'
-export const standingDown =
+export const steppingDown =
   'this cluster has continued from its object store on nodes that cannot be reached, so this node stands down; ' +
   'to continue here instead, stop those nodes and restart this one, or restart it once with --take-over'
 

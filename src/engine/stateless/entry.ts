@@ -14,7 +14,7 @@ import { type NodeIdentity, newIdentity, randomId, saveIdentity } from '../../cl
 import { type Clock, sleep, type Timer } from '../../io/clock.ts'
 import type { Neighbor, Neighbors, StatelessFacts } from '../../io/network.ts'
 import type { ObjectStore } from '../../io/object-store.ts'
-import { HeartbeatWatch, keepBeating, lookMs } from '../../objects/heartbeat.ts'
+import { checkMs, HeartbeatWatch, keepBeating } from '../../objects/heartbeat.ts'
 import { requireAtomicPuts, rounds } from '../../objects/journal/only-new.ts'
 import type { ClusterId } from '../../objects/keys.ts'
 import { restoreDisk } from '../../objects/restore/restoring.ts'
@@ -66,8 +66,8 @@ const storeRetryMsMax = 1000
 
 /** Rejects with the abort reason of `signal`, or with `CONFIG` for a problem that an operator must correct. */
 export async function enterStateless(given: EntryDeps): Promise<Entry> {
-  const parts = withRetries(given)
-  const { disk, store, neighbors, discard, named, info } = parts
+  const deps = withRetries(given)
+  const { disk, store, neighbors, discard, named, info } = deps
   const identity = await statelessIdentity(disk)
   if (identity !== null) {
     const { statelessEra, clusterId } = identity
@@ -75,7 +75,7 @@ export async function enterStateless(given: EntryDeps): Promise<Entry> {
     if (isKept) neighbors?.describe({ era: statelessEra, phase: 'leaderless', isOverdue: false })
     const { era } = await storedCluster(store, clusterId)
     if (isKept && era <= statelessEra) {
-      await requireAtomicPuts(parts, rounds.quick)
+      await requireAtomicPuts(deps, rounds.quick)
       return { identity }
     }
     info('emptying the data directory: the cluster continues from its object store')
@@ -85,10 +85,10 @@ export async function enterStateless(given: EntryDeps): Promise<Entry> {
     throw new TidelogError('CONFIG', sentence)
   }
   await emptyDirectory(disk)
-  if (neighbors !== null) return new StatelessBootstrap(parts, neighbors, identity).enter()
+  if (neighbors !== null) return new StatelessBootstrap(deps, neighbors, identity).enter()
   const clusterId = identity?.clusterId ?? (await findCluster(store, named, null))
-  if (clusterId !== null && !parts.takesOver) await mustFallSilent(parts, clusterId)
-  return { identity: await restart(parts, clusterId) }
+  if (clusterId !== null && !deps.takesOver) await mustFallSilent(deps, clusterId)
+  return { identity: await restart(deps, clusterId) }
 }
 
 /**
@@ -97,7 +97,7 @@ export async function enterStateless(given: EntryDeps): Promise<Entry> {
  */
 async function mustFallSilent({ store, clock, signal, onWait }: Deps, clusterId: ClusterId): Promise<void> {
   let watch = new HeartbeatWatch(store, clock, await storedCluster(store, clusterId))
-  for (; (await watch.look()) !== 'running'; await sleep(clock, lookMs)) {
+  for (; (await watch.check()) !== 'running'; await sleep(clock, checkMs)) {
     signal.throwIfAborted()
     if (watch.pulse === 'silent') {
       const stored = await storedCluster(store, clusterId)
@@ -127,14 +127,14 @@ export async function identityOf(
   })
 }
 
-function withRetries(parts: EntryDeps): Deps {
-  const { clock, signal } = parts
+function withRetries(deps: EntryDeps): Deps {
+  const { clock, signal } = deps
   let said = ''
   const onWait = (until: string) => {
-    if (until !== said) parts.onWait(until)
+    if (until !== said) deps.onWait(until)
     said = until
   }
-  const racing = withSecondAttempts(parts.store, clock)
+  const racing = withSecondAttempts(deps.store, clock)
   const store = retryingStore(racing, async (waitMs, error) => {
     if (needsOperator(error))
       throw new TidelogError('CONFIG', `the object store cannot be used: ${error.message}`, error)
@@ -142,11 +142,11 @@ function withRetries(parts: EntryDeps): Deps {
     await sleep(clock, Math.min(waitMs, storeRetryMsMax))
     signal.throwIfAborted()
   })
-  return { ...parts, store, racing, directStore: parts.store, onWait }
+  return { ...deps, store, racing, directStore: deps.store, onWait }
 }
 
 class StatelessBootstrap {
-  readonly #parts: Deps
+  readonly #deps: Deps
   readonly #neighbors: Neighbors
   /** The era of a directory that was older than the store; otherwise -1. */
   readonly #olderEra: number
@@ -159,22 +159,22 @@ class StatelessBootstrap {
   #hasAskedStore = false
   #sinceMs: number
 
-  constructor(parts: Deps, neighbors: Neighbors, before: NodeIdentity | null) {
-    this.#parts = parts
+  constructor(deps: Deps, neighbors: Neighbors, before: NodeIdentity | null) {
+    this.#deps = deps
     this.#neighbors = neighbors
-    this.#removed = new RemovedNodes(parts.store, parts.clock)
+    this.#removed = new RemovedNodes(deps.store, deps.clock)
     this.#clusterId = before?.clusterId ?? null
-    this.#olderEra = parts.discard === 'older' && before !== null ? before.statelessEra : -1
-    this.#isFenced = parts.discard === 'fenced'
-    if (parts.discard === 'silent' && before !== null) {
+    this.#olderEra = deps.discard === 'older' && before !== null ? before.statelessEra : -1
+    this.#isFenced = deps.discard === 'fenced'
+    if (deps.discard === 'silent' && before !== null) {
       const silent = { clusterId: before.clusterId, era: before.statelessEra }
-      this.#heartbeat = new HeartbeatWatch(parts.store, parts.clock, silent, true)
+      this.#heartbeat = new HeartbeatWatch(deps.store, deps.clock, silent, true)
     }
-    this.#sinceMs = parts.clock.monotonicMs()
+    this.#sinceMs = deps.clock.monotonicMs()
   }
 
   async enter(): Promise<Entry> {
-    const { clock, random, signal, onWait, warn } = this.#parts
+    const { clock, random, signal, onWait, warn } = this.#deps
     for (; ; await sleep(clock, roundMs)) {
       signal.throwIfAborted()
       const decision = await this.#decide()
@@ -186,7 +186,7 @@ class StatelessBootstrap {
       }
       this.#neighbors.describe({ ...this.#facts, phase: 'restoring' })
       try {
-        return { identity: await restart(this.#parts, this.#clusterId) }
+        return { identity: await restart(this.#deps, this.#clusterId) }
       } catch (error) {
         // Another node has claimed an era at the same time. A random delay makes the two retry at different times.
         if (!(error instanceof TidelogError && error.code === 'REFUSED')) throw error
@@ -202,7 +202,7 @@ class StatelessBootstrap {
    * waiting rarely queries the store again.
    */
   async #decide(): Promise<Decision> {
-    const { nodeId, clock, store, named } = this.#parts
+    const { nodeId, clock, store, named } = this.#deps
     const { founders } = this.#neighbors
     this.#neighbors.describe(this.#facts)
     const neighbors = await this.#neighbors.survey()
@@ -239,7 +239,7 @@ class StatelessBootstrap {
    * to a restart.
    */
   async #isSilent(neighbors: readonly Neighbor[]): Promise<boolean> {
-    const { store, clock, nodeId, takesOver } = this.#parts
+    const { store, clock, nodeId, takesOver } = this.#deps
     const stored = this.#stored
     if (stored === null || takesOver) return true
     const mayRestart = this.#neighbors.founders.includes(nodeId) || stored.era === this.#olderEra
@@ -250,13 +250,13 @@ class StatelessBootstrap {
       return false
     }
     if (this.#heartbeat?.era !== stored.era) this.#heartbeat = new HeartbeatWatch(store, clock, stored)
-    const pulse = await this.#heartbeat.look()
+    const pulse = await this.#heartbeat.check()
     this.#isFenced = pulse === 'running'
     return pulse === 'silent'
   }
 
   get #waitedMs(): number {
-    return this.#parts.clock.monotonicMs() - this.#sinceMs
+    return this.#deps.clock.monotonicMs() - this.#sinceMs
   }
 
   get #facts(): StatelessFacts {
@@ -266,23 +266,23 @@ class StatelessBootstrap {
 }
 
 /** Restarts the cluster from the store, or founds one if `stored` is null because the store is empty. */
-async function restart(parts: Deps, stored: ClusterId | null): Promise<NodeIdentity> {
-  const { store, disk, random, clock, nodeId, info } = parts
+async function restart(deps: Deps, stored: ClusterId | null): Promise<NodeIdentity> {
+  const { store, disk, random, clock, nodeId, info } = deps
   const clusterId = stored ?? randomId(random)
-  await requireAtomicPuts(parts, stored === null ? rounds.thorough : rounds.quick)
+  await requireAtomicPuts(deps, stored === null ? rounds.thorough : rounds.quick)
   if (stored === null) await foundCluster(store, clusterId, nodeId)
   else await mustBeStateless(store, clusterId)
   let isWhole = true
   const warn = (message: string) => {
     isWhole = false
-    parts.warn(message)
+    deps.warn(message)
   }
   // Keep the heartbeat going, because a restore may take longer than other nodes wait for one.
   let beating: Timer | undefined
   const onClaimed = (era: number) => {
-    beating = keepBeating({ store: parts.directStore, clock, nodeId }, { clusterId, era })
+    beating = keepBeating({ store: deps.directStore, clock, nodeId }, { clusterId, era })
   }
-  const io = { ...parts, warn, onClaimed, nowMs: clock.nowMs(), isStateless: true }
+  const io = { ...deps, warn, onClaimed, nowMs: clock.nowMs(), isStateless: true }
   const { topics, volumes } = await restoreDisk(io, clusterId, nodeId).finally(() => beating?.cancel())
   const missing = topics.reduce((sum, topic) => sum + topic.missing, 0)
   const whole =

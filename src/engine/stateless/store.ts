@@ -39,7 +39,7 @@ export async function findCluster(
 
 export async function storedCluster(store: ObjectStore, clusterId: ClusterId): Promise<StoredCluster> {
   const found = await listMetadata(store, clusterId)
-  if (found.copies.length > 0) return { clusterId, era: newestEra(found) }
+  if (found.snapshots.length > 0) return { clusterId, era: newestEra(found) }
   throw new TidelogError(
     'CONFIG',
     `the object store has no metadata of cluster ${nameOf(clusterId)}: it is another bucket or prefix, is not mounted, or was emptied; correct --store, or begin a new cluster with an empty data directory and an empty store`,

@@ -19,7 +19,7 @@ import type { Discard } from './entry.ts'
 import { RemovedNodes } from './removed-nodes.ts'
 
 export interface WatchDeps {
-  readonly engine: Pick<Engine, 'node' | 'nodeId' | 'identity' | 'onChange' | 'archive'>
+  readonly engine: Pick<Engine, 'node' | 'nodeId' | 'identity' | 'onChange' | 'tiering'>
   readonly store: Pick<ObjectStore, 'list' | 'get' | 'put'>
   /** Null for a standalone node. */
   readonly neighbors: Neighbors | null
@@ -38,7 +38,7 @@ const leaderlessListMs = 5000
 const leaderListMs = 60_000
 
 export class ObsoleteDirectoryWatch {
-  readonly #parts: WatchDeps
+  readonly #deps: WatchDeps
   readonly #absent = new AbsentNodeRemover()
   readonly #removed: RemovedNodes
   readonly #unlisten: () => void
@@ -50,17 +50,17 @@ export class ObsoleteDirectoryWatch {
   #timer: Timer | null = null
   #isClosed = false
 
-  constructor(parts: WatchDeps) {
-    this.#parts = parts
-    this.#removed = new RemovedNodes(parts.store, parts.clock)
-    this.#listedMs = parts.clock.monotonicMs()
+  constructor(deps: WatchDeps) {
+    this.#deps = deps
+    this.#removed = new RemovedNodes(deps.store, deps.clock)
+    this.#listedMs = deps.clock.monotonicMs()
     this.#leaderlessSinceMs = this.#listedMs
-    this.#unlisten = parts.engine.onChange(() => this.#describe())
-    const { node, nodeId, archive } = parts.engine
+    this.#unlisten = deps.engine.onChange(() => this.#describe())
+    const { node, nodeId, tiering } = deps.engine
     // No heartbeat from a controller that has not confirmed that it owns the store, as after a start from a backup. It
     // must not keep other nodes from using the store.
-    const isWanted = () => node.isLeader && !node.isOver && archive?.copies.isOpen === true
-    this.#beating = keepBeating({ ...parts, nodeId }, this.#era, isWanted)
+    const isWanted = () => node.isLeader && !node.isOver && tiering?.snapshots.isOpen === true
+    this.#beating = keepBeating({ ...deps, nodeId }, this.#era, isWanted)
     this.#describe()
     this.#schedule()
   }
@@ -73,23 +73,23 @@ export class ObsoleteDirectoryWatch {
   }
 
   get #era(): StoredCluster {
-    const { clusterId, statelessEra: era } = this.#parts.engine.identity
+    const { clusterId, statelessEra: era } = this.#deps.engine.identity
     return { clusterId, era }
   }
 
   #schedule(): void {
     if (this.#isClosed) return
-    this.#timer = this.#parts.clock.setTimer(checkMs, () => {
+    this.#timer = this.#deps.clock.setTimer(checkMs, () => {
       this.#check()
         .catch(error => {
-          if (!isStoreError(error) && !this.#isClosed) this.#parts.fail(error)
+          if (!isStoreError(error) && !this.#isClosed) this.#deps.fail(error)
         })
         .finally(() => this.#schedule())
     })
   }
 
   async #check(): Promise<void> {
-    const { engine, neighbors, store, clock } = this.#parts
+    const { engine, neighbors, store, clock } = this.#deps
     const { clusterId, statelessEra: era, diskId } = engine.identity
     this.#describe()
     this.#absent.check(engine.node, clock.monotonicMs(), clock.nowMs())
@@ -99,7 +99,7 @@ export class ObsoleteDirectoryWatch {
     }
     const watches = this.#waitedMs >= checkMs && neighbors?.founders.includes(engine.nodeId) === true
     this.#heartbeat = watches ? (this.#heartbeat ?? new HeartbeatWatch(store, clock, this.#era)) : null
-    await this.#heartbeat?.look()
+    await this.#heartbeat?.check()
     if (this.#waitedMs >= overdueMs)
       await this.#removed.update(clusterId, engine.nodeId, neighbors?.founders ?? [], others)
     if (!this.#hasReasonToList(others) && !this.#isToRestart(others)) return
@@ -108,7 +108,7 @@ export class ObsoleteDirectoryWatch {
     if (newest > era) {
       const why = `the cluster was restarted from its object store (era ${newest}, and this node is of era ${era})`
       this.#discard(engine.node.leader === null ? 'outdated' : 'fenced', why)
-    } else if (engine.archive?.copies.isOlder === true) {
+    } else if (engine.tiering?.snapshots.isOlder === true) {
       this.#discard('older', 'the data directory is older than the object store, and the cluster restarts from there')
     } else if (this.#isToRestart(others)) {
       this.#discard('silent', 'the cluster has lost its majority, and restarts from its object store')
@@ -116,15 +116,15 @@ export class ObsoleteDirectoryWatch {
   }
 
   #hasReasonToList(others: readonly Neighbor[]): boolean {
-    const { engine, clock } = this.#parts
+    const { engine, clock } = this.#deps
     const agoMs = clock.monotonicMs() - this.#listedMs
     if (others.some(({ stateless }) => (stateless?.era ?? 0) > engine.identity.statelessEra)) return true
     if (engine.node.leader === null) return agoMs >= leaderlessListMs
-    return (engine.archive?.problem ?? null) !== null || (engine.node.isLeader && agoMs >= leaderListMs)
+    return (engine.tiering?.problem ?? null) !== null || (engine.node.isLeader && agoMs >= leaderListMs)
   }
 
   #isToRestart(others: readonly Neighbor[]): boolean {
-    const { engine, neighbors } = this.#parts
+    const { engine, neighbors } = this.#deps
     const self = this.#describe()
     if (neighbors === null || !self.isOverdue) return false
     const ofStore = { stored: this.#era, isSilent: this.#heartbeat?.pulse === 'silent', removed: this.#removed.nodeIds }
@@ -133,7 +133,7 @@ export class ObsoleteDirectoryWatch {
   }
 
   #describe(): StatelessFacts {
-    const { engine, neighbors, clock } = this.#parts
+    const { engine, neighbors, clock } = this.#deps
     const isLed = engine.node.leader !== null
     this.#leaderlessSinceMs = isLed ? null : (this.#leaderlessSinceMs ?? clock.monotonicMs())
     const isOverdue = this.#waitedMs >= overdueMs
@@ -143,12 +143,12 @@ export class ObsoleteDirectoryWatch {
   }
 
   get #waitedMs(): number {
-    return this.#leaderlessSinceMs === null ? 0 : this.#parts.clock.monotonicMs() - this.#leaderlessSinceMs
+    return this.#leaderlessSinceMs === null ? 0 : this.#deps.clock.monotonicMs() - this.#leaderlessSinceMs
   }
 
   #discard(discard: Discard, why: string): void {
     if (this.#isClosed) return
     this.close()
-    this.#parts.onDiscard(discard, why)
+    this.#deps.onDiscard(discard, why)
   }
 }

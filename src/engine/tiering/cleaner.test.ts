@@ -3,7 +3,7 @@ import { describe, it } from 'node:test'
 import { TidelogError } from '../../base/errors.ts'
 import type { Offset } from '../../base/ids.ts'
 import { machineClock } from '../../broker/testing/engine-broker.ts'
-import { isArchived } from '../../chain/segment.ts'
+import { isUploaded } from '../../chain/segment.ts'
 import { sleep } from '../../io/clock.ts'
 import { parsePartitionKey } from '../../objects/keys.ts'
 import { ObjectCleaner } from './cleaner.ts'
@@ -18,7 +18,7 @@ async function history(node: TieredNode, segments = 3): Promise<void> {
     await node.write(`${i}`)
     await node.engine.seal(node.partition.topicId, 0)
   }
-  await node.until(chain => chain.filter(isArchived).length === segments)
+  await node.until(chain => chain.filter(isUploaded).length === segments)
 }
 
 /** Nobody is told when the list changes. */
@@ -61,61 +61,61 @@ describe('what is condemned', () => {
     await using node = await startTiered(store, undefined, {
       set: { 'remote.log.manager.task.interval.ms': '3600000' },
     })
-    const parts = node.engine.archive?.parts
-    assert.ok(parts)
+    const deps = node.engine.tiering?.deps
+    assert.ok(deps)
     for (let i = 0; i < 3; i++) {
       await node.write(`${i}`)
       await node.engine.seal(node.partition.topicId, 0)
     }
-    const log = parts.copies.logOf({ topicId: node.partition.topicId, index: 0 })
+    const log = deps.replicas.logOf({ topicId: node.partition.topicId, index: 0 })
     while (log.flush.awaitsSeal) await sleep(machineClock, 1)
-    await new SegmentUploader(parts, { isOpen: () => true }).look()
+    await new SegmentUploader(deps, { isOpen: () => true }).check()
     await node.partition.deleteRecords(2 as Offset)
     const { condemned } = node.engine.node.metadata
     await node.until(() => condemned.size === 2)
 
-    const copies = { isOpen: true, hasAll: false, isOurs: false, lists: 0 }
-    const cleaner = new ObjectCleaner(parts, {
+    const snapshots = { isOpen: true, hasAll: false, isOurs: false, lists: 0 }
+    const cleaner = new ObjectCleaner(deps, {
       get isOpen() {
-        return copies.isOpen
+        return snapshots.isOpen
       },
-      everyCopyHas: () => copies.hasAll,
-      lookAgain: async () => {
-        copies.lists++
-        return copies.isOurs
+      everySnapshotHas: () => snapshots.hasAll,
+      checkAgain: async () => {
+        snapshots.lists++
+        return snapshots.isOurs
       },
     })
-    const look = async () => {
-      await cleaner.look()
-      return [copies.lists, objectsIn(store).length, condemned.size]
+    const check = async () => {
+      await cleaner.check()
+      return [snapshots.lists, objectsIn(store).length, condemned.size]
     }
-    assert.deepEqual(await look(), [0, 3, 2], 'a copy names it')
-    copies.hasAll = true
-    assert.deepEqual(await look(), [1, 3, 2], 'the list says that this cluster does not count')
-    copies.isOurs = true
-    copies.isOpen = false
-    assert.deepEqual(await look(), [1, 3, 2])
-    copies.isOpen = true
+    assert.deepEqual(await check(), [0, 3, 2], 'a copy names it')
+    snapshots.hasAll = true
+    assert.deepEqual(await check(), [1, 3, 2], 'the list says that this cluster does not count')
+    snapshots.isOurs = true
+    snapshots.isOpen = false
+    assert.deepEqual(await check(), [1, 3, 2])
+    snapshots.isOpen = true
     const { remove } = store
     store.remove = async keys => {
       await remove(keys.slice(1))
       return keys.slice(0, 1)
     }
-    assert.deepEqual(await look(), [2, 2, 1], 'one of two is left')
-    for (let i = 0; i < 8; i++) await look()
+    assert.deepEqual(await check(), [2, 2, 1], 'one of two is left')
+    for (let i = 0; i < 8; i++) await check()
     assert.deepEqual(node.problems, [])
-    await look()
+    await check()
     assert.match(node.problems.join(), /the object store does not delete .*p\/.*; it stays there/)
     store.remove = remove
-    assert.deepEqual((await look()).slice(1), [2, 1], 'nobody is held up by it')
+    assert.deepEqual((await check()).slice(1), [2, 1], 'nobody is held up by it')
     store.before = () => {
       throw new TidelogError('STORE_BUSY', 'away')
     }
-    const next = new ObjectCleaner(parts, { isOpen: true, everyCopyHas: () => true, lookAgain: async () => true })
-    await next.look()
+    const next = new ObjectCleaner(deps, { isOpen: true, everySnapshotHas: () => true, checkAgain: async () => true })
+    await next.check()
     assert.equal(condemned.size, 1)
     store.before = () => {}
-    await next.look()
+    await next.check()
     assert.deepEqual([objectsIn(store).length, condemned.size], [1, 0], 'another life tries again')
   })
 
@@ -123,16 +123,16 @@ describe('what is condemned', () => {
     await using node = await startTiered(new MemoryStore(), undefined, {
       set: { 'remote.log.manager.task.interval.ms': '3600000' },
     })
-    const parts = node.engine.archive?.parts ?? assert.fail('there is an archive')
+    const deps = node.engine.tiering?.deps ?? assert.fail('there is an archive')
     const { metadata } = node.engine.node
     for (let i = 0; i < 10_000; i++) metadata.condemn(`p/${node.partition.topicId}-0/${i}.1-1-${i}`, 0)
-    let lookUps = 0
+    let lookups = 0
     const topics = () => {
-      lookUps++
-      return parts.topics()
+      lookups++
+      return deps.topics()
     }
-    const copies = { isOpen: true, everyCopyHas: () => true, lookAgain: async () => true }
-    await new ObjectCleaner({ ...parts, topics }, copies).look()
-    assert.deepEqual([metadata.condemned.size, lookUps], [0, 1])
+    const snapshots = { isOpen: true, everySnapshotHas: () => true, checkAgain: async () => true }
+    await new ObjectCleaner({ ...deps, topics }, snapshots).check()
+    assert.deepEqual([metadata.condemned.size, lookups], [0, 1])
   })
 })

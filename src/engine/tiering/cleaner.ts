@@ -30,27 +30,27 @@ interface Seen {
   attempts: number
 }
 
-export type CleanerSnapshots = Pick<MetadataSnapshots, 'isOpen' | 'everyCopyHas' | 'lookAgain'>
+export type CleanerSnapshots = Pick<MetadataSnapshots, 'isOpen' | 'everySnapshotHas' | 'checkAgain'>
 
 export class ObjectCleaner implements TieringTask {
   readonly name = 'deleting in the object store'
-  readonly #parts: TieringDeps
-  readonly #copies: CleanerSnapshots
+  readonly #deps: TieringDeps
+  readonly #snapshots: CleanerSnapshots
   readonly #seen = new Map<string, Seen>()
 
-  constructor(parts: TieringDeps, copies: CleanerSnapshots) {
-    this.#parts = parts
-    this.#copies = copies
+  constructor(deps: TieringDeps, snapshots: CleanerSnapshots) {
+    this.#deps = deps
+    this.#snapshots = snapshots
   }
 
-  async look(): Promise<void> {
+  async check(): Promise<void> {
     this.#note()
     const due = this.#due()
     for (let from = 0; from < due.length; from += keysMax) {
       const keys = due.slice(from, from + keysMax)
       // Check ownership just before deleting. A restore that began earlier is detected here, and a later one finds
       // snapshots that do not need these objects.
-      if (!this.#parts.node().isLeader || !(await this.#copies.lookAgain())) return
+      if (!this.#deps.node().isLeader || !(await this.#snapshots.checkAgain())) return
       const left = await this.#remove(keys)
       if (left === null) return
       const failed = new Set(left)
@@ -61,7 +61,7 @@ export class ObjectCleaner implements TieringTask {
 
   /** Brings `#seen` up to date with the metadata's list of condemned objects. */
   #note(): void {
-    const { node, clock } = this.#parts
+    const { node, clock } = this.#deps
     const { condemned } = node().metadata
     const index = node().raft.applied
     for (const key of this.#seen.keys()) if (!condemned.has(key)) this.#seen.delete(key)
@@ -72,9 +72,9 @@ export class ObjectCleaner implements TieringTask {
 
   /** The keys that may be deleted now. There may be very many, so the inputs of the decision are gathered only once. */
   #due(): string[] {
-    const { node, clock, topics } = this.#parts
+    const { node, clock, topics } = this.#deps
     const { metadata, isLeader } = node()
-    if (!isLeader || !this.#copies.isOpen) return []
+    if (!isLeader || !this.#snapshots.isOpen) return []
     const now = clock.monotonicMs()
     const heard = this.#heardThrough()
     const delays = new Map(topics().map(({ id, settings }) => [id as string, settings.fileDeleteDelayMs]))
@@ -84,15 +84,15 @@ export class ObjectCleaner implements TieringTask {
       if (seen === undefined || seen.attempts >= attemptsMax || seen.index > heard) continue
       // A deleted topic has no readers, so it needs no delay.
       const delayMs = delays.get(topicIn(key)) ?? 0
-      // `everyCopyHas` also triggers new snapshots until none in the store needs the object.
-      if (now - seen.sinceMs >= delayMs && this.#copies.everyCopyHas(applied)) due.push(key)
+      // `everySnapshotHas` also triggers new snapshots until none in the store needs the object.
+      if (now - seen.sinceMs >= delayMs && this.#snapshots.everySnapshotHas(applied)) due.push(key)
     }
     return due
   }
 
   /** The Raft log index that every live node has reached. */
   #heardThrough(): number {
-    const { metadata, peer, raft } = this.#parts.node()
+    const { metadata, peer, raft } = this.#deps.node()
     const up = [...metadata.nodes].filter(([nodeId, { isUp }]) => isUp && nodeId !== peer.nodeId)
     const through = (nodeId: NodeId) => raft.followers.get(nodeId) ?? 0
     return Math.min(raft.applied, ...up.map(([nodeId]) => through(nodeId)))
@@ -103,7 +103,7 @@ export class ObjectCleaner implements TieringTask {
    * next scan retries.
    */
   async #remove(entries: readonly string[]): Promise<readonly string[] | null> {
-    const { clusterId, storeFor } = this.#parts
+    const { clusterId, storeFor } = this.#deps
     const store = storeFor('delete')
     const keys = new Map(entries.map(entry => [spreadKey(clusterId, entry), entry]))
     const objects = [...keys.keys()].filter(key => !key.endsWith('/'))
@@ -126,12 +126,12 @@ export class ObjectCleaner implements TieringTask {
    * left to the sweep.
    */
   async #removeFolder(folder: string): Promise<boolean> {
-    const store = this.#parts.storeFor('delete')
+    const store = this.#deps.storeFor('delete')
     let isWhole = true
     for await (const { entries } of pagesOf(store, folder)) {
       const keys = entries.filter(entry => !isSeal(entry)).map(({ key }) => key)
       if (keys.length > 0) {
-        if (!(await this.#copies.lookAgain())) throw new TidelogError('STORE_BUSY', 'its deletion is not confirmed')
+        if (!(await this.#snapshots.checkAgain())) throw new TidelogError('STORE_BUSY', 'its deletion is not confirmed')
         isWhole = (await store.remove(keys)).length === 0 && isWhole
       }
     }
@@ -141,14 +141,14 @@ export class ObjectCleaner implements TieringTask {
   #noteFailure(key: string): void {
     const seen = this.#seen.get(key)
     if (seen === undefined || ++seen.attempts !== attemptsMax) return
-    this.#parts.report({
+    this.#deps.report({
       event: 'archive problem',
-      what: `the object store does not delete ${spreadKey(this.#parts.clusterId, key)}; it stays there`,
+      what: `the object store does not delete ${spreadKey(this.#deps.clusterId, key)}; it stays there`,
     })
   }
 
   async #forget(keys: readonly string[]): Promise<boolean> {
-    return (await proposeOrNull(this.#parts, { do: 'forgetObjects', keys }))?.ok === true
+    return (await proposeOrNull(this.#deps, { do: 'forgetObjects', keys }))?.ok === true
   }
 }
 

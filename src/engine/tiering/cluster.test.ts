@@ -3,7 +3,7 @@ import { describe, it } from 'node:test'
 import type { NodeId, Offset } from '../../base/ids.ts'
 import { flattenRope, ropeOf } from '../../base/rope.ts'
 import { EngineCluster } from '../../broker/testing/engine-cluster.ts'
-import { isArchived, isReleased } from '../../chain/segment.ts'
+import { isReleased, isUploaded } from '../../chain/segment.ts'
 import { parsePartitionKey } from '../../objects/keys.ts'
 import { apis } from '../../wire/api-keys.ts'
 import { buildBatch } from '../../wire/build-batch.ts'
@@ -69,7 +69,7 @@ describe('the archive of a cluster', () => {
     const names = ['a', 'b', 'c', 'd']
     for (const name of names) await writeSegment(name)
     await cluster.until('three are released', () => chain().filter(isReleased).length === 3)
-    await cluster.until('all are archived', () => chain().slice(0, 4).every(isArchived))
+    await cluster.until('all are archived', () => chain().slice(0, 4).every(isUploaded))
     const objects = [...store.objects.keys()].flatMap(key => parsePartitionKey(key)?.object ?? [])
     assert.equal(objects.length, 4)
     const expected = names.flatMap(name => [0, 1, 2].map(i => `${name} ${i}`))
@@ -89,8 +89,8 @@ describe('the archive of a cluster', () => {
     const topics = [{ name: 't', partitions: [{ partitionIndex: 0, replicas: [newcomer] }] }]
     await cluster.node(1).ask(apis.alterPartitionReassignments, 1, { topics, timeoutMs: 5000 })
     await cluster.until('it has moved', () => partitionAt(1).move === null && partitionAt(1).leader === newcomer)
-    const { copies } = cluster.node(newcomer).engine.archive?.parts ?? assert.fail('there is an archive')
-    const copied = copies.logOf(partitionAt(newcomer)).copies.filter(({ isEmpty }) => !isEmpty)
+    const { replicas } = cluster.node(newcomer).engine.tiering?.deps ?? assert.fail('there is an archive')
+    const copied = replicas.logOf(partitionAt(newcomer)).replicas.filter(({ isEmpty }) => !isEmpty)
     assert.deepEqual(
       copied.map(({ base, end }) => [base, end]),
       [[9, 12]],
@@ -111,7 +111,7 @@ describe('the archive of a cluster', () => {
     const { cluster, writeSegment, chain, leader } = await start(store)
     await using _ = cluster
     await writeSegment('a')
-    await cluster.until('it is archived', () => chain().slice(0, 1).every(isArchived))
+    await cluster.until('it is archived', () => chain().slice(0, 1).every(isUploaded))
     const first = leader()
     cluster.silent.add(first)
     const other = first === 1 ? 2 : 1
@@ -119,7 +119,7 @@ describe('the archive of a cluster', () => {
     await writeSegment('b')
     await cluster.until('what came since is archived', () => {
       const sealed = chain(other).filter(({ end, base }) => end !== null && end > base)
-      return sealed.length >= 2 && sealed.every(isArchived)
+      return sealed.length >= 2 && sealed.every(isUploaded)
     })
     assert.equal(uploads.size, 1, 'what the first one had uploaded is not uploaded again')
   })
@@ -155,9 +155,9 @@ describe('the archive of a cluster', () => {
       }
       // Who has looked for that has seen the first one, too.
       await writeSegment('b')
-      await cluster.until('the next is archived', () => chain(uploader).some(one => one.base === 3 && isArchived(one)))
+      await cluster.until('the next is archived', () => chain(uploader).some(one => one.base === 3 && isUploaded(one)))
       letGo()
-      await cluster.until('the first is archived', () => chain(uploader).slice(0, 1).every(isArchived))
+      await cluster.until('the first is archived', () => chain(uploader).slice(0, 1).every(isUploaded))
       assert.equal(uploads.length, 1)
     })
   }
@@ -172,7 +172,7 @@ describe('the archive of a cluster', () => {
     const { engine } = cluster.node(1)
     const { id, version } = engine.topicByName('t') ?? assert.fail('the topic is there')
     assert.equal(await engine.configureTopic(id, version, new Map([['remote.storage.enable', 'true']])), 'NONE')
-    await cluster.until('all are archived', () => sealed().every(isArchived))
+    await cluster.until('all are archived', () => sealed().every(isUploaded))
     const uploaders = [...store.objects.keys()].flatMap(key => parsePartitionKey(key)?.object.split('-')[0] ?? [])
     assert.deepEqual(uploaders.sort(), ['p1', 'p1', 'p2', 'p2', 'p3', 'p3'])
   })
@@ -183,15 +183,15 @@ describe('the archive of a cluster', () => {
     // More than the cache has: what is read comes from the files.
     for (let i = 0; i < 6; i++) await writeSegment('a', 900_000)
     const { engine, disk } = cluster.node(leader())
-    const { copies } = engine.archive?.parts ?? assert.fail('there is an archive')
-    const log = copies.logOf(partitionAt(leader()))
+    const { replicas } = engine.tiering?.deps ?? assert.fail('there is an archive')
+    const log = replicas.logOf(partitionAt(leader()))
     await cluster.until('its files are written', () => !log.flush.awaitsSeal)
-    const [first] = log.copies
+    const [first] = log.replicas
     assert.ok(first !== undefined && first.cachedFrom > 1)
     disk.files.flip(first.logPath, 1_000_000, 1)
     const { id, version } = engine.topicByName('t') ?? assert.fail('the topic is there')
     assert.equal(await engine.configureTopic(id, version, new Map([['remote.storage.enable', 'true']])), 'NONE')
-    await cluster.until('all are archived', () => chain(leader()).slice(0, 6).every(isArchived))
+    await cluster.until('all are archived', () => chain(leader()).slice(0, 6).every(isUploaded))
     const [segment] = chain(leader())
     assert.equal(
       segment?.archive.reduce((sum, { length }) => sum + length, 0),
@@ -217,29 +217,29 @@ describe('the archive of a cluster', () => {
       await partition.append({ header: readBatchHeader(batch), bytes: ropeOf(batch) }, -1)
     }
     await engine.seal(topicId, 0)
-    const { parts } = engine.archive ?? assert.fail('there is an archive')
-    const log = parts.copies.logOf({ topicId, index: 0 })
-    await cluster.until('its file is written', () => !log.flush.awaitsSeal && (log.copies[0]?.cachedFrom ?? 0) > 1)
-    cluster.node(1).disk.files.flip(log.copies[0]?.logPath ?? '', 1_000_000, 1)
+    const { deps } = engine.tiering ?? assert.fail('there is an archive')
+    const log = deps.replicas.logOf({ topicId, index: 0 })
+    await cluster.until('its file is written', () => !log.flush.awaitsSeal && (log.replicas[0]?.cachedFrom ?? 0) > 1)
+    cluster.node(1).disk.files.flip(log.replicas[0]?.logPath ?? '', 1_000_000, 1)
     assert.equal(await engine.configureTopic(topicId, 0, new Map([['remote.storage.enable', 'true']])), 'NONE')
 
     const told: string[] = []
     const report = ({ what }: { readonly what: string }) => told.push(what)
-    const look = () => {
-      const uploader = new SegmentUploader({ ...parts, report }, { isOpen: () => true })
-      uploader.order(log.copies.map(({ id }) => id))
-      return uploader.look()
+    const check = () => {
+      const uploader = new SegmentUploader({ ...deps, report }, { isOpen: () => true })
+      uploader.order(log.replicas.map(({ id }) => id))
+      return uploader.check()
     }
-    const archived = () => engine.node.metadata.partition({ topicId, index: 0 })?.chain[0]?.archive ?? []
+    const uploaded = () => engine.node.metadata.partition({ topicId, index: 0 })?.chain[0]?.archive ?? []
     cluster.silent.add(2)
-    await look()
+    await check()
     assert.match(told.join(), /was not uploaded: this disk lacks some of it, and the nodes that have it do not respond/)
-    assert.deepEqual(archived(), [])
+    assert.deepEqual(uploaded(), [])
     cluster.silent.clear()
-    await look()
+    await check()
     assert.equal(
-      archived().reduce((sum, { length }) => sum + length, 0),
-      log.copies[0]?.bytes,
+      uploaded().reduce((sum, { length }) => sum + length, 0),
+      log.replicas[0]?.bytes,
     )
   })
 })

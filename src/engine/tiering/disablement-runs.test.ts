@@ -4,7 +4,7 @@ import { describe, it } from 'node:test'
 import type { NodeId, Offset, SegmentId } from '../../base/ids.ts'
 import { flattenRope, ropeOf } from '../../base/rope.ts'
 import { EngineCluster } from '../../broker/testing/engine-cluster.ts'
-import { isArchived, isReleased } from '../../chain/segment.ts'
+import { isReleased, isUploaded } from '../../chain/segment.ts'
 import { untiering } from '../../cluster/commands.ts'
 import { folderOfPartition, segmentPath } from '../../log/paths.ts'
 import { parsePartitionKey } from '../../objects/keys.ts'
@@ -92,9 +92,9 @@ describe('a topic that leaves the object store', () => {
     })
     await using _ = cluster
     for (const value of ['0', '1', '2', '3']) await write('a', value)
-    await cluster.until('all are in the store', () => chain().filter(isArchived).length >= 4)
-    const { copies } = engine.archive?.parts ?? assert.fail('there is an archive')
-    const [first, second] = copies.logOf({ topicId: id, index: 0 }).copies
+    await cluster.until('all are in the store', () => chain().filter(isUploaded).length >= 4)
+    const { replicas } = engine.tiering?.deps ?? assert.fail('there is an archive')
+    const [first, second] = replicas.logOf({ topicId: id, index: 0 }).replicas
     disk.files.flip(first?.logPath ?? '', 65, 1)
     await disk.remove(second?.logPath ?? '')
     assert.equal((await alter(leaving))?.errorCode, 0)
@@ -110,13 +110,13 @@ describe('a topic that leaves the object store', () => {
     const { cluster, engine, id, chain, objects, write } = await start({ 'remote.storage.enable': 'true' })
     await using _ = cluster
     for (const value of ['0', '1']) await write('a', value)
-    await cluster.until('all are in the store', () => chain().filter(isArchived).length >= 2)
+    await cluster.until('all are in the store', () => chain().filter(isUploaded).length >= 2)
     const { metadata } = engine.node
     const { version, replication } = metadata.topics.get(id) ?? assert.fail('it is there')
     const changed = { do: 'configureTopic', topicId: id, version, configs: [], replication } as const
     assert.ok((await engine.node.propose(changed)).ok)
     assert.equal(engine.topicById(id)?.settings.isTiered, false)
-    await new TieringDisablement(engine.archive?.parts ?? assert.fail('there is an archive')).look()
+    await new TieringDisablement(engine.tiering?.deps ?? assert.fail('there is an archive')).check()
     assert.ok(metadata.featureLevel < untiering)
     assert.equal(objects(), 2)
   })
@@ -125,7 +125,7 @@ describe('a topic that leaves the object store', () => {
     const { cluster, engine, chain, objects, alter, write } = await start({ 'remote.storage.enable': 'true' })
     await using _ = cluster
     for (const value of ['0', '1']) await write('a', value)
-    await cluster.until('all are in the store', () => chain().filter(isArchived).length >= 2)
+    await cluster.until('all are in the store', () => chain().filter(isUploaded).length >= 2)
     const node = engine.node.metadata.nodes.get(1 as NodeId) as { featureLevel: number }
     const { featureLevel } = node
     node.featureLevel = untiering - 1
@@ -140,7 +140,7 @@ describe('a topic that leaves the object store', () => {
     const { cluster, partition, chain, objects, alter, write } = await start({ 'remote.storage.enable': 'true' })
     await using _ = cluster
     for (const value of ['0', '1', '2']) await write('a', value)
-    await cluster.until('all are in the store', () => chain().filter(isArchived).length >= 3)
+    await cluster.until('all are in the store', () => chain().filter(isUploaded).length >= 3)
     const compacted = { 'cleanup.policy': 'compact', 'min.cleanable.dirty.ratio': '0' }
     assert.equal((await alter({ ...leaving, ...compacted }))?.errorCode, 0)
     for (const value of ['3', '4']) await write('a', value)
@@ -163,15 +163,15 @@ it('a round of compaction that outlasts it leaves a topic alone that goes to the
     if (command.do === 'replaceSealed' && made === undefined) {
       made = command.compacted.id ?? assert.fail('it has an id')
       assert.equal((await alter({ 'cleanup.policy': 'delete', 'remote.storage.enable': 'true' }))?.errorCode, 0)
-      await cluster.until('all are in the store', () => chain().filter(isArchived).length >= 3)
+      await cluster.until('all are in the store', () => chain().filter(isUploaded).length >= 3)
     }
     return propose.call(node, command)
   }
   for (const value of ['0', '1', '2']) await write('a', value)
-  await cluster.until('it has come to that', () => made !== undefined && chain().some(isArchived))
+  await cluster.until('it has come to that', () => made !== undefined && chain().some(isUploaded))
   const path = `${segmentPath(folderOfPartition(id, 0), { id: made as SegmentId, base: chain()[0]!.base })}.log`
   const isNamed = () => chain().some(segment => segment.id === made)
   await cluster.until('the round is over', () => isNamed() || !disk.files.walk('topics').includes(path))
   assert.equal(isNamed(), false)
-  assert.ok(chain().slice(0, 3).every(isArchived))
+  assert.ok(chain().slice(0, 3).every(isUploaded))
 })

@@ -18,23 +18,23 @@ import { holdersOf } from './upload-queue.ts'
 
 export class TieringDisablement implements TieringTask {
   readonly name = 'disabling tiered storage for topics'
-  readonly #parts: TieringDeps
+  readonly #deps: TieringDeps
   /**
    * Segments that stay in the object store because the local replica is incomplete. They are checked again after a
    * restart.
    */
   readonly #kept = new Set<SegmentId>()
 
-  constructor(parts: TieringDeps) {
-    this.#parts = parts
+  constructor(deps: TieringDeps) {
+    this.#deps = deps
   }
 
   /**
    * Does nothing below the feature level for disabling tiered storage. Only a topic's config change raises that level,
    * because merely starting this release must not prevent a downgrade.
    */
-  async look(): Promise<void> {
-    const { topics, node, life } = this.#parts
+  async check(): Promise<void> {
+    const { topics, node, lifetime } = this.#deps
     const meter = new StepMeter()
     if (node().metadata.featureLevel < untiering) return
     for (const topic of topics()) {
@@ -42,7 +42,7 @@ export class TieringDisablement implements TieringTask {
       for (const { index } of topic.partitions) {
         const id = { topicId: topic.id, index }
         await this.#leave(id, topic)
-        if (meter.isFullWith(node().metadata.partition(id)?.chain.length ?? 1)) await life.sleep(0)
+        if (meter.isFullWith(node().metadata.partition(id)?.chain.length ?? 1)) await lifetime.sleep(0)
       }
     }
   }
@@ -53,24 +53,24 @@ export class TieringDisablement implements TieringTask {
       if (!(await this.#isWhole(id, segment))) {
         this.#kept.add(segment.id)
         const what = `tiered storage is disabled for ${topic.name}-${id.index}, except for offsets ${segment.base} to ${(segment.end ?? 0) - 1}: this disk lacks some of them`
-        this.#parts.report({ event: 'archive problem', what })
+        this.#deps.report({ event: 'archive problem', what })
         continue
       }
-      if (!isTopicUnchanged(this.#parts, topic)) return
-      const version = this.#parts.node().metadata.partition(id)?.version ?? -1
+      if (!isTopicUnchanged(this.#deps, topic)) return
+      const version = this.#deps.node().metadata.partition(id)?.version ?? -1
       const about = { topicId: id.topicId, partition: id.index, version, segment: segment.id }
-      if ((await proposeOrNull(this.#parts, { do: 'forgetArchive', ...about }))?.ok !== true) return
+      if ((await proposeOrNull(this.#deps, { do: 'forgetArchive', ...about }))?.ok !== true) return
     }
   }
 
   /** The segments that this node must check. Each is checked by one node that has its file. */
   #due(id: PartitionId): readonly Segment[] {
-    const { node, nodeId, copies } = this.#parts
+    const { node, nodeId, replicas } = this.#deps
     const { metadata } = node()
     const record = metadata.partition(id)
     if (record === null) return []
     const isFlushed = (segment: SegmentId) =>
-      copies.logOf(id).copies.find(one => one.id === segment)?.isFlushed === true
+      replicas.logOf(id).replicas.find(one => one.id === segment)?.isFlushed === true
     return record.chain.filter(
       segment =>
         segment.state === 'sealed' &&
@@ -84,15 +84,15 @@ export class TieringDisablement implements TieringTask {
   }
 
   async #isWhole(id: PartitionId, segment: Segment): Promise<boolean> {
-    const { copies, compute, life } = this.#parts
-    const log = copies.logOf(id)
-    const copy = log.copies.find(one => one.id === segment.id)
-    if (copy?.isFlushed !== true) return false
+    const { replicas, compute, lifetime } = this.#deps
+    const log = replicas.logOf(id)
+    const replica = log.replicas.find(one => one.id === segment.id)
+    if (replica?.isFlushed !== true) return false
     try {
       // Check that the file still exists, because a deleted file stays readable while it is open.
       const names = await log.store.io.disk.list(log.folder)
-      if (!names.some(name => copy.logPath.endsWith(`/${name}`))) return false
-      const { bytes, checksum } = await sumOfFile(copy, log, compute, () => life.check())
+      if (!names.some(name => replica.logPath.endsWith(`/${name}`))) return false
+      const { bytes, checksum } = await sumOfFile(replica, log, compute, () => lifetime.check())
       return bytes === segment.bytes && (!hasChecksum(segment) || checksum === segment.checksum)
     } catch (error) {
       if (systemCode(error) === 'ENOENT' || (error instanceof TidelogError && error.code === 'CORRUPT')) return false

@@ -2,7 +2,7 @@ import assert from 'node:assert/strict'
 import { describe, it } from 'node:test'
 import { dropFromStore, whyNotUntiered } from '../../broker/admin/untiering.ts'
 import { machineClock } from '../../broker/testing/engine-broker.ts'
-import { isArchived, isReleased, type Segment } from '../../chain/segment.ts'
+import { isReleased, isUploaded, type Segment } from '../../chain/segment.ts'
 import { brokerConfigs, topicSettings } from '../../config/configs.ts'
 import { type ClockTrust, sleep } from '../../io/clock.ts'
 import { parsePartitionKey } from '../../objects/keys.ts'
@@ -27,11 +27,11 @@ async function writeSegments(node: TieredNode, segments: number): Promise<void> 
 async function startQuiet(options: TieredNodeOptions, disk?: MemoryDisk) {
   const set = { 'remote.log.manager.task.interval.ms': '3600000' }
   const node = await startTiered(new MemoryStore(), disk, { ...options, set })
-  const parts = node.engine.archive?.parts
-  assert.ok(parts)
+  const deps = node.engine.tiering?.deps
+  assert.ok(deps)
   /** Their files are written in the background. */
   const sealed = async () => {
-    const log = parts.copies.logOf({ topicId: node.partition.topicId, index: 0 })
+    const log = deps.replicas.logOf({ topicId: node.partition.topicId, index: 0 })
     while (log.flush.awaitsSeal) await sleep(machineClock, 1)
   }
   return {
@@ -39,24 +39,24 @@ async function startQuiet(options: TieredNodeOptions, disk?: MemoryDisk) {
     sealed,
     async upload() {
       await sealed()
-      await new SegmentUploader(parts, { isOpen: () => true }).look()
+      await new SegmentUploader(deps, { isOpen: () => true }).check()
     },
     release: (isInCopy: boolean, trust: ClockTrust = 'full') =>
       new LocalRetention(
-        { ...parts, clock: { ...parts.clock, trust: () => trust } },
-        { saysArchived: () => isInCopy },
+        { ...deps, clock: { ...deps.clock, trust: () => trust } },
+        { saysUploaded: () => isInCopy },
         noSuspect,
-      ).look(),
+      ).check(),
     /** Something is done to the node as soon as the first segment was released. */
     async releaseWhile(change: () => Promise<void>) {
       let isDone = false
-      const propose: typeof parts.propose = async command => {
-        const outcome = await parts.propose(command)
+      const propose: typeof deps.propose = async command => {
+        const outcome = await deps.propose(command)
         if (!isDone) await change()
         isDone = true
         return outcome
       }
-      await new LocalRetention({ ...parts, propose }, { saysArchived: () => true }, noSuspect).look()
+      await new LocalRetention({ ...deps, propose }, { saysUploaded: () => true }, noSuspect).check()
     },
   }
 }
@@ -68,9 +68,9 @@ describe('local retention', () => {
     const node = await startTiered(new MemoryStore(), undefined, { topic })
     await writeSegments(node, 4)
     const before = await node.readAll()
-    await node.until(chain => released(chain) === 3 && chain.slice(0, 4).every(isArchived))
-    const share = node.engine.archive?.shareOf(node.partition)
-    assert.deepEqual(share, { archivedBytes: before.length, waitingBytes: 0, waitingSinceMs: null })
+    await node.until(chain => released(chain) === 3 && chain.slice(0, 4).every(isUploaded))
+    const share = node.engine.tiering?.shareOf(node.partition)
+    assert.deepEqual(share, { uploadedBytes: before.length, waitingBytes: 0, waitingSinceMs: null })
     const places = node.partition.segments().map(({ place }) => place)
     assert.deepEqual(places, ['store', 'store', 'store', 'both', 'disk'])
     assert.ok((await node.readAll()).equals(before))
@@ -109,7 +109,7 @@ describe('local retention', () => {
     await using node = await startTiered(store, undefined, { set: { 'tidelog.store.scrub.days': '0' } })
     await writeSegments(node, 4)
     const before = await node.readAll()
-    await node.until(chain => chain.filter(isArchived).length === 4)
+    await node.until(chain => chain.filter(isUploaded).length === 4)
     store.objects.delete([...store.objects.keys()].find(key => parsePartitionKey(key)?.base === 3) as string)
     await node.configure({ 'remote.storage.enable': 'true', ...topic })
     await node.until(chain => released(chain) === 3)
@@ -180,7 +180,7 @@ describe('local retention', () => {
     const first = await startTiered(store, undefined, { topic, set: { 'log.segment.delete.delay.ms': '3600000' } })
     await writeSegments(first, 4)
     const before = await first.readAll()
-    await first.until(chain => released(chain) === 3 && chain.slice(0, 4).every(isArchived))
+    await first.until(chain => released(chain) === 3 && chain.slice(0, 4).every(isUploaded))
     const disk = first.kill()
     assert.equal(segmentFiles(disk).length, 4)
     const node = await startTiered(store, disk, { topic })

@@ -13,11 +13,11 @@
  */
 
 import {
-  archivedBytes,
-  isArchived,
+  isUploaded,
   type PartitionId,
   type Partition as PartitionRecord,
   type Segment,
+  uploadedBytes,
 } from '../../chain/segment.ts'
 import { deletionTimeMs } from '../../io/clock.ts'
 import { isStoreError } from '../../io/object-store.ts'
@@ -36,8 +36,8 @@ import {
 
 export class LocalRetention implements TieringTask {
   readonly name = 'local retention'
-  readonly #parts: TieringDeps
-  readonly #copies: Pick<MetadataSnapshotsView, 'saysArchived'>
+  readonly #deps: TieringDeps
+  readonly #snapshots: Pick<MetadataSnapshotsView, 'saysUploaded'>
   readonly #onSuspect: (named: ReferencedObject) => void
   /** Partition records in which no segment can become due, however much time passes. */
   readonly #settled = new WeakSet<PartitionRecord>()
@@ -46,16 +46,16 @@ export class LocalRetention implements TieringTask {
    * `onSuspect` is called if an object seems to be missing or corrupt. The local files that could replace it are kept.
    */
   constructor(
-    parts: TieringDeps,
-    copies: Pick<MetadataSnapshotsView, 'saysArchived'>,
+    deps: TieringDeps,
+    snapshots: Pick<MetadataSnapshotsView, 'saysUploaded'>,
     onSuspect: (named: ReferencedObject) => void,
   ) {
-    this.#parts = parts
-    this.#copies = copies
+    this.#deps = deps
+    this.#snapshots = snapshots
     this.#onSuspect = onSuspect
   }
 
-  async look(): Promise<void> {
+  async check(): Promise<void> {
     try {
       await this.#releaseAll()
     } catch (error) {
@@ -65,7 +65,7 @@ export class LocalRetention implements TieringTask {
   }
 
   async #releaseAll(): Promise<void> {
-    const { topics, node, life } = this.#parts
+    const { topics, node, lifetime } = this.#deps
     const meter = new StepMeter()
     for (const topic of topics()) {
       if (!hasLocalRetention(topic)) continue
@@ -74,7 +74,7 @@ export class LocalRetention implements TieringTask {
         const record = node().metadata.partition(id)
         if (record === null || this.#settled.has(record)) continue
         await this.#release(topic, id, this.#due(topic, id, record))
-        if (meter.isFullWith(record.chain.length)) await life.sleep(0)
+        if (meter.isFullWith(record.chain.length)) await lifetime.sleep(0)
       }
     }
   }
@@ -88,26 +88,26 @@ export class LocalRetention implements TieringTask {
     }
     const facts = partitions[id.index]?.segments() ?? []
     const { localRetentionMs: retentionMs, localRetentionBytes: retentionBytes } = settings
-    const start = localStart(facts, record, { retentionMs, retentionBytes }, deletionTimeMs(this.#parts.clock))
-    return uploaded.filter(one => one.end !== null && one.end <= start && this.#copies.saysArchived(id, one.id))
+    const start = localStart(facts, record, { retentionMs, retentionBytes }, deletionTimeMs(this.#deps.clock))
+    return uploaded.filter(one => one.end !== null && one.end <= start && this.#snapshots.saysUploaded(id, one.id))
   }
 
   /** Stops at any concurrent change of the partition or of the topic's configs. The next scan decides again. */
   async #release(topic: Topic, { topicId, index }: PartitionId, segments: readonly Segment[]): Promise<void> {
-    const { node } = this.#parts
+    const { node } = this.#deps
     for (const { id: segment, archive } of segments) {
       if (!(await this.#areThere({ topicId, index }, archive))) continue
       const version = node().metadata.partition({ topicId, index })?.version
-      if (version === undefined || !isTopicUnchanged(this.#parts, topic)) return
+      if (version === undefined || !isTopicUnchanged(this.#deps, topic)) return
       const command = { do: 'releaseCopies', topicId, partition: index, version, segment } as const
-      if ((await proposeOrNull(this.#parts, command))?.ok !== true) return
+      if ((await proposeOrNull(this.#deps, command))?.ok !== true) return
     }
   }
 
   async #areThere(partition: PartitionId, archive: Segment['archive']): Promise<boolean> {
     for (const range of archive) {
       try {
-        await directoryOf(this.#parts, { partition, range })
+        await directoryOf(this.#deps, { partition, range })
       } catch (error) {
         if (!isOfObject(error)) throw error
         this.#onSuspect({ partition, range })
@@ -144,5 +144,5 @@ function localStart(
  * then have more than the store.
  */
 function isWhole(segment: Segment): boolean {
-  return segment.state === 'sealed' && isArchived(segment) && archivedBytes(segment) === segment.bytes
+  return segment.state === 'sealed' && isUploaded(segment) && uploadedBytes(segment) === segment.bytes
 }

@@ -3,7 +3,7 @@ import { test } from 'node:test'
 import type { Offset } from '../../base/ids.ts'
 import { Prng } from '../../base/prng.ts'
 import { ropeOf } from '../../base/rope.ts'
-import { isArchived } from '../../chain/segment.ts'
+import { isUploaded } from '../../chain/segment.ts'
 import type { EndedTransaction } from '../../objects/holes.ts'
 import { clustersIn } from '../../objects/metadata-folder.ts'
 import { restoreDisk } from '../../objects/restore/restoring.ts'
@@ -80,7 +80,7 @@ async function restored(
   const id = { topicId: engine.topicByName('t')!.id, index: 0 }
   for (const producerId of producers) await records(producerId)(node)
   await engine.seal(id.topicId, 0)
-  await node.until(chain => chain.some(isArchived))
+  await node.until(chain => chain.some(isUploaded))
   // From here on uploads wait, until a copy of the metadata has what was sealed.
   const uploads = Promise.withResolvers<void>()
   store.before = (request, key) => (request === 'put' && isRecords(key) ? uploads.promise : undefined)
@@ -88,9 +88,9 @@ async function restored(
     for (const step of steps) await step(node)
     await engine.seal(id.topicId, 0)
   }
-  const copies = await nextCopy(store)
+  const replicas = await nextCopy(store)
   uploads.resolve()
-  await node.until(chain => chain.every(one => one.end === null || isArchived(one)))
+  await node.until(chain => chain.every(one => one.end === null || isUploaded(one)))
   const lostBases = node.chain().slice(1, 1 + lost.length)
   const end = node.partition.highWatermark
   node.kill()
@@ -98,7 +98,7 @@ async function restored(
     const isLost = lostBases.some(({ base }) => key.includes(`/${String(base).padStart(20, '0')}.`))
     if (isLost || !isRecords(key)) store.objects.delete(key)
   }
-  for (const [key, copy] of copies) store.objects.set(key, copy)
+  for (const [key, replica] of replicas) store.objects.set(key, replica)
   const disk = new MemoryDisk()
   const [clusterId = ''] = await clustersIn(store)
   const warnings: string[] = []

@@ -50,7 +50,7 @@ const logBytesMin = 64 << 10
 const waitingBytesMax = 64 << 20
 
 export class MetadataLog {
-  readonly #parts: MetadataLogDeps
+  readonly #deps: MetadataLogDeps
   #tail: Tail | null = null
   /** Whether the snapshot that `#tail` follows is in the store. */
   #isOpen = false
@@ -59,18 +59,18 @@ export class MetadataLog {
   #storedTopics: ReadonlyMap<TopicId, Topic> | null = null
   #isWaitingForTopics = false
 
-  constructor(parts: MetadataLogDeps) {
-    this.#parts = parts
+  constructor(deps: MetadataLogDeps) {
+    this.#deps = deps
   }
 
   /** Whether the feature level enables the log. Below that level the store has only snapshots. */
   get isUsed(): boolean {
-    return this.#parts.node().metadata.featureLevel >= diskless
+    return this.#deps.node().metadata.featureLevel >= diskless
   }
 
   /** Whether commands can be uploaded. If not, a snapshot must come first. */
   get isOpen(): boolean {
-    return this.#isOpen && this.#tail?.era === this.#parts.node().metadata.era
+    return this.#isOpen && this.#tail?.era === this.#deps.node().metadata.era
   }
 
   get needsSnapshot(): boolean {
@@ -79,14 +79,14 @@ export class MetadataLog {
 
   /** Whether anything is waiting for this leader's next upload. */
   get isWanted(): boolean {
-    const { isLeader, stored } = this.#parts.node()
+    const { isLeader, stored } = this.#deps.node()
     return isLeader && this.isUsed && (!this.isOpen || !stored.has(stored.wanted))
   }
 
   onCommand(encoded: Buffer): void {
     const tail = this.#tail
     if (tail === null) return
-    const { isLeader, metadata } = this.#parts.node()
+    const { isLeader, metadata } = this.#deps.node()
     const follows = metadata.applied === tail.first + tail.commands.length
     if (isLeader && follows && tail.bytes < withinBudget('ceiling', waitingBytesMax)) {
       tail.commands.push(encoded)
@@ -106,7 +106,7 @@ export class MetadataLog {
    */
   beginSnapshot(): (bytes: number) => void {
     if (!this.isUsed) return () => {}
-    const { metadata, stored } = this.#parts.node()
+    const { metadata, stored } = this.#deps.node()
     const { era, applied, nextProducerId } = metadata
     // An open log continues across the snapshot, so that a restore can fall back to the previous snapshot.
     if (!this.isOpen) {
@@ -126,7 +126,7 @@ export class MetadataLog {
    * Uploads the commands that the store lacks. `isCurrent` checks in the store whether this era is still the newest.
    */
   async put(isCurrent: () => Promise<boolean>): Promise<void> {
-    const { store, clusterId, node } = this.#parts
+    const { store, clusterId, node } = this.#deps
     const tail = this.#tail
     if (tail === null || tail.commands.length === 0) return
     const { era, first, bytes } = tail
@@ -149,7 +149,7 @@ export class MetadataLog {
    * next snapshot.
    */
   async prune(oldest: LogPosition): Promise<void> {
-    const { store, clusterId } = this.#parts
+    const { store, clusterId } = this.#deps
     if (!this.isUsed) return
     try {
       for await (const page of logPages(store, clusterId)) {
@@ -164,7 +164,7 @@ export class MetadataLog {
 
   /** The last command of the log after that snapshot; null if there is none. */
   async lastCommand(snapshot: LogPosition): Promise<{ readonly applied: number; readonly requestId: TopicId } | null> {
-    const { store, clusterId } = this.#parts
+    const { store, clusterId } = this.#deps
     if (!this.isUsed) return null
     const keys = (await listLogAfter(store, clusterId, snapshot)).filter(({ era }) => era === snapshot.era)
     const newest = keys.toSorted((a, b) => a.last - b.last).at(-1)
@@ -178,7 +178,7 @@ export class MetadataLog {
    * yet, this requests its upload for a later call and returns an earlier result, or null.
    */
   storedTopics(): ReadonlyMap<TopicId, Topic> | null {
-    const { metadata, stored } = this.#parts.node()
+    const { metadata, stored } = this.#deps.node()
     if (stored.has(metadata.applied)) return metadata.topics
     if (!this.#isWaitingForTopics) {
       const topics = new Map(metadata.topics)

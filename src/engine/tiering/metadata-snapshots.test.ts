@@ -5,7 +5,7 @@ import type { NodeId, TopicId } from '../../base/ids.ts'
 import { Prng } from '../../base/prng.ts'
 import type { Metadata } from '../../cluster/metadata.ts'
 import { disk } from '../../cluster/testing/cluster.ts'
-import { archiveSettings } from '../../config/tiering-settings.ts'
+import { tieringSettings } from '../../config/tiering-settings.ts'
 import { listMetadata } from '../../objects/metadata-folder.ts'
 import { restoreDisk } from '../../objects/restore/restoring.ts'
 import { clusterId, MemoryStore, StoredCluster } from '../../objects/testing/stored-cluster.ts'
@@ -17,10 +17,10 @@ import { MetadataSnapshots, type SnapshotSourceNode } from './metadata-snapshots
 const url = './store'
 
 /** A life of the node of a cluster. */
-class Life {
+class Incarnation {
   readonly clock = new ManualClock()
   readonly problems: string[] = []
-  readonly copies: MetadataSnapshots
+  readonly snapshots: MetadataSnapshots
   readonly metadata: Metadata
   highWatermark = 0
   isLeader = true
@@ -46,12 +46,12 @@ class Life {
         stored: {},
       } as never as SnapshotSourceNode
     }
-    this.copies = new MetadataSnapshots({
+    this.snapshots = new MetadataSnapshots({
       store,
       storeUrl: url,
       clusterId,
       clock: this.clock,
-      settings: archiveSettings,
+      settings: tieringSettings,
       node,
       saveMetadata: async () => {},
       onEmptied: () => {},
@@ -68,7 +68,7 @@ class Life {
         proposeAtLevel({ metadata, propose: async one => metadata.apply(one, this.#newId()) }, command),
       report: ({ what }) => this.problems.push(what),
     })
-    this.copies.start()
+    this.snapshots.start()
   }
 
   #newId(): TopicId {
@@ -81,32 +81,32 @@ class Life {
   }
 }
 
-const copiesIn = async (store: MemoryStore) => (await listMetadata(store, clusterId)).copies
+const copiesIn = async (store: MemoryStore) => (await listMetadata(store, clusterId)).snapshots
 
 describe('copies of the metadata', () => {
   it('are put before anything else is done in the store, then when something has changed; three stay', async () => {
     const { store, cluster } = new StoredCluster()
-    const life = new Life(store, cluster.metadata)
-    assert.equal(life.copies.isOpen, false)
-    await life.run(200)
-    assert.equal(life.copies.isOpen, true)
+    const lifetime = new Incarnation(store, cluster.metadata)
+    assert.equal(lifetime.snapshots.isOpen, false)
+    await lifetime.run(200)
+    assert.equal(lifetime.snapshots.isOpen, true)
     assert.equal(cluster.metadata.storeUrl, url)
     const requests: string[] = []
     store.before = request => {
       requests.push(request)
     }
-    await life.run(600_000)
+    await lifetime.run(600_000)
     assert.deepEqual(requests, [], 'ten idle minutes ask for nothing')
-    life.highWatermark = 5
-    await life.run(60_000)
+    lifetime.highWatermark = 5
+    await lifetime.run(60_000)
     assert.deepEqual(requests, ['put', 'get', 'list'])
     for (let i = 0; i < 4; i++) {
       cluster.createTopic(100 + i, 1, { replicas: 1, minInsync: 1 })
-      await life.run(10_000)
+      await lifetime.run(10_000)
     }
     const { applied } = cluster.metadata
     assert.deepEqual(
-      (await copiesIn(store)).map(copy => copy.applied),
+      (await copiesIn(store)).map(snapshot => snapshot.applied),
       [applied - 2, applied - 1, applied],
     )
   })
@@ -119,151 +119,151 @@ describe('copies of the metadata', () => {
         if (how === 'as a whole') throw new TidelogError('STORE_DENIED', 'AccessDenied')
         return keys
       }
-      const life = new Life(store, cluster.metadata)
-      await life.run(200)
+      const lifetime = new Incarnation(store, cluster.metadata)
+      await lifetime.run(200)
       cluster.createTopic(100, 1, { replicas: 1, minInsync: 1 })
       const { applied } = cluster.metadata
-      assert.equal(life.copies.everyCopyHas(applied), false)
-      await life.run(200_000)
+      assert.equal(lifetime.snapshots.everySnapshotHas(applied), false)
+      await lifetime.run(200_000)
       assert.equal((await copiesIn(store)).length, 4)
-      assert.equal(life.copies.everyCopyHas(applied), false)
+      assert.equal(lifetime.snapshots.everySnapshotHas(applied), false)
       store.remove = remove
-      await life.run(20_000)
+      await lifetime.run(20_000)
       assert.equal((await copiesIn(store)).length, 3)
-      assert.equal(life.copies.everyCopyHas(applied), true)
+      assert.equal(lifetime.snapshots.everySnapshotHas(applied), true)
     })
   }
 
   it('are made at a clean stop of what changed just before, and say how far the store was checked', async () => {
     const { store, cluster } = new StoredCluster()
-    const life = new Life(store, cluster.metadata)
-    await life.run(200)
-    assert.equal(life.copies.scrubbed, null)
+    const lifetime = new Incarnation(store, cluster.metadata)
+    await lifetime.run(200)
+    assert.equal(lifetime.snapshots.scrubbed, null)
     cluster.createTopic(100, 1, { replicas: 1, minInsync: 1 })
-    life.copies.scrubbed = { next: 7, atMs: 1234 }
-    await life.copies.copyLast()
+    lifetime.snapshots.scrubbed = { next: 7, atMs: 1234 }
+    await lifetime.snapshots.uploadLast()
     assert.equal((await copiesIn(store)).at(-1)?.applied, cluster.metadata.applied)
     const count = store.objects.size
-    await life.copies.copyLast()
+    await lifetime.snapshots.uploadLast()
     assert.equal(store.objects.size, count, 'nothing has changed since')
-    const next = new Life(store, cluster.metadata, 2)
+    const next = new Incarnation(store, cluster.metadata, 2)
     await next.run(200)
-    assert.deepEqual(next.copies.scrubbed, { next: 7, atMs: 1234 })
+    assert.deepEqual(next.snapshots.scrubbed, { next: 7, atMs: 1234 })
   })
 
   it('say which segments may leave the disk, once they were read back', async () => {
     const stored = new StoredCluster()
-    const life = new Life(stored.store, stored.cluster.metadata)
-    await life.run(200)
+    const lifetime = new Incarnation(stored.store, stored.cluster.metadata)
+    await lifetime.run(200)
     const segment = stored.roll()
     stored.note(segment, (await stored.upload(segment, 0, 10)).range)
-    assert.equal(life.copies.saysArchived(stored.partition, segment), false)
+    assert.equal(lifetime.snapshots.saysUploaded(stored.partition, segment), false)
     stored.store.before = request => {
       if (request === 'get') throw new TidelogError('STORE_BUSY', 'later')
     }
-    await life.run(10_000)
-    assert.equal(life.copies.saysArchived(stored.partition, segment), false)
-    assert.match(life.problems.join(), /no metadata snapshot is uploaded: later/)
+    await lifetime.run(10_000)
+    assert.equal(lifetime.snapshots.saysUploaded(stored.partition, segment), false)
+    assert.match(lifetime.problems.join(), /no metadata snapshot is uploaded: later/)
     stored.store.before = () => {}
-    await life.run(30_000)
-    assert.equal(life.copies.saysArchived(stored.partition, segment), true)
+    await lifetime.run(30_000)
+    assert.equal(lifetime.snapshots.saysUploaded(stored.partition, segment), true)
   })
 
   it('are made until all of them do without what is to be deleted', async () => {
     const { store, cluster } = new StoredCluster()
-    const life = new Life(store, cluster.metadata)
-    await life.run(200)
+    const lifetime = new Incarnation(store, cluster.metadata)
+    await lifetime.run(200)
     const { applied } = cluster.metadata
     cluster.createTopic(100, 1, { replicas: 1, minInsync: 1 })
-    assert.equal(life.copies.everyCopyHas(applied), true)
-    assert.equal(life.copies.everyCopyHas(applied + 1), false)
-    await life.run(20_000)
-    assert.equal(life.copies.everyCopyHas(applied + 1), false)
-    await life.run(20_000)
-    assert.equal(life.copies.everyCopyHas(applied + 1), true)
-    assert.equal(await life.copies.lookAgain(), true)
+    assert.equal(lifetime.snapshots.everySnapshotHas(applied), true)
+    assert.equal(lifetime.snapshots.everySnapshotHas(applied + 1), false)
+    await lifetime.run(20_000)
+    assert.equal(lifetime.snapshots.everySnapshotHas(applied + 1), false)
+    await lifetime.run(20_000)
+    assert.equal(lifetime.snapshots.everySnapshotHas(applied + 1), true)
+    assert.equal(await lifetime.snapshots.checkAgain(), true)
   })
 
   it('end when the cluster was restored elsewhere, and the restored one goes on', async () => {
     const { store, cluster } = new StoredCluster()
-    const life = new Life(store, cluster.metadata)
-    await life.run(200)
+    const lifetime = new Incarnation(store, cluster.metadata)
+    await lifetime.run(200)
     const io = { store, disk: new MemoryDisk(), random: new Prng(1), nowMs: 0, warn: assert.fail }
     await restoreDisk(io, clusterId, null)
-    assert.equal(life.copies.isOpen, true)
-    assert.equal(await life.copies.lookAgain(), false)
-    assert.equal(life.copies.isOpen, false)
+    assert.equal(lifetime.snapshots.isOpen, true)
+    assert.equal(await lifetime.snapshots.checkAgain(), false)
+    assert.equal(lifetime.snapshots.isOpen, false)
     assert.match(
-      life.copies.problem ?? '',
+      lifetime.snapshots.problem ?? '',
       /restored from its object store elsewhere, or tidelog cluster recover .*\(era 1, and this is era 0\)/,
     )
     const before = store.objects.size
     cluster.createTopic(100, 1, { replicas: 1, minInsync: 1 })
-    await life.run(60_000)
+    await lifetime.run(60_000)
     assert.equal(store.objects.size, before)
   })
 
   it('find out an older directory, by the lives or the commands that it does not know', async () => {
     const { store, cluster } = new StoredCluster()
-    await new Life(store, cluster.metadata, 7).run(200)
-    const sameLife = new Life(store, cluster.metadata, 7)
-    await sameLife.run(200)
-    assert.match(sameLife.copies.problem ?? '', /which is an outdated copy/)
-    const later = new Life(store, cluster.metadata, 8)
+    await new Incarnation(store, cluster.metadata, 7).run(200)
+    const sameIncarnation = new Incarnation(store, cluster.metadata, 7)
+    await sameIncarnation.run(200)
+    assert.match(sameIncarnation.snapshots.problem ?? '', /which is an outdated copy/)
+    const later = new Incarnation(store, cluster.metadata, 8)
     await later.run(200)
-    assert.equal(later.copies.problem, null)
+    assert.equal(later.snapshots.problem, null)
     const older = new StoredCluster()
-    const behind = new Life(store, older.cluster.metadata, 9)
+    const behind = new Incarnation(store, older.cluster.metadata, 9)
     await behind.run(200)
-    assert.match(behind.copies.problem ?? '', /which is an outdated copy/)
+    assert.match(behind.snapshots.problem ?? '', /which is an outdated copy/)
     assert.equal(behind.isOlder, true)
   })
 
   it('find it out also when the older directory has come as far by itself, and in every later life of it', async () => {
     const { store, cluster } = new StoredCluster()
-    const newer = new Life(store, cluster.metadata)
+    const newer = new Incarnation(store, cluster.metadata)
     await newer.run(200)
     const older = new StoredCluster()
     for (let i = 0; i < 9; i++) older.cluster.createTopic(100 + i, 1, { replicas: 1, minInsync: 1 })
     assert.ok(older.cluster.metadata.applied > cluster.metadata.applied)
-    const life = new Life(store, older.cluster.metadata, 50)
-    await life.run(200)
-    assert.match(life.copies.problem ?? '', /which is an outdated copy/)
+    const lifetime = new Incarnation(store, older.cluster.metadata, 50)
+    await lifetime.run(200)
+    assert.match(lifetime.snapshots.problem ?? '', /which is an outdated copy/)
     for (let i = 0; i < 1100; i++) older.cluster.apply({ do: 'allocateProducerIds', nodeId: 1 as NodeId, count: 1 })
-    const next = new Life(store, older.cluster.metadata, 51, life.isOlder)
+    const next = new Incarnation(store, older.cluster.metadata, 51, lifetime.isOlder)
     await next.run(200)
-    assert.match(next.copies.problem ?? '', /which is an outdated copy/)
+    assert.match(next.snapshots.problem ?? '', /which is an outdated copy/)
     assert.equal((await copiesIn(store)).length, 1)
   })
 
   it('go on from an older directory where that is accepted, and its newer life ends', async () => {
     const { store, cluster } = new StoredCluster()
-    const newer = new Life(store, cluster.metadata, 7)
+    const newer = new Incarnation(store, cluster.metadata, 7)
     await newer.run(200)
     // A backup of that life, before and after it has come as far by itself.
     for (const count of [0, 9]) {
       const older = new StoredCluster()
       for (let i = 0; i < count; i++) older.cluster.createTopic(100 + i, 1, { replicas: 1, minInsync: 1 })
-      const copy = new MemoryStore()
-      for (const [key, object] of store.objects) copy.objects.set(key, object)
-      const life = new Life(copy, older.cluster.metadata, 8, false, true)
-      await life.run(200)
-      assert.equal(life.copies.problem, null)
-      assert.equal(life.copies.isOpen, true)
-      assert.equal(life.isOlder, false)
+      const snapshot = new MemoryStore()
+      for (const [key, object] of store.objects) snapshot.objects.set(key, object)
+      const lifetime = new Incarnation(snapshot, older.cluster.metadata, 8, false, true)
+      await lifetime.run(200)
+      assert.equal(lifetime.snapshots.problem, null)
+      assert.equal(lifetime.snapshots.isOpen, true)
+      assert.equal(lifetime.isOlder, false)
       assert.equal(older.cluster.metadata.era, 1)
-      assert.equal((await copiesIn(copy)).at(-1)?.era, 1)
-      const again = new Life(copy, older.cluster.metadata, 9, false, true)
+      assert.equal((await copiesIn(snapshot)).at(-1)?.era, 1)
+      const again = new Incarnation(snapshot, older.cluster.metadata, 9, false, true)
       await again.run(200)
       assert.equal(older.cluster.metadata.era, 1, 'the flag may stay in the command')
-      const other = new Life(copy, cluster.metadata, 8)
+      const other = new Incarnation(snapshot, cluster.metadata, 8)
       await other.run(200)
-      assert.match(other.copies.problem ?? '', /restored from its object store elsewhere/)
+      assert.match(other.snapshots.problem ?? '', /restored from its object store elsewhere/)
     }
-    const named = new Life(store, cluster.metadata, 7, false, true)
+    const named = new Incarnation(store, cluster.metadata, 7, false, true)
     await named.run(200)
     assert.match(
-      named.copies.problem ?? '',
+      named.snapshots.problem ?? '',
       /which is an outdated copy/,
       'names of that life are given: the next start takes over',
     )
@@ -273,39 +273,39 @@ describe('copies of the metadata', () => {
     const stored = new StoredCluster()
     const segment = stored.roll()
     stored.note(segment, (await stored.upload(segment, 0, 10)).range)
-    const first = new Life(new MemoryStore(), stored.cluster.metadata)
+    const first = new Incarnation(new MemoryStore(), stored.cluster.metadata)
     await first.run(200)
-    assert.match(first.copies.problem ?? '', /another bucket or prefix, or was emptied/)
+    assert.match(first.snapshots.problem ?? '', /another bucket or prefix, or was emptied/)
     await stored.copy(10, 0)
-    const second = new Life(stored.store, stored.cluster.metadata)
+    const second = new Incarnation(stored.store, stored.cluster.metadata)
     await second.run(200)
-    assert.equal(second.copies.problem, null)
+    assert.equal(second.snapshots.problem, null)
     stored.store.objects.clear()
     stored.cluster.createTopic(100, 1, { replicas: 1, minInsync: 1 })
     await second.run(20_000)
-    assert.match(second.copies.problem ?? '', /another bucket or prefix, or was emptied/)
+    assert.match(second.snapshots.problem ?? '', /another bucket or prefix, or was emptied/)
     assert.equal(stored.store.objects.size, 0, 'and so does the next start')
   })
 
   it('are left to the leader; who follows does nothing in the store before one is there, as his may be another place', async () => {
     const { store, cluster } = new StoredCluster()
-    const life = new Life(store, cluster.metadata)
-    life.isLeader = false
+    const lifetime = new Incarnation(store, cluster.metadata)
+    lifetime.isLeader = false
     // Nodes get a store one by one, and who leads may be the last.
-    await life.run(20_000)
-    assert.deepEqual([life.copies.isOpen, life.copies.problem], [false, null])
+    await lifetime.run(20_000)
+    assert.deepEqual([lifetime.snapshots.isOpen, lifetime.snapshots.problem], [false, null])
     cluster.apply({ do: 'setStore', url, era: 0 })
-    await life.run(20_000)
-    assert.equal(life.copies.isOpen, false)
-    assert.match(life.copies.problem ?? '', /has no data of the cluster/)
+    await lifetime.run(20_000)
+    assert.equal(lifetime.snapshots.isOpen, false)
+    assert.match(lifetime.snapshots.problem ?? '', /has no data of the cluster/)
     assert.equal((await copiesIn(store)).length, 0)
-    const leader = new Life(store, cluster.metadata, 0)
+    const leader = new Incarnation(store, cluster.metadata, 0)
     await leader.run(200)
-    await life.run(20_000)
-    assert.deepEqual([life.copies.isOpen, life.copies.problem], [true, null])
-    life.isLeader = true
+    await lifetime.run(20_000)
+    assert.deepEqual([lifetime.snapshots.isOpen, lifetime.snapshots.problem], [true, null])
+    lifetime.isLeader = true
     cluster.createTopic(100, 1, { replicas: 1, minInsync: 1 })
-    await life.run(11_000)
+    await lifetime.run(11_000)
     assert.equal((await copiesIn(store)).at(-1)?.incarnation, 1)
   })
 })

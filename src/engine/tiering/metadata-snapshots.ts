@@ -17,7 +17,7 @@ import { nextBackoffMs } from '../../base/backoff.ts'
 import { TidelogError } from '../../base/errors.ts'
 import type { DiskId, SegmentId, TopicId } from '../../base/ids.ts'
 import { crc32cOfRope } from '../../base/rope.ts'
-import { isArchived, type PartitionId } from '../../chain/segment.ts'
+import { isUploaded, type PartitionId } from '../../chain/segment.ts'
 import { hasObjects } from '../../cluster/archived-segments.ts'
 import type { Command } from '../../cluster/commands.ts'
 import { disksLostInRecoveries } from '../../cluster/departures.ts'
@@ -94,7 +94,7 @@ interface StoredSnapshot {
   readonly scrubbed: ScrubPosition | null
 }
 
-const keptCopies = 3
+const keptSnapshots = 3
 /** Interval between snapshots when only high watermarks have changed. */
 const watermarksMs = 60_000
 /** Replaces `watermarksMs` when the metadata log is in use. Only the report of a restore uses the watermarks. */
@@ -113,7 +113,7 @@ export class MetadataSnapshots implements MetadataSnapshotsView {
   scrubbed: ScrubPosition | null = null
   /** True if this node, as Raft leader, found newer metadata of its own era in the store. */
   isOlder = false
-  readonly #parts: MetadataSnapshotsDeps
+  readonly #deps: MetadataSnapshotsDeps
   readonly #warnings: StoreWarnings
   readonly #log: MetadataLog
   #turning: Promise<void> = Promise.resolve()
@@ -144,14 +144,14 @@ export class MetadataSnapshots implements MetadataSnapshotsView {
   /** The latest pruning left old snapshots in the store. */
   #hasSurplus = false
   #listedApplied = -1
-  /** Followers only: `saysArchived` was called since the last snapshot was read. */
+  /** Followers only: `saysUploaded` was called since the last snapshot was read. */
   #isAsked = false
   #readKey = ''
 
-  constructor(parts: MetadataSnapshotsDeps) {
-    this.#parts = parts
-    this.#warnings = new StoreWarnings(parts.report)
-    this.#log = new MetadataLog(parts)
+  constructor(deps: MetadataSnapshotsDeps) {
+    this.#deps = deps
+    this.#warnings = new StoreWarnings(deps.report)
+    this.#log = new MetadataLog(deps)
   }
 
   /** Whether this node may upload, delete local replicas of uploaded segments, and delete objects. */
@@ -168,13 +168,13 @@ export class MetadataSnapshots implements MetadataSnapshotsView {
    * Whether the metadata in the store records the segment as fully uploaded, in the same objects as the current
    * metadata. On a follower, a call triggers a read of the newest snapshot, so only a later call sees the result.
    */
-  saysArchived({ topicId, index }: PartitionId, id: SegmentId): boolean {
+  saysUploaded({ topicId, index }: PartitionId, id: SegmentId): boolean {
     this.#isAsked = !this.#log.isUsed
     const topics = this.#log.isUsed ? this.#log.storedTopics() : this.#stored?.topics
     const partition = this.#isOpen ? topics?.get(topicId)?.partitions[index] : undefined
     const segment = partition?.chain.find(one => one.id === id)
-    if (segment === undefined || !isArchived(segment)) return false
-    const { chain = [] } = this.#parts.node().metadata.partition({ topicId, index }) ?? {}
+    if (segment === undefined || !isUploaded(segment)) return false
+    const { chain = [] } = this.#deps.node().metadata.partition({ topicId, index }) ?? {}
     const { archive = [] } = chain.find(one => one.id === id) ?? {}
     return archive.every(({ object }, i) => object === segment.archive[i]?.object)
   }
@@ -184,9 +184,9 @@ export class MetadataSnapshots implements MetadataSnapshotsView {
    * snapshots to be uploaded, even if nothing changes. With the metadata log, it is enough that those commands are
    * stored.
    */
-  everyCopyHas(applied: number): boolean {
+  everySnapshotHas(applied: number): boolean {
     if (!this.#isOpen) return false
-    if (this.#log.isUsed) return this.#parts.node().stored.has(applied)
+    if (this.#log.isUsed) return this.#deps.node().stored.has(applied)
     if (this.#oldest >= applied) return true
     this.#wanted = Math.max(this.#wanted, applied)
     return false
@@ -196,7 +196,7 @@ export class MetadataSnapshots implements MetadataSnapshotsView {
    * Checks again that this cluster instance still owns the store. Called before each delete. Also returns false if the
    * store does not respond.
    */
-  async lookAgain(): Promise<boolean> {
+  async checkAgain(): Promise<boolean> {
     if (!this.#isOpen || this.#wasRecovered) return false
     try {
       this.#judge(await this.#list())
@@ -212,7 +212,7 @@ export class MetadataSnapshots implements MetadataSnapshotsView {
    * that the cluster resumed from.
    */
   get #wasRecovered(): boolean {
-    return disksLostInRecoveries(this.#parts.node().metadata) !== this.#lostDisks
+    return disksLostInRecoveries(this.#deps.node().metadata) !== this.#lostDisks
   }
 
   get #isOver(): boolean {
@@ -220,7 +220,7 @@ export class MetadataSnapshots implements MetadataSnapshotsView {
   }
 
   start(): void {
-    this.#parts.node().stored.copier = { onCommand: encoded => this.#log.onCommand(encoded), wake: () => this.#wake() }
+    this.#deps.node().stored.copier = { onCommand: encoded => this.#log.onCommand(encoded), wake: () => this.#wake() }
     this.#schedule(0)
   }
 
@@ -233,18 +233,18 @@ export class MetadataSnapshots implements MetadataSnapshotsView {
 
   get #untilWantedMs(): number {
     const pauseMs = this.#trouble === null ? wantedMs : wantedRetryMsMax
-    return Math.max(0, this.#turnedMs + pauseMs - this.#parts.clock.monotonicMs())
+    return Math.max(0, this.#turnedMs + pauseMs - this.#deps.clock.monotonicMs())
   }
 
   /**
    * Before a graceful shutdown, uploads the changes since the newest snapshot. Tries once, and rejects with the store's
    * error.
    */
-  async copyLast(): Promise<void> {
+  async uploadLast(): Promise<void> {
     this.#isEnding = true
     this.#timer?.cancel()
     await this.#turning
-    if (this.#isOpen && !this.#isOver && hasCaughtUp(this.#parts.node())) await this.#lead()
+    if (this.#isOpen && !this.#isOver && hasCaughtUp(this.#deps.node())) await this.#lead()
   }
 
   /** Requests in flight end when the store's connections are closed. */
@@ -256,9 +256,9 @@ export class MetadataSnapshots implements MetadataSnapshotsView {
 
   #schedule(delayMs: number): void {
     if (this.#isOver || this.#isEnding) return
-    this.#timer = this.#parts.clock.setTimer(delayMs, () => {
+    this.#timer = this.#deps.clock.setTimer(delayMs, () => {
       this.#timer = null
-      this.#turnedMs = this.#parts.clock.monotonicMs()
+      this.#turnedMs = this.#deps.clock.monotonicMs()
       this.#turning = this.#turn().then(nextMs =>
         this.#schedule(this.#log.isWanted ? Math.min(nextMs, this.#untilWantedMs) : nextMs),
       )
@@ -267,7 +267,7 @@ export class MetadataSnapshots implements MetadataSnapshotsView {
 
   /** Runs one round of work. Resolves with the delay until the next round. */
   async #turn(): Promise<number> {
-    const { clock, settings } = this.#parts
+    const { clock, settings } = this.#deps
     const beganMs = clock.monotonicMs()
     try {
       await this.#work()
@@ -282,12 +282,12 @@ export class MetadataSnapshots implements MetadataSnapshotsView {
       this.#retryMs = nextBackoffMs(this.#retryMs, retryMsMax)
       return this.#retryMs
     } finally {
-      if (!this.#isClosed) this.#warnings.note(this.#parts.store.traits)
+      if (!this.#isClosed) this.#warnings.note(this.#deps.store.traits)
     }
   }
 
   async #work(): Promise<void> {
-    const node = this.#parts.node()
+    const node = this.#deps.node()
     if (!node.isRegistered || this.#isOver) return
     const isLeader = hasCaughtUp(node)
     if (isLeader && (!this.#wasLeader || this.#wasRecovered)) this.#stored = null
@@ -302,24 +302,24 @@ export class MetadataSnapshots implements MetadataSnapshotsView {
    * owns the store.
    */
   async #follow(): Promise<void> {
-    const { applied, storeUrl } = this.#parts.node().metadata
+    const { applied, storeUrl } = this.#deps.node().metadata
     // No leader has had a store yet, as during the rolling restart that adds a store to a running cluster.
     if (storeUrl === '') return
     if (this.#isOpen && applied === this.#listedApplied && !this.#isAsked) return
     const found = await this.#list()
-    const standing = this.#judge(found)
+    const ownership = this.#judge(found)
     // This follower may not know its current era yet, or the leader may not have uploaded its first snapshot. So a
     // problem is reported only when two checks in a row see one, and any later check can clear it.
-    const why = standing.kind === 'stopped' ? standing.why : found.copies.length === 0 ? nothingOfCluster : null
-    this.#isOpen = standing.kind === 'sound' && why === null && !this.#isOver
+    const why = ownership.kind === 'stopped' ? ownership.why : found.snapshots.length === 0 ? nothingOfCluster : null
+    this.#isOpen = ownership.kind === 'sound' && why === null && !this.#isOver
     this.#problem = this.#suspicion === null ? null : why
     this.#suspicion = why
     if (!this.#isOpen) return
     this.#listedApplied = applied
-    const newest = found.copies.at(-1)
+    const newest = found.snapshots.at(-1)
     if (!this.#isAsked || newest === undefined || newest.key === this.#readKey) return
-    const { saved } = await readCopy(this.#parts, newest)
-    const topics = await runSteps(this.#parts.clock, decodeTopicsInSteps(saved.state))
+    const { saved } = await readSnapshot(this.#deps, newest)
+    const topics = await runSteps(this.#deps.clock, decodeTopicsInSteps(saved.state))
     this.#stored = { applied: newest.applied, topics, readable: 0, scrubbed: null }
     this.#readKey = newest.key
     this.#isAsked = false
@@ -339,29 +339,29 @@ export class MetadataSnapshots implements MetadataSnapshotsView {
       // Another snapshot pushes the oldest one out only if the store deletes. Otherwise it would add to the pile.
       if (this.#hasSurplus) return this.#pruneAgain()
     }
-    const { era } = this.#parts.node().metadata
+    const { era } = this.#deps.node().metadata
     const onStored = this.#log.beginSnapshot()
-    const { key, copy } = await this.#put()
+    const { key, snapshot } = await this.#put()
     const found = await this.#list()
     // Earlier snapshots must still be listed. Only the very first upload may find none.
     const isFirst = this.#stored === null
-    const others = found.copies.filter(one => one.key !== key)
-    this.#judge(isFirst ? found : { ...found, copies: others })
+    const others = found.snapshots.filter(one => one.key !== key)
+    this.#judge(isFirst ? found : { ...found, snapshots: others })
     // Remove the new snapshot, or the next start would mistake the emptied store for its own.
-    if (this.#isStopped && others.length === 0) await this.#parts.store.remove([key])
+    if (this.#isStopped && others.length === 0) await this.#deps.store.remove([key])
     if (this.#isOver) return
-    const listed = found.copies.find(one => one.key === key)
+    const listed = found.snapshots.find(one => one.key === key)
     if (listed === undefined) {
       throw new TidelogError('STORE_UNFIT', 'the object store does not list objects that were uploaded earlier')
     }
     const isCurrent = newestEra(found) === era
     if (isCurrent) onStored(listed.size)
-    await this.#prune(found.copies)
+    await this.#prune(found.snapshots)
     // If another node of this cluster has claimed a newer era, the next `#turn` begins that era.
-    this.#stored = isCurrent || !this.#log.isUsed ? copy : null
-    this.#storedMs = this.#parts.clock.monotonicMs()
+    this.#stored = isCurrent || !this.#log.isUsed ? snapshot : null
+    this.#storedMs = this.#deps.clock.monotonicMs()
     this.#isOpen = !this.#isOver
-    if (isCurrent) await this.#log.prune(found.copies.slice(-keptCopies)[0] as SnapshotKey)
+    if (isCurrent) await this.#log.prune(found.snapshots.slice(-keptSnapshots)[0] as SnapshotKey)
   }
 
   /**
@@ -369,16 +369,16 @@ export class MetadataSnapshots implements MetadataSnapshotsView {
    * Otherwise this leader starts over, or stops using the store.
    */
   async #isCurrent(): Promise<boolean> {
-    const { era } = this.#parts.node().metadata
+    const { era } = this.#deps.node().metadata
     const found = await this.#list()
     this.#judge(found)
-    if (!this.#isOver && newestEra(found) === era && found.copies.at(-1)?.era === era) return true
+    if (!this.#isOver && newestEra(found) === era && found.snapshots.at(-1)?.era === era) return true
     this.#stored = null
     return false
   }
 
   #isDue(): boolean {
-    const { clock, node, topics } = this.#parts
+    const { clock, node, topics } = this.#deps
     const stored = this.#stored as StoredSnapshot
     if (!this.#log.isUsed && stored.applied !== node().metadata.applied) return true
     const agoMs = this.#isEnding ? Number.POSITIVE_INFINITY : clock.monotonicMs() - this.#storedMs
@@ -392,26 +392,26 @@ export class MetadataSnapshots implements MetadataSnapshotsView {
    * store.
    */
   async #mayBegin(): Promise<boolean> {
-    const { node, storeUrl } = this.#parts
+    const { node, storeUrl } = this.#deps
     const found = await this.#list()
     await this.#confirmLead()
-    let standing = (await this.#predatesRecovery(found)) ? await this.#claim() : this.#standing(found)
-    if (standing.kind === 'stopped' && standing.isEmptied === true && this.#parts.older.isAccepted)
-      standing = this.#acceptEmptied()
-    if (standing.kind === 'sound' && (await this.#isOfAnotherLife(found))) standing = olderDirectory
-    if (standing.kind === 'stopped' && standing.isOlder === true && this.#mayAccept(found))
-      standing = await this.#claim()
-    if (standing.kind === 'stopped') {
-      this.#end(standing)
+    let ownership = (await this.#predatesRecovery(found)) ? await this.#claim() : this.#ownership(found)
+    if (ownership.kind === 'stopped' && ownership.isEmptied === true && this.#deps.older.isAccepted)
+      ownership = this.#acceptEmptied()
+    if (ownership.kind === 'sound' && (await this.#isOfAnotherGeneration(found))) ownership = olderDirectory
+    if (ownership.kind === 'stopped' && ownership.isOlder === true && this.#mayAccept(found))
+      ownership = await this.#claim()
+    if (ownership.kind === 'stopped') {
+      this.#end(ownership)
       return false
     }
     const { metadata } = node()
-    const era = standing.kind === 'claimed' ? standing.era : metadata.era
+    const era = ownership.kind === 'claimed' ? ownership.era : metadata.era
     if (era !== metadata.era) {
-      await this.#propose(beginGenerationCommand(metadata, era, this.#parts.clock.nowMs()))
+      await this.#propose(beginGenerationCommand(metadata, era, this.#deps.clock.nowMs()))
       // Save before uploading a snapshot of the new era. A starting node attributes an era that its metadata file does
       // not know to another cluster instance.
-      await this.#parts.saveMetadata()
+      await this.#deps.saveMetadata()
     }
     if (storeUrl !== metadata.storeUrl) await this.#propose({ do: 'setStore', url: storeUrl, era })
     return true
@@ -422,12 +422,12 @@ export class MetadataSnapshots implements MetadataSnapshotsView {
    * not mistake those writes for a later history of its cluster.
    */
   async #confirmLead(): Promise<void> {
-    if (!this.#log.isUsed || (await this.#parts.node().catchUp())) return
+    if (!this.#log.isUsed || (await this.#deps.node().catchUp())) return
     throw new TidelogError('TIMED_OUT', 'no majority confirms this controller')
   }
 
   async #propose(command: Command): Promise<void> {
-    const outcome = await this.#parts.propose(command)
+    const outcome = await this.#deps.propose(command)
     // Another node may be leader by now, or some nodes run an older version.
     if (!outcome.ok) throw new TidelogError('REFUSED', outcome.message)
   }
@@ -438,10 +438,10 @@ export class MetadataSnapshots implements MetadataSnapshotsView {
    * a node that kept running, the staleness only shows now. Takeover requires that no snapshot in the store is named
    * with this incarnation or a later one; otherwise the next start takes over.
    */
-  #mayAccept({ copies }: MetadataListing): boolean {
-    const { node, older } = this.#parts
+  #mayAccept({ snapshots }: MetadataListing): boolean {
+    const { node, older } = this.#deps
     const { nodeId, incarnation } = node().peer
-    const isNamed = copies.some(copy => copy.nodeId === nodeId && copy.incarnation >= incarnation)
+    const isNamed = snapshots.some(snapshot => snapshot.nodeId === nodeId && snapshot.incarnation >= incarnation)
     return older.isAccepted && !older.isKnown && !this.#hasPut && !isNamed
   }
 
@@ -450,31 +450,31 @@ export class MetadataSnapshots implements MetadataSnapshotsView {
    * the lost nodes may return and write to it. Claiming a new era solves both problems.
    */
   async #predatesRecovery(found: MetadataListing): Promise<boolean> {
-    const { metadata } = this.#parts.node()
+    const { metadata } = this.#deps.node()
     const [era, lost] = [metadata.era, disksLostInRecoveries(metadata)]
-    const newest = found.copies.at(-1)
+    const newest = found.snapshots.at(-1)
     if (lost === 0 || newest?.era !== era || newestEra(found) > era) return false
-    return disksLostInRecoveries(metadataOf(await readCopy(this.#parts, newest))) < lost
+    return disksLostInRecoveries(metadataOf(await readSnapshot(this.#deps, newest))) < lost
   }
 
   #acceptEmptied(): StoreOwnership {
     const what =
       'the object store was emptied: records on disk are uploaded again, and records that were only in the store are lost'
-    this.#parts.report({ event: 'archive problem', what })
-    this.#parts.onEmptied()
+    this.#deps.report({ event: 'archive problem', what })
+    this.#deps.onEmptied()
     return { kind: 'sound' }
   }
 
   async #claim(): Promise<StoreOwnership> {
-    const { store, clusterId, node, report } = this.#parts
+    const { store, clusterId, node, report } = this.#deps
     const era = await claimEra(store, clusterId, { diskId: node().peer.diskId, isOurs: this.#isOurs })
     const what = 'took over the object store; other instances of this cluster are fenced'
     report({ event: 'archive', what })
     return { kind: 'claimed', era }
   }
 
-  async #put(): Promise<{ readonly key: string; readonly copy: StoredSnapshot }> {
-    const { store, clusterId, node, topics, nextName } = this.#parts
+  async #put(): Promise<{ readonly key: string; readonly snapshot: StoredSnapshot }> {
+    const { store, clusterId, node, topics, nextName } = this.#deps
     const { metadata, raft } = node()
     // Capture everything that goes into the snapshot before the first `await`.
     const term = raft.termOf(raft.applied) ?? raft.term
@@ -482,9 +482,9 @@ export class MetadataSnapshots implements MetadataSnapshotsView {
     const hardState = { term: raft.term, votedFor: raft.votedFor }
     const readable = watermarksOf(topics())
     const { scrubbed } = this
-    const copy = { applied: metadata.applied, topics: new Map(metadata.topics), readable: sumOf(readable), scrubbed }
+    const stored = { applied: metadata.applied, topics: new Map(metadata.topics), readable: sumOf(readable), scrubbed }
     const { era, applied } = metadata
-    const data = await runSteps(this.#parts.clock, encodeMetadataInSteps(metadata))
+    const data = await runSteps(this.#deps.clock, encodeMetadataInSteps(metadata))
     const { body, crc32c } = encodeClusterSnapshot(
       clusterId,
       toFile({ ...snapshot, data }, hardState),
@@ -499,13 +499,13 @@ export class MetadataSnapshots implements MetadataSnapshotsView {
       await store.remove([key])
       throw new TidelogError('STORE_UNFIT', 'the object store returned different bytes than were uploaded')
     }
-    return { key, copy }
+    return { key, snapshot: stored }
   }
 
   /** Snapshots that could not be deleted still count: a restore may fall back to them. */
-  async #prune(copies: readonly SnapshotKey[]): Promise<void> {
-    const { store, node } = this.#parts
-    const surplus = copies.slice(0, -keptCopies)
+  async #prune(snapshots: readonly SnapshotKey[]): Promise<void> {
+    const { store, node } = this.#deps
+    const surplus = snapshots.slice(0, -keptSnapshots)
     const old = surplus.slice(0, removedMax).map(({ key }) => key)
     const gone = new Set(old)
     try {
@@ -515,38 +515,38 @@ export class MetadataSnapshots implements MetadataSnapshotsView {
       if (!isDenied(error)) throw error
       gone.clear()
     }
-    const left = copies.filter(({ key }) => !gone.has(key))
+    const left = snapshots.filter(({ key }) => !gone.has(key))
     const { era } = node().metadata
     this.#oldest = left.some(one => one.era !== era) ? -1 : Math.min(...left.map(one => one.applied))
-    this.#hasSurplus = left.length > keptCopies
+    this.#hasSurplus = left.length > keptSnapshots
   }
 
   async #pruneAgain(): Promise<void> {
     const found = await this.#list()
     this.#judge(found)
     if (this.#isOver) return
-    if (found.copies.length > keptCopies) await this.#prune(found.copies)
+    if (found.snapshots.length > keptSnapshots) await this.#prune(found.snapshots)
     else this.#hasSurplus = false
   }
 
   #list(): Promise<MetadataListing> {
-    return listMetadata(this.#parts.store, this.#parts.clusterId)
+    return listMetadata(this.#deps.store, this.#deps.clusterId)
   }
 
   #judge(found: MetadataListing): StoreOwnership {
-    const standing = this.#standing(found)
-    if (standing.kind === 'stopped') this.#end(standing)
-    return standing
+    const ownership = this.#ownership(found)
+    if (ownership.kind === 'stopped') this.#end(ownership)
+    return ownership
   }
 
   /** Stops using the store. If this node is the leader, the stop is permanent. */
-  #end(standing: Stopped): void {
+  #end(ownership: Stopped): void {
     this.#isOpen = false
-    if (hasCaughtUp(this.#parts.node())) this.#stop(standing)
+    if (hasCaughtUp(this.#deps.node())) this.#stop(ownership)
   }
 
-  #standing(found: MetadataListing): StoreOwnership {
-    const { node, older } = this.#parts
+  #ownership(found: MetadataListing): StoreOwnership {
+    const { node, older } = this.#deps
     const { metadata, peer } = node()
     return storeOwnershipOf(found, {
       nodeId: peer.nodeId,
@@ -563,7 +563,7 @@ export class MetadataSnapshots implements MetadataSnapshotsView {
 
   /** Whether the disk belongs to this cluster, according to this node's metadata. */
   readonly #isOurs = (diskId: DiskId): boolean => {
-    const { nodes } = this.#parts.node().metadata
+    const { nodes } = this.#deps.node().metadata
     return [...nodes.values()].some(node => node.diskId === diskId)
   }
 
@@ -573,12 +573,12 @@ export class MetadataSnapshots implements MetadataSnapshotsView {
     this.#isOpen = false
     if (isOlder) {
       this.isOlder = true
-      this.#parts.older.note()
+      this.#deps.older.note()
       // The next start learns the cluster's disks from the metadata file. The code that writes the file reports a disk
       // failure.
-      this.#parts.saveMetadata().catch(() => {})
+      this.#deps.saveMetadata().catch(() => {})
     }
-    this.#parts.report({ event: 'archive problem', what: why })
+    this.#deps.report({ event: 'archive problem', what: why })
   }
 
   /**
@@ -586,15 +586,15 @@ export class MetadataSnapshots implements MetadataSnapshotsView {
    * resumed from an older state and has since applied as many commands. The snapshot's last command reveals it, as long
    * as that command's outcome would still be remembered.
    */
-  async #isOfAnotherLife({ copies }: MetadataListing): Promise<boolean> {
-    const { node } = this.#parts
-    const newest = copies.at(-1)
+  async #isOfAnotherGeneration({ snapshots }: MetadataListing): Promise<boolean> {
+    const { node } = this.#deps
+    const newest = snapshots.at(-1)
     if (newest === undefined || newest.era !== node().metadata.era) return false
-    const copy = await readCopy(this.#parts, newest)
-    this.scrubbed = copy.scrubbed
+    const snapshot = await readSnapshot(this.#deps, newest)
+    this.scrubbed = snapshot.scrubbed
     const inLog = await this.#log.lastCommand(newest)
     if (inLog !== null) await this.#confirmLead()
-    const last = inLog?.requestId ?? lastRequestIn(copy.saved.state)
+    const last = inLog?.requestId ?? lastRequestIn(snapshot.saved.state)
     const { applied, outcomes } = node().metadata
     return last !== undefined && applied - (inLog ?? newest).applied < rememberedOutcomesMax && !outcomes.has(last)
   }
@@ -603,11 +603,11 @@ export class MetadataSnapshots implements MetadataSnapshotsView {
     if (trouble === this.#trouble) return
     this.#trouble = trouble
     if (trouble !== null)
-      this.#parts.report({ event: 'archive problem', what: `no metadata snapshot is uploaded: ${trouble}` })
+      this.#deps.report({ event: 'archive problem', what: `no metadata snapshot is uploaded: ${trouble}` })
   }
 }
 
-async function readCopy(
+async function readSnapshot(
   { store, clusterId }: MetadataSnapshotsDeps,
   { key, size }: SnapshotKey,
 ): Promise<ClusterSnapshot> {

@@ -8,10 +8,10 @@ test('a controller that learned after its start that the cluster is stateless ch
   const metadata = { isStateless: false, restoredFrom: 0, topics: new Map(), allPartitions: () => [] }
   const missing = new MissingObjects({
     node: () => ({ metadata, isLeader: true }),
-    life: { sleep: () => new Promise(() => {}) },
+    lifetime: { sleep: () => new Promise(() => {}) },
     storeFor: () => ({}),
   } as unknown as TieringDeps)
-  await missing.look()
+  await missing.check()
   metadata.isStateless = true
   assert.equal(missing.problems()[0]?.code, 'CATCHING_UP')
   await setImmediate()

@@ -22,17 +22,17 @@ const againMs = 10_000
 
 export class MissingObjects implements TieringTask {
   readonly name = 'looking for missing objects'
-  readonly #parts: TieringDeps
+  readonly #deps: TieringDeps
   /** Null until this node has run the check as the controller. */
   #missing: readonly ReferencedRange[] | null = null
   #watching: Promise<void> | null = null
 
-  constructor(parts: TieringDeps) {
-    this.#parts = parts
+  constructor(deps: TieringDeps) {
+    this.#deps = deps
   }
 
   /** Never returns in a restored cluster, because a new controller must not wait for the next round of tasks. */
-  look(): Promise<void> {
+  check(): Promise<void> {
     this.#watching ??= this.#watch().finally(() => {
       this.#watching = null
     })
@@ -40,7 +40,7 @@ export class MissingObjects implements TieringTask {
   }
 
   async #watch(): Promise<void> {
-    const { node, life } = this.#parts
+    const { node, lifetime } = this.#deps
     while (this.#isRestored) {
       if (!node().isLeader) this.#missing = null
       let pauseMs = idleMs
@@ -51,16 +51,16 @@ export class MissingObjects implements TieringTask {
         if (!isStoreError(error)) throw error
         pauseMs = retryMs
       }
-      await life.sleep(pauseMs)
+      await lifetime.sleep(pauseMs)
     }
   }
 
   problems(): NodeProblem[] {
-    const { metadata, isLeader } = this.#parts.node()
+    const { metadata, isLeader } = this.#deps.node()
     if (!this.#isRestored || !isLeader) return []
     if (this.#missing === null) {
       // An empty node may have begun its tasks before it had the metadata. The next round of tasks reports a failure.
-      this.look().catch(() => {})
+      this.check().catch(() => {})
       const message = 'the controller is still checking that the object store has all segments'
       return [{ code: 'CATCHING_UP', message, places: [], total: 0 }]
     }
@@ -72,13 +72,13 @@ export class MissingObjects implements TieringTask {
   }
 
   get #isRestored(): boolean {
-    const { isStateless, restoredFrom } = this.#parts.node().metadata
+    const { isStateless, restoredFrom } = this.#deps.node().metadata
     return isStateless || restoredFrom > 0
   }
 
   /** After the first pass, checks only the partitions that have missing objects. */
   async #check(): Promise<void> {
-    const { node, storeFor, clusterId, report } = this.#parts
+    const { node, storeFor, clusterId, report } = this.#deps
     const before = this.#missing
     const partitions = before && new Map(before.map(({ partition }) => [partitionKey(partition), partition]))
     const some = partitions === null ? undefined : [...partitions.values()]

@@ -56,44 +56,44 @@ export interface StoredObject {
 }
 
 export class ObjectUploader {
-  readonly #parts: TieringDeps
+  readonly #deps: TieringDeps
   readonly #use: 'upload' | 'scrub'
-  readonly #patience: RetryPolicy
+  readonly #retryPolicy: RetryPolicy
   readonly #pace: ByteRateLimiter
 
-  constructor(parts: TieringDeps, use: 'upload' | 'scrub') {
-    this.#parts = parts
+  constructor(deps: TieringDeps, use: 'upload' | 'scrub') {
+    this.#deps = deps
     this.#use = use
-    this.#patience = new RetryPolicy(parts)
+    this.#retryPolicy = new RetryPolicy(deps)
     this.#pace = new ByteRateLimiter(
-      parts.clock,
-      waitMs => parts.life.sleep(waitMs),
-      () => parts.settings.copyBytesPerSecond,
+      deps.clock,
+      waitMs => deps.lifetime.sleep(waitMs),
+      () => deps.settings.copyBytesPerSecond,
     )
   }
 
   /** Uploads one object that starts at `from` and ends at `to` or at the object size limit. */
   async put(wanted: ObjectPutRequest, pool: BufferPool): Promise<StoredObject> {
     const { partition, segment, from, to, name, before = null } = wanted
-    const parts = this.#parts
+    const deps = this.#deps
     const { id, leaderEpoch } = segment
-    const log = parts.copies.logOf(partition)
-    const copy = log.copies.find(one => one.id === id && one.isFlushed) ?? null
-    const writer = new PartitionObjectWriter(parts.clusterId, name, { partition, id, leaderEpoch, base: from })
-    const next = parts
+    const log = deps.replicas.logOf(partition)
+    const replica = log.replicas.find(one => one.id === id && one.isFlushed) ?? null
+    const writer = new PartitionObjectWriter(deps.clusterId, name, { partition, id, leaderEpoch, base: from })
+    const next = deps
       .node()
       .metadata.partition(partition)
       ?.chain.find(({ base }) => base === segment.end)
     const endedMs = next?.createdAtMs ?? Number.POSITIVE_INFINITY
-    const object = new SegmentObject(parts, { partition, log, copy, segment, from, to, endedMs }, pool, writer)
+    const object = new SegmentObject(deps, { partition, log, replica, segment, from, to, endedMs }, pool, writer)
     const write = async () => {
       await object.fill(this.#pace)
       return object.finish(before)
     }
     // Retention may delete the segment meanwhile, so keep its files until the read ends.
-    const written = await (copy === null ? write() : copy.holding(write))
+    const written = await (replica === null ? write() : replica.holding(write))
     const ref = partitionRef(name)
-    const key = partitionObjectKey({ clusterId: parts.clusterId, partition, base: from, object: ref })
+    const key = partitionObjectKey({ clusterId: deps.clusterId, partition, base: from, object: ref })
     const attempts = await this.#store(key, written, part => wanted.check(part, object.isUnanswered))
     // After a single attempt, no request can still be using the object's buffers.
     if (attempts === 1) object.giveBack()
@@ -108,17 +108,17 @@ export class ObjectUploader {
     { body, crc32c, part }: WrittenObject,
     check: (part: ObjectPart) => void,
   ): Promise<number | null> {
-    const store = this.#parts.storeFor(this.#use)
+    const store = this.#deps.storeFor(this.#use)
     let attempts = 0
     for (let readBack = 1; readBack <= readBacksMax; readBack++) {
-      await this.#patience.until('uploads', () => {
+      await this.#retryPolicy.until('uploads', () => {
         check(part)
         attempts++
         return store.put(key, body, crc32c, false)
       })
-      const found = await this.#patience.until('reads of what was uploaded', () => getOrNull(store, key))
+      const found = await this.#retryPolicy.until('reads of what was uploaded', () => getOrNull(store, key))
       if (found !== null && isEndOf(body, found)) return attempts
-      await this.#parts.life.sleep(readAgainMs)
+      await this.#deps.lifetime.sleep(readAgainMs)
     }
     return null
   }
@@ -139,12 +139,12 @@ const tellAgainMs = 600_000
 
 /** For background work: a store that is unreachable, or denies access, delays the work and does not fail it. */
 class RetryPolicy {
-  readonly #parts: Pick<TieringDeps, 'life' | 'clock' | 'random' | 'report'>
+  readonly #deps: Pick<TieringDeps, 'lifetime' | 'clock' | 'random' | 'report'>
   /** When each error code was last reported. */
   readonly #toldMs = new Map<string, number>()
 
-  constructor(parts: Pick<TieringDeps, 'life' | 'clock' | 'random' | 'report'>) {
-    this.#parts = parts
+  constructor(deps: Pick<TieringDeps, 'lifetime' | 'clock' | 'random' | 'report'>) {
+    this.#deps = deps
   }
 
   /**
@@ -154,19 +154,19 @@ class RetryPolicy {
   until<T>(what: string, ask: () => Promise<T>): Promise<T> {
     return withRetries(ask, async (waitMs, error) => {
       if (error.code === 'STORE_DENIED' || error.code === 'STORE_UNFIT' || waitMs === waitMsMax) this.#tell(what, error)
-      await this.#parts.life.sleep(error.code === 'STORE_UNFIT' ? unfitWaitMs : this.#spread(waitMs))
+      await this.#deps.lifetime.sleep(error.code === 'STORE_UNFIT' ? unfitWaitMs : this.#spread(waitMs))
     })
   }
 
   /** Adds jitter (50% to 100% of `waitMs`), so that waiting requests do not all retry at once. */
   #spread(waitMs: number): number {
-    return Math.ceil((waitMs * (256 + this.#parts.random.bytes(1).readUInt8())) / 512)
+    return Math.ceil((waitMs * (256 + this.#deps.random.bytes(1).readUInt8())) / 512)
   }
 
   #tell(what: string, error: TidelogError): void {
-    const now = this.#parts.clock.monotonicMs()
+    const now = this.#deps.clock.monotonicMs()
     if (now - (this.#toldMs.get(error.code) ?? Number.NEGATIVE_INFINITY) < tellAgainMs) return
     this.#toldMs.set(error.code, now)
-    this.#parts.report({ event: 'archive problem', what: `the object store does not accept ${what}: ${error.message}` })
+    this.#deps.report({ event: 'archive problem', what: `the object store does not accept ${what}: ${error.message}` })
   }
 }

@@ -8,10 +8,10 @@ const turn = () => new Promise<void>(resolve => setImmediate(resolve))
 
 it('whoever shares a pace has so many bytes a second together', async () => {
   const clock = new ManualClock()
-  const life = new ServiceLifetime(clock)
+  const lifetime = new ServiceLifetime(clock)
   const pace = new ByteRateLimiter(
     clock,
-    waitMs => life.sleep(waitMs),
+    waitMs => lifetime.sleep(waitMs),
     () => 1000,
   )
   const taken: string[] = []
@@ -29,11 +29,11 @@ it('whoever shares a pace has so many bytes a second together', async () => {
   await Promise.all(all)
   const late = pace.take(1000)
   const last = pace.take(1)
-  life.end()
+  lifetime.end()
   const ends = await Promise.allSettled([late, last])
   assert.ok(ends.every(end => end.status === 'rejected' && isClosed(end.reason)))
   await assert.rejects(
-    life.within(() => Promise.resolve(1)),
+    lifetime.within(() => Promise.resolve(1)),
     { code: 'CLOSED' },
   )
   assert.equal(clock.pendingTimers, 0)
@@ -41,11 +41,11 @@ it('whoever shares a pace has so many bytes a second together', async () => {
 
 it('a rate that is raised ends a wait that began under a lower one', async () => {
   const clock = new ManualClock()
-  const life = new ServiceLifetime(clock)
+  const lifetime = new ServiceLifetime(clock)
   let rate = 1
   const pace = new ByteRateLimiter(
     clock,
-    waitMs => life.sleep(waitMs),
+    waitMs => lifetime.sleep(waitMs),
     () => rate,
   )
   await pace.take(1 << 20)
@@ -62,10 +62,10 @@ it('a rate that is raised ends a wait that began under a lower one', async () =>
 
 it('without a limit nobody waits', async () => {
   const clock = new ManualClock()
-  const life = new ServiceLifetime(clock)
+  const lifetime = new ServiceLifetime(clock)
   const pace = new ByteRateLimiter(
     clock,
-    waitMs => life.sleep(waitMs),
+    waitMs => lifetime.sleep(waitMs),
     () => Number.MAX_SAFE_INTEGER,
   )
   for (let i = 0; i < 1000; i++) await pace.take(64 << 20)

@@ -32,7 +32,7 @@ export interface TieringDeps {
   readonly storeFor: (use: StoreUse) => ObjectStore
   /** For journals: acknowledgements wait for these requests, so one that takes unusually long is sent again. */
   readonly urgentStore: ObjectStore
-  readonly life: ServiceLifetime
+  readonly lifetime: ServiceLifetime
   readonly clock: Clock
   readonly random: Random
   readonly settings: TieringSettings
@@ -41,7 +41,7 @@ export interface TieringDeps {
   readonly node: () => Node
   /** Proposes a metadata command, and first raises the cluster's feature level if the command needs that. */
   readonly propose: (command: Command) => Promise<Outcome>
-  readonly copies: LocalReplicas
+  readonly replicas: LocalReplicas
   readonly compute: Pick<Compute, 'fileSum'>
   readonly logs: LogStore
   readonly topics: () => readonly Topic[]
@@ -50,7 +50,7 @@ export interface TieringDeps {
   /** Returns an object name that was never used before. The node must be registered. */
   readonly nextName: () => ObjectName
   /** Returns a name for an object that replaces a corrupt one. */
-  readonly nextMendingName: () => ObjectName
+  readonly nextRepairName: () => ObjectName
   readonly report: (event: TieringEvent) => void
 }
 
@@ -66,9 +66,12 @@ export function isTopicUnchanged({ node }: Pick<TieringDeps, 'node'>, { id, conf
  * Proposes a command and returns its outcome. Returns null if the outcome is unknown; a later read of the metadata
  * shows it.
  */
-export async function proposeOrNull({ propose, life }: Pick<TieringDeps, 'propose' | 'life'>, command: Command) {
+export async function proposeOrNull(
+  { propose, lifetime }: Pick<TieringDeps, 'propose' | 'lifetime'>,
+  command: Command,
+) {
   try {
-    return await life.within(() => propose(command))
+    return await lifetime.within(() => propose(command))
   } catch (error) {
     if (isUndecided(error)) return null
     throw error
@@ -76,12 +79,12 @@ export async function proposeOrNull({ propose, life }: Pick<TieringDeps, 'propos
 }
 
 /**
- * A periodic background task. Only one `look` runs at a time. A failed run is reported, and the next run still takes
+ * A periodic background task. Only one `check` runs at a time. A failed run is reported, and the next run still takes
  * place.
  */
 export interface TieringTask {
   readonly name: string
-  look(): Promise<void>
+  check(): Promise<void>
 }
 
 /** A read-only view of the metadata snapshots in the store. */
@@ -89,7 +92,7 @@ export interface MetadataSnapshotsView {
   /** Whether this node may now upload, delete local replicas of uploaded segments, and delete objects. */
   readonly isOpen: boolean
   /** Whether the newest snapshot that was read back records the segment as fully uploaded. */
-  saysArchived(partition: PartitionId, segment: SegmentId): boolean
+  saysUploaded(partition: PartitionId, segment: SegmentId): boolean
   /** A problem to show to the operator, or null if there is none. */
   readonly problem: string | null
 }

@@ -3,7 +3,7 @@ import { describe, it } from 'node:test'
 import { TidelogError } from '../../base/errors.ts'
 import { Prng } from '../../base/prng.ts'
 import { ropeOf } from '../../base/rope.ts'
-import { isArchived } from '../../chain/segment.ts'
+import { isUploaded } from '../../chain/segment.ts'
 import { clustersIn } from '../../objects/metadata-folder.ts'
 import { restoreDisk } from '../../objects/restore/restoring.ts'
 import { MemoryDisk } from '../../sim/testing/disk.ts'
@@ -30,11 +30,13 @@ async function restored(store: MemoryStore): Promise<MemoryDisk> {
   await engine.seal(topic.id, 0)
   for (let i = 0; i < 8; i++) assert.equal(await send(node, 7, i, 300_000), i + 1)
   await engine.seal(topic.id, 0)
-  await node.until(chain => chain.every(one => one.end === null || isArchived(one)))
+  await node.until(chain => chain.every(one => one.end === null || isUploaded(one)))
   while (
     !node
       .chain()
-      .every(({ id, end }) => end === null || engine.archive?.copies.saysArchived({ topicId: topic.id, index: 0 }, id))
+      .every(
+        ({ id, end }) => end === null || engine.tiering?.snapshots.saysUploaded({ topicId: topic.id, index: 0 }, id),
+      )
   )
     await new Promise(resolve => setTimeout(resolve, 20))
   assert.equal(await send(node, 7, 8), 9)

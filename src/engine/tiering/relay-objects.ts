@@ -14,25 +14,25 @@ const ageMs = 60_000
  * Listing interval without traffic. Only a put that arrives late can then leave an object behind, and listings cost
  * money.
  */
-const idleLookMs = 3_600_000
+const idleCheckMs = 3_600_000
 
 export class RelayObjects implements RelayStore, TieringTask {
   readonly name = 'the deletion of relay objects'
-  readonly #parts: TieringDeps
+  readonly #deps: TieringDeps
   readonly #folder: string
   /** A random id of this process, because two clusters restored from the same state share incarnation numbers. */
   #process: string | null = null
   #count = 0
-  #lookedMs = Number.NEGATIVE_INFINITY
+  #checkedMs = Number.NEGATIVE_INFINITY
   #mayHaveObjects = false
 
-  constructor(parts: TieringDeps) {
-    this.#parts = parts
-    this.#folder = spreadKey(parts.clusterId, 'z/')
+  constructor(deps: TieringDeps) {
+    this.#deps = deps
+    this.#folder = spreadKey(deps.clusterId, 'z/')
   }
 
   get limits(): RelayStore['limits'] {
-    const { ackMs, journalObjectBytes, relayObjectBytesMin } = this.#parts.settings
+    const { ackMs, journalObjectBytes, relayObjectBytesMin } = this.#deps.settings
     return {
       intervalMs: ackMs,
       objectBytesMin: relayObjectBytesMin,
@@ -42,7 +42,7 @@ export class RelayObjects implements RelayStore, TieringTask {
   }
 
   async put(body: Rope): Promise<string> {
-    const { storeFor, nodeId, random } = this.#parts
+    const { storeFor, nodeId, random } = this.#deps
     this.#process ??= Buffer.from(random.bytes(8)).toString('hex')
     const key = `${this.#folder}${nodeId}-${this.#process}-${this.#count++}`
     await storeFor('relay').put(key, body, crc32cOfRope(body, 0, body.length), false)
@@ -50,19 +50,19 @@ export class RelayObjects implements RelayStore, TieringTask {
   }
 
   async get(key: string, from: number, length: number): Promise<Rope> {
-    return (await this.#parts.storeFor('relay').get(key, { from, length })).bytes
+    return (await this.#deps.storeFor('relay').get(key, { from, length })).bytes
   }
 
-  async look(): Promise<void> {
-    const { node, clock } = this.#parts
+  async check(): Promise<void> {
+    const { node, clock } = this.#deps
     const { isLeader, metadata, load } = node()
     const hasRacks = [...metadata.nodes.values()].some(({ rack }) => rack !== '')
-    if (!isLeader) this.#lookedMs = Number.NEGATIVE_INFINITY
+    if (!isLeader) this.#checkedMs = Number.NEGATIVE_INFINITY
     if (!isLeader || (!this.#mayHaveObjects && (!hasRacks || metadata.journals.records.size === 0))) return
     const hasTraffic = (load.status?.loads.length ?? 0) > 0
-    const sinceMs = clock.monotonicMs() - this.#lookedMs
-    if (sinceMs < (hasTraffic || this.#mayHaveObjects ? ageMs / 4 : idleLookMs)) return
-    this.#lookedMs = clock.monotonicMs()
+    const sinceMs = clock.monotonicMs() - this.#checkedMs
+    if (sinceMs < (hasTraffic || this.#mayHaveObjects ? ageMs / 4 : idleCheckMs)) return
+    this.#checkedMs = clock.monotonicMs()
     this.#mayHaveObjects = true
     try {
       this.#mayHaveObjects = (await this.#removeOld()) || hasTraffic
@@ -73,7 +73,7 @@ export class RelayObjects implements RelayStore, TieringTask {
 
   /** Deletes expired objects. Returns whether the listing had any objects, expired or not. */
   async #removeOld(): Promise<boolean> {
-    const store = this.#parts.storeFor('delete')
+    const store = this.#deps.storeFor('delete')
     let hasAny = false
     for await (const { entries, storeTimeMs } of pagesOf(store, this.#folder)) {
       const old = entries.filter(({ changedMs }) => storeTimeMs - changedMs >= ageMs)

@@ -23,19 +23,19 @@ class RepairAbandoned extends Error {}
 
 /** Returns whether the object was repaired. `before` is the old object's directory, if it is still readable. */
 export async function repairObject(
-  parts: TieringDeps,
+  deps: TieringDeps,
   puts: ObjectUploader,
   { partition, range }: ReferencedObject,
   before: ObjectPart | null,
 ): Promise<boolean> {
-  const record = () => parts.node().metadata.partition(partition)
+  const record = () => deps.node().metadata.partition(partition)
   const find = () => record()?.chain.find(({ archive }) => archive.some(({ object }) => object === range.object))
   const segment = find()
   if (segment === undefined || (segment.complete ?? []).length === 0) return false
   const check = (part: ObjectPart) => {
     if (find() === undefined || !hasAllOf(range, before, part)) throw new RepairAbandoned()
   }
-  const pool = new BufferPool(parts.settings.objectBytes, parts.logs.settings.wipesMemory)
+  const pool = new BufferPool(deps.settings.objectBytes, deps.logs.settings.wipesMemory)
   const known = before && {
     producers: toProducers(before.producers),
     isAll: before.knowsProducers,
@@ -45,7 +45,7 @@ export async function repairObject(
   const added: UploadedRange[] = []
   try {
     for (let from = range.base; from < range.end; from = added.at(-1)?.end as Offset) {
-      const name = parts.nextMendingName()
+      const name = deps.nextRepairName()
       const stored = await puts.put({ partition, segment, from, to: range.end, name, before: known, check }, pool)
       if (!stored.isSound) return false
       added.push(stored.range)
@@ -60,8 +60,8 @@ export async function repairObject(
   if (now == null || archive === undefined) return false
   const { topicId, index } = partition
   const about = { topicId, partition: index, version: now.version, segment: segment.id }
-  const mended = archive.flatMap(one => (one.object === range.object ? added : [one]))
-  return (await proposeOrNull(parts, { do: 'setArchived', ...about, archive: mended }))?.ok === true
+  const repaired = archive.flatMap(one => (one.object === range.object ? added : [one]))
+  return (await proposeOrNull(deps, { do: 'setArchived', ...about, archive: repaired }))?.ok === true
 }
 
 /**

@@ -7,8 +7,8 @@ import { type BackgroundUse, StoreRequestLimiter } from './request-gate.ts'
 const turn = () => new Promise<void>(resolve => setImmediate(resolve))
 
 it('eight requests of the background are under way, and the most urgent that waits comes next', async () => {
-  const life = new ServiceLifetime(new ManualClock())
-  const gate = new StoreRequestLimiter(life)
+  const lifetime = new ServiceLifetime(new ManualClock())
+  const gate = new StoreRequestLimiter(lifetime)
   const begun: BackgroundUse[] = []
   const ends: (() => void)[] = []
   const ask = (use: BackgroundUse) =>
@@ -39,7 +39,7 @@ it('eight requests of the background are under way, and the most urgent that wai
   await last
   const full = Array.from({ length: 8 }, () => ask('scrub'))
   const waiting = ask('metadata')
-  life.end()
+  lifetime.end()
   await assert.rejects(waiting, isClosed)
   for (const end of ends) end()
   await Promise.all(full)

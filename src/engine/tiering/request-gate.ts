@@ -13,19 +13,19 @@ const urgency = ['metadata', 'upload', 'delete', 'scrub'] as const satisfies rea
 export type BackgroundUse = (typeof urgency)[number]
 
 export class StoreRequestLimiter {
-  readonly #life: Pick<ServiceLifetime, 'within'>
+  readonly #lifetime: Pick<ServiceLifetime, 'within'>
   /** These queues stay short, because there are few tasks and each sends one request at a time. */
   readonly #waiting = new Map(urgency.map(use => [use, [] as (() => void)[]]))
   #underWay = 0
 
-  constructor(life: Pick<ServiceLifetime, 'within'>) {
-    this.#life = life
+  constructor(lifetime: Pick<ServiceLifetime, 'within'>) {
+    this.#lifetime = lifetime
   }
 
   async run<T>(use: BackgroundUse, ask: () => Promise<T>): Promise<T> {
     // A waiting request inherits the slot of a request that has ended, so it does not raise the count.
     if (this.#underWay < underWayMax) this.#underWay++
-    else await this.#life.within(() => new Promise<void>(resolve => this.#waiting.get(use)?.push(resolve)))
+    else await this.#lifetime.within(() => new Promise<void>(resolve => this.#waiting.get(use)?.push(resolve)))
     try {
       return await ask()
     } finally {

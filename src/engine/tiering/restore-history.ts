@@ -14,12 +14,12 @@ import type { Tiering } from './tiering.ts'
 
 export interface HistoryDeps {
   readonly node: Node
-  readonly archive: Tiering | null
+  readonly tiering: Tiering | null
   seal(topicId: PartitionId['topicId'], index: number): Promise<void>
   topicById(id: PartitionId['topicId']): Topic | undefined
 }
 
-const lookAgainMs = 1000
+const checkAgainMs = 1000
 
 /**
  * Reads the fields of `engine` only when a method is called, because the history is created with the engine, before the
@@ -29,8 +29,8 @@ export function historyOf(engine: HistoryDeps): History {
   return {
     restoredEnd: id => restoredEnd(engine.node.metadata, id),
     whenStored: async id => {
-      const { archive } = engine
-      if (archive === null) return true
+      const { tiering } = engine
+      if (tiering === null) return true
       const written = engine.topicById(id.topicId)?.partitions[id.index]?.highWatermark ?? 0
       await engine.seal(id.topicId, id.index)
       const sealed = engine.node.metadata.partition(id)?.chain.findLast(segment => segment.end !== null)
@@ -38,7 +38,7 @@ export function historyOf(engine: HistoryDeps): History {
       // The seal did not happen: this node is shutting down, or another node leads the partition by now.
       if (end < written) return false
       try {
-        while (!isStored(engine.node, archive, id, end as Offset)) await archive.parts.life.sleep(lookAgainMs)
+        while (!isStored(engine.node, tiering, id, end as Offset)) await tiering.deps.lifetime.sleep(checkAgainMs)
         return true
       } catch (error) {
         if (isClosed(error)) return false
@@ -52,7 +52,7 @@ export function historyOf(engine: HistoryDeps): History {
  * Whether the store has all sealed segments up to `end`. Also true if this cluster instance no longer owns the store,
  * because no restore will use what it writes.
  */
-function isStored({ metadata }: Node, { copies, problem }: Tiering, id: PartitionId, end: Offset): boolean {
+function isStored({ metadata }: Node, { snapshots, problem }: Tiering, id: PartitionId, end: Offset): boolean {
   const chain = metadata.partition(id)?.chain ?? []
   const isWaiting = chain.some(
     one =>
@@ -60,7 +60,7 @@ function isStored({ metadata }: Node, { copies, problem }: Tiering, id: Partitio
       one.end <= end &&
       one.state === 'sealed' &&
       !isGivenUp(one) &&
-      !copies.saysArchived(id, one.id),
+      !snapshots.saysUploaded(id, one.id),
   )
   return !isWaiting || problem !== null
 }

@@ -5,7 +5,7 @@ import type { NodeId } from '../../base/ids.ts'
 import { ropeOf } from '../../base/rope.ts'
 import { machineClock } from '../../broker/testing/engine-broker.ts'
 import { EngineCluster } from '../../broker/testing/engine-cluster.ts'
-import { isArchived } from '../../chain/segment.ts'
+import { isUploaded } from '../../chain/segment.ts'
 import { parsePartitionKey } from '../../objects/keys.ts'
 import { buildBatch } from '../../wire/build-batch.ts'
 import { readBatchHeader } from '../../wire/record-batch.ts'
@@ -13,7 +13,7 @@ import { ObjectScrubber } from './scrub.ts'
 import { MemoryStore, startTiered } from './testing/tiering.ts'
 
 const dayMs = 86_400_000
-const open = { isOpen: true, lookAgain: async () => true }
+const open = { isOpen: true, checkAgain: async () => true }
 
 describe('the scrubber', () => {
   it('reads everything once in its time, says what is damaged or gone, and mends it while a copy is left', async () => {
@@ -23,19 +23,19 @@ describe('the scrubber', () => {
       for (let j = 0; j < 3; j++) await node.write(`${i} ${j}`, 300_000)
       await node.engine.seal(node.partition.topicId, 0)
     }
-    await node.until(chain => chain.filter(isArchived).length === 4)
-    const archive = node.engine.archive
-    assert.ok(archive)
+    await node.until(chain => chain.filter(isUploaded).length === 4)
+    const tiering = node.engine.tiering
+    assert.ok(tiering)
     let nowMs = 0
     const clock = { ...machineClock, nowMs: () => nowMs }
-    const settings = { ...archive.parts.settings, scrubMs: 4 * dayMs }
-    const copies = { ...open, scrubbed: null }
-    const scrubber = new ObjectScrubber({ ...archive.parts, clock, settings }, copies)
+    const settings = { ...tiering.deps.settings, scrubMs: 4 * dayMs }
+    const snapshots = { ...open, scrubbed: null }
+    const scrubber = new ObjectScrubber({ ...tiering.deps, clock, settings }, snapshots)
     const day = async () => {
-      await scrubber.look()
+      await scrubber.check()
       nowMs += dayMs
-      await scrubber.look()
-      await scrubber.look()
+      await scrubber.check()
+      await scrubber.check()
     }
     for (let i = 0; i < 4; i++) await day()
     assert.deepEqual([scrubber.checked, node.problems], [4, []])
@@ -60,7 +60,7 @@ describe('the scrubber', () => {
     ])
     for (let i = 0; i < 4; i++) await day()
     assert.equal(node.problems.length, 2, 'all is whole again')
-    assert.ok(node.chain().filter(isArchived).length === 4)
+    assert.ok(node.chain().filter(isUploaded).length === 4)
   })
 
   for (const [what, placeIn] of [
@@ -81,8 +81,8 @@ describe('the scrubber', () => {
       await first.engine.seal(first.partition.topicId, 0)
       await first.until(([segment]) => segment?.archive.length === 1)
       const [before] = first.chain()[0]?.archive ?? []
-      const log = first.engine.archive?.parts.copies.logOf({ topicId: first.partition.topicId, index: 0 })
-      const lost = log?.copies[0]?.logPath ?? assert.fail('there is a copy')
+      const log = first.engine.tiering?.deps.replicas.logOf({ topicId: first.partition.topicId, index: 0 })
+      const lost = log?.replicas[0]?.logPath ?? assert.fail('there is a copy')
       const disk = first.kill()
       await disk.remove(lost)
       store.before = () => {}
@@ -92,10 +92,10 @@ describe('the scrubber', () => {
       store.objects.set(key, bytes)
 
       await using node = await startTiered(store, disk, options)
-      const { parts } = node.engine.archive ?? assert.fail('there is an archive')
-      const settings = { ...parts.settings, scrubMs: 1 }
-      const scrubber = new ObjectScrubber({ ...parts, settings }, { ...open, scrubbed: { next: 0, atMs: 1 } })
-      await scrubber.look()
+      const { deps } = node.engine.tiering ?? assert.fail('there is an archive')
+      const settings = { ...deps.settings, scrubMs: 1 }
+      const scrubber = new ObjectScrubber({ ...deps, settings }, { ...open, scrubbed: { next: 0, atMs: 1 } })
+      await scrubber.check()
       assert.match(node.problems.join(), /no replica is left to repair them from/)
       assert.deepEqual(node.chain()[0]?.archive[0], before)
     })
@@ -108,8 +108,8 @@ describe('the scrubber', () => {
       await node.write(`${i}`)
       await node.engine.seal(node.partition.topicId, 0)
     }
-    await node.until(chain => chain.filter(isArchived).length === 12)
-    const { parts } = node.engine.archive ?? assert.fail('there is an archive')
+    await node.until(chain => chain.filter(isUploaded).length === 12)
+    const { deps } = node.engine.tiering ?? assert.fail('there is an archive')
     let nowMs = 1_000_000
     const clock = { ...machineClock, nowMs: () => nowMs, monotonicMs: () => nowMs }
     const read: string[] = []
@@ -120,22 +120,22 @@ describe('the scrubber', () => {
       nowMs += readMs
     }
     // One in ten seconds.
-    const settings = { ...parts.settings, scrubMs: 120_000, taskIntervalMs: 30_000 }
+    const settings = { ...deps.settings, scrubMs: 120_000, taskIntervalMs: 30_000 }
     const told: string[] = []
     const report = ({ what }: { readonly what: string }) => told.push(what)
-    const copies = { ...open, scrubbed: { next: 10, atMs: nowMs } }
-    const scrubber = new ObjectScrubber({ ...parts, clock, settings, report }, copies)
-    for (let look = 0; look < 4; look++) {
+    const snapshots = { ...open, scrubbed: { next: 10, atMs: nowMs } }
+    const scrubber = new ObjectScrubber({ ...deps, clock, settings, report }, snapshots)
+    for (let check = 0; check < 4; check++) {
       nowMs += 30_000
-      await scrubber.look()
-      assert.equal(scrubber.checked, 3 * (look + 1))
+      await scrubber.check()
+      assert.equal(scrubber.checked, 3 * (check + 1))
     }
     const keys = [...store.objects.keys()].filter(key => parsePartitionKey(key) !== null).sort()
     assert.deepEqual(read, [...keys.slice(10), ...keys.slice(0, 10)])
     assert.deepEqual(told, [])
     readMs = 300_000
     nowMs += 120_000
-    for (let look = 0; look < 3; look++) await scrubber.look()
+    for (let check = 0; check < 3; check++) await scrubber.check()
     assert.equal(scrubber.checked, 12 + 3 * 2, 'a look has an end')
     assert.match(
       told.join(),
@@ -150,20 +150,20 @@ describe('the scrubber', () => {
       await node.write(`${i}`)
       await node.engine.seal(node.partition.topicId, 0)
     }
-    await node.until(chain => chain.filter(isArchived).length === 4)
-    const { parts } = node.engine.archive ?? assert.fail('there is an archive')
+    await node.until(chain => chain.filter(isUploaded).length === 4)
+    const { deps } = node.engine.tiering ?? assert.fail('there is an archive')
     const read: string[] = []
     store.before = (request, key) => {
       if (request === 'get' && parsePartitionKey(key) !== null) read.push(key)
     }
-    const settings = { ...parts.settings, scrubMs: 4 * dayMs }
-    const copies = { ...open, scrubbed: { next: 2, atMs: 0 } }
+    const settings = { ...deps.settings, scrubMs: 4 * dayMs }
+    const snapshots = { ...open, scrubbed: { next: 2, atMs: 0 } }
     for (let day = 1; day <= 4; day++) {
       // A life for each day.
       const clock = { ...machineClock, nowMs: () => day * dayMs }
-      const scrubber = new ObjectScrubber({ ...parts, clock, settings }, copies)
-      await scrubber.look()
-      await scrubber.look()
+      const scrubber = new ObjectScrubber({ ...deps, clock, settings }, snapshots)
+      await scrubber.check()
+      await scrubber.check()
       assert.equal(scrubber.checked, 1)
     }
     const keys = [...store.objects.keys()].filter(key => parsePartitionKey(key) !== null).sort()
@@ -195,13 +195,13 @@ describe('the scrubber', () => {
     const damaged = Buffer.from(before)
     damaged[1000]! ^= 1
     store.objects.set(key, damaged)
-    const { parts } = engine.archive ?? assert.fail('there is an archive')
-    assert.equal(parts.copies.logOf({ topicId, index: 0 }).copies.length, 0, 'this node has no copy')
-    const settings = { ...parts.settings, scrubMs: 1 }
+    const { deps } = engine.tiering ?? assert.fail('there is an archive')
+    assert.equal(deps.replicas.logOf({ topicId, index: 0 }).replicas.length, 0, 'this node has no copy')
+    const settings = { ...deps.settings, scrubMs: 1 }
     const told: string[] = []
     const report = ({ what }: { readonly what: string }) => told.push(what)
-    const scrubber = new ObjectScrubber({ ...parts, settings, report }, { ...open, scrubbed: { next: 0, atMs: 1 } })
-    await scrubber.look()
+    const scrubber = new ObjectScrubber({ ...deps, settings, report }, { ...open, scrubbed: { next: 0, atMs: 1 } })
+    await scrubber.check()
     assert.deepEqual(told, [
       'offsets 0 to 0 of t-0 were corrupt in the object store; they were repaired from a replica',
     ])

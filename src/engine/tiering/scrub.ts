@@ -22,22 +22,22 @@ import { repairObject } from './repair.ts'
 /** An object that seems corrupt is read a second time before it is reported. */
 const readsMax = 2
 /**
- * Time limit of one `look`. After it, the scrubber checks again whether it should still run, and reports if the round
+ * Time limit of one `check`. After it, the scrubber checks again whether it should still run, and reports if the round
  * will not finish within its period.
  */
-const lookMsMax = 600_000
+const checkMsMax = 600_000
 
 interface CorruptRange {
   readonly from: Offset
   readonly to: Offset
 }
 
-export type ScrubberSnapshots = Pick<MetadataSnapshots, 'isOpen' | 'scrubbed' | 'lookAgain'>
+export type ScrubberSnapshots = Pick<MetadataSnapshots, 'isOpen' | 'scrubbed' | 'checkAgain'>
 
 export class ObjectScrubber implements TieringTask {
   readonly name = 'verifying the object store'
-  readonly #parts: TieringDeps
-  readonly #copies: ScrubberSnapshots
+  readonly #deps: TieringDeps
+  readonly #snapshots: ScrubberSnapshots
   checked = 0
   readonly #puts: ObjectUploader
   /** The directory of the object being checked, or null if it could not be read. */
@@ -46,20 +46,20 @@ export class ObjectScrubber implements TieringTask {
   /** Keyed by object, so the map never holds more entries than the metadata has objects. */
   readonly #suspects = new Map<string, ReferencedObject>()
 
-  constructor(parts: TieringDeps, copies: ScrubberSnapshots) {
-    this.#parts = parts
-    this.#copies = copies
-    this.#puts = new ObjectUploader(parts, 'scrub')
+  constructor(deps: TieringDeps, snapshots: ScrubberSnapshots) {
+    this.#deps = deps
+    this.#snapshots = snapshots
+    this.#puts = new ObjectUploader(deps, 'scrub')
   }
 
-  /** Queues an object for the next `look`, which checks it if this node is the Raft leader. */
+  /** Queues an object for the next `check`, which checks it if this node is the Raft leader. */
   suspect(named: ReferencedObject): void {
     this.#suspects.set(named.range.object, named)
   }
 
   /** Marks as suspect every object that can be uploaded again from a local replica on some node. */
   suspectAllOnDisks(): void {
-    const { metadata } = this.#parts.node()
+    const { metadata } = this.#deps.node()
     for (const partition of metadata.allPartitions()) {
       for (const { archive, replicas } of metadata.partition(partition)?.chain ?? []) {
         if (replicas.length > 0) for (const range of archive) this.suspect({ partition, range })
@@ -67,39 +67,39 @@ export class ObjectScrubber implements TieringTask {
     }
   }
 
-  async look(): Promise<void> {
+  async check(): Promise<void> {
     await this.#checkSuspects()
     await this.#checkDue()
   }
 
   async #checkSuspects(): Promise<void> {
-    if (!this.#parts.node().isLeader) this.#suspects.clear()
+    if (!this.#deps.node().isLeader) this.#suspects.clear()
     for (const [object, named] of this.#suspects) {
-      if (!this.#copies.isOpen || (this.#isNamed(named) && !(await this.#check(named)))) return
+      if (!this.#snapshots.isOpen || (this.#isNamed(named) && !(await this.#check(named)))) return
       this.#suspects.delete(object)
     }
   }
 
   async #checkDue(): Promise<void> {
-    const { settings, clock, random } = this.#parts
-    const copies = this.#copies
+    const { settings, clock, random } = this.#deps
+    const snapshots = this.#snapshots
     const count = this.#isWanted ? this.#count() : 0
     if (count === 0) return
     const nowMs = clock.nowMs()
     // A cluster begins anywhere: those that were made together are not all checked on one day.
-    copies.scrubbed ??= { next: Math.floor((random.bytes(4).readUInt32BE() / 2 ** 32) * count), atMs: nowMs }
-    const { next, atMs } = copies.scrubbed
+    snapshots.scrubbed ??= { next: Math.floor((random.bytes(4).readUInt32BE() / 2 ** 32) * count), atMs: nowMs }
+    const { next, atMs } = snapshots.scrubbed
     const everyMs = settings.scrubMs / count
     // If the clock was set back, continue now instead of pausing for that long. Catch up on work that the previous
-    // `look` left over, but not on a long suspension.
-    const dueMs = nowMs < atMs ? nowMs : Math.max(atMs + everyMs, nowMs - lookMsMax - settings.taskIntervalMs)
+    // `check` left over, but not on a long suspension.
+    const dueMs = nowMs < atMs ? nowMs : Math.max(atMs + everyMs, nowMs - checkMsMax - settings.taskIntervalMs)
     const due = this.#from(next % count, Math.min(Math.floor((nowMs - dueMs) / everyMs) + 1, count))
     const beganMs = clock.monotonicMs()
     for (const [i, named] of due.entries()) {
       const tookMs = clock.monotonicMs() - beganMs
-      if (tookMs >= lookMsMax) return this.#tellPace((tookMs + settings.taskIntervalMs) / i, count)
+      if (tookMs >= checkMsMax) return this.#tellPace((tookMs + settings.taskIntervalMs) / i, count)
       if (!this.#isWanted) return
-      copies.scrubbed = { next: (next + i + 1) % count, atMs: Math.floor(dueMs + i * everyMs) }
+      snapshots.scrubbed = { next: (next + i + 1) % count, atMs: Math.floor(dueMs + i * everyMs) }
       // If the store is unreachable, leave the remaining objects for later.
       if (this.#isNamed(named) && !(await this.#check(named))) return
     }
@@ -107,21 +107,21 @@ export class ObjectScrubber implements TieringTask {
   }
 
   get #isWanted(): boolean {
-    const { settings, node } = this.#parts
-    return settings.scrubMs !== Number.POSITIVE_INFINITY && node().isLeader && this.#copies.isOpen
+    const { settings, node } = this.#deps
+    return settings.scrubMs !== Number.POSITIVE_INFINITY && node().isLeader && this.#snapshots.isOpen
   }
 
   #tellPace(eachMs: number, count: number): void {
-    const times = (eachMs * count) / this.#parts.settings.scrubMs
+    const times = (eachMs * count) / this.#deps.settings.scrubMs
     if (this.#isLate || times <= 1) return
     this.#isLate = true
     const what = `verifying all ${count} objects in the object store takes ${times.toFixed(1)} times as long as tidelog.store.scrub.days allows`
-    this.#parts.report({ event: 'archive problem', what })
+    this.#deps.report({ event: 'archive problem', what })
   }
 
   #count(): number {
     let count = 0
-    for (const { partitions } of this.#parts.node().metadata.topics.values()) {
+    for (const { partitions } of this.#deps.node().metadata.topics.values()) {
       for (const { chain } of partitions) for (const { archive } of chain) count += archive.length
     }
     return count
@@ -132,7 +132,7 @@ export class ObjectScrubber implements TieringTask {
     const found: ReferencedObject[] = []
     for (const from of count > 0 ? [place, 0] : []) {
       let before = 0
-      for (const { id: topicId, partitions } of this.#parts.node().metadata.topics.values()) {
+      for (const { id: topicId, partitions } of this.#deps.node().metadata.topics.values()) {
         for (const [index, { chain }] of partitions.entries()) {
           for (const { archive } of chain) {
             for (let i = Math.max(from - before, 0); i < archive.length; i++) {
@@ -167,14 +167,14 @@ export class ObjectScrubber implements TieringTask {
     this.checked++
     if (damaged.length === 0 || !this.#isNamed(named)) return true
     // The store may have been emptied, or taken over by another cluster instance. Upload nothing in that case.
-    if (!(await this.#copies.lookAgain())) return false
-    this.#tell(named, damaged, await this.#isMended(named))
+    if (!(await this.#snapshots.checkAgain())) return false
+    this.#tell(named, damaged, await this.#isRepaired(named))
     return true
   }
 
-  async #isMended({ partition, range }: ReferencedObject): Promise<boolean> {
+  async #isRepaired({ partition, range }: ReferencedObject): Promise<boolean> {
     try {
-      return await repairObject(this.#parts, this.#puts, { partition, range }, this.#directory)
+      return await repairObject(this.#deps, this.#puts, { partition, range }, this.#directory)
     } catch (error) {
       return this.#passOver(error)
     }
@@ -187,8 +187,8 @@ export class ObjectScrubber implements TieringTask {
 
   /** Verifies one block at a time, which bounds memory use and the time for which the event loop is blocked. */
   async #read(named: ReferencedObject): Promise<readonly CorruptRange[]> {
-    const store = this.#parts.storeFor('scrub')
-    const { key, part: found } = await directoryOf(this.#parts, named)
+    const store = this.#deps.storeFor('scrub')
+    const { key, part: found } = await directoryOf(this.#deps, named)
     this.#directory = found
     const part = tieredPart(key, found)
     const damaged: CorruptRange[] = []
@@ -200,7 +200,7 @@ export class ObjectScrubber implements TieringTask {
         const at = block.position - from
         if (!isValidBlock(bytes.subarray(at, at + block.length), part, block))
           damaged.push({ from: block.offset, to: block.end })
-        await this.#parts.life.sleep(0)
+        await this.#deps.lifetime.sleep(0)
       }
     }
     return damaged
@@ -208,20 +208,20 @@ export class ObjectScrubber implements TieringTask {
 
   /** Whether the metadata still references the object. Retention may have removed it meanwhile. */
   #isNamed({ partition, range }: ReferencedObject): boolean {
-    const { chain = [] } = this.#parts.node().metadata.partition(partition) ?? {}
+    const { chain = [] } = this.#deps.node().metadata.partition(partition) ?? {}
     return chain.some(({ archive }) => archive.some(({ object }) => object === range.object))
   }
 
   #tell(
     { partition: { topicId, index } }: ReferencedObject,
     damaged: readonly CorruptRange[],
-    isMended: boolean,
+    isRepaired: boolean,
   ): void {
-    const name = this.#parts.topics().find(({ id }) => id === topicId)?.name ?? topicId
+    const name = this.#deps.topics().find(({ id }) => id === topicId)?.name ?? topicId
     const offsets = damaged.map(({ from, to }) => `${from} to ${to - 1}`).join(', ')
-    const then = isMended ? 'they were repaired from a replica' : 'no replica is left to repair them from'
+    const then = isRepaired ? 'they were repaired from a replica' : 'no replica is left to repair them from'
     const what = `offsets ${offsets} of ${name}-${index} were corrupt in the object store; ${then}`
-    this.#parts.report({ event: 'archive problem', what })
+    this.#deps.report({ event: 'archive problem', what })
   }
 }
 

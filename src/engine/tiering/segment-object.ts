@@ -39,7 +39,7 @@ export interface ObjectSource {
   readonly partition: PartitionId
   readonly log: PartitionLog
   /** This node's replica, or null if it has none. */
-  readonly copy: SegmentReplica | null
+  readonly replica: SegmentReplica | null
   readonly segment: Segment
   readonly from: Offset
   readonly to: Offset
@@ -69,15 +69,15 @@ export class SegmentObject {
   isUnanswered = false
   /** The seal file, or the old directory, lacks a transaction that the batches show. */
   isContradicted = false
-  readonly #parts: TieringDeps
+  readonly #deps: TieringDeps
   readonly #source: ObjectSource
   readonly #pool: BufferPool
   readonly #held: (() => void)[] = []
   /** The size of the next read, adapted to the sizes of the batches read so far. */
   #pieceBytes = pieceBytesMin
 
-  constructor(parts: TieringDeps, source: ObjectSource, pool: BufferPool, writer: PartitionObjectWriter) {
-    this.#parts = parts
+  constructor(deps: TieringDeps, source: ObjectSource, pool: BufferPool, writer: PartitionObjectWriter) {
+    this.#deps = deps
     this.#source = source
     this.#pool = pool
     this.writer = writer
@@ -86,21 +86,21 @@ export class SegmentObject {
   /** Adds batches up to the source's end, or until the object reaches its size limit. */
   async fill(pace: ByteRateLimiter): Promise<void> {
     const { writer } = this
-    const { log, copy, to: end } = this.#source
+    const { log, replica, to: end } = this.#source
     /** The offset and file position after the last piece, which saves the next read an index lookup. */
     let border: BatchBoundary | null = null
     while (writer.end < end) {
       const isFirst = writer.bytes === 0
-      const room = this.#parts.settings.objectBytes - writer.bytes
+      const room = this.#deps.settings.objectBytes - writer.bytes
       if (room <= 0 && !isFirst) return
-      if (copy === null) {
+      if (replica === null) {
         const before = writer.bytes
         await this.#pass()
         await pace.take(writer.bytes - before)
         continue
       }
       const request = { from: writer.end, limit: end, bytesMax: Math.min(this.#pieceBytes, room), minOne: isFirst }
-      const read = await log.readFileOf(copy, request, this.#pool, border)
+      const read = await log.readFileOf(replica, request, this.#pool, border)
       border = null
       if (read.error !== 'NONE') await this.#pass()
       else if (read.records.length > 0) {
@@ -122,11 +122,11 @@ export class SegmentObject {
    * state from the object that this one replaces.
    */
   async finish(before: PreviousDirectoryState | null = null) {
-    const { copy, segment, to } = this.#source
+    const { replica, segment, to } = this.#source
     const { writer } = this
     const endsSegment = writer.end === segment.end
     // An unreadable seal file must not prevent the upload of the records.
-    const seal = copy === null ? null : await copy.seal().catch(() => null)
+    const seal = replica === null ? null : await replica.seal().catch(() => null)
     const sealed = seal?.body.knowsProducers === true ? seal.body : null
     const stated = before?.transactions ?? (sealed === null ? null : statedIn(sealed))
     const isRight = stated !== null && writer.scan.agreesWith(stated, endsSegment)
@@ -184,7 +184,7 @@ export class SegmentObject {
 
   /** Adds batches to the object, and yields to the event loop if there are very many. */
   async #add(batches: Buffer): Promise<void> {
-    const seenAtMs = Math.min(this.#parts.clock.nowMs(), this.#source.endedMs)
+    const seenAtMs = Math.min(this.#deps.clock.nowMs(), this.#source.endedMs)
     let [from, count, countAll] = [0, 0, 0]
     for (let at = 0; at < batches.length; ) {
       at += readBatchHeader(batches, at).bytes
@@ -193,7 +193,7 @@ export class SegmentObject {
       this.writer.add(batches.subarray(from, at), seenAtMs)
       from = at
       count = 0
-      if (at < batches.length) await this.#parts.life.sleep(0)
+      if (at < batches.length) await this.#deps.lifetime.sleep(0)
     }
     const wanted = Math.floor(batches.length / countAll) * pieceBatchesMax
     this.#pieceBytes = Math.min(Math.max(wanted, pieceBytesMin), pieceBytesMax)
@@ -201,25 +201,25 @@ export class SegmentObject {
 
   /** Handles offsets that this disk cannot supply: reads them from another replica, or else leaves a hole. */
   async #pass(): Promise<void> {
-    const { copy, log, to: end } = this.#source
+    const { replica, log, to: end } = this.#source
     const from = this.writer.end
     const elsewhere = await this.#fromOthers(from)
     if (elsewhere !== null) {
       await this.#add(elsewhere)
       return
     }
-    if (copy === null) {
+    if (replica === null) {
       this.lost.push({ from, to: end })
       this.writer.skip(end)
       return
     }
-    const known = copy.holes.find(hole => hole.from <= from && from < hole.to)
+    const known = replica.holes.find(hole => hole.from <= from && from < hole.to)
     if (known !== undefined) {
       this.writer.skip(Math.min(known.to, end) as Offset)
       return
     }
     let to = end
-    for await (const { header, bytes } of batchesFrom(log, copy, from)) {
+    for await (const { header, bytes } of batchesFrom(log, replica, from)) {
       if (bytes === null || header.baseOffset <= from) continue
       to = Math.min(header.baseOffset, end) as Offset
       break
@@ -230,11 +230,13 @@ export class SegmentObject {
 
   async #fromOthers(from: Offset): Promise<Buffer | null> {
     const { partition, segment, to } = this.#source
-    const { node, others } = this.#parts
+    const { node, others } = this.#deps
     const holders = otherReplicas(node(), segment)
     if (holders.length === 0) return null
     const request = { from, bytesMax: pieceBytesMax, minOne: true }
-    const read = await this.#parts.life.within(async () => (await others()?.read(partition, holders, request)) ?? null)
+    const read = await this.#deps.lifetime.within(
+      async () => (await others()?.read(partition, holders, request)) ?? null,
+    )
     if (read === null) this.isUnanswered = true
     const length = read === null ? 0 : soundBytes(read.records, { from, to }, segment)
     return read === null || length === 0 ? null : this.#keep({ records: sliceRope(read.records, 0, length) })

@@ -44,7 +44,7 @@ export interface StoreStats {
 export class StoreMeter {
   readonly #store: ObjectStore
   readonly #clock: Clock
-  readonly #life: ServiceLifetime
+  readonly #lifetime: ServiceLifetime
   readonly #gate: StoreRequestLimiter
   readonly #requests = new Map(operations.map(operation => [operation, new Map<StoreUse, number>()]))
   readonly #topicRequests = new Map(operations.map(operation => [operation, new Map<TopicId, number>()]))
@@ -59,11 +59,11 @@ export class StoreMeter {
   /** The latest failure since the last success. Unlike a timeout, a refusal does not clear up on its own. */
   #failure: { readonly why: string; readonly isRefusal: boolean } | null = null
 
-  constructor(store: ObjectStore, clock: Clock, life: ServiceLifetime) {
+  constructor(store: ObjectStore, clock: Clock, lifetime: ServiceLifetime) {
     this.#store = store
     this.#clock = clock
-    this.#life = life
-    this.#gate = new StoreRequestLimiter(life)
+    this.#lifetime = lifetime
+    this.#gate = new StoreRequestLimiter(lifetime)
     this.#room = { bytes: null, sinceMs: clock.monotonicMs() }
   }
 
@@ -146,7 +146,7 @@ export class StoreMeter {
     if (topic !== null && (ofTopics?.has(topic) === true || (ofTopics?.size ?? 0) < topicsMax)) add(ofTopics, topic)
     const startedMs = this.#clock.monotonicMs()
     try {
-      const answer = await this.#life.within(ask)
+      const answer = await this.#lifetime.within(ask)
       this.#failingSinceMs = null
       this.#failure = null
       this.#requestMs.get(operation)?.record(this.#clock.monotonicMs() - startedMs)

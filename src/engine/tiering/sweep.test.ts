@@ -6,9 +6,9 @@ import { Prng } from '../../base/prng.ts'
 import { ropeOf } from '../../base/rope.ts'
 import { machineClock } from '../../broker/testing/engine-broker.ts'
 import type { PartitionId } from '../../chain/segment.ts'
-import { archives } from '../../cluster/commands.ts'
+import { tieredStorage } from '../../cluster/commands.ts'
 import { id, TestCluster } from '../../cluster/testing/cluster.ts'
-import { archiveSettings } from '../../config/tiering-settings.ts'
+import { tieringSettings } from '../../config/tiering-settings.ts'
 import type { Clock, ClockTrust } from '../../io/clock.ts'
 import { firstRepairNumber, parsePartitionKey, partitionObjectKey } from '../../objects/keys.ts'
 import { OrphanDetector } from '../../objects/orphans.ts'
@@ -40,7 +40,7 @@ class Swept extends TestCluster {
 
   constructor() {
     super()
-    this.withNodes('').apply({ do: 'setFeatureLevel', level: archives })
+    this.withNodes('').apply({ do: 'setFeatureLevel', level: tieredStorage })
     this.bucket.latencyMs = [0, 0]
     const topicId = this.createTopic(0xaa, 1, { replicas: 1, minInsync: 1 })
     this.partition0 = { topicId, index: 0 }
@@ -53,13 +53,13 @@ class Swept extends TestCluster {
     const parts = {
       clock: { ...machineClock, monotonicMs: () => this.#nowMs, trust: () => this.trust },
       node: () => node,
-      settings: archiveSettings,
+      settings: tieringSettings,
       clusterId,
       storeFor: () => this.bucket.connect(),
       report: ({ what }: { readonly what: string }) => this.problems.push(what),
     }
-    const copies = { isOpen: true, lookAgain: async () => this.counts }
-    this.sweeper = new OrphanSweeper(parts as unknown as TieringDeps, copies)
+    const replicas = { isOpen: true, checkAgain: async () => this.counts }
+    this.sweeper = new OrphanSweeper(parts as unknown as TieringDeps, replicas)
   }
 
   #archive(base: number): void {
@@ -84,7 +84,7 @@ class Swept extends TestCluster {
   async round(): Promise<void> {
     for (let i = 0; i < 256; i++) {
       this.#nowMs += minuteMs
-      await this.sweeper.look()
+      await this.sweeper.check()
     }
   }
 

@@ -32,13 +32,13 @@ interface FolderScan {
 
 export class OrphanSweeper implements TieringTask {
   readonly name = 'the sweep of the object store'
-  readonly #parts: TieringDeps
-  readonly #copies: Pick<MetadataSnapshots, 'isOpen' | 'lookAgain'>
+  readonly #deps: TieringDeps
+  readonly #replicas: Pick<MetadataSnapshots, 'isOpen' | 'checkAgain'>
   readonly #orphans = new Map<number, number>()
   #folder = 0
   /** How many folders the first round, which deletes nothing, has counted so far. */
   #counted = 0
-  #lookedMs = Number.NEGATIVE_INFINITY
+  #checkedMs = Number.NEGATIVE_INFINITY
   #removed = 0
   #stopped: string | null = null
   #stoppedAt = 0
@@ -48,9 +48,9 @@ export class OrphanSweeper implements TieringTask {
   /** How many times the operator has resumed the sweep. */
   #wishes = 0
 
-  constructor(parts: TieringDeps, copies: Pick<MetadataSnapshots, 'isOpen' | 'lookAgain'>) {
-    this.#parts = parts
-    this.#copies = copies
+  constructor(deps: TieringDeps, replicas: Pick<MetadataSnapshots, 'isOpen' | 'checkAgain'>) {
+    this.#deps = deps
+    this.#replicas = replicas
   }
 
   get figures(): SweepFigures {
@@ -71,14 +71,14 @@ export class OrphanSweeper implements TieringTask {
     this.#folder = this.#stoppedAt
   }
 
-  async look(): Promise<void> {
-    const { clock, node, settings } = this.#parts
+  async check(): Promise<void> {
+    const { clock, node, settings } = this.#deps
     const now = clock.monotonicMs()
     const folderMs = Math.min(settings.sweepAgeMs / foldersCount, folderMsMax)
-    if (!node().isLeader || !this.#copies.isOpen || now - this.#lookedMs < folderMs) return
+    if (!node().isLeader || !this.#replicas.isOpen || now - this.#checkedMs < folderMs) return
     // A store that is a local directory has no clock of its own and reports this machine's time.
     if (!mayDeleteByAge(clock)) return
-    this.#lookedMs = now
+    this.#checkedMs = now
     const wishes = this.#wishes
     try {
       await this.#sweep(this.#folder)
@@ -114,12 +114,12 @@ export class OrphanSweeper implements TieringTask {
     this.#examples = orphans.slice(0, examplesMax)
     this.#stopped = `${orphans.length} of ${objects} objects in a folder of the object store belong to no topic, as far as this cluster knows`
     const what = `${this.#stopped}; that is more than failed uploads leave behind, so this node deletes no orphaned objects until you run tidelog store sweep --yes`
-    this.#parts.report({ event: 'archive problem', what })
+    this.#deps.report({ event: 'archive problem', what })
   }
 
   async #list(folder: number): Promise<FolderScan> {
-    const { clusterId, settings, node } = this.#parts
-    const store = this.#parts.storeFor('delete')
+    const { clusterId, settings, node } = this.#deps
+    const store = this.#deps.storeFor('delete')
     const prefix = `${folder.toString(16).padStart(2, '0')}/${clusterId}/`
     const known = new OrphanDetector(node().metadata)
     const orphans: string[] = []
@@ -136,11 +136,11 @@ export class OrphanSweeper implements TieringTask {
   }
 
   async #remove(folder: number, keys: readonly string[]): Promise<void> {
-    const store: ObjectStore = this.#parts.storeFor('delete')
+    const store: ObjectStore = this.#deps.storeFor('delete')
     for (let from = 0; from < keys.length; from += keysMax) {
-      if (!(await this.#copies.lookAgain())) return
+      if (!(await this.#replicas.checkAgain())) return
       // Check again against the latest metadata, which may have changed during the requests to the store.
-      const known = new OrphanDetector(this.#parts.node().metadata)
+      const known = new OrphanDetector(this.#deps.node().metadata)
       const some = keys.slice(from, from + keysMax).filter(key => isOrphan(known, key))
       if (some.length === 0) continue
       const left = await store.remove(some)

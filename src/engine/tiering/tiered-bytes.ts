@@ -1,10 +1,10 @@
 /** How many bytes of a partition are in the object store, and how many are waiting for upload. */
-import { archivedBytes, archivedEnd, isArchived, isGivenUp, type Partition } from '../../chain/segment.ts'
+import { isGivenUp, isUploaded, type Partition, uploadedBytes, uploadedEnd } from '../../chain/segment.ts'
 import { placeOf } from '../api/segment-place.ts'
 import type { SegmentPlace } from '../api/storage.ts'
 
 export interface TieredBytes {
-  readonly archivedBytes: number
+  readonly uploadedBytes: number
   /** Bytes of sealed segments that are not uploaded yet. `Tiering.shareOf` adds the open segment. */
   readonly waitingBytes: number
   /** Creation time of the oldest segment with records that is not fully uploaded. Null if there is none. */
@@ -22,14 +22,14 @@ export function tieredBytesOf(record: Partition): TieredBytes {
   for (const segment of record.chain) {
     const { end, base, bytes, state, createdAtMs } = segment
     if (state === 'deleting' || (end !== null && end <= record.logStartOffset)) continue
-    const stored = archivedBytes(segment)
+    const stored = uploadedBytes(segment)
     storedBytes += stored
-    if (end === null || end === base || isArchived(segment) || segment.sealReason === 'compaction') continue
+    if (end === null || end === base || isUploaded(segment) || segment.sealReason === 'compaction') continue
     if (isGivenUp(segment)) continue
-    waitingBytes += Math.max(bytes - stored, archivedEnd(segment) < end ? 1 : 0)
+    waitingBytes += Math.max(bytes - stored, uploadedEnd(segment) < end ? 1 : 0)
     waitingSinceMs ??= createdAtMs
   }
-  const share = { archivedBytes: storedBytes, waitingBytes, waitingSinceMs }
+  const share = { uploadedBytes: storedBytes, waitingBytes, waitingSinceMs }
   known.set(record, share)
   return share
 }

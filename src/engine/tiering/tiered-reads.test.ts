@@ -2,7 +2,7 @@ import assert from 'node:assert/strict'
 import { describe, it } from 'node:test'
 import { TidelogError } from '../../base/errors.ts'
 import type { Offset } from '../../base/ids.ts'
-import { isArchived } from '../../chain/segment.ts'
+import { isUploaded } from '../../chain/segment.ts'
 import { parsePartitionKey } from '../../objects/keys.ts'
 import { MemoryStore, startTiered, type TieredNode, type TieredNodeOptions } from './testing/tiering.ts'
 
@@ -14,7 +14,7 @@ async function released(store: MemoryStore, options?: TieredNodeOptions) {
   const node = await startTiered(store, undefined, options)
   await writeSegments(node)
   const before = await node.readAll()
-  for (const { id: segment } of node.chain().filter(isArchived)) await release(node, segment)
+  for (const { id: segment } of node.chain().filter(isUploaded)) await release(node, segment)
   await node.until(chain => chain.filter(({ replicas }) => replicas.length === 0).length === segments)
   return { node, before }
 }
@@ -25,7 +25,7 @@ async function writeSegments(node: TieredNode): Promise<void> {
     await node.engine.seal(node.partition.topicId, 0)
   }
   await node.write('open')
-  await node.until(chain => chain.filter(isArchived).length === segments)
+  await node.until(chain => chain.filter(isUploaded).length === segments)
 }
 
 async function release(node: TieredNode, segment: TieredNode['partition']['index']): Promise<void> {
@@ -79,7 +79,7 @@ describe('records that lie only in the store', () => {
     const store = new MemoryStore()
     await using node = await startTiered(store)
     await writeSegments(node)
-    const [first, ...others] = node.chain().filter(isArchived)
+    const [first, ...others] = node.chain().filter(isUploaded)
     assert.ok(first !== undefined)
     await release(node, first.id)
     const { promise: isAsked, resolve: asked } = Promise.withResolvers<void>()
@@ -90,13 +90,13 @@ describe('records that lie only in the store', () => {
       return answered
     }
     const newest = node.partition.segments().reduce((max, { maxTimestamp }) => Math.max(max, maxTimestamp), 0)
-    const looking = node.partition.findByTime(newest + 1)
+    const pending = node.partition.findByTime(newest + 1)
     await isAsked
     for (const { id } of others) await release(node, id)
     const files = async () => (await node.disk.list(`topics/${node.partition.topicId}-0`)).length
     while ((await files()) > 1) await new Promise(resolve => setImmediate(resolve))
     answer()
-    assert.equal(await looking, null)
+    assert.equal(await pending, null)
   })
 
   it('are late while the store is slow, and there when it has answered', async () => {

@@ -5,7 +5,7 @@
 
 import type { Offset } from '../../base/ids.ts'
 import { emptyRope } from '../../base/rope.ts'
-import { archivedEnd, type PartitionId, type Segment, segmentAt } from '../../chain/segment.ts'
+import { type PartitionId, type Segment, segmentAt, uploadedEnd } from '../../chain/segment.ts'
 import type { Clock } from '../../io/clock.ts'
 import type { SegmentTransactions } from '../../log/transactions.ts'
 import type { Node } from '../../node/node.ts'
@@ -23,30 +23,30 @@ export interface TieredReadsDeps {
 export type TieredReadOutcome = Pick<ReadOutcome, 'error' | 'records' | 'release' | 'isLate'>
 
 /** How long an offset lookup by timestamp waits for the store. Unlike with fetches, clients do not poll for it. */
-const lookUpWaitMs = 10_000
+const lookupWaitMs = 10_000
 
 export class TieredReads {
   readonly #id: PartitionId
-  readonly #parts: TieredReadsDeps
+  readonly #deps: TieredReadsDeps
 
-  constructor(id: PartitionId, parts: TieredReadsDeps) {
+  constructor(id: PartitionId, deps: TieredReadsDeps) {
     this.#id = id
-    this.#parts = parts
+    this.#deps = deps
   }
 
   /** Whether the store has the record at an offset. */
   covers(offset: Offset): boolean {
     const segment = this.#segmentAt(offset)
-    return segment !== null && offset < archivedEnd(segment)
+    return segment !== null && offset < uploadedEnd(segment)
   }
 
   async read(request: ReadRequest): Promise<TieredReadOutcome> {
-    const { clock, reader, fetchWaitMs } = this.#parts
-    const { from, bytesMax, minOne, patience } = request
+    const { clock, reader, fetchWaitMs } = this.#deps
+    const { from, bytesMax, minOne, waitBudget } = request
     const beganMs = clock.monotonicMs()
-    const waitMs = Math.max(fetchWaitMs() - (patience?.spentMs ?? 0), 0)
+    const waitMs = Math.max(fetchWaitMs() - (waitBudget?.spentMs ?? 0), 0)
     const read = await reader.read(this.#id, this.#segmentsFor(from), { from, bytesMax, minOne, waitMs })
-    if (patience !== undefined) patience.spentMs += clock.monotonicMs() - beganMs
+    if (waitBudget !== undefined) waitBudget.spentMs += clock.monotonicMs() - beganMs
     switch (read.kind) {
       case 'records':
         return { error: 'NONE', records: read.records, release: read.release }
@@ -64,8 +64,8 @@ export class TieredReads {
    * the store does not deliver them.
    */
   batches(from: Offset, to: Offset, sinceMs: number): AsyncGenerator<TieredBatch> {
-    const wanted = { from, to, sinceMs, waitMs: lookUpWaitMs }
-    return this.#parts.reader.batches(this.#id, this.#segmentsFor(from), wanted)
+    const wanted = { from, to, sinceMs, waitMs: lookupWaitMs }
+    return this.#deps.reader.batches(this.#id, this.#segmentsFor(from), wanted)
   }
 
   /**
@@ -73,7 +73,7 @@ export class TieredReads {
    * the object is corrupt. Rejects with OVERLOADED if the store does not respond in time.
    */
   transactionsAt(offset: Offset): Promise<{ readonly known: SegmentTransactions | null; readonly end: Offset }> {
-    return this.#parts.reader.transactionsAt(this.#id, this.#segmentsFor(offset), offset, lookUpWaitMs)
+    return this.#deps.reader.transactionsAt(this.#id, this.#segmentsFor(offset), offset, lookupWaitMs)
   }
 
   /** Leaves out later segments that this node has locally, so that they are not prefetched from the store. */
@@ -82,12 +82,12 @@ export class TieredReads {
     return offset => {
       const segment = this.#segmentAt(offset)
       if (segment === null || segment.id === wanted) return segment
-      return this.#parts.node().partitions.readLimit(this.#id, offset).kind === 'here' ? null : segment
+      return this.#deps.node().partitions.readLimit(this.#id, offset).kind === 'here' ? null : segment
     }
   }
 
   #segmentAt(offset: Offset): Segment | null {
-    const record = this.#parts.node().metadata.partition(this.#id)
+    const record = this.#deps.node().metadata.partition(this.#id)
     return record === null ? null : segmentAt(record, offset)
   }
 }

@@ -41,7 +41,7 @@ import { UploadAssigner } from './upload-orders.ts'
 import { SegmentUploader } from './uploader.ts'
 
 export interface TieringOptions
-  extends Omit<TieringDeps, 'storeFor' | 'urgentStore' | 'life' | 'nextName' | 'nextMendingName'> {
+  extends Omit<TieringDeps, 'storeFor' | 'urgentStore' | 'lifetime' | 'nextName' | 'nextRepairName'> {
   readonly store: ObjectStore
   /** The store's URL as the operator writes it, without secrets. */
   readonly storeUrl: string
@@ -58,73 +58,73 @@ export interface TieringOptions
 const producersTellMs = 500
 const producersTellAgainMs = 60_000
 const producersRetryMsMax = 2_000
-const lastCopyMsMax = 2_000
+const lastSnapshotMsMax = 2_000
 const servingMsMax = 5_000
 
 export class Tiering {
-  readonly parts: TieringDeps
+  readonly deps: TieringDeps
   readonly reader: ObjectReader
   /** The metadata snapshots. Uploads, local retention and deletions first check here that the store may be used. */
-  readonly copies: MetadataSnapshots
+  readonly snapshots: MetadataSnapshots
   readonly sweeper: OrphanSweeper
   readonly relayObjects: RelayObjects
   readonly uploader: SegmentUploader
   /** Supplies a health warning from other components that depend on the store. */
   otherWarning: () => string | null = () => null
   readonly #options: TieringOptions
-  readonly #life: ServiceLifetime
+  readonly #lifetime: ServiceLifetime
   readonly #missing: MissingObjects
   readonly #meter: StoreMeter
   readonly #tasks: TieringTask[]
   readonly #timers = new Set<Timer>()
-  readonly #looks = new Set<Promise<void>>()
+  readonly #checks = new Set<Promise<void>>()
   #named = 0
 
   constructor(options: TieringOptions) {
     const { store, clock } = options
     this.#options = options
-    this.#life = new ServiceLifetime(clock)
-    this.#meter = new StoreMeter(store, clock, this.#life)
-    this.parts = {
+    this.#lifetime = new ServiceLifetime(clock)
+    this.#meter = new StoreMeter(store, clock, this.#lifetime)
+    this.deps = {
       ...options,
-      life: this.#life,
+      lifetime: this.#lifetime,
       storeFor: use => this.#meter.storeFor(use),
       urgentStore: withSecondAttempts(this.#meter.storeFor('journal'), clock),
       nextName: () => this.#nextName(0),
-      nextMendingName: () => this.#nextName(firstRepairNumber),
+      nextRepairName: () => this.#nextName(firstRepairNumber),
     }
     const copied = {
-      ...this.parts,
+      ...this.deps,
       storeUrl: options.storeUrl,
       older: options.older,
       saveMetadata: options.saveMetadata,
       store: withSecondAttempts(this.#meter.storeFor('metadata'), clock),
       onEmptied: () => scrubber.suspectAllOnDisks(),
     }
-    this.copies = new MetadataSnapshots(copied)
-    const scrubber: ObjectScrubber = new ObjectScrubber(this.parts, this.copies)
+    this.snapshots = new MetadataSnapshots(copied)
+    const scrubber: ObjectScrubber = new ObjectScrubber(this.deps, this.snapshots)
     this.reader = new ObjectReader({
-      store: this.parts.storeFor('read'),
+      store: this.deps.storeFor('read'),
       clock,
       clusterId: options.clusterId,
       cacheBytes: options.settings.blockCacheBytes,
       bytesPerSecondMax: () => options.settings.fetchBytesPerSecond,
       onDamage: damage => this.#tellDamage(damage),
     })
-    this.relayObjects = new RelayObjects(this.parts)
-    this.sweeper = new OrphanSweeper(this.parts, this.copies)
-    this.uploader = new SegmentUploader(this.parts, {
-      isOpen: () => this.copies.isOpen,
+    this.relayObjects = new RelayObjects(this.deps)
+    this.sweeper = new OrphanSweeper(this.deps, this.snapshots)
+    this.uploader = new SegmentUploader(this.deps, {
+      isOpen: () => this.snapshots.isOpen,
       onStored: (key, part) => this.reader.noteObject(key, [part]),
     })
-    this.#missing = new MissingObjects(this.parts)
+    this.#missing = new MissingObjects(this.deps)
     this.#tasks = [
       this.#missing,
-      new UploadAssigner(this.parts, this.uploader),
+      new UploadAssigner(this.deps, this.uploader),
       this.uploader,
-      new LocalRetention(this.parts, this.copies, named => scrubber.suspect(named)),
-      new TieringDisablement(this.parts),
-      new ObjectCleaner(this.parts, this.copies),
+      new LocalRetention(this.deps, this.snapshots, named => scrubber.suspect(named)),
+      new TieringDisablement(this.deps),
+      new ObjectCleaner(this.deps, this.snapshots),
       this.sweeper,
       this.relayObjects,
       scrubber,
@@ -152,7 +152,7 @@ export class Tiering {
     const chain = node().metadata.partition(id)?.chain ?? []
     const last = chain.findIndex(one => one.id === segment)
     const archive = chain.slice(0, last + 1).flatMap(one => one.archive)
-    const store = withSecondAttempts(this.parts.storeFor('read'), clock)
+    const store = withSecondAttempts(this.deps.storeFor('read'), clock)
     const endedMs = endTimesOf(chain)
     let tellAtMs = clock.monotonicMs() + producersTellMs
     const wait = async (waitMs: number, error: TidelogError) => {
@@ -161,7 +161,7 @@ export class Tiering {
         const what = `${this.#nameOf(id)} takes no records until its producer state can be read from the object store: ${error.message}`
         this.#options.report({ event: 'archive problem', what })
       }
-      await this.#life.sleep(Math.min(waitMs, producersRetryMsMax))
+      await this.#lifetime.sleep(Math.min(waitMs, producersRetryMsMax))
     }
     const patient = { get: (key: string, range: ObjectRange) => withRetries(() => store.get(key, range), wait) }
     const partsOf = async (range: UploadedRange) => {
@@ -204,12 +204,12 @@ export class Tiering {
 
   /** The uploaded and waiting bytes of one partition. Waiting bytes include the local replica of its open segment. */
   shareOf({ topicId, index }: PartitionId): TieredBytes {
-    const { node, copies } = this.#options
+    const { node, replicas } = this.#options
     const record = node().metadata.partition({ topicId, index })
-    if (record === null) return { archivedBytes: 0, waitingBytes: 0, waitingSinceMs: null }
+    if (record === null) return { uploadedBytes: 0, waitingBytes: 0, waitingSinceMs: null }
     const share = tieredBytesOf(record)
     const last = record.chain.at(-1)
-    const open = last?.end === null ? copies.logOf({ topicId, index }).copies.at(-1) : undefined
+    const open = last?.end === null ? replicas.logOf({ topicId, index }).replicas.at(-1) : undefined
     if (last === undefined || open?.id !== last.id || open.isEmpty) return share
     const waitingSinceMs = share.waitingSinceMs ?? last.createdAtMs
     return { ...share, waitingBytes: share.waitingBytes + open.bytes, waitingSinceMs }
@@ -217,7 +217,7 @@ export class Tiering {
 
   /** The reason why this node does not use the store, worded for the operator. Null if there is none. */
   get problem(): string | null {
-    return this.copies.problem
+    return this.snapshots.problem
   }
 
   missingObjects(): readonly NodeProblem[] {
@@ -242,9 +242,9 @@ export class Tiering {
     const { metadata } = this.#options.node()
     const isNeeded = metadata.storeUrl === this.#options.storeUrl && isDurableInStore(metadata)
     if (tried !== undefined && !isNeeded) await tried
-    if (this.#life.isOver) return
-    this.copies.start()
-    for (const task of this.#tasks) this.#look(task)
+    if (this.#lifetime.isOver) return
+    this.snapshots.start()
+    for (const task of this.#tasks) this.#check(task)
   }
 
   /** The sweep's status and controls for the operator. */
@@ -256,43 +256,43 @@ export class Tiering {
 
   /**
    * Uploads a last metadata snapshot before a graceful shutdown, while the node still leads. An unreachable store
-   * delays the shutdown by at most `lastCopyMsMax`.
+   * delays the shutdown by at most `lastSnapshotMsMax`.
    */
-  async #copyLast(): Promise<void> {
-    const copying = this.#life
-      .within(() => this.copies.copyLast())
+  async #uploadLastSnapshot(): Promise<void> {
+    const copying = this.#lifetime
+      .within(() => this.snapshots.uploadLast())
       .then(
         () => 'done',
         // A lasting failure has been reported already. The next start uploads the changes.
         () => 'failed',
       )
-    await within(this.#options.clock, lastCopyMsMax, copying)
+    await within(this.#options.clock, lastSnapshotMsMax, copying)
   }
 
   async close(isClean: boolean): Promise<void> {
-    if (isClean) await this.#copyLast()
-    this.copies.close()
-    this.#life.end()
+    if (isClean) await this.#uploadLastSnapshot()
+    this.snapshots.close()
+    this.#lifetime.end()
     this.reader.close()
     for (const timer of this.#timers) timer.cancel()
     this.#timers.clear()
-    await Promise.all(this.#looks)
+    await Promise.all(this.#checks)
   }
 
-  #look(task: TieringTask): void {
-    const look = this.#life
-      .watch(task.name, task.look())
+  #check(task: TieringTask): void {
+    const check = this.#lifetime
+      .watch(task.name, task.check())
       .catch(error => this.#failed(task, error))
       .finally(() => {
-        this.#looks.delete(look)
-        if (this.#life.isOver) return
+        this.#checks.delete(check)
+        if (this.#lifetime.isOver) return
         const timer = this.#options.clock.setTimer(this.#options.settings.taskIntervalMs, () => {
           this.#timers.delete(timer)
-          this.#look(task)
+          this.#check(task)
         })
         this.#timers.add(timer)
       })
-    this.#looks.add(look)
+    this.#checks.add(check)
   }
 
   #failed(task: TieringTask, error: unknown): void {

@@ -40,18 +40,18 @@ const unknownMsMax = 60_000
 
 export class UploadAssigner implements TieringTask {
   readonly name = 'scheduling uploads'
-  readonly #parts: TieringDeps
+  readonly #deps: TieringDeps
   readonly #own: UploadService
   /** Live nodes that do not respond, each with the time of its first missed response. */
   #silent = new Map<NodeId, number>()
 
-  constructor(parts: TieringDeps, own: UploadService) {
-    this.#parts = parts
+  constructor(deps: TieringDeps, own: UploadService) {
+    this.#deps = deps
     this.#own = own
   }
 
-  async look(): Promise<void> {
-    const { node, topics, nodeId, clock } = this.#parts
+  async check(): Promise<void> {
+    const { node, topics, nodeId, clock } = this.#deps
     const due = () => (node().isLeader && !node().isAlone ? dueSegments(node().metadata, topics()) : [])
     const holders = new Set(due().flatMap(segment => segment.holders))
     const reports = new Map<NodeId, UploadReport>()
@@ -77,8 +77,8 @@ export class UploadAssigner implements TieringTask {
   }
 
   async #ask(nodeId: NodeId, request: { isQuestion: boolean; segments: SegmentId[] }): Promise<UploadReport | null> {
-    const { life, others } = this.#parts
-    const answer = await life.within(async () => others()?.ask?.(nodeId, orderApi, request, answerMsMax))
+    const { lifetime, others } = this.#deps
+    const answer = await lifetime.within(async () => others()?.ask?.(nodeId, orderApi, request, answerMsMax))
     if (answer?.errorCode !== 0) return null
     const setOf = (ids: readonly number[]) => new Set(ids as readonly SegmentId[])
     return { ordered: setOf(answer.ordered), postponed: setOf(answer.postponed) }

@@ -4,9 +4,9 @@
  */
 import type { NodeId, SegmentId } from '../../base/ids.ts'
 import {
-  isArchived,
   isDiskless,
   isGivenUp,
+  isUploaded,
   type Partition,
   type PartitionId,
   type Segment,
@@ -103,16 +103,16 @@ export function mayUpload({ logStartOffset }: Pick<Partition, 'logStartOffset'>,
   if (isGivenUp(segment)) return false
   // The writer uploads a segment of a diskless topic even below the log start offset. Until then the segment pins the
   // journal, which has the producer state at its end.
-  if (isDiskless(segment)) return state === 'sealed' && !isArchived(segment)
-  return state === 'sealed' && end !== null && end > base && end > logStartOffset && !isArchived(segment)
+  if (isDiskless(segment)) return state === 'sealed' && !isUploaded(segment)
+  return state === 'sealed' && end !== null && end > base && end > logStartOffset && !isUploaded(segment)
 }
 
 /** Live nodes that have a complete replica of the segment: the partition leader first, then by node id. */
 export function holdersOf({ nodes }: Pick<Metadata, 'nodes'>, { chain }: Partition, segment: Segment): NodeId[] {
   const isThere = (nodeId: NodeId) => {
-    const copy = segment.replicas.find(replica => replica.nodeId === nodeId)
+    const replica = segment.replicas.find(replica => replica.nodeId === nodeId)
     const node = nodes.get(nodeId)
-    return node?.isUp === true && copy?.diskId === node.diskId
+    return node?.isUp === true && replica?.diskId === node.diskId
   }
   const last = chain.at(-1)
   const leader = last?.state === 'open' ? last.writer : null

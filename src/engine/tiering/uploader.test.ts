@@ -1,15 +1,15 @@
 import assert from 'node:assert/strict'
 import { describe, it } from 'node:test'
 import { TidelogError } from '../../base/errors.ts'
-import { isArchived, type Segment } from '../../chain/segment.ts'
+import { isUploaded, type Segment } from '../../chain/segment.ts'
 import { loadDirectory } from '../../objects/directory.ts'
 import { parsePartitionKey, partitionObjectKey } from '../../objects/keys.ts'
 import type { MemoryDisk } from '../../sim/testing/disk.ts'
 import { MemoryStore, startTiered, type TieredNode } from './testing/tiering.ts'
 
 const sealed = (chain: readonly Segment[]) => chain.filter(({ end }) => end !== null)
-const allArchived = (segments: number) => (chain: readonly Segment[]) =>
-  sealed(chain).length >= segments && sealed(chain).every(isArchived)
+const allUploaded = (segments: number) => (chain: readonly Segment[]) =>
+  sealed(chain).length >= segments && sealed(chain).every(isUploaded)
 
 async function writeSegments(node: TieredNode, segments: number, batches = 3): Promise<void> {
   for (let i = 0; i < segments; i++) {
@@ -38,7 +38,7 @@ describe('uploads', () => {
     await using node = await startTiered(store)
     await writeSegments(node, 3)
     await node.write('open')
-    await node.until(allArchived(3))
+    await node.until(allUploaded(3))
     const all = await node.readAll()
     const stored = storedBytes(node, store)
     assert.ok(stored.length > 9000 && all.subarray(0, stored.length).equals(stored))
@@ -50,7 +50,7 @@ describe('uploads', () => {
     await using node = await startTiered(store, undefined, { set: { 'tidelog.store.object.bytes': '1048576' } })
     for (let i = 0; i < 5; i++) await node.write(`${i}`, 500_000)
     await node.engine.seal(node.partition.topicId, 0)
-    await node.until(allArchived(1))
+    await node.until(allUploaded(1))
     const [segment] = node.chain()
     assert.deepEqual(
       segment?.archive.map(({ base, end }) => [base, end]),
@@ -78,7 +78,7 @@ describe('uploads', () => {
     await using node = await startTiered(store, undefined, { topic: { 'max.message.bytes': '4000000' } })
     for (const bytes of [10, 2_500_000, 10, 3_000_000, 2_500_000]) await node.write('long', bytes)
     await node.engine.seal(node.partition.topicId, 0)
-    await node.until(allArchived(1))
+    await node.until(allUploaded(1))
     assert.deepEqual(
       node.chain()[0]?.archive.map(({ base, end }) => [base, end]),
       [[0, 5]],
@@ -101,16 +101,16 @@ describe('uploads', () => {
     await node.write('x', 0, made.topic.partitions[0])
     await node.engine.seal(made.topic.id, 0)
     const othersChain = () => node.engine.node.metadata.topics.get(made.topic.id)?.partitions[0]?.chain ?? []
-    await node.until(() => allArchived(1)(othersChain()))
+    await node.until(() => allUploaded(1)(othersChain()))
     assert.ok(node.chain().every(({ archive }) => archive.length === 0))
     await node.configure({ 'remote.storage.enable': 'true' })
-    await node.until(allArchived(2))
+    await node.until(allUploaded(2))
   })
 
   it('seal what is old enough, so that a small topic gets there, too', async () => {
     await using node = await startTiered(new MemoryStore(), undefined, { set: { 'tidelog.store.roll.ms': '50' } })
     await node.write('alone')
-    await node.until(allArchived(1))
+    await node.until(allUploaded(1))
   })
 
   it('go on where a store was away, took longer than it may, or answered wrongly', async () => {
@@ -127,7 +127,7 @@ describe('uploads', () => {
     }
     await using node = await startTiered(store)
     await writeSegments(node, 2)
-    await node.until(allArchived(2))
+    await node.until(allUploaded(2))
     assert.ok((await node.readAll()).equals(storedBytes(node, store)))
   })
 
@@ -186,7 +186,7 @@ describe('uploads', () => {
       const disk = await killed.promise
       await using node = await startTiered(store, disk, { set })
       await node.engine.seal(node.partition.topicId, 0)
-      await node.until(allArchived(1))
+      await node.until(allUploaded(1))
       const all = await node.readAll()
       assert.ok(all.length > 2_500_000 && all.equals(storedBytes(node, store)))
       assert.deepEqual(node.problems, [])
@@ -197,9 +197,9 @@ describe('uploads', () => {
     const store = new MemoryStore()
     const first = await startTiered(store)
     await writeSegments(first, 2)
-    await first.until(chain => chain.some(isArchived))
+    await first.until(chain => chain.some(isUploaded))
     await using node = await startTiered(store, first.kill())
-    await node.until(allArchived(2))
+    await node.until(allUploaded(2))
     assert.ok((await node.readAll()).equals(storedBytes(node, store)))
   })
 })

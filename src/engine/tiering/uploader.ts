@@ -15,7 +15,7 @@ import { TidelogError } from '../../base/errors.ts'
 import type { Offset, SegmentId } from '../../base/ids.ts'
 import { InvariantViolation } from '../../base/invariant.ts'
 import { withinBudget } from '../../base/memory-budget.ts'
-import { archivedEnd, isDiskless, type PartitionId, type Segment, type UploadedRange } from '../../chain/segment.ts'
+import { isDiskless, type PartitionId, type Segment, type UploadedRange, uploadedEnd } from '../../chain/segment.ts'
 import type { ObjectPart } from '../../objects/object-format.ts'
 import type { UploadReport } from '../api/services.ts'
 import { isClosed } from './lifetime.ts'
@@ -65,7 +65,7 @@ export interface UploadHooks {
 
 export class SegmentUploader implements TieringTask {
   readonly name = 'uploads to the object store'
-  readonly #parts: TieringDeps
+  readonly #deps: TieringDeps
   readonly #hooks: UploadHooks
   readonly #puts: ObjectUploader
   #ordered: ReadonlySet<SegmentId> = new Set()
@@ -80,10 +80,10 @@ export class SegmentUploader implements TieringTask {
   #pool: BufferPool | null = null
   #uploadedMs = Number.NEGATIVE_INFINITY
 
-  constructor(parts: TieringDeps, hooks: UploadHooks) {
-    this.#parts = parts
+  constructor(deps: TieringDeps, hooks: UploadHooks) {
+    this.#deps = deps
     this.#hooks = hooks
-    this.#puts = new ObjectUploader(parts, 'upload')
+    this.#puts = new ObjectUploader(deps, 'upload')
   }
 
   /** Replaces all earlier assignments. An upload in progress still finishes its current object. */
@@ -96,8 +96,8 @@ export class SegmentUploader implements TieringTask {
   }
 
   /** Runs uploads until none is due. */
-  async look(): Promise<void> {
-    const { settings, logs, clock } = this.#parts
+  async check(): Promise<void> {
+    const { settings, logs, clock } = this.#deps
     const pool = this.#pool ?? new BufferPool(uploadsMax * settings.objectBytes, logs.settings.wipesMemory)
     const underWay = new Map<SegmentId, Promise<void>>()
     let due: Upload[] = []
@@ -145,7 +145,7 @@ export class SegmentUploader implements TieringTask {
   }
 
   #due(): Upload[] {
-    const { node, topics, nodeId, copies, clock } = this.#parts
+    const { node, topics, nodeId, replicas, clock } = this.#deps
     if (!this.#hooks.isOpen()) return []
     const now = clock.monotonicMs()
     for (const [segment, untilMs] of this.#postponed) if (untilMs <= now) this.#postponed.delete(segment)
@@ -156,13 +156,13 @@ export class SegmentUploader implements TieringTask {
       return this.#hooks.cached.due().filter(one => !this.#postponed.has(one.segment))
     return dueUploads(node().metadata, topics(), nodeId, (partition, id) => {
       if (!this.#isOwn(id)) return false
-      const copy = copies.logOf(partition).copies.find(one => one.id === id)
-      return copy?.isFlushed === true && !this.#postponed.has(id)
+      const replica = replicas.logOf(partition).replicas.find(one => one.id === id)
+      return replica?.isFlushed === true && !this.#postponed.has(id)
     })
   }
 
   #isOwn(segment: SegmentId): boolean {
-    return this.#hooks.cached !== undefined || this.#parts.node().isAlone || this.#ordered.has(segment)
+    return this.#hooks.cached !== undefined || this.#deps.node().isAlone || this.#ordered.has(segment)
   }
 
   async #tryUpload(upload: Upload, pool: BufferPool): Promise<void> {
@@ -177,22 +177,22 @@ export class SegmentUploader implements TieringTask {
   }
 
   #postpone({ topic, partition, segment }: Upload, delayMs: number, why: string): void {
-    this.#postponed.set(segment, this.#parts.clock.monotonicMs() + delayMs)
+    this.#postponed.set(segment, this.#deps.clock.monotonicMs() + delayMs)
     if (this.#hooks.cached !== undefined) this.#hooks.cached.onFailed(segment, why)
     else this.#problem(`the segment ${segment} of ${topic}-${partition.index} ${why}; it is tried again`)
   }
 
   #problem(what: string): void {
-    this.#parts.report({ event: 'archive problem', what })
+    this.#deps.report({ event: 'archive problem', what })
   }
 
   /** Uploads the next object of a segment. The object after it is scheduled again, behind the other due segments. */
   async #upload(upload: Upload, pool: BufferPool): Promise<void> {
-    const { copies, nextName } = this.#parts
+    const { replicas, nextName } = this.#deps
     const { partition, topic } = upload
     const segment = this.#wanted(upload)
-    if (!copies.logOf(partition).copies.some(({ id }) => id === segment.id) || !this.#isOwn(segment.id)) return
-    const place = { partition, segment, from: archivedEnd(segment), to: segment.end as Offset }
+    if (!replicas.logOf(partition).replicas.some(({ id }) => id === segment.id) || !this.#isOwn(segment.id)) return
+    const place = { partition, segment, from: uploadedEnd(segment), to: segment.end as Offset }
     const check = (part: ObjectPart, isUnanswered: boolean) => {
       this.#wanted(upload)
       if (isDiskless(segment) && part.holes.length > 0) throw new TidelogError('CORRUPT', 'its cache copy is corrupt')
@@ -220,7 +220,7 @@ export class SegmentUploader implements TieringTask {
   }
 
   #mayWait(segment: SegmentId): boolean {
-    const now = this.#parts.clock.monotonicMs()
+    const now = this.#deps.clock.monotonicMs()
     const sinceMs = this.#unanswered.get(segment) ?? now
     this.#unanswered.set(segment, sinceMs)
     return now - sinceMs < silentMsMax
@@ -228,7 +228,7 @@ export class SegmentUploader implements TieringTask {
 
   /** Returns the segment's current metadata record. Throws `UploadAbandoned` if it should no longer be uploaded. */
   #wanted({ partition: id, segment: segmentId }: Upload): Segment {
-    const partition = this.#parts.node().metadata.partition(id)
+    const partition = this.#deps.node().metadata.partition(id)
     const segment = partition?.chain.find(one => one.id === segmentId)
     if (partition === null || segment === undefined || !mayUpload(partition, segment) || !this.#hooks.isOpen())
       throw new UploadAbandoned()
@@ -239,24 +239,24 @@ export class SegmentUploader implements TieringTask {
 
   /** Records the object in the metadata. From then on, reads may be served from it. */
   async #note(upload: Upload, range: UploadedRange): Promise<void> {
-    const { node, life } = this.#parts
+    const { node, lifetime } = this.#deps
     const { topicId, index } = upload.partition
     for (;;) {
       const { version } = node().metadata.partition(upload.partition) ?? {}
       const record = this.#record(upload.partition, upload.segment)
       const isNoted = record?.archive.some(({ object }) => object === range.object)
-      if (version === undefined || record === undefined || isNoted || archivedEnd(record) !== range.base) return
+      if (version === undefined || record === undefined || isNoted || uploadedEnd(record) !== range.base) return
       const archive = [...record.archive, range]
       const about = { topicId, partition: index, version, segment: record.id }
-      const outcome = await proposeOrNull(this.#parts, { do: 'setArchived', ...about, archive })
+      const outcome = await proposeOrNull(this.#deps, { do: 'setArchived', ...about, archive })
       if (outcome?.ok === true) return
       if (outcome !== null && outcome.error !== 'STALE') throw new TidelogError('REFUSED', outcome.message)
-      await life.sleep(staleMs)
+      await lifetime.sleep(staleMs)
     }
   }
 
   #record(partition: PartitionId, segment: SegmentId): Segment | undefined {
-    return this.#parts
+    return this.#deps
       .node()
       .metadata.partition(partition)
       ?.chain.find(one => one.id === segment)

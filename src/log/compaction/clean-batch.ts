@@ -69,8 +69,8 @@ export function decompressRecords(header: BatchHeader, bytes: Buffer, at: number
   if (codec === 'none') return { bytes, from, to }
   if (codec === null) return null
   try {
-    const unfolded = codecs.decompress(codec, bytes.subarray(from, to), decompressedBytesMax)
-    return { bytes: unfolded, from: 0, to: unfolded.length }
+    const decompressed = codecs.decompress(codec, bytes.subarray(from, to), decompressedBytesMax)
+    return { bytes: decompressed, from: 0, to: decompressed.length }
   } catch (error) {
     if (isPermanentDecompressionError(error)) return null
     throw error

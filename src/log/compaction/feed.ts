@@ -38,15 +38,15 @@ export interface FeedMemory {
 }
 
 export function feedMemory(
-  copies: readonly { readonly bytes: number }[],
+  replicas: readonly { readonly bytes: number }[],
   compute: Pick<Compute, 'sharedPages'>,
 ): FeedMemory {
-  const isLong = copies.reduce((sum, { bytes }) => sum + bytes, 0) >= scannedBytesMin
+  const isLong = replicas.reduce((sum, { bytes }) => sum + bytes, 0) >= scannedBytesMin
   const pages = isLong ? (compute.sharedPages?.(2 * readBytes) ?? null) : null
   if (pages !== null) return { pieces: [pages.subarray(0, readBytes), pages.subarray(readBytes)], isForScans: true }
   const bytes = Math.min(
     readBytes,
-    copies.reduce((largest, copy) => Math.max(largest, copy.bytes), 0),
+    replicas.reduce((largest, replica) => Math.max(largest, replica.bytes), 0),
   )
   const piece = () => Buffer.from(new SharedArrayBuffer(bytes))
   return { pieces: [piece(), piece()], isForScans: false }
@@ -74,18 +74,18 @@ export async function feedFrom(
 
 /** Passes pieces to `take` until the file ends or `take` resolves to false. */
 export async function feed(
-  copy: SegmentReplica,
+  replica: SegmentReplica,
   { log, check, memory }: FeedContext,
   take: (piece: FilePiece) => Promise<boolean>,
 ): Promise<void> {
-  const { base, end, leaderEpoch, bytes, logPath: path } = copy
-  invariant(end !== null && copy.isFlushed, 'only sealed segments are compacted')
+  const { base, end, leaderEpoch, bytes, logPath: path } = replica
+  invariant(end !== null && replica.isFlushed, 'only sealed segments are compacted')
   const file = { path, base, end, leaderEpoch, bytes }
   const read = async (position: number, turn: number): Promise<Buffer> => {
     const turns = backgroundIoOf(log.store)
     const pages = (memory.pieces[turn % 2] as Buffer).subarray(
       0,
-      turns.isAnybodyWriting ? readBytesBesideWriters : readBytes,
+      turns.hasRecentWrites ? readBytesBesideWriters : readBytes,
     )
     const target = pages.subarray(0, bytes - position)
     const fill = (from: DiskFile) =>
@@ -94,7 +94,7 @@ export async function feed(
     if (count < target.length) throw new TidelogError('CORRUPT', `${path} is too short`)
     return target
   }
-  await copy.holding(async () => {
+  await replica.holding(async () => {
     let reading = Promise.resolve<Buffer | null>(null)
     try {
       if (bytes > 0) reading = read(0, 0)

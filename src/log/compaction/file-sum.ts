@@ -9,7 +9,7 @@ import { feed, feedMemory } from './feed.ts'
 
 /** Returns the file's length, and its checksum as seal files and the segment chain record it. */
 export async function sumOfFile(
-  copy: SegmentReplica,
+  replica: SegmentReplica,
   log: PartitionLog,
   compute: Pick<Compute, 'fileSum' | 'sharedPages'>,
   /** Called before each piece. Throws if the work has been cancelled. */
@@ -18,7 +18,7 @@ export async function sumOfFile(
   const work = compute.fileSum()
   let sum = { bytes: 0, checksum: 0 }
   try {
-    await feed(copy, { log, check, memory: feedMemory([copy], compute) }, async piece => {
+    await feed(replica, { log, check, memory: feedMemory([replica], compute) }, async piece => {
       sum = await work.add(piece)
       return true
     })

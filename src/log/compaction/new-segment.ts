@@ -40,7 +40,7 @@ export class NewSegmentFile {
   async #write(bytes: Buffer): Promise<void> {
     const turns = backgroundIoOf(this.#store)
     for (let from = 0; from < bytes.length; ) {
-      const piece = bytes.subarray(from, turns.isAnybodyWriting ? from + pieceBytes : bytes.length)
+      const piece = bytes.subarray(from, turns.hasRecentWrites ? from + pieceBytes : bytes.length)
       await turns.take(() => this.#store.descriptors.writeSynced(`${this.#path}.log.tmp`, [piece], this.#bytes))
       from += piece.length
       this.#bytes += piece.length

@@ -72,21 +72,21 @@ export interface CompactedSegment extends NewSegment, Pick<NewSegmentEnd, 'bytes
 }
 
 /** Runs the round, and returns how many segments it replaced and how many records and bytes it removed. */
-export async function runRound(plan: Plan, parts: RoundDeps): Promise<RemovedRecords & { segments: number }> {
-  const { log, compute, producers, deleteRetentionMs, mapBytesMax, check } = parts
+export async function runRound(plan: Plan, deps: RoundDeps): Promise<RemovedRecords & { segments: number }> {
+  const { log, compute, producers, deleteRetentionMs, mapBytesMax, check } = deps
   const { clock, random } = log.store.io
   const { segments, dirtyFrom, newest } = plan
   const dirty = segments.filter(({ end }) => end > dirtyFrom)
   const end = segments.at(-1)?.end as Offset
-  const aborted = await parts.abortedIn(segments[0]?.base as Offset, end)
-  const abortedInDirty = await parts.abortedIn(dirtyFrom, end)
+  const aborted = await deps.abortedIn(segments[0]?.base as Offset, end)
+  const abortedInDirty = await deps.abortedIn(dirtyFrom, end)
   const records = await recordsIn(log, dirty)
   const feeding = {
     log,
     check,
-    store: parts.store,
+    store: deps.store,
     memory: feedMemory(
-      segments.map(one => (one.place === 'disk' ? copyOf(log, one) : one)),
+      segments.map(one => (one.place === 'disk' ? replicaOf(log, one) : one)),
       compute,
     ),
   }
@@ -100,7 +100,7 @@ export async function runRound(plan: Plan, parts: RoundDeps): Promise<RemovedRec
   try {
     const mappedEnd = await mapNewest(dirty, work, feeding)
     await work.startCleaning(mappedEnd)
-    return await cleanAll(plan, { work, feeding, mappedEnd }, parts)
+    return await cleanAll(plan, { work, feeding, mappedEnd }, deps)
   } finally {
     work.close()
   }
@@ -137,7 +137,7 @@ function feedSegment(
   take: (piece: FilePiece) => Promise<boolean>,
 ): Promise<void> {
   const { id, base, end, leaderEpoch, bytes, place } = segment
-  if (place === 'disk') return feed(copyOf(sources.log, segment), sources, take)
+  if (place === 'disk') return feed(replicaOf(sources.log, segment), sources, take)
   const file = { path: `segment ${id} in the object store`, base, end, leaderEpoch, bytes }
   return feedFrom(storeOf(sources).batchesOf(segment), file, sources, take)
 }
@@ -156,18 +156,18 @@ interface CleanContext {
 async function cleanAll(
   { segments, newest }: Plan,
   making: CleanContext,
-  parts: RoundDeps,
+  deps: RoundDeps,
 ): Promise<RemovedRecords & { segments: number }> {
   const total = { segments: 0, records: 0, bytes: 0 }
   const reached = segments.filter(({ base }) => base < making.mappedEnd)
   const groups = groupsOf(
     reached.filter(one => one !== newest),
-    parts.segmentBytes,
+    deps.segmentBytes,
   )
   if (newest !== null && reached.at(-1) === newest) groups.push([newest])
   for (const group of groups) {
     const staysInStore = group.some(({ place }) => place === 'stored' || place === 'tiered')
-    const gone = await (staysInStore ? replaceInStore : replaceOnDisk)(group, making, parts)
+    const gone = await (staysInStore ? replaceInStore : replaceOnDisk)(group, making, deps)
     if (gone === 'clean') continue
     if (gone === 'refused') break
     total.segments += group.length
@@ -182,23 +182,23 @@ type Replaced = RemovedRecords | 'clean' | 'refused'
 async function replaceOnDisk(
   group: readonly SealedSegment[],
   making: CleanContext,
-  parts: RoundDeps,
+  deps: RoundDeps,
 ): Promise<Replaced> {
-  const made = await makeOne(group, making, parts)
+  const made = await makeOne(group, making, deps)
   if (made === null) return 'clean'
-  return (await parts.replace(made)) ? made.gone : 'refused'
+  return (await deps.replace(made)) ? made.gone : 'refused'
 }
 
 async function replaceInStore(
   group: readonly SealedSegment[],
   making: CleanContext,
-  parts: RoundDeps,
+  deps: RoundDeps,
 ): Promise<Replaced> {
   const { base, leaderEpoch } = group[0] as SealedSegment
   const { end } = group.at(-1) as SealedSegment
   const target = storeOf(making.feeding).begin(group)
   try {
-    await making.work.startSegment({ id: 0, base, end, leaderEpoch, indexIntervalBytes: parts.indexIntervalBytes })
+    await making.work.startSegment({ id: 0, base, end, leaderEpoch, indexIntervalBytes: deps.indexIntervalBytes })
     await cleanInto(target, group, making)
     const cleanedTo = Math.min(making.mappedEnd, end) as Offset
     // No seal file is needed, because the segment's objects have their own directories.
@@ -238,27 +238,27 @@ const isCleanAlone = (group: readonly SealedSegment[]) =>
 async function makeOne(
   group: readonly SealedSegment[],
   making: CleanContext,
-  parts: RoundDeps,
+  deps: RoundDeps,
 ): Promise<CompactedSegment | null> {
-  const { log, indexIntervalBytes } = parts
+  const { log, indexIntervalBytes } = deps
   const [first, last] = [group[0], group.at(-1)]
   invariant(first !== undefined && last !== undefined, 'a group has a segment')
   const { base, leaderEpoch } = first
-  const segment: NewSegment = { id: await parts.takeId(), base, end: last.end, leaderEpoch }
+  const segment: NewSegment = { id: await deps.takeId(), base, end: last.end, leaderEpoch }
   const file = new NewSegmentFile(log.store, log.folder, segment)
   try {
-    const copies = first.place === 'disk' ? group.map(one => copyOf(log, one)) : null
+    const replicas = first.place === 'disk' ? group.map(one => replicaOf(log, one)) : null
     await making.work.startSegment({ ...segment, indexIntervalBytes })
     await cleanInto(file, group, making)
     const cleanedTo = Math.min(making.mappedEnd, last.end) as Offset
     const inherited =
-      copies === null
+      replicas === null
         ? { ...(await storeOf(making.feeding).inheritedBy(group)), cleanedTo }
-        : await inheritedBy(copies, cleanedTo)
+        : await inheritedBy(replicas, cleanedTo)
     const { rest, seal, gone, bytes, maxTimestamp, checksum } = await making.work.endSegment(inherited)
     if (gone === null && isCleanAlone(group)) {
       await file.settle()
-      await parts.discard(segment)
+      await deps.discard(segment)
       return null
     }
     await file.add(rest)
@@ -267,7 +267,7 @@ async function makeOne(
     return { ...segment, bytes, maxTimestamp, checksum, old, cleanedTo, gone: gone ?? nothingGone }
   } catch (error) {
     await file.settle()
-    await parts.discard(segment).catch(() => {})
+    await deps.discard(segment).catch(() => {})
     throw error
   }
 }
@@ -275,8 +275,8 @@ async function makeOne(
 /**
  * Collects the state that the new seal file inherits from the old segments' seal files, as far as those are readable.
  */
-async function inheritedBy(copies: readonly SegmentReplica[], cleanedTo: Offset): Promise<Inherited> {
-  const seals = await Promise.all(copies.map(sealOf))
+async function inheritedBy(replicas: readonly SegmentReplica[], cleanedTo: Offset): Promise<Inherited> {
+  const seals = await Promise.all(replicas.map(sealOf))
   const [oldest, newest] = [seals[0], seals.at(-1)]
   return {
     producersAtBase: oldest?.producersAtBase ?? null,
@@ -291,7 +291,7 @@ async function recordsIn(log: PartitionLog, segments: readonly SealedSegment[]):
   let records = 0
   for (const segment of segments) {
     // Without a seal file, use the number of offsets as an upper bound.
-    const seal = segment.place === 'disk' ? await sealOf(copyOf(log, segment)) : null
+    const seal = segment.place === 'disk' ? await sealOf(replicaOf(log, segment)) : null
     records += seal?.records ?? segment.end - segment.base
   }
   return records
@@ -301,19 +301,19 @@ async function recordsIn(log: PartitionLog, segments: readonly SealedSegment[]):
  * Returns null if the seal file is missing or corrupt. The segment then counts as never compacted, and the next round
  * writes a new seal file.
  */
-export async function sealOf(copy: SegmentReplica): Promise<SealBody | null> {
+export async function sealOf(replica: SegmentReplica): Promise<SealBody | null> {
   try {
-    return (await copy.seal()).body
+    return (await replica.seal()).body
   } catch (error) {
     if (systemCode(error) === 'ENOENT' || (error instanceof TidelogError && error.code === 'CORRUPT')) return null
     throw error
   }
 }
 
-function copyOf(log: PartitionLog, { id }: SealedSegment): SegmentReplica {
-  const copy = log.copies.find(one => one.id === id)
-  if (copy === undefined) throw new SegmentDeleted()
-  return copy
+function replicaOf(log: PartitionLog, { id }: SealedSegment): SegmentReplica {
+  const replica = log.replicas.find(one => one.id === id)
+  if (replica === undefined) throw new SegmentDeleted()
+  return replica
 }
 
 /** Not a failure: the segment was deleted meanwhile, with its topic or by retention. */

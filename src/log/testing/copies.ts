@@ -42,7 +42,7 @@ export class Copies {
     settings: Partial<LogStoreSettings> = {},
     committedAtStart: number | null = null,
   ): Promise<Copies> {
-    const opened = await openStore(disk, { journal: { ...smallStore.journal, statesCopies: true }, ...settings })
+    const opened = await openStore(disk, { journal: { ...smallStore.journal, recordsReplicas: true }, ...settings })
     const { store, writes } = opened
     store.flusher.kick = () => {}
     let self: Copies | null = null
@@ -60,16 +60,16 @@ export class Copies {
           return committed === null ? null : (Math.min(segment.durableEnd, committed) as Offset)
         },
       },
-      store.foundCopies().map(copy => ({
-        id: copy.id,
-        base: copy.base,
-        end: copy.sealedEnd,
-        state: copy.sealedEnd === null ? ('open' as const) : ('sealed' as const),
-        leaderEpoch: copy.leaderEpoch as LeaderEpoch,
+      store.foundReplicas().map(replica => ({
+        id: replica.id,
+        base: replica.base,
+        end: replica.sealedEnd,
+        state: replica.sealedEnd === null ? ('open' as const) : ('sealed' as const),
+        leaderEpoch: replica.leaderEpoch as LeaderEpoch,
         createdAtMs: 0,
         bytes: 0,
         maxTimestamp: -1,
-        facts: copy,
+        facts: replica,
       })),
       0 as Offset,
       new Set(await disk.list(folderOfPartition(topicId, 0))),
@@ -88,7 +88,7 @@ export class Copies {
   }
 
   copy(id: number): SegmentReplica {
-    const found = this.log.copies.find(segment => segment.id === id)
+    const found = this.log.replicas.find(segment => segment.id === id)
     assert.ok(found, `there is a copy of segment ${id}`)
     return found
   }
@@ -100,8 +100,8 @@ export class Copies {
     leaderEpoch = 3,
   ): SegmentReplica {
     const epochs = { epoch: id, leaderEpoch: leaderEpoch as LeaderEpoch }
-    const copy = { id: id as SegmentId, base: base as Offset, ...epochs, producers }
-    return openReplica(this.log, copy, this.#opened.writes.next())
+    const replica = { id: id as SegmentId, base: base as Offset, ...epochs, producers }
+    return openReplica(this.log, replica, this.#opened.writes.next())
   }
 
   append(segment: SegmentReplica, batch: TestBatch = testBatch(), onDurable = () => {}): void {
@@ -172,7 +172,7 @@ export class Copies {
     const found: number[] = []
     for (let from = segment.base as number; from < segment.nextOffset; ) {
       const request = { from: from as Offset, bytesMax: 1 << 20, minOne: true }
-      const read = await this.log.readCopy(segment, request, segment.nextOffset)
+      const read = await this.log.readReplica(segment, request, segment.nextOffset)
       assert.equal(read.error, 'NONE')
       const bytes = flattenRope(read.records)
       for (let at = 0; at < bytes.length; at += readBatchHeader(bytes, at).bytes) {

@@ -249,7 +249,7 @@ export class TestPartition {
   }
 
   get open(): SegmentReplica {
-    const segment = this.log.copies.at(-1)
+    const segment = this.log.replicas.at(-1)
     assert.ok(segment !== undefined && segment.end === null)
     return segment
   }
@@ -303,15 +303,15 @@ export class TestPartition {
   /** What is left of a deletion. */
   async dropDeleted(): Promise<void> {
     const ids = new Set(this.chain.records.flatMap(({ id, state }) => (state === 'deleting' ? [id] : [])))
-    await this.drop(this.log.copies.filter(({ id }) => ids.has(id)))
+    await this.drop(this.log.replicas.filter(({ id }) => ids.has(id)))
     this.chain.drop()
   }
 
   /** Whole batches from an offset on, of the segment that has it. */
   read(request: ReadRequest): SegmentRead | Promise<SegmentRead> {
-    const segment = this.log.copyAt(request.from)
+    const segment = this.log.replicaAt(request.from)
     assert.ok(segment !== null)
-    return this.log.readCopy(segment, request, this.log.highWatermark)
+    return this.log.readReplica(segment, request, this.log.highWatermark)
   }
 
   check({ header }: TestBatch): Verdict {

@@ -6,7 +6,7 @@
  */
 import { TidelogError } from '../../base/errors.ts'
 import { forEachConcurrently } from '../../base/side-by-side.ts'
-import { isArchived, isDiskless } from '../../chain/segment.ts'
+import { isDiskless, isUploaded } from '../../chain/segment.ts'
 import { closeJournal, followJournals, takeIn } from '../../cluster/journal-changes.ts'
 import type { Journal, JournalSegment } from '../../cluster/journals.ts'
 import type { Metadata } from '../../cluster/metadata.ts'
@@ -54,5 +54,5 @@ export async function takeInJournals(io: Omit<RestoreContext, 'knownOutcomes'>, 
  */
 function canWait(state: Metadata, { partition }: JournalSegment): boolean {
   const chain = state.partition(partition)?.chain ?? []
-  return chain.every(segment => isDiskless(segment) || isArchived(segment) || segment.state === 'deleting')
+  return chain.every(segment => isDiskless(segment) || isUploaded(segment) || segment.state === 'deleting')
 }

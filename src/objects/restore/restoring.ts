@@ -46,16 +46,16 @@ export async function restoreDisk(io: RestoreIo, clusterId: ClusterId, nodeId: N
   const identity = { ...newIdentity(random, 0 as NodeId), clusterId: clusterId as TopicId }
   const era = await claimEra(store, clusterId, { diskId: identity.diskId, isOurs: () => false })
   io.onClaimed?.(era)
-  const { copy, key, state } = await newestState(io, clusterId, era)
+  const { snapshot: copy, key, state } = await newestState(io, clusterId, era)
   const self = { nodeId: nodeId ?? key.nodeId, diskId: identity.diskId }
   // No process ever runs with this incarnation, because the node's next one is higher.
   const name = { nodeId: self.nodeId, incarnation: restoredIncarnation(state, self.nodeId, era) }
   let names = 0
   const taking = { ...io, clusterId, nextName: () => ({ ...name, number: names++ }) }
-  const looking = missingRanges(store, clusterId, state)
-  looking.catch(() => {})
+  const pending = missingRanges(store, clusterId, state)
+  pending.catch(() => {})
   await takeInJournals(taking, state)
-  settleMissing(io, state, await looking)
+  settleMissing(io, state, await pending)
   const kept = await takeInAll(taking, state)
   const { metadata, incarnation, topics } = restoredMetadata(state, {
     ...self,
@@ -148,15 +148,15 @@ const contested = (clusterId: ClusterId) =>
  */
 async function newestState(io: RestoreIo, clusterId: ClusterId, era: number) {
   const found = await listMetadata(io.store, clusterId)
-  const { copy, key } = await newestCopy(io, clusterId, found)
-  const state = decodeMetadata(copy.saved.state)
+  const { snapshot, key } = await newestSnapshot(io, clusterId, found)
+  const state = decodeMetadata(snapshot.saved.state)
   const log = await listLogAfter(io.store, clusterId, key)
   if (log.some(one => one.era >= era)) throw contested(clusterId)
   await replayLog(io, clusterId, state, log)
   // Below that feature level, a restore may fall back to an older snapshot, because the newest was never guaranteed to
   // be durable.
-  if (log.length === 0 && state.featureLevel < diskless) return { copy, key, state }
-  const newest = found.copies.at(-1) as SnapshotKey
+  if (log.length === 0 && state.featureLevel < diskless) return { snapshot, key, state }
+  const newest = found.snapshots.at(-1) as SnapshotKey
   const later = [...log, { ...newest, first: 0, last: newest.applied }].findLast(one => isAfter(one, state))
   if (later !== undefined) {
     const gap = `the metadata in the store ends at command ${state.applied} of era ${state.era}, but ${later.key} shows that there were more: a snapshot or a part of the log is missing or corrupt`
@@ -166,22 +166,22 @@ async function newestState(io: RestoreIo, clusterId: ClusterId, era: number) {
     }
     io.warn(`${gap}; later topics, configs, users and records are lost`)
   }
-  return { copy, key, state }
+  return { snapshot, key, state }
 }
 
 /**
  * Returns the newest valid snapshot, and skips corrupt ones. One that a newer version wrote causes an error instead,
  * because skipping it would lose its contents.
  */
-async function newestCopy(
+async function newestSnapshot(
   { store, warn }: RestoreIo,
   clusterId: ClusterId,
-  { copies }: MetadataListing,
-): Promise<{ readonly copy: ClusterSnapshot; readonly key: SnapshotKey }> {
-  for (const key of copies.toReversed()) {
+  { snapshots }: MetadataListing,
+): Promise<{ readonly snapshot: ClusterSnapshot; readonly key: SnapshotKey }> {
+  for (const key of snapshots.toReversed()) {
     try {
       const { bytes } = await store.get(key.key, { from: 0, length: key.size })
-      return { copy: decodeClusterSnapshot(bytes, key.key, clusterId), key }
+      return { snapshot: decodeClusterSnapshot(bytes, key.key, clusterId), key }
     } catch (error) {
       if (!isLost(error)) throw error
       warn(`${error.message}; using the previous metadata snapshot`)
@@ -231,23 +231,23 @@ export async function takeOver(
     isFirst: true,
     hasObjects: false,
   }
-  const standing = storeOwnershipOf(found, own)
-  if (standing.kind === 'sound') return null
+  const ownership = storeOwnershipOf(found, own)
+  if (ownership.kind === 'sound') return null
   const newest = newestEra(found)
   // Another node of this cluster has accepted the loss since this node found its directory stale. That newer era is not
   // a restore by another cluster instance.
   const isAcceptedByPeer =
     identity.isOlder && found.claims.some(({ era }) => era === newest) && !isContested(found, newest, isOurs)
   const isRestored = newest > from && !(isAcceptedByPeer && may.leaveNewer)
-  if (standing.kind === 'stopped' && !(isRestored ? may.leaveRestored : may.leaveNewer)) return null
-  let next = standing.kind === 'claimed' ? standing.era : newest + 1
+  if (ownership.kind === 'stopped' && !(isRestored ? may.leaveRestored : may.leaveNewer)) return null
+  let next = ownership.kind === 'claimed' ? ownership.era : newest + 1
   let saved = identity
   for (let claims = 0; ; ) {
     // Save the new incarnation before the claim, so that the claim's owner always uses fresh object names. If the
     // process ends here, the directory is still known to be stale.
-    const isOlder = standing.kind === 'stopped' && standing.isOlder === true
+    const isOlder = ownership.kind === 'stopped' && ownership.isOlder === true
     saved = await saveIdentity(io.disk, { ...saved, isOlder, attempted: incarnation + skippedBetween(from, next) })
-    if (standing.kind === 'claimed' || (await isClaimed(io.store, clusterId, next, isOurs, diskId))) break
+    if (ownership.kind === 'claimed' || (await isClaimed(io.store, clusterId, next, isOurs, diskId))) break
     if (++claims === claimsMax) throw contested(clusterId)
     await sleep(io.clock, (apartMs * (io.random.bytes(1)[0] as number)) / 256)
     next = newestEra(await listMetadata(io.store, clusterId)) + 1

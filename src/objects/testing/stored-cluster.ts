@@ -4,7 +4,7 @@ import { crc32c } from '../../base/crc32c.ts'
 import { TidelogError } from '../../base/errors.ts'
 import type { LeaderEpoch, LogIndex, NodeId, Offset, SegmentId, Term, TopicId } from '../../base/ids.ts'
 import { flattenRope, type Rope, ropeOf, sliceRope } from '../../base/rope.ts'
-import { archives } from '../../cluster/commands.ts'
+import { tieredStorage } from '../../cluster/commands.ts'
 import { encodeMetadata, toFile } from '../../cluster/snapshot.ts'
 import { disk, TestCluster } from '../../cluster/testing/cluster.ts'
 import type { ListStart, ObjectPage, ObjectRange, ObjectStore } from '../../io/object-store.ts'
@@ -74,7 +74,7 @@ export class StoredCluster {
     this.store = store
     this.cluster.metadata.nextSegmentId = firstSegmentId
     this.topicId = this.cluster.createTopic(7, partitions, { replicas: 1, minInsync: 1 })
-    this.cluster.apply({ do: 'setFeatureLevel', level: archives })
+    this.cluster.apply({ do: 'setFeatureLevel', level: tieredStorage })
   }
 
   get partition() {

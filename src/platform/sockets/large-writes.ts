@@ -11,11 +11,11 @@ import { type Rope, sliceRope } from '../../base/rope.ts'
 import { TimeSlicer } from '../../objects/short-turns.ts'
 import { nodeClock } from '../clock.ts'
 import { bulkPieceBytes, smallPieceBytes } from '../disk/single-records.ts'
-import { nextTurn } from '../real-time.ts'
+import { nextIteration } from '../real-time.ts'
 
 const turns = new TimeSlicer(nodeClock, async () => {
   // Yield twice: the first callback may run before the event loop has polled the sockets.
-  for (let turn = 0; turn < 2; turn++) await nextTurn()
+  for (let turn = 0; turn < 2; turn++) await nextIteration()
 })
 
 export const isLong = ({ length }: Rope): boolean => length > smallPieceBytes && length > bulkPieceBytes()

@@ -20,7 +20,7 @@ import {
 } from './credentials.ts'
 
 /** How long keys read from the file are cached. */
-const lookMs = 1_000
+const checkMs = 1_000
 const programMsMax = 30_000
 const programBytesMax = 64 * 1024
 
@@ -37,7 +37,7 @@ export async function credentialsOfFile(environment: Environment, clock: Clock):
       : new RenewedCredentials(async () => {
           const keys = await read()
           if ('program' in keys) throw new Error(`${path} now names a program; restart the broker to use it`)
-          return { ...keys, endMs: clock.nowMs() + lookMs }
+          return { ...keys, endMs: clock.nowMs() + checkMs }
         }, clock)
   } catch (error) {
     throw new TidelogError('CONFIG', `the store's credentials: ${(error as Error).message}`, error)

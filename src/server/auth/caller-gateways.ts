@@ -17,7 +17,7 @@ export class CallerGateways {
     if (this.#broker !== broker) this.#byCaller = new BoundedMap(callersMax)
     this.#broker = broker
     const key = JSON.stringify([clientHost, principal, alias])
-    const gateway = this.#byCaller.get(key) ?? broker.door(principal, clientHost, alias)
+    const gateway = this.#byCaller.get(key) ?? broker.gateway(principal, clientHost, alias)
     this.#byCaller.set(key, gateway)
     return gateway
   }

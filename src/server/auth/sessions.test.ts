@@ -4,7 +4,7 @@ import type { Clock } from '../../io/clock.ts'
 import { nodeRandom } from '../../platform/random.ts'
 import { ConsoleSessions, sessionBounds } from './sessions.ts'
 
-const { lifeMsMax, unusedMsMax, perUserMax, sessionsMax } = sessionBounds
+const { lifetimeMsMax, unusedMsMax, perUserMax, sessionsMax } = sessionBounds
 
 function open(reauthMs = 0) {
   const time = { nowMs: 0 }
@@ -27,18 +27,18 @@ describe('a session', () => {
   it('ends after an hour without use, and after twelve hours in any case', () => {
     const { time, begin, isOpen } = open()
     const [used, unused] = [begin('ada'), begin('ada')]
-    for (time.nowMs = unusedMsMax - 1; time.nowMs < lifeMsMax; time.nowMs += unusedMsMax - 1) {
+    for (time.nowMs = unusedMsMax - 1; time.nowMs < lifetimeMsMax; time.nowMs += unusedMsMax - 1) {
       assert.ok(isOpen(used))
       if (time.nowMs > unusedMsMax) assert.ok(!isOpen(unused))
     }
-    time.nowMs = lifeMsMax
+    time.nowMs = lifetimeMsMax
     assert.ok(!isOpen(used))
   })
 
   it('ends with its token, and when Kafka clients must authenticate again', () => {
     assert.equal(open().begin('ada', 5_000).session.expiresAtMs, 5_000)
     assert.equal(open(3_000).begin('ada', 5_000).session.expiresAtMs, 3_000)
-    assert.equal(open(2 * lifeMsMax).begin('ada').session.expiresAtMs, lifeMsMax)
+    assert.equal(open(2 * lifetimeMsMax).begin('ada').session.expiresAtMs, lifetimeMsMax)
   })
 
   it("makes room among its user's own sessions, the least recently used first", () => {

@@ -9,7 +9,7 @@ import type { Login } from '../../security/authentication.ts'
 import type { UserCredentials } from '../../security/users.ts'
 
 export const sessionBounds = {
-  lifeMsMax: 12 * 3_600_000,
+  lifetimeMsMax: 12 * 3_600_000,
   unusedMsMax: 3_600_000,
   /** With this limit, a user who keeps logging in evicts only their own sessions. */
   perUserMax: 20,
@@ -36,20 +36,20 @@ export interface SessionDeps {
 }
 
 export class ConsoleSessions {
-  readonly #parts: SessionDeps
+  readonly #deps: SessionDeps
   /** By ID, the least recently used first. */
   readonly #open = new Map<string, { readonly session: Session; readonly usedAtMs: number }>()
 
-  constructor(parts: SessionDeps) {
-    this.#parts = parts
+  constructor(deps: SessionDeps) {
+    this.#deps = deps
   }
 
   /** The secret is for the client, and is not kept. */
   begin({ login, credentials }: Proof): { readonly secret: string; readonly session: Session } {
-    const { clock, random, reauthMs } = this.#parts
+    const { clock, random, reauthMs } = this.#deps
     const nowMs = clock.nowMs()
-    const lifeMs = reauthMs > 0 ? Math.min(reauthMs, sessionBounds.lifeMsMax) : sessionBounds.lifeMsMax
-    const expiresAtMs = Math.min(nowMs + lifeMs, login.expiresAtMs ?? Number.POSITIVE_INFINITY)
+    const lifetimeMs = reauthMs > 0 ? Math.min(reauthMs, sessionBounds.lifetimeMsMax) : sessionBounds.lifetimeMsMax
+    const expiresAtMs = Math.min(nowMs + lifetimeMs, login.expiresAtMs ?? Number.POSITIVE_INFINITY)
     const secret = random.bytes(32).toString('base64url')
     const session = { id: idOf(secret), login, credentials, expiresAtMs }
     this.#makeRoom(login.principal)
@@ -66,7 +66,7 @@ export class ConsoleSessions {
     const found = this.#open.get(id)
     if (found === undefined) return null
     const { session, usedAtMs } = found
-    const nowMs = this.#parts.clock.nowMs()
+    const nowMs = this.#deps.clock.nowMs()
     this.#open.delete(id)
     if (nowMs >= Math.min(session.expiresAtMs, usedAtMs + sessionBounds.unusedMsMax)) return null
     this.#open.set(id, { session, usedAtMs: nowMs })

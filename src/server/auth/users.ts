@@ -21,13 +21,16 @@ import { unusableListeners } from './unusable-listeners.ts'
 interface UserDeps {
   readonly settings: Settings
   readonly log: Logger
-  readonly loginLog: AuthenticationLog
+  readonly authenticationLog: AuthenticationLog
   readonly health: { warnOfSetting(warning: typeof anyAudience): void }
 }
 
 /** `store` is called on every use, because the node may switch to another state of its disk. */
-export function openUsers(store: () => SecurityStore, { settings, loginLog, log, health }: UserDeps): Authenticator {
-  const onRefusal = (client: string, why: string) => loginLog.refused(client, why)
+export function openUsers(
+  store: () => SecurityStore,
+  { settings, authenticationLog, log, health }: UserDeps,
+): Authenticator {
+  const onRefusal = (client: string, why: string) => authenticationLog.refused(client, why)
   const { failedLoginDelayMs: failureDelayMs, tokens: how } = settings.broker.settings
   const tokenLog = log.child({ component: 'security' })
   if (how?.audience.length === 0) {

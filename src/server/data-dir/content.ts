@@ -153,16 +153,16 @@ async function findContradiction(
   const { table } = await loadCheckpointTable(disk)
   if (identity !== null && (table?.boot ?? 0) > Math.max(identity.attempted, identity.confirmed))
     return 'identity is older than the newest checkpoint'
-  const lives: number[] = []
+  const fileSeqs: number[] = []
   for (const name of journal) {
     const header = await readJournalHeader(join(journalDir, journalFolder, name))
     if (header === null || 'unknownVersion' in header || header.fileSeq === unusedFileSeq) continue
     if (identity !== null && header.diskId.toString('hex') !== journalDiskOf(identity))
       return `${journalFolder}/${name} is of another node`
-    lives.push(header.fileSeq)
+    fileSeqs.push(header.fileSeq)
   }
   const first = table?.fromFileSeq ?? 1
-  const needed = lives.filter(seq => seq >= first).sort((a, b) => a - b)
+  const needed = fileSeqs.filter(seq => seq >= first).sort((a, b) => a - b)
   const gap = needed.findIndex((seq, index) => seq !== first + index)
   // The first needed journal file may be absent if it was begun but not yet written. But then no record is only in the
   // journal. The checkpoint numbers are also close together, because a power loss brings back only the most recently
@@ -175,7 +175,7 @@ async function findContradiction(
   // Checkpoints of earlier releases do not record which incarnation wrote them, so look for a very old journal file
   // instead. Journal files are reused in rotation and one may be skipped for a long time, so it counts only together
   // with a segment file that is too short.
-  const oldest = Math.min(...lives)
+  const oldest = Math.min(...fileSeqs)
   const short = oldest < first - journal.length ? await findShortSegment(path, table?.segments ?? []) : null
   return short && `${short} is shorter than what was synced, and the journal has part ${oldest} beside part ${first}`
 }

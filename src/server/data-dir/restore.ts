@@ -56,14 +56,14 @@ const intervalsWaited = 3
 const askMs = 10_000
 
 /** No other process may be using the data directory. */
-export async function settleStore(parts: RestoreDeps): Promise<void> {
-  const { settings, disk } = parts
+export async function settleStore(deps: RestoreDeps): Promise<void> {
+  const { settings, disk } = deps
   // Without these flags, skip reading the metadata here. The node reads it once, later.
   if (!settings.restore && !settings.takeOver && !settings.acceptDataLoss) return
   const own = await ownDirectory(disk)
   if (settings.restore && (await isToBeRestored(settings, disk, own))) {
-    await restore({ ...parts, store: awaitedStore(parts) })
-  } else if (own !== null && (settings.takeOver || settings.acceptDataLoss)) await goOn(parts, own)
+    await restore({ ...deps, store: awaitedStore(deps) })
+  } else if (own !== null && (settings.takeOver || settings.acceptDataLoss)) await goOn(deps, own)
 }
 
 async function ownDirectory(disk: Disk): Promise<OwnDirectory | null> {
@@ -89,13 +89,13 @@ async function isToBeRestored({ dataDir }: Settings, disk: Disk, own: OwnDirecto
   )
 }
 
-async function restore(parts: RestoreDeps): Promise<void> {
-  const { settings, store, log, onWait, random, disk, clock } = parts
+async function restore(deps: RestoreDeps): Promise<void> {
+  const { settings, store, log, onWait, random, disk, clock } = deps
   const clusterId = await chooseCluster(store, settings.restore)
-  const { copies } = await listMetadata(store, clusterId)
-  if (copies.length === 0) throw nothingThere(`of cluster ${topicIdText(clusterId as TopicId)}`)
-  if (settings.cluster !== null) await refuseIfAlive(settings.cluster, clusterId, parts)
-  if (!settings.takeOver) await refuseIfBusy(clusterId, parts)
+  const { snapshots } = await listMetadata(store, clusterId)
+  if (snapshots.length === 0) throw nothingThere(`of cluster ${topicIdText(clusterId as TopicId)}`)
+  if (settings.cluster !== null) await refuseIfAlive(settings.cluster, clusterId, deps)
+  if (!settings.takeOver) await refuseIfBusy(clusterId, deps)
   onWait("scanning the cluster's data in the object store")
   const warn = (message: string) => log.warn({ component: 'restore' }, message)
   const io = {
@@ -131,14 +131,14 @@ const nothingThere = (whose: string) =>
  * Refuses a restore if another node of the cluster is running. An empty disk in a running cluster is refilled by
  * replication instead.
  */
-async function refuseIfAlive(settings: ClusterSettings, clusterId: string, parts: RestoreDeps): Promise<void> {
+async function refuseIfAlive(settings: ClusterSettings, clusterId: string, deps: RestoreDeps): Promise<void> {
   const { nodeId, listen, secret } = settings
   const others = foundersOf(settings)
   const featureLevels = [firstFeatureLevel, newestFeatureLevel] as const
   // Announce the cluster id. Otherwise other nodes with empty directories, which are probing too, would found a second
   // cluster.
   const self = { clusterId: clusterId as TopicId }
-  const peers = await PeerNetwork.listen({ nodeId, listen, peers: others, secret }, { ...parts, featureLevels, self })
+  const peers = await PeerNetwork.listen({ nodeId, listen, peers: others, secret }, { ...deps, featureLevels, self })
   try {
     const answers = await Promise.all(others.map(peer => peers.ask(peer, askMs)))
     const alive = answers.find(answer => answer?.clusterId != null)
@@ -156,9 +156,9 @@ async function refuseIfAlive(settings: ClusterSettings, clusterId: string, parts
  * Refuses a restore if the cluster still writes to the store. A new snapshot, metadata log part or heartbeat during the
  * wait means that a node is running.
  */
-async function refuseIfBusy(clusterId: string, parts: RestoreDeps): Promise<void> {
-  const { settings, store, clock, onWait, signal, log } = parts
-  const waitMs = intervalsWaited * settings.broker.settings.archive.metadataMs
+async function refuseIfBusy(clusterId: string, deps: RestoreDeps): Promise<void> {
+  const { settings, store, clock, onWait, signal, log } = deps
+  const waitMs = intervalsWaited * settings.broker.settings.tiering.metadataMs
   const what = `waiting ${Math.ceil(waitMs / 1000)} s to check whether the cluster is still running elsewhere; --take-over skips this check`
   log.info({ component: 'restore' }, what)
   onWait(what)
@@ -181,10 +181,10 @@ async function refuseIfBusy(clusterId: string, parts: RestoreDeps): Promise<void
 /** Each controller begins by uploading a snapshot, so the newest snapshot names the node that is writing. */
 async function newestWrites(store: ObjectStore, clusterId: string) {
   const found = await listMetadata(store, clusterId)
-  const newest = found.copies.at(-1)
+  const newest = found.snapshots.at(-1)
   const log = newest === undefined ? [] : await listLogAfter(store, clusterId, newest)
   const beat = await firstEntry(store, heartbeatKey(clusterId, newestEra(found)))
-  const marks = [...found.copies, ...log].map(({ key }) => key)
+  const marks = [...found.snapshots, ...log].map(({ key }) => key)
   return { nodeId: newest?.nodeId, marks: beat === null ? marks : [...marks, `heartbeat at ${beat.changedMs}`] }
 }
 
@@ -208,11 +208,11 @@ function report(log: Logger, clusterId: string, { nodeId, era, topics, volumes }
  * Takes over the object store. An outage of the store must not keep the broker down, so after a failed request the
  * takeover is left to the next start.
  */
-async function goOn(parts: RestoreDeps, own: OwnDirectory): Promise<void> {
-  const { settings, log } = parts
+async function goOn(deps: RestoreDeps, own: OwnDirectory): Promise<void> {
+  const { settings, log } = deps
   const may = { leaveRestored: settings.takeOver, leaveNewer: settings.acceptDataLoss }
   try {
-    const taken = await whileAlive(() => takeOver(parts, own, may))
+    const taken = await whileAlive(() => takeOver(deps, own, may))
     if (taken === null) return
     const fields = { component: 'restore', era: taken.era }
     log.warn(fields, 'took over the object store; other instances of this cluster are fenced')

@@ -40,7 +40,7 @@ export async function mustShareStore(place: StoreLocation | null, admitted: Admi
 /** Also returns false if the store is unavailable. The store check at every first start reports that. */
 async function lacksCluster(store: ObjectStore, clusterId: string): Promise<boolean> {
   try {
-    return (await listMetadata(store, clusterId)).copies.length === 0
+    return (await listMetadata(store, clusterId)).snapshots.length === 0
   } catch (error) {
     if (!isStoreError(error)) throw error
     return error.code === 'STORE_UNFIT'

@@ -20,7 +20,7 @@ import { type CallerView, yieldToEventLoop } from './subject.ts'
 const stepMax = 500
 const segmentsMax = 1_000
 /** Limits for one group's response: committed offsets, and lookups of their lag in seconds. */
-const groupBounds = { offsetsMax: 10_000, lookUpsMax: 500 }
+const groupBounds = { offsetsMax: 10_000, lookupsMax: 500 }
 /** The most names that an unknown name is compared with, for a "did you mean" hint. */
 const candidatesMax = 500
 
@@ -143,8 +143,8 @@ export async function listGroups({ see, engine }: CallerView, { query }: ReadCal
 export async function describeGroup({ see, engine, queues, gateway }: CallerView, { params }: ReadCall) {
   const groupId = params.name
   const overview = see()
-  const { offsetsMax, lookUpsMax } = groupBounds
-  const group = await overview.group(groupId, { offsetsMax, lookUps: { left: lookUpsMax } })
+  const { offsetsMax, lookupsMax } = groupBounds
+  const group = await overview.group(groupId, { offsetsMax, lookups: { left: lookupsMax } })
   if (group === 'LOADING') throw loading(engine())
   if (group === null) {
     const { groups } = await overview.allGroups()

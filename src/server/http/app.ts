@@ -192,7 +192,7 @@ function refuseStrangers(
   path: string,
   rule: AccessRule | OpenRule,
 ): void {
-  if ('open' in rule || broker().door(principal, clientHost, alias).refusal(rule, clusterResource) === null) return
+  if ('open' in rule || broker().gateway(principal, clientHost, alias).refusal(rule, clusterResource) === null) return
   throw new HttpProblem(
     'NOT_ALLOWED',
     `${principal} is not authorised for ${path}`,
@@ -209,14 +209,14 @@ async function withinQuota<T>(
   { principal, alias, clientHost }: Caller,
   work: () => T | Promise<T>,
 ): Promise<T> {
-  const door = broker().door(principal, clientHost, alias)
-  const owedMs = door.owedMs(['request_percentage'])
+  const gateway = broker().gateway(principal, clientHost, alias)
+  const owedMs = gateway.owedMs(['request_percentage'])
   if (owedMs > quotaWaitMsMax) {
     const hint = `try again in ${Math.ceil(owedMs / 1000)} seconds`
     throw new HttpProblem('TOO_MANY', `${principal} has exceeded a quota`, hint)
   }
   if (owedMs > 0) await sleep(clock, owedMs)
-  return door.timed(work)
+  return gateway.timed(work)
 }
 
 const seeDocs = 'see docs/http.md'

@@ -40,7 +40,7 @@ export const nodeMetrics: readonly Metric[] = [
     help: 'Open connections.',
     labels: ['door'],
     tell: ({ subject }) =>
-      Object.entries(subject.connections()).map(([door, value]): Sample => ({ labels: { door }, value })),
+      Object.entries(subject.connections()).map(([listener, value]): Sample => ({ labels: { door: listener }, value })),
   },
   {
     name: 'tidelog_request_bytes',

@@ -55,7 +55,7 @@ export async function gatherQueues(
 
 /** Fetches the counts of the groups in `unknown`, and subtracts from it the partitions that respond in time. */
 async function count({ clock }: NodeAccess, broker: Broker, unknown: Map<string, number>) {
-  const { queues } = broker.ownDoor(peerConnection.principal)
+  const { queues } = broker.ownGateway(peerConnection.principal)
   const partitions: QueueSnapshot['partitions'][number][] = []
   const waiting = [...unknown.keys()].values()
   let isOver = false

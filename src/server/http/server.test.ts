@@ -19,7 +19,10 @@ describe('the HTTP server', () => {
 
   async function open(health = new Health(), clock: Clock = nodeClock): Promise<HttpServer> {
     const silent = pino({ level: 'silent' })
-    const logs = { log: new RateLimitedLog(silent, nodeClock), loginLog: new AuthenticationLog(silent, nodeClock) }
+    const logs = {
+      log: new RateLimitedLog(silent, nodeClock),
+      authenticationLog: new AuthenticationLog(silent, nodeClock),
+    }
     const hosts = new AllowedHosts([])
     const server = await HttpServer.open({ host: '127.0.0.1', port: 0, hosts, health, clock, ...logs })
     opened.push(server)

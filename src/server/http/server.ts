@@ -46,7 +46,7 @@ export interface HttpOptions {
   readonly tls?: TlsCredentials | null
   readonly clock: Clock
   readonly log: RateLimitedLog
-  readonly loginLog: AuthenticationLog
+  readonly authenticationLog: AuthenticationLog
   /** `--http-writes`. Defaults to `local`. */
   readonly writePolicy?: HttpWrites | undefined
   /** `--console`. Defaults to `on`. */
@@ -147,7 +147,7 @@ export class HttpServer {
   #servers: readonly Server[] = []
   /** Connections in their TLS handshake, by client address and port. */
   readonly #greeting = new Map<string, Socket>()
-  readonly #guests = new UnauthenticatedConnections(bounds.connectionsMax)
+  readonly #unauthenticated = new UnauthenticatedConnections(bounds.connectionsMax)
   /** Null until the users are loaded, or if the listener has no authentication. */
   #callers: HttpAuthenticator | null = null
   #build: (() => Promise<App>) | null = null
@@ -275,8 +275,8 @@ export class HttpServer {
   #greet(socket: Socket): void {
     const client = clientOf(socket)
     const greeting = this.#greeting
-    const guest = {
-      get isGuest() {
+    const pending = {
+      get isUnauthenticated() {
         return greeting.get(client) === socket
       },
       destroy: () => socket.destroy(),
@@ -284,10 +284,10 @@ export class HttpServer {
     const address = socket.remoteAddress ?? ''
     greeting.set(client, socket)
     socket.on('close', () => {
-      if (guest.isGuest) greeting.delete(client)
-      this.#guests.leave(guest, address)
+      if (pending.isUnauthenticated) greeting.delete(client)
+      this.#unauthenticated.leave(pending, address)
     })
-    const crowded = this.#guests.enter(guest, address, this.#options.clock.monotonicMs())
+    const crowded = this.#unauthenticated.enter(pending, address, this.#options.clock.monotonicMs())
     if (crowded !== null) this.#options.log.warn('guests', { client: plainHost(crowded) }, tooManyGreeting)
   }
 
@@ -300,9 +300,9 @@ export class HttpServer {
     if (this.#sockets.has(socket)) return
     const [oldest] = this.#plain
     if (oldest !== undefined && this.#plain.size >= bounds.connectionsMax) {
-      const { log, loginLog } = this.#options
+      const { log, authenticationLog } = this.#options
       const what = `closed a connection: the limit of ${bounds.connectionsMax} connections is reached`
-      if (this.#callers?.areKnown) loginLog.closed(plainHost(oldest.remoteAddress ?? ''), what)
+      if (this.#callers?.areKnown) authenticationLog.closed(plainHost(oldest.remoteAddress ?? ''), what)
       else log.warn('too many', {}, what)
       oldest.destroy()
       this.#forget(oldest)

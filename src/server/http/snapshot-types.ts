@@ -40,11 +40,11 @@ export interface Snapshot {
   readonly partitionCount: number
   readonly storedBytes: number
   /** Null without an object store. */
-  readonly archive: Tiering | null
+  readonly tiering: Tiering | null
   readonly storeUse: ClusterActivity['storeUse']
   readonly diskless: DisklessFigures | null
   /** Tiered storage totals over all partitions that this node reports. */
-  readonly archived: TieringTotals | null
+  readonly tieringTotals: TieringTotals | null
   readonly storePrices: StorePrices
   readonly topics: readonly ReportedTopic[]
   readonly partitions: readonly Series<Topic['partitions'][number]>[]

@@ -22,7 +22,7 @@ import { type NodeAccess, yieldToEventLoop } from './subject.ts'
 /**
  * The most record timestamps that one scrape looks up. Each costs at most one disk read, and the results are cached.
  */
-export const lookUpsMax = 200
+export const lookupsMax = 200
 
 /**
  * The approximate number of metric lines for each partition, topic, group and committed offset, according to the metric
@@ -58,10 +58,11 @@ export async function takeSnapshot(subject: NodeAccess): Promise<Snapshot> {
     topicCount: all.length,
     partitionCount: countPartitions(all),
     storedBytes: await storedBytesOf(all),
-    archive: engine.archive,
-    storeUse: engine.archive && subject.broker().activity.storeUse,
+    tiering: engine.tiering,
+    storeUse: engine.tiering && subject.broker().activity.storeUse,
     diskless: engine.diskless?.figures ?? null,
-    archived: engine.archive === null ? null : await archivedOf(engine.archive, all, isToldHere, subject.clock.nowMs()),
+    tieringTotals:
+      engine.tiering === null ? null : await tieringTotalsOf(engine.tiering, all, isToldHere, subject.clock.nowMs()),
     storePrices: overview.storePrices,
     topics,
     partitions: topics.flatMap(({ name: topic, partitions }) =>
@@ -140,8 +141,8 @@ async function storedBytesOf(topics: readonly Topic[]): Promise<number> {
   return bytes
 }
 
-async function archivedOf(
-  archive: Tiering,
+async function tieringTotalsOf(
+  tiering: Tiering,
   topics: readonly Topic[],
   isToldHere: (partition: Partition) => boolean,
   nowMs: number,
@@ -151,14 +152,14 @@ async function archivedOf(
     for (const partition of partitions) {
       if (++steps % stepMax === 0) await yieldToEventLoop()
       if (!isToldHere(partition)) continue
-      const share = archive.shareOf(partition)
-      bytes += share.archivedBytes
+      const share = tiering.shareOf(partition)
+      bytes += share.uploadedBytes
       if (!settings.isTiered || share.waitingSinceMs === null) continue
       waitingBytes += share.waitingBytes
       sinceMs = Math.min(sinceMs, share.waitingSinceMs)
     }
   }
-  archive.noteRoom(bytes)
+  tiering.noteRoom(bytes)
   return { bytes, waitingBytes, waitingSeconds: (nowMs - sinceMs) / 1000 }
 }
 
@@ -166,7 +167,7 @@ async function gatherGroups(overview: BrokerOverview) {
   const { seriesMax, hasGroup } = overview.shownMetrics
   const listed = (await overview.groups()).groups
   const groups: GroupView[] = []
-  const lookUps = { left: lookUpsMax }
+  const lookups = { left: lookupsMax }
   const leftOut = { groups: 0, offsets: 0 }
   let linesLeft = seriesMax
   for (const { groupId } of listed.filter(group => hasGroup(group.groupId))) {
@@ -175,7 +176,7 @@ async function gatherGroups(overview: BrokerOverview) {
       leftOut.groups++
       continue
     }
-    const group = await overview.group(groupId, { offsetsMax, lookUps })
+    const group = await overview.group(groupId, { offsetsMax, lookups })
     if (group === null || group === 'LOADING') continue
     groups.push(group)
     linesLeft -= linesOfOne.group + group.offsets.length * linesOfOne.offset

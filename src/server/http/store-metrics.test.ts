@@ -29,7 +29,7 @@ it('dollars are those of requests by what they were for, and of the room for as 
   await meter.storeFor('delete').list('', '')
   await meter.storeFor('delete').remove(['a'])
   const told = () => {
-    const snapshot = { archive: { store: meter.figures }, storePrices: pricesOf('5000,400,30') } as unknown as Snapshot
+    const snapshot = { tiering: { store: meter.figures }, storePrices: pricesOf('5000,400,30') } as unknown as Snapshot
     const metric = storeMetrics.find(({ name }) => name === 'tidelog_store_dollars_total')
     const lines = metric === undefined ? [] : [...linesOf(metric, snapshot)]
     return Object.fromEntries(

@@ -21,16 +21,16 @@ export const storeMetrics: readonly Metric[] = [
     type: 'counter',
     help: 'Requests to the object store, by purpose.',
     labels: ['op', 'why'],
-    tell: ({ archive }) => counted(archive?.store.requests, (op, why) => ({ op, why })),
+    tell: ({ tiering }) => counted(tiering?.store.requests, (op, why) => ({ op, why })),
   },
   {
     name: 'tidelog_topic_store_requests_total',
     type: 'counter',
     help: 'Requests to the object store for a topic’s records.',
     labels: ['op', 'topic'],
-    tell: ({ archive, topics }) => {
+    tell: ({ tiering, topics }) => {
       const names = new Map(topics.map(({ partitions, name }) => [partitions[0]?.topicId, name]))
-      return [...(archive?.store.topicRequests ?? [])].flatMap(([op, byTopic]) =>
+      return [...(tiering?.store.topicRequests ?? [])].flatMap(([op, byTopic]) =>
         [...byTopic].flatMap(([id, value]) => {
           const topic = names.get(id)
           return topic === undefined ? [] : [{ labels: { op, topic }, value }]
@@ -76,7 +76,7 @@ export const storeMetrics: readonly Metric[] = [
     type: 'counter',
     help: 'Failed requests to the object store.',
     labels: ['op', 'error'],
-    tell: ({ archive }) => counted(archive?.store.errors, (op, error) => ({ op, error })),
+    tell: ({ tiering }) => counted(tiering?.store.errors, (op, error) => ({ op, error })),
   },
   {
     name: 'tidelog_store_failed_deletes_total',
@@ -95,7 +95,7 @@ export const storeMetrics: readonly Metric[] = [
     type: 'histogram',
     help: 'Latency of successful requests to the object store.',
     labels: ['op'],
-    tell: ({ archive }) => Array.from(archive?.store.requestMs ?? [], ([op, ms]) => ({ labels: { op }, ms })),
+    tell: ({ tiering }) => Array.from(tiering?.store.requestMs ?? [], ([op, ms]) => ({ labels: { op }, ms })),
   },
   {
     name: 'tidelog_store_sent_bytes_total',
@@ -114,9 +114,9 @@ export const storeMetrics: readonly Metric[] = [
     type: 'counter',
     help: 'The cost of the object store at tidelog.store.prices: requests by purpose, and storage. Network traffic is not included.',
     labels: ['what'],
-    tell: ({ archive, storePrices }) => {
-      if (archive === null) return []
-      const { requests, byteDays } = archive.store
+    tell: ({ tiering, storePrices }) => {
+      if (tiering === null) return []
+      const { requests, byteDays } = tiering.store
       const dollars = new Map<StoreUse | 'room', number>([['room', storageDollars(storePrices, byteDays)]])
       for (const [operation, byUse] of requests) {
         const price = storePrices.request[operation]
@@ -159,31 +159,31 @@ export const storeMetrics: readonly Metric[] = [
     name: 'tidelog_archive_lag_bytes',
     type: 'gauge',
     help: 'Bytes of topics with remote.storage.enable that are not uploaded yet, including open segments.',
-    tell: ({ archived }) => (archived === null ? [] : archived.waitingBytes),
+    tell: ({ tieringTotals }) => (tieringTotals === null ? [] : tieringTotals.waitingBytes),
   },
   {
     name: 'tidelog_archive_lag_seconds',
     type: 'gauge',
     help: 'The age of the oldest segment with bytes that are not uploaded yet; 0 if there is none.',
-    tell: ({ archived }) => (archived === null ? [] : archived.waitingSeconds),
+    tell: ({ tieringTotals }) => (tieringTotals === null ? [] : tieringTotals.waitingSeconds),
   },
   {
     name: 'tidelog_archived_bytes',
     type: 'gauge',
     help: 'Bytes of records in the object store.',
-    tell: ({ archived }) => (archived === null ? [] : archived.bytes),
+    tell: ({ tieringTotals }) => (tieringTotals === null ? [] : tieringTotals.bytes),
   },
   {
     name: 'tidelog_topic_archived_bytes',
     type: 'gauge',
     help: 'Bytes of a topic in the object store.',
     labels: ['topic'],
-    tell: ({ archive, topics }) =>
-      archive === null
+    tell: ({ tiering, topics }) =>
+      tiering === null
         ? []
         : topics.map(({ name, partitions }) => ({
             labels: { topic: name },
-            value: partitions.reduce((sum, partition) => sum + archive.shareOf(partition).archivedBytes, 0),
+            value: partitions.reduce((sum, partition) => sum + tiering.shareOf(partition).uploadedBytes, 0),
           })),
   },
   {
@@ -191,11 +191,11 @@ export const storeMetrics: readonly Metric[] = [
     type: 'gauge',
     help: 'Segments of a topic by location: only on disk (disk), only in the object store (store), or both.',
     labels: ['topic', 'place'],
-    tell: ({ archive, topics }) =>
-      archive === null
+    tell: ({ tiering, topics }) =>
+      tiering === null
         ? []
         : topics.flatMap(({ name: topic, partitions }) => {
-            const { metadata } = archive.parts.node()
+            const { metadata } = tiering.deps.node()
             const all = partitions.flatMap(partition => metadata.partition(partition) ?? []).map(placesOf)
             return (['disk', 'both', 'store'] as const).map(place => ({
               labels: { topic, place },
@@ -207,7 +207,7 @@ export const storeMetrics: readonly Metric[] = [
     name: 'tidelog_store_condemned',
     type: 'gauge',
     help: 'Objects and whole prefixes that await deletion from the object store. In a cluster, the controller reports them.',
-    tell: of(({ parts }) => (parts.node().isLeader ? parts.node().metadata.condemned.size : 0)),
+    tell: of(({ deps }) => (deps.node().isLeader ? deps.node().metadata.condemned.size : 0)),
   },
   {
     name: 'tidelog_store_orphans',
@@ -235,8 +235,8 @@ export const storeMetrics: readonly Metric[] = [
   },
 ]
 
-function of(figure: (archive: Tiering) => number): (snapshot: Snapshot) => Iterable<Sample> | number {
-  return ({ archive }) => (archive === null ? [] : figure(archive))
+function of(figure: (tiering: Tiering) => number): (snapshot: Snapshot) => Iterable<Sample> | number {
+  return ({ tiering }) => (tiering === null ? [] : figure(tiering))
 }
 
 function counted<Op, Key>(

@@ -27,9 +27,9 @@ export class ResponseStreams {
     request: IncomingMessage,
     response: ServerResponse,
     streamed: StreamedResponse,
-    parts: StreamDeps,
+    deps: StreamDeps,
   ): Promise<void> {
-    const { signal, beforeChunk } = parts
+    const { signal, beforeChunk } = deps
     this.#open++
     try {
       response.writeHead(200, headersOf(streamed))

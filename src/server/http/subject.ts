@@ -49,7 +49,7 @@ export interface CallerView extends NodeAccess {
 
 export function callerViewOf(subject: NodeAccess, caller: Caller): CallerView {
   const { principal, alias, clientHost } = caller
-  const gateway = () => subject.broker().door(principal, clientHost, alias)
+  const gateway = () => subject.broker().gateway(principal, clientHost, alias)
   return {
     ...subject,
     caller,

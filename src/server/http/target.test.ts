@@ -14,7 +14,10 @@ describe('a request', () => {
   let server: HttpServer
   before(async () => {
     const silent = pino({ level: 'silent' })
-    const logs = { log: new RateLimitedLog(silent, nodeClock), loginLog: new AuthenticationLog(silent, nodeClock) }
+    const logs = {
+      log: new RateLimitedLog(silent, nodeClock),
+      authenticationLog: new AuthenticationLog(silent, nodeClock),
+    }
     const health = new Health()
     health.ready()
     const options = { host: '127.0.0.1', port: 0, hosts: new AllowedHosts([]), health, clock: nodeClock, ...logs }

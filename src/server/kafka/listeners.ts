@@ -37,7 +37,7 @@ export interface KafkaListenersOptions {
   readonly holdMs: (address: string) => number
   readonly currentQuotas: () => ConnectionQuotas
   readonly log: Logger
-  readonly loginLog: AuthenticationLog
+  readonly authenticationLog: AuthenticationLog
   readonly onFatal: (error: Error) => void
 }
 
@@ -67,27 +67,27 @@ export interface ClientSettings {
 const firstName = 'kafka'
 
 export class KafkaListeners {
-  readonly #doors: readonly BoundKafkaListener[]
+  readonly #listeners: readonly BoundKafkaListener[]
 
-  private constructor(doors: readonly BoundKafkaListener[]) {
-    this.#doors = doors
+  private constructor(listeners: readonly BoundKafkaListener[]) {
+    this.#listeners = listeners
   }
 
   /** Throws `LISTEN` if any address cannot be bound, after closing the listeners that were already open. */
   static async open(options: KafkaListenersOptions): Promise<KafkaListeners> {
     const { settings, log } = options
-    const doors: BoundKafkaListener[] = []
+    const listeners: BoundKafkaListener[] = []
     try {
       for (const wanted of settings.listeners ?? [shortWay(settings)]) {
         if (wanted.advertise !== null) log.info(`clients are told to connect to ${addressText(wanted.advertise)}`)
-        const listener = await openListener(wanted, doors[0]?.listener ?? null, options)
-        doors.push({ ...wanted, port: listener.port, listener })
+        const listener = await openListener(wanted, listeners[0]?.listener ?? null, options)
+        listeners.push({ ...wanted, port: listener.port, listener })
       }
     } catch (error) {
-      await Promise.all(doors.map(({ listener }) => listener.close(0)))
+      await Promise.all(listeners.map(({ listener }) => listener.close(0)))
       throw error
     }
-    return new KafkaListeners(doors)
+    return new KafkaListeners(listeners)
   }
 
   /** The address of the first listener. */
@@ -102,11 +102,11 @@ export class KafkaListeners {
 
   /** The addresses of the other listeners, by name. */
   get more(): ReadonlyMap<string, Address> {
-    return new Map(this.#doors.slice(1).map(({ name, host, port }) => [name, { host, port }]))
+    return new Map(this.#listeners.slice(1).map(({ name, host, port }) => [name, { host, port }]))
   }
 
   get connectionCount(): number {
-    return this.#doors.reduce((sum, { listener }) => sum + listener.connectionCount, 0)
+    return this.#listeners.reduce((sum, { listener }) => sum + listener.connectionCount, 0)
   }
 
   /** Bytes of requests that are arriving or in flight. */
@@ -123,16 +123,19 @@ export class KafkaListeners {
    * as in Kafka.
    */
   get facts(): ReadonlyMap<string, string> {
-    const doors = this.#doors.map(door => ({ ...door, name: door.name === firstName ? door.protocol : door.name }))
+    const listeners = this.#listeners.map(listener => ({
+      ...listener,
+      name: listener.name === firstName ? listener.protocol : listener.name,
+    }))
     return new Map([
-      ['listeners', doors.map(listenerText).join(',')],
-      ['listener.security.protocol.map', doors.map(({ name, protocol }) => `${name}:${protocol}`).join(',')],
+      ['listeners', listeners.map(listenerText).join(',')],
+      ['listener.security.protocol.map', listeners.map(({ name, protocol }) => `${name}:${protocol}`).join(',')],
     ])
   }
 
   clientSettings(settings: Settings, authenticator: Authenticator): ClientSettings {
     const { saslMechanisms, autoCreateTopics: createsTopics } = settings.broker.settings
-    const listeners = this.#doors.map(({ name, protocol, host, port, advertise, tls, clientAuth, mechanisms }) => {
+    const listeners = this.#listeners.map(({ name, protocol, host, port, advertise, tls, clientAuth, mechanisms }) => {
       const clientCertificate = tls !== null && clientAuth === 'required'
       const usesSasl =
         isSaslProtocol(protocol) ||
@@ -155,37 +158,37 @@ export class KafkaListeners {
    */
   addresses(ownHost: string): readonly (Address & { readonly name: string })[] {
     const addressOf = ({ advertise, port }: BoundKafkaListener) => advertise ?? { host: ownHost, port }
-    const named = this.#doors.filter(({ name }) => name !== firstName)
+    const named = this.#listeners.filter(({ name }) => name !== firstName)
     return [
       { name: firstName, ...addressOf(this.#first) },
-      ...named.map(door => ({ name: door.name, ...addressOf(door) })),
+      ...named.map(listener => ({ name: listener.name, ...addressOf(listener) })),
     ]
   }
 
   async admit(): Promise<void> {
-    await Promise.all(this.#doors.map(({ listener }) => listener.admit()))
+    await Promise.all(this.#listeners.map(({ listener }) => listener.admit()))
   }
 
   /** Closes the connections whose credentials are no longer valid, on every listener. */
   endLogins(): void {
-    for (const { listener } of this.#doors) listener.endLogins()
+    for (const { listener } of this.#listeners) listener.endLogins()
   }
 
   dropConnections(): void {
-    for (const { listener } of this.#doors) listener.dropConnections()
+    for (const { listener } of this.#listeners) listener.dropConnections()
   }
 
   /** Calls `Listener.part` on every listener, to disconnect clients safely before a shutdown. */
   async part(mayDropRecords: (connection: ConnectionContext) => boolean): Promise<void> {
-    await Promise.all(this.#doors.map(({ listener }) => listener.part(mayDropRecords)))
+    await Promise.all(this.#listeners.map(({ listener }) => listener.part(mayDropRecords)))
   }
 
   async close(graceMs: number): Promise<void> {
-    await Promise.all(this.#doors.map(({ listener }) => listener.close(graceMs)))
+    await Promise.all(this.#listeners.map(({ listener }) => listener.close(graceMs)))
   }
 
   get #first(): BoundKafkaListener {
-    return this.#doors[0] as BoundKafkaListener
+    return this.#listeners[0] as BoundKafkaListener
   }
 }
 
@@ -208,7 +211,7 @@ async function openListener(
     holdMs,
     currentQuotas,
     log,
-    loginLog,
+    authenticationLog,
     onFatal,
   }: KafkaListenersOptions,
 ): Promise<Listener> {
@@ -224,7 +227,7 @@ async function openListener(
     isEncrypted: usesTls(protocol),
     sessionMsMax: settings.broker.settings.sessionMsMax,
     clock: nodeClock,
-    log: loginLog,
+    log: authenticationLog,
   })
   const audience = isSaslProtocol(protocol) ? 'SASL clients' : 'clients'
   return Listener.open({
@@ -253,7 +256,7 @@ async function openListener(
     holdMs,
     clock: nodeClock,
     log,
-    loginLog,
+    authenticationLog,
     // Only fatal errors get this far. The broker turns all others into responses.
     onFault: error => onFatal(asError(error)),
   })

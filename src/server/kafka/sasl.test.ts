@@ -98,89 +98,92 @@ const refused = (message: RegExp) => ({ name: 'ProtocolError', message })
 
 describe('a connection that has to log in', () => {
   it('is nobody before, and its user afterwards', async () => {
-    const door = new Door()
-    assert.ok(door.logins.isGuest(door.connection))
-    await assert.rejects(door.who(), refused(/before authenticating/))
-    assert.equal((await door.logIn('alice')).error, 'NONE')
-    assert.ok(!door.logins.isGuest(door.connection))
-    assert.equal(await door.who(), 'User:alice')
+    const listener = new Door()
+    assert.ok(listener.logins.isUnauthenticated(listener.connection))
+    await assert.rejects(listener.who(), refused(/before authenticating/))
+    assert.equal((await listener.logIn('alice')).error, 'NONE')
+    assert.ok(!listener.logins.isUnauthenticated(listener.connection))
+    assert.equal(await listener.who(), 'User:alice')
   })
 
   it('may come in the old way: after SaslHandshake 0 the messages come without requests around them', async () => {
-    const door = new Door()
-    await door.ask(apis.saslHandshake, 0, { mechanism: 'PLAIN' })
-    const say = async (text: string) => flattenRope(await door.send(ropeOf(Buffer.from(text)))).toString('latin1')
+    const listener = new Door()
+    await listener.ask(apis.saslHandshake, 0, { mechanism: 'PLAIN' })
+    const say = async (text: string) => flattenRope(await listener.send(ropeOf(Buffer.from(text)))).toString('latin1')
     assert.equal(await say('hello'), '\0\0\0\x04who?')
     assert.equal(await say('bob'), '\0\0\0\x07welcome')
-    assert.equal(await door.who(), 'User:bob')
+    assert.equal(await listener.who(), 'User:bob')
   })
 
   it('is over in the old way when the login fails: there is no word for it', async () => {
-    const door = new Door()
-    await door.ask(apis.saslHandshake, 0, { mechanism: 'PLAIN' })
-    assert.equal((await door.send(ropeOf(Buffer.from('mallory')))).length, 0)
-    assert.ok(door.isShut)
+    const listener = new Door()
+    await listener.ask(apis.saslHandshake, 0, { mechanism: 'PLAIN' })
+    assert.equal((await listener.send(ropeOf(Buffer.from('mallory')))).length, 0)
+    assert.ok(listener.isShut)
   })
 
   it('is over after a failure, and does not try again', async () => {
-    const door = new Door()
-    assert.equal((await door.logIn('mallory')).error, 'SASL_AUTHENTICATION_FAILED')
-    assert.ok(door.isShut)
-    const again = await door.ask(apis.saslAuthenticate, 1, { authBytes: Buffer.from('alice') })
+    const listener = new Door()
+    assert.equal((await listener.logIn('mallory')).error, 'SASL_AUTHENTICATION_FAILED')
+    assert.ok(listener.isShut)
+    const again = await listener.ask(apis.saslAuthenticate, 1, { authBytes: Buffer.from('alice') })
     assert.equal(kafkaErrorName(again.errorCode), 'ILLEGAL_SASL_STATE')
-    await assert.rejects(door.logIn('alice'), refused(/an authentication that had already ended/))
+    await assert.rejects(listener.logIn('alice'), refused(/an authentication that had already ended/))
   })
 
   it('closes without a word where nobody could look at its login: clients take that for the network, and come again', async () => {
-    const door = new Door()
-    await door.ask(apis.saslHandshake, 1, { mechanism: 'PLAIN' })
+    const listener = new Door()
+    await listener.ask(apis.saslHandshake, 1, { mechanism: 'PLAIN' })
     const frame = encodeRequest(
       apis.saslAuthenticate,
       1,
       { correlationId: 7, clientId: null },
       { authBytes: Buffer.from('one too many') },
     )
-    assert.equal((await door.send(sliceRope(frame, frameLengthBytes, frame.length))).length, 0)
-    assert.ok(door.isShut)
+    assert.equal((await listener.send(sliceRope(frame, frameLengthBytes, frame.length))).length, 0)
+    assert.ok(listener.isShut)
   })
 
   it('logs in again as the same user, and as no other', async () => {
-    const door = new Door({ sessionMsMax: 60_000 })
-    assert.equal((await door.logIn('alice')).sessionLifetimeMs, 60_000)
-    door.clock.advance(50_000)
-    assert.equal((await door.logIn('alice')).error, 'NONE')
-    door.clock.advance(50_000)
-    assert.equal(await door.who(), 'User:alice')
-    assert.equal((await door.logIn('bob')).error, 'SASL_AUTHENTICATION_FAILED')
-    assert.ok(door.isShut)
+    const listener = new Door({ sessionMsMax: 60_000 })
+    assert.equal((await listener.logIn('alice')).sessionLifetimeMs, 60_000)
+    listener.clock.advance(50_000)
+    assert.equal((await listener.logIn('alice')).error, 'NONE')
+    listener.clock.advance(50_000)
+    assert.equal(await listener.who(), 'User:alice')
+    assert.equal((await listener.logIn('bob')).error, 'SASL_AUTHENTICATION_FAILED')
+    assert.ok(listener.isShut)
   })
 
   it('begins no login amid another', async () => {
-    const door = new Door()
-    await door.ask(apis.saslHandshake, 1, { mechanism: 'PLAIN' })
-    const { errorCode } = await door.ask(apis.saslHandshake, 1, { mechanism: 'PLAIN' })
-    assert.deepEqual([kafkaErrorName(errorCode), door.isShut], ['ILLEGAL_SASL_STATE', true])
+    const listener = new Door()
+    await listener.ask(apis.saslHandshake, 1, { mechanism: 'PLAIN' })
+    const { errorCode } = await listener.ask(apis.saslHandshake, 1, { mechanism: 'PLAIN' })
+    assert.deepEqual([kafkaErrorName(errorCode), listener.isShut], ['ILLEGAL_SASL_STATE', true])
   })
 
   it('is not served when its session is over', async () => {
-    const door = new Door({ sessionMsMax: 1_000 })
-    await door.logIn('alice')
-    door.clock.advance(1_000)
-    await assert.rejects(door.who(), refused(/its session expired/))
+    const listener = new Door({ sessionMsMax: 1_000 })
+    await listener.logIn('alice')
+    listener.clock.advance(1_000)
+    await assert.rejects(listener.who(), refused(/its session expired/))
   })
 
   it('ends when its user is gone', async () => {
-    const door = new Door()
-    await door.logIn('alice')
-    assert.equal(door.logins.whyOver(door.connection), null)
-    door.users.delete('alice')
-    assert.match(door.logins.whyOver(door.connection) ?? '', /the credentials of User:alice are no longer valid/)
+    const listener = new Door()
+    await listener.logIn('alice')
+    assert.equal(listener.logins.whyOver(listener.connection), null)
+    listener.users.delete('alice')
+    assert.match(
+      listener.logins.whyOver(listener.connection) ?? '',
+      /the credentials of User:alice are no longer valid/,
+    )
   })
 
   it('has no more time or room than a login takes', async () => {
-    const door = new Door()
-    await door.ask(apis.saslHandshake, 1, { mechanism: 'PLAIN' })
-    const long = door.ask(apis.saslAuthenticate, 1, { authBytes: Buffer.alloc(70_000) })
+    const listener = new Door()
+    await listener.ask(apis.saslHandshake, 1, { mechanism: 'PLAIN' })
+    const long = listener.ask(apis.saslAuthenticate, 1, { authBytes: Buffer.alloc(70_000) })
     await assert.rejects(long, refused(/SASL message is too long/))
   })
 })

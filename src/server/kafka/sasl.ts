@@ -73,14 +73,14 @@ export class KafkaSaslService implements Service {
 
   /** Before authentication, requests count as `large`, so that they are processed one at a time. */
   answerSize(frame: Rope, connection: ConnectionContext) {
-    return this.isGuest(connection) ? 'large' : this.#options.service.answerSize(frame, connection)
+    return this.isUnauthenticated(connection) ? 'large' : this.#options.service.answerSize(frame, connection)
   }
 
   /**
    * Whether the client still has to authenticate. A client certificate counts as authentication, except on a SASL
    * listener, where it only permits the connection.
    */
-  isGuest(connection: ConnectionContext): boolean {
+  isUnauthenticated(connection: ConnectionContext): boolean {
     if (this.#visits.get(connection)?.login) return false
     if (this.#options.isAlwaysAsked) return true
     return connection.principal === anonymous && this.#options.authenticator.mechanisms !== null
@@ -102,7 +102,7 @@ export class KafkaSaslService implements Service {
   }
 
   #answer(frame: Rope, connection: ConnectionContext): SentResponse | Promise<SentResponse | null> {
-    if (this.isGuest(connection) && ++this.#visitOf(connection).rounds > roundsMax) {
+    if (this.isUnauthenticated(connection) && ++this.#visitOf(connection).rounds > roundsMax) {
       throw new ProtocolError('it sent too many requests without authenticating')
     }
     const visit = this.#visits.get(connection)
@@ -120,7 +120,7 @@ export class KafkaSaslService implements Service {
   }
 
   #mustBeIn(connection: ConnectionContext, visit: SaslState | undefined): void {
-    if (this.isGuest(connection))
+    if (this.isUnauthenticated(connection))
       throw new ProtocolError('it sent a request before authenticating (security.protocol=SASL_…)')
     if (visit !== undefined && visit.endsMs <= this.#options.clock.monotonicMs()) {
       throw new ProtocolError('its session expired, and it did not re-authenticate')

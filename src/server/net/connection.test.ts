@@ -491,12 +491,15 @@ describe('a connection', () => {
     }
 
     it('of somebody who has yet to log in: he has ten seconds for that, whatever he sends, and little room', async () => {
-      const guests = Object.assign(service, { isGuest: () => true, immediate: (text: string) => frameOf(text) })
+      const unauthenticated = Object.assign(service, {
+        isUnauthenticated: () => true,
+        immediate: (text: string) => frameOf(text),
+      })
       await open()
       const slow = connect()
       for (let second = 0; second < 10; second++) {
         slow.send('hello')
-        await guests.untilBegun(second + 1)
+        await unauthenticated.untilBegun(second + 1)
         await settle()
         await clock.run(1_000)
       }

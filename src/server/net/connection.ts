@@ -69,7 +69,7 @@ export const kafkaFraming = (limits: FrameLimits): Framing<Rope> => new FrameRea
 export interface Service<F extends Frame = Rope> {
   answerSize(frame: F, connection: ConnectionContext): ResponseSize
   /** Whether the client still has to authenticate. Until then its requests must be small, and it has a deadline. */
-  isGuest?(connection: ConnectionContext): boolean
+  isUnauthenticated?(connection: ConnectionContext): boolean
   /** Called about once a second. Returns a reason to close the connection, or null to keep it. */
   whyOver?(connection: ConnectionContext): string | null
   /**
@@ -263,7 +263,7 @@ export class Connection<F extends Frame = Rope> implements ConnectionContext {
     // Defer the check, so that bytes that arrived while this process was stalled are read first.
     if (this.#standsStill(nowMs)) setImmediate(() => this.#endStalled())
     const { idleMsMax, loginMsMax } = this.#host.limits
-    const isLate = this.isGuest && nowMs - this.#beganMs >= loginMsMax
+    const isLate = this.isUnauthenticated && nowMs - this.#beganMs >= loginMsMax
     const why = isLate ? 'it did not authenticate in time' : this.isFrameArriving ? this.#frameLate(nowMs) : null
     const over = this.#host.service.whyOver?.(this) ?? null
     if (why !== null) this.#refuse({ kind: 'too slow', why })
@@ -332,8 +332,8 @@ export class Connection<F extends Frame = Rope> implements ConnectionContext {
   }
 
   /** Whether the client still has to authenticate. */
-  get isGuest(): boolean {
-    return this.#host.service.isGuest?.(this) ?? false
+  get isUnauthenticated(): boolean {
+    return this.#host.service.isUnauthenticated?.(this) ?? false
   }
 
   // Receiving requests.
@@ -688,22 +688,22 @@ export class Connection<F extends Frame = Rope> implements ConnectionContext {
  * Frame size limits that are evaluated for each frame, because a client may send larger ones once it has authenticated.
  */
 class LimitsByAuthentication implements FrameLimits {
-  readonly #client: { readonly isGuest: boolean }
+  readonly #client: { readonly isUnauthenticated: boolean }
   readonly #limits: ConnectionLimits
 
-  constructor(client: { readonly isGuest: boolean }, limits: ConnectionLimits) {
+  constructor(client: { readonly isUnauthenticated: boolean }, limits: ConnectionLimits) {
     this.#client = client
     this.#limits = limits
   }
 
   /** A SASL token may be shorter than any request. */
   get bytesMin(): number {
-    return this.#client.isGuest ? 0 : this.#limits.frameBytesMin
+    return this.#client.isUnauthenticated ? 0 : this.#limits.frameBytesMin
   }
 
   get bytesMax(): number {
     const { frameBytesMax } = this.#limits
-    return this.#client.isGuest ? Math.min(unauthenticatedFrameBytesMax, frameBytesMax) : frameBytesMax
+    return this.#client.isUnauthenticated ? Math.min(unauthenticatedFrameBytesMax, frameBytesMax) : frameBytesMax
   }
 }
 

@@ -86,7 +86,7 @@ export interface ListenerOptions<F extends Frame = Rope> {
   readonly clock: Clock
   readonly log: Logger
   /** The log shared by all listeners. If omitted, the listener creates its own. */
-  readonly loginLog?: AuthenticationLog
+  readonly authenticationLog?: AuthenticationLog
   /** Reports a request failure that is not the client's fault. */
   readonly onFault: (error: unknown) => void
 }
@@ -104,7 +104,7 @@ export class Listener<F extends Frame = Rope> {
   readonly #options: ListenerOptions<F>
   readonly #log: RateLimitedLog
   readonly #unserved = new Set<string>()
-  readonly #loginLog: AuthenticationLog
+  readonly #authenticationLog: AuthenticationLog
   readonly #budget: RequestBudget
   readonly #answers: ResponseBudget
   readonly #host: ConnectionHost<F>
@@ -114,8 +114,8 @@ export class Listener<F extends Frame = Rope> {
   readonly #connections = new Map<Connection<F>, string>()
   /** Sockets that are in their TLS handshake, or are being held before they are closed. */
   readonly #greeting = new Set<net.Socket>()
-  readonly #crowd: ConnectionCounts
-  readonly #guests: UnauthenticatedConnections
+  readonly #counts: ConnectionCounts
+  readonly #unauthenticated: UnauthenticatedConnections
   readonly #arrivals: ConnectionRate
   readonly #backlog = new AcceptBacklog()
   /**
@@ -131,14 +131,14 @@ export class Listener<F extends Frame = Rope> {
   private constructor(options: ListenerOptions<F>) {
     this.#options = options
     this.#log = new RateLimitedLog(options.log, options.clock)
-    this.#loginLog = options.loginLog ?? new AuthenticationLog(options.log, options.clock)
+    this.#authenticationLog = options.authenticationLog ?? new AuthenticationLog(options.log, options.clock)
     this.#admits = options.opensLater !== true
     const { beside = null, requestBudgetBytesMax, clock } = options
     this.#budget = beside === null ? new RequestBudget(requestBudgetBytesMax, clock) : beside.#budget
     this.#answers = beside === null ? new ResponseBudget(requestBudgetBytesMax / 2) : beside.#answers
     const quotas = () => options.currentQuotas?.() ?? options
-    this.#crowd = beside === null ? new ConnectionCounts(quotas) : beside.#crowd
-    this.#guests = beside === null ? new UnauthenticatedConnections() : beside.#guests
+    this.#counts = beside === null ? new ConnectionCounts(quotas) : beside.#counts
+    this.#unauthenticated = beside === null ? new UnauthenticatedConnections() : beside.#unauthenticated
     this.#arrivals =
       beside === null ? new ConnectionRate(() => quotas().arrivalsPerSecondMax ?? unbounded) : beside.#arrivals
     this.#sweeper = new ConnectionSweeper(options.clock, () => {
@@ -210,14 +210,14 @@ export class Listener<F extends Frame = Rope> {
     const { holdMs, clock } = this.#options
     const enter = (address: string) => {
       const why =
-        this.#crowd.boundAt(address) ??
+        this.#counts.boundAt(address) ??
         ((holdMs?.(address) ?? 0) > 0 ? beyondQuota : null) ??
         this.#arrivals.whyNot(address, { logsIn: false, nowMs: clock.monotonicMs(), waitMs: 0 })
-      if (why === null) this.#crowd.enter(address)
+      if (why === null) this.#counts.enter(address)
       else this.#log.warn('too many', { client: address }, turnedAway(why))
       return why === null ? null : turnedAway(why)
     }
-    return { requests: this.#budget, responses: this.#answers, enter, leave: address => this.#crowd.leave(address) }
+    return { requests: this.#budget, responses: this.#answers, enter, leave: address => this.#counts.leave(address) }
   }
 
   /** Closes every connection, even with requests in flight. New connections are still accepted. */
@@ -289,24 +289,24 @@ export class Listener<F extends Frame = Rope> {
     const logsIn = asksLogin?.() ?? false
     const why = this.#arrivals.whyNot(address, { logsIn, nowMs, waitMs })
     if (why === null) return false
-    if (logsIn) this.#loginLog.closed(address, turnedAway(why))
+    if (logsIn) this.#authenticationLog.closed(address, turnedAway(why))
     else this.#log.warn('too many', { client: address }, turnedAway(why))
     return true
   }
 
   /** Checks the configured connection limits and the address's quota. Returns the reason for a rejection, or null. */
   #boundAt(address: string): string | null {
-    const bound = this.#crowd.boundAt(address)
+    const bound = this.#counts.boundAt(address)
     if (bound !== null) return bound
     this.#holdMs = this.#options.holdMs?.(address) ?? 0
-    return this.#holdMs > 0 && this.#guests.countAt(address) >= heldMax ? beyondQuota : null
+    return this.#holdMs > 0 && this.#unauthenticated.countAt(address) >= heldMax ? beyondQuota : null
   }
 
   #accept(accepted: net.Socket): void {
     // The client may have disconnected before it was accepted.
     if (accepted.remoteAddress === undefined) return void accepted.destroy()
     const address = plainHost(accepted.remoteAddress)
-    this.#crowd.enter(address)
+    this.#counts.enter(address)
     if (this.#holdMs > 0) this.#hold(accepted, address, this.#holdMs)
     else if (this.#options.tls) this.#greet(accepted, address, this.#options.tls)
     else this.#open(accepted, address, null)
@@ -314,24 +314,24 @@ export class Listener<F extends Frame = Rope> {
 
   /** Holds a throttled connection before closing it, which slows down a client that keeps reconnecting. */
   #hold(accepted: net.Socket, address: string, forMs: number): void {
-    const guest = this.#receiveSocket(accepted, address)
-    const timer = this.#options.clock.setTimer(forMs, guest.destroy)
+    const pending = this.#receiveSocket(accepted, address)
+    const timer = this.#options.clock.setTimer(forMs, pending.destroy)
     accepted.on('error', () => undefined)
     accepted.once('close', () => {
       timer.cancel()
       this.#greeting.delete(accepted)
-      this.#crowd.leave(address)
-      this.#guests.leave(guest, address)
+      this.#counts.leave(address)
+      this.#unauthenticated.leave(pending, address)
     })
     this.#log.warn('too many', { client: address }, turnedAway(beyondQuota))
   }
 
   #greet(accepted: net.Socket, address: string, tls: TlsHandshaker): void {
-    const guest = this.#receiveSocket(accepted, address)
+    const pending = this.#receiveSocket(accepted, address)
     tls.enter(accepted, entered => {
       this.#greeting.delete(accepted)
-      this.#guests.leave(guest, address)
-      if (entered === null) this.#crowd.leave(address)
+      this.#unauthenticated.leave(pending, address)
+      if (entered === null) this.#counts.leave(address)
       else this.#open(entered.socket, address, entered.identity)
     })
   }
@@ -345,28 +345,31 @@ export class Listener<F extends Frame = Rope> {
     if (this.#sharesReads && !isInClear) shareReadsOfTls(socket, room)
     connection = new Connection(socket, this.#host, identity)
     this.#connections.set(connection, address)
-    if (connection.isGuest) this.#receive(connection, address)
+    if (connection.isUnauthenticated) this.#receive(connection, address)
     this.#sweeper.start()
   }
 
   /** Counts a socket that has no `Connection` yet as unauthenticated. */
   #receiveSocket(accepted: net.Socket, address: string): UnauthenticatedConnection {
-    const guest: UnauthenticatedConnection = { isGuest: true, destroy: () => accepted.destroy() }
+    const pending: UnauthenticatedConnection = { isUnauthenticated: true, destroy: () => accepted.destroy() }
     this.#greeting.add(accepted)
-    this.#receive(guest, address)
-    return guest
+    this.#receive(pending, address)
+    return pending
   }
 
-  #receive(guest: UnauthenticatedConnection, address: string): void {
-    const client = this.#guests.enter(guest, address, this.#options.clock.monotonicMs())
+  #receive(pending: UnauthenticatedConnection, address: string): void {
+    const client = this.#unauthenticated.enter(pending, address, this.#options.clock.monotonicMs())
     if (client === null) return
-    this.#loginLog.closed(client, 'closed a connection: too many are unauthenticated, most of them from this address')
+    this.#authenticationLog.closed(
+      client,
+      'closed a connection: too many are unauthenticated, most of them from this address',
+    )
   }
 
   #closed(connection: Connection<F>, misdeed: ClientViolation | null): void {
     const address = this.#connections.get(connection) ?? ''
-    this.#crowd.leave(address)
-    this.#guests.leave(connection, address)
+    this.#counts.leave(address)
+    this.#unauthenticated.leave(connection, address)
     this.#connections.delete(connection)
     if (misdeed !== null) this.#logClosed(connection, misdeed)
     if (this.#connections.size === 0) this.#onEmpty?.()

@@ -4,7 +4,7 @@ import { type AddressInfo, connect, createServer, type Socket } from 'node:net'
 import { type TestContext, test } from 'node:test'
 import { Prng } from '../../base/prng.ts'
 import { type Rope, ropeFrom } from '../../base/rope.ts'
-import { nextTurn } from '../../platform/real-time.ts'
+import { nextIteration } from '../../platform/real-time.ts'
 import { ResponseOutbox } from './outbox.ts'
 
 async function connected(t: TestContext) {
@@ -41,7 +41,7 @@ test('a client that reads late gets every byte in order, and no memory is reused
       outbox.add(ropeFrom(pieces.map(piece => Buffer.from(piece))))
       added++
     } while (random.chance(0.5))
-    await nextTurn()
+    await nextIteration()
   }
   while (socket.writableLength === 0) await addSome()
   assert.ok(sent < added)
@@ -69,7 +69,7 @@ test('a client that has reset its connection makes the socket close', async t =>
   client.resetAndDestroy()
   while (!socket.destroyed) {
     outbox.add(ropeFrom([Buffer.from('anybody?')]))
-    await nextTurn()
+    await nextIteration()
   }
   assert.equal(done.at(-1)?.[1] ?? false, false)
 })

@@ -7,7 +7,7 @@ import { openFilesLimit } from '../../platform/open-files.ts'
 
 export interface UnauthenticatedConnection {
   /** Whether it is still unauthenticated. It may have authenticated since it was added. */
-  readonly isGuest: boolean
+  readonly isUnauthenticated: boolean
   destroy(): void
 }
 
@@ -17,33 +17,33 @@ const dawdledMs = 1_000
 const closedMax = 2
 
 /** Each connection takes a file descriptor, which the log's files need too. */
-const guestsMaxDefault = Math.min(5_000, Math.floor(openFilesLimit() / 4))
+const unauthenticatedMaxDefault = Math.min(5_000, Math.floor(openFilesLimit() / 4))
 
 export class UnauthenticatedConnections {
-  readonly #guestsMax: number
+  readonly #countMax: number
   /** For each address, its connections with their arrival times, oldest first. */
   readonly #byAddress = new Map<string, Map<UnauthenticatedConnection, number>>()
   #count = 0
 
-  constructor(guestsMax = guestsMaxDefault) {
-    this.#guestsMax = guestsMax
+  constructor(unauthenticatedMax = unauthenticatedMaxDefault) {
+    this.#countMax = unauthenticatedMax
   }
 
   /** Adds a connection. Returns the address whose connections were evicted for it, or null if none were. */
-  enter(guest: UnauthenticatedConnection, address: string, nowMs: number): string | null {
+  enter(pending: UnauthenticatedConnection, address: string, nowMs: number): string | null {
     const others = this.#byAddress.get(address)
-    if (others === undefined) this.#byAddress.set(address, new Map([[guest, nowMs]]))
-    else others.set(guest, nowMs)
+    if (others === undefined) this.#byAddress.set(address, new Map([[pending, nowMs]]))
+    else others.set(pending, nowMs)
     this.#count++
     let closed = 0
     let from: string | null = null
-    while (closed < closedMax && this.#count > this.#guestsMax / 2) {
-      const [crowded, guests] = this.#mostCrowded()
-      const [[oldest, sinceMs] = [guest, nowMs]] = guests
+    while (closed < closedMax && this.#count > this.#countMax / 2) {
+      const [crowded, unauthenticated] = this.#mostCrowded()
+      const [[oldest, sinceMs] = [pending, nowMs]] = unauthenticated
       const hasDawdled = nowMs - sinceMs >= dawdledMs
-      if (oldest === guest || (this.#count <= this.#guestsMax && !hasDawdled)) break
+      if (oldest === pending || (this.#count <= this.#countMax && !hasDawdled)) break
       this.leave(oldest, crowded)
-      if (!oldest.isGuest) continue
+      if (!oldest.isUnauthenticated) continue
       oldest.destroy()
       from = crowded
       closed++
@@ -55,11 +55,11 @@ export class UnauthenticatedConnections {
     return this.#byAddress.get(address)?.size ?? 0
   }
 
-  leave(guest: UnauthenticatedConnection, address: string): void {
-    const guests = this.#byAddress.get(address)
-    if (guests?.delete(guest) !== true) return
+  leave(pending: UnauthenticatedConnection, address: string): void {
+    const unauthenticated = this.#byAddress.get(address)
+    if (unauthenticated?.delete(pending) !== true) return
     this.#count--
-    if (guests.size === 0) this.#byAddress.delete(address)
+    if (unauthenticated.size === 0) this.#byAddress.delete(address)
   }
 
   #mostCrowded(): readonly [string, ReadonlyMap<UnauthenticatedConnection, number>] {

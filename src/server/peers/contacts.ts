@@ -19,16 +19,16 @@ export interface ContactDeps {
   readonly onForeign: (sentence: string) => void
 }
 
-export function contactReconnector(contacts: readonly Address[], parts: ContactDeps): Reconnector {
-  return new Reconnector(parts.clock, parts.isCutOff, async () => {
+export function contactReconnector(contacts: readonly Address[], deps: ContactDeps): Reconnector {
+  return new Reconnector(deps.clock, deps.isCutOff, async () => {
     for (const contact of contacts) {
-      if (!parts.isCutOff()) return
-      const greeting = await parts.ask(contact)
+      if (!deps.isCutOff()) return
+      const greeting = await deps.ask(contact)
       if (greeting.is === 'agreed') greeting.stream.destroy()
       const peer = factsOf(greeting)
       if (peer?.clusterId == null) continue
-      if (peer.clusterId !== parts.self().clusterId) parts.onForeign(otherCluster(peer, contact))
-      else if (greeting.is === 'agreed') parts.onFound(peer, contact)
+      if (peer.clusterId !== deps.self().clusterId) deps.onForeign(otherCluster(peer, contact))
+      else if (greeting.is === 'agreed') deps.onFound(peer, contact)
     }
   })
 }

@@ -181,13 +181,13 @@ describe('nodes over sockets', () => {
       [b, 'another cluster secret', 2],
       [c, 'belongs to cluster', 2],
     ] as const
-    while (expected.some(([node, text, count]) => about(node, text).length < count)) await nextTurn()
-    await nextTurn(200)
+    while (expected.some(([node, text, count]) => about(node, text).length < count)) await nextIteration()
+    await nextIteration(200)
     for (const [node, text, count] of expected) assert.equal(about(node, text).length, count, node.logged.join('\n'))
     assert.deepEqual([a.events, b.events, c.events], [[], [], []])
   })
 
-  const nextTurn = (ms = 5) => new Promise(resolve => setTimeout(resolve, ms))
+  const nextIteration = (ms = 5) => new Promise(resolve => setTimeout(resolve, ms))
 
   it('take nobody for a node that lives, whatever disk he has, and the next start when it is gone', async () => {
     const [a, b] = await pair()
@@ -197,7 +197,7 @@ describe('nodes over sockets', () => {
       const other = await twins[0].start(2, { identity: { diskId: diskOf(9) } })
       const copy = await twins[1].start(2, { identity: { incarnation: 2 } })
       const isTold = ({ logged }: TestNode) => logged.some(line => line.includes('node id 2 is used by two processes'))
-      while (!isTold(other) || !isTold(copy)) await nextTurn()
+      while (!isTold(other) || !isTold(copy)) await nextIteration()
       assert.deepEqual(a.events, ['up 2'])
       await other.peers.close()
       await b.peers.close()
@@ -217,7 +217,7 @@ describe('nodes over sockets', () => {
       message: /start both with the same --cluster-secret-file/,
     })
     const others = Promise.race([a.peers.whenRefused, b.peers.whenRefused])
-    assert.equal(await Promise.race([others, nextTurn(300)]), undefined)
+    assert.equal(await Promise.race([others, nextIteration(300)]), undefined)
   })
 
   it('tell one whose id somebody else has taken meanwhile', async () => {
@@ -251,13 +251,13 @@ describe('nodes over sockets', () => {
       await once(stranger, 'close')
     }
     assert.equal(a.logged.filter(line => line.includes('is not a tidelog node')).length, 1)
-    const crowd = Array.from({ length: 80 }, () =>
+    const counts = Array.from({ length: 80 }, () =>
       net
         .connect(a.peers.port, '127.0.0.1')
         .on('error', () => {})
         .resume(),
     )
-    await Promise.all(crowd.map(stranger => once(stranger, 'close')))
+    await Promise.all(counts.map(stranger => once(stranger, 'close')))
   })
 
   describe('carry requests', () => {
@@ -274,7 +274,7 @@ describe('nodes over sockets', () => {
         return text(`${asked} for ${from.nodeId}`)
       }
       const calls = Array.from({ length: 10 }, (_, i) => a.peers.call(two, text(`${i}`), 10_000))
-      while (waits.length < 10) await nextTurn()
+      while (waits.length < 10) await nextIteration()
       for (const go of waits) go()
       const answers = await Promise.all(calls)
       assert.deepEqual(
@@ -307,7 +307,7 @@ describe('nodes over sockets', () => {
     const options = { clock: nodeClock, onWait: (until: string) => waits.push(until) }
     const a = await cluster.listen(1)
     const first = findCluster(a.peers, options)
-    while (waits.length === 0) await nextTurn()
+    while (waits.length === 0) await nextIteration()
     assert.deepEqual(waits, ['nodes 2 and 3 must respond before a new cluster can be formed'])
     const others = await Promise.all([cluster.listen(2), cluster.listen(3)])
     const joining = others.map(({ peers }) => findCluster(peers, options))

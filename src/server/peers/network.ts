@@ -163,7 +163,7 @@ export class PeerNetwork implements Network<PeerMessage>, Calls {
   onJoin: ((joiner: Joiner) => void) | null = null
   readonly complaints: PeerRefusalLog
   readonly #settings: PeerSettings
-  readonly #parts: PeerDeps
+  readonly #deps: PeerDeps
   readonly #timing: PeerTiming
   readonly #transport: PeerTransport
   readonly #memory: BufferPool
@@ -189,33 +189,33 @@ export class PeerNetwork implements Network<PeerMessage>, Calls {
   #sweeper: Timer | null = null
   #isClosed = false
 
-  private constructor(settings: PeerSettings, parts: PeerDeps) {
+  private constructor(settings: PeerSettings, deps: PeerDeps) {
     const { nodeId, peers, secret } = settings
     const others = peers.map(peer => peer.nodeId)
     this.#settings = settings
-    this.#parts = parts
-    this.#timing = { ...defaultTiming, ...parts.timing }
+    this.#deps = deps
+    this.#timing = { ...defaultTiming, ...deps.timing }
     this.#routes = new PeerRoutes(peers, this.#timing.greetingMs, this.#timing.greetingMsMax)
     this.#contacts = contactReconnector(settings.contacts ?? [], {
-      clock: parts.clock,
+      clock: deps.clock,
       self: () => this.#facts,
       isCutOff: () => settings.contacts !== undefined && this.#sessions.size === 0 && !this.#isClosed,
       ask: contact => this.greetAt(contact, 'ask'),
       onFound: (peer, contact) => this.#foundAt(peer, contact),
       onForeign: sentence => this.#refusals.noteForeignContact(sentence),
     })
-    this.#transport = parts.transport ?? plainTransport
-    this.#memory = parts.memory ?? frameMemory
-    this.complaints = new PeerRefusalLog(parts.log, parts.clock, nodeId => this.#routes.to(nodeId) !== undefined)
-    this.#refusals = new PeerRefusals(parts.clock, () => [...this.#routes.known.keys()], this.#timing.refusedMsMax)
+    this.#transport = deps.transport ?? plainTransport
+    this.#memory = deps.memory ?? frameMemory
+    this.complaints = new PeerRefusalLog(deps.log, deps.clock, nodeId => this.#routes.to(nodeId) !== undefined)
+    this.#refusals = new PeerRefusals(deps.clock, () => [...this.#routes.known.keys()], this.#timing.refusedMsMax)
     this.#secret = secret === null ? null : secretOf(secret)
     const members = [...new Set([nodeId, ...others])].sort((a, b) => a - b)
-    const { featureLevels } = parts
+    const { featureLevels } = deps
     this.#facts = {
       clusterId: null,
       diskId: null,
       incarnation: 0,
-      ...parts.self,
+      ...deps.self,
       nodeId,
       featureLevels,
       members,
@@ -224,8 +224,8 @@ export class PeerNetwork implements Network<PeerMessage>, Calls {
     }
   }
 
-  static async listen(settings: PeerSettings, parts: PeerDeps): Promise<PeerNetwork> {
-    const peers = new PeerNetwork(settings, parts)
+  static async listen(settings: PeerSettings, deps: PeerDeps): Promise<PeerNetwork> {
+    const peers = new PeerNetwork(settings, deps)
     const server = () => net.createServer({ noDelay: true, pauseOnConnect: true }, socket => peers.#admit(socket))
     peers.#servers = await bind({ ...settings.listen, portOption: 'peer-port', server })
     // The likely cause is a lack of file descriptors. The kernel keeps the connection queued.
@@ -315,7 +315,7 @@ export class PeerNetwork implements Network<PeerMessage>, Calls {
     wanted = anyNode,
     timeoutMs = this.#timing.greetingMsMax,
   ): Promise<HandshakeResult> {
-    const { clock } = this.#parts
+    const { clock } = this.#deps
     const handshake = new DialerHandshake(this.#introduction(), channel, wanted)
     let ended = () => {}
     // Give this handshake priority over clients only once the peer has responded. A hung node must not slow down
@@ -382,7 +382,7 @@ export class PeerNetwork implements Network<PeerMessage>, Calls {
     if (this.#listener === null || this.#isClosed || this.#routes.to(nodeId) === undefined) return
     const isWanted = () => !this.#sessions.has(nodeId) && !this.#isClosed && this.#routes.to(nodeId) !== undefined
     const attempt = () => (this.#facts.nodeId > nodeId ? this.#connect(nodeId) : this.#knock(nodeId))
-    const reach = this.#reaches.get(nodeId) ?? new Reconnector(this.#parts.clock, isWanted, attempt)
+    const reach = this.#reaches.get(nodeId) ?? new Reconnector(this.#deps.clock, isWanted, attempt)
     this.#reaches.set(nodeId, reach)
     reach.wake()
   }
@@ -445,9 +445,9 @@ export class PeerNetwork implements Network<PeerMessage>, Calls {
     const route = this.#routes.to(nodeId)
     if (route === undefined) return { is: 'failed', error: new Error('it has left the cluster') }
     const dialAt = async (at: Address) => {
-      const [beganMs, waitMs] = [this.#parts.clock.monotonicMs(), timeoutMs ?? route.waitMs]
+      const [beganMs, waitMs] = [this.#deps.clock.monotonicMs(), timeoutMs ?? route.waitMs]
       const greeting = await this.greetAt(at, channel, nodeId, waitMs)
-      const tookMs = this.#parts.clock.monotonicMs() - beganMs
+      const tookMs = this.#deps.clock.monotonicMs() - beganMs
       if (greeting.is === 'failed' && greeting.wasTooSlow) route.timedOut(waitMs)
       else if (greeting.is === 'agreed' && !this.#isForeign(greeting.agreement.peer))
         route.answered(at, greeting.agreement.peer.address, tookMs)
@@ -472,7 +472,7 @@ export class PeerNetwork implements Network<PeerMessage>, Calls {
       if (route.address !== alternative) return second
       const fields = { component: 'peers', node: nodeId, from: addressText(address), to: addressText(alternative) }
       const advice = this.#routes.areRecorded ? '' : '; correct --peers before this node is restarted'
-      this.#parts.log.info(fields, `another node has a new address${advice}`)
+      this.#deps.log.info(fields, `another node has a new address${advice}`)
       return second
     }
     return greeting
@@ -509,7 +509,7 @@ export class PeerNetwork implements Network<PeerMessage>, Calls {
 
   #accept(accepted: net.Socket): void {
     const where = addressText({ host: accepted.remoteAddress ?? 'unknown', port: accepted.remotePort ?? 0 })
-    const { clock } = this.#parts
+    const { clock } = this.#deps
     const makeSocket = (room: ReadBufferSource) => this.#transport.accept(accepted, room)
     const handshake = new AcceptorHandshake(this.#introduction())
     const timeoutMs = this.#timing.greetingMsMax
@@ -586,7 +586,7 @@ export class PeerNetwork implements Network<PeerMessage>, Calls {
       self,
       selfFor: peer => this.#factsFor(peer),
       secret: this.#secret,
-      nonce: this.#parts.random.bytes(nonceBytes),
+      nonce: this.#deps.random.bytes(nonceBytes),
       judge: (peer, channel) => this.#judge(peer, channel),
       // The phase of a stateless node is only a hint, and changes too often to repeat handshakes for it.
       isCurrent: () => isSameNode(self, this.#facts),
@@ -633,7 +633,7 @@ export class PeerNetwork implements Network<PeerMessage>, Calls {
     const { nodeId, diskId, incarnation } = facts
     invariant(diskId !== null && this.#listener !== null, 'only nodes of a cluster have sessions')
     const listener = this.#listener
-    const { clock, log } = this.#parts
+    const { clock, log } = this.#deps
     const session: PeerSession = new PeerSession({ nodeId, diskId, incarnation }, version, {
       clock,
       timing: this.#timing,
@@ -688,7 +688,7 @@ export class PeerNetwork implements Network<PeerMessage>, Calls {
   }
 
   #sweepLater(): Timer {
-    return this.#parts.clock.setTimer(this.#timing.aliveMs, () => {
+    return this.#deps.clock.setTimer(this.#timing.aliveMs, () => {
       for (const session of this.#sessions.values()) session.sweep()
       this.#sweeper = this.#sweepLater()
     })
@@ -711,7 +711,7 @@ export class PeerNetwork implements Network<PeerMessage>, Calls {
   }
 
   #isAbsentForLong(nodeId: NodeId): boolean {
-    const nowMs = this.#parts.clock.monotonicMs()
+    const nowMs = this.#deps.clock.monotonicMs()
     const sinceMs = this.#absentSinceMs.get(nodeId) ?? nowMs
     this.#absentSinceMs.set(nodeId, sinceMs)
     return nowMs - sinceMs >= this.#timing.absentMsMax

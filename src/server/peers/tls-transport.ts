@@ -32,7 +32,7 @@ export interface TlsTransportOptions {
 
 export class TlsTransport implements PeerTransport {
   readonly #options: TlsTransportOptions
-  readonly #door: TlsHandshaker
+  readonly #handshaker: TlsHandshaker
   readonly #greeting = new Set<Socket>()
   /** The addresses that did not respond to plaintext, and are dialled with TLS. */
   readonly #secure = new Set<string>()
@@ -41,7 +41,7 @@ export class TlsTransport implements PeerTransport {
 
   constructor(options: TlsTransportOptions) {
     this.#options = options
-    this.#door = new TlsHandshaker(options.credentials, options.log, 'required', 'peers')
+    this.#handshaker = new TlsHandshaker(options.credentials, options.log, 'required', 'peers')
   }
 
   connect(address: Address, room: ReadBufferSource): Socket {
@@ -97,7 +97,7 @@ export class TlsTransport implements PeerTransport {
     const { hosts, hasSecret } = this.#options
     const client = addressText({ host: accepted.remoteAddress ?? 'unknown', port: accepted.remotePort ?? 0 })
     const ended = peersFirst.peer()
-    this.#door.enter(accepted, entered => {
+    this.#handshaker.enter(accepted, entered => {
       ended()
       this.#greeting.delete(accepted)
       if (entered === null) return

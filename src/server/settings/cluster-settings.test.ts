@@ -79,13 +79,13 @@ describe('a node of a cluster', () => {
     const { cluster } = settingsOf({ 'node-id': '2', peers: elsewhere, host: '0.0.0.0', 'insecure-listen': 'true' })
     assert.ok(cluster !== null)
     const kafka = { addresses: (host: string) => [{ name: 'kafka', host, port: 19092 }] }
-    const doors = { text: null, http: { port: 8080 } }
-    assert.deepEqual(registeredAddresses(cluster, null, kafka, doors), [
+    const listeners = { text: null, http: { port: 8080 } }
+    assert.deepEqual(registeredAddresses(cluster, null, kafka, listeners), [
       { name: 'kafka', host: 'b.example', port: 19092 },
       { name: 'http', host: 'b.example', port: 8080 },
     ])
     const advertising = {
-      addresses: registeredAddresses(cluster, { host: 'outside.example', port: 443 }, kafka, doors),
+      addresses: registeredAddresses(cluster, { host: 'outside.example', port: 443 }, kafka, listeners),
     }
     const hostsBeside = (host: string, port: number) =>
       clientAddressesOf(advertising, [advertising, { addresses: [{ name: 'kafka', host, port }] }]).map(

@@ -229,11 +229,11 @@ export function registeredAddresses(
   cluster: ClusterSettings,
   advertise: Address | null,
   kafka: { addresses(ownHost: string): readonly NodeAddress[] },
-  doors: Readonly<Record<string, { readonly port: number } | null>>,
+  listeners: Readonly<Record<string, { readonly port: number } | null>>,
 ): readonly NodeAddress[] {
   const host = advertise?.host ?? (cluster.isOneMachine ? sameHost : ownAddress(cluster).host)
-  const others = Object.entries(doors).flatMap(([name, door]) =>
-    door === null ? [] : [{ name, host, port: door.port }],
+  const others = Object.entries(listeners).flatMap(([name, listener]) =>
+    listener === null ? [] : [{ name, host, port: listener.port }],
   )
   // Also register the inter-node address. Several nodes may advertise the same client address, and only this one then
   // tells their machines apart (`machineOf`).

@@ -209,9 +209,9 @@ function interpret(
     listeners: kafka.listeners,
     tls,
     makesCertificate,
-    textPort: read('text-port', parseDoorPort),
-    httpPort: read('http-port', parseDoorPort),
-    ...(find('metrics-port') && { metricsPort: read('metrics-port', parseDoorPort) }),
+    textPort: read('text-port', parseListenerPort),
+    httpPort: read('http-port', parseListenerPort),
+    ...(find('metrics-port') && { metricsPort: read('metrics-port', parseListenerPort) }),
     httpNames: read('http-names', parseNames) ?? [],
     ...(find('http-writes') && { httpWrites: read('http-writes', oneOf(httpWrites)) }),
     ...(find('console') && { console: read('console', oneOf(consoleModes)) }),
@@ -402,7 +402,7 @@ function parseSecret(path: string, readFile: SettingSources['readFile']): Buffer
   }
 }
 
-function parseDoorPort(text: string, isGiven: boolean): ListenerPort | null | InvalidSetting {
+function parseListenerPort(text: string, isGiven: boolean): ListenerPort | null | InvalidSetting {
   if (text === 'off') return null
   const port = parsePort(text)
   return port instanceof InvalidSetting ? new InvalidSetting(`${port.sentence}, or off`) : { port, isGiven }

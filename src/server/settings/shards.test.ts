@@ -68,7 +68,7 @@ describe('a machine of two shards', () => {
       broker: { settings },
     } = plain as Settings
     assert.deepEqual([settings.logCacheBytesMax, settings.requestBudgetBytesMax], [128 << 20, 64 << 20])
-    assert.deepEqual([settings.archive.blockCacheBytes, settings.compaction.mapBytesMax], [64 << 20, 64 << 20])
+    assert.deepEqual([settings.tiering.blockCacheBytes, settings.compaction.mapBytesMax], [64 << 20, 64 << 20])
     assert.deepEqual([settings.replicationFactorDefault, settings.offsetsTopicReplicationFactor], [1, 1])
     const [own] = shards(given(['set', 'default.replication.factor=2']))
     assert.equal(own?.broker.given.get('default.replication.factor'), '2')

@@ -51,7 +51,7 @@ export const environmentOfShard = (place: ShardAssignment) => ({ [shardVariable]
 export function settingsOfShard(settings: Settings, { index, ...machine }: ShardAssignment): Settings {
   const raised = (port: number) => (port === 0 ? 0 : port + index * stride)
   const raisedAddress = (address: Address | null) => address && { ...address, port: raised(address.port) }
-  const raisedDoor = (door: ListenerPort | null) => door && { ...door, port: raised(door.port) }
+  const raisedListener = (listener: ListenerPort | null) => listener && { ...listener, port: raised(listener.port) }
   return {
     ...settings,
     dataDir: settings.disks?.[index] ?? dataDirOf(settings.dataDir, index),
@@ -65,9 +65,9 @@ export function settingsOfShard(settings: Settings, { index, ...machine }: Shard
         port: raised(listener.port),
         advertise: raisedAddress(listener.advertise),
       })) ?? null,
-    textPort: raisedDoor(settings.textPort),
-    httpPort: raisedDoor(settings.httpPort),
-    ...(settings.metricsPort && { metricsPort: raisedDoor(settings.metricsPort) }),
+    textPort: raisedListener(settings.textPort),
+    httpPort: raisedListener(settings.httpPort),
+    ...(settings.metricsPort && { metricsPort: raisedListener(settings.metricsPort) }),
     // Only the first shard restores the cluster. The others join it with empty directories.
     restore: index === 0 && settings.restore,
     // All shards use the certificate that was generated before they were started.
@@ -132,11 +132,11 @@ const oneCopy = {
 
 /** Derives a shard's broker configs. The memory sizes are for the whole machine, and are divided among the shards. */
 function brokerOfShard({ broker, disks, cluster }: Settings, shards: number): BrokerConfigs {
-  const { logCacheBytesMax, requestBudgetBytesMax, archive, compaction } = broker.settings
+  const { logCacheBytesMax, requestBudgetBytesMax, tiering, compaction } = broker.settings
   const parts = {
     'tidelog.log.cache.bytes': logCacheBytesMax,
     'tidelog.request.budget.bytes': requestBudgetBytesMax,
-    'tidelog.block.cache.bytes': archive.blockCacheBytes,
+    'tidelog.block.cache.bytes': tiering.blockCacheBytes,
     'log.cleaner.dedupe.buffer.size': compaction.mapBytesMax,
   }
   const parsed = parseBrokerConfigs([

@@ -18,32 +18,32 @@ const needsLogin: TextReply = { text: 'ERR log in first: AUTH user password' }
 const loginOver: TextReply = { text: 'ERR the credentials are no longer valid' }
 
 export class TextClient {
-  readonly #parts: TextClientDeps
+  readonly #deps: TextClientDeps
   #visitor: ClientContext
 
-  constructor(visitor: ClientContext, parts: TextClientDeps) {
+  constructor(visitor: ClientContext, deps: TextClientDeps) {
     this.#visitor = visitor
-    this.#parts = parts
+    this.#deps = deps
   }
 
-  get isGuest(): boolean {
-    return mustAuthenticate(this.#visitor, this.#parts.authenticator)
+  get isUnauthenticated(): boolean {
+    return mustAuthenticate(this.#visitor, this.#deps.authenticator)
   }
 
   /** Why the connection must be closed, or null if it may continue. */
   get whyOver(): string | null {
     const { login } = this.#visitor
-    const isOver = login !== null && !this.#parts.authenticator.isStillValid(login)
+    const isOver = login !== null && !this.#deps.authenticator.isStillValid(login)
     return isOver ? `the credentials of ${login.principal} are no longer valid` : null
   }
 
   async run(content: TextContent, watch: WatchClient): Promise<TextReply> {
-    const { authenticator, run } = this.#parts
+    const { authenticator, run } = this.#deps
     const [, user, password] = ('text' in content && /^AUTH (\S+) (.+?)\s*$/.exec(content.text)) || []
     if (authenticator.mechanisms !== null && user !== undefined && password !== undefined) {
       return this.#logIn(user, password)
     }
-    if (this.isGuest && 'text' in content) return needsLogin
+    if (this.isUnauthenticated && 'text' in content) return needsLogin
     // Check the credentials before and after the command. The connection closes soon anyway, but a command may have
     // waited behind another, or for a record.
     if (this.whyOver !== null) return loginOver
@@ -57,7 +57,7 @@ export class TextClient {
     try {
       this.#visitor = asUser(
         this.#visitor,
-        await this.#parts.authenticator.byPassword(user, password, this.#visitor.place),
+        await this.#deps.authenticator.byPassword(user, password, this.#visitor.place),
       )
       return { text: 'OK' }
     } catch (error) {

@@ -21,7 +21,7 @@ export interface ServedClient {
   /** Executes one command. The command has started by the time the call returns. */
   run(content: TextContent, watch: WatchClient): Promise<TextReply>
   /** Whether the client still has to authenticate. */
-  readonly isGuest?: boolean
+  readonly isUnauthenticated?: boolean
   readonly whyOver?: string | null
 }
 
@@ -33,7 +33,7 @@ export function textService(clientOf: (connection: ConnectionContext) => ServedC
     return visit
   }
   return {
-    isGuest: connection => visitOf(connection).client.isGuest ?? false,
+    isUnauthenticated: connection => visitOf(connection).client.isUnauthenticated ?? false,
     whyOver: connection => visitOf(connection).client.whyOver ?? null,
     answerSize: ({ content }) => (isPut(content) ? 'small' : 'large'),
     async answer({ mode, content }, connection) {

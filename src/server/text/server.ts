@@ -47,7 +47,7 @@ export interface TextServerOptions {
   readonly arrivalsPerSecondMax: number
   readonly clock: Clock
   readonly log: Logger
-  readonly loginLog: AuthenticationLog
+  readonly authenticationLog: AuthenticationLog
   /** Reports a command failure that is not the client's fault. */
   readonly onFault: (error: unknown) => void
 }
@@ -56,7 +56,7 @@ export class TextServer {
   readonly #options: TextServerOptions
   readonly #sockets: TextWebSockets
   #listener: Listener<TextFrame> | null = null
-  #door: { readonly broker: Broker; readonly text: TextService } | null = null
+  #service: { readonly broker: Broker; readonly text: TextService } | null = null
   readonly #gateways = new CallerGateways()
   readonly #waits = new LongPolls()
 
@@ -119,7 +119,7 @@ export class TextServer {
   async close(graceMs: number): Promise<void> {
     this.#waits.stop()
     await Promise.all([this.#listener?.close(graceMs), this.#sockets.close(graceMs)])
-    await this.#door?.text.close()
+    await this.#service?.text.close()
   }
 
   /** Closes every connection, even with commands in flight, and commits nothing. */
@@ -154,19 +154,19 @@ export class TextServer {
 
   #current() {
     const { broker, engine } = this.#options.behind()
-    if (this.#door?.broker === broker) return this.#door
+    if (this.#service?.broker === broker) return this.#service
     // The old service belongs to the previous broker, which is closed by now.
-    void this.#door?.text.close()
+    void this.#service?.text.close()
     const { host, clock } = this.#options
     const text = new TextService({
-      door: broker.ownDoor(anonymous),
+      gateway: broker.ownGateway(anonymous),
       clock,
       nodeId: engine.nodeId,
       clusterId: engine.clusterId,
       raft: () => engine.raft,
       address: () => addressText({ host, port: this.port }),
     })
-    this.#door = { broker, text }
-    return this.#door
+    this.#service = { broker, text }
+    return this.#service
   }
 }

@@ -25,7 +25,7 @@ const unreadBytesMax = 1024 * 1024
 /**
  * The limit on unauthenticated WebSockets. The HTTP port allows 256 connections, and health checks need some of them.
  */
-const guestsMax = 64
+const unauthenticatedMax = 64
 const goingAway = 1001
 const policyViolation = 1008
 
@@ -40,7 +40,7 @@ export interface WebSocketsOptions {
 export class TextWebSockets {
   readonly #options: WebSocketsOptions
   readonly #open = new Set<TextWebSocket>()
-  readonly #guests = new UnauthenticatedConnections(guestsMax)
+  readonly #unauthenticated = new UnauthenticatedConnections(unauthenticatedMax)
   readonly #sweeper: ConnectionSweeper
   #isClosing = false
 
@@ -63,17 +63,17 @@ export class TextWebSockets {
     }
     const opened = new TextWebSocket(socket, client, this.#options)
     this.#open.add(opened)
-    const guest = {
-      get isGuest() {
-        return client.isGuest === true
+    const pending = {
+      get isUnauthenticated() {
+        return client.isUnauthenticated === true
       },
       destroy: () => socket.terminate(),
     }
     socket.on('close', () => {
       this.#open.delete(opened)
-      this.#guests.leave(guest, remote.host)
+      this.#unauthenticated.leave(pending, remote.host)
     })
-    if (guest.isGuest) this.#admit(guest, remote.host)
+    if (pending.isUnauthenticated) this.#admit(pending, remote.host)
     socket.on('error', error => {
       const client = { client: addressText(remote) }
       this.#options.log.warn('websocket', client, `closed a WebSocket: ${error.message}`)
@@ -81,9 +81,9 @@ export class TextWebSockets {
     this.#sweeper.start()
   }
 
-  #admit(guest: UnauthenticatedConnection, address: string): void {
+  #admit(pending: UnauthenticatedConnection, address: string): void {
     const { clock, log } = this.#options
-    const crowded = this.#guests.enter(guest, address, clock.monotonicMs())
+    const crowded = this.#unauthenticated.enter(pending, address, clock.monotonicMs())
     const why = 'closed a WebSocket: too many are unauthenticated, most of them from this address'
     if (crowded !== null) log.warn('guests', { client: crowded }, why)
   }
@@ -129,7 +129,7 @@ class TextWebSocket {
     const { idleMsMax, frameStallMsMax, loginMsMax } = this.#options.limits
     const nowMs = this.#options.clock.monotonicMs()
     const quietMs = nowMs - this.#lastActivityMs
-    const isLate = this.#client.isGuest && nowMs - this.#beganMs >= loginMsMax
+    const isLate = this.#client.isUnauthenticated && nowMs - this.#beganMs >= loginMsMax
     if (isLate) this.#socket.close(policyViolation, 'log in in time')
     // A close reason has at most 123 bytes, so it cannot name the user.
     else if (this.#client.whyOver !== null) this.#socket.close(policyViolation, 'the credentials are no longer valid')

@@ -12,7 +12,7 @@ import type { Logger } from '../logging/log.ts'
 import type { Pem, TlsSettings } from '../settings/tls-settings.ts'
 import { trustAnchors } from './trust-anchors.ts'
 
-const lookEveryMs = 2_000
+const checkEveryMs = 2_000
 const dayMs = 24 * 60 * 60 * 1000
 /** From this many days before expiry, a warning is logged every day. */
 const warnDays = 30
@@ -41,7 +41,7 @@ export class TlsCredentials {
     this.#log = log
     this.#read = read
     this.#warnOfExpiry()
-    this.#lookLater()
+    this.#checkLater()
   }
 
   /** Throws `CONFIG` if the files are missing or do not match. */
@@ -68,15 +68,15 @@ export class TlsCredentials {
     this.#timer?.cancel()
   }
 
-  #lookLater(): void {
-    this.#timer = this.#clock.setTimer(lookEveryMs, () => {
-      this.#look().then(() => {
-        if (!this.#isClosed) this.#lookLater()
+  #checkLater(): void {
+    this.#timer = this.#clock.setTimer(checkEveryMs, () => {
+      this.#check().then(() => {
+        if (!this.#isClosed) this.#checkLater()
       })
     })
   }
 
-  async #look(): Promise<void> {
+  async #check(): Promise<void> {
     this.#warnOfExpiry()
     try {
       const texts = await textsOf(this.settings)

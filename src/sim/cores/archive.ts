@@ -8,7 +8,7 @@
  */
 import type { Offset } from '../../base/ids.ts'
 import type { Prng } from '../../base/prng.ts'
-import { archivedEnd, isArchived, isReleased, type Segment, type UploadedRange } from '../../chain/segment.ts'
+import { isReleased, isUploaded, type Segment, type UploadedRange, uploadedEnd } from '../../chain/segment.ts'
 import { objectOf } from '../../cluster/archived-segments.ts'
 import { type Command, newestFeatureLevel } from '../../cluster/commands.ts'
 import type { ReadRecord, Serial } from './client-door.ts'
@@ -87,7 +87,7 @@ export class SimTiering {
     const sealed = this.#sealed(node, index)
     const segment = sealed[Math.min(this.#prng.between(0, 4), sealed.length - 1)]
     if (segment === undefined) return
-    if (!isArchived(segment)) this.#upload(node, index, segment)
+    if (!isUploaded(segment)) this.#upload(node, index, segment)
     else if (segment.archive.length > 1 && this.#prng.chance(0.5)) this.#merge(node, index, segment)
     else if (this.#prng.chance(0.2)) this.#forget(node, index, segment)
     else if (segment !== sealed.at(-1)) this.#release(node, index, segment)
@@ -106,7 +106,7 @@ export class SimTiering {
 
   #upload(node: SimNode, index: number, segment: Segment): void {
     const { nodeId, disk } = node.host
-    const from = archivedEnd(segment)
+    const from = uploadedEnd(segment)
     const isHere = node.chain?.segments.get(segment.id)?.sealedEnd === segment.end
     if (!isHere || !segment.complete?.includes(nodeId)) return
     const batches = disk.durable.read(segment.id, from, this.#prng.pick([1, 5000, 1 << 20]))
@@ -116,7 +116,7 @@ export class SimTiering {
     const range = this.#put(node, from, end, serials)
     this.#later(() => {
       const now = this.#sealed(node, index).find(({ id }) => id === segment.id)
-      if (now === undefined || archivedEnd(now) !== from) return
+      if (now === undefined || uploadedEnd(now) !== from) return
       this.#propose(node, 'uploads', {
         do: 'setArchived',
         ...this.#about(node, index, now),
@@ -128,7 +128,7 @@ export class SimTiering {
   /** Replaces a segment's objects with a single one, which condemns the old objects. */
   #merge(node: SimNode, index: number, segment: Segment): void {
     const { base, end } = segment
-    const all = this.#cluster.archive.read(segment, base, Number.POSITIVE_INFINITY)
+    const all = this.#cluster.tieredStore.read(segment, base, Number.POSITIVE_INFINITY)
     if (end === null || all?.length !== end - base) return
     const range = this.#put(
       node,
@@ -167,17 +167,17 @@ export class SimTiering {
    * reads.
    */
   #remove(node: SimNode): void {
-    const { live, archive } = this.#cluster
+    const { live, tieredStore } = this.#cluster
     const seen = Math.min(...live.map(({ metadata }) => metadata.applied))
     const gone = [...node.metadata.condemned].filter(([, applied]) => applied <= seen).map(([key]) => key)
     if (gone.length === 0) return
-    for (const key of gone) archive.remove(`p${key.slice(key.lastIndexOf('.') + 1)}`)
+    for (const key of gone) tieredStore.remove(`p${key.slice(key.lastIndexOf('.') + 1)}`)
     this.#propose(node, 'deletions', { do: 'forgetObjects', keys: gone })
   }
 
   #put(node: SimNode, base: Offset, end: Offset, serials: readonly Serial[]): UploadedRange {
     const object = `p${node.host.nodeId}-${node.incarnation}-${this.#objects++}`
-    this.#cluster.archive.put(object, serials)
+    this.#cluster.tieredStore.put(object, serials)
     this.#cluster.note(`uploads ${objectOf(this.#cluster.partitionId(0), { object, base })}`)
     return { object, position: 64, length: serials.length, base, end, crc: 0, etag: '' }
   }

@@ -34,7 +34,7 @@ function run(seed: number, manners: Partial<Manners>, forMs = 20_000): Run {
   })
   cluster.run(60_000, () => isDone)
   assert.ok(isDone, 'the last reading comes to an end')
-  const anomalies = judge(clients.history, { copiesMin: 3, tellsWriterLosses: true, leaseMs: 1000 })
+  const anomalies = judge(clients.history, { replicasMin: 3, tellsWriterLosses: true, leaseMs: 1000 })
   return { cluster, clients, kinds: [...new Set(anomalies.map(anomaly => anomaly.kind))] }
 }
 
@@ -112,8 +112,8 @@ test('a node that gives nothing does not keep the last reading from its end, and
   })
   cluster.run(60_000, () => isDone)
   assert.ok(isDone)
-  assert.deepEqual(judge(clients.history, { copiesMin: 2, tellsWriterLosses: true }), [])
-  const kinds = judge(clients.history, { copiesMin: 3, tellsWriterLosses: true }).map(anomaly => anomaly.kind)
+  assert.deepEqual(judge(clients.history, { replicasMin: 2, tellsWriterLosses: true }), [])
+  const kinds = judge(clients.history, { replicasMin: 3, tellsWriterLosses: true }).map(anomaly => anomaly.kind)
   assert.deepEqual([...new Set(kinds)], ['unreadable'])
 })
 

@@ -58,9 +58,13 @@ export interface Clients {
   readEverything(onDone: () => void): void
 }
 
-export function startClients(door: ClientGateway, history: History, options: ClientOptions = defaultClients): Clients {
-  const workload = new Workload(door, history)
-  for (let partition = 0; partition < door.partitions; partition++) startSteady(workload, partition, options)
+export function startClients(
+  gateway: ClientGateway,
+  history: History,
+  options: ClientOptions = defaultClients,
+): Clients {
+  const workload = new Workload(gateway, history)
+  for (let partition = 0; partition < gateway.partitions; partition++) startSteady(workload, partition, options)
   startOthers(workload, options)
   return {
     history,
@@ -92,7 +96,7 @@ function startSteady(workload: Workload, partition: number, { producerPauseMs, r
 }
 
 function startOthers(workload: Workload, options: ClientOptions): void {
-  const { partitions } = workload.door
+  const { partitions } = workload.gateway
   for (let i = 0; i < options.producers; i++) {
     const prng = workload.prng.fork()
     new Producer(workload, prng, prng.between(0, partitions), drawStyle(prng, options.producerPauseMs))

@@ -55,8 +55,8 @@ export class Cluster {
   readonly witness: Witness
   readonly tuning: ClusterTuning
   readonly topicId: TopicId
-  readonly archive = new SimTieredStore()
-  readonly door: ClientGateway
+  readonly tieredStore = new SimTieredStore()
+  readonly gateway: ClientGateway
   /** Nodes that clients cannot reach. */
   readonly hiddenFromClients = new Set<number>()
   readonly counts = {
@@ -95,7 +95,7 @@ export class Cluster {
     const trace = (line: () => string) => this.#traceLine('', line)
     this.witness = new Witness(this.hosts, () => this.timeline.nowMs, trace)
     this.#world = this.#makeWorld()
-    this.door = this.#makeDoor()
+    this.gateway = this.#makeGateway()
   }
 
   // ── time
@@ -461,7 +461,7 @@ export class Cluster {
 
   // ── clients
 
-  #makeDoor(): ClientGateway {
+  #makeGateway(): ClientGateway {
     const cluster = this
     return {
       get nowMs() {
@@ -545,13 +545,13 @@ export class Cluster {
     if (limit.kind === 'unknown') return { ok: false, error: 'UNKNOWN_TOPIC_OR_PARTITION' }
     if (limit.kind === 'gone') return { ok: false, error: 'OFFSET_OUT_OF_RANGE' }
     const last = partition.chain.at(-1)
-    const archived = limit.kind === 'archived' ? this.#readArchive(partition, limit.segment, from, recordsMax) : []
-    if (archived === null) return { ok: false, error: 'OFFSET_NOT_AVAILABLE' }
+    const uploaded = limit.kind === 'archived' ? this.#readTiered(partition, limit.segment, from, recordsMax) : []
+    if (uploaded === null) return { ok: false, error: 'OFFSET_NOT_AVAILABLE' }
     const holder = limit.kind === 'elsewhere' ? this.#holder(limit.holders) : node
     if (holder === null) return { ok: false, error: 'OFFSET_NOT_AVAILABLE' }
     const records =
       limit.kind === 'wait' || limit.kind === 'archived'
-        ? archived
+        ? uploaded
         : readRecords(partition, id, holder, limit.segment, from, recordsMax, limit)
     const known = holder.metadata.partition(id)
     const shown = node.show(index, {
@@ -565,9 +565,9 @@ export class Cluster {
     return { ok: true, records, logStart: partition.logStartOffset, isWriter, ...shown }
   }
 
-  #readArchive({ chain }: Partition, id: SegmentId, from: number, recordsMax: number): ReadRecord[] | null {
+  #readTiered({ chain }: Partition, id: SegmentId, from: number, recordsMax: number): ReadRecord[] | null {
     const segment = chain.find(one => one.id === id)
-    return segment === undefined ? null : this.archive.read(segment, from, recordsMax)
+    return segment === undefined ? null : this.tieredStore.read(segment, from, recordsMax)
   }
 
   /** Picks the node that serves records which the contacted node does not have. Any node accepts any read. */

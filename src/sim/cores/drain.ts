@@ -15,8 +15,8 @@ const failuresLaterMax = 3
 
 /** Reads all partitions at all nodes, with one request at a time per node, and then calls `onDone`. */
 export function drain(workload: Workload, onDone: () => void): void {
-  let open = workload.door.nodes.length
-  for (const node of workload.door.nodes) {
+  let open = workload.gateway.nodes.length
+  for (const node of workload.gateway.nodes) {
     drainNode(workload, node, 0, () => {
       open -= 1
       if (open === 0) onDone()
@@ -25,7 +25,7 @@ export function drain(workload: Workload, onDone: () => void): void {
 }
 
 function drainNode(workload: Workload, node: number, partition: number, onDone: () => void): void {
-  if (partition === workload.door.partitions) onDone()
+  if (partition === workload.gateway.partitions) onDone()
   else new Drain(workload, node, partition, () => drainNode(workload, node, partition + 1, onDone)).ask()
 }
 
@@ -60,7 +60,7 @@ class Drain {
     this.#workload.read(this.#node, this.#partition, this.#position, recordsMax, true, answer => {
       if (question === this.#question) this.#answered(answer)
     })
-    this.#workload.door.after(timeoutMs, () => {
+    this.#workload.gateway.after(timeoutMs, () => {
       if (question === this.#question) this.#failed(false)
     })
   }
@@ -100,12 +100,12 @@ class Drain {
       this.ask()
       return
     }
-    const { door, history } = this.#workload
+    const { gateway, history } = this.#workload
     const { highWatermark } = this.#workload.seenOf(this.#partition)
     this.#question += 1
     history.note({
       type: 'drained',
-      atMs: door.nowMs,
+      atMs: gateway.nowMs,
       node: this.#node,
       partition: this.#partition,
       logStart: this.#logStart ?? highWatermark,
@@ -120,8 +120,8 @@ class Drain {
     this.#question += 1
     this.#failures += 1
     if (this.#failures < this.#failuresMax(isRefused)) {
-      if (this.#logStart === null) this.#lookElsewhere()
-      this.#workload.door.after(againMs, () => this.ask())
+      if (this.#logStart === null) this.#checkOtherNodes()
+      this.#workload.gateway.after(againMs, () => this.ask())
       return
     }
     this.#failures = 0
@@ -139,7 +139,7 @@ class Drain {
     return isRefused ? 1 : failuresLaterMax
   }
 
-  #lookElsewhere(): void {
+  #checkOtherNodes(): void {
     const { logStart, highWatermark } = this.#workload.seenOf(this.#partition)
     this.#position = this.#failures % 2 === 1 ? highWatermark : logStart
   }

@@ -39,19 +39,19 @@ export class KnownWriter {
 
   /** Starts a lookup if one is due. Returns the time at which to call again if no response has arrived. */
   ask(): number {
-    const { door } = this.#workload
-    if (door.nowMs + roundingMs < this.#notBeforeMs) return this.#notBeforeMs
+    const { gateway } = this.#workload
+    if (gateway.nowMs + roundingMs < this.#notBeforeMs) return this.#notBeforeMs
     if (this.#isAsking) this.#settle()
     this.#isAsking = true
     this.#workload.waiting += 1
-    this.#notBeforeMs = door.nowMs + timeoutMs
+    this.#notBeforeMs = gateway.nowMs + timeoutMs
     const question = ++this.#question
-    door.findWriter(this.#prng.pick(door.nodes), this.#partition, writer => {
+    gateway.findWriter(this.#prng.pick(gateway.nodes), this.#partition, writer => {
       if (question !== this.#question || !this.#isAsking) return
       this.#settle()
       this.#node = writer
       // Back off even after a result, because the named node may not know yet that it is the writer.
-      this.#notBeforeMs = door.nowMs + askAgainMs * (0.5 + this.#prng.float())
+      this.#notBeforeMs = gateway.nowMs + askAgainMs * (0.5 + this.#prng.float())
       this.#onKnown()
     })
     return this.#notBeforeMs

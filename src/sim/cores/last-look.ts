@@ -8,7 +8,7 @@ import { type BatchFacts, isWithin, type LogOracle } from './log-oracle.ts'
 
 export interface Guarantees {
   /** How many nodes must serve each offset at the end. */
-  readonly copiesMin: number
+  readonly replicasMin: number
   /**
    * If true, the history records every loss of records that only a writer had. If false, any change of the leader epoch
    * excuses such a loss.
@@ -34,18 +34,18 @@ export function runFinalChecks(
   const start = Math.max(0, ...log.drains.map(drained => drained.logStart))
   const end = Math.max(0, ...log.drains.map(drained => drained.highWatermark))
   if (start < log.trimmed) say('trim undone', `trimmed to ${log.trimmed}, but it starts at ${start}`)
-  checkReadable(log, start, end, promised.copiesMin, say)
+  checkReadable(log, start, end, promised.replicasMin, say)
   for (const facts of batches) if (facts.batch.partition === log.partition) checkAcknowledged(log, facts, start, say)
   if (end < log.acknowledgedEnd) say('lost write', `acknowledged up to ${log.acknowledgedEnd}, but it ends at ${end}`)
   checkWeakClaims(log, start, end, promised.tellsWriterLosses, say)
   checkProducers(log, start, end, batches, say)
 }
 
-function checkReadable(log: LogOracle, start: number, end: number, copiesMin: number, say: Report): void {
+function checkReadable(log: LogOracle, start: number, end: number, replicasMin: number, say: Report): void {
   for (let offset = start; offset < end; offset++) {
     const given = bitCount(log.finalReads[offset] ?? 0)
-    if (given >= copiesMin || log.isExcused(offset, log.leaderEpochs[offset] ?? -1)) continue
-    say('unreadable', `offset ${offset} is given by ${given} nodes; ${copiesMin} should`)
+    if (given >= replicasMin || log.isExcused(offset, log.leaderEpochs[offset] ?? -1)) continue
+    say('unreadable', `offset ${offset} is given by ${given} nodes; ${replicasMin} should`)
     return
   }
 }

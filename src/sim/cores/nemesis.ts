@@ -220,7 +220,7 @@ export class Nemesis {
 
 /** Whether all durability guarantees still hold without this node's disk. */
 export function canBeWiped(cluster: Cluster, nodeId: NodeId): boolean {
-  return isVoteSpare(cluster, nodeId) && areCopiesSpare(cluster, nodeId)
+  return isVoteSpare(cluster, nodeId) && areReplicasSpare(cluster, nodeId)
 }
 
 /**
@@ -242,7 +242,7 @@ const isSeatedAt = ({ metadata, membership }: SimNode, { nodeId, role }: MemberW
   role === 'voter' ||
   (membership.filter(seat => seat.role === 'voter').length >= 3 && isSeated(metadata, membership, nodeId))
 
-function areCopiesSpare(cluster: Cluster, nodeId: NodeId): boolean {
+function areReplicasSpare(cluster: Cluster, nodeId: NodeId): boolean {
   // A command in flight may place a segment with a single replica on this disk.
   if (cluster.tuning.minInsync < 2) return false
   const isOther = (segment: Segment, id: NodeId) =>

@@ -15,7 +15,7 @@ import { type BatchFacts, LogOracle, type ReadBaseline, type Sending } from './l
 /** Limit on the anomalies reported for one history. The first ones are the informative ones. */
 const anomaliesMax = 20
 
-export const leastPromised: Guarantees = { copiesMin: 1, tellsWriterLosses: false, leaseMs: null }
+export const leastPromised: Guarantees = { replicasMin: 1, tellsWriterLosses: false, leaseMs: null }
 
 /** Checks a whole history and returns its anomalies. */
 export function judge(history: History, promised: Partial<Guarantees> = {}): readonly Anomaly[] {

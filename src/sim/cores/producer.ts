@@ -106,15 +106,15 @@ export class Producer {
     this.#partition = partition
     const goOn = () => this.#goOn()
     this.#writer = new KnownWriter(workload, prng, partition, goOn)
-    this.#alarm = new Alarm(workload.door, goOn)
-    this.#nextBatchAtMs = workload.door.nowMs + style.pauseMs * prng.float()
+    this.#alarm = new Alarm(workload.gateway, goOn)
+    this.#nextBatchAtMs = workload.gateway.nowMs + style.pauseMs * prng.float()
     if (style.isIdempotent) this.#introduce()
     this.#alarm.set(this.#nextBatchAtMs)
   }
 
   /** Does all work that is due, regardless of what woke the producer, and schedules the next wake-up. */
   #goOn(): void {
-    const { nowMs } = this.#workload.door
+    const { nowMs } = this.#workload.gateway
     this.#timeOut(nowMs)
     if (this.#workload.isStopping) {
       this.#finish()
@@ -188,34 +188,34 @@ export class Producer {
   }
 
   #send(entry: OpenBatch, node: number): void {
-    const { door, history } = this.#workload
+    const { gateway, history } = this.#workload
     const { batch } = entry
     const request = history.nextRequest()
     entry.attempts += 1
     this.#workload.count('attempts')
-    history.note({ type: 'send', atMs: door.nowMs, request, node, batch })
+    history.note({ type: 'send', atMs: gateway.nowMs, request, node, batch })
     if (batch.acks === 0) {
       this.#close(entry)
-      door.produce(node, batch, () => {})
+      gateway.produce(node, batch, () => {})
       return
     }
     entry.request = request
-    entry.dueMs = door.nowMs + this.#style.timeoutMs
+    entry.dueMs = gateway.nowMs + this.#style.timeoutMs
     this.#workload.waiting += 1
-    door.produce(node, batch, answer => {
+    gateway.produce(node, batch, answer => {
       this.#note(request, answer)
       if (!entry.isClosed) this.#answered(entry, request, answer)
     })
   }
 
   #note(request: number, answer: SimProduceResponse): void {
-    const { door, history } = this.#workload
+    const { gateway, history } = this.#workload
     if (answer.ok) {
       const { base, leaderEpoch } = answer
-      history.note({ type: 'acknowledged', atMs: door.nowMs, request, base, leaderEpoch })
+      history.note({ type: 'acknowledged', atMs: gateway.nowMs, request, base, leaderEpoch })
     } else {
       const { error, isDefinite } = answer
-      history.note({ type: 'refused', atMs: door.nowMs, request, error, isDefinite })
+      history.note({ type: 'refused', atMs: gateway.nowMs, request, error, isDefinite })
       this.#workload.count(isDefinite ? 'definite refusals' : 'indefinite refusals')
     }
   }
@@ -234,7 +234,7 @@ export class Producer {
     this.#close(entry)
     workload.count('acknowledged batches')
     workload.acknowledgedRecords += entry.batch.serials.length
-    if (entry.batch.acks === 'all') workload.seenOf(this.#partition).lastAcknowledgedAtMs = workload.door.nowMs
+    if (entry.batch.acks === 'all') workload.seenOf(this.#partition).lastAcknowledgedAtMs = workload.gateway.nowMs
     this.#isIntroduced = true
     this.#strikes = 0
   }
@@ -247,7 +247,7 @@ export class Producer {
     this.#workload.waiting -= 1
     entry.request = -1
     const backoffMs = Math.min(this.#style.backoffMs * entry.attempts, backoffMsMax)
-    entry.dueMs = this.#workload.door.nowMs + backoffMs * (0.5 + this.#prng.float())
+    entry.dueMs = this.#workload.gateway.nowMs + backoffMs * (0.5 + this.#prng.float())
     if (entry.attempts < this.#style.attemptsMax || entry.isClosed) return
     if (this.#style.isIdempotent) this.#startOver()
     else {

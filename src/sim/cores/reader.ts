@@ -60,12 +60,12 @@ export class Reader {
     this.#partition = partition
     const goOn = () => this.#goOn()
     this.#writer = new KnownWriter(workload, prng, partition, goOn)
-    this.#alarm = new Alarm(workload.door, goOn)
+    this.#alarm = new Alarm(workload.gateway, goOn)
     this.#sleep(style.pauseMs)
   }
 
   #goOn(): void {
-    const { nowMs } = this.#workload.door
+    const { nowMs } = this.#workload.gateway
     if (nowMs + roundingMs < this.#dueMs) {
       this.#alarm.set(this.#dueMs)
       return
@@ -81,7 +81,7 @@ export class Reader {
   }
 
   #chooseNode(): number | null {
-    const { nodes } = this.#workload.door
+    const { nodes } = this.#workload.gateway
     if (this.#style.at === 'any') return this.#prng.pick(nodes)
     const writer = this.#writer.node
     if (writer === null || this.#style.at === 'writer') return writer
@@ -95,7 +95,7 @@ export class Reader {
     const question = ++this.#question
     this.#isWaiting = true
     this.#workload.waiting += 1
-    this.#dueMs = this.#workload.door.nowMs + timeoutMs
+    this.#dueMs = this.#workload.gateway.nowMs + timeoutMs
     this.#workload.read(node, this.#partition, this.#position, recordsMax, false, answer => {
       if (question === this.#question && this.#isWaiting) this.#answered(answer)
     })
@@ -103,7 +103,7 @@ export class Reader {
   }
 
   #chooseSample(): void {
-    this.#partition = this.#prng.between(0, this.#workload.door.partitions)
+    this.#partition = this.#prng.between(0, this.#workload.gateway.partitions)
     const { logStart, highWatermark } = this.#workload.seenOf(this.#partition)
     // Often reads right at the high watermark, which tests what the node considers committed.
     const isAtEnd = logStart >= highWatermark || this.#prng.chance(0.5)
@@ -153,7 +153,7 @@ export class Reader {
   }
 
   #sleep(meanMs: number): void {
-    this.#dueMs = this.#workload.door.nowMs + meanMs * 2 * this.#prng.float()
+    this.#dueMs = this.#workload.gateway.nowMs + meanMs * 2 * this.#prng.float()
     this.#alarm.set(this.#dueMs)
   }
 }

@@ -70,14 +70,14 @@ export class ClusterRun {
     this.nemesis = new Nemesis(this.cluster, conditions.troubles)
     this.cluster.start()
     const { replicas } = conditions.tuning
-    this.oracle = new Oracle({ copiesMin: replicas, tellsWriterLosses: true })
+    this.oracle = new Oracle({ replicasMin: replicas, tellsWriterLosses: true })
     this.history = new History(event => this.#hear(event))
     this.cluster.onStart = node => this.history.note({ type: 'restarted', atMs: this.cluster.nowMs, node })
     this.cluster.witness.onDropped = ({ index: partition, from, to, leaderEpoch: belowLeaderEpoch }) => {
       const atMs = this.cluster.nowMs
       this.history.note({ type: 'destroyed', atMs, partition, from, to, belowLeaderEpoch, what: 'writer only' })
     }
-    this.clients = startClients(this.cluster.door, this.history, conditions.clients)
+    this.clients = startClients(this.cluster.gateway, this.history, conditions.clients)
   }
 
   #hear(event: HistoryEvent): void {

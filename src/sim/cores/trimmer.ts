@@ -16,9 +16,9 @@ export class Trimmer {
   }
 
   #once(): void {
-    const { door } = this.#workload
+    const { gateway } = this.#workload
     if (this.#workload.isStopping) return
-    const partition = this.#prng.between(0, door.partitions)
+    const partition = this.#prng.between(0, gateway.partitions)
     const seen = this.#workload.seenOf(partition)
     // Usually deletes up to half of the records seen, and occasionally all of them.
     const share = this.#prng.chance(0.1) ? 1 : this.#prng.float() * 0.5
@@ -28,19 +28,19 @@ export class Trimmer {
   }
 
   #sleep(): void {
-    this.#workload.door.after(this.#pauseMs * 2 * this.#prng.float(), this.#trim)
+    this.#workload.gateway.after(this.#pauseMs * 2 * this.#prng.float(), this.#trim)
   }
 }
 
 /** Sends one request to advance the log start offset. The history records whether it succeeded. */
 export function trim(workload: Workload, partition: number, offset: number, onDone: () => void = () => {}): void {
-  const { door, history } = workload
+  const { gateway, history } = workload
   workload.count('trims')
-  history.note({ type: 'trim', atMs: door.nowMs, partition, offset })
+  history.note({ type: 'trim', atMs: gateway.nowMs, partition, offset })
   workload.seenOf(partition).logStart = offset
-  door.advanceStart(partition, offset, isDone => {
+  gateway.advanceStart(partition, offset, isDone => {
     if (!isDone) return
-    history.note({ type: 'trimmed', atMs: door.nowMs, partition, offset })
+    history.note({ type: 'trimmed', atMs: gateway.nowMs, partition, offset })
     onDone()
   })
 }

@@ -8,7 +8,7 @@ import type { InvariantViolation } from '../../base/invariant.ts'
 import type { ChainEffect, ChainEvent, ChainRecord, RestoredSegment } from '../../chain/events.ts'
 import type { Batch } from '../../chain/messages.ts'
 import {
-  isArchived,
+  isUploaded,
   type Partition,
   type PartitionId,
   type PartitionKey,
@@ -316,7 +316,7 @@ export class Witness {
       }
     }
     // An uploaded segment may lose its last local replica, because reads then go to tiered storage.
-    if (after.state === 'deleting' || isArchived(after)) return
+    if (after.state === 'deleting' || isUploaded(after)) return
     const held = (segment: Segment) => (segment.complete ?? []).filter(id => this.#holds(id, segment)).length
     const least = Math.min(held(before), 1)
     if (held(after) < least) this.report('I14 RepairSafe', `${key}: ${command.do} took the last copy of ${after.id}`)
@@ -444,7 +444,7 @@ export class Witness {
     const held = segment === null ? undefined : host.disk.durable.segments.get(segment)
     const record = segment === null ? null : this.#record(key, segment)
     if (segment !== null && host.disk.written.segments.get(segment)?.isCache === true) {
-      if (record !== null && record.end === null && this.#copiesBelow(record, end) === 0)
+      if (record !== null && record.end === null && this.#replicasBelow(record, end) === 0)
         this.report('told before durable', `${key}: node ${host.nodeId} acknowledges ${end}, which no replica has`)
     } else if (segment !== null && (held === undefined || held.end < end)) {
       this.report('told before durable', `${key}: node ${host.nodeId} acknowledges ${end}; its disk has ${held?.end}`)
@@ -462,7 +462,7 @@ export class Witness {
     const segment = id === null ? null : this.#record(key, id)
     if (segment === null) return false
     if (end <= segment.base) return true
-    return segment.end === null ? this.#copiesBelow(segment, end) >= segment.ackQuorum : end <= segment.end
+    return segment.end === null ? this.#replicasBelow(segment, end) >= segment.ackQuorum : end <= segment.end
   }
 
   /**
@@ -493,13 +493,13 @@ export class Witness {
     const partition = this.#partition(key)
     const last = partition?.chain.at(-1)
     if (last === undefined || end <= last.base || last.end !== null) return
-    const copies = this.#copiesBelow(last, end)
+    const copies = this.#replicasBelow(last, end)
     if (copies < last.ackQuorum) {
       this.report('I4 NoLoss', `${key}: ${what} ${end}, which ${copies} of ${last.ackQuorum} disks have`)
     }
   }
 
-  #copiesBelow({ id, replicas }: Segment, end: Offset): number {
+  #replicasBelow({ id, replicas }: Segment, end: Offset): number {
     const having = replicas.filter(replica => {
       const host = this.#hosts.find(other => other.nodeId === replica.nodeId)
       if (host === undefined) return false

@@ -32,7 +32,7 @@ export interface Seen {
 }
 
 export class Workload {
-  readonly door: ClientGateway
+  readonly gateway: ClientGateway
   readonly history: History
   readonly prng: Prng
   readonly seen: readonly Seen[]
@@ -59,12 +59,12 @@ export class Workload {
   #serials = 0
   #producerIds = 1000
 
-  constructor(door: ClientGateway, history: History) {
-    this.door = door
+  constructor(gateway: ClientGateway, history: History) {
+    this.gateway = gateway
     this.history = history
-    this.prng = door.prng.fork()
-    const untouched = () => ({ highWatermark: 0, logStart: 0, lastAcknowledgedAtMs: door.nowMs })
-    this.seen = Array.from({ length: door.partitions }, untouched)
+    this.prng = gateway.prng.fork()
+    const untouched = () => ({ highWatermark: 0, logStart: 0, lastAcknowledgedAtMs: gateway.nowMs })
+    this.seen = Array.from({ length: gateway.partitions }, untouched)
   }
 
   seenOf(partition: number): Seen {
@@ -99,12 +99,12 @@ export class Workload {
     isFinal: boolean,
     onAnswer: (answer: SimReadResponse) => void,
   ): void {
-    const { door, history } = this
+    const { gateway, history } = this
     const request = history.nextRequest()
-    history.note({ type: 'asked', atMs: door.nowMs, request, node, partition, from, recordsMax, isFinal })
+    history.note({ type: 'asked', atMs: gateway.nowMs, request, node, partition, from, recordsMax, isFinal })
     this.count('reads')
-    door.read(node, partition, from, recordsMax, answer => {
-      history.note({ type: 'read', atMs: door.nowMs, request, answer })
+    gateway.read(node, partition, from, recordsMax, answer => {
+      history.note({ type: 'read', atMs: gateway.nowMs, request, answer })
       if (answer.ok) this.#see(partition, answer)
       else this.count('failed reads')
       onAnswer(answer)
@@ -125,15 +125,15 @@ export class Workload {
  * for each.
  */
 export class Alarm {
-  readonly #door: ClientGateway
+  readonly #gateway: ClientGateway
   readonly #ring: () => void
   readonly #onTimer = () => this.#timer()
   #dueMs = Number.POSITIVE_INFINITY
   /** The due times of the pending timers, earliest last. */
   readonly #timers: number[] = []
 
-  constructor(door: ClientGateway, ring: () => void) {
-    this.#door = door
+  constructor(gateway: ClientGateway, ring: () => void) {
+    this.#gateway = gateway
     this.#ring = ring
   }
 
@@ -148,12 +148,12 @@ export class Alarm {
     const earliest = this.#timers.at(-1)
     if (this.#dueMs === Number.POSITIVE_INFINITY || (earliest !== undefined && earliest <= this.#dueMs)) return
     this.#timers.push(this.#dueMs)
-    this.#door.after(Math.max(this.#dueMs - this.#door.nowMs, 0), this.#onTimer)
+    this.#gateway.after(Math.max(this.#dueMs - this.#gateway.nowMs, 0), this.#onTimer)
   }
 
   #timer(): void {
     this.#timers.pop()
-    if (this.#door.nowMs + roundingMs < this.#dueMs) this.#cover()
+    if (this.#gateway.nowMs + roundingMs < this.#dueMs) this.#cover()
     else {
       this.#dueMs = Number.POSITIVE_INFINITY
       this.#ring()

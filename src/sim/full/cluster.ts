@@ -213,14 +213,16 @@ export class NodesCluster {
 
   /** The engines of the nodes that are serving clients. */
   get engines(): readonly Engine[] {
-    return [...this.machines.values()].flatMap(({ life }) => (life?.isServing && life.engine ? [life.engine] : []))
+    return [...this.machines.values()].flatMap(({ incarnation }) =>
+      incarnation?.isServing && incarnation.engine ? [incarnation.engine] : [],
+    )
   }
 
   /** The newest metadata that any node has applied, including nodes that have stopped since. */
   get metadata(): Metadata | null {
     const era = () => this.#newest?.era ?? 0
-    for (const { life } of this.machines.values()) {
-      const known = life?.engine?.node.metadata
+    for (const { incarnation } of this.machines.values()) {
+      const known = incarnation?.engine?.node.metadata
       if (known !== undefined && (known.era - era() || known.applied - (this.#newest?.applied ?? 0)) >= 0)
         this.#newest = known
     }
@@ -257,7 +259,7 @@ export class NodesCluster {
     if (identity === null) return this.nodeIds[0] as NodeId
     const { nodeId } = identity
     const machine = this.#machines.get(nodeId) ?? this.newMachine(nodeId)
-    if (machine.life !== null) {
+    if (machine.incarnation !== null) {
       this.broken('node id given twice', `a new disk has the id of node ${nodeId}, which runs`)
       return nodeId
     }
@@ -266,7 +268,7 @@ export class NodesCluster {
     prepare(machine)
     this.count('nodes added')
     this.start(nodeId)
-    if (!(await this.until(() => machine.life?.isServing === true, startLimitMs)) && !this.isBroken) {
+    if (!(await this.until(() => machine.incarnation?.isServing === true, startLimitMs)) && !this.isBroken) {
       this.broken('no start', `node ${nodeId} does not join`)
     }
     return nodeId
@@ -315,7 +317,7 @@ export class NodesCluster {
   }
 
   kill(nodeId: number): void {
-    if (this.machine(nodeId).life === null) return
+    if (this.machine(nodeId).incarnation === null) return
     this.count('kills')
     this.machine(nodeId).kill()
   }
@@ -328,7 +330,7 @@ export class NodesCluster {
   }
 
   losePower(nodeId: number): void {
-    if (this.machine(nodeId).life === null) return
+    if (this.machine(nodeId).incarnation === null) return
     this.count('power losses')
     this.machine(nodeId).losePower()
   }
@@ -336,16 +338,16 @@ export class NodesCluster {
   /** Shuts a node down gracefully, and waits until its process has ended. */
   async stop(nodeId: number): Promise<void> {
     const machine = this.machine(nodeId)
-    if (machine.life?.isServing !== true) return
+    if (machine.incarnation?.isServing !== true) return
     this.count('clean stops')
     void machine.stop()
-    if (!(await this.until(() => machine.life === null, 30_000)) && !this.isBroken) {
+    if (!(await this.until(() => machine.incarnation === null, 30_000)) && !this.isBroken) {
       this.broken('no clean stop', `node ${nodeId} does not end`)
     }
   }
 
   start(nodeId: number): void {
-    if (this.machine(nodeId).life !== null) return
+    if (this.machine(nodeId).incarnation !== null) return
     this.count('starts')
     for (const listener of this.startListeners) listener(nodeId)
     this.machine(nodeId).start()

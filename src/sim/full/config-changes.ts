@@ -146,21 +146,28 @@ async function alter(
   const api = apis.incrementalAlterConfigs
   const request = encodeRequest(api, 1, { correlationId: 1, clientId: 'operator' }, { resources, validateOnly: false })
   for (; !run.isBroken; await run.sleep(100)) {
-    const { life } = run.machine(Number(resource.resourceName) || run.prng.pick(run.nodeIds))
-    if (life?.isServing !== true || life.broker === null) continue
+    const { incarnation } = run.machine(Number(resource.resourceName) || run.prng.pick(run.nodeIds))
+    if (incarnation?.isServing !== true || incarnation.broker === null) continue
     let error: string | null = null
-    const asked = life.broker.handle(sliceRope(request, frameLengthBytes, request.length), life.connection)
+    const asked = incarnation.broker.handle(
+      sliceRope(request, frameLengthBytes, request.length),
+      incarnation.connection,
+    )
     run.spawn(async () => {
       const frame = await asked.catch(failure => {
         // A broker that is shutting down gracefully closes the connection, which is not a failure.
-        if (life.isServing) run.broken('request failed', `${api.name}: ${formatError(failure)}`)
+        if (incarnation.isServing) run.broken('request failed', `${api.name}: ${formatError(failure)}`)
         return null
       })
       if (frame === null) return
       const { responses } = decodeResponse(api, 1, sliceRope(frame, frameLengthBytes, frame.length)).body
       error = kafkaErrorName(responses[0]?.errorCode ?? -1)
     })
-    for (let waitedMs = 0; error === null && life.isServing && !life.isOver && waitedMs < attemptMs; waitedMs += 20)
+    for (
+      let waitedMs = 0;
+      error === null && incarnation.isServing && !incarnation.isOver && waitedMs < attemptMs;
+      waitedMs += 20
+    )
       await run.sleep(20)
     if (error === 'NONE') return
     if (error === 'INVALID_REQUEST' || error === 'INVALID_CONFIG')

@@ -155,12 +155,12 @@ function replicaSets(run: NodesRun, state: 'open' | 'sealed'): Replica[][] {
  * incomplete, or if no checkpoint covers any of an open segment's file.
  */
 function stableBytes({ machine, partition, segment, path }: Omit<Replica, 'name' | 'bytes' | 'isAtLeader'>): number {
-  const { files, life } = machine
+  const { files, incarnation } = machine
   if (!files.exists(path)) return 0
   if (segment.end === null) {
-    const { log } = (life?.engine?.topicById(partition.topicId)?.partitions[partition.index] ??
+    const { log } = (incarnation?.engine?.topicById(partition.topicId)?.partitions[partition.index] ??
       {}) as Partial<Partition>
-    return log?.copies.find(({ id }) => id === segment.id)?.vouchedBytes ?? 0
+    return log?.replicas.find(({ id }) => id === segment.id)?.vouchedBytes ?? 0
   }
   const isWhole =
     files.exists(path.replace(/log$/, 'seal')) && new DiskContents(files).has(partition, segment, segment.end)

@@ -73,8 +73,8 @@ export class KafkaGateway implements ClientGateway {
   }
 
   findWriter(node: number, partition: number, onAnswer: (writer: number | null) => void): void {
-    this.#visit(node, onAnswer, async life => {
-      const answer = await this.#ask(life, apis.metadata, 9, {
+    this.#visit(node, onAnswer, async incarnation => {
+      const answer = await this.#ask(incarnation, apis.metadata, 9, {
         topics: [{ name: this.#topic }],
         allowAutoTopicCreation: false,
       })
@@ -86,8 +86,8 @@ export class KafkaGateway implements ClientGateway {
 
   /** Asks `node` for the partition's latest offset. `onAnswer` gets null if the node responds with an error. */
   findEnd(node: number, partitionIndex: number, onAnswer: (end: number | null) => void): void {
-    this.#visit(node, onAnswer, async life => {
-      const answer = await this.#ask(life, apis.listOffsets, 5, {
+    this.#visit(node, onAnswer, async incarnation => {
+      const answer = await this.#ask(incarnation, apis.listOffsets, 5, {
         replicaId: -1,
         topics: [{ name: this.#topic, partitions: [{ partitionIndex, timestamp: listOffsetsTimes.latest }] }],
       })
@@ -98,9 +98,9 @@ export class KafkaGateway implements ClientGateway {
 
   produce(node: number, request: ProduceRequest, onAnswer: (answer: SimProduceResponse) => void): void {
     const { acks, partition } = request
-    this.#visit<SimProduceResponse>(node, onAnswer, async life => {
+    this.#visit<SimProduceResponse>(node, onAnswer, async incarnation => {
       const batch = this.#batchOf(request)
-      const answer = await this.#ask(life, apis.produce, 9, {
+      const answer = await this.#ask(incarnation, apis.produce, 9, {
         acks: acks === 'all' ? -1 : acks,
         timeoutMs: requestTimeoutMs,
         topicData: [{ name: this.#topic, partitionData: [{ index: partition, records: ropeOf(batch) }] }],
@@ -112,7 +112,7 @@ export class KafkaGateway implements ClientGateway {
       return {
         ok: true,
         base,
-        leaderEpoch: epochOf(life.engine?.topicByName(this.#topic)?.partitions[partition], base),
+        leaderEpoch: epochOf(incarnation.engine?.topicByName(this.#topic)?.partitions[partition], base),
       }
     })
   }
@@ -124,18 +124,18 @@ export class KafkaGateway implements ClientGateway {
     recordsMax: number,
     onAnswer: (answer: SimReadResponse) => void,
   ): void {
-    this.#visit<SimReadResponse>(node, onAnswer, async life => {
-      const store = life.engine?.topicByName(this.#topic)?.partitions[partition]
+    this.#visit<SimReadResponse>(node, onAnswer, async incarnation => {
+      const store = incarnation.engine?.topicByName(this.#topic)?.partitions[partition]
       const leader = store?.leader ?? (-1 as NodeId)
-      const asked = leader === node ? life : (this.#cluster.machines.get(leader)?.life ?? null)
+      const asked = leader === node ? incarnation : (this.#cluster.machines.get(leader)?.incarnation ?? null)
       if (store === undefined || asked === null || !asked.isServing) return { ok: false, error: 'LEADER_NOT_AVAILABLE' }
       const answer = await this.#fetch(asked, partition, from, recordsMax)
       if (!answer.ok) return answer
-      const shown = this.#show(life, partition, answer)
+      const shown = this.#show(incarnation, partition, answer)
       if (answer.records.length === 0 && recordsMax > 0 && from < shown.highWatermark) {
         return { ok: false, error: 'OFFSET_NOT_AVAILABLE' }
       }
-      return { ...answer, ...shown, isWriter: answer.isWriter && asked === life }
+      return { ...answer, ...shown, isWriter: answer.isWriter && asked === incarnation }
     })
   }
 
@@ -143,8 +143,8 @@ export class KafkaGateway implements ClientGateway {
     const node = this.#latency.pick(this.nodes)
     this.findWriter(node, partition, writer => {
       if (writer === null) return onAnswer(false)
-      this.#visit(writer, onAnswer, async life => {
-        const answer = await this.#ask(life, apis.deleteRecords, 2, {
+      this.#visit(writer, onAnswer, async incarnation => {
+        const answer = await this.#ask(incarnation, apis.deleteRecords, 2, {
           topics: [{ name: this.#topic, partitions: [{ partitionIndex: partition, offset: offset as Offset }] }],
           timeoutMs: requestTimeoutMs,
         })
@@ -153,12 +153,17 @@ export class KafkaGateway implements ClientGateway {
     })
   }
 
-  async #fetch(life: NodeIncarnation, partition: number, from: number, recordsMax: number): Promise<SimReadResponse> {
-    const store = life.engine?.topicByName(this.#topic)?.partitions[partition]
+  async #fetch(
+    incarnation: NodeIncarnation,
+    partition: number,
+    from: number,
+    recordsMax: number,
+  ): Promise<SimReadResponse> {
+    const store = incarnation.engine?.topicByName(this.#topic)?.partitions[partition]
     if (store === undefined) return { ok: false, error: 'UNKNOWN_TOPIC_OR_PARTITION' }
     const { topicId, leaderEpoch } = store
     const wasWriter = store.isReady
-    const answer = await this.#ask(life, apis.fetch, 15, {
+    const answer = await this.#ask(incarnation, apis.fetch, 15, {
       maxWaitMs: 0,
       minBytes: 0,
       topics: [{ topicId, partitions: [{ partition, fetchOffset: from as Offset, partitionMaxBytes: 1 << 16 }] }],
@@ -204,9 +209,9 @@ export class KafkaGateway implements ClientGateway {
    * Keeps the offsets and leader epoch shown through one node incarnation from decreasing, although its reads may go to
    * different leaders.
    */
-  #show(life: NodeIncarnation, partition: number, now: Shown): Shown {
-    const partitions = this.#shown.get(life) ?? new Map<number, Shown>()
-    this.#shown.set(life, partitions)
+  #show(incarnation: NodeIncarnation, partition: number, now: Shown): Shown {
+    const partitions = this.#shown.get(incarnation) ?? new Map<number, Shown>()
+    this.#shown.set(incarnation, partitions)
     const before = partitions.get(partition) ?? now
     const shown = {
       highWatermark: Math.max(before.highWatermark, now.highWatermark),
@@ -221,20 +226,21 @@ export class KafkaGateway implements ClientGateway {
    * Sends a request to a node over a simulated network, which occasionally loses the response. A node that is down does
    * not respond.
    */
-  #visit<T>(node: number, onAnswer: (answer: T) => void, ask: (life: NodeIncarnation) => Promise<T>): void {
+  #visit<T>(node: number, onAnswer: (answer: T) => void, ask: (incarnation: NodeIncarnation) => Promise<T>): void {
     this.after(this.#latencyMs(), () => {
-      const life = this.#cluster.machines.get(node)?.life ?? null
-      if (life === null || !life.isServing) return
-      ask(life).then(
+      const incarnation = this.#cluster.machines.get(node)?.incarnation ?? null
+      if (incarnation === null || !incarnation.isServing) return
+      ask(incarnation).then(
         answer => {
-          if (life.isOver || this.#latency.chance(0.002)) return
+          if (incarnation.isOver || this.#latency.chance(0.002)) return
           this.after(this.#latencyMs(), () => onAnswer(answer))
         },
         error => {
           // A broker closes the connection to signal an error with acks=0, and when it shuts down. Neither is an
           // anomaly.
-          const isClosed = error instanceof ProtocolError && (!life.isServing || error.message.includes('acks=0'))
-          if (!life.isOver && !isClosed && !isCutOff(error))
+          const isClosed =
+            error instanceof ProtocolError && (!incarnation.isServing || error.message.includes('acks=0'))
+          if (!incarnation.isOver && !isClosed && !isCutOff(error))
             this.#cluster.broken('request failed', `node ${node}: ${formatError(error)}`)
         },
       )
@@ -242,14 +248,14 @@ export class KafkaGateway implements ClientGateway {
   }
 
   async #ask<A extends Api>(
-    life: NodeIncarnation,
+    incarnation: NodeIncarnation,
     api: A,
     version: number,
     body: Draft<A['request']>,
   ): Promise<Body<A['response']>> {
     const whole = encodeRequest(api, version, { correlationId: ++this.#correlation, clientId: 'simulated' }, body)
     const frame = copyIn(this.#cluster.memory, sliceRope(whole, frameLengthBytes, whole.length))
-    const answer = await life.broker?.handle(frame, life.connection)
+    const answer = await incarnation.broker?.handle(frame, incarnation.connection)
     // With acks=0 there is no response.
     if (answer == null) return new Promise(() => {})
     const copy = Buffer.concat(answer.chunks as Buffer[], answer.length)

@@ -9,14 +9,14 @@ const pauseMs = 250
 
 export class LatestOffsetChecker implements Feature {
   readonly #cluster: NodesCluster
-  readonly #door: KafkaGateway
+  readonly #gateway: KafkaGateway
   /** The highest latest offset reported so far, by partition. */
   readonly #stated = new Map<number, number>()
   #isStopping = false
 
-  constructor(cluster: NodesCluster, door: KafkaGateway) {
+  constructor(cluster: NodesCluster, gateway: KafkaGateway) {
     this.#cluster = cluster
-    this.#door = door
+    this.#gateway = gateway
   }
 
   async begin(): Promise<void> {
@@ -29,13 +29,13 @@ export class LatestOffsetChecker implements Feature {
 
   #turn(): void {
     if (this.#isStopping) return
-    const door = this.#door
-    door.after(pauseMs, () => this.#turn())
+    const gateway = this.#gateway
+    gateway.after(pauseMs, () => this.#turn())
     if (this.#cluster.isPaused) return
-    const partition = door.prng.between(0, door.partitions)
+    const partition = gateway.prng.between(0, gateway.partitions)
     const before = this.#stated.get(partition) ?? 0
-    for (const node of door.nodes) {
-      door.findEnd(node, partition, end => {
+    for (const node of gateway.nodes) {
+      gateway.findEnd(node, partition, end => {
         if (end === null) return
         this.#cluster.count('ends stated')
         if (end < before)

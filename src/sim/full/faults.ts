@@ -82,7 +82,7 @@ export async function connectLate(run: NodesRun): Promise<void> {
   const [late, third, ...rest] = nodeIds.filter(nodeId => nodeId !== writer)
   if (writer === undefined || late === undefined || third === undefined) return
   const assign = (to: readonly NodeId[]) => {
-    const engine = run.machine(third).life?.engine
+    const engine = run.machine(third).incarnation?.engine
     const topicId = partitionAt(engine)?.topicId
     if (engine == null || topicId === undefined) return
     run.spawn(async () => {
@@ -93,10 +93,10 @@ export async function connectLate(run: NodesRun): Promise<void> {
   await run.stop(writer)
   run.links.separate([writer, late])
   run.start(writer)
-  await run.until(() => run.machine(writer).life?.isServing === true, 3000)
+  await run.until(() => run.machine(writer).incarnation?.isServing === true, 3000)
   assign([writer, late, third])
   const isAsking = () => {
-    const engine = run.machine(writer).life?.engine
+    const engine = run.machine(writer).incarnation?.engine
     const partition = partitionAt(engine)
     return engine?.node.chain != null && partition !== undefined && asksForProducers(engine.node.chain, partition)
   }

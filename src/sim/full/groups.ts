@@ -76,7 +76,7 @@ export class Groups implements Feature {
       get stopping() {
         return isStopping()
       },
-      doorsOpen: true,
+      acceptsClients: true,
       open: new Map(),
       admitted: group => this.#coordinator(group),
       world: {
@@ -95,13 +95,13 @@ export class Groups implements Feature {
     for (; ; await cluster.sleep(againMs)) {
       const first = this.#prng.between(0, cluster.nodeIds.length)
       for (const nodeId of [...cluster.nodeIds.slice(first), ...cluster.nodeIds.slice(0, first)]) {
-        const life = cluster.machines.get(nodeId)?.life
-        if (life?.isServing !== true || life.broker === null || life.engine === null) continue
+        const incarnation = cluster.machines.get(nodeId)?.incarnation
+        if (incarnation?.isServing !== true || incarnation.broker === null || incarnation.engine === null) continue
         const process = {
           get alive() {
-            return life.isServing
+            return incarnation.isServing
           },
-          node: { groups: life.broker.groups, storage: life.engine },
+          node: { groups: incarnation.broker.groups, storage: incarnation.engine },
         }
         const found = await this.#ask(process, () => process.node.groups.find(group))
         if (found.kind === 'answered' && found.value === 'NONE') return process

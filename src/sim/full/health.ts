@@ -48,11 +48,11 @@ export class Health {
   /** Returns whether `tidelog cluster health` reports "healthy" at this node. If it does, the claim is verified. */
   async isHealthyAt(nodeId: number): Promise<boolean> {
     const cluster = this.#cluster
-    const life = cluster.machines.get(nodeId)?.life
-    if (life?.isServing !== true || life.engine === null) return false
-    const { engine } = life
+    const incarnation = cluster.machines.get(nodeId)?.incarnation
+    if (incarnation?.isServing !== true || incarnation.engine === null) return false
+    const { engine } = incarnation
     const { status } = await viewCurrentCluster(engine, () => engine.topics(), 0)
-    if (status !== 'healthy' || !life.isServing) return false
+    if (status !== 'healthy' || !incarnation.isServing) return false
     const { metadata } = engine.node
     const isNews = ({ nodeId: other, diskId, formattedAtMs }: Machine) =>
       other !== nodeId &&

@@ -32,7 +32,7 @@ export class Joiner {
   readonly #cluster: NodesCluster
   readonly #prng: Prng
   readonly #wanted: NodeId
-  #life: { readonly disk: MemoryDisk; isOver: boolean } | null = null
+  #incarnation: { readonly disk: MemoryDisk; isOver: boolean } | null = null
 
   /** `wanted` is the value of `--node-id`. */
   constructor(cluster: NodesCluster, wanted = anyNode) {
@@ -42,32 +42,32 @@ export class Joiner {
   }
 
   start(): void {
-    if (this.#life !== null) return
+    if (this.#incarnation !== null) return
     const { scheduler } = this.#cluster
     const disk: MemoryDisk = new MemoryDisk({
       files: this.files,
       prng: this.#prng.fork(),
       schedule: (_operation, _stallMs, task) =>
         scheduler.after(this.#prng.float(), () => {
-          if (life.isOver) return
+          if (incarnation.isOver) return
           this.steps++
           task()
         }),
     })
-    const life = { disk, isOver: false }
-    this.#life = life
-    this.#join(disk, () => life.isOver).catch(error => {
-      if (life.isOver) return
+    const incarnation = { disk, isOver: false }
+    this.#incarnation = incarnation
+    this.#join(disk, () => incarnation.isOver).catch(error => {
+      if (incarnation.isOver) return
       if (error instanceof TidelogError && error.code === 'CONFIG') this.refusal = error.message
       else this.#cluster.broken('no start', `a joining node: ${formatError(error)}`)
     })
   }
 
   losePower(): void {
-    if (this.#life === null) return
-    this.#life.isOver = true
-    this.#life.disk.losePower()
-    this.#life = null
+    if (this.#incarnation === null) return
+    this.#incarnation.isOver = true
+    this.#incarnation.disk.losePower()
+    this.#incarnation = null
     this.identity = null
   }
 
@@ -92,15 +92,15 @@ export class Joiner {
       return null
     }
     this.asked = this.#prng.pick(cluster.nodeIds)
-    const { life } = cluster.machine(this.asked)
+    const { incarnation } = cluster.machine(this.asked)
     await travel()
-    if (life?.engine == null || life.known === null || life.isOver) return silent
-    const { engine, known } = life
+    if (incarnation?.engine == null || incarnation.known === null || incarnation.isOver) return silent
+    const { engine, known } = incarnation
     const admitter = { node: engine.node, clusterId: engine.identity.clusterId, known: () => known.all }
     const deciding = admit(admitter, { diskId, wanted: this.#wanted, dialBack: travel })
     const response = await Promise.race([deciding, cluster.sleep(responseMsMax).then(() => silent)])
     if (response.is === 'admitted') this.granted.add(response.nodeId)
     await travel()
-    return life.isOver ? silent : response
+    return incarnation.isOver ? silent : response
   }
 }

@@ -111,10 +111,10 @@ export class KafkaClient {
   }
 
   call<A extends Api>(node: number, api: A, version: number, body: Draft<A['request']>): Promise<Body<A['response']>> {
-    return this.visit(node, api.name, async (broker, life) => {
+    return this.visit(node, api.name, async (broker, incarnation) => {
       const whole = encodeRequest(api, version, { correlationId: ++this.#correlation, clientId: 'simulated' }, body)
       const frame = copyIn(this.cluster.memory, sliceRope(whole, frameLengthBytes, whole.length))
-      const answer = await broker.handle(frame, life.connection)
+      const answer = await broker.handle(frame, incarnation.connection)
       if (answer === null) return new Promise<never>(() => {})
       const decoded = decodeResponse(api, version, copyOf(answer)).body
       answer.release?.()
@@ -126,24 +126,28 @@ export class KafkaClient {
    * Sends a request to a node over a simulated network, which occasionally loses the response. A node that is down does
    * not respond.
    */
-  visit<T>(node: number, what: string, request: (broker: Broker, life: NodeIncarnation) => Promise<T>): Promise<T> {
+  visit<T>(
+    node: number,
+    what: string,
+    request: (broker: Broker, incarnation: NodeIncarnation) => Promise<T>,
+  ): Promise<T> {
     const { scheduler, machines } = this.cluster
     return new Promise((resolve, reject) => {
       scheduler.after(answerMs, () => reject(noAnswer))
       scheduler.after(this.#latencyMs(), () => {
-        const life = machines.get(node === sharedBrokerId ? this.anyNode() : node)?.life ?? null
+        const incarnation = machines.get(node === sharedBrokerId ? this.anyNode() : node)?.incarnation ?? null
         // The connection is refused.
-        if (life?.isServing !== true || life.broker === null) return reject(noAnswer)
-        request(life.broker, life).then(
+        if (incarnation?.isServing !== true || incarnation.broker === null) return reject(noAnswer)
+        request(incarnation.broker, incarnation).then(
           response => {
-            if (life.isOver || this.#latency.chance(0.002)) return
+            if (incarnation.isOver || this.#latency.chance(0.002)) return
             scheduler.after(this.#latencyMs(), () => resolve(response))
           },
           error => {
             // A node that is shutting down gracefully closes the connection, so only errors of a serving node are
             // anomalies.
             if (isCutOff(error)) reject(noAnswer)
-            else if (life.isServing)
+            else if (incarnation.isServing)
               this.cluster.broken('request failed', `${what} at node ${node}: ${formatError(error)}`)
           },
         )

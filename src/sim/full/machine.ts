@@ -111,21 +111,21 @@ export class Machine {
   /** Null while the machine has no formatted disk. */
   diskId: DiskId | null = null
   formattedAtMs = Number.NEGATIVE_INFINITY
-  readonly #parts: MachineDeps
+  readonly #deps: MachineDeps
   #files = new FileSystem()
-  #life: NodeIncarnation | null = null
-  /** Of the current `#life`, once its engine is open. */
+  #incarnation: NodeIncarnation | null = null
+  /** Of the current `#incarnation`, once its engine is open. */
   #node: BrokerNode | null = null
-  #lives = 0
+  #incarnations = 0
 
-  constructor(parts: MachineDeps) {
-    this.nodeId = parts.nodeId
-    this.address = firstAddressOf(parts.nodeId)
-    this.#parts = parts
+  constructor(deps: MachineDeps) {
+    this.nodeId = deps.nodeId
+    this.address = firstAddressOf(deps.nodeId)
+    this.#deps = deps
   }
 
-  get life(): NodeIncarnation | null {
-    return this.#life
+  get incarnation(): NodeIncarnation | null {
+    return this.#incarnation
   }
 
   get files(): FileSystem {
@@ -136,7 +136,7 @@ export class Machine {
   async format(identity: NodeIdentity): Promise<void> {
     await saveIdentity(this.#newDisk(), identity)
     this.diskId = identity.diskId
-    this.formattedAtMs = this.#parts.scheduler.nowMs
+    this.formattedAtMs = this.#deps.scheduler.nowMs
   }
 
   /** Installs the disk with which a joining node got this machine's node id. The node must be down. */
@@ -144,16 +144,16 @@ export class Machine {
     this.#files = files
     this.corrupted.clear()
     this.diskId = diskId
-    this.formattedAtMs = this.#parts.scheduler.nowMs
+    this.formattedAtMs = this.#deps.scheduler.nowMs
     this.hasJoined = true
   }
 
   /** Reinstalls a disk that the machine had earlier. The node must be down. */
   async mount(files: FileSystem): Promise<void> {
     this.#files = files
-    const identity = await loadIdentity(new MemoryDisk({ files, prng: this.#parts.prng.fork() }))
+    const identity = await loadIdentity(new MemoryDisk({ files, prng: this.#deps.prng.fork() }))
     this.diskId = identity?.diskId ?? null
-    this.formattedAtMs = this.#parts.scheduler.nowMs
+    this.formattedAtMs = this.#deps.scheduler.nowMs
   }
 
   /** Restores a backup onto an empty disk, as `tidelog restore` does. The node must be down. */
@@ -175,19 +175,19 @@ export class Machine {
   }
 
   #newDisk(): MemoryDisk {
-    this.#parts.scheduler.note('gets an empty disk', `node ${this.nodeId}`, 0, 0)
+    this.#deps.scheduler.note('gets an empty disk', `node ${this.nodeId}`, 0, 0)
     this.#files = new FileSystem()
     this.corrupted.clear()
-    return new MemoryDisk({ files: this.#files, prng: this.#parts.prng.fork() })
+    return new MemoryDisk({ files: this.#files, prng: this.#deps.prng.fork() })
   }
 
   /** Starts the node. `discard` is set when a stateless node restarts within the same process. */
   start(discard: Discard | null = null): void {
-    if (this.#life !== null) return
-    const { scheduler, onBroken } = this.#parts
-    const life: NodeIncarnation = {
-      number: ++this.#lives,
-      disk: new MemoryDisk(this.#diskOptions(() => !life.isOver)),
+    if (this.#incarnation !== null) return
+    const { scheduler, onBroken } = this.#deps
+    const incarnation: NodeIncarnation = {
+      number: ++this.#incarnations,
+      disk: new MemoryDisk(this.#diskOptions(() => !incarnation.isOver)),
       connection: {
         principal: 'User:simulated',
         clientHost: '/127.0.0.1',
@@ -201,14 +201,14 @@ export class Machine {
       known: null,
       isServing: false,
     }
-    this.#life = life
+    this.#incarnation = incarnation
     scheduler.note('starts', `node ${this.nodeId}`, 0, 0)
-    this.#open(life, discard).catch(error => {
-      if (life.isOver) return
+    this.#open(incarnation, discard).catch(error => {
+      if (incarnation.isOver) return
       if (error?.cause?.code === 'STORE_DENIED') {
         // A stateless node exits when the store denies it access. Its supervisor starts it again.
         this.kill()
-        scheduler.after(restartMs, () => this.#lives === life.number && this.start())
+        scheduler.after(restartMs, () => this.#incarnations === incarnation.number && this.start())
       } else if (this.mayBeRefused) this.refusal = String(error)
       else onBroken('no start', `node ${this.nodeId}: ${formatError(error)}`)
     })
@@ -216,41 +216,41 @@ export class Machine {
 
   /** Simulates SIGKILL: completed writes survive. */
   kill(): void {
-    this.#end('killed', life => void life.disk.kill())
+    this.#end('killed', incarnation => void incarnation.disk.kill())
   }
 
   /** Simulates a power loss: unsynced writes may be lost. */
   losePower(): void {
-    this.#end('loses power', life => void life.disk.losePower())
+    this.#end('loses power', incarnation => void incarnation.disk.losePower())
   }
 
   /** Simulates SIGTERM: the node hands over its work, and exits once everything is stored. */
   async stop(): Promise<void> {
-    const life = this.#life
+    const incarnation = this.#incarnation
     const node = this.#node
-    if (life?.isServing !== true || node === null) return
-    life.isServing = false
-    this.#parts.scheduler.note('is told to stop', `node ${this.nodeId}`, 0, 0)
+    if (incarnation?.isServing !== true || node === null) return
+    incarnation.isServing = false
+    this.#deps.scheduler.note('is told to stop', `node ${this.nodeId}`, 0, 0)
     try {
       await node.handOver()
       await node.close()
     } catch (error) {
-      if (!life.isOver) this.#parts.onBroken('no clean stop', `node ${this.nodeId}: ${formatError(error)}`)
+      if (!incarnation.isOver) this.#deps.onBroken('no clean stop', `node ${this.nodeId}: ${formatError(error)}`)
     }
-    if (!life.isOver) this.#end('stops', ended => void ended.disk.kill())
+    if (!incarnation.isOver) this.#end('stops', ended => void ended.disk.kill())
   }
 
-  async #open(life: NodeIncarnation, discard: Discard | null): Promise<void> {
-    const { nodeId, scheduler, prng, links, bucket, tuning, scrub, settings, configs, onBroken } = this.#parts
-    const isAlive = () => !life.isOver
+  async #open(incarnation: NodeIncarnation, discard: Discard | null): Promise<void> {
+    const { nodeId, scheduler, prng, links, bucket, tuning, scrub, settings, configs, onBroken } = this.#deps
+    const isAlive = () => !incarnation.isOver
     const clock = { ...scheduler.clock(isAlive), nowMs: () => scheduler.wallMs + this.skewMs }
     const chance = prng.fork()
     const random = { bytes: (length: number) => chance.bytes(length) }
     const store = bucket === null ? {} : { store: bucket.connect(isAlive, nodeId), storeUrl: 'simulated' }
     const volume = this.volume && mountPoint(() => this.volume, isAlive)
-    const io = { disk: life.disk, volume, clock, random, compute: simulatedCompute(clock, random), ...store }
+    const io = { disk: incarnation.disk, volume, clock, random, compute: simulatedCompute(clock, random), ...store }
     const fail = (error: unknown) => {
-      if (life.isOver) return
+      if (incarnation.isOver) return
       const isRemoved = this.mayBeRefused && error instanceof TidelogError && error.code === 'CONFIG'
       if (isRemoved) this.#end('was removed', ended => void ended.disk.kill())
       else onBroken('node failed', `node ${nodeId}: ${formatError(error)}`)
@@ -262,7 +262,7 @@ export class Machine {
       // lacks a replica.
       const isOfFile = event.event === 'replica corrupt' && event.why.includes(`${topicsFolder}/`)
       if (isOfFile && !this.mayReportDamage) onBroken('false corruption', `node ${nodeId}: ${event.why}`)
-      this.#parts.onEvent(event)
+      this.#deps.onEvent(event)
     }
     const hooks: NodeOptions['hooks'] = {
       report: event => {
@@ -272,47 +272,54 @@ export class Machine {
         }
       },
       onEvent,
-      onArchive: note,
+      onTiering: note,
       onRecovery: message => {
         note({ message })
         this.warnings.push(message)
       },
     }
-    const bounds = this.#parts.rewritesSoon
+    const bounds = this.#deps.rewritesSoon
       ? { rewriteBytesMin: tuning.offsetsRewriteBytesMin, rewriteBatchBytes: tuning.offsetsRewriteBatchBytes }
       : {}
     const sizes = { ...settingsOf(tuning, this.acceptsDataLoss), ...(scrub === null ? {} : { scrub }) }
     const standalone = { io, configs, settings: sizes, hooks, onFatal: fail, broker: { bounds, onFault: fail } }
     const assemble = (engine: Engine, options: NodeOptions) => {
       const node = new BrokerNode(engine, options)
-      life.engine = engine
-      life.broker = node.broker
+      incarnation.engine = engine
+      incarnation.broker = node.broker
       if (isAlive()) this.#node = node
       return node
     }
     if (this.isAlone) {
       assemble(await openEngine(standalone), standalone)
-      life.isServing = true
+      incarnation.isServing = true
       return
     }
     const link: InProcessLink = links.linkOf(nodeId, clock)
     const identity =
-      this.#parts.isStateless && io.store !== undefined
-        ? await this.#enter({ disk: life.disk, store: io.store, clock, random, discard }, link)
-        : ((await loadIdentity(life.disk)) as NodeIdentity)
+      this.#deps.isStateless && io.store !== undefined
+        ? await this.#enter({ disk: incarnation.disk, store: io.store, clock, random, discard }, link)
+        : ((await loadIdentity(incarnation.disk)) as NodeIdentity)
     const founders = this.hasJoined ? [] : link.addresses.map(({ nodeId }) => ({ nodeId, ...firstAddressOf(nodeId) }))
-    const saved = this.#files.list('.').includes('peers') ? await loadPeersFile(life.disk) : null
+    const saved = this.#files.list('.').includes('peers') ? await loadPeersFile(incarnation.disk) : null
     const atStart = saved?.nodes ?? founders
     const self = { nodeId, ...this.address }
-    const known = new KnownNodes({ disk: life.disk, self, founders, atStart, onChange: () => {}, onFailure: fail })
+    const known = new KnownNodes({
+      disk: incarnation.disk,
+      self,
+      founders,
+      atStart,
+      onChange: () => {},
+      onFailure: fail,
+    })
     const nodeIds = () => known.all.map(node => node.nodeId).filter(other => other !== nodeId)
     const { rack, role } = this
     const cluster = { identity, peers: link, nodeIds, rack, role, settings, attach: () => known }
     const options = { ...standalone, cluster }
     const engine = await openEngine(options)
     const node = assemble(engine, options)
-    life.known = known
-    if (this.#parts.isStateless && io.store !== undefined) {
+    incarnation.known = known
+    if (this.#deps.isStateless && io.store !== undefined) {
       const onDiscard = (why: Discard, sentence: string) => {
         this.#end(`starts again (${sentence})`, ended => void ended.disk.kill())
         this.start(why)
@@ -320,16 +327,16 @@ export class Machine {
       new ObsoleteDirectoryWatch({ engine, store: io.store, neighbors: link, clock, onDiscard, fail })
     }
     await node.register([{ name: 'kafka', host: this.advertisedHost ?? `node-${nodeId}`, port: 9092 }])
-    life.isServing = true
+    incarnation.isServing = true
   }
 
   async #enter(
     io: Pick<EntryDeps, 'disk' | 'store' | 'clock' | 'random' | 'discard'>,
     link: InProcessLink,
   ): Promise<NodeIdentity> {
-    const { nodeId, scheduler } = this.#parts
+    const { nodeId, scheduler } = this.#deps
     const note = (message: string) => scheduler.note('report', `node ${nodeId} ${message}`, 0, 0)
-    const parts = {
+    const deps = {
       ...io,
       nodeId,
       named: null,
@@ -340,29 +347,29 @@ export class Machine {
       warn: note,
       onWait: note,
     }
-    const entry = await enterStateless({ ...parts, neighbors: this.guessesWrong ? null : link })
-    const identity = await identityOf(entry, parts)
+    const entry = await enterStateless({ ...deps, neighbors: this.guessesWrong ? null : link })
+    const identity = await identityOf(entry, deps)
     this.diskId = identity.diskId
     return identity
   }
 
-  #end(how: string, stop: (life: NodeIncarnation) => void): void {
-    const life = this.#life
-    if (life === null) return
-    life.isOver = true
-    life.isServing = false
-    this.#life = null
+  #end(how: string, stop: (incarnation: NodeIncarnation) => void): void {
+    const incarnation = this.#incarnation
+    if (incarnation === null) return
+    incarnation.isOver = true
+    incarnation.isServing = false
+    this.#incarnation = null
     this.#node = null
-    this.#parts.links.cut(this.nodeId)
-    stop(life)
-    this.#parts.scheduler.note(how, `node ${this.nodeId}`, 0, 0)
-    for (const violation of life.disk.violations) {
-      this.#parts.onBroken('misuse of the disk', `node ${this.nodeId}: ${violation}`)
+    this.#deps.links.cut(this.nodeId)
+    stop(incarnation)
+    this.#deps.scheduler.note(how, `node ${this.nodeId}`, 0, 0)
+    for (const violation of incarnation.disk.violations) {
+      this.#deps.onBroken('misuse of the disk', `node ${this.nodeId}: ${violation}`)
     }
   }
 
   #diskOptions(isAlive: () => boolean): MemoryDiskOptions {
-    const { scheduler, prng } = this.#parts
+    const { scheduler, prng } = this.#deps
     const latency = prng.fork()
     return {
       files: this.#files,
@@ -371,7 +378,7 @@ export class Machine {
         const isSync = kind === 'sync' || kind === 'writeSynced' || kind === 'syncDirectory'
         const draw = latency.float()
         const ms = isSync ? (latency.chance(0.02) ? 30 * draw : 0.1 + 2 * draw) : 0.01 + 0.3 * draw
-        scheduler.after(ms * this.#parts.slowness * this.slowness, () => {
+        scheduler.after(ms * this.#deps.slowness * this.slowness, () => {
           if (!isAlive()) return
           scheduler.note(kind, `node ${this.nodeId} ${path}`, position, bytes)
           task()

@@ -50,7 +50,7 @@ test('"healthy" is judged by the disks: it is false when two of them lose their 
 test('what a member has deleted since its last snapshot is not reported as lost', async () => {
   const run = new NodesRun(1)
   await run.begin()
-  const engineOf = (nodeId: number) => run.machine(nodeId).life?.engine
+  const engineOf = (nodeId: number) => run.machine(nodeId).incarnation?.engine
   const wait = async (what: string, isTrue: () => boolean) => {
     const isSo = await run.until(isTrue, 60_000)
     assert.deepEqual([what, isSo, run.anomalies], [what, true, []])
@@ -70,7 +70,7 @@ test('what a member has deleted since its last snapshot is not reported as lost'
     await wait('a segment is sealed', () => partitionAt(leader)?.segments().length === end + 1)
   }
   // They outlive the process.
-  const files = run.machine(leader).life?.disk.files
+  const files = run.machine(leader).incarnation?.disk.files
   const countFiles = () => files?.list(`topics/${topicId}-0`).length ?? 0
   await wait('each has its two files', () => countFiles() === 6)
   engineOf(leader)?.saveMetadata()

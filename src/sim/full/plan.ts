@@ -6,7 +6,7 @@ import { defaultControllerSettings } from '../../cluster/control/controller.ts'
 import { defaultLivenessSettings } from '../../cluster/control/liveness.ts'
 import type { NodeRole } from '../../cluster/record-tables.ts'
 import { type CompactionSettings, compactionSettings, type ScrubSettings } from '../../config/compaction-settings.ts'
-import { archiveSettings, type TieringSettings } from '../../config/tiering-settings.ts'
+import { type TieringSettings, tieringSettings } from '../../config/tiering-settings.ts'
 import type { NodeSettings } from '../../node/ports.ts'
 import { nodeSettings } from '../../node/settings.ts'
 import { commitPaceOf, drawTuning, type NodeTuning } from '../single/tuning.ts'
@@ -95,7 +95,7 @@ export function drawPlan(prng: Prng, seed: number, wishes: ScenarioOptions): Pla
       ...(hasTable || hasEverything ? { compaction: drawCompaction(prng) } : {}),
       ...(hasStrict ? shortJournal : {}),
       ...(hasEverything || isCalm ? fewerCalls(prng) : {}),
-      ...(hasStore ? { archive: drawTiering(prng) } : {}),
+      ...(hasStore ? { tiering: drawTiering(prng) } : {}),
       ...wishes.tuning?.(prng),
     },
     // Small journals cause data to be written more than once, so the slowest disks could not keep up with the load.
@@ -150,7 +150,7 @@ function drawCompaction(prng: Prng): CompactionSettings {
 
 function drawTiering(prng: Prng): TieringSettings {
   return {
-    ...archiveSettings,
+    ...tieringSettings,
     taskIntervalMs: prng.pick([100, 300]),
     blockCacheBytes: 1 << 20,
     objectBytes: prng.pick([1000, 1 << 20]),

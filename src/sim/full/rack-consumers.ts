@@ -104,8 +104,8 @@ export class RackConsumer {
   async #fetch(node: number) {
     const cluster = this.#cluster
     await cluster.sleep(this.#prng.float())
-    const life = cluster.machines.get(node)?.life
-    if (life?.isServing !== true || life.broker === null) return null
+    const incarnation = cluster.machines.get(node)?.incarnation
+    if (incarnation?.isServing !== true || incarnation.broker === null) return null
     const { topic, partition, rack, isCommitted } = this.subscription
     const wanted = {
       partition,
@@ -125,15 +125,15 @@ export class RackConsumer {
         topics: [{ topic, partitions: [wanted] }],
       },
     )
-    const connection = this.#connections.get(life) ?? { ...life.connection }
-    this.#connections.set(life, connection)
+    const connection = this.#connections.get(incarnation) ?? { ...incarnation.connection }
+    this.#connections.set(incarnation, connection)
     const frame = copyIn(cluster.memory, sliceRope(request, frameLengthBytes, request.length))
-    const responding = life.broker.handle(frame, connection).catch(error => {
-      if (life.isServing) cluster.broken('request failed', `Fetch at node ${node}: ${formatError(error)}`)
+    const responding = incarnation.broker.handle(frame, connection).catch(error => {
+      if (incarnation.isServing) cluster.broken('request failed', `Fetch at node ${node}: ${formatError(error)}`)
       return null
     })
     const response = await Promise.race([responding, cluster.sleep(responseMsMax)])
-    if (response == null || life.isOver) return null
+    if (response == null || incarnation.isOver) return null
     const copy = Buffer.concat(response.chunks as Buffer[], response.length).subarray(frameLengthBytes)
     response.release?.()
     return decodeResponse(apis.fetch, fetchVersion, ropeOf(copy)).body.responses[0]?.partitions[0] ?? null

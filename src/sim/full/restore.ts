@@ -24,7 +24,7 @@ export async function restoreFromBackups(run: NodesRun): Promise<void> {
   )
   const backups = new Map<number, Backup>()
   for (const nodeId of run.shuffledNodeIds()) {
-    const engine = run.machine(nodeId).life?.engine
+    const engine = run.machine(nodeId).incarnation?.engine
     const taken = engine == null ? null : await run.complete(takeBackup(engine.backups), startLimitMs)
     if (run.isBroken) return
     const backup = taken?.value ?? 'it does not end'

@@ -13,7 +13,7 @@ const deletedLimitMs = 30_000
 
 export class Retention implements Feature {
   readonly #cluster: NodesCluster
-  readonly #door: KafkaGateway
+  readonly #gateway: KafkaGateway
   /** Acknowledged records that have not yet been seen deleted. A record's timestamp is no earlier than `sentMs`. */
   #kept: { readonly offset: number; readonly sentMs: number }[] = []
   #serial = 0
@@ -21,7 +21,7 @@ export class Retention implements Feature {
 
   constructor(cluster: NodesCluster) {
     this.#cluster = cluster
-    this.#door = new KafkaGateway(cluster, topic, 1)
+    this.#gateway = new KafkaGateway(cluster, topic, 1)
   }
 
   async begin(): Promise<void> {
@@ -46,14 +46,14 @@ export class Retention implements Feature {
 
   #turn(): void {
     if (this.#isStopping) return
-    const door = this.#door
-    door.after(pauseMs, () => this.#turn())
+    const gateway = this.#gateway
+    gateway.after(pauseMs, () => this.#turn())
     this.#check()
     if (this.#cluster.isPaused) return
-    const sentMs = door.nowMs
-    door.findWriter(door.prng.pick(door.nodes), 0, writer => {
+    const sentMs = gateway.nowMs
+    gateway.findWriter(gateway.prng.pick(gateway.nodes), 0, writer => {
       if (writer === null) return
-      door.produce(writer, { ...notIdempotent, partition: 0, acks: 'all', serials: [++this.#serial] }, answer => {
+      gateway.produce(writer, { ...notIdempotent, partition: 0, acks: 'all', serials: [++this.#serial] }, answer => {
         if (answer.ok) this.#kept.push({ offset: answer.base, sentMs })
       })
     })

@@ -20,7 +20,7 @@ export class Rival implements Disposable {
   }
 
   get isServing(): boolean {
-    return this.machines.every(({ life }) => life?.isServing === true)
+    return this.machines.every(({ incarnation }) => incarnation?.isServing === true)
   }
 
   start(): void {

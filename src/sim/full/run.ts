@@ -50,9 +50,9 @@ const storeWatchMs = 250
 export class NodesRun extends NodesCluster {
   readonly health = new Health(this)
   readonly partitions = this.plan.partitions
-  readonly #oracle = new Oracle({ copiesMin: 1 })
+  readonly #oracle = new Oracle({ replicasMin: 1 })
   readonly history = new History(event => this.#take(event))
-  readonly #door = new KafkaGateway(this, topicName, this.partitions)
+  readonly #gateway = new KafkaGateway(this, topicName, this.partitions)
   /** The number of history events of each type so far. */
   readonly #newest = new Map<HistoryEvent['type'], number>()
   readonly #features: readonly Feature[]
@@ -63,7 +63,7 @@ export class NodesRun extends NodesCluster {
     super(seed, wishes)
     const { hasEverything = false, hasTransactions = hasEverything, hasTable = hasEverything } = wishes
     this.#features = [
-      ...(hasEverything ? [new Groups(this), new Retention(this), new LatestOffsetChecker(this, this.#door)] : []),
+      ...(hasEverything ? [new Groups(this), new Retention(this), new LatestOffsetChecker(this, this.#gateway)] : []),
       ...(wishes.hasGroups === true ? [new Groups(this)] : []),
       ...(hasTransactions ? transactionalFeatures(this) : []),
       ...(hasTable ? [new Table(this)] : []),
@@ -101,7 +101,7 @@ export class NodesRun extends NodesCluster {
     if (this.isBroken) return
     if (hasEverything) this.health.watch()
     this.#watchStore()
-    this.#clients = startClients(this.#door, this.history, {
+    this.#clients = startClients(this.#gateway, this.history, {
       producers: prng.pick(hasEverything ? [0, 1] : [0, 2, 4]),
       followers: 1,
       samplers: 1,
@@ -210,15 +210,15 @@ export class NodesRun extends NodesCluster {
   /** Each node's view of the partitions, as readable text. */
   get state(): string {
     return [...this.machines]
-      .map(([nodeId, { life }]) => {
-        if (life?.engine == null) return `node ${nodeId} is down`
-        const { engine } = life
+      .map(([nodeId, { incarnation }]) => {
+        if (incarnation?.engine == null) return `node ${nodeId} is down`
+        const { engine } = incarnation
         const { role, term, commit } = engine.raft
         const partitions = engine.topicByName(topicName)?.partitions ?? []
         const told = partitions.map(
           one => `${one.index}: led by ${one.leader} epoch ${one.leaderEpoch} of ${one.replicas}`,
         )
-        return `node ${nodeId} ${life.isServing ? 'serves' : 'waits'}, ${role} in term ${term}, commit ${commit} [${told.join('; ')}]`
+        return `node ${nodeId} ${incarnation.isServing ? 'serves' : 'waits'}, ${role} in term ${term}, commit ${commit} [${told.join('; ')}]`
       })
       .join('\n')
   }

@@ -20,15 +20,15 @@ export function strictTopic(cluster: NodesCluster): Feature {
 }
 
 /** Sends batches with acks=all or acks=1 until the run ends, without waiting for responses. */
-function writeStrictly(door: KafkaGateway): void {
+function writeStrictly(gateway: KafkaGateway): void {
   let serial = 0
   const send = () => {
-    door.after(pauseMs, send)
-    door.findWriter(door.prng.pick(door.nodes), 0, writer => {
+    gateway.after(pauseMs, send)
+    gateway.findWriter(gateway.prng.pick(gateway.nodes), 0, writer => {
       if (writer === null) return
-      door.produce(
+      gateway.produce(
         writer,
-        { ...notIdempotent, partition: 0, acks: door.prng.pick(['all', 1]), serials: [++serial] },
+        { ...notIdempotent, partition: 0, acks: gateway.prng.pick(['all', 1]), serials: [++serial] },
         () => {},
       )
     })

@@ -35,7 +35,7 @@ export class Table implements Feature {
       minLagMs: 0,
       deleteRetentionMs: prng.pick([0, 100, 1_000_000]),
       pauseMs: prng.pick(hasEverything ? [200, 400] : [5, 30]),
-      lookPauseMs: hasEverything ? 1500 : 300,
+      checkPauseMs: hasEverything ? 1500 : 300,
     }
     this.#configs = {
       'cleanup.policy': 'compact',
@@ -62,19 +62,19 @@ export class Table implements Feature {
   async finish(): Promise<void> {
     const cluster = this.#cluster
     this.#oracle.isStopping = true
-    await this.#look()
+    await this.#check()
     if (!(await cluster.poll(() => this.#isCompact(), 100, compactLimitMs)) && !cluster.isBroken) {
       cluster.broken('compaction: stuck', `what is sealed stays as it is: ${this.#states()}`)
     }
-    await this.#look()
+    await this.#check()
     const compacted = this.#chains()[0]?.filter(({ sealReason }) => sealReason === 'compaction')
     cluster.count('compaction: segments at the end', compacted?.length ?? 0)
   }
 
-  async #look(): Promise<void> {
+  async #check(): Promise<void> {
     const cluster = this.#cluster
-    const look = Promise.all(this.#clients).then(() => this.#oracle.look())
-    if ((await cluster.complete(look, readLimitMs)) === null && !cluster.isBroken) {
+    const check = Promise.all(this.#clients).then(() => this.#oracle.check())
+    if ((await cluster.complete(check, readLimitMs)) === null && !cluster.isBroken) {
       cluster.broken('stuck', 'the compacted topic cannot be looked at when all is well')
     }
   }
@@ -95,9 +95,11 @@ export class Table implements Feature {
   }
 
   #chains() {
-    return [...this.#cluster.machines.values()].map(({ life }) => {
-      const topicId = life?.engine?.topicByName(topic)?.id
-      return topicId === undefined ? [] : (life?.engine?.node.metadata.partition({ topicId, index: 0 })?.chain ?? [])
+    return [...this.#cluster.machines.values()].map(({ incarnation }) => {
+      const topicId = incarnation?.engine?.topicByName(topic)?.id
+      return topicId === undefined
+        ? []
+        : (incarnation?.engine?.node.metadata.partition({ topicId, index: 0 })?.chain ?? [])
     })
   }
 
@@ -125,10 +127,10 @@ export class Table implements Feature {
 
   #leader(): TableLeader | null {
     const cluster = this.#cluster
-    for (const { life } of cluster.machines.values()) {
-      const engine = life?.isServing === true ? life.engine : null
+    for (const { incarnation } of cluster.machines.values()) {
+      const engine = incarnation?.isServing === true ? incarnation.engine : null
       const store = engine?.topicByName(topic)?.partitions[0]
-      if (life === null || engine === null || store?.isReady !== true) continue
+      if (incarnation === null || engine === null || store?.isReady !== true) continue
       return {
         store,
         era: engine.node.metadata.era,
@@ -137,13 +139,13 @@ export class Table implements Feature {
         },
         ask: <T>(request: () => Promise<T> | T) =>
           cluster.unlessPaused(async () => {
-            if (life.isOver) return null
+            if (incarnation.isOver) return null
             const late = cluster.sleep(answerMs).then(() => null)
             try {
               const answer = await Promise.race([late, (async () => ({ value: await request() }))()])
-              return life.isOver ? null : answer
+              return incarnation.isOver ? null : answer
             } catch (error) {
-              if (!life.isOver) cluster.broken('rejected request', formatError(error))
+              if (!incarnation.isOver) cluster.broken('rejected request', formatError(error))
               return null
             }
           }),

@@ -29,7 +29,7 @@ export class Transactions implements Feature {
     const { prng } = cluster
     const { hasEverything = false, transactionTimeoutMs } = cluster.plan.wishes
     const ground = groundAt(cluster, () => this.#isStopping || cluster.isBroken)
-    const crowd = hasEverything
+    const clientMix = hasEverything
       ? { producers: 2, loops: prng.between(0, 2), teams: 0, readers: 2, transactionsMax: 100, pauseMs: 250 }
       : {
           producers: prng.between(1, 3),
@@ -41,7 +41,7 @@ export class Transactions implements Feature {
         }
     const timeoutMs = transactionTimeoutMs ?? prng.pick([1000, 5000, 60_000])
     const partitions = prng.pick([1, 2])
-    this.#workload = new TransactionWorkload(ground, { ...crowd, partitions, timeoutMs, segmentBytes: 1 << 20 })
+    this.#workload = new TransactionWorkload(ground, { ...clientMix, partitions, timeoutMs, segmentBytes: 1 << 20 })
     cluster.eventListeners.push((nodeId, event) => {
       if (event.event !== 'hanging transaction') return
       cluster.broken('sound transaction ended', `by node ${nodeId} in ${event.topic}, though nothing was lost`)

@@ -57,8 +57,8 @@ export class Connections {
       if (!this.#carry(nodeId, to, 0, 'routine')) return
       timeline.after(1, null, () => this.#clocks.get(to)?.receive(nodeId, message as ClockMessage))
     }
-    const parts = { clock: this.#clock(), nodeId, network: { send }, others: () => others, onSkew: () => {} }
-    this.#clocks.set(nodeId, new ClusterClock(parts))
+    const deps = { clock: this.#clock(), nodeId, network: { send }, others: () => others, onSkew: () => {} }
+    this.#clocks.set(nodeId, new ClusterClock(deps))
     timeline.after(prng.float() * keepAliveTiming.aliveMs, null, () => this.#sweep(nodeId))
   }
 

@@ -93,11 +93,11 @@ class LargeRun {
     const ask = () => {
       for (const partition of waiting) {
         const request = { partition, producerId: -1, producerEpoch: -1, baseSequence: -1, serials: [++this.#serial] }
-        cluster.door.produce(cluster.writerOf(partition), { ...request, acks: 'all' }, ({ ok }) => {
+        cluster.gateway.produce(cluster.writerOf(partition), { ...request, acks: 'all' }, ({ ok }) => {
           if (ok) waiting.delete(partition)
         })
       }
-      if (waiting.size > 0) cluster.door.after(500, ask)
+      if (waiting.size > 0) cluster.gateway.after(500, ask)
     }
     ask()
     this.#until(phase, () => waiting.size === 0)

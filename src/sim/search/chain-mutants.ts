@@ -57,8 +57,8 @@ export const chainMutants: readonly SearchMutant[] = [
     edits: [
       edit(
         'replica.ts',
-        "write(turn, { kind: 'fence', segment: local.id, epoch })",
-        "write(turn, { kind: 'fence', segment: local.id, epoch: local.durableFence })",
+        "write(context, { kind: 'fence', segment: local.id, epoch })",
+        "write(context, { kind: 'fence', segment: local.id, epoch: local.durableFence })",
       ),
     ],
   },
@@ -123,8 +123,8 @@ export const chainMutants: readonly SearchMutant[] = [
       edit('replica.ts', 'if (batch.base === local.end) {', 'if (batch.base >= local.end) {'),
       edit(
         'replica.ts',
-        "  if (batches.length > 0 && batches[0]!.base !== segmentBase) {\n    send(turn, from.nodeId, 'data'",
-        "  if (batches.length > 2) {\n    send(turn, from.nodeId, 'data'",
+        "  if (batches.length > 0 && batches[0]!.base !== segmentBase) {\n    send(context, from.nodeId, 'data'",
+        "  if (batches.length > 2) {\n    send(context, from.nodeId, 'data'",
       ),
     ],
   },
@@ -178,8 +178,8 @@ function unsyncedFence(): readonly Edit[] {
   return [
     edit(
       'replica.ts',
-      '    raiseFence(turn, local, epoch, from.nodeId)\n',
-      '    raiseFence(turn, local, epoch, null)\n    local.durableFence = epoch\n    sendFenceReply(turn, local, from.nodeId, epoch, local.end)\n',
+      '    raiseFence(context, local, epoch, from.nodeId)\n',
+      '    raiseFence(context, local, epoch, null)\n    local.durableFence = epoch\n    sendFenceReply(context, local, from.nodeId, epoch, local.end)\n',
     ),
   ]
 }

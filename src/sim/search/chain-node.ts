@@ -166,36 +166,36 @@ export function createNode(peer: Peer, record: Partition, settings: ChainSetting
 
 /** Applies an event to a node. Returns null if the event has no effect. */
 export function act(node: ChainNode, event: NodeEvent): NodeStep | null {
-  const turn: StepContext = { node, sends: [], notes: [], isRefused: false }
+  const context: StepContext = { node, sends: [], notes: [], isRefused: false }
   switch (event.do) {
     case 'produce':
-      return produce(turn, event.crc)
+      return produce(context, event.crc)
     case 'sync':
-      return sync(turn)
+      return sync(context)
     case 'cool':
       return { node: { ...node, memory: 'cold' }, sends: [], notes: [{ note: 'spend', of: 'coolings' }] }
     case 'load':
-      return load(turn)
+      return load(context)
     case 'tick':
-      return stepped(turn, { type: 'tick', nowMs: 0 })
+      return stepped(context, { type: 'tick', nowMs: 0 })
     case 'roll':
-      return spending(turn, 'rolls', { type: 'placement', partition, reason: event.reason, next: event.next })
+      return spending(context, 'rolls', { type: 'placement', partition, reason: event.reason, next: event.next })
     case 'recover': {
       const { segment, next, spares } = event
-      return spending(turn, 'recoveries', { type: 'recover', partition, segment, next, spares })
+      return spending(context, 'recoveries', { type: 'recover', partition, segment, next, spares })
     }
     case 'learn':
-      turn.node = { ...node, record: event.record }
-      return stepped(turn, { type: 'metadata', partition, record: event.record })
+      context.node = { ...node, record: event.record }
+      return stepped(context, { type: 'metadata', partition, record: event.record })
     case 'decide':
-      return decided(turn, event.proposal, event.decision)
+      return decided(context, event.proposal, event.decision)
     case 'decideOrphan':
-      turn.node = { ...node, orphans: node.orphans.toSpliced(event.at, 1) }
-      return withNote(turn, event.decision.note)
+      context.node = { ...node, orphans: node.orphans.toSpliced(event.at, 1) }
+      return withNote(context, event.decision.note)
     case 'outcome':
-      return answered(turn, event.proposal, event.isKnown)
+      return answered(context, event.proposal, event.isKnown)
     case 'crash':
-      return crash(turn, event.how)
+      return crash(context, event.how)
     case 'restart':
       return {
         ...booted({ ...node, peer: event.peer }, event.record),
@@ -213,7 +213,7 @@ export function receive(node: ChainNode, { from, message }: Envelope): NodeStep 
 // ── events at a node
 
 /** Returns null if the record is rejected immediately, which is equivalent to never producing it. */
-function produce(turn: StepContext, crc: number): NodeStep | null {
+function produce(context: StepContext, crc: number): NodeStep | null {
   const batch: NewBatch = {
     records: 1,
     bytes: 1,
@@ -224,40 +224,40 @@ function produce(turn: StepContext, crc: number): NodeStep | null {
     baseSequence: -1,
     payload: null,
   }
-  turn.notes.push({ note: 'spend', of: 'batches' })
-  const next = stepped(turn, { type: 'produce', token: crc, partition, batch, acks: 'all' })
-  return turn.isRefused ? null : next
+  context.notes.push({ note: 'spend', of: 'batches' })
+  const next = stepped(context, { type: 'produce', token: crc, partition, batch, acks: 'all' })
+  return context.isRefused ? null : next
 }
 
-function sync(turn: StepContext): NodeStep | null {
-  const { node } = turn
+function sync(context: StepContext): NodeStep | null {
+  const { node } = context
   const { write } = node.disk.pending.at(-1) as PendingWrite
-  turn.node = { ...node, disk: synced(node.disk) }
-  return stepped(turn, { type: 'durable', write })
+  context.node = { ...node, disk: synced(node.disk) }
+  return stepped(context, { type: 'durable', write })
 }
 
-function load(turn: StepContext): NodeStep {
-  turn.node = { ...turn.node, memory: 'warm' }
-  for (const { segment } of visibleOf(turn.node.disk)) stepped(turn, { type: 'loaded', segment })
-  return turn
+function load(context: StepContext): NodeStep {
+  context.node = { ...context.node, memory: 'warm' }
+  for (const { segment } of visibleOf(context.node.disk)) stepped(context, { type: 'loaded', segment })
+  return context
 }
 
 /**
  * Delivers a controller order and charges its budget. Returns null if the core ignores it, which is equivalent to never
  * sending it.
  */
-function spending(turn: StepContext, of: 'rolls' | 'recoveries', event: ChainEvent): NodeStep | null {
-  turn.notes.push({ note: 'spend', of })
-  const before = canonicalText(turn.node.chain)
-  const next = stepped(turn, event)
-  return canonicalText(turn.node.chain) === before ? null : next
+function spending(context: StepContext, of: 'rolls' | 'recoveries', event: ChainEvent): NodeStep | null {
+  context.notes.push({ note: 'spend', of })
+  const before = canonicalText(context.node.chain)
+  const next = stepped(context, event)
+  return canonicalText(context.node.chain) === before ? null : next
 }
 
-function decided(turn: StepContext, proposal: number, { outcome, note }: Decision): NodeStep {
-  const { node } = turn
+function decided(context: StepContext, proposal: number, { outcome, note }: Decision): NodeStep {
+  const { node } = context
   const proposals = node.proposals.map(each => (each.proposal === proposal ? { ...each, outcome } : each))
-  turn.node = { ...node, proposals }
-  return withNote(turn, note)
+  context.node = { ...node, proposals }
+  return withNote(context, note)
 }
 
 function withNote({ node }: StepContext, note: Note | null): NodeStep {
@@ -267,16 +267,16 @@ function withNote({ node }: StepContext, note: Note | null): NodeStep {
 /**
  * Delivers a proposal's outcome to the proposer, once. If the outcome is reported as unknown, the proposer may retry.
  */
-function answered(turn: StepContext, proposal: number, isKnown: boolean): NodeStep | null {
-  const { node } = turn
+function answered(context: StepContext, proposal: number, isKnown: boolean): NodeStep | null {
+  const { node } = context
   const asked = node.proposals.find(each => each.proposal === proposal) as Proposal
   const outcome: ProposalOutcome = isKnown && asked.outcome !== null ? asked.outcome : { kind: 'unknown' }
   const proposals = isKnown
     ? node.proposals.filter(each => each !== asked)
     : node.proposals.map(each => (each === asked ? { ...asked, isAwaited: false } : each))
-  turn.node = { ...node, proposals }
-  if (!isKnown) turn.notes.push({ note: 'spend', of: 'unknowns' })
-  return stepped(turn, { type: 'outcome', proposal, outcome })
+  context.node = { ...node, proposals }
+  if (!isKnown) context.notes.push({ note: 'spend', of: 'unknowns' })
+  return stepped(context, { type: 'outcome', proposal, outcome })
 }
 
 /** A crash loses what is not durable. Earlier messages and proposals stay in flight. */
@@ -309,44 +309,44 @@ function booted(node: ChainNode, record: Partition): NodeStep {
   const { peer, disk, settings } = node
   const mayHaveLost = record.config.flush === 'relaxed' && peer.incarnation > 1
   const chain = createChain({ self: peer, settings, restored: restoredOf(disk), mayHaveLost })
-  const turn: StepContext = { node: { ...node, chain, record }, sends: [], notes: [], isRefused: false }
-  return stepped(turn, { type: 'metadata', partition, record }) as NodeStep
+  const context: StepContext = { node: { ...node, chain, record }, sends: [], notes: [], isRefused: false }
+  return stepped(context, { type: 'metadata', partition, record }) as NodeStep
 }
 
 // ── effects of the core
 
 /** Passes an event to the core and performs the resulting effects. */
-function stepped(turn: StepContext, event: ChainEvent): NodeStep | null {
-  const { node } = turn
+function stepped(context: StepContext, event: ChainEvent): NodeStep | null {
+  const { node } = context
   const { chain } = node
   if (chain === null) return null
   const before = promisedBy(chain)
   const whole = storeOf(visibleOf(node.disk))
   const onAsked = () => {
-    turn.node = { ...turn.node, memory: 'asked' }
+    context.node = { ...context.node, memory: 'asked' }
   }
   const store = node.memory === 'warm' ? whole : coldStoreOf(whole, segment => commitAsWriter(chain, segment), onAsked)
   const effects = step(chain, event, store)
-  for (const effect of effects) perform(turn, effect)
-  notePromises(turn, before, promisedBy(chain))
-  return turn
+  for (const effect of effects) perform(context, effect)
+  notePromises(context, before, promisedBy(chain))
+  return context
 }
 
-function perform(turn: StepContext, effect: ChainEffect): void {
-  const { node } = turn
+function perform(context: StepContext, effect: ChainEffect): void {
+  const { node } = context
   switch (effect.do) {
     case 'write':
-      turn.node = { ...node, disk: withWrite(node.disk, { write: effect.write, record: effect.record }) }
+      context.node = { ...node, disk: withWrite(node.disk, { write: effect.write, record: effect.record }) }
       break
     case 'send':
       if (effect.message.type === 'append') checkWriter(node, effect.message)
-      turn.sends.push({ to: effect.to, from: node.peer, message: withProducers(effect.message) })
+      context.sends.push({ to: effect.to, from: node.peer, message: withProducers(effect.message) })
       break
     case 'answer':
-      answer(turn, effect)
+      answer(context, effect)
       break
     case 'propose':
-      turn.node = { ...node, proposals: withProposal(node.proposals, effect.proposal, effect.command) }
+      context.node = { ...node, proposals: withProposal(node.proposals, effect.proposal, effect.command) }
       break
     case 'halt':
       invariant(false, `a node halts: ${effect.sentence}`)
@@ -387,9 +387,9 @@ function withProposal(proposals: readonly Proposal[], proposal: number, command:
   return proposals.map(each => (each === known ? { ...known, isAwaited: true } : each))
 }
 
-function answer(turn: StepContext, { token, result }: Extract<ChainEffect, { do: 'answer' }>): void {
-  const { node, notes } = turn
-  turn.isRefused = !result.ok && result.isDefinite
+function answer(context: StepContext, { token, result }: Extract<ChainEffect, { do: 'answer' }>): void {
+  const { node, notes } = context
+  context.isRefused = !result.ok && result.isDefinite
   if (!result.ok) return
   const segment = node.record === null ? null : segmentAt(node.record, result.base)
   invariant(segment !== null, 'a node acknowledges records of segments that it knows')

@@ -1,6 +1,6 @@
 /**
  * Interning and copying of plain data for the search. Equal values share one object and one id at every depth, so that
- * a million similar states need little memory. `copyOf` makes a mutable copy for a step.
+ * a million similar states need little memory. `replicaOf` makes a mutable copy for a step.
  *
  * Maps and Sets are compared by content, not by insertion order. A core whose behavior depended on that order would be
  * searched in only one of the orders, so the cores may depend only on sorted order or on none.

@@ -41,7 +41,7 @@ export function elect(cluster: RaftCluster, id: number): void {
 }
 
 export function feed(cluster: RaftCluster, id: number, event: RaftEvent): void {
-  run(cluster, nodeOf(cluster, id), turn => take(turn, event))
+  run(cluster, nodeOf(cluster, id), context => take(context, event))
 }
 
 /** Makes the leader send a round of heartbeats, so that all members learn the commit index. */
@@ -55,7 +55,7 @@ export function nodeOf({ nodes }: RaftCluster, id: number): RaftNode {
   return node
 }
 
-function run(cluster: RaftCluster, node: RaftNode, first: (turn: StepContext) => void): void {
+function run(cluster: RaftCluster, node: RaftNode, first: (context: StepContext) => void): void {
   const messages = stepOf(cluster, node, first)
   cluster.undelivered = []
   for (let count = 0; messages.length > 0; count++) {
@@ -67,15 +67,15 @@ function run(cluster: RaftCluster, node: RaftNode, first: (turn: StepContext) =>
     }
     const receiver = cluster.nodes.find(({ core }) => core.self.nodeId === message.to.nodeId)
     if (receiver === undefined) continue
-    messages.push(...stepOf(cluster, receiver, turn => take(turn, { type: 'message', message })))
+    messages.push(...stepOf(cluster, receiver, context => take(context, { type: 'message', message })))
   }
 }
 
-function stepOf({ notes, cutOff }: RaftCluster, node: RaftNode, work: (turn: StepContext) => void): Message[] {
-  const turn = startStep(node)
-  work(turn)
-  while (node.pending.length > 0) completeWrite(turn)
+function stepOf({ notes, cutOff }: RaftCluster, node: RaftNode, work: (context: StepContext) => void): Message[] {
+  const context = startStep(node)
+  work(context)
+  while (node.pending.length > 0) completeWrite(context)
   settled(node)
-  notes.push(...turn.notes)
-  return cutOff.has(node.core.self.nodeId) ? [] : turn.sends
+  notes.push(...context.notes)
+  return cutOff.has(node.core.self.nodeId) ? [] : context.sends
 }

@@ -69,7 +69,7 @@ const wholeTerms: RaftConfiguration = {
   isSymmetric: true,
 }
 
-const everybody: RaftConfiguration = {
+const allNodes: RaftConfiguration = {
   ...wholeTerms,
   name: 'raft-everybody',
   title:
@@ -334,7 +334,7 @@ const preVote: RaftConfiguration = {
 export const configurations: readonly RaftConfiguration[] = [
   elections,
   wholeTerms,
-  everybody,
+  allNodes,
   replication,
   pipeline,
   olderTerm,

@@ -184,10 +184,10 @@ export function raftModel(configuration: RaftConfiguration): RaftModel {
 
 type RaftStep = Step<RaftNode, Message, RaftNote> & { readonly sends: readonly Message[] }
 
-function turn(
+function context(
   { lateWriters }: RaftConfiguration,
   node: RaftNode,
-  run: (turn: StepContext) => void,
+  run: (context: StepContext) => void,
   notes: readonly RaftNote[] = [],
 ): RaftStep {
   const at = startStep(node)
@@ -233,7 +233,7 @@ function receive(configuration: RaftConfiguration, node: RaftNode, message: Mess
   const { loses = [] } = configuration
   if (loses.includes('stale') && isOfThePast(node, message)) return null
   if (loses.includes('known') && isKnown(node, message)) return null
-  return turn(configuration, node, at => take(at, { type: 'message', message }))
+  return context(configuration, node, at => take(at, { type: 'message', message }))
 }
 
 function isLost({ loses = [] }: RaftConfiguration, message: Message): boolean {
@@ -271,8 +271,8 @@ function isRefusal(message: Message): boolean {
 }
 
 function act(configuration: RaftConfiguration, node: RaftNode, event: RaftModelEvent): RaftStep | null {
-  const step = (run: (turn: StepContext) => void, notes: readonly RaftNote[] = spend) =>
-    turn(configuration, node, run, notes)
+  const step = (run: (context: StepContext) => void, notes: readonly RaftNote[] = spend) =>
+    context(configuration, node, run, notes)
   const spend: RaftNote[] = [{ kind: 'spent', budget: event.kind }]
   switch (event.kind) {
     case 'complete':

@@ -23,8 +23,8 @@ export const raftMutants: readonly SearchMutant[] = [
     edits: [
       {
         file: 'src/raft/election.ts',
-        find: "sendAfterTerm(turn, { type: 'voteReply'",
-        replace: "send(turn, { type: 'voteReply'",
+        find: "sendAfterTerm(context, { type: 'voteReply'",
+        replace: "send(context, { type: 'voteReply'",
       },
     ],
   },
@@ -34,8 +34,8 @@ export const raftMutants: readonly SearchMutant[] = [
     edits: [
       {
         file: 'src/raft/election.ts',
-        find: "sendAfterTerm(turn, { type: 'vote',",
-        replace: "send(turn, { type: 'vote',",
+        find: "sendAfterTerm(context, { type: 'vote',",
+        replace: "send(context, { type: 'vote',",
       },
     ],
   },
@@ -111,9 +111,9 @@ export const raftMutants: readonly SearchMutant[] = [
     edits: [
       {
         file: 'src/raft/follower.ts',
-        find: "sendAfterLog(turn, { type: 'appendAck', from: turn.raft.self, to, term, index })",
+        find: "sendAfterLog(context, { type: 'appendAck', from: context.raft.self, to, term, index })",
         replace:
-          "turn.effects.push({ do: 'send', message: { type: 'appendAck', from: turn.raft.self, to, term, index }, after: null })",
+          "context.effects.push({ do: 'send', message: { type: 'appendAck', from: context.raft.self, to, term, index }, after: null })",
       },
     ],
   },
@@ -123,8 +123,8 @@ export const raftMutants: readonly SearchMutant[] = [
     edits: [
       {
         file: 'src/raft/follower.ts',
-        find: "sendAfterLog(turn, { type: 'appendAck'",
-        replace: "sendAfterTerm(turn, { type: 'appendAck'",
+        find: "sendAfterLog(context, { type: 'appendAck'",
+        replace: "sendAfterTerm(context, { type: 'appendAck'",
       },
     ],
   },
@@ -167,8 +167,8 @@ export const raftMutants: readonly SearchMutant[] = [
     edits: [
       {
         file: 'src/raft/follower.ts',
-        find: 'if (previousIndex >= raft.commit && !hasEntry(raft.log, previousIndex, previousTerm)) return reject(turn, message)',
-        replace: 'if (previousIndex > lastIndex(raft.log)) return reject(turn, message)',
+        find: 'if (previousIndex >= raft.commit && !hasEntry(raft.log, previousIndex, previousTerm)) return reject(context, message)',
+        replace: 'if (previousIndex > lastIndex(raft.log)) return reject(context, message)',
       },
     ],
   },
@@ -233,7 +233,7 @@ export const raftMutants: readonly SearchMutant[] = [
     edits: [
       {
         file: 'src/raft/replication.ts',
-        find: "if (!hasCommittedInTerm(raft)) return refuse(turn, token, 'notReady')",
+        find: "if (!hasCommittedInTerm(raft)) return refuse(context, token, 'notReady')",
         replace: '',
       },
     ],
@@ -244,7 +244,7 @@ export const raftMutants: readonly SearchMutant[] = [
     edits: [
       {
         file: 'src/raft/replication.ts',
-        find: "if (raft.memberships.at(-1)!.index > raft.commit) return refuse(turn, token, 'changePending')",
+        find: "if (raft.memberships.at(-1)!.index > raft.commit) return refuse(context, token, 'changePending')",
         replace: '',
       },
     ],
@@ -327,9 +327,9 @@ export const raftMutants: readonly SearchMutant[] = [
     edits: [
       {
         file: 'src/raft/snapshot-receiver.ts',
-        find: '  install(turn, { ...chunkless(chunk), data })\n  acknowledge(turn, chunk, chunk.index)',
+        find: '  install(context, { ...chunkless(chunk), data })\n  acknowledge(context, chunk, chunk.index)',
         replace:
-          "  install(turn, { ...chunkless(chunk), data })\n  const { from: to, term, index } = chunk\n  turn.effects.push({ do: 'send', message: { type: 'appendAck', from: raft.self, to, term, index }, after: null })",
+          "  install(context, { ...chunkless(chunk), data })\n  const { from: to, term, index } = chunk\n  context.effects.push({ do: 'send', message: { type: 'appendAck', from: raft.self, to, term, index }, after: null })",
       },
     ],
   },

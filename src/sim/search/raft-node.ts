@@ -132,39 +132,39 @@ export function startStep(node: RaftNode): StepContext {
 }
 
 /** Passes an event to the core and performs the resulting effects. */
-export function take(turn: StepContext, event: RaftEvent): void {
-  const { node } = turn
+export function take(context: StepContext, event: RaftEvent): void {
+  const { node } = context
   const before = { commit: node.core.commit, isLeader: node.core.role === 'leader', term: node.core.term }
-  for (const effect of step(node.core, event)) perform(turn, effect)
+  for (const effect of step(node.core, event)) perform(context, effect)
   const { core } = node
   invariant(core.term >= before.term, 'a term never goes back')
   if (core.role === 'leader' && (!before.isLeader || core.term !== before.term)) {
-    turn.notes.push({ kind: 'leads', nodeId: core.self.nodeId, term: core.term, log: wordsOfLog(node) })
+    context.notes.push({ kind: 'leads', nodeId: core.self.nodeId, term: core.term, log: wordsOfLog(node) })
   }
   invariant(core.commit >= before.commit, 'what is committed stays so')
-  if (core.commit > before.commit) noteCommit(turn, before.commit)
+  if (core.commit > before.commit) noteCommit(context, before.commit)
 }
 
 /** The oldest pending write becomes durable. */
-export function completeWrite(turn: StepContext): void {
-  const { node } = turn
+export function completeWrite(context: StepContext): void {
+  const { node } = context
   const [write, ...rest] = node.pending
   invariant(write !== undefined, 'only a pending write becomes durable')
   node.disk = written(node.disk, write)
   node.pending = rest
   const ready = node.held.filter(({ after }) => after <= write.write)
   node.held = node.held.filter(({ after }) => after > write.write)
-  for (const { message } of ready) release(turn, message)
-  take(turn, { type: 'persisted', write: write.write })
+  for (const { message } of ready) release(context, message)
+  take(context, { type: 'persisted', write: write.write })
 }
 
 /** Ticks until the core changes its role or term, or sends a message. */
-export function waitForTimer(turn: StepContext): void {
+export function waitForTimer(context: StepContext): void {
   for (let ticks = 0; ticks <= electionTicks; ticks++) {
-    const { role, term } = turn.node.core
-    const { length } = turn.sends
-    take(turn, { type: 'tick', electionTicks })
-    if (turn.node.core.role !== role || turn.node.core.term !== term || turn.sends.length !== length) return
+    const { role, term } = context.node.core
+    const { length } = context.sends
+    take(context, { type: 'tick', electionTicks })
+    if (context.node.core.role !== role || context.node.core.term !== term || context.sends.length !== length) return
   }
 }
 
@@ -201,8 +201,8 @@ export function settled(node: RaftNode): RaftNode {
   return node
 }
 
-function perform(turn: StepContext, effect: Effect): void {
-  const { node } = turn
+function perform(context: StepContext, effect: Effect): void {
+  const { node } = context
   switch (effect.do) {
     case 'persist':
     case 'saveSnapshot':
@@ -210,19 +210,19 @@ function perform(turn: StepContext, effect: Effect): void {
       node.pending.push(effect)
       return
     case 'send':
-      if (effect.after === null) release(turn, effect.message)
+      if (effect.after === null) release(context, effect.message)
       else hold(node, effect.message, effect.after)
       return
     case 'apply':
-      apply(turn, effect.entries)
+      apply(context, effect.entries)
       return
     case 'restore':
       invariant(node.disk.snapshot?.index === effect.snapshot.index, 'a snapshot is durable before it is restored')
       node.applied = wordsOf(effect.snapshot)
-      take(turn, { type: 'applied', index: effect.snapshot.index, checksum: null })
+      take(context, { type: 'applied', index: effect.snapshot.index, checksum: null })
       return
     case 'readReady':
-      turn.notes.push({ kind: 'read', token: effect.token, index: effect.index })
+      context.notes.push({ kind: 'read', token: effect.token, index: effect.index })
       return
     case 'diverged':
       invariant(false, 'applied states are equal')
@@ -252,8 +252,8 @@ function release({ node, sends }: StepContext, message: Message): void {
   sends.push(message)
 }
 
-function apply(turn: StepContext, entries: readonly RaftEntry[]): void {
-  const { node } = turn
+function apply(context: StepContext, entries: readonly RaftEntry[]): void {
+  const { node } = context
   for (const entry of entries) {
     invariant(entry.index === node.applied.length + 1, 'every entry is applied once, in order')
     invariant(entry.index <= node.core.commit, 'only what is committed is applied')
@@ -264,14 +264,14 @@ function apply(turn: StepContext, entries: readonly RaftEntry[]): void {
     )
     node.applied.push(wordOf(entry))
   }
-  take(turn, { type: 'applied', index: node.applied.length as LogIndex, checksum: null })
+  take(context, { type: 'applied', index: node.applied.length as LogIndex, checksum: null })
 }
 
-function noteCommit(turn: StepContext, before: number): void {
-  const { core } = turn.node
-  const log = wordsOfLog(turn.node)
+function noteCommit(context: StepContext, before: number): void {
+  const { core } = context.node
+  const log = wordsOfLog(context.node)
   invariant(core.commit <= log.length, 'a member knows what it calls committed')
-  turn.notes.push({ kind: 'committed', term: core.term, from: before, words: log.slice(before, core.commit) })
+  context.notes.push({ kind: 'committed', term: core.term, from: before, words: log.slice(before, core.commit) })
 }
 
 function durableEntry(disk: RaftDisk, index: number): RaftEntry | undefined {

@@ -22,7 +22,7 @@ const anything: RaftConfiguration = {
   preVote: 'real',
 }
 
-const anybody: RaftConfiguration = {
+const anyNode: RaftConfiguration = {
   name: 'raft-anybody',
   title: 'three members and two strangers, who come and go',
   limits: ['for walks only: there is no end to it', 'pre-votes are granted at once'],
@@ -35,6 +35,6 @@ const anybody: RaftConfiguration = {
   preVote: 'granted',
 }
 
-export const raftWalks: readonly Searchable[] = [anything, anybody].map(each =>
+export const raftWalks: readonly Searchable[] = [anything, anyNode].map(each =>
   searchableLater(each, () => raftModel(each)),
 )

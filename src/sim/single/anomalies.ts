@@ -28,7 +28,7 @@ export type AnomalyKind = (typeof anomalyKinds)[number] | GroupAnomalyKind
 export interface SharedCheckState {
   /** The latest time that any wall clock has shown. */
   maxWallMs: number
-  rotten: boolean
+  isCorrupted: boolean
   /**
    * Whether the node has reported corruption. The end of a partition may then be lost, as long as its offsets are not
    * reused.

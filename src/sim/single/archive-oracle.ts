@@ -13,7 +13,7 @@
  */
 
 import { ropeOf } from '../../base/rope.ts'
-import { archivedEnd, isArchived, isDiskless, isGivenUp, partitionKey, type Segment } from '../../chain/segment.ts'
+import { isDiskless, isGivenUp, isUploaded, partitionKey, type Segment, uploadedEnd } from '../../chain/segment.ts'
 import { diskless } from '../../cluster/commands.ts'
 import type { Metadata } from '../../cluster/metadata.ts'
 import { decodeMetadata } from '../../cluster/snapshot.ts'
@@ -33,7 +33,7 @@ export interface TieringOracleDeps {
   broken(kind: string, text: string): void
 }
 
-const quietLooks = 50
+const quietChecks = 50
 /** Limit on metadata snapshots in the store: three that are retained, and one that has just been put. */
 const copiesMax = 4
 
@@ -65,15 +65,15 @@ export class TieringOracle {
   watch(everyMs: number): void {
     let seen = ''
     let passedOver = 0
-    const look = () => {
+    const check = () => {
       const { bucket, process } = this.#world
       const now = `${process?.node.metadata().applied} ${bucket?.objects.size}`
       passedOver = now === seen ? passedOver + 1 : 0
       seen = now
-      if (passedOver % quietLooks === 0) this.look()
-      this.#world.scheduler.after(everyMs, look)
+      if (passedOver % quietChecks === 0) this.check()
+      this.#world.scheduler.after(everyMs, check)
     }
-    this.#world.scheduler.after(everyMs, look)
+    this.#world.scheduler.after(everyMs, check)
   }
 
   /**
@@ -85,17 +85,17 @@ export class TieringOracle {
     for (const { segment } of metadata === undefined ? [] : segmentsOf(metadata)) this.#restored.add(segment.id)
   }
 
-  look(): void {
+  check(): void {
     const { bucket, process } = this.#world
     if (bucket === null || process === null) return
     const metadata = process.node.metadata()
-    const newest = this.newestCopy()
+    const newest = this.newestSnapshot()
     this.#checkNamed(metadata, 'a record')
     if (newest !== null) this.#checkNamed(newest, 'the newest copy of the metadata')
     if (this.heir !== null) this.#checkNamed(this.heir, 'who restored the cluster')
     for (const named of segmentsOf(metadata)) {
       const { segment, name } = named
-      const covered = archivedEnd(segment)
+      const covered = uploadedEnd(segment)
       if (covered < (this.#covered.get(segment.id) ?? 0) && !named.isExpired && !this.#mayHaveLeft(metadata, named))
         this.#world.broken('covered less', `${name} ends at ${covered}`)
       this.#covered.set(segment.id, covered)
@@ -127,7 +127,7 @@ export class TieringOracle {
 
   #checkReleased({ segment, name, partition }: Named, newest: Metadata | null): void {
     this.#world.count('looks at released segments')
-    if (!isArchived(segment)) this.#world.broken('last copy', `${name} has no copy and is not archived whole`)
+    if (!isUploaded(segment)) this.#world.broken('last copy', `${name} has no copy and is not archived whole`)
     // The stored metadata may still have the segments that a rewrite has replaced.
     const isPart = (one: Named) =>
       one.partition === partition &&
@@ -135,7 +135,7 @@ export class TieringOracle {
       (one.segment.end ?? Infinity) > segment.base
     const isMeant = (one: Named) => (segment.originId === undefined ? one.segment.id === segment.id : isPart(one))
     const told = newest === null ? [] : segmentsOf(newest).filter(isMeant)
-    if (told.length === 0 || !told.every(one => isArchived(one.segment))) {
+    if (told.length === 0 || !told.every(one => isUploaded(one.segment))) {
       this.#world.broken('last copy', `${name} has no copy, and no copy of the metadata says that the store has it`)
     }
   }
@@ -163,12 +163,12 @@ export class TieringOracle {
     const { bucket, process } = this.#world
     if (bucket === null || process === null) return null
     const metadata = process.node.metadata()
-    this.newestCopy()
+    this.newestSnapshot()
     const named = new Set<string>()
     const reached = new Map<string, number>()
     for (const { segment, keys, partition } of segmentsOf(metadata, this.#clusterId)) {
       for (const key of keys) named.add(key)
-      if (keys.length > 0) reached.set(partition, archivedEnd(segment))
+      if (keys.length > 0) reached.set(partition, uploadedEnd(segment))
     }
     const keys = [...bucket.objects.keys()]
     const orphans = keys.filter(key => {
@@ -183,7 +183,7 @@ export class TieringOracle {
   /** The objects that the running node's metadata names. */
   objects(): ObjectOfRecord[] {
     const metadata = this.#world.process?.node.metadata()
-    this.newestCopy()
+    this.newestSnapshot()
     return (metadata === undefined ? [] : segmentsOf(metadata, this.#clusterId)).flatMap(
       ({ segment: { archive, replicas }, partition, keys }) =>
         archive.map(({ base, end }, i) => ({
@@ -195,7 +195,7 @@ export class TieringOracle {
     )
   }
 
-  newestCopy(): Metadata | null {
+  newestSnapshot(): Metadata | null {
     const { objects } = this.#world.bucket as SimulatedBucket
     const keys = [...objects.keys()].filter(key => parseMetadataKey(key)?.kind === 'copy').sort()
     const key = keys.at(-1)

@@ -24,7 +24,7 @@ export function check(history: readonly HistoryEvent[]): Anomaly[] {
   let jumpsMs = 0
   const around: SharedCheckState = {
     maxWallMs: virtualEpochMs,
-    rotten: false,
+    isCorrupted: false,
     damageReported: false,
     syncFailed: false,
     report: (kind, text) => void (anomalies.length < anomaliesMax && anomalies.push({ kind, text, atMs: nowMs })),
@@ -130,7 +130,7 @@ export function check(history: readonly HistoryEvent[]): Anomaly[] {
         droppedPages = true
         break
       case 'rot':
-        around.rotten = true
+        around.isCorrupted = true
         break
       case 'missing':
         oracleOf(event.partition).missing(event.records)

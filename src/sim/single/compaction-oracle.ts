@@ -19,7 +19,7 @@ export interface CompactionPlan {
   readonly deleteRetentionMs: number
   readonly pauseMs: number
   /** The maximum pause between two reads of the whole log. */
-  readonly lookPauseMs: number
+  readonly checkPauseMs: number
 }
 
 /** The partition's current leader. */
@@ -116,13 +116,13 @@ export class CompactionOracle {
   /** Reads the whole log repeatedly, while compaction replaces segments. */
   async read(prng: Prng): Promise<void> {
     while (!this.isStopping) {
-      await this.look()
-      await this.#ground.sleep(this.#plan.lookPauseMs * prng.float())
+      await this.check()
+      await this.#ground.sleep(this.#plan.checkPauseMs * prng.float())
     }
   }
 
   /** Reads the log from start to end, and compares it with the acknowledged records. */
-  async look(): Promise<void> {
+  async check(): Promise<void> {
     const ground = this.#ground
     const leader = await ground.leader()
     if (leader === null) return

@@ -83,7 +83,7 @@ async function work(
   let isOut = false
   await groups.fetch(process, group)
   for (let rounds = prng.between(1, 40); rounds > 0 && !isOut && process.alive && groups.isWanted; rounds--) {
-    if (!groups.workload.doorsOpen) return
+    if (!groups.workload.acceptsClients) return
     if (partitions.length > 0) {
       // Sometimes sends several commits at once, like a client that commits asynchronously.
       const commits = Array.from({ length: prng.chance(0.2) ? 3 : 1 }, () =>

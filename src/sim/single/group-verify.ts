@@ -38,7 +38,7 @@ export async function probeGroups(groups: GroupWorkload): Promise<void> {
     for (;;) {
       const { process } = world
       if (process === null) return
-      const error = await commitByNobody(groups, process, group)
+      const error = await commitWithoutMember(groups, process, group)
       if (error === 'NONE' || !process.alive) break
       if (world.scheduler.nowMs > untilMs) {
         if (!world.damaged) world.broken('stuck', `${group} takes no commit: ${error}`)
@@ -50,7 +50,7 @@ export async function probeGroups(groups: GroupWorkload): Promise<void> {
 }
 
 /** Commits as a non-member. This fails while former members still count as alive, but their sessions expire soon. */
-function commitByNobody(groups: GroupWorkload, process: Process, group: string) {
+function commitWithoutMember(groups: GroupWorkload, process: Process, group: string) {
   return groups.commit(process, group, noMember, [0], '')
 }
 
@@ -64,16 +64,16 @@ export async function checkGrowth(groups: GroupWorkload, tuning: NodeTuning): Pr
   await world.sleep(rewriteRetryMs)
   // With an object store, the log start advances only once the rewrite is uploaded. After a store fault, the upload is
   // retried within a minute.
-  const archives = world.bucket !== null
-  if (archives) await world.sleep(archivedMsMax)
+  const hasTiering = world.bucket !== null
+  if (hasTiering) await world.sleep(uploadMsMax)
   for (let round = 0; round < roundsMax; round++) {
-    for (const group of groups.groups) await commitByNobody(groups, process, group)
+    for (const group of groups.groups) await commitWithoutMember(groups, process, group)
     if (round * groups.groups.size * recordBytes > 3 * tuning.offsetsRewriteBytesMin) break
   }
-  if (archives) {
-    await world.sleep(archivedMsMax)
-    for (const group of groups.groups) await commitByNobody(groups, process, group)
-    await world.sleep(archivedMsMax)
+  if (hasTiering) {
+    await world.sleep(uploadMsMax)
+    for (const group of groups.groups) await commitWithoutMember(groups, process, group)
+    await world.sleep(uploadMsMax)
   }
   await world.sleep(100)
   for (const store of stores) {
@@ -88,7 +88,7 @@ export async function checkGrowth(groups: GroupWorkload, tuning: NodeTuning): Pr
 }
 
 const recordBytes = 100
-const archivedMsMax = 70_000
+const uploadMsMax = 70_000
 const slackBytes = 4000
 
 /** Measures the bytes of all batches, and the uncompressed bytes of the newest record of each key. */

@@ -55,7 +55,7 @@ export interface GroupProcess {
 /** What the clients need from their simulation, which is a repeatedly restarted node or a cluster. */
 export interface GroupContext {
   readonly stopping: boolean
-  readonly doorsOpen: boolean
+  readonly acceptsClients: boolean
   /** Requests without a response so far, by number. */
   readonly open: Map<number, string>
   /** Waits for a node that accepts requests. In a cluster, it waits for the group's coordinator. */

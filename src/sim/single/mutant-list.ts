@@ -168,8 +168,8 @@ export const mutants: readonly Mutant[] = [
     seedsMax: 60,
     bug: edit(
       'log/partition-files.ts',
-      'await this.#store.descriptors.writeSynced(copy.logPath, sliceRope(left, 0, bytes).chunks, position)',
-      'this.#store.descriptors.writeSynced(copy.logPath, sliceRope(left, 0, bytes).chunks, position).catch(() => {})',
+      'await this.#store.descriptors.writeSynced(replica.logPath, sliceRope(left, 0, bytes).chunks, position)',
+      'this.#store.descriptors.writeSynced(replica.logPath, sliceRope(left, 0, bytes).chunks, position).catch(() => {})',
     ),
   },
   {
@@ -178,8 +178,8 @@ export const mutants: readonly Mutant[] = [
     seedsMax: 60,
     bug: edit(
       'log/partition-flush.ts',
-      'await this.#log.files.write(copy, copy.batches.lackingOf(run), null)',
-      'this.#log.files.write(copy, copy.batches.lackingOf(run), null).catch(() => {})',
+      'await this.#log.files.write(replica, replica.batches.lackingOf(run), null)',
+      'this.#log.files.write(replica, replica.batches.lackingOf(run), null).catch(() => {})',
     ),
   },
   {
@@ -188,8 +188,8 @@ export const mutants: readonly Mutant[] = [
     seedsMax: 60,
     bug: edit(
       'log/partition-flush.ts',
-      'this.#log.store.journal.append(new CheckpointJournalEntry(copy, touched, { aborted, durable }))',
-      'durable()\n    this.#log.options.writes.tell()\n    this.#log.store.journal.append(new CheckpointJournalEntry(copy, touched, { aborted }))',
+      'this.#log.store.journal.append(new CheckpointJournalEntry(replica, touched, { aborted, durable }))',
+      'durable()\n    this.#log.options.writes.tell()\n    this.#log.store.journal.append(new CheckpointJournalEntry(replica, touched, { aborted }))',
     ),
   },
   {
@@ -238,7 +238,7 @@ export const mutants: readonly Mutant[] = [
     name: 'lets a batch pass one that is being looked into',
     scenario: 'mixed',
     seedsMax: 600,
-    bug: edit('engine/partition/admission.ts', 'else if (this.#looks.isEmpty && ', 'else if ('),
+    bug: edit('engine/partition/admission.ts', 'else if (this.#validations.isEmpty && ', 'else if ('),
   },
   {
     name: 'deletes what is old from a topic that is only compacted',
@@ -289,7 +289,7 @@ export const mutants: readonly Mutant[] = [
     bug: edit(
       'coordinator/state/state-log.ts',
       'const left = this.#pieces()',
-      'await this.#parts.store.deleteRecords(this.#parts.store.highWatermark)\n      const left = this.#pieces()',
+      'await this.#deps.store.deleteRecords(this.#deps.store.highWatermark)\n      const left = this.#pieces()',
     ),
   },
   {
@@ -338,8 +338,8 @@ export const mutants: readonly Mutant[] = [
     seedsMax: 20,
     bug: edit(
       'coordinator/groups/shard.ts',
-      'const kept = this.#keep(this.look(record.groupId))',
-      'if (record.value === null) return\n    const kept = this.#keep(this.look(record.groupId))',
+      'const kept = this.#keep(this.peek(record.groupId))',
+      'if (record.value === null) return\n    const kept = this.#keep(this.peek(record.groupId))',
     ),
   },
   {
@@ -404,13 +404,17 @@ export const mutants: readonly Mutant[] = [
     name: 'files go before a copy of the metadata in the store says that it has them',
     scenario: 'archive',
     seedsMax: 40,
-    bug: edit('engine/tiering/local-retention.ts', 'this.#copies.saysArchived(id, one.id)', 'true'),
+    bug: edit('engine/tiering/local-retention.ts', 'this.#snapshots.saysUploaded(id, one.id)', 'true'),
   },
   {
     name: 'objects are deleted that a copy of the metadata names',
     scenario: 'archive',
     seedsMax: 60,
-    bug: edit('engine/tiering/cleaner.ts', '&& this.#copies.everyCopyHas(applied)) due.push(key)', ') due.push(key)'),
+    bug: edit(
+      'engine/tiering/cleaner.ts',
+      '&& this.#snapshots.everySnapshotHas(applied)) due.push(key)',
+      ') due.push(key)',
+    ),
   },
   {
     name: 'each start names its objects anew from the beginning',

@@ -58,7 +58,7 @@ export function openEngine(tuning: NodeTuning): OpenNode {
       {
         report: onReport,
         fail: onFailure,
-        onArchive: ({ event, what }) => onReport({ event, what }),
+        onTiering: ({ event, what }) => onReport({ event, what }),
       },
     )
     const groups = new GroupCoordinator({
@@ -124,7 +124,7 @@ export function openEngine(tuning: NodeTuning): OpenNode {
       verifier,
       appends,
       get text() {
-        text ??= textDoor(
+        text ??= textService(
           engine,
           { groups, transactions, producerIds, verifier, transactionalAppends: appends },
           { clock, random, onFailure },
@@ -136,14 +136,14 @@ export function openEngine(tuning: NodeTuning): OpenNode {
   }
 }
 
-function textDoor(
+function textService(
   engine: Engine,
-  parts: Pick<GatewayDeps, 'groups' | 'transactions' | 'producerIds' | 'verifier' | 'transactionalAppends'>,
+  deps: Pick<GatewayDeps, 'groups' | 'transactions' | 'producerIds' | 'verifier' | 'transactionalAppends'>,
   { clock, random, onFailure }: Pick<NodeDeps, 'clock' | 'random' | 'onFailure'>,
 ): TextService {
   const fetchWaits = new DelayedFetches(clock)
-  const routing = new LocalRouting({ storage: engine, clock, groups: parts.groups, fetchWaits })
-  const queueStore = new RoutedQueueStore({ storage: engine, clock, groups: parts.groups, forwarder: null })
+  const routing = new LocalRouting({ storage: engine, clock, groups: deps.groups, fetchWaits })
+  const queueStore = new RoutedQueueStore({ storage: engine, clock, groups: deps.groups, forwarder: null })
   const fail = (error: unknown) => onFailure(error as Error)
   const nodeQueues = new NodeQueues({
     storage: engine,
@@ -154,13 +154,13 @@ function textDoor(
     forwarder: null,
     store: queueStore,
     append: (topic, partition, records) => routing.append(topic, partition, records, clock.nowMs()),
-    createTopic: (name, configs) => door.createTopic(name, { configs }),
+    createTopic: (name, configs) => gateway.createTopic(name, { configs }),
     report: () => {},
     onFault: fail,
     onFatal: fail,
   })
-  const doorParts: GatewayDeps = {
-    ...parts,
+  const gatewayDeps: GatewayDeps = {
+    ...deps,
     queueStore,
     queues: nodeQueues.share,
     shareSessions: nodeQueues.shareSessions,
@@ -182,9 +182,9 @@ function textDoor(
     onFault: fail,
     onFatal: fail,
   }
-  const door: Gateway = new Gateway(doorParts, 'simulated')
+  const gateway: Gateway = new Gateway(gatewayDeps, 'simulated')
   return new TextService({
-    door,
+    gateway,
     clock,
     nodeId: engine.nodeId,
     clusterId: engine.clusterId,
@@ -229,7 +229,7 @@ export function settingsOf(tuning: NodeTuning, acceptDataLoss: boolean): EngineS
     },
     retentionCheckMs: tuning.retentionCheckMs,
     compaction: tuning.compaction ?? { ...compactionSettings, isOn: false },
-    ...(tuning.archive === undefined ? {} : { archive: tuning.archive }),
+    ...(tuning.tiering === undefined ? {} : { tiering: tuning.tiering }),
     producerIdExpirationMs: dayMs,
     topicSettings: configs =>
       topicSettings(

@@ -156,7 +156,7 @@ export class PartitionOracle {
         break
       }
       case 'CORRUPT_MESSAGE':
-        if (!this.#around.rotten && !this.#isMissing(asked.from))
+        if (!this.#around.isCorrupted && !this.#isMissing(asked.from))
           this.#report('false corruption', `at ${asked.from}, though nothing was damaged`)
         break
       case 'KAFKA_STORAGE_ERROR':
@@ -239,7 +239,7 @@ export class PartitionOracle {
   marks(marks: Marks): void {
     if (this.#forgotten) return
     if (this.#unsure) this.#cut(marks.highWatermark)
-    if (this.#around.rotten && this.#around.damageReported) this.#lower(marks.highWatermark)
+    if (this.#around.isCorrupted && this.#around.damageReported) this.#lower(marks.highWatermark)
     this.#observe(marks, this.reading(0))
   }
 

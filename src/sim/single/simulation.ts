@@ -22,7 +22,7 @@ import { type Counts, formatError, type OpenNode, World } from './world.ts'
 export interface Overrides {
   readonly tuning?: Partial<NodeTuning>
   readonly profile?: Partial<Profile>
-  readonly crowd?: Partial<ClientMix>
+  readonly clientMix?: Partial<ClientMix>
 }
 
 export interface Scenario {
@@ -61,7 +61,7 @@ export class Simulation {
   readonly workload: Workload
   readonly prng: Prng
   readonly tuning: NodeTuning
-  readonly crowd: ClientMix
+  readonly clientMix: ClientMix
   readonly groups: GroupWorkload | null
   readonly text: TextWorkload | null
   readonly transactions: TransactionWorkload | null
@@ -73,14 +73,14 @@ export class Simulation {
     const overrides = options.scenario.overrides?.(prng.fork()) ?? {}
     this.tuning = { ...drawTuning(prng.fork()), commitPace: commitPaceOf(options.seed), ...overrides.tuning }
     const profile = { ...drawProfile(prng.fork(), this.tuning), ...overrides.profile }
-    this.crowd = { ...drawClientMix(prng.fork(), profile), ...overrides.crowd }
+    this.clientMix = { ...drawClientMix(prng.fork(), profile), ...overrides.clientMix }
     this.world = new World(prng.uint32(), options.openWith(this.tuning))
     this.world.scheduler.onTrace = options.onTrace ?? null
     this.workload = new Workload(this.world, profile)
     this.prng = prng.fork()
-    this.groups = this.crowd.groups === null ? null : new GroupWorkload(this.workload, this.crowd.groups)
-    this.text = this.crowd.text === null ? null : new TextWorkload(this.workload, this.crowd.text)
-    const { transactions } = this.crowd
+    this.groups = this.clientMix.groups === null ? null : new GroupWorkload(this.workload, this.clientMix.groups)
+    this.text = this.clientMix.text === null ? null : new TextWorkload(this.workload, this.clientMix.text)
+    const { transactions } = this.clientMix
     this.transactions =
       transactions === null ? null : new TransactionWorkload(transactionEnvOf(this.workload), transactions)
   }
@@ -88,12 +88,12 @@ export class Simulation {
   /** Creates the topics and starts the clients. */
   async populate(): Promise<void> {
     for (const plan of this.workload.profile.plans) await this.until(this.workload.createTopic(plan), 60_000)
-    const { crowd, workload } = this
-    for (const pace of crowd.plainProducers) this.#spawn(prng => plainProducer(workload, prng, pace))
-    for (const pace of crowd.idempotentProducers) this.#spawn(prng => idempotentProducer(workload, prng, pace))
-    for (let i = 0; i < crowd.tailReaders; i++) this.#spawn(prng => tailReader(workload, prng))
-    for (let i = 0; i < crowd.catchUpReaders; i++) this.#spawn(prng => catchUpReader(workload, prng))
-    const { admin } = crowd
+    const { clientMix, workload } = this
+    for (const pace of clientMix.plainProducers) this.#spawn(prng => plainProducer(workload, prng, pace))
+    for (const pace of clientMix.idempotentProducers) this.#spawn(prng => idempotentProducer(workload, prng, pace))
+    for (let i = 0; i < clientMix.tailReaders; i++) this.#spawn(prng => tailReader(workload, prng))
+    for (let i = 0; i < clientMix.catchUpReaders; i++) this.#spawn(prng => catchUpReader(workload, prng))
+    const { admin } = clientMix
     if (admin !== null) this.#spawn(prng => administrator(workload, prng, admin))
     if (this.groups !== null) await this.#populateGroups(this.groups)
     if (this.text !== null) await this.#populateText(this.text)
@@ -130,7 +130,7 @@ export class Simulation {
    */
   async start(): Promise<boolean> {
     const { world, workload } = this
-    workload.setDoors(false)
+    workload.acceptClients(false)
     const failures = world.counts.get('refused starts') ?? 0
     if (!(await world.start())) {
       if (world.counts.has('starts that hang')) throw new EndOfStory('the node does not open')
@@ -175,11 +175,11 @@ export class Simulation {
   async #verifyTransactions(all: TransactionWorkload): Promise<void> {
     const { process } = this.world
     if (!this.workload.stopping || process === null || this.world.damaged) return
-    const { doorsOpen } = this.workload
-    this.workload.setDoors(true)
+    const { acceptsClients } = this.workload
+    this.workload.acceptClients(true)
     await this.world.run(30_000, () => !all.isBusy || !process.alive)
     const isDone = !all.isBusy && (await this.until(all.verify(30_000), 60_000))
-    this.workload.setDoors(doorsOpen)
+    this.workload.acceptClients(acceptsClients)
     if (isDone !== true && process.alive)
       this.world.broken('stuck', 'transactions cannot be looked at when all is well')
   }
@@ -202,7 +202,7 @@ export class Simulation {
   /** Checks that every partition accepts a batch again, within a time limit and without intervention. */
   async probe(): Promise<void> {
     const { world, workload } = this
-    workload.setDoors(true)
+    workload.acceptClients(true)
     for (const partition of [...workload.partitions]) {
       const { process } = world
       if (process === null) return
@@ -235,7 +235,7 @@ export class Simulation {
   /** Shuts down gracefully: blocks new requests, waits for those in flight, and then closes the node. */
   async stop(): Promise<void> {
     const { world, workload } = this
-    workload.setDoors(false)
+    workload.acceptClients(false)
     const { process } = world
     await world.run(restLimitMs, () => world.outstanding === 0 || process?.alive !== true)
     if (process?.alive === true && world.outstanding > 0) {
@@ -252,7 +252,7 @@ export class Simulation {
     const { world, workload } = this
     this.heal()
     if (world.process === null) await this.startForSure()
-    workload.setDoors(true)
+    workload.acceptClients(true)
     await world.run(this.prng.between(1, 500))
     if (world.process === null) await this.startForSure()
     await this.rest()

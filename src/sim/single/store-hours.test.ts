@@ -3,7 +3,7 @@ import assert from 'node:assert/strict'
 import { it } from 'node:test'
 import { Prng } from '../../base/prng.ts'
 import { ropeOf } from '../../base/rope.ts'
-import { archiveSettings } from '../../config/tiering-settings.ts'
+import { tieringSettings } from '../../config/tiering-settings.ts'
 import type { PartitionStore, Topic } from '../../engine/api/storage.ts'
 import type { Engine } from '../../engine/engine.ts'
 import type { ObjectStore } from '../../io/object-store.ts'
@@ -17,7 +17,7 @@ import { World } from './world.ts'
 const minuteMs = 60_000
 const hourMs = 60 * minuteMs
 const never = new Promise<never>(() => {})
-const tuning = { ...drawTuning(new Prng(1)), retentionCheckMs: 5 * minuteMs, archive: archiveSettings }
+const tuning = { ...drawTuning(new Prng(1)), retentionCheckMs: 5 * minuteMs, archive: tieringSettings }
 
 class Archived {
   readonly world = new World(1, openEngine(tuning))
@@ -129,7 +129,7 @@ it('a quiet node asks for nothing but the sweep’s lists, which find what a kil
   assert.ok(since.length >= 9 && since.length <= 10, `${since.length} requests in ten minutes`)
   for (const [operation, key] of since) assert.match(`${operation} ${key}`, /^list [0-9a-f]{2}\/[0-9a-f]{32}\/$/)
 
-  const counted = [...(quiet.engine.archive?.store.requests ?? [])].map(([operation, uses]) => [
+  const counted = [...(quiet.engine.tiering?.store.requests ?? [])].map(([operation, uses]) => [
     operation,
     [...uses.values()].reduce((sum, count) => sum + count, 0),
   ])
@@ -139,23 +139,23 @@ it('a quiet node asks for nothing but the sweep’s lists, which find what a kil
 })
 
 it('a store that is away for ten minutes holds up no producer, and has everything soon after', async () => {
-  const archived = new Archived()
-  const { world, bucket } = archived
+  const uploaded = new Archived()
+  const { world, bucket } = uploaded
   assert.ok(await world.start())
-  const topic = await archived.makeTopic()
+  const topic = await uploaded.makeTopic()
   let segments = 0
   for (const trouble of ['STORE_BUSY', 'silent', 'STORE_DENIED', 'STORE_UNFIT'] as const) {
     bucket.trouble = trouble
     for (let i = 0; i < 15; i++) {
-      assert.ok((await archived.write(topic)) < 1000)
-      await archived.done(archived.engine.seal(topic.id, 0))
+      assert.ok((await uploaded.write(topic)) < 1000)
+      await uploaded.done(uploaded.engine.seal(topic.id, 0))
       segments++
       await world.run(10_000)
     }
   }
-  assert.equal(archived.objects.length, 0)
+  assert.equal(uploaded.objects.length, 0)
   bucket.trouble = null
-  await world.run(5 * minuteMs, () => archived.named.length === segments)
-  assert.equal(archived.named.length, segments)
+  await world.run(5 * minuteMs, () => uploaded.named.length === segments)
+  assert.equal(uploaded.named.length, segments)
   await world.close()
 })

@@ -115,15 +115,15 @@ export class TextWorkload {
     this.#isDrained = process.alive && faults === 0 && isLater
   }
 
-  #settle({ number: life }: Process, { text, settled }: TextReply, isSent: boolean): void {
+  #settle({ number: incarnation }: Process, { text, settled }: TextReply, isSent: boolean): void {
     settled?.(isSent)
     const value = text.startsWith('OK ') ? text.slice(3) : null
     this.world.count(value === null ? `GET: ${text.slice(0, 20)}` : isSent ? 'GET: sent' : 'GET: not sent')
     if (value === null || !isSent) return
-    const lives = this.#sent.get(value) ?? new Set()
-    if (lives.has(life)) this.world.broken('given out twice', `${value}, by process ${life}`)
-    if (lives.size > 0) this.world.count('given out again after a crash')
-    this.#sent.set(value, lives.add(life))
+    const incarnations = this.#sent.get(value) ?? new Set()
+    if (incarnations.has(incarnation)) this.world.broken('given out twice', `${value}, by process ${incarnation}`)
+    if (incarnations.size > 0) this.world.count('given out again after a crash')
+    this.#sent.set(value, incarnations.add(incarnation))
   }
 
   /** Resolves to null if the process ended or rejected the request. */

@@ -30,8 +30,8 @@ export const transactionMutants: readonly Mutant[] = [
     seedsMax: 100,
     bug: edit(
       'coordinator/state/state-log.ts',
-      'to.record(this.#parts.setBack?.(record, offset as Offset) ?? record, producer)',
-      'to.record(this.#parts.setBack?.(record, offset as Offset) ?? record, null)',
+      'to.record(this.#deps.setBack?.(record, offset as Offset) ?? record, producer)',
+      'to.record(this.#deps.setBack?.(record, offset as Offset) ?? record, null)',
     ),
   },
   {

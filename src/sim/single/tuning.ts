@@ -46,7 +46,7 @@ export interface NodeTuning {
   /** If omitted, compaction is off and every record stays. */
   readonly compaction?: CompactionSettings
   /** The tiered storage settings, for runs with an object store. */
-  readonly archive?: TieringSettings
+  readonly tiering?: TieringSettings
   /** Whether the broker's default for `tidelog.flush` is `store`. */
   readonly isStoredByDefault?: boolean
 }

@@ -79,7 +79,7 @@ export class Workload {
   /** Set when the clients should stop. */
   stopping = false
   sendsLeft: number
-  #doorsOpen = true
+  #acceptsClients = true
   #waiting: (() => void)[] = []
   /**
    * The configs that each topic may legitimately have, as text: the last acknowledged ones, and any requested since.
@@ -100,20 +100,20 @@ export class Workload {
   }
 
   /** Allows or blocks new client requests. */
-  setDoors(open: boolean): void {
-    this.#doorsOpen = open
+  acceptClients(open: boolean): void {
+    this.#acceptsClients = open
     if (open) for (const wake of this.#waiting.splice(0)) wake()
   }
 
-  get doorsOpen(): boolean {
-    return this.#doorsOpen
+  get acceptsClients(): boolean {
+    return this.#acceptsClients
   }
 
   /** Waits until a process is running and requests are allowed, and returns that process. */
   async admitted(): Promise<Process> {
     for (;;) {
       const process = await this.world.running()
-      if (this.#doorsOpen) return process
+      if (this.#acceptsClients) return process
       await new Promise<void>(resolve => this.#waiting.push(resolve))
     }
   }

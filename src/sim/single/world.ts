@@ -56,7 +56,7 @@ export interface NodeDeps {
   onReport(event: { readonly event: string; readonly what?: string }): void
 }
 
-export type OpenNode = (parts: NodeDeps) => Promise<Node>
+export type OpenNode = (deps: NodeDeps) => Promise<Node>
 
 export interface Process {
   readonly number: number

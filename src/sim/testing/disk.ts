@@ -167,7 +167,7 @@ export class MemoryDisk implements Disk {
         }
         const node = find()
         this.files.acquire(node)
-        const file = new OpenFile(this.#door, node, path, mode !== 'read')
+        const file = new OpenFile(this.#deps, node, path, mode !== 'read')
         this.#watch.open.set(file, path)
         return file
       },
@@ -218,7 +218,7 @@ export class MemoryDisk implements Disk {
     return { apply, applySome: () => this.#prng.chance(0.5) && ignoreErrors(apply) }
   }
 
-  get #door(): OpenFileDeps {
+  get #deps(): OpenFileDeps {
     return {
       run: this.#run,
       files: this.files,
@@ -313,7 +313,7 @@ interface Span {
 }
 
 class OpenFile implements DiskFile {
-  readonly #door: OpenFileDeps
+  readonly #deps: OpenFileDeps
   readonly #node: FileNode
   readonly #path: string
   readonly #writable: boolean
@@ -325,15 +325,15 @@ class OpenFile implements DiskFile {
   #isSpent = false
   #underWay = 0
 
-  constructor(door: OpenFileDeps, node: FileNode, path: string, writable: boolean) {
-    this.#door = door
+  constructor(deps: OpenFileDeps, node: FileNode, path: string, writable: boolean) {
+    this.#deps = deps
     this.#node = node
     this.#path = path
     this.#writable = writable
   }
 
   read(target: Buffer, position: number): Promise<number> {
-    const { files, watch } = this.#door
+    const { files, watch } = this.#deps
     return this.#run('read', position, target.length, () => ({
       apply: () => {
         if (position > this.#node.size) watch.remark('a read begins beyond the end')
@@ -343,7 +343,7 @@ class OpenFile implements DiskFile {
   }
 
   write(chunks: readonly Buffer[], position: number): Promise<void> {
-    const { prng } = this.#door
+    const { prng } = this.#deps
     const listed = [...chunks]
     const length = lengthOf(listed)
     return this.#change('write', position, length, () => {
@@ -354,14 +354,14 @@ class OpenFile implements DiskFile {
         },
         applySome: () => void writeTo(someOf(prng, length)),
       }
-      const splits = length > 1 && prng.chance(this.#door.splitWrites)
+      const splits = length > 1 && prng.chance(this.#deps.splitWrites)
       return splits ? { ...effect, split: () => void writeTo(prng.between(1, length)) } : effect
     })
   }
 
   /** Until the call resolves, the bytes may be in any state: torn, only in the page cache, or on the disk. */
   writeSynced(chunks: readonly Buffer[], position: number): Promise<void> {
-    const { files, prng } = this.#door
+    const { files, prng } = this.#deps
     this.#watchSync()
     const listed = [...chunks]
     const length = lengthOf(listed)
@@ -395,7 +395,7 @@ class OpenFile implements DiskFile {
    * bytes of the whole write fit.
    */
   #writing(chunks: readonly Buffer[], length: number, position: number): (end: number) => number {
-    const { files, watch } = this.#door
+    const { files, watch } = this.#deps
     const crc = chunks.reduce((sum, chunk) => crc32c(chunk, sum), 0)
     let done = 0
     return end => {
@@ -410,7 +410,7 @@ class OpenFile implements DiskFile {
   }
 
   sync(): Promise<void> {
-    const { files, prng } = this.#door
+    const { files, prng } = this.#deps
     this.#watchSync()
     return this.#run('sync', 0, 0, () => {
       const mark = files.fileMark(this.#node)
@@ -429,7 +429,7 @@ class OpenFile implements DiskFile {
   }
 
   #watchSync(): void {
-    const { watch } = this.#door
+    const { watch } = this.#deps
     if (watch.distrusted.has(this.#node)) watch.violate(`${this.#path}: a sync after one that failed`)
     if (this.#isSpent) watch.violate(`${this.#path}: a sync of a descriptor whose sync found no room`)
   }
@@ -439,18 +439,18 @@ class OpenFile implements DiskFile {
       this.#drop(mark)
       return
     }
-    this.#door.files.abandon(mark)
-    this.#door.watch.distrusted.add(this.#node)
+    this.#deps.files.abandon(mark)
+    this.#deps.watch.distrusted.add(this.#node)
   }
 
   #drop(mark: FileMark): void {
     this.#isSpent = true
-    this.#door.files.dropPages(mark, this.#door.prng)
-    this.#door.onDrop(this.#path)
+    this.#deps.files.dropPages(mark, this.#deps.prng)
+    this.#deps.onDrop(this.#path)
   }
 
   truncate(size: number): Promise<void> {
-    const { files, prng } = this.#door
+    const { files, prng } = this.#deps
     return this.#change('truncate', size, Number.MAX_SAFE_INTEGER - size, () => ({
       apply: () => files.truncate(this.#node, size),
       applySome: () => void (prng.chance(0.5) && ignoreErrors(() => files.truncate(this.#node, size))),
@@ -462,7 +462,7 @@ class OpenFile implements DiskFile {
   }
 
   close(): Promise<void> {
-    const { files, watch } = this.#door
+    const { files, watch } = this.#deps
     if (!this.#closed && this.#underWay > 0) watch.violate(`${this.#path}: closed with operations under way`)
     if (files.isDirty(this.#node) && this.#node.links > 0) watch.remark('a file is closed with unsynced changes')
     const apply = () => {
@@ -481,7 +481,7 @@ class OpenFile implements DiskFile {
    * a power loss.
    */
   async lend(): Promise<LentFile> {
-    const { files } = this.#door
+    const { files } = this.#deps
     const node = this.#node
     const { powerLosses } = files
     files.acquire(node)
@@ -506,7 +506,7 @@ class OpenFile implements DiskFile {
     length: number,
     begin: () => Effect<T>,
   ): Promise<T> {
-    const { watch } = this.#door
+    const { watch } = this.#deps
     if (!this.#writable) {
       watch.violate(`${this.#path}: ${kind} to a file opened for reading`)
       return Promise.reject(systemError('EBADF', this.#path))
@@ -527,11 +527,11 @@ class OpenFile implements DiskFile {
 
   #run<T>(kind: OperationKind, position: number, bytes: number, begin: () => Effect<T>): Promise<T> {
     if (this.#closed) {
-      this.#door.watch.violate(`${this.#path}: ${kind} after close`)
+      this.#deps.watch.violate(`${this.#path}: ${kind} after close`)
       return Promise.reject(systemError('EBADF', this.#path))
     }
     this.#underWay += 1
-    const running = this.#door.run(kind, this.#path, position, bytes, begin)
+    const running = this.#deps.run(kind, this.#path, position, bytes, begin)
     const settle = () => {
       this.#underWay -= 1
     }

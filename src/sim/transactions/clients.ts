@@ -29,7 +29,7 @@ const passing: ReadonlySet<KafkaErrorName | 'no answer'> = new Set([
 
 type Request = (server: Server) => Promise<KafkaErrorName>
 
-const nobody: Member = { memberId: '', generation: -1 }
+const none: Member = { memberId: '', generation: -1 }
 
 class TransactionalProducer {
   readonly #all: TransactionWorkload
@@ -248,7 +248,7 @@ async function transformingLoop(all: TransactionWorkload, prng: Prng, index: num
     await all.ground.sleep(2 * all.plan.pauseMs * prng.float())
     // Fences the previous producer first, because that one may still commit.
     if (!(await producer.ready())) continue
-    const commit = await transformSome(all, prng, producer, { group, partition, member: nobody })
+    const commit = await transformSome(all, prng, producer, { group, partition, member: none })
     await commit?.()
   }
 }

@@ -29,7 +29,7 @@ const recordsPerRead = 500
 
 export async function deadJobs(
   context: RequestContext,
-  door: Gateway,
+  gateway: Gateway,
   groupId: string,
   { limit, resumeAt }: DeadPage,
 ): Promise<Done<DeadJobs>> {
@@ -44,9 +44,9 @@ export async function deadJobs(
     while (from < end) {
       if (reads++ === readsMax || jobs.length === limit) return page(`${partition}-${from}`)
       const ask = { topic: deadLetterTopic, partition, from: from as Offset, recordsMax: recordsPerRead }
-      const read = await door.read(ask)
+      const read = await gateway.read(ask)
       if (read.error !== 'NONE') return { error: read.error, message: read.message }
-      door.charge(
+      gateway.charge(
         'consumer_byte_rate',
         read.records.reduce((sum, { value }) => sum + (value?.length ?? 0), 0),
       )
@@ -68,7 +68,7 @@ export async function deadJobs(
 async function unretriedRanges(context: RequestContext, groupId: string) {
   const refusal = refusalOf(context, accessRules.describeGroups, groupId)
   if (refusal !== null) return refusal
-  const name = groupConfigOf(context.parts, groupId).share.deadLetters?.topic
+  const name = groupConfigOf(context.deps, groupId).share.deadLetters?.topic
   if (name === undefined) {
     const message = `The group ${groupId} has no errors.deadletterqueue.topic.name, so its dead jobs are only counted.`
     return { error: 'INVALID_CONFIG', message } as const
@@ -79,7 +79,7 @@ async function unretriedRanges(context: RequestContext, groupId: string) {
   const found = topicFor(context, topicRules.read, { name })
   if (found.error !== 'NONE') return found
   const { topic } = found
-  const { queueStore, storage } = context.parts
+  const { queueStore, storage } = context.deps
   const [own, ofRetries] = await Promise.all([
     queueStore.summaries(groupId),
     queueStore.summaries(retryGroupPrefix + groupId),

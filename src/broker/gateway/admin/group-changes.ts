@@ -30,17 +30,17 @@ interface GroupSnapshot {
 
 export async function previewReset(
   context: RequestContext,
-  parts: LagDeps,
+  deps: LagDeps,
   groupId: string,
   { topic: named, indexes, target }: ResetRequest,
 ): Promise<Done<ResetPreview>> {
-  const standing = await standingOf(parts, groupId)
-  if (standing.error !== 'NONE') return standing
+  const group = await groupSnapshotOf(deps, groupId)
+  if (group.error !== 'NONE') return group
   const moves: ResetPreview['moves'][number][] = []
-  for (const name of named === undefined ? standing.positions.keys() : [named]) {
+  for (const name of named === undefined ? group.positions.keys() : [named]) {
     const found = topicFor(context, accessRules.listOffsets, { name })
     if (found.error !== 'NONE') return found
-    const positions = standing.positions.get(name)
+    const positions = group.positions.get(name)
     const chosen = named === undefined ? [...(positions?.keys() ?? [])] : indexes
     const outcome = await locate(context, { topic: found.topic, indexes: chosen, target, positions })
     if (outcome.error !== 'NONE') return outcome
@@ -48,27 +48,27 @@ export async function previewReset(
     for (const { partition, start, end, offset: to } of outcome.located)
       moves.push({ topic: name, topicId, partition, from: positions?.get(partition) ?? null, to, start, end })
   }
-  return moves.length > positionsMax ? tooLarge : { ...done, moves, members: standing.members }
+  return moves.length > positionsMax ? tooLarge : { ...done, moves, members: group.members }
 }
 
 export async function resetGroup(
   context: RequestContext,
-  parts: LagDeps,
+  deps: LagDeps,
   groupId: string,
   moves: readonly Move[],
 ): Promise<Done> {
   const refusal = (await refuseStale(context)) ?? refusalOf(context, accessRules.offsetCommit, groupId)
   if (refusal !== null) return refusal
-  const standing = await standingOf(parts, groupId)
-  if (standing.error !== 'NONE') return standing
-  if (standing.members > 0) return hasMembers(groupId)
+  const group = await groupSnapshotOf(deps, groupId)
+  if (group.error !== 'NONE') return group
+  if (group.members > 0) return hasMembers(groupId)
   const topics: TopicCommits[] = []
   for (const [name, ofTopic] of Map.groupBy(moves, ({ topic }) => topic)) {
-    const checked = checkMoves(context, name, ofTopic, standing)
+    const checked = checkMoves(context, name, ofTopic, group)
     if (checked.error !== 'NONE') return checked
     topics.push({ topic: checked.topic, offsets: ofTopic.map(({ partition, to: offset }) => ({ partition, offset })) })
   }
-  const results = await (standing.isQueue ? resetQueues : commitOffsets)(context, groupId, topics)
+  const results = await (group.isQueue ? resetQueues : commitOffsets)(context, groupId, topics)
   const failed = (results ?? [undefined]).map(outcomeOf).find(({ error }) => error !== 'NONE') ?? done
   // A member may have joined since the group was described.
   return failed.error === 'UNKNOWN_MEMBER_ID' || failed.error === 'NON_EMPTY_GROUP' ? hasMembers(groupId) : failed
@@ -83,8 +83,8 @@ export async function deleteGroup(context: RequestContext, groupId: string): Pro
   return outcome.error === 'NON_EMPTY_GROUP' ? hasMembers(groupId) : outcome
 }
 
-async function standingOf(parts: LagDeps, groupId: string): Promise<Done<GroupSnapshot>> {
-  const group = await groupPositions(parts, groupId)
+async function groupSnapshotOf(deps: LagDeps, groupId: string): Promise<Done<GroupSnapshot>> {
+  const group = await groupPositions(deps, groupId)
   if (group === null) return { error: 'GROUP_ID_NOT_FOUND', message: `There is no group ${groupId}.` }
   if (group === 'LOADING')
     return { error: 'COORDINATOR_NOT_AVAILABLE', message: `The coordinator of ${groupId} does not respond.` }

@@ -35,7 +35,7 @@ export const positionsMax = 10_000
  * Maximum number of record timestamp lookups per call, for all groups together. Each may read from disk; the results
  * are cached.
  */
-const lookUpsMax = 500
+const lookupsMax = 500
 const groupsAtOnce = 16
 const groupsPerPause = 50
 /** Time limit for collecting the reports. Groups that have not been reported by then are shown as unknown. */
@@ -43,20 +43,20 @@ const listMsMax = 3_000
 const leaderWaitMs = 1_500
 
 /** Returns each group's lag, in the order of `listed`. */
-export async function groupLags(parts: LagDeps, listed: readonly ListedGroup[]): Promise<GroupLag[]> {
+export async function groupLags(deps: LagDeps, listed: readonly ListedGroup[]): Promise<GroupLag[]> {
   const reports = new Map<string, Reported>()
-  const lookUps = { left: lookUpsMax }
+  const lookups = { left: lookupsMax }
   let isOver = false
   const asking = forEachConcurrently(groupsAtOnce, listed.entries(), async ([i, { groupId }]) => {
     if (isOver) return
-    if (i % groupsPerPause >= groupsPerPause - groupsAtOnce) await sleep(parts.clock, 0)
-    const reported = await report(parts, groupId, lookUps)
+    if (i % groupsPerPause >= groupsPerPause - groupsAtOnce) await sleep(deps.clock, 0)
+    const reported = await report(deps, groupId, lookups)
     if (!isOver && reported !== null && reported !== 'LOADING') reports.set(groupId, reported)
   })
   const asked = asking.then(() => 'asked')
-  await within(parts.clock, listMsMax, asked)
+  await within(deps.clock, listMsMax, asked)
   isOver = true
-  const extents = await extentsOf(parts, [...new Set([...reports.values()].flatMap(partitionsOf))])
+  const extents = await extentsOf(deps, [...new Set([...reports.values()].flatMap(partitionsOf))])
   return listed.map(({ groupId: id, type, state }) => {
     const reported = reports.get(id)
     if (reported === undefined) return { id, type, state, members: null, topics: [], jobs: null, ...unknownLag }
@@ -74,25 +74,25 @@ export async function groupLags(parts: LagDeps, listed: readonly ListedGroup[]):
 
 /** Returns a group's members and positions. Null if the group does not exist or the caller may not describe it. */
 export async function groupPositions(
-  parts: LagDeps,
+  deps: LagDeps,
   id: string,
 ): Promise<Omit<GroupDetails, 'may' | 'deadLetterTopic'> | 'LOADING' | null> {
-  const reported = await report(parts, id, { left: lookUpsMax })
+  const reported = await report(deps, id, { left: lookupsMax })
   if (reported === null || reported === 'LOADING') return reported
   const { view, members } = reported
   const { type = 'classic', state, protocol } = view.described
-  const topics = positionsOf(reported, await extentsOf(parts, partitionsOf(reported)))
+  const topics = positionsOf(reported, await extentsOf(deps, partitionsOf(reported)))
   return { id, type, state, protocol, members, topics, leftOut: view.leftOut, ...groupTotalsOf(reported, topics) }
 }
 
-async function report(parts: LagDeps, groupId: string, lookUps: LookupBudget): Promise<Reported | 'LOADING' | null> {
-  const { overview } = parts
-  const view = await overview.group(groupId, { offsetsMax: positionsMax, lookUps })
+async function report(deps: LagDeps, groupId: string, lookups: LookupBudget): Promise<Reported | 'LOADING' | null> {
+  const { overview } = deps
+  const view = await overview.group(groupId, { offsetsMax: positionsMax, lookups })
   if (view === null || view === 'LOADING') return view
   const isQueue = view.described.type === 'share'
-  const counted = isQueue ? await parts.queues.describe(groupId, undefined, { waitMs: leaderWaitMs }) : null
+  const counted = isQueue ? await deps.queues.describe(groupId, undefined, { waitMs: leaderWaitMs }) : null
   if (counted !== null && counted.error !== 'NONE') return counted.error === 'GROUP_ID_NOT_FOUND' ? null : 'LOADING'
-  const members = membersOf(parts, view.described)
+  const members = membersOf(deps, view.described)
   const assigned = members
     .flatMap(({ assignment }) => assignment ?? [])
     .flatMap(({ topic, partitions }) => partitions.map(partition => ({ topic, partition })))

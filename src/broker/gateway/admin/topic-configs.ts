@@ -22,7 +22,7 @@ const sources = { 1: 'topic', 2: 'node', 3: 'cluster', 4: 'broker', 5: 'default'
 >
 
 export async function describeConfigs(context: RequestContext, name: string): Promise<Done<TopicConfigs>> {
-  const { configs: broker, storage } = context.parts
+  const { configs: broker, storage } = context.deps
   // If no majority is reachable, respond from this node's metadata, which may be stale.
   await storage.catchUp()
   const found = topicFor(context, accessRules.describeConfigs, { name })

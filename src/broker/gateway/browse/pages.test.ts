@@ -20,7 +20,7 @@ const idOf = ({ partition, offset }: { partition: number; offset: number }) => `
 
 test('pages in either order have every selected record once, by time, whatever the sizes of records, batches and pages', async () => {
   await using node = await startNode(new MemoryDisk(), { compute })
-  const gateway = node.broker.door('User:a')
+  const gateway = node.broker.gateway('User:a')
   const made = await gateway.createTopic('t', { partitions: 4, configs: { 'tidelog.segment.records': '100' } })
   assert.ok(made.error === 'NONE')
   const random = new Prng(1)

@@ -38,7 +38,7 @@ export const readsAtOnce = 4
 /**
  * Maximum number of concurrent offset range lookups. They read no records, but wait for seconds if the leader is down.
  */
-const lookUpsAtOnce = 1_000
+const lookupsAtOnce = 1_000
 const seekStepsMax = 8
 
 export async function placesOf(
@@ -96,7 +96,7 @@ async function rangesOf(gateway: Gateway, topic: Topic, partitions: readonly Par
     const range = { start: view.logStartOffset, end: view.highWatermark, bytes: view.storedBytes }
     return { source, view, range, position: range.start, problem: null }
   })
-  await forEachConcurrently(Math.min(lookUpsAtOnce, places.length), places.entries(), async ([i, place]) => {
+  await forEachConcurrently(Math.min(lookupsAtOnce, places.length), places.entries(), async ([i, place]) => {
     const partition = partitions[i] as PartitionStore
     // If the view is the local partition object, no other node supplied it. Unless this node is the leader, the leader
     // did not respond.

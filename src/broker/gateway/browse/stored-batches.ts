@@ -32,8 +32,8 @@ export interface StoredBatches {
   readonly transactions: ReadonlyMap<number, TransactionState>
 }
 
-const lookAheadReadsMax = 4
-const lookAheadBytes = 256 * 1024
+const readAheadReadsMax = 4
+const readAheadBytes = 256 * 1024
 
 export async function readStored(source: BatchSource, from: number, bytesMax: number): Promise<Done<StoredBatches>> {
   const committed = await readOnce(source, from, bytesMax, true)
@@ -110,8 +110,8 @@ async function statesByMarkers(source: BatchSource, first: Read, atEnd: Transact
         waiting.get(producerId)?.push(baseOffset)
       }
     }
-    if (waiting.size === 0 || read.end >= read.highWatermark || reads === lookAheadReadsMax) break
-    const next = await readOnce(source, read.end, lookAheadBytes, false)
+    if (waiting.size === 0 || read.end >= read.highWatermark || reads === readAheadReadsMax) break
+    const next = await readOnce(source, read.end, readAheadBytes, false)
     if (next.error !== 'NONE') break
     read = next
   }

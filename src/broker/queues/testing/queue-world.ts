@@ -67,7 +67,7 @@ export class QueueWorld implements AsyncDisposable {
   }
 
   queues(node = 1): Queues {
-    return this.broker(node).door('User:ada').queues
+    return this.broker(node).gateway('User:ada').queues
   }
 
   partition(index = 0, name = topic): TestPartition {

@@ -30,13 +30,13 @@ import { refuse, settle } from './writes.ts'
 
 /** Advances the group by one event. The driver performs the effects in order. */
 export function stepGroup(group: Group, event: GroupEvent): GroupEffect[] {
-  const turn = startStep(group, event.at)
+  const context = startStep(group, event.at)
   const error = refusalOf(group, event)
-  if (error === 'NONE') perform(turn, event)
-  else refuseRequest(turn, event, error)
-  finish(turn)
+  if (error === 'NONE') perform(context, event)
+  else refuseRequest(context, event, error)
+  finish(context)
   check(group)
-  return turn.effects
+  return context.effects
 }
 
 /** The monotonic time at which `time` next has work to do. Null if it has none in the group's current state. */
@@ -51,72 +51,77 @@ export function nextDeadlineMs(group: Group): number | null {
   return next === Number.POSITIVE_INFINITY ? null : next
 }
 
-function perform(turn: StepContext, event: GroupEvent): void {
-  const membership = turn.group.state === 'Dead' ? null : turn.group.membership
+function perform(context: StepContext, event: GroupEvent): void {
+  const membership = context.group.state === 'Dead' ? null : context.group.membership
   switch (event.do) {
     case 'ask':
-      dispatchToMembership(turn, event)
+      dispatchToMembership(context, event)
       return
     case 'join':
-      if (membership === null) join(turn, event.request, event.join, event.uuid)
-      else joinOtherKind(turn, membership, event)
+      if (membership === null) join(context, event.request, event.join, event.uuid)
+      else joinOtherKind(context, membership, event)
       return
     case 'sync':
-      if (membership?.classicMembers === undefined) sync(turn, event.request, event.sync)
-      else membership.classicMembers.sync(stepOf(turn, membership), event.request, event.sync)
+      if (membership?.classicMembers === undefined) sync(context, event.request, event.sync)
+      else membership.classicMembers.sync(stepOf(context, membership), event.request, event.sync)
       return
     case 'heartbeat':
-      if (membership?.classicMembers === undefined) heartbeat(turn, event.request, event.heartbeat)
-      else respond(turn, event.request, membership.classicMembers.heartbeat(stepOf(turn, membership), event.heartbeat))
+      if (membership?.classicMembers === undefined) heartbeat(context, event.request, event.heartbeat)
+      else
+        respond(
+          context,
+          event.request,
+          membership.classicMembers.heartbeat(stepOf(context, membership), event.heartbeat),
+        )
       return
     case 'leave':
-      if (membership === null) leave(turn, event.request, event.leave)
-      else leaveOtherKind(turn, membership, event)
+      if (membership === null) leave(context, event.request, event.leave)
+      else leaveOtherKind(context, membership, event)
       return
     case 'commit':
-      commit(turn, event.request, event.commit)
+      commit(context, event.request, event.commit)
       return
     case 'delete':
-      deleteGroup(turn, event.request)
+      deleteGroup(context, event.request)
       return
     case 'deleteOffsets':
-      deleteOffsets(turn, event.request, event.partitions)
+      deleteOffsets(context, event.request, event.partitions)
       return
     case 'topicDeleted':
-      topicDeleted(turn, event.topic, event.topicId)
-      membership?.topicDeleted?.(stepOf(turn, membership), event.topic, event.topicId)
+      topicDeleted(context, event.topic, event.topicId)
+      membership?.topicDeleted?.(stepOf(context, membership), event.topic, event.topicId)
       return
     case 'loaded':
-      if (membership === null) restore(turn)
-      else loadOtherKind(turn, membership)
+      if (membership === null) restore(context)
+      else loadOtherKind(context, membership)
       return
     case 'written':
-      settle(turn, event.write, event.error)
+      settle(context, event.write, event.error)
       return
     case 'transactionEnded':
-      endTransaction(turn.group, event.producerId, event.isCommit)
+      endTransaction(context.group, event.producerId, event.isCommit)
       return
     case 'time':
-      if (membership === null) onTime(turn)
-      else membership.time(stepOf(turn, membership))
+      if (membership === null) onTime(context)
+      else membership.time(stepOf(context, membership))
       return
     case 'expire':
-      expire(turn)
+      expire(context)
       return
     case 'close':
-      close(turn, event.error)
+      close(context, event.error)
       return
     default:
       unreachable(event)
   }
 }
 
-function onTime(turn: StepContext): void {
-  const { group, at } = turn
+function onTime(context: StepContext): void {
+  const { group, at } = context
   const nowMs = at.monotonicMs
-  if (group.joinTimer !== null && group.joinTimer.endMs <= nowMs) onJoinTimer(turn)
-  if (group.syncEndMs !== null && group.syncEndMs <= nowMs) onSyncTimer(turn)
-  if (group.sessionsCheckMs <= nowMs) endSessions(turn)
+  if (group.joinTimer !== null && group.joinTimer.endMs <= nowMs) onJoinTimer(context)
+  if (group.syncEndMs !== null && group.syncEndMs <= nowMs) onSyncTimer(context)
+  if (group.sessionsCheckMs <= nowMs) endSessions(context)
 }
 
 /** The error for a request to a group that is closed or being deleted, or NONE if the event may proceed. */
@@ -147,29 +152,29 @@ function refusalOf(group: Group, event: GroupEvent): KafkaErrorName {
   }
 }
 
-function refuseRequest(turn: StepContext, event: GroupEvent, error: KafkaErrorName): void {
+function refuseRequest(context: StepContext, event: GroupEvent, error: KafkaErrorName): void {
   switch (event.do) {
     case 'ask':
-      respond(turn, event.request, { response: refusal(error) })
+      respond(context, event.request, { response: refusal(error) })
       return
     case 'join':
-      refuseJoin(turn, event.request, event.join.memberId, error)
+      refuseJoin(context, event.request, event.join.memberId, error)
       return
     case 'sync':
-      respondToSync(turn, event.request, error, null)
+      respondToSync(context, event.request, error, null)
       return
     case 'heartbeat':
     case 'delete':
-      respond(turn, event.request, { error })
+      respond(context, event.request, { error })
       return
     case 'leave':
-      respond(turn, event.request, { error, members: [] })
+      respond(context, event.request, { error, members: [] })
       return
     case 'commit':
-      respond(turn, event.request, { errors: event.commit.offsets.map(() => error) })
+      respond(context, event.request, { errors: event.commit.offsets.map(() => error) })
       return
     case 'deleteOffsets':
-      respond(turn, event.request, { error, partitions: [] })
+      respond(context, event.request, { error, partitions: [] })
       return
     case 'topicDeleted':
     case 'loaded':
@@ -188,14 +193,14 @@ function refuseRequest(turn: StepContext, event: GroupEvent, error: KafkaErrorNa
  * Fails all pending requests with `error`. Writes in flight may still become durable, but this coordinator will not
  * confirm them.
  */
-function close(turn: StepContext, error: KafkaErrorName): void {
-  const { group } = turn
+function close(context: StepContext, error: KafkaErrorName): void {
+  const { group } = context
   for (const member of group.members.values()) {
-    failJoin(turn, member, member.memberId, error)
-    finishSync(turn, member, error)
+    failJoin(context, member, member.memberId, error)
+    finishSync(context, member, error)
   }
-  group.membership?.close(stepOf(turn, group.membership), error)
-  for (const { then } of group.writes.values()) refuse(turn, then, error)
+  group.membership?.close(stepOf(context, group.membership), error)
+  for (const { then } of group.writes.values()) refuse(context, then, error)
   group.writes.clear()
   group.joinTimer = null
   group.syncEndMs = null
@@ -207,14 +212,14 @@ function close(turn: StepContext, error: KafkaErrorName): void {
  * Ends a step. A group that lost its last member in this step is written as empty, and the LeaveGroup response waits
  * until that write is durable.
  */
-function finish(turn: StepContext): void {
-  const { group, leave: left } = turn
+function finish(context: StepContext): void {
+  const { group, leave: left } = context
   if (group.membership?.exists === false && group.writes.size === 0) group.membership = null
-  if (turn.emptied) {
+  if (context.emptied) {
     const then = left === null ? { of: 'nothing' as const } : { of: 'leave' as const, ...left }
-    write(turn, [{ of: 'group', groupId: group.groupId, value: storedGroup(group) }], then)
+    write(context, [{ of: 'group', groupId: group.groupId, value: storedGroup(group) }], then)
   } else if (left !== null) {
-    respond(turn, left.request, left.answer)
+    respond(context, left.request, left.answer)
   }
 }
 

@@ -41,25 +41,25 @@ import {
   write,
 } from './step-context.ts'
 
-export function join(turn: StepContext, request: RequestNumber, asked: JoinRequest, uuid: string): void {
-  const { group } = turn
+export function join(context: StepContext, request: RequestNumber, asked: JoinRequest, uuid: string): void {
+  const { group } = context
   const { memberId } = asked
   const { sessionMinMs, sessionMaxMs } = group.settings
   if (asked.sessionTimeoutMs < sessionMinMs || asked.sessionTimeoutMs > sessionMaxMs) {
-    refuseJoin(turn, request, memberId, 'INVALID_SESSION_TIMEOUT')
+    refuseJoin(context, request, memberId, 'INVALID_SESSION_TIMEOUT')
   } else if (!hasRoomFor(group, memberId)) {
-    turnAway(turn, memberId)
-    refuseJoin(turn, request, '', 'GROUP_MAX_SIZE_REACHED')
+    turnAway(context, memberId)
+    refuseJoin(context, request, '', 'GROUP_MAX_SIZE_REACHED')
   } else if (isTooLarge(group, asked)) {
-    refuseJoin(turn, request, memberId, 'GROUP_MAX_SIZE_REACHED')
+    refuseJoin(context, request, memberId, 'GROUP_MAX_SIZE_REACHED')
   } else if (!isSupported(group, asked)) {
-    refuseJoin(turn, request, memberId, 'INCONSISTENT_GROUP_PROTOCOL')
+    refuseJoin(context, request, memberId, 'INCONSISTENT_GROUP_PROTOCOL')
   } else if (memberId === '') {
-    joinAsNew(turn, request, asked, uuid)
+    joinAsNew(context, request, asked, uuid)
   } else if (group.pending.has(memberId) && asked.instanceId === null) {
-    addMember(turn, request, asked, memberId)
+    addMember(context, request, asked, memberId)
   } else {
-    joinAsKnown(turn, request, asked)
+    joinAsKnown(context, request, asked)
   }
 }
 
@@ -84,33 +84,33 @@ function hasRoomFor(group: Group, memberId: string): boolean {
   }
 }
 
-function turnAway(turn: StepContext, memberId: string): void {
-  const { group } = turn
+function turnAway(context: StepContext, memberId: string): void {
+  const { group } = context
   const member = group.members.get(memberId)
   if (member === undefined && !group.pending.has(memberId)) return
-  if (member !== undefined) dismiss(turn, member, 'group full')
+  if (member !== undefined) dismiss(context, member, 'group full')
   forgetPending(group, memberId)
-  completeIfAllJoined(turn)
+  completeIfAllJoined(context)
 }
 
-function joinAsNew(turn: StepContext, request: RequestNumber, asked: JoinRequest, uuid: string): void {
+function joinAsNew(context: StepContext, request: RequestNumber, asked: JoinRequest, uuid: string): void {
   const { instanceId } = asked
   const memberId = `${instanceId ?? asked.clientId}-${uuid}`
   if (instanceId !== null) {
-    const former = turn.group.members.get(turn.group.statics.get(instanceId) ?? '')
-    if (former === undefined) addMember(turn, request, asked, memberId)
-    else replaceStatic(turn, request, asked, former, memberId)
+    const former = context.group.members.get(context.group.statics.get(instanceId) ?? '')
+    if (former === undefined) addMember(context, request, asked, memberId)
+    else replaceStatic(context, request, asked, former, memberId)
   } else if (asked.requiresKnownMember) {
-    expectMember(turn, memberId, asked.sessionTimeoutMs)
-    refuseJoin(turn, request, memberId, 'MEMBER_ID_REQUIRED')
+    expectMember(context, memberId, asked.sessionTimeoutMs)
+    refuseJoin(context, request, memberId, 'MEMBER_ID_REQUIRED')
   } else {
-    addMember(turn, request, asked, memberId)
+    addMember(context, request, asked, memberId)
   }
 }
 
 /** Registers a pending member id, which stays valid for the member's session timeout. */
-function expectMember(turn: StepContext, memberId: string, sessionMs: number): void {
-  const { group, at } = turn
+function expectMember(context: StepContext, memberId: string, sessionMs: number): void {
+  const { group, at } = context
   makeRoomForId(group, memberId)
   const endMs = at.monotonicMs + sessionMs
   putPending(group, memberId, endMs)
@@ -125,29 +125,29 @@ function makeRoomForId(group: Group, memberId: string): void {
   }
 }
 
-function addMember(turn: StepContext, request: RequestNumber, asked: JoinRequest, memberId: string): void {
-  const { group, at } = turn
+function addMember(context: StepContext, request: RequestNumber, asked: JoinRequest, memberId: string): void {
+  const { group, at } = context
   const member = memberOf(asked, memberId)
   member.isNew = true
   if (group.state === 'PreparingRebalance' && group.stateBefore === 'Empty') group.newMemberCame = true
   putMember(group, member, asked.protocolType)
-  reportNews(turn, { of: 'joined', member: nameOf(member) })
-  awaitJoin(turn, member, request)
+  reportNews(context, { of: 'joined', member: nameOf(member) })
+  awaitJoin(context, member, request)
   // A new member cannot heartbeat while its join is pending, so it gets a separate timeout. It needs one, because its
   // client may have given up and joined again under another id.
   endSessionAt(group, member, at.monotonicMs + group.settings.newMemberJoinMaxMs)
-  rebalance(turn)
+  rebalance(context)
 }
 
-function joinAsKnown(turn: StepContext, request: RequestNumber, asked: JoinRequest): void {
-  const { group } = turn
+function joinAsKnown(context: StepContext, request: RequestNumber, asked: JoinRequest): void {
+  const { group } = context
   const { memberId } = asked
   const error = memberError(group, asked)
   const member = group.members.get(memberId)
   if (error !== 'NONE' || member === undefined)
-    refuseJoin(turn, request, memberId, error === 'NONE' ? 'UNKNOWN_MEMBER_ID' : error)
-  else if (isInGenerationAlready(group, member, asked)) respondWithGeneration(turn, request, member)
-  else joinAgain(turn, request, asked, member)
+    refuseJoin(context, request, memberId, error === 'NONE' ? 'UNKNOWN_MEMBER_ID' : error)
+  else if (isInGenerationAlready(group, member, asked)) respondWithGeneration(context, request, member)
+  else joinAgain(context, request, asked, member)
 }
 
 /**
@@ -161,20 +161,20 @@ function isInGenerationAlready(group: Group, member: Member, asked: JoinRequest)
   return group.state === 'CompletingRebalance'
 }
 
-function joinAgain(turn: StepContext, request: RequestNumber, asked: JoinRequest, member: Member): void {
-  updateMember(turn.group, member, asked)
-  awaitJoin(turn, member, request)
-  rebalance(turn)
+function joinAgain(context: StepContext, request: RequestNumber, asked: JoinRequest, member: Member): void {
+  updateMember(context.group, member, asked)
+  awaitJoin(context, member, request)
+  rebalance(context)
 }
 
 function replaceStatic(
-  turn: StepContext,
+  context: StepContext,
   request: RequestNumber,
   asked: JoinRequest,
   former: Member,
   memberId: string,
 ): void {
-  const { group } = turn
+  const { group } = context
   const formerLeader = group.leader
   const member: Member = {
     ...memberOf(asked, memberId),
@@ -182,16 +182,16 @@ function replaceStatic(
     clientHost: former.clientHost,
     assignment: former.assignment,
   }
-  replaceMember(turn, former, member)
-  reportNews(turn, { of: 'gone', member: nameOf(former), why: 'replaced', reason: null })
-  reportNews(turn, { of: 'joined', member: nameOf(member) })
-  awaitJoin(turn, member, request)
+  replaceMember(context, former, member)
+  reportNews(context, { of: 'gone', member: nameOf(former), why: 'replaced', reason: null })
+  reportNews(context, { of: 'joined', member: nameOf(member) })
+  awaitJoin(context, member, request)
   if (group.state !== 'Stable' || group.protocol !== selectProtocol(group)) {
-    rebalance(turn)
+    rebalance(context)
     return
   }
   group.subscribed = topicsOf(group)
-  write(turn, [{ of: 'group', groupId: group.groupId, value: storedGroup(group) }], {
+  write(context, [{ of: 'group', groupId: group.groupId, value: storedGroup(group) }], {
     of: 'staticMember',
     memberId,
     request,
@@ -205,14 +205,14 @@ function replaceStatic(
  * The static member's new id is durable, so its join is completed. If a rebalance began meanwhile, the member counts as
  * joined, and that rebalance responds instead.
  */
-export function staticMemberStored(turn: StepContext, then: StaticMemberWrite): void {
-  const { group } = turn
+export function staticMemberStored(context: StepContext, then: StaticMemberWrite): void {
+  const { group } = context
   const member = group.members.get(then.memberId)
   if (!isStillHeld(group, then) || member === undefined) return
-  takeJoin(turn, member)
-  touch(turn, member)
+  takeJoin(context, member)
+  touch(context, member)
   const isLeader = group.leader === then.memberId
-  respond(turn, then.request, {
+  respond(context, then.request, {
     ...emptyJoinAnswer,
     generation: group.generation,
     protocolType: group.protocolType,
@@ -227,15 +227,15 @@ export function staticMemberStored(turn: StepContext, then: StaticMemberWrite): 
 }
 
 /** The write failed, so the static member reverts to its previous member id, which is the one in the log. */
-export function staticMemberFailed(turn: StepContext, then: StaticMemberWrite, error: KafkaErrorName) {
-  const { group } = turn
+export function staticMemberFailed(context: StepContext, then: StaticMemberWrite, error: KafkaErrorName) {
+  const { group } = context
   const member = group.members.get(then.memberId)
   if (!isStillHeld(group, then) || member === undefined) return
-  takeJoin(turn, member)
-  refuseJoin(turn, then.request, '', error)
-  replaceMember(turn, member, then.former)
+  takeJoin(context, member)
+  refuseJoin(context, then.request, '', error)
+  replaceMember(context, member, then.former)
   group.subscribed = topicsOf(group)
-  touch(turn, then.former)
+  touch(context, then.former)
 }
 
 /** Whether the join is still pending in a stable group. Any completed rebalance would have responded to it. */

@@ -10,8 +10,8 @@ import { rebalance } from './rebalance.ts'
 import type { Member } from './state.ts'
 import { type StepContext, touch } from './step-context.ts'
 
-export function restore(turn: StepContext): void {
-  const { group } = turn
+export function restore(context: StepContext): void {
+  const { group } = context
   const { stored } = group
   invariant(group.members.size === 0 && group.state === 'Empty', 'a group is loaded before it lives')
   if (stored === null) return
@@ -22,7 +22,7 @@ export function restore(turn: StepContext): void {
   for (const each of stored.members) {
     const member = restoreMember(each, stored.protocol ?? '')
     putMember(group, member, stored.protocolType)
-    touch(turn, member)
+    touch(context, member)
   }
   if (stored.leader !== null && group.members.has(stored.leader)) group.leader = stored.leader
   if (group.members.size > 0) {
@@ -31,7 +31,7 @@ export function restore(turn: StepContext): void {
   }
   group.subscribed = topicsOf(group)
   // `group.max.size` was lowered. The rebalance drops the members that rejoin last.
-  if (group.members.size > group.settings.membersMax) rebalance(turn)
+  if (group.members.size > group.settings.membersMax) rebalance(context)
 }
 
 function restoreMember(stored: StoredMember, protocol: string): Member {

@@ -56,15 +56,15 @@ export function putMember(group: Group, member: Member, protocolType: string): v
 
 /** Removes a member, and fails its pending JoinGroup and SyncGroup with UNKNOWN_MEMBER_ID. */
 export function dismiss(
-  turn: StepContext,
+  context: StepContext,
   member: Member,
   why: MemberRemovalReason,
   reason: string | null = null,
 ): void {
-  reportNews(turn, { of: 'gone', member: nameOf(member), why, reason })
-  failJoin(turn, member, '', 'UNKNOWN_MEMBER_ID')
-  finishSync(turn, member, 'UNKNOWN_MEMBER_ID')
-  removeMember(turn.group, member)
+  reportNews(context, { of: 'gone', member: nameOf(member), why, reason })
+  failJoin(context, member, '', 'UNKNOWN_MEMBER_ID')
+  finishSync(context, member, 'UNKNOWN_MEMBER_ID')
+  removeMember(context.group, member)
 }
 
 export function removeMember(group: Group, member: Member): void {
@@ -81,12 +81,12 @@ export function removeMember(group: Group, member: Member): void {
  * Replaces a static member with a new one under a new member id. The new member inherits the leadership and the duty to
  * sync. The former member's pending requests are fenced: if two clients use one instance id, the newer one wins.
  */
-export function replaceMember(turn: StepContext, former: Member, member: Member): void {
-  const { group } = turn
+export function replaceMember(context: StepContext, former: Member, member: Member): void {
+  const { group } = context
   const wasLeader = group.leader === former.memberId
   const wasUnsynced = group.unsynced.has(former.memberId)
-  failJoin(turn, former, former.memberId, 'FENCED_INSTANCE_ID')
-  finishSync(turn, former, 'FENCED_INSTANCE_ID')
+  failJoin(context, former, former.memberId, 'FENCED_INSTANCE_ID')
+  finishSync(context, former, 'FENCED_INSTANCE_ID')
   removeMember(group, former)
   putMember(group, member, group.protocolType ?? '')
   if (wasLeader) group.leader = member.memberId

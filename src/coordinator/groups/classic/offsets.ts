@@ -14,13 +14,13 @@ import { forgetPending, memberError } from './members.ts'
 import { exists, type Group } from './state.ts'
 import { respond, type StepContext, touch, write } from './step-context.ts'
 
-export function commit(turn: StepContext, request: RequestNumber, asked: CommitRequest): void {
-  const { group, at } = turn
+export function commit(context: StepContext, request: RequestNumber, asked: CommitRequest): void {
+  const { group, at } = context
   const { producer = null } = asked
   const error =
     group.membership?.commitError(asked) ?? (producer === null ? commitError(group, asked) : stagingError(group, asked))
   const member = group.members.get(asked.memberId)
-  if (error === 'NONE' && member !== undefined && producer === null) touch(turn, member)
+  if (error === 'NONE' && member !== undefined && producer === null) touch(context, member)
   const errors = asked.offsets.map(({ metadata }) => {
     if (error !== 'NONE') return error
     return metadata.length > group.settings.offsetMetadataMax ? 'OFFSET_METADATA_TOO_LARGE' : 'NONE'
@@ -28,8 +28,8 @@ export function commit(turn: StepContext, request: RequestNumber, asked: CommitR
   const records = asked.offsets
     .filter((_, i) => errors[i] === 'NONE')
     .map(one => offsetRecord(group, one, asked.retentionMs, at))
-  if (records.length === 0) respond(turn, request, { errors })
-  else write(turn, records, { of: 'commit', request, errors }, producer)
+  if (records.length === 0) respond(context, request, { errors })
+  else write(context, records, { of: 'commit', request, errors }, producer)
 }
 
 /**
@@ -78,11 +78,15 @@ function offsetRecord(
  * OffsetDelete. In an active group of consumers, only the offsets of unsubscribed topics may be deleted. Other active
  * groups are refused, because their subscriptions are unknown.
  */
-export function deleteOffsets(turn: StepContext, request: RequestNumber, partitions: readonly TopicPartition[]): void {
-  const { group } = turn
+export function deleteOffsets(
+  context: StepContext,
+  request: RequestNumber,
+  partitions: readonly TopicPartition[],
+): void {
+  const { group } = context
   const error = deleteOffsetsError(group)
   if (error !== 'NONE') {
-    respond(turn, request, { error, partitions: [] })
+    respond(context, request, { error, partitions: [] })
     return
   }
   const errors = partitions.map(({ topic }) => (isSubscribed(group, topic) ? 'GROUP_SUBSCRIBED_TO_TOPIC' : 'NONE'))
@@ -90,8 +94,8 @@ export function deleteOffsets(turn: StepContext, request: RequestNumber, partiti
   const records = partitions
     .filter((one, i) => errors[i] === 'NONE' && held.get(one.topic)?.has(one.partition))
     .map(one => tombstone(group, one))
-  if (records.length === 0) respond(turn, request, { error, partitions: errors })
-  else write(turn, records, { of: 'deleteOffsets', request, errors })
+  if (records.length === 0) respond(context, request, { error, partitions: errors })
+  else write(context, records, { of: 'deleteOffsets', request, errors })
 }
 
 function deleteOffsetsError(group: Group): KafkaErrorName {
@@ -100,13 +104,13 @@ function deleteOffsetsError(group: Group): KafkaErrorName {
   return live && group.protocolType !== consumerProtocol ? 'NON_EMPTY_GROUP' : 'NONE'
 }
 
-export function topicDeleted(turn: StepContext, topic: string, topicId: TopicId): void {
-  const { group } = turn
+export function topicDeleted(context: StepContext, topic: string, topicId: TopicId): void {
+  const { group } = context
   const records: GroupRecord[] = []
   for (const [partition, value] of newestOffsets(group, topic))
     if (value !== null && (value.topicId === topicId || value.topicId === noTopicId))
       records.push(tombstone(group, { topic, partition }))
-  if (records.length > 0) write(turn, records, { of: 'nothing' })
+  if (records.length > 0) write(context, records, { of: 'nothing' })
 }
 
 /** A topic's offsets as they will be once all writes in flight are durable. Null stands for a tombstone. */
@@ -119,22 +123,22 @@ function newestOffsets(group: Group, topic: string): Map<number, CommittedOffset
 }
 
 /** Deletes the group if it has no members. It accepts no more requests, and is gone when the tombstones are durable. */
-export function deleteGroup(turn: StepContext, request: RequestNumber): void {
-  const { group } = turn
+export function deleteGroup(context: StepContext, request: RequestNumber): void {
+  const { group } = context
   if (!exists(group)) {
-    respond(turn, request, { error: 'GROUP_ID_NOT_FOUND' })
+    respond(context, request, { error: 'GROUP_ID_NOT_FOUND' })
   } else if (group.state !== 'Empty' || group.membership?.hasMembers) {
-    respond(turn, request, { error: 'NON_EMPTY_GROUP' })
+    respond(context, request, { error: 'NON_EMPTY_GROUP' })
   } else if (group.membership?.isWriting) {
-    respond(turn, request, { error: 'COORDINATOR_NOT_AVAILABLE' })
+    respond(context, request, { error: 'COORDINATOR_NOT_AVAILABLE' })
   } else {
     const records = recordsOfTheEnd(group)
     group.state = 'Dead'
     if (records.length > 0) {
-      write(turn, records, { of: 'delete', request })
+      write(context, records, { of: 'delete', request })
     } else {
       onGroupDeleted(group)
-      respond(turn, request, { error: 'NONE' })
+      respond(context, request, { error: 'NONE' })
     }
   }
 }
@@ -182,8 +186,8 @@ export function onGroupDeletionFailed(group: Group): void {
  * Deletes the offsets that are past their retention. It skips partitions with any write in flight, and those that a
  * transaction may still commit.
  */
-export function expire(turn: StepContext): void {
-  const { group, at } = turn
+export function expire(context: StepContext): void {
+  const { group, at } = context
   const busy = keysUnderWay(group)
   const records: GroupRecord[] = []
   let kept = 0
@@ -195,9 +199,9 @@ export function expire(turn: StepContext): void {
   }
   if (kept === 0 && mayExpireGroup(group)) {
     group.state = 'Dead'
-    write(turn, records.concat(membershipTombstones(group)), { of: 'delete', request: null })
+    write(context, records.concat(membershipTombstones(group)), { of: 'delete', request: null })
   } else if (records.length > 0) {
-    write(turn, records, { of: 'expiry' })
+    write(context, records, { of: 'expiry' })
   }
 }
 

@@ -22,27 +22,27 @@ import { leave } from './sessions.ts'
 import { exists, type Group } from './state.ts'
 import { failJoin, finishSync, refuseJoin, reportNews, respond, type StepContext, write } from './step-context.ts'
 
-export function stepOf(turn: StepContext, membership: Membership): Step {
+export function stepOf(context: StepContext, membership: Membership): Step {
   return {
-    at: turn.at,
-    respond: (request, response) => respond(turn, request, { response }),
+    at: context.at,
+    respond: (request, response) => respond(context, request, { response }),
     write(records, done) {
-      if (turn.group.converting === membership) writeConversion(turn, membership, records, done)
-      else write(turn, records, { of: 'membership', membership, done })
+      if (context.group.converting === membership) writeConversion(context, membership, records, done)
+      else write(context, records, { of: 'membership', membership, done })
     },
-    tell: news => reportNews(turn, news),
+    tell: news => reportNews(context, news),
   }
 }
 
 function writeConversion(
-  turn: StepContext,
+  context: StepContext,
   membership: Membership,
   ...[records, done]: Parameters<Step['write']>
 ): void {
-  const { group } = turn
+  const { group } = context
   const { groupId, stored } = group
   const generation: GroupRecord[] = stored === null ? [] : [{ of: 'group', groupId, value: stored }]
-  write(turn, [...generation, ...records, { of: 'group', groupId, value: null }], {
+  write(context, [...generation, ...records, { of: 'group', groupId, value: null }], {
     of: 'membership',
     membership,
     done(step, error) {
@@ -52,34 +52,34 @@ function writeConversion(
   })
 }
 
-export function dispatchToMembership(turn: StepContext, asked: Extract<GroupEvent, { do: 'ask' }>): void {
-  const { group } = turn
+export function dispatchToMembership(context: StepContext, asked: Extract<GroupEvent, { do: 'ask' }>): void {
+  const { group } = context
   const former = group.membership
   if (former?.type === asked.type) {
-    asked.run(former, stepOf(turn, former), asked.request)
+    asked.run(former, stepOf(context, former), asked.request)
     return
   }
   const membership = asked.create?.() ?? null
-  const problem = membership === null ? whyNotOfKind(group, asked.type) : takeOver(turn, membership)
+  const problem = membership === null ? whyNotOfKind(group, asked.type) : takeOver(context, membership)
   if (membership === null || problem !== null) {
-    respond(turn, asked.request, { response: refusal('GROUP_ID_NOT_FOUND', problem) })
+    respond(context, asked.request, { response: refusal('GROUP_ID_NOT_FOUND', problem) })
     return
   }
   if (former?.isWriting) {
-    respond(turn, asked.request, { response: refusal('COORDINATOR_NOT_AVAILABLE') })
+    respond(context, asked.request, { response: refusal('COORDINATOR_NOT_AVAILABLE') })
     return
   }
   const { lastWrite } = group
   if (former === null && membership.classicMembers !== undefined) group.converting = membership
   const inherits = group.state !== 'Empty'
-  asked.run(membership, stepOf(turn, membership), asked.request)
+  asked.run(membership, stepOf(context, membership), asked.request)
   if (group.lastWrite === lastWrite && (inherits || !membership.exists)) {
     group.converting = null
     return
   }
-  if (former !== null) removeRecords(turn, former)
-  else if (group.converting !== null) handOverMembers(turn)
-  else if (hasStoredGeneration(group)) write(turn, [{ of: 'group', groupId: group.groupId, value: null }], nothing)
+  if (former !== null) removeRecords(context, former)
+  else if (group.converting !== null) handOverMembers(context)
+  else if (hasStoredGeneration(group)) write(context, [{ of: 'group', groupId: group.groupId, value: null }], nothing)
   adopt(group, membership, group.converting !== null)
 }
 
@@ -87,13 +87,13 @@ export function dispatchToMembership(turn: StepContext, asked: Extract<GroupEven
  * Passes the classic group's members, if any, to a new membership. Returns why the membership cannot take over the
  * group, or null. Does not change the group itself.
  */
-export function takeOver(turn: StepContext, membership: Membership): string | null {
-  const { group } = turn
+export function takeOver(context: StepContext, membership: Membership): string | null {
+  const { group } = context
   if (!exists(group) || (membership.isConvertible && mayGiveWay(group))) return null
   if (group.membership !== null || membership.classicMembers === undefined) return whyNotOfKind(group, membership.type)
   const { groupId, protocolType, protocol, generation } = group
   const members = [...group.members.values()]
-  const problem = membership.classicMembers.inherit(stepOf(turn, membership), {
+  const problem = membership.classicMembers.inherit(stepOf(context, membership), {
     protocolType,
     protocol,
     generation,
@@ -109,11 +109,11 @@ export function takeOver(turn: StepContext, membership: Membership): string | nu
  * Removes the classic members. Those with pending requests get REBALANCE_IN_PROGRESS and rejoin, which then reaches the
  * new membership.
  */
-function handOverMembers(turn: StepContext): void {
-  const { group } = turn
+function handOverMembers(context: StepContext): void {
+  const { group } = context
   for (const member of [...group.members.values()]) {
-    failJoin(turn, member, member.memberId, 'REBALANCE_IN_PROGRESS')
-    finishSync(turn, member, 'REBALANCE_IN_PROGRESS')
+    failJoin(context, member, member.memberId, 'REBALANCE_IN_PROGRESS')
+    finishSync(context, member, 'REBALANCE_IN_PROGRESS')
     removeMember(group, member)
   }
   group.state = 'Empty'
@@ -127,15 +127,19 @@ export function whyNotOfKind(group: Group, type: Membership['type']): string {
 }
 
 /** JoinGroup for a non-classic group. It turns an empty consumer or streams group into a classic one. */
-export function joinOtherKind(turn: StepContext, former: Membership, asked: Extract<GroupEvent, { do: 'join' }>): void {
-  const { group } = turn
+export function joinOtherKind(
+  context: StepContext,
+  former: Membership,
+  asked: Extract<GroupEvent, { do: 'join' }>,
+): void {
+  const { group } = context
   if (former.hasMembers && former.classicMembers !== undefined) {
     const { memberId, instanceId, clientId, sessionTimeoutMs } = asked.join
     if (sessionTimeoutMs < group.settings.sessionMinMs || sessionTimeoutMs > group.settings.sessionMaxMs)
-      refuseJoin(turn, asked.request, memberId, 'INVALID_SESSION_TIMEOUT')
+      refuseJoin(context, asked.request, memberId, 'INVALID_SESSION_TIMEOUT')
     else
       former.classicMembers.join(
-        stepOf(turn, former),
+        stepOf(context, former),
         asked.request,
         asked.join,
         `${instanceId ?? clientId}-${asked.uuid}`,
@@ -144,26 +148,26 @@ export function joinOtherKind(turn: StepContext, former: Membership, asked: Extr
   }
   if (!mayGiveWay(group) || former.isWriting) {
     const error = mayGiveWay(group) ? 'COORDINATOR_NOT_AVAILABLE' : 'INCONSISTENT_GROUP_PROTOCOL'
-    refuseJoin(turn, asked.request, asked.join.memberId, error)
+    refuseJoin(context, asked.request, asked.join.memberId, error)
     return
   }
-  const empty = { ...storedGroup(group), protocolType: former.protocolType, stateSinceMs: turn.at.nowMs }
-  join(turn, asked.request, asked.join, asked.uuid)
+  const empty = { ...storedGroup(group), protocolType: former.protocolType, stateSinceMs: context.at.nowMs }
+  join(context, asked.request, asked.join, asked.uuid)
   if (group.members.size === 0 && group.pending.size === 0) return
   group.membership = null
   // Without this record the group would load as a simple group after a crash, and its offsets would expire by their
   // commit time.
-  write(turn, [{ of: 'group', groupId: group.groupId, value: empty }], nothing)
-  removeRecords(turn, former)
+  write(context, [{ of: 'group', groupId: group.groupId, value: empty }], nothing)
+  removeRecords(context, former)
 }
 
 export function leaveOtherKind(
-  turn: StepContext,
+  context: StepContext,
   membership: Membership,
   asked: Extract<GroupEvent, { do: 'leave' }>,
 ): void {
-  if (membership.leave === undefined) leave(turn, asked.request, asked.leave)
-  else membership.leave(stepOf(turn, membership), asked.leave, (step, left) => step.respond(asked.request, left))
+  if (membership.leave === undefined) leave(context, asked.request, asked.leave)
+  else membership.leave(stepOf(context, membership), asked.leave, (step, left) => step.respond(asked.request, left))
 }
 
 /** Applies a non-classic group's record during a load. */
@@ -182,12 +186,12 @@ export function applyKindRecord(group: Group, record: KindRecord, type: string, 
  * Finishes the load of a non-classic group. If a classic generation is still stored, the conversion was interrupted,
  * and the classic group is restored.
  */
-export function loadOtherKind(turn: StepContext, membership: Membership): void {
-  if (turn.group.stored === null) {
-    membership.loaded(stepOf(turn, membership))
+export function loadOtherKind(context: StepContext, membership: Membership): void {
+  if (context.group.stored === null) {
+    membership.loaded(stepOf(context, membership))
   } else {
-    turn.group.membership = null
-    restore(turn)
+    context.group.membership = null
+    restore(context)
   }
 }
 
@@ -195,9 +199,9 @@ function mayGiveWay({ membership, state }: Group): boolean {
   return membership === null ? state === 'Empty' : membership.isConvertible && !membership.hasMembers
 }
 
-function removeRecords(turn: StepContext, former: Membership): void {
+function removeRecords(context: StepContext, former: Membership): void {
   const tombstones = former.tombstones()
-  if (tombstones.length > 0) write(turn, tombstones, nothing)
+  if (tombstones.length > 0) write(context, tombstones, nothing)
 }
 
 /** With `isUnconfirmed`, the stored classic generation is kept until its tombstone is durable. */

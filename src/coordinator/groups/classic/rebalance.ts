@@ -17,23 +17,23 @@ import { finishSync, reportNews, respondWithGeneration, type StepContext, takeJo
 const postponeMinMs = 1_000
 
 /** Called when a member joins, leaves or changes its protocols. Starts a rebalance, or advances the one in progress. */
-export function rebalance(turn: StepContext): void {
-  if (turn.group.state === 'PreparingRebalance') completeIfAllJoined(turn)
-  else prepare(turn)
+export function rebalance(context: StepContext): void {
+  if (context.group.state === 'PreparingRebalance') completeIfAllJoined(context)
+  else prepare(context)
 }
 
-function prepare(turn: StepContext): void {
-  const { group, at } = turn
+function prepare(context: StepContext): void {
+  const { group, at } = context
   const initial = group.state === 'Empty'
-  if (group.state === 'CompletingRebalance') resetAssignments(turn, 'REBALANCE_IN_PROGRESS')
+  if (group.state === 'CompletingRebalance') resetAssignments(context, 'REBALANCE_IN_PROGRESS')
   forgetSync(group)
-  transition(turn, 'PreparingRebalance')
+  transition(context, 'PreparingRebalance')
   group.newMemberCame = false
   if (initial) {
     group.joinTimer = initialTimer(group, at.monotonicMs)
     return
   }
-  if (allJoined(group)) completeJoin(turn)
+  if (allJoined(group)) completeJoin(context)
   else group.joinTimer = { endMs: at.monotonicMs + rebalanceTimeoutMs(group), initial: null }
 }
 
@@ -45,28 +45,28 @@ function initialTimer(group: Group, nowMs: number): JoinTimer {
 }
 
 /** An initial rebalance waits out its delay even if all known members have joined. */
-export function completeIfAllJoined(turn: StepContext): void {
-  const { group } = turn
+export function completeIfAllJoined(context: StepContext): void {
+  const { group } = context
   if (group.state !== 'PreparingRebalance' || group.stateBefore === 'Empty') return
-  if (allJoined(group)) completeJoin(turn)
+  if (allJoined(group)) completeJoin(context)
 }
 
 /**
  * Called when an awaited member has timed out. If all others have joined, the rebalance completes, even an initial one.
  */
-export function completeWithoutMissing(turn: StepContext): void {
-  if (turn.group.state === 'PreparingRebalance' && allJoined(turn.group)) completeJoin(turn)
+export function completeWithoutMissing(context: StepContext): void {
+  if (context.group.state === 'PreparingRebalance' && allJoined(context.group)) completeJoin(context)
 }
 
 /**
  * The join timeout has expired. The join phase completes, unless this is an initial rebalance that a new member has
  * extended.
  */
-export function onJoinTimer(turn: StepContext): void {
-  const { group, at } = turn
+export function onJoinTimer(context: StepContext): void {
+  const { group, at } = context
   const timer = nextInitialTimer(group, at.monotonicMs)
   group.newMemberCame = false
-  if (timer === null) completeJoin(turn)
+  if (timer === null) completeJoin(context)
   else group.joinTimer = timer
 }
 
@@ -84,15 +84,15 @@ function nextInitialTimer(group: Group, nowMs: number): JoinTimer | null {
  * Static members stay until their session expires, because they may just be restarting. If only such members are left,
  * there is no leader yet, and the rebalance keeps waiting.
  */
-function completeJoin(turn: StepContext): void {
-  const { group, at } = turn
+function completeJoin(context: StepContext): void {
+  const { group, at } = context
   group.joinTimer = null
   for (const member of [...group.members.values()])
-    if (member.joining === null && member.instanceId === null) dismiss(turn, member, 'join timeout')
+    if (member.joining === null && member.instanceId === null) dismiss(context, member, 'join timeout')
   if (group.members.size === 0) {
-    becomeEmpty(turn)
+    becomeEmpty(context)
   } else if (electJoinedLeader(group)) {
-    nextGeneration(turn)
+    nextGeneration(context)
   } else {
     const delayMs = Math.max(rebalanceTimeoutMs(group), postponeMinMs)
     group.joinTimer = { endMs: at.monotonicMs + delayMs, initial: null }
@@ -113,50 +113,50 @@ function electJoinedLeader(group: Group): boolean {
   return false
 }
 
-function nextGeneration(turn: StepContext): void {
-  const { group, at } = turn
+function nextGeneration(context: StepContext): void {
+  const { group, at } = context
   group.generation += 1
   group.protocol = selectProtocol(group)
   group.subscribed = topicsOf(group)
-  transition(turn, 'CompletingRebalance')
+  transition(context, 'CompletingRebalance')
   forgetSync(group)
   for (const member of group.members.values()) {
-    const request = takeJoin(turn, member)
-    if (request !== null) respondWithGeneration(turn, request, member)
-    touch(turn, member)
+    const request = takeJoin(context, member)
+    if (request !== null) respondWithGeneration(context, request, member)
+    touch(context, member)
     member.isNew = false
     group.unsynced.add(member.memberId)
   }
   group.syncEndMs = at.monotonicMs + rebalanceTimeoutMs(group)
-  tellRebalanced(turn)
+  tellRebalanced(context)
 }
 
-function becomeEmpty(turn: StepContext): void {
-  const { group } = turn
+function becomeEmpty(context: StepContext): void {
+  const { group } = context
   group.generation += 1
   group.protocol = null
   group.leader = null
   group.subscribed = topicsOf(group)
-  transition(turn, 'Empty')
+  transition(context, 'Empty')
   forgetSync(group)
-  turn.emptied = true
-  tellRebalanced(turn)
+  context.emptied = true
+  tellRebalanced(context)
 }
 
-function tellRebalanced(turn: StepContext): void {
-  const { generation, members, protocol } = turn.group
-  reportNews(turn, { of: 'rebalanced', generation, members: members.size, protocol })
+function tellRebalanced(context: StepContext): void {
+  const { generation, members, protocol } = context.group
+  reportNews(context, { of: 'rebalanced', generation, members: members.size, protocol })
 }
 
 /** Removes the members that joined but did not send SyncGroup in time. */
-export function onSyncTimer(turn: StepContext): void {
-  const { group } = turn
+export function onSyncTimer(context: StepContext): void {
+  const { group } = context
   invariant(group.unsynced.size > 0, 'time runs while somebody has not asked')
   for (const memberId of [...group.unsynced]) {
     const member = group.members.get(memberId)
-    if (member !== undefined) dismiss(turn, member, 'sync timeout')
+    if (member !== undefined) dismiss(context, member, 'sync timeout')
   }
-  rebalance(turn)
+  rebalance(context)
 }
 
 /** Records that a member has sent SyncGroup. */
@@ -172,27 +172,27 @@ function forgetSync(group: Group): void {
 }
 
 /** The leader's assignment is durable and takes effect. Every member with a pending SyncGroup gets its assignment. */
-export function stabilize(turn: StepContext, assignments: ReadonlyMap<string, Buffer>): void {
-  const { group } = turn
+export function stabilize(context: StepContext, assignments: ReadonlyMap<string, Buffer>): void {
+  const { group } = context
   group.assigning = false
   for (const member of group.members.values()) {
     assignTo(group, member, assignments.get(member.memberId) ?? noAssignment)
     // Restart the session: it may have expired while the SyncGroup was pending, which does not remove the member.
-    if (finishSync(turn, member, 'NONE')) touch(turn, member)
+    if (finishSync(context, member, 'NONE')) touch(context, member)
   }
-  transition(turn, 'Stable')
+  transition(context, 'Stable')
 }
 
 /** Abandons the generation's assignment. Pending SyncGroup requests get `error`, and their members must rejoin. */
-export function resetAssignments(turn: StepContext, error: KafkaErrorName): void {
-  for (const member of turn.group.members.values()) {
-    assignTo(turn.group, member, noAssignment)
-    if (finishSync(turn, member, error)) touch(turn, member)
+export function resetAssignments(context: StepContext, error: KafkaErrorName): void {
+  for (const member of context.group.members.values()) {
+    assignTo(context.group, member, noAssignment)
+    if (finishSync(context, member, error)) touch(context, member)
   }
 }
 
-function transition(turn: StepContext, state: ClassicState): void {
-  const { group, at } = turn
+function transition(context: StepContext, state: ClassicState): void {
+  const { group, at } = context
   group.stateBefore = group.state
   group.state = state
   group.stateSinceMs = at.nowMs

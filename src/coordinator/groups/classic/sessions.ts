@@ -8,33 +8,33 @@ import { completeIfAllJoined, completeWithoutMissing, rebalance } from './rebala
 import type { Group, Member } from './state.ts'
 import { respond, type StepContext, touch } from './step-context.ts'
 
-export function heartbeat(turn: StepContext, request: RequestNumber, asked: HeartbeatRequest): void {
-  respond(turn, request, { error: beat(turn, asked) })
+export function heartbeat(context: StepContext, request: RequestNumber, asked: HeartbeatRequest): void {
+  respond(context, request, { error: beat(context, asked) })
 }
 
-function beat(turn: StepContext, asked: HeartbeatRequest): KafkaErrorName {
-  const { group } = turn
+function beat(context: StepContext, asked: HeartbeatRequest): KafkaErrorName {
+  const { group } = context
   const error = memberError(group, asked)
   const member = group.members.get(asked.memberId)
   if (error !== 'NONE' || member === undefined) return error
   if (asked.generation !== group.generation) return 'ILLEGAL_GENERATION'
-  touch(turn, member)
+  touch(context, member)
   return group.state === 'PreparingRebalance' ? 'REBALANCE_IN_PROGRESS' : 'NONE'
 }
 
 /** Removes members whose sessions have expired, and pending member ids that no client rejoined with in time. */
-export function endSessions(turn: StepContext): void {
-  const { group, at } = turn
+export function endSessions(context: StepContext): void {
+  const { group, at } = context
   const nowMs = at.monotonicMs
   for (const [memberId, endMs] of [...group.pending])
-    if (endMs <= nowMs && forgetPending(group, memberId)) completeWithoutMissing(turn)
+    if (endMs <= nowMs && forgetPending(group, memberId)) completeWithoutMissing(context)
   const ended = [...group.members.values()].filter(member => member.sessionEndMs <= nowMs)
-  for (const member of ended) endSession(turn, member)
+  for (const member of ended) endSession(context, member)
   group.sessionsCheckMs = firstSessionEndMs(group)
 }
 
-function endSession(turn: StepContext, member: Member): void {
-  const { group, at } = turn
+function endSession(context: StepContext, member: Member): void {
+  const { group, at } = context
   // Handling an earlier expiry may have removed this member, or restarted its session with a new generation.
   if (group.members.get(member.memberId) !== member) return
   if (member.sessionEndMs > at.monotonicMs) return
@@ -44,14 +44,14 @@ function endSession(turn: StepContext, member: Member): void {
     member.sessionEndMs = Number.POSITIVE_INFINITY
     return
   }
-  dismiss(turn, member, 'session timeout')
-  goOnWithout(turn)
+  dismiss(context, member, 'session timeout')
+  goOnWithout(context)
 }
 
-function goOnWithout(turn: StepContext): void {
-  const { state } = turn.group
-  if (state === 'Stable' || state === 'CompletingRebalance') rebalance(turn)
-  else completeWithoutMissing(turn)
+function goOnWithout(context: StepContext): void {
+  const { state } = context.group
+  if (state === 'Stable' || state === 'CompletingRebalance') rebalance(context)
+  else completeWithoutMissing(context)
 }
 
 function firstSessionEndMs(group: Group): number {
@@ -62,46 +62,46 @@ function firstSessionEndMs(group: Group): number {
 }
 
 /** LeaveGroup. Each listed member gets its own result, and a single rebalance covers all of them. */
-export function leave(turn: StepContext, request: RequestNumber, asked: LeaveRequest): void {
+export function leave(context: StepContext, request: RequestNumber, asked: LeaveRequest): void {
   const members = asked.members.map(({ memberId, instanceId, reason }) => ({
     memberId,
     instanceId,
-    error: removeOne(turn, memberId, instanceId, reason),
+    error: removeOne(context, memberId, instanceId, reason),
   }))
-  turn.leave = { request, answer: { error: 'NONE', members } }
-  if (members.some(({ error }) => error === 'NONE')) goOnAfterLeave(turn)
+  context.leave = { request, answer: { error: 'NONE', members } }
+  if (members.some(({ error }) => error === 'NONE')) goOnAfterLeave(context)
 }
 
 /** An operator may identify a static member by its instance id alone. */
 function removeOne(
-  turn: StepContext,
+  context: StepContext,
   memberId: string,
   instanceId: string | null,
   reason: string | null,
 ): KafkaErrorName {
-  const { group } = turn
+  const { group } = context
   if (memberId === '') {
     const member = group.members.get(group.statics.get(instanceId ?? '') ?? '')
     if (instanceId === null || member === undefined) return 'UNKNOWN_MEMBER_ID'
-    dismiss(turn, member, 'left', reason)
+    dismiss(context, member, 'left', reason)
     return 'NONE'
   }
   if (forgetPending(group, memberId)) return 'NONE'
   const error = memberError(group, { memberId, instanceId })
   const member = group.members.get(memberId)
-  if (error === 'NONE' && member !== undefined) dismiss(turn, member, 'left', reason)
+  if (error === 'NONE' && member !== undefined) dismiss(context, member, 'left', reason)
   return error
 }
 
-function goOnAfterLeave(turn: StepContext): void {
-  const { state } = turn.group
+function goOnAfterLeave(context: StepContext): void {
+  const { state } = context.group
   switch (state) {
     case 'Stable':
     case 'CompletingRebalance':
-      rebalance(turn)
+      rebalance(context)
       return
     case 'PreparingRebalance':
-      completeIfAllJoined(turn)
+      completeIfAllJoined(context)
       return
     case 'Empty':
     case 'Dead':

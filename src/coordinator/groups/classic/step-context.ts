@@ -29,33 +29,38 @@ export function startStep(group: Group, at: Moment): StepContext {
   return { group, at, effects: [], emptied: false, leave: null }
 }
 
-export function respond(turn: StepContext, request: RequestNumber, given: GroupResponse): void {
-  turn.effects.push({ do: 'answer', request, answer: given })
+export function respond(context: StepContext, request: RequestNumber, given: GroupResponse): void {
+  context.effects.push({ do: 'answer', request, answer: given })
 }
 
 export function write(
-  turn: StepContext,
+  context: StepContext,
   records: readonly GroupRecord[],
   then: AfterWrite,
   producer: ProducerIdentity | null = null,
 ): void {
   invariant(records.length > 0, 'a write writes something')
-  const { group } = turn
+  const { group } = context
   group.lastWrite += 1
   group.writes.set(group.lastWrite, { records, producer, then, outcome: null })
-  turn.effects.push({ do: 'write', write: group.lastWrite, records, producer })
+  context.effects.push({ do: 'write', write: group.lastWrite, records, producer })
 }
 
-export function reportNews(turn: StepContext, news: GroupNews): void {
-  turn.effects.push({ do: 'tell', news })
+export function reportNews(context: StepContext, news: GroupNews): void {
+  context.effects.push({ do: 'tell', news })
 }
 
 export function nameOf({ memberId, instanceId, clientId, clientHost }: MemberName): MemberName {
   return { memberId, instanceId, clientId, clientHost }
 }
 
-export function refuseJoin(turn: StepContext, request: RequestNumber, memberId: string, error: KafkaErrorName): void {
-  respond(turn, request, { ...emptyJoinAnswer, memberId, error })
+export function refuseJoin(
+  context: StepContext,
+  request: RequestNumber,
+  memberId: string,
+  error: KafkaErrorName,
+): void {
+  respond(context, request, { ...emptyJoinAnswer, memberId, error })
 }
 
 export const emptyJoinAnswer: JoinResult = {
@@ -73,9 +78,9 @@ export const emptyJoinAnswer: JoinResult = {
  * Sends a member the JoinGroup response for the current generation. The leader also gets the list of members to assign
  * partitions to.
  */
-export function respondWithGeneration(turn: StepContext, request: RequestNumber, member: Member): void {
-  const { group } = turn
-  respond(turn, request, {
+export function respondWithGeneration(context: StepContext, request: RequestNumber, member: Member): void {
+  const { group } = context
+  respond(context, request, {
     error: 'NONE',
     generation: group.generation,
     protocolType: group.protocolType,
@@ -96,11 +101,11 @@ export function membersForLeader(group: Group): JoinResult['members'] {
 }
 
 /** Clears and returns the member's pending JoinGroup. Returns null if there is none. */
-export function takeJoin(turn: StepContext, member: Member): RequestNumber | null {
+export function takeJoin(context: StepContext, member: Member): RequestNumber | null {
   const request = member.joining
   if (request === null) return null
   member.joining = null
-  turn.group.joiningCount -= 1
+  context.group.joiningCount -= 1
   return request
 }
 
@@ -108,35 +113,35 @@ export function takeJoin(turn: StepContext, member: Member): RequestNumber | nul
  * Makes `request` the member's pending JoinGroup. An earlier one that is still pending is failed, because the client
  * has given up on it.
  */
-export function awaitJoin(turn: StepContext, member: Member, request: RequestNumber): void {
-  failJoin(turn, member, member.memberId, 'REBALANCE_IN_PROGRESS')
+export function awaitJoin(context: StepContext, member: Member, request: RequestNumber): void {
+  failJoin(context, member, member.memberId, 'REBALANCE_IN_PROGRESS')
   member.joining = request
-  turn.group.joiningCount += 1
+  context.group.joiningCount += 1
 }
 
-export function failJoin(turn: StepContext, member: Member, memberId: string, error: KafkaErrorName) {
-  const request = takeJoin(turn, member)
-  if (request !== null) refuseJoin(turn, request, memberId, error)
+export function failJoin(context: StepContext, member: Member, memberId: string, error: KafkaErrorName) {
+  const request = takeJoin(context, member)
+  if (request !== null) refuseJoin(context, request, memberId, error)
 }
 
 /** Responds to the member's pending SyncGroup with its assignment or with `error`. Returns false if none is pending. */
-export function finishSync(turn: StepContext, member: Member, error: KafkaErrorName): boolean {
+export function finishSync(context: StepContext, member: Member, error: KafkaErrorName): boolean {
   const request = member.syncing
   if (request === null) return false
   member.syncing = null
-  respondToSync(turn, request, error, member)
+  respondToSync(context, request, error, member)
   return true
 }
 
 export function respondToSync(
-  turn: StepContext,
+  context: StepContext,
   request: RequestNumber,
   error: KafkaErrorName,
   member: Member | null,
 ): void {
-  const { group } = turn
+  const { group } = context
   const assigned = error === 'NONE' && member !== null
-  respond(turn, request, {
+  respond(context, request, {
     error,
     protocolType: assigned ? group.protocolType : null,
     protocol: assigned ? group.protocol : null,
@@ -145,8 +150,8 @@ export function respondToSync(
 }
 
 /** Restarts the member's session timeout. */
-export function touch(turn: StepContext, member: Member): void {
-  endSessionAt(turn.group, member, turn.at.monotonicMs + member.sessionMs)
+export function touch(context: StepContext, member: Member): void {
+  endSessionAt(context.group, member, context.at.monotonicMs + member.sessionMs)
 }
 
 export function endSessionAt(group: Group, member: Member, endMs: number): void {

@@ -11,22 +11,22 @@ import { noteSync, rebalance, resetAssignments, stabilize } from './rebalance.ts
 import type { AfterWrite, Group, Member } from './state.ts'
 import { finishSync, respondToSync, type StepContext, touch, write } from './step-context.ts'
 
-export function sync(turn: StepContext, request: RequestNumber, asked: SyncRequest): void {
-  const { group } = turn
+export function sync(context: StepContext, request: RequestNumber, asked: SyncRequest): void {
+  const { group } = context
   const error = syncError(group, asked)
   const member = group.members.get(asked.memberId)
   if (error !== 'NONE' || member === undefined) {
-    respondToSync(turn, request, error === 'NONE' ? 'UNKNOWN_MEMBER_ID' : error, null)
+    respondToSync(context, request, error === 'NONE' ? 'UNKNOWN_MEMBER_ID' : error, null)
     return
   }
   noteSync(group, member.memberId)
   if (group.state === 'Stable') {
-    touch(turn, member)
-    respondToSync(turn, request, 'NONE', member)
+    touch(context, member)
+    respondToSync(context, request, 'NONE', member)
   } else {
-    finishSync(turn, member, 'REBALANCE_IN_PROGRESS')
+    finishSync(context, member, 'REBALANCE_IN_PROGRESS')
     member.syncing = request
-    if (group.leader === member.memberId && !group.assigning) assign(turn, asked)
+    if (group.leader === member.memberId && !group.assigning) assign(context, asked)
   }
 }
 
@@ -55,20 +55,20 @@ function syncError(group: Group, asked: SyncRequest): KafkaErrorName {
  * Writes the leader's assignment. Members that it leaves out get an empty assignment, and entries for unknown members
  * are ignored.
  */
-function assign(turn: StepContext, asked: SyncRequest): void {
-  const { group } = turn
+function assign(context: StepContext, asked: SyncRequest): void {
+  const { group } = context
   const given = new Map<string, Buffer>()
   for (const { memberId, assignment } of asked.assignments)
     if (group.members.has(memberId)) given.set(memberId, assignment)
   if (areTooLarge(group, given)) {
-    giveUpGeneration(turn, 'UNKNOWN_SERVER_ERROR')
+    giveUpGeneration(context, 'UNKNOWN_SERVER_ERROR')
     return
   }
   const assignments = new Map(Array.from(given, ([memberId, bytes]) => [memberId, Buffer.from(bytes)]))
   group.assigning = true
   const assignmentOf = (member: Member) => assignments.get(member.memberId) ?? noAssignment
   const value = storedGroup(group, assignmentOf)
-  write(turn, [{ of: 'group', groupId: group.groupId, value }], {
+  write(context, [{ of: 'group', groupId: group.groupId, value }], {
     of: 'assignment',
     generation: group.generation,
     assignments,
@@ -91,20 +91,20 @@ type AssignmentWrite = Extract<AfterWrite, { of: 'assignment' }>
  * If another rebalance began meanwhile, the written assignment belongs to an old generation, and no member waits for
  * it.
  */
-export function assignmentStored(turn: StepContext, then: AssignmentWrite): void {
-  if (isAwaited(turn.group, then)) stabilize(turn, then.assignments)
+export function assignmentStored(context: StepContext, then: AssignmentWrite): void {
+  if (isAwaited(context.group, then)) stabilize(context, then.assignments)
 }
 
-export function assignmentFailed(turn: StepContext, then: AssignmentWrite, error: KafkaErrorName): void {
-  if (isAwaited(turn.group, then)) giveUpGeneration(turn, error)
+export function assignmentFailed(context: StepContext, then: AssignmentWrite, error: KafkaErrorName): void {
+  if (isAwaited(context.group, then)) giveUpGeneration(context, error)
 }
 
 /**
  * Abandons the generation without an assignment. Pending SyncGroup requests get `error`, and all members must rejoin.
  */
-function giveUpGeneration(turn: StepContext, error: KafkaErrorName): void {
-  resetAssignments(turn, error)
-  rebalance(turn)
+function giveUpGeneration(context: StepContext, error: KafkaErrorName): void {
+  resetAssignments(context, error)
+  rebalance(context)
 }
 
 function isAwaited(group: Group, then: AssignmentWrite): boolean {

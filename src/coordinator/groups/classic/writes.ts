@@ -13,50 +13,50 @@ import type { AfterWrite, PendingWrite } from './state.ts'
 import { reportNews, respond, type StepContext } from './step-context.ts'
 import { assignmentFailed, assignmentStored } from './sync.ts'
 
-export function settle(turn: StepContext, number: number, outcome: KafkaErrorName): void {
-  const { group } = turn
+export function settle(context: StepContext, number: number, outcome: KafkaErrorName): void {
+  const { group } = context
   const settled = group.writes.get(number)
   invariant(settled !== undefined && settled.outcome === null, 'a write comes back once')
   settled.outcome = outcome
   for (const [each, pending] of group.writes) {
     if (pending.outcome === null) return
     group.writes.delete(each)
-    if (pending.outcome === 'NONE') stored(turn, pending)
-    else failed(turn, pending.then, forClient(pending.outcome))
+    if (pending.outcome === 'NONE') stored(context, pending)
+    else failed(context, pending.then, forClient(pending.outcome))
   }
 }
 
-function stored(turn: StepContext, { records, producer, then }: PendingWrite): void {
-  for (const record of records) applyRecord(turn.group, record, producer)
+function stored(context: StepContext, { records, producer, then }: PendingWrite): void {
+  for (const record of records) applyRecord(context.group, record, producer)
   switch (then.of) {
     case 'nothing':
       return
     case 'membership':
       for (const record of records) if (record.of === 'kind') then.membership.apply(record)
-      then.done(stepOf(turn, then.membership), 'NONE')
+      then.done(stepOf(context, then.membership), 'NONE')
       return
     case 'commit':
-      respond(turn, then.request, { errors: then.errors })
+      respond(context, then.request, { errors: then.errors })
       return
     case 'assignment':
-      assignmentStored(turn, then)
+      assignmentStored(context, then)
       return
     case 'staticMember':
-      staticMemberStored(turn, then)
+      staticMemberStored(context, then)
       return
     case 'leave':
-      respond(turn, then.request, then.answer)
+      respond(context, then.request, then.answer)
       return
     case 'expiry':
-      reportNews(turn, { of: 'expired', offsets: offsetsIn(records), isEnd: false })
+      reportNews(context, { of: 'expired', offsets: offsetsIn(records), isEnd: false })
       return
     case 'delete':
-      onGroupDeleted(turn.group)
-      if (then.request !== null) respond(turn, then.request, { error: 'NONE', offsets: offsetsIn(records) })
-      else reportNews(turn, { of: 'expired', offsets: offsetsIn(records), isEnd: true })
+      onGroupDeleted(context.group)
+      if (then.request !== null) respond(context, then.request, { error: 'NONE', offsets: offsetsIn(records) })
+      else reportNews(context, { of: 'expired', offsets: offsetsIn(records), isEnd: true })
       return
     case 'deleteOffsets':
-      respond(turn, then.request, { error: 'NONE', partitions: then.errors, offsets: offsetsIn(records) })
+      respond(context, then.request, { error: 'NONE', partitions: then.errors, offsets: offsetsIn(records) })
       return
     default:
       unreachable(then)
@@ -67,28 +67,28 @@ function offsetsIn(records: PendingWrite['records']): number {
   return records.filter(record => record.of === 'offset').length
 }
 
-function failed(turn: StepContext, then: AfterWrite, error: KafkaErrorName): void {
+function failed(context: StepContext, then: AfterWrite, error: KafkaErrorName): void {
   switch (then.of) {
     case 'nothing':
     case 'expiry':
       return
     case 'membership':
-      then.done(stepOf(turn, then.membership), error)
+      then.done(stepOf(context, then.membership), error)
       return
     case 'assignment':
-      assignmentFailed(turn, then, error)
+      assignmentFailed(context, then, error)
       return
     case 'staticMember':
-      staticMemberFailed(turn, then, error)
+      staticMemberFailed(context, then, error)
       return
     case 'delete':
-      onGroupDeletionFailed(turn.group)
-      refuse(turn, then, error)
+      onGroupDeletionFailed(context.group)
+      refuse(context, then, error)
       return
     case 'commit':
     case 'leave':
     case 'deleteOffsets':
-      refuse(turn, then, error)
+      refuse(context, then, error)
       return
     default:
       unreachable(then)
@@ -99,7 +99,7 @@ function failed(turn: StepContext, then: AfterWrite, error: KafkaErrorName): voi
  * Fails the request that waits for a write which will not complete. JoinGroup and SyncGroup are not failed here,
  * because they are tracked on the members.
  */
-export function refuse(turn: StepContext, then: AfterWrite, error: KafkaErrorName): void {
+export function refuse(context: StepContext, then: AfterWrite, error: KafkaErrorName): void {
   switch (then.of) {
     case 'nothing':
     case 'expiry':
@@ -109,17 +109,17 @@ export function refuse(turn: StepContext, then: AfterWrite, error: KafkaErrorNam
       return
     case 'commit': {
       const errors = then.errors.map(each => (each === 'NONE' ? error : each))
-      respond(turn, then.request, { errors })
+      respond(context, then.request, { errors })
       return
     }
     case 'leave':
-      respond(turn, then.request, { error, members: [] })
+      respond(context, then.request, { error, members: [] })
       return
     case 'delete':
-      if (then.request !== null) respond(turn, then.request, { error })
+      if (then.request !== null) respond(context, then.request, { error })
       return
     case 'deleteOffsets':
-      respond(turn, then.request, { error, partitions: [] })
+      respond(context, then.request, { error, partitions: [] })
       return
     default:
       unreachable(then)

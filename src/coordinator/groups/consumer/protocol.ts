@@ -26,8 +26,8 @@ export interface ConsumerDeps {
   readonly config: () => ConsumerGroupConfig
 }
 
-export function newConsumerGroup(groupId: string, parts: ConsumerDeps): ConsumerGroup {
-  const group: ConsumerGroup = new HeartbeatGroup(groupId, new ConsumerProtocol(groupId, parts, () => group))
+export function newConsumerGroup(groupId: string, deps: ConsumerDeps): ConsumerGroup {
+  const group: ConsumerGroup = new HeartbeatGroup(groupId, new ConsumerProtocol(groupId, deps, () => group))
   return group
 }
 
@@ -46,19 +46,19 @@ export class ConsumerProtocol implements Protocol<ConsumerDetails> {
   readonly isFree: Protocol<ConsumerDetails>['isFree'] = (_member, key, index, holders) =>
     holders(key, index).length === 0
   readonly #groupId: string
-  readonly #parts: ConsumerDeps
+  readonly #deps: ConsumerDeps
   readonly #group: () => ConsumerGroup
 
-  constructor(groupId: string, parts: ConsumerDeps, group: () => ConsumerGroup) {
+  constructor(groupId: string, deps: ConsumerDeps, group: () => ConsumerGroup) {
     this.#groupId = groupId
-    this.#parts = parts
+    this.#deps = deps
     this.#group = group
-    this.classicMembers = new ClassicConsumers(group, parts.topics)
-    this.subscriptions = new Subscriptions(parts.topics)
+    this.classicMembers = new ClassicConsumers(group, deps.topics)
+    this.subscriptions = new Subscriptions(deps.topics)
   }
 
   settings(): ConsumerGroupConfig {
-    return this.#parts.config()
+    return this.#deps.config()
   }
 
   needsAssignment(former: ConsumerDetails, next: ConsumerDetails): boolean {
@@ -105,7 +105,7 @@ export class ConsumerProtocol implements Protocol<ConsumerDetails> {
 
   wanted(details: ConsumerDetails, target: Assignment): Assignment {
     const names = this.subscriptions.namesOf(details)
-    return new Map([...target].filter(([id]) => names.has(this.#parts.topics.topicById(id as TopicId)?.name ?? '')))
+    return new Map([...target].filter(([id]) => names.has(this.#deps.topics.topicById(id as TopicId)?.name ?? '')))
   }
 
   encode(record: CoreRecord<ConsumerDetails>): KindRecord {
@@ -130,7 +130,7 @@ export class ConsumerProtocol implements Protocol<ConsumerDetails> {
   /** Adds topic names to an assignment, and leaves out deleted topics. */
   named(assignment: Assignment | HeldAssignment) {
     return topicPartitionsOf(assignment).flatMap(({ topicId, partitions }) => {
-      const topicName = this.#parts.topics.topicById(topicId)?.name
+      const topicName = this.#deps.topics.topicById(topicId)?.name
       return topicName === undefined ? [] : { topicId, topicName, partitions }
     })
   }

@@ -39,7 +39,7 @@ export interface GroupKind<M extends Membership = Membership> {
    * length.
    */
   readonly recordTypes: readonly number[]
-  create(groupId: string, parts: KindDeps): M
+  create(groupId: string, deps: KindDeps): M
   /**
    * Adjusts a record that was written before a restore. `endOf` returns a partition's end offset at the restore, or
    * null if the partition lost nothing.

@@ -35,10 +35,10 @@ export class ShareGroup implements Membership {
   readonly queues: StoredQueues
   readonly members: HeartbeatGroup<ShareDetails, ShareProtocol>
 
-  constructor(groupId: string, parts: KindDeps) {
-    const settings = () => groupConfigOf(parts, groupId).share
-    this.queues = new StoredQueues(groupId, queueParts(groupId, parts.storage))
-    this.members = new HeartbeatGroup(groupId, new ShareProtocol(groupId, parts.storage, settings))
+  constructor(groupId: string, deps: KindDeps) {
+    const settings = () => groupConfigOf(deps, groupId).share
+    this.queues = new StoredQueues(groupId, queueDeps(groupId, deps.storage))
+    this.members = new HeartbeatGroup(groupId, new ShareProtocol(groupId, deps.storage, settings))
   }
 
   get state(): GroupState {
@@ -122,7 +122,7 @@ const pieceBytesMax = 64 * 1024
 /** The multiplier for owner epochs in `nextEpoch`. With a leader epoch below 2^31, the owner epoch stays below 2^53. */
 const epochsPerLeaderEpoch = 2 ** 21
 
-function queueParts(groupId: string, storage: Storage): StoredQueuesDeps {
+function queueDeps(groupId: string, storage: Storage): StoredQueuesDeps {
   const topic = () => storage.topicByName(offsetsTopicName) as Topic
   const partitionOf = ({ topicId, partition }: QueueId) => storage.topicById(topicId)?.partitions[partition]
   return {

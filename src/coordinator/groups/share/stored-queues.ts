@@ -98,16 +98,16 @@ const busy = 'COORDINATOR_LOAD_IN_PROGRESS'
 
 export class StoredQueues {
   readonly #groupId: string
-  readonly #parts: StoredQueuesDeps
+  readonly #deps: StoredQueuesDeps
   readonly #slots = new Map<string, Slot>()
   readonly #waiting = new Set<Pending<unknown>>()
   #writes = 0
   /** Set before it is durable, so that concurrent loads agree. Every load writes it before responding. */
   #starter: Starter = 'nobody'
 
-  constructor(groupId: string, parts: StoredQueuesDeps) {
+  constructor(groupId: string, deps: StoredQueuesDeps) {
     this.#groupId = groupId
-    this.#parts = parts
+    this.#deps = deps
   }
 
   get exists(): boolean {
@@ -137,7 +137,7 @@ export class StoredQueues {
     if (former !== null) {
       // The former owner may have seen records that have since been lost. The `owner` entry truncates the state to
       // remove them, even from a change that is still being written before it.
-      const end = former.leaderEpoch < asked.leaderEpoch ? this.#parts.endOfEpoch(slot, former.leaderEpoch) : null
+      const end = former.leaderEpoch < asked.leaderEpoch ? this.#deps.endOfEpoch(slot, former.leaderEpoch) : null
       append(records, this.#records(slot, { ...owner, type: 'owner', start: 0, payload: encodeCut(end) }))
     }
     slot.isFencing = true
@@ -214,7 +214,7 @@ export class StoredQueues {
       if (slot === null) continue
       const ownerEpoch = this.#nextEpoch(slot)
       // The start is an offset of the current leader epoch, and a former leader must not load the queue after the reset.
-      const leaderEpoch = Math.max(slot.durable?.leaderEpoch ?? -1, this.#parts.leaderEpochOf(slot))
+      const leaderEpoch = Math.max(slot.durable?.leaderEpoch ?? -1, this.#deps.leaderEpochOf(slot))
       const owner = { ownerEpoch, leaderEpoch, round: 0 }
       if (start === null) records.push(this.#record(slot, null))
       else append(records, this.#snapshot(slot, { ...owner, content: restarted(slot, ownerEpoch, start) }))
@@ -238,7 +238,7 @@ export class StoredQueues {
   /** The queues of topics that exist. The states must not be changed or kept. */
   *states(): Generator<StoredSummary & { readonly state: QueueState }> {
     for (const { topicId, partition, durable } of this.#slots.values()) {
-      if (durable === null || !this.#parts.hasTopic(topicId)) continue
+      if (durable === null || !this.#deps.hasTopic(topicId)) continue
       const { ownerEpoch, leaderEpoch } = durable
       const { state } = durable.content
       const offsets = { start: state.startOffset as Offset, frontier: state.frontier as Offset }
@@ -291,7 +291,7 @@ export class StoredQueues {
 
   /** Deletes the queues of deleted topics. If the write fails, the next coordinator deletes them again. */
   dropDeletedTopics(step: Step): void {
-    const gone = [...this.#slots.values()].filter(({ topicId }) => !this.#parts.hasTopic(topicId))
+    const gone = [...this.#slots.values()].filter(({ topicId }) => !this.#deps.hasTopic(topicId))
     if (gone.length === 0) return
     for (const slot of gone) this.#slots.delete(nameOf(slot))
     const tombstones = gone.map(slot => this.#record(slot, null))
@@ -335,7 +335,7 @@ export class StoredQueues {
   }
 
   #nextEpoch({ durable }: Slot): number {
-    return Math.max(this.#parts.nextEpoch(), (durable?.ownerEpoch ?? 0) + 1)
+    return Math.max(this.#deps.nextEpoch(), (durable?.ownerEpoch ?? 0) + 1)
   }
 
   #add(id: QueueId): Slot {
@@ -362,7 +362,7 @@ export class StoredQueues {
   }
 
   #records(slot: Slot, entry: Omit<Entry, 'starter'>): KindRecord[] {
-    const values = encodeEntry({ ...entry, starter: this.#starter }, this.#parts.pieceBytesMax())
+    const values = encodeEntry({ ...entry, starter: this.#starter }, this.#deps.pieceBytesMax())
     return values.map(value => this.#record(slot, value))
   }
 

@@ -37,8 +37,8 @@ export interface StreamsDeps {
   readonly config: () => StreamsGroupConfig
 }
 
-export function newStreamsGroup(groupId: string, parts: StreamsDeps): StreamsGroup {
-  return new HeartbeatGroup(groupId, new StreamsProtocol(groupId, parts))
+export function newStreamsGroup(groupId: string, deps: StreamsDeps): StreamsGroup {
+  return new HeartbeatGroup(groupId, new StreamsProtocol(groupId, deps))
 }
 
 const noLayout: Layout = { problem: null, tasks: new Map(), missing: [] }
@@ -54,16 +54,16 @@ export class StreamsProtocol implements Protocol<StreamsDetails> {
   delayedUntilMs = Number.NEGATIVE_INFINITY
   keptBytes = 0
   readonly #groupId: string
-  readonly #parts: StreamsDeps
+  readonly #deps: StreamsDeps
   #topology: Topology | null = null
   #readers: ReadonlyMap<string, Subtopology> = new Map()
   #laidOut: { readonly topics: readonly unknown[]; readonly layout: Layout; readonly hash: number } | null = null
   #endpoints: Endpoints | null = null
   #membersWithEndpoint = 0
 
-  constructor(groupId: string, parts: StreamsDeps) {
+  constructor(groupId: string, deps: StreamsDeps) {
     this.#groupId = groupId
-    this.#parts = parts
+    this.#deps = deps
   }
 
   /** Null in a new group, and in a group whose topology record was lost. */
@@ -100,7 +100,7 @@ export class StreamsProtocol implements Protocol<StreamsDetails> {
   }
 
   settings(): StreamsGroupConfig {
-    return this.#parts.config()
+    return this.#deps.config()
   }
 
   needsAssignment(former: StreamsDetails, next: StreamsDetails): boolean {
@@ -180,7 +180,7 @@ export class StreamsProtocol implements Protocol<StreamsDetails> {
   }
 
   #layOut() {
-    const { topics } = this.#parts
+    const { topics } = this.#deps
     if (this.#laidOut?.topics !== topics.topics()) {
       const partitionsOf = (name: string) => topics.topicByName(name)?.partitions.length
       const layout = this.#topology === null ? noLayout : layOut(this.#topology, partitionsOf)

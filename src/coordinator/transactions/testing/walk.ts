@@ -55,7 +55,7 @@ export class Walk {
   #producers: Producer[] = []
   /** Sent by coordinators that are dead. */
   #stray: StrayMark[] = []
-  #life = 1
+  #incarnation = 1
   readonly history: string[] = []
 
   constructor(random: Prng) {
@@ -102,7 +102,7 @@ export class Walk {
 
   /** The partition has it; the coordinator may not hear of that, and sends it again. */
   #mark(mark: Mark): void {
-    this.#takeMarker({ ...mark, coordinatorEpoch: this.#life })
+    this.#takeMarker({ ...mark, coordinatorEpoch: this.#incarnation })
     if (this.#random.chance(0.8)) this.#world.marked(mark)
   }
 
@@ -112,9 +112,9 @@ export class Walk {
   }
 
   #die(): void {
-    this.#stray.push(...this.#world.marks.map(mark => ({ ...mark, coordinatorEpoch: this.#life })))
-    this.#life++
-    this.history.push(`reload as ${this.#life}`)
+    this.#stray.push(...this.#world.marks.map(mark => ({ ...mark, coordinatorEpoch: this.#incarnation })))
+    this.#incarnation++
+    this.history.push(`reload as ${this.#incarnation}`)
     this.#world.reload(false)
     for (const { asking } of this.#producers) if (asking !== null) asking.request = -1
   }
@@ -288,7 +288,7 @@ export class Walk {
         if (this.#world.writing !== undefined) this.#world.written('NONE')
         const [mark] = this.#world.marks
         if (mark === undefined) continue
-        this.#takeMarker({ ...mark, coordinatorEpoch: this.#life })
+        this.#takeMarker({ ...mark, coordinatorEpoch: this.#incarnation })
         this.#world.marked(mark)
       }
       this.#hear()

@@ -121,7 +121,7 @@ export async function startTiered(
     acceptDataLoss: false,
   })
   const problems: string[] = []
-  const life: Life = { isOver: false }
+  const lifetime: EngineLifetime = { isOver: false }
   const { clock, end } = mortalClock()
   const engine = await Engine.open(
     {
@@ -129,18 +129,18 @@ export async function startTiered(
       clock,
       random: new Prng(++starts),
       compute: noCompute,
-      store: store === null ? null : storeOf(store, life),
+      store: store === null ? null : storeOf(store, lifetime),
     },
     {
       log: { ...log, wipesMemory: true },
       retentionCheckMs: 20,
       producerIdExpirationMs: 86_400_000,
-      archive: configs.settings.archive,
+      tiering: configs.settings.tiering,
       topicSettings: given => topicSettings(configs, given),
     },
     {
       report: () => {},
-      onArchive: ({ event, what }) => {
+      onTiering: ({ event, what }) => {
         if (event !== 'archive problem') return
         problems.push(what)
         onProblem()
@@ -159,7 +159,7 @@ export async function startTiered(
     disk,
     problems,
     kill() {
-      life.isOver = true
+      lifetime.isOver = true
       end()
       return disk.kill()
     },
@@ -171,13 +171,13 @@ export async function startTiered(
     },
     async until(holds) {
       await new Promise<void>(resolve => {
-        const look = () => {
+        const check = () => {
           if (!holds(chain())) return
           stop()
           resolve()
         }
-        const stop = engine.onChange(look)
-        look()
+        const stop = engine.onChange(check)
+        check()
       })
     },
     async write(text, bytes = 0, to = partition) {
@@ -207,23 +207,23 @@ export async function startTiered(
       return Buffer.concat(chunks)
     },
     async [Symbol.asyncDispose]() {
-      if (!life.isOver) await engine.close()
+      if (!lifetime.isOver) await engine.close()
     },
   }
 }
 
-interface Life {
+interface EngineLifetime {
   isOver: boolean
 }
 
 const never = new Promise<never>(() => {})
 
 /** A process that was killed asks nothing more, and hears no answer. */
-function storeOf(store: ObjectStore, life: Life): ObjectStore {
+function storeOf(store: ObjectStore, lifetime: EngineLifetime): ObjectStore {
   const ask = async <T>(task: () => Promise<T>): Promise<T> => {
-    if (life.isOver) return never
+    if (lifetime.isOver) return never
     const answer = await task()
-    return life.isOver ? never : answer
+    return lifetime.isOver ? never : answer
   }
   return {
     put: (...request) => ask(() => store.put(...request)),

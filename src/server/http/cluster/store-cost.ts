@@ -15,8 +15,8 @@ const noRequests = (): RequestRates => ({ put: 0, get: 0, list: 0 })
 
 export async function describeStoreCost({ broker, engine, see }: CallerView, { query }: ReadCall): Promise<StoreCost> {
   parametersIn(query, [])
-  const { archive } = engine()
-  if (archive === null) return { cost: null }
+  const { tiering } = engine()
+  if (tiering === null) return { cost: null }
   const replies = await broker().activity.askAll(storeUseApi, {})
   const counted = [...replies.values()].filter(reply => reply !== null)
   const ofAll = noRequests()
@@ -32,8 +32,8 @@ export async function describeStoreCost({ broker, engine, see }: CallerView, { q
   }
   const bytes = new Map<TopicId, number>()
   for (const { id, partitions } of engine().topics()) {
-    const archived = partitions.reduce((sum, partition) => sum + archive.shareOf(partition).archivedBytes, 0)
-    if (bytes.set(id, archived).size % 100 === 0) await yieldToEventLoop()
+    const uploaded = partitions.reduce((sum, partition) => sum + tiering.shareOf(partition).uploadedBytes, 0)
+    if (bytes.set(id, uploaded).size % 100 === 0) await yieldToEventLoop()
   }
   const { storePrices } = see()
   const costOf = (storedBytes: number, requestsPerSecond: RequestRates) =>

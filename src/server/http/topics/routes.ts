@@ -32,7 +32,7 @@ import {
   describeTopic,
   groupKinds,
   groupOrders,
-  lagPartsOf,
+  lagDepsOf,
   listGroups,
   listPartitions,
   listTopics,
@@ -246,7 +246,7 @@ function showReset(seen: CallerView, call: ReadCall) {
   const query = parametersIn(call.query, ['to', 'value', 'topic', 'partitions'])
   const asked = { target: targetIn(query, targetNames), topic: query.topic, indexes: indexesIn(query.partitions) }
   if (asked.indexes !== undefined && asked.topic === undefined) throw wrongField('partitions', 'needs a topic')
-  return carryOut(seen.gateway(), context => previewReset(context, lagPartsOf(seen), call.params.name, asked))
+  return carryOut(seen.gateway(), context => previewReset(context, lagDepsOf(seen), call.params.name, asked))
 }
 
 function showDead(seen: CallerView, call: ReadCall) {
@@ -321,8 +321,8 @@ async function trim({ gateway, name, body }: WriteCall): Promise<Reply> {
 
 async function reset({ gateway, seen, name, body }: WriteCall): Promise<Reply> {
   const moves = listIn(objectIn(body, 'the body', ['moves', 'members']).moves, 'moves', partitionsMax).map(moveIn)
-  const parts = lagPartsOf(seen())
-  await carryOut(gateway, context => resetGroup(context, parts, name, moves))
+  const deps = lagDepsOf(seen())
+  await carryOut(gateway, context => resetGroup(context, deps, name, moves))
   return { status: 200, body: {}, logged: { positions: moves.length } }
 }
 

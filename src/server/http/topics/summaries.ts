@@ -43,7 +43,7 @@ const namedInRowMax = 3
 /** The number of partitions summed up before yielding to the event loop. */
 const stepMax = 500
 
-export function lagPartsOf(seen: CallerView): LagDeps {
+export function lagDepsOf(seen: CallerView): LagDeps {
   return { overview: seen.see(), queues: seen.queues(), clock: seen.clock, node: seen.engine() }
 }
 
@@ -64,7 +64,7 @@ export async function listTopics(seen: CallerView, given: Query): Promise<TopicS
     flagIn(query.recent, 'recent'),
   )
   const topics = isByName ? rows : within(rows.sort(byFigure(order)), window)
-  const facts = await fromContext(seen, ({ parts: { access, configs }, principal }) => ({
+  const facts = await fromContext(seen, ({ deps: { access, configs }, principal }) => ({
     mayCreate:
       access.check(principal, clusterRule('CREATE'), clusterResource) ||
       (access.checkAny?.(principal, accessRules.createTopics) ?? true),
@@ -90,7 +90,7 @@ export async function listPartitions(seen: CallerView, name: string, query: Quer
   const window = windowIn(parametersIn(query, ['skip', 'limit']))
   const { partitions, settings, replicationFactor } = await topicOf(seen, name)
   const page = within(partitions, window)
-  const extents = await extentsOf(lagPartsOf(seen), page)
+  const extents = await extentsOf(lagDepsOf(seen), page)
   return {
     partitions: page.map(partition => summaryOf(partition, extents)),
     replicationFactor: settings.flush === 'store' ? null : replicationFactor,
@@ -122,7 +122,7 @@ export async function listGroups(seen: CallerView, given: Query): Promise<GroupS
 }
 
 export async function describeGroup(seen: CallerView, id: string): Promise<GroupDetails> {
-  const group = await groupPositions(lagPartsOf(seen), id)
+  const group = await groupPositions(lagDepsOf(seen), id)
   if (group === 'LOADING')
     throw new HttpProblem(
       'NOT_READY',
@@ -132,7 +132,7 @@ export async function describeGroup(seen: CallerView, id: string): Promise<Group
   if (group === null)
     throw new HttpProblem('UNKNOWN_GROUP', `there is no group '${id.slice(0, 250)}'`, '/api/v1/groups lists them all')
   const gateway = seen.gateway()
-  const { name } = await fromContext(seen, ({ parts }) => ({ name: groupConfigOf(parts, id).share.deadLetters?.topic }))
+  const { name } = await fromContext(seen, ({ deps }) => ({ name: groupConfigOf(deps, id).share.deadLetters?.topic }))
   const isShown = group.type === 'share' && name !== undefined && gateway.refusal(accessRules.metadata, name) === null
   const may = {
     read: gateway.refusal(accessRules.offsetCommit, id) === null,
@@ -142,10 +142,10 @@ export async function describeGroup(seen: CallerView, id: string): Promise<Group
 }
 
 async function summarize(seen: CallerView, topics: readonly Topic[], acceptsRecent: boolean) {
-  const parts = lagPartsOf(seen)
+  const deps = lagDepsOf(seen)
   const partitions = topics.flatMap(topic => topic.partitions)
   const [extents, activity, { readers, groupsComplete }] = await Promise.all([
-    extentsOf(parts, partitions),
+    extentsOf(deps, partitions),
     seen.broker().activity.ofTopics(topics),
     readersOf(seen, acceptsRecent),
   ])
@@ -178,17 +178,17 @@ async function readersOf(seen: CallerView, acceptsRecent: boolean) {
 const recentLags = new WeakMap<Broker, GroupLagCache>()
 
 function lagsOf(seen: CallerView, listed: readonly ListedGroup[], acceptsRecent: boolean): Promise<GroupLag[]> {
-  const parts = lagPartsOf(seen)
+  const deps = lagDepsOf(seen)
   const { principal, alias, clientHost } = seen.caller
   const recent = recentLags.get(seen.broker()) ?? new GroupLagCache()
   recentLags.set(seen.broker(), recent)
   return recent.of({
     caller: JSON.stringify([principal, alias, clientHost]),
     listed,
-    maySee: topic => parts.overview.topic(topic) !== null,
+    maySee: topic => deps.overview.topic(topic) !== null,
     acceptsRecent,
     nowMs: seen.clock.monotonicMs(),
-    ask: groups => groupLags(parts, groups),
+    ask: groups => groupLags(deps, groups),
   })
 }
 

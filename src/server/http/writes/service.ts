@@ -42,13 +42,13 @@ const quotaWaitMsMax = 5_000
 const responseBytesMax = 1 << 20
 
 export class HttpWriteService implements Writes {
-  readonly #parts: HttpWriteServiceDeps
+  readonly #deps: HttpWriteServiceDeps
   readonly #gateways = new CallerGateways()
   readonly #admitted = new WeakSet<Socket>()
   readonly #inFlight = new Set<Promise<void>>()
 
-  constructor(parts: HttpWriteServiceDeps) {
-    this.#parts = parts
+  constructor(deps: HttpWriteServiceDeps) {
+    this.#deps = deps
   }
 
   serve(request: IncomingMessage, response: ServerResponse, found: FoundRoute): void {
@@ -57,7 +57,7 @@ export class HttpWriteService implements Writes {
     response.on('timeout', () => response.headersSent && request.socket.destroy())
     const serving = this.#serve(request, response, found)
       .catch(error => {
-        if (!(error instanceof HttpProblem)) this.#parts.onFault(error, found.key)
+        if (!(error instanceof HttpProblem)) this.#deps.onFault(error, found.key)
         if (!response.headersSent) refuse(request, response, error instanceof HttpProblem ? error.problem : failed)
       })
       .then(() => void this.#inFlight.delete(serving))
@@ -66,28 +66,28 @@ export class HttpWriteService implements Writes {
 
   /** Ends the waits for records. */
   stop(): void {
-    this.#parts.waits.stop()
+    this.#deps.waits.stop()
   }
 
   endLogins(): void {
-    this.#parts.waits.endLogins()
+    this.#deps.waits.endLogins()
   }
 
   /** Gives the requests in flight `graceMs` to finish. */
   async close(graceMs: number): Promise<void> {
     this.stop()
-    await within(this.#parts.clock, graceMs, Promise.all(this.#inFlight))
+    await within(this.#deps.clock, graceMs, Promise.all(this.#inFlight))
   }
 
   async #serve(request: IncomingMessage, response: ServerResponse, found: FoundRoute): Promise<void> {
-    const { callers, limits, pass, subject, changes } = this.#parts
+    const { callers, limits, pass, subject, changes } = this.#deps
     const { route } = found
     const caller = await callers.of(request)
     const params = decoded(found.params)
     if (request.socket.destroyed) return
     this.#admit(request.socket)
     const owedMs = this.#owedMs(caller, route)
-    if (owedMs > 0) await sleep(this.#parts.clock, owedMs)
+    if (owedMs > 0) await sleep(this.#deps.clock, owedMs)
     if (request.headers.expect?.toLowerCase() === '100-continue') response.writeContinue()
     const body = new RequestBody(request, limits.requests)
     const ends: (() => void)[] = []
@@ -132,7 +132,7 @@ export class HttpWriteService implements Writes {
   /** A user who was deleted during the wait gets no records. They are returned to their queue. */
   #confirmAfterWait(caller: HttpCaller, { onUnsent }: Reply): void {
     try {
-      this.#parts.callers.confirm(caller)
+      this.#deps.callers.confirm(caller)
     } catch (error) {
       onUnsent?.()
       throw error
@@ -141,7 +141,7 @@ export class HttpWriteService implements Writes {
 
   #admit(socket: Socket): void {
     if (this.#admitted.has(socket)) return
-    const { limits, onAdmitted } = this.#parts
+    const { limits, onAdmitted } = this.#deps
     const address = plainHost(socket.remoteAddress ?? '')
     const why = limits.enter(address)
     if (why !== null) throw new HttpProblem('BUSY', why, 'close other connections, or try again in a moment')
@@ -151,7 +151,7 @@ export class HttpWriteService implements Writes {
   }
 
   #owedMs(caller: Caller, { quotas }: WriteRoute): number {
-    const owedMs = this.#gateways.of(this.#parts.subject.broker(), caller).owedMs(quotas)
+    const owedMs = this.#gateways.of(this.#deps.subject.broker(), caller).owedMs(quotas)
     if (owedMs <= quotaWaitMsMax) return owedMs
     const hint = `try again in ${Math.ceil(owedMs / 1000)} seconds`
     throw new HttpProblem('TOO_MANY', `${caller.principal} has exceeded a quota`, hint)
@@ -159,12 +159,12 @@ export class HttpWriteService implements Writes {
 
   /** Creates the abort signal of a waiting request, and adds its cleanup to `ends`. */
   #signalOf(socket: Socket, caller: HttpCaller, ends: (() => void)[]): AbortSignal {
-    const wait = this.#parts.waits.begin(() => this.#parts.callers.isValid(caller))
+    const wait = this.#deps.waits.begin(() => this.#deps.callers.isValid(caller))
     const abort = () => wait.abort()
     if (!socket.writable) abort()
     socket.on('close', abort)
     ends.push(() => {
-      this.#parts.waits.end(wait)
+      this.#deps.waits.end(wait)
       socket.off('close', abort)
     })
     return wait.signal
@@ -172,7 +172,7 @@ export class HttpWriteService implements Writes {
 
   #respond(request: IncomingMessage, response: ServerResponse, { status, body, onUnsent }: Reply): void {
     const { socket } = request
-    const { responses } = this.#parts.limits
+    const { responses } = this.#deps.limits
     if (!socket.writable) {
       onUnsent?.()
       return

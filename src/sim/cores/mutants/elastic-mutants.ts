@@ -18,7 +18,7 @@ export const voterAndBalanceMutants = [
     'voters-change-one-at-a-time',
     'makes two changes of voters at once',
     'raft/replication.ts',
-    "if (raft.memberships.at(-1)!.index > raft.commit) return refuse(turn, token, 'changePending')",
+    "if (raft.memberships.at(-1)!.index > raft.commit) return refuse(context, token, 'changePending')",
     '',
   ),
   planted(

@@ -57,7 +57,7 @@ export const clusterMutants: readonly ClusterMutant[] = [
     chain('state.ts', "'batches' in message ? withoutBytes(chain, message) : message", 'message'),
   ]),
   planted('close', 'answers a lone acknowledgement before it is on the own disk', 5, [
-    chain('writer.ts', ': ownReplica(turn.chain, writer).durableEnd', ': ownReplica(turn.chain, writer).end'),
+    chain('writer.ts', ': ownReplica(context.chain, writer).durableEnd', ': ownReplica(context.chain, writer).end'),
   ]),
   planted('close', 'goes on acknowledging alone without a lease', 5, [
     chain(
@@ -65,7 +65,7 @@ export const clusterMutants: readonly ClusterMutant[] = [
       "if ((acks !== 'all' || writer.isLeaseBound) && !hasLease(chain))",
       'if (writer.isLeaseBound && !hasLease(chain))',
     ),
-    chain('writer.ts', 'const vouches = hasLease(turn.chain)', 'const vouches = turn.chain.nowMs >= 0'),
+    chain('writer.ts', 'const vouches = hasLease(context.chain)', 'const vouches = context.chain.nowMs >= 0'),
   ]),
   planted('idle-writer-sleeps-past-lease', 'an idle node trusts the time of its last tick', 1, [
     { file: 'src/node/chain-driver.ts', find: "if (event.type !== 'tick') this.#readClock(this.#chain)", replace: '' },
@@ -92,7 +92,7 @@ export const clusterMutants: readonly ClusterMutant[] = [
     ),
   ]),
   planted('close', 'forgets batches that wait for commits', 2, [
-    chain('writer.ts', '  trim(writer)\n  resumeProduces(turn, writer)\n', '  trim(writer)\n'),
+    chain('writer.ts', '  trim(writer)\n  resumeProduces(context, writer)\n', '  trim(writer)\n'),
     chain('core.ts', 'if (chain.heldBytes > 0) for', 'if (chain.heldBytes < 0) for'),
   ]),
   planted('close', 'answers a retry before what it repeats is committed', 11, [
@@ -101,7 +101,7 @@ export const clusterMutants: readonly ClusterMutant[] = [
   planted('close', 'refuses a producer that it should know: their state does not cross a seal', 7, [
     chain(
       'resume.ts',
-      'const known = local === undefined ? null : producersAtEnd(turn, local)',
+      'const known = local === undefined ? null : producersAtEnd(context, local)',
       'const known = local === undefined ? [] : []',
     ),
   ]),
@@ -127,7 +127,7 @@ export const clusterMutants: readonly ClusterMutant[] = [
     ),
   ]),
   planted('close', 'shows what was cut off by a seal', 7, [
-    chain('copies.ts', '  if (local.end > end) truncate(turn, local, end)\n', ''),
+    chain('copies.ts', '  if (local.end > end) truncate(context, local, end)\n', ''),
   ]),
   planted('close', 'counts a restarted writer as the writer that it was', 4, [
     chain('record.ts', ' && open.writerIncarnation === incarnation', ''),
@@ -140,14 +140,14 @@ export const clusterMutants: readonly ClusterMutant[] = [
   planted('close', 'forgets what it carries over', 17, [
     chain(
       'roll.ts',
-      '  if (carried !== null) takeOver(turn, writer, carried)\n',
-      '  if (carried !== null && carried.entries.length < 0) takeOver(turn, writer, carried)\n',
+      '  if (carried !== null) takeOver(context, writer, carried)\n',
+      '  if (carried !== null && carried.entries.length < 0) takeOver(context, writer, carried)\n',
     ),
   ]),
   planted('close', 'gives up a roll whose outcome is not known', 5, [
     chain(
       'roll.ts',
-      'if (roll?.proposal != null) proposeAgain(turn, roll.proposal)\n',
+      'if (roll?.proposal != null) proposeAgain(context, roll.proposal)\n',
       'if (roll?.proposal != null) writer.place = null\n',
     ),
   ]),
@@ -155,8 +155,8 @@ export const clusterMutants: readonly ClusterMutant[] = [
   planted('close', 'forgets its fences', 4, [
     chain(
       'replica.ts',
-      "write(turn, { kind: 'fence', segment: local.id, epoch })",
-      "write(turn, { kind: 'fence', segment: local.id, epoch: 0 })",
+      "write(context, { kind: 'fence', segment: local.id, epoch })",
+      "write(context, { kind: 'fence', segment: local.id, epoch: 0 })",
     ),
   ]),
   planted('rivals', 'gives a recovery no epoch of its own', 17, [
@@ -170,16 +170,16 @@ export const clusterMutants: readonly ClusterMutant[] = [
     chain('replica.ts', 'const reached = isGap ? end : syncedEnd', 'const reached = end'),
     chain(
       'replica.ts',
-      "else if (taken === 'held') sendRecoveryAck(turn, local, false)",
-      "else if (typeof taken === 'string') sendRecoveryAck(turn, local, false)",
+      "else if (taken === 'held') sendRecoveryAck(context, local, false)",
+      "else if (typeof taken === 'string') sendRecoveryAck(context, local, false)",
     ),
   ]),
   // ── replicas of sealed segments
   planted('rivals', 'counts a copy before it is durable', 29, [
     chain(
       'repair.ts',
-      'else if (local.isSealDurable) tell(turn, repair)',
-      'else if (local.sealedEnd !== null) tell(turn, repair)',
+      'else if (local.isSealDurable) tell(context, repair)',
+      'else if (local.sealedEnd !== null) tell(context, repair)',
     ),
     chain(
       'repair.ts',
@@ -191,10 +191,10 @@ export const clusterMutants: readonly ClusterMutant[] = [
     meta('control/repair.ts', 'for (const { need, able } of needs) copy(repairs, settings, round, need, able)', ''),
   ]),
   planted('sent-elsewhere', 'leaves sealed segments where they are when a partition is sent elsewhere', 1, [
-    meta('control/repair.ts', 'standing.length < wanted || targets.length > 0', 'standing.length < wanted'),
+    meta('control/repair.ts', 'staying.length < wanted || targets.length > 0', 'staying.length < wanted'),
   ]),
   planted('sent-elsewhere', 'gives up copies before the new ones are complete', 1, [
-    meta('control/repair.ts', 'standing.length < wanted || targets.length > 0', 'standing.length < wanted'),
+    meta('control/repair.ts', 'staying.length < wanted || targets.length > 0', 'staying.length < wanted'),
     meta(
       'control/repair.ts',
       'sources.length >= wanted && segment.replicas.length > wanted',
@@ -225,14 +225,14 @@ export const clusterMutants: readonly ClusterMutant[] = [
   planted('archived', 'releases what the archive does not have whole', 1, [
     meta(
       'archived-segments.ts',
-      "  if (!isArchived(segment)) return refused('INVALID', 'the archive does not have all of it')\n",
+      "  if (!isUploaded(segment)) return refused('INVALID', 'the archive does not have all of it')\n",
       '',
     ),
   ]),
   planted('archived', 'lets go of what was archived', 1, [
     meta(
       'archived-segments.ts',
-      "  if (reached < archivedEnd(segment)) return refused('INVALID', 'what is archived stays so')\n",
+      "  if (reached < uploadedEnd(segment)) return refused('INVALID', 'what is archived stays so')\n",
       '',
     ),
   ]),
@@ -334,8 +334,16 @@ export const clusterMutants: readonly ClusterMutant[] = [
     meta('control/placement.ts', 'if (!isLive(nodeId) || avoid.includes(nodeId)) continue', ''),
   ]),
   planted('rivals', 'opens a segment with fewer copies than must be in sync', 48, [
-    meta('control/placement.ts', 'if (copies < config.minInsync || copies === 0 ||', 'if (copies === 0 ||'),
-    meta('chain-changes.ts', 'if (copies < config.minInsync) return refused(', 'if (copies < 1) return refused('),
+    meta(
+      'control/placement.ts',
+      'if (replicaCount < config.minInsync || replicaCount === 0 ||',
+      'if (replicaCount === 0 ||',
+    ),
+    meta(
+      'chain-changes.ts',
+      'if (replicaCount < config.minInsync) return refused(',
+      'if (replicaCount < 1) return refused(',
+    ),
     chain(
       'segment.ts',
       'return Math.max(minInsync, Math.floor(replicas / 2) + 1)',
@@ -373,13 +381,13 @@ export const clusterMutants: readonly ClusterMutant[] = [
   planted('half-connected-member', 'campaigns without asking first, and is listened to', 3, [
     raft(
       'core.ts',
-      'else if (raft.electionElapsed >= raft.electionTimeout) preCampaign(turn)',
-      'else if (raft.electionElapsed >= raft.electionTimeout && mayCampaign(raft)) campaign(turn, false)',
+      'else if (raft.electionElapsed >= raft.electionTimeout) preCampaign(context)',
+      'else if (raft.electionElapsed >= raft.electionTimeout && mayCampaign(raft)) campaign(context, false)',
     ),
     raft('election.ts', 'if (hearsLeader(raft) && !message.isTransfer) return', ''),
   ]),
   planted('deaf-leader', 'goes on leading without a majority', 4, [
-    raft('core.ts', 'if (!isQuorumActive(raft)) return becomeFollower(turn, raft.term, null)', ''),
+    raft('core.ts', 'if (!isQuorumActive(raft)) return becomeFollower(context, raft.term, null)', ''),
   ]),
   planted('close', 'takes a restart for a clean beginning: the snapshot is not read', 2, [
     raft('core.ts', 'handedOut: snapshotIndex,', 'handedOut: 0 as LogIndex,'),

@@ -25,7 +25,7 @@ export const roleMutants: readonly ClusterMutant[] = [
     chain(
       'recoverer.ts',
       'for (const { nodeId } of replicas) {',
-      'for (const { nodeId } of [...replicas, { nodeId: stateOf(turn.chain, partition).record!.chain.at(-1)!.writer }]) {',
+      'for (const { nodeId } of [...replicas, { nodeId: stateOf(context.chain, partition).record!.chain.at(-1)!.writer }]) {',
     ),
     chain('replica.ts', '  if (local.isCache) {\n    sendUnfitReply', '  if (local.id < 0) {\n    sendUnfitReply'),
   ),

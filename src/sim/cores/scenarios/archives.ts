@@ -7,19 +7,19 @@ import type { ClusterRun, ClusterScenario } from '../run.ts'
 import { close } from './close.ts'
 import { story } from './stage.ts'
 
-function archiveInTrouble(run: ClusterRun): void {
-  const archivist = new SimTiering(run.cluster, run.prng.fork(), 20)
+function tieringInTrouble(run: ClusterRun): void {
+  const tiering = new SimTiering(run.cluster, run.prng.fork(), 20)
   run.trouble()
-  archivist.stop()
-  if (archivist.reached.releases > 0) run.reach('archived')
-  for (const [what, count] of Object.entries(archivist.reached)) if (count > 0) run.reach(`archive: ${what}`)
+  tiering.stop()
+  if (tiering.reached.releases > 0) run.reach('archived')
+  for (const [what, count] of Object.entries(tiering.reached)) if (count > 0) run.reach(`archive: ${what}`)
 }
 
-const archived: ClusterScenario = {
+const tiered: ClusterScenario = {
   ...close,
   name: 'archived',
   title: 'sealed segments are uploaded, merged, released and deleted under faults of all kinds',
-  run: archiveInTrouble,
+  run: tieringInTrouble,
 }
 
 const newDisk = story(
@@ -29,10 +29,10 @@ const newDisk = story(
   stage => {
     stage.begin()
     const { cluster, prng } = stage
-    const archivist = new SimTiering(cluster, prng.fork(), 10)
+    const tiering = new SimTiering(cluster, prng.fork(), 10)
     const released = () => stage.record.chain.filter(isReleased)
     stage.until('some history is in the archive only', () => released().length >= 3)
-    archivist.stop()
+    tiering.stop()
     const nodeId = prng.pick(stage.others)
     stage.leadAwayFrom(nodeId)
     cluster.crash(nodeId)
@@ -47,4 +47,4 @@ const newDisk = story(
   },
 )
 
-export const archives: readonly ClusterScenario[] = [archived, newDisk]
+export const tieringScenarios: readonly ClusterScenario[] = [tiered, newDisk]

@@ -16,7 +16,7 @@ test('a fourth node has its share of 1,000 partitions within 5 simulated seconds
   const produceToAll = () => {
     for (let partition = 0; partition < partitions; partition++) {
       const batch = { producerId: -1, producerEpoch: -1, baseSequence: -1, serials: [partition] }
-      cluster.door.produce(cluster.writerOf(partition), { partition, acks: 'all', ...batch }, ({ ok }) => {
+      cluster.gateway.produce(cluster.writerOf(partition), { partition, acks: 'all', ...batch }, ({ ok }) => {
         acknowledged += Number(ok)
       })
     }

@@ -44,7 +44,7 @@ const drains = story(
     raiseLevel(stage)
     const nodeId = stage.writer
     drain(stage, nodeId)
-    if (prng.chance(0.5)) cluster.leader?.transfer(prng.pick(stage.everybody))
+    if (prng.chance(0.5)) cluster.leader?.transfer(prng.pick(stage.allNodes))
     const isEmpty = () => loadAt(stage, nodeId).writers + loadAt(stage, nodeId).copies === 0
     stage.promise(cluster.until(isEmpty, 5000), `node ${nodeId} still has ${JSON.stringify(loadAt(stage, nodeId))}`)
     stage.untilWritten()
@@ -77,7 +77,7 @@ const steady = story(
     const before = writersOf(stage)
     const moved = before.filter((writer, index) => writer !== first[index]).length
     stage.promise(moved <= 4, `${moved} partitions moved, where two busy and two idle ones are enough`)
-    const busy = stage.everybody.map(nodeId => rates.filter((rate, at) => rate > 0 && before[at] === nodeId).length)
+    const busy = stage.allNodes.map(nodeId => rates.filter((rate, at) => rate > 0 && before[at] === nodeId).length)
     stage.promise(`${busy}` === '2,2,2', `the nodes serve ${busy} busy partitions`)
     // A wavering load must move nothing: the partitions that just moved to the first node may not move again so soon.
     serve(30, index => (before[index] === stage.allBut(hot)[0] && rates[index] === 0 ? 300_000 : 0))

@@ -39,7 +39,7 @@ const handOver = story(
   stage => {
     stage.begin()
     const { cluster, prng } = stage
-    for (const nodeId of [stage.writer, ...stage.everybody] as NodeId[]) {
+    for (const nodeId of [stage.writer, ...stage.allNodes] as NodeId[]) {
       stage.until('all copies are there', () => stage.open.replicas.length === 3)
       stage.wait(prng.between(200, 1000))
       const wroteBefore = stage.writer === nodeId
@@ -69,12 +69,12 @@ const rotation = story(
   { tuning: { rotates: true }, chain: { rollRecords: 60 }, clients: { producers: 3, producerPauseMs: 15 } },
   stage => {
     stage.begin()
-    const { everybody } = stage
+    const { allNodes } = stage
     const recoveries = stage.cluster.witness.reached.recoveries
-    for (let i = 0; i < 2 * everybody.length; i++) {
+    for (let i = 0; i < 2 * allNodes.length; i++) {
       const { open, writer } = stage
       stage.untilGoesOn(open.id)
-      const next = everybody.find(nodeId => nodeId > writer) ?? everybody[0]
+      const next = allNodes.find(nodeId => nodeId > writer) ?? allNodes[0]
       stage.promise(stage.writer === next, `node ${next} follows node ${writer}, not node ${stage.writer}`)
     }
     stage.promise(stage.cluster.witness.reached.recoveries === recoveries, 'nothing has to be recovered')

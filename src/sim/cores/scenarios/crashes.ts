@@ -32,7 +32,7 @@ const writerDuringAppend = story(
     const { writer, open, cluster } = stage
     stage.leadAwayFrom(writer)
     cluster.host(writer).disk.hold()
-    const isAhead = () => (stage.writing()?.commit ?? 0) > (stage.copyAt(writer)?.durableEnd ?? Infinity)
+    const isAhead = () => (stage.writing()?.commit ?? 0) > (stage.replicaAt(writer)?.durableEnd ?? Infinity)
     stage.until('commits are ahead of the writer’s own disk', isAhead)
     loseUnsynced(stage, writer, stage.prng.between(10, 3000))
     stage.untilGoesOn(open.id)
@@ -68,7 +68,7 @@ const duringRecoveryAppend = story(
     stage.leadAmong(stage.allBut(...open.replicas.map(({ nodeId }) => nodeId)))
     const [, short] = unevenTail(stage)
     cluster.crash(open.writer)
-    const isFenced = () => (stage.copyAt(short, open.id)?.durableFence ?? 0) > open.writeEpoch
+    const isFenced = () => (stage.replicaAt(short, open.id)?.durableFence ?? 0) > open.writeEpoch
     stage.until('the shorter replica is fenced', isFenced)
     cluster.host(short).disk.hold()
     stage.until('it has been sent the tail', () => hasUnsynced(stage, short))
@@ -91,7 +91,7 @@ const duringSeal = story(
     if (prng.chance(0.5)) stage.roll()
     else stage.rotate()
     const isSealedUnsynced = () => {
-      const copy = stage.copyAt(replica, open.id)
+      const copy = stage.replicaAt(replica, open.id)
       return copy !== null && copy.sealedEnd !== null && !copy.isSealDurable
     }
     stage.until('the seal is written, not synced', isSealedUnsynced)
@@ -158,12 +158,12 @@ const failedSyncAt = (who: 'writer' | 'replica' | 'recoverer' | 'raft leader'): 
   )
 
 function hasUnsynced(stage: Stage, nodeId: NodeId): boolean {
-  const copy = stage.copyAt(nodeId)
+  const copy = stage.replicaAt(nodeId)
   return copy !== null && copy.end > copy.durableEnd
 }
 
 function hasUnsyncedFence(stage: Stage, nodeId: NodeId): boolean {
-  const copy = stage.copyAt(nodeId)
+  const copy = stage.replicaAt(nodeId)
   return copy !== null && copy.fenceEpoch > copy.durableFence
 }
 
@@ -184,7 +184,7 @@ export function unevenTail(stage: Stage): readonly [long: NodeId, short: NodeId]
   stage.lose((_, to, message) => to === short && isAppendOf(message, open.id))
   // Lets the appends that are already in flight arrive.
   stage.wait(30)
-  const isUneven = () => (stage.copyAt(long, open.id)?.durableEnd ?? 0) > (stage.copyAt(short, open.id)?.end ?? 0)
+  const isUneven = () => (stage.replicaAt(long, open.id)?.durableEnd ?? 0) > (stage.replicaAt(short, open.id)?.end ?? 0)
   stage.until('one replica has more than the other', isUneven)
   return [long, short]
 }

@@ -91,7 +91,7 @@ const withTheRaftLeader = story(
   stage => {
     stage.begin()
     const { writer, open, cluster } = stage
-    const minority = stage.everybody.length > 3 ? [writer, stage.prng.pick(stage.allBut(writer))] : [writer]
+    const minority = stage.allNodes.length > 3 ? [writer, stage.prng.pick(stage.allBut(writer))] : [writer]
     const majority = stage.allBut(...minority)
     stage.leadAmong([stage.prng.pick(minority)])
     stage.wait(stage.prng.between(0, 1000))

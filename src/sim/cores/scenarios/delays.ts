@@ -16,7 +16,7 @@ const appendAfterFence = story(
     stage.wait(prng.between(0, 100))
     cluster.crash(writer)
     const refusals = stage.watch((from, _, message) => from === replica && isChain(message, 'fenced'))
-    const isFenced = () => (stage.copyAt(replica, open.id)?.durableFence ?? 0) > open.writeEpoch
+    const isFenced = () => (stage.replicaAt(replica, open.id)?.durableFence ?? 0) > open.writeEpoch
     stage.until('the replica is fenced', isFenced)
     appends.letGo(prng.pick(['in order', 'backwards']))
     stage.until('the append is refused', () => refusals.count > 0)
@@ -34,7 +34,7 @@ const appendBeforeFence = story(
     const replica = prng.pick(stage.others)
     stage.leadAmong(stage.allBut(...open.replicas.map(({ nodeId }) => nodeId)))
     cluster.host(replica).disk.hold()
-    const copy = stage.copyAt(replica)
+    const copy = stage.replicaAt(replica)
     stage.until('an append is written, not synced', () => copy !== null && copy.end > copy.durableEnd)
     cluster.crash(writer)
     stage.until('so is the fence', () => copy !== null && copy.fenceEpoch > copy.durableFence)
@@ -111,9 +111,10 @@ const appendsOfALivingWriter = story(
     // scenario.
     const early = stage.lose((_, to, message) => to === writer && isChain(message, 'fenced'))
     stage.until('an append is under way', () => appends.kept.length > 0)
-    const areFenced = () => others.every(other => (stage.copyAt(other, open.id)?.durableFence ?? 0) > open.writeEpoch)
+    const areFenced = () =>
+      others.every(other => (stage.replicaAt(other, open.id)?.durableFence ?? 0) > open.writeEpoch)
     stage.until('the replicas are fenced', areFenced)
-    const fencedEnd = Math.max(...others.map(nodeId => stage.copyAt(nodeId, open.id)?.end ?? 0))
+    const fencedEnd = Math.max(...others.map(nodeId => stage.replicaAt(nodeId, open.id)?.end ?? 0))
     early()
     const refusals = stage.watch((_, to, message) => to === writer && isChain(message, 'fenced'))
     appends.letGo()

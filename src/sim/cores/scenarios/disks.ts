@@ -21,7 +21,7 @@ const fenceLost = story(
     stage.until('an append is under way', () => appends.kept.length > 0)
     cluster.host(replica).disk.hold()
     cluster.crash(writer)
-    const copy = stage.copyAt(replica)
+    const copy = stage.replicaAt(replica)
     stage.until('the fence is written, not synced', () => copy !== null && copy.fenceEpoch > copy.durableFence)
     const fences = stage.hold((_, to, message) => to === replica && isChain(message, 'fence'))
     cluster.crash(replica, 'nothing')
@@ -30,7 +30,7 @@ const fenceLost = story(
     stage.until('the replica is back', () => stage.node(replica)?.chain != null)
     appends.letGo()
     const hasTaken = () => {
-      const again = stage.copyAt(replica, open.id)
+      const again = stage.replicaAt(replica, open.id)
       return again !== null && again.end > (copy?.durableEnd ?? 0)
     }
     stage.until('it takes the old append', hasTaken)

@@ -69,7 +69,7 @@ const deafMember = story(
   calm,
   stage => {
     stage.begin()
-    const leader = stage.leadAmong(stage.everybody)
+    const leader = stage.leadAmong(stage.allNodes)
     const deaf = stage.prng.pick(stage.allBut(leader))
     stage.wait(500)
     stage.cluster.cut(stage.allBut(deaf), [deaf], false)
@@ -85,7 +85,7 @@ const halfConnected = story(
   calm,
   stage => {
     stage.begin()
-    const leader = stage.leadAmong(stage.everybody)
+    const leader = stage.leadAmong(stage.allNodes)
     const member = stage.prng.pick(stage.allBut(leader))
     stage.wait(500)
     stage.cluster.cut([leader], [member])
@@ -101,7 +101,7 @@ const muteFollowers = story(
   calm,
   stage => {
     stage.begin()
-    const leader = stage.leadAmong(stage.everybody)
+    const leader = stage.leadAmong(stage.allNodes)
     const { term } = stage.cluster.host(leader).node!.raft
     stage.cluster.cut(stage.allBut(leader), [leader], false)
     const { electionTicks } = stage.cluster.tuning.raft
@@ -127,7 +127,7 @@ const handOvers = story(
     stage.begin()
     const { recoveries } = stage.cluster.witness.reached
     for (let i = 0; i < 5; i++) {
-      stage.leadAwayFrom(stage.leadAmong(stage.everybody))
+      stage.leadAwayFrom(stage.leadAmong(stage.allNodes))
       stage.wait(stage.prng.between(100, 1000))
     }
     const { nodes } = stage.cluster.witness.reference

@@ -5,7 +5,7 @@ import { type Stage, story } from './stage.ts'
 /** No client reaches the cluster until the returned function is called. */
 function idle(stage: Stage): () => void {
   const { hiddenFromClients } = stage.cluster
-  for (const nodeId of stage.everybody) hiddenFromClients.add(nodeId)
+  for (const nodeId of stage.allNodes) hiddenFromClients.add(nodeId)
   stage.wait(stage.prng.between(1200, 1500))
   return () => hiddenFromClients.clear()
 }

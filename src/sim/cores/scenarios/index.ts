@@ -32,7 +32,7 @@
  * covers them: it runs one node's production code down to the journal.
  */
 import type { ClusterScenario } from '../run.ts'
-import { archives } from './archives.ts'
+import { tieringScenarios } from './archives.ts'
 import { balanceStories } from './balance.ts'
 import { clocks } from './clocks.ts'
 import { close } from './close.ts'
@@ -84,6 +84,6 @@ export const clusterScenarios: readonly ClusterScenario[] = [
   ...moves,
   ...voterStories,
   ...balanceStories,
-  ...archives,
+  ...tieringScenarios,
   roles,
 ]

@@ -74,7 +74,7 @@ const segmentsAtLimit = story(
     const { prng } = stage
     stage.until('there are all copies', () => stage.open.replicas.length === stage.cluster.tuning.replicas)
     const from = stage.open.id
-    for (const nodeId of stage.everybody) slowDown(stage, nodeId, prng.between(10, 40))
+    for (const nodeId of stage.allNodes) slowDown(stage, nodeId, prng.between(10, 40))
     const full = () => stage.record.chain.filter(({ id, sealReason }) => id > from && sealReason === 'size')
     stage.untilNowAndThen('ten segments are full', () => full().length >= 10)
     const { segmentBytes } = segmentLimits

@@ -16,7 +16,7 @@ const severalAtOnce = (name: string, title: string, count: number): ClusterScena
     const { open, cluster, prng } = stage
     leadOutside(stage)
     const epochs = new Set<number>()
-    const look = () => {
+    const check = () => {
       const last = stage.open
       if (last.id === open.id && last.recoveryEpoch !== null) epochs.add(last.recoveryEpoch)
       return last.id !== open.id
@@ -28,10 +28,10 @@ const severalAtOnce = (name: string, title: string, count: number): ClusterScena
     const answers = stage.hold((_, __, message) => isChain(message, 'fenceReply'))
     for (let begun = 0; begun < count; begun++) {
       stage.recover(recoverers[begun % recoverers.length] as NodeId)
-      stage.until('a recovery has begun', () => look() || epochs.size > begun)
+      stage.until('a recovery has begun', () => check() || epochs.size > begun)
     }
     answers.letGo(prng.pick(['in order', 'backwards']))
-    stage.until('the segment is sealed', look)
+    stage.until('the segment is sealed', check)
     stage.promise(epochs.size <= 1 || stage.open.writeEpoch > Math.max(...epochs), 'each recovery has a higher epoch')
     if (epochs.size < count) stage.cut('the first recovery was faster')
     cluster.startNode(open.writer)
@@ -90,7 +90,9 @@ const steps: readonly (readonly [sentence: string, isDone: Step])[] = [
     'its fence has reached another replica',
     (stage, recoverer) => {
       const epoch = stage.recoveryAt(recoverer)?.epoch ?? 0
-      return epoch > 0 && stage.others.some(other => other !== recoverer && stage.copyAt(other)?.fenceEpoch === epoch)
+      return (
+        epoch > 0 && stage.others.some(other => other !== recoverer && stage.replicaAt(other)?.fenceEpoch === epoch)
+      )
     },
   ],
   [

@@ -30,7 +30,7 @@ const repairAndDelete = story(
     asks.letGo()
     stage.until('the segment is gone', () => stage.segment(repaired) === undefined)
     stage.untilWritten()
-    stage.until('nobody has it', () => copyHolders(stage, repaired).length === 0)
+    stage.until('nobody has it', () => replicaHolders(stage, repaired).length === 0)
   },
 )
 
@@ -105,8 +105,8 @@ function sealedSince(stage: Stage, id: SegmentId) {
   return stage.record.chain.slice(Math.max(at, 0)).filter(segment => segment.end !== null)
 }
 
-function copyHolders(stage: Stage, id: SegmentId): NodeId[] {
-  return stage.everybody.filter(nodeId => stage.copyAt(nodeId, id) !== null)
+function replicaHolders(stage: Stage, id: SegmentId): NodeId[] {
+  return stage.allNodes.filter(nodeId => stage.replicaAt(nodeId, id) !== null)
 }
 
 export const removals: readonly ClusterScenario[] = [repairAndDelete, duringRecovery, readerOfDeleted, trimmedAway]

@@ -12,10 +12,10 @@ const followerReader = story(
     const { open, writer, cluster } = stage
     stage.leadAwayFrom(writer)
     const acks = stage.lose((_, to, message) => to === writer && isChain(message, 'ack'))
-    const longest = () => Math.max(...stage.others.map(nodeId => stage.copyAt(nodeId, open.id)?.durableEnd ?? 0))
+    const longest = () => Math.max(...stage.others.map(nodeId => stage.replicaAt(nodeId, open.id)?.durableEnd ?? 0))
     const commit = stage.committed()
     stage.until('replicas have more than is known to be committed', () => longest() > commit)
-    const ends = stage.others.map(nodeId => stage.copyAt(nodeId, open.id)?.end ?? 0)
+    const ends = stage.others.map(nodeId => stage.replicaAt(nodeId, open.id)?.end ?? 0)
     stage.rotate()
     stage.untilSealed(open.id)
     acks()
@@ -56,7 +56,7 @@ const crossing = (what: 'seal' | 'failover' | 'dropped-tail'): ClusterScenario =
       if (what === 'dropped-tail') stage.lose((_, __, message) => isAppendOf(message, open.id))
       stage.until('records are in flight', () => stage.isInFlight)
       if (what === 'dropped-tail') stage.until('only the writer has them', () => onlyAt(stage, writer))
-      for (const nodeId of stage.everybody) cluster.hiddenFromClients.add(nodeId)
+      for (const nodeId of stage.allNodes) cluster.hiddenFromClients.add(nodeId)
       if (what === 'seal') {
         stage.until('all is committed', () => !stage.isInFlight)
         if (prng.chance(0.5)) stage.roll()
@@ -119,7 +119,7 @@ function vouchedEnd(stage: Stage): number {
 
 /** The lowest and highest durable end offset among the open segment's followers. */
 function copiedEnds(stage: Stage): { readonly least: number; readonly most: number } {
-  const ends = stage.others.map(nodeId => stage.copyAt(nodeId)?.durableEnd ?? 0)
+  const ends = stage.others.map(nodeId => stage.replicaAt(nodeId)?.durableEnd ?? 0)
   return { least: Math.min(...ends), most: Math.max(...ends) }
 }
 
@@ -127,7 +127,7 @@ function copiedEnds(stage: Stage): { readonly least: number; readonly most: numb
 function onlyAt(stage: Stage, nodeId: NodeId): boolean {
   const commit = stage.committed()
   return stage.open.replicas.every(replica => {
-    const end = stage.copyAt(replica.nodeId)?.durableEnd ?? 0
+    const end = stage.replicaAt(replica.nodeId)?.durableEnd ?? 0
     return replica.nodeId === nodeId ? end > commit : end <= commit
   })
 }

@@ -10,7 +10,7 @@ const emptySegment = story(
   stage => {
     stage.until('records are committed', () => stage.committed() > 0)
     const { open, cluster, prng } = stage
-    for (const nodeId of stage.everybody) cluster.hiddenFromClients.add(nodeId)
+    for (const nodeId of stage.allNodes) cluster.hiddenFromClients.add(nodeId)
     stage.until('everything is committed', () => stage.isEverywhere)
     if (prng.chance(0.5)) stage.roll()
     else stage.rotate()
@@ -50,8 +50,8 @@ const tail = (isKept: boolean): ClusterScenario =>
       const acks = stage.lose((_, to, message) => to === writer && isChain(message, 'ack'))
       const holder = isKept ? keeper : writer
       const commit = stage.committed()
-      stage.until('there is a tail', () => (stage.copyAt(holder)?.durableEnd ?? 0) > commit)
-      const end = stage.copyAt(holder)?.durableEnd ?? 0
+      stage.until('there is a tail', () => (stage.replicaAt(holder)?.durableEnd ?? 0) > commit)
+      const end = stage.replicaAt(holder)?.durableEnd ?? 0
       const writing = stage.writing() ?? stage.cut('the writer runs')
       if (writing.entries.length - writing.committed !== 1) stage.cut('there is more than one batch')
       cluster.crash(writer)
@@ -77,7 +77,7 @@ const atEnd = (how: 'roll' | 'recovery'): ClusterScenario =>
       const { open, cluster, writer } = stage
       stage.leadAwayFrom(writer)
       const knows = () =>
-        stage.others.every(nodeId => stage.copyAt(nodeId)?.commit === stage.committed()) && stage.isEverywhere
+        stage.others.every(nodeId => stage.replicaAt(nodeId)?.commit === stage.committed()) && stage.isEverywhere
       stage.until('all replicas have everything and know it', knows)
       const commit = stage.committed()
       if (how === 'roll') stage.roll()

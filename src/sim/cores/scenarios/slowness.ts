@@ -18,7 +18,7 @@ const slowReplica = story(
     stage.leadAwayFrom(replica)
     slowDown(stage, replica, prng.between(50, 130))
     neverStops(stage, prng.between(2000, 5000))
-    const copy = stage.copyAt(replica)
+    const copy = stage.replicaAt(replica)
     stage.until('it is behind', () => copy !== null && copy.durableEnd < stage.committed())
     stage.promise(stage.open.id === open.id, 'a replica that gets on, slowly, is not given up')
     cluster.host(replica).disk.settings = stage.run.conditions.disk
@@ -35,7 +35,7 @@ const slowWriterDisk = story(
     const { writer, open, prng } = stage
     stage.leadAwayFrom(writer)
     slowDown(stage, writer, prng.between(50, 300))
-    const isAhead = () => stage.committed(writer) > (stage.copyAt(writer, open.id)?.durableEnd ?? Infinity)
+    const isAhead = () => stage.committed(writer) > (stage.replicaAt(writer, open.id)?.durableEnd ?? Infinity)
     stage.until('commits are ahead of the writer’s disk', isAhead)
     neverStops(stage, prng.between(1000, 4000))
   },
@@ -71,7 +71,7 @@ const longStall = (who: 'raft leader' | 'replica' | 'everybody'): ClusterScenari
       const replica = prng.pick(stage.others)
       if (who === 'replica') stage.leadAwayFrom(replica)
       const sleepers =
-        who === 'everybody' ? stage.everybody : [who === 'replica' ? replica : (leader?.host.nodeId ?? replica)]
+        who === 'everybody' ? stage.allNodes : [who === 'replica' ? replica : (leader?.host.nodeId ?? replica)]
       for (const nodeId of sleepers) cluster.stall(nodeId, prng.between(2000, 5000))
       stage.until('they are awake', () => cluster.hosts.every(host => !host.isStalled))
       stage.untilWritten()

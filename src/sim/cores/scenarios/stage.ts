@@ -83,12 +83,12 @@ export class Stage {
     return this.open.replicas.map(({ nodeId }) => nodeId).filter(nodeId => nodeId !== this.writer)
   }
 
-  get everybody(): NodeId[] {
+  get allNodes(): NodeId[] {
     return this.cluster.hosts.map(({ nodeId }) => nodeId)
   }
 
   allBut(...nodes: readonly number[]): NodeId[] {
-    return this.everybody.filter(nodeId => !nodes.includes(nodeId))
+    return this.allNodes.filter(nodeId => !nodes.includes(nodeId))
   }
 
   node(nodeId: number): SimNode | null {
@@ -100,7 +100,7 @@ export class Stage {
     return this.node(nodeId)?.chain?.writers.get(id) ?? null
   }
 
-  copyAt(nodeId: number, id: SegmentId = this.open.id): LocalSegment | null {
+  replicaAt(nodeId: number, id: SegmentId = this.open.id): LocalSegment | null {
     return this.node(nodeId)?.chain?.segments.get(id) ?? null
   }
 
@@ -117,7 +117,7 @@ export class Stage {
 
   /** A node that is currently recovering the partition, or null if there is none. */
   get recoverer(): NodeId | null {
-    return this.everybody.find(nodeId => this.recoveryAt(nodeId) !== null) ?? null
+    return this.allNodes.find(nodeId => this.recoveryAt(nodeId) !== null) ?? null
   }
 
   // ── time
@@ -177,7 +177,7 @@ export class Stage {
   get isEverywhere(): boolean {
     const writing = this.writing()
     if (writing === null || writing.commit !== writing.next || writing.commit === writing.base) return false
-    return this.open.replicas.every(({ nodeId }) => this.copyAt(nodeId)?.durableEnd === writing.commit)
+    return this.open.replicas.every(({ nodeId }) => this.replicaAt(nodeId)?.durableEnd === writing.commit)
   }
 
   /** Waits until segment `after` is sealed and a later segment has committed records. */

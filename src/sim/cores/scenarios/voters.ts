@@ -49,9 +49,9 @@ function expectVoters(stage: Stage, count: number, without: readonly NodeId[] = 
 
 function begin(stage: Stage): NodeId[] {
   stage.begin()
-  expectVoters(stage, stage.everybody.length)
+  expectVoters(stage, stage.allNodes.length)
   raiseLevel(stage)
-  return expectVoters(stage, stage.everybody.length < 5 ? 3 : 5)
+  return expectVoters(stage, stage.allNodes.length < 5 ? 3 : 5)
 }
 
 const replaced = story(
@@ -67,7 +67,7 @@ const replaced = story(
       stage.cluster.leader === null || membersOf(stage, 'voter').includes(victim),
       'a voter that is down for a moment is waited for',
     )
-    const after = expectVoters(stage, stage.everybody.length === 6 ? 5 : 3, [victim], voterAbsenceMs + settleMs)
+    const after = expectVoters(stage, stage.allNodes.length === 6 ? 5 : 3, [victim], voterAbsenceMs + settleMs)
     stage.cluster.startNode(victim)
     stage.wait(1000)
     const last = expectVoters(stage, voters.length)
@@ -85,7 +85,7 @@ const betweenSteps = story(
     cluster.leader?.propose({ do: 'setNodeState', nodeId: draining, state: 'draining' }, () => {})
     stage.until('four nodes vote', () => membersOf(stage, 'voter').length === 4)
     stage.wait(prng.pick([0, 1, 4]))
-    const victim = prng.pick(stage.everybody)
+    const victim = prng.pick(stage.allNodes)
     cluster.crash(victim)
     expectVoters(stage, 3, [victim], voterAbsenceMs + settleMs)
     stage.untilWritten()

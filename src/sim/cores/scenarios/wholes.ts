@@ -15,7 +15,7 @@ const powerLoss = story(
     for (let i = prng.between(1, 4); i > 0; i--) {
       stage.until('records are in flight', () => stage.isInFlight)
       cluster.losePower()
-      for (const nodeId of stage.everybody) {
+      for (const nodeId of stage.allNodes) {
         cluster.timeline.after(prng.between(10, 2000), null, () => cluster.startNode(nodeId))
       }
       stage.until('all are back', () => cluster.live.length === cluster.hosts.length)
@@ -31,7 +31,7 @@ const rollingRestart = story(
   stage => {
     stage.begin()
     const { cluster, prng } = stage
-    for (const nodeId of stage.everybody) {
+    for (const nodeId of stage.allNodes) {
       cluster.crash(nodeId)
       stage.wait(prng.between(10, 1500))
       cluster.startNode(nodeId)

@@ -17,7 +17,8 @@ const duringRecovery = story(
     stage.lose((_, to, message) => to === writer && isChain(message, 'fence'))
     const answers = stage.hold((_, __, message) => isChain(message, 'fenceReply'))
     const { others } = stage
-    const areFenced = () => others.every(other => (stage.copyAt(other, open.id)?.durableFence ?? 0) > open.writeEpoch)
+    const areFenced = () =>
+      others.every(other => (stage.replicaAt(other, open.id)?.durableFence ?? 0) > open.writeEpoch)
     stage.asleepUntil(writer, 'the other replicas are fenced', areFenced)
     const late = stage.watch((from, _, message) => from === writer && isAppendOf(message, open.id))
     stage.until('the zombie sends', () => late.count > 0)

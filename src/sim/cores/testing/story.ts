@@ -101,7 +101,7 @@ export const by = (baseSequence: number, producerEpoch = 0, producerId = 9) => (
 })
 
 export function kinds(story: Story, tellsWriterLosses = false): string[] {
-  const oracle = new Oracle({ copiesMin: 3, tellsWriterLosses, leaseMs: 5 })
+  const oracle = new Oracle({ replicasMin: 3, tellsWriterLosses, leaseMs: 5 })
   for (const event of story.history.events) oracle.take(event)
   oracle.finish()
   return oracle.anomalies.map(anomaly => anomaly.kind)

@@ -32,7 +32,7 @@ test('a store that is away during a takeover holds up the stored topic alone, an
     assert.equal(ground.partition('stored'), undefined)
     await run.pass(60_000)
   }
-  assert.ok(run.engines.every(({ archive }) => archive?.warning != null))
+  assert.ok(run.engines.every(({ tiering }) => tiering?.warning != null))
   bucket.heal()
   assert.ok((await ground.finish(ground.append('stored', 0, '<b>'))) < 8000)
   assert.equal(await ground.valuesOf('stored'), 'ab')
@@ -67,7 +67,7 @@ test('a takeover waits where an acknowledged object is missing, and names it', a
   run.kill(nodeId)
   await run.pass(4000)
   assert.equal(ground.partition('stored'), undefined)
-  assert.ok(run.engines.some(({ archive }) => archive?.warning?.includes(`${key} is missing`)))
+  assert.ok(run.engines.some(({ tiering }) => tiering?.warning?.includes(`${key} is missing`)))
   bucket.giveBack()
   await ground.finish(ground.append('stored', 0, '<d>'))
   assert.equal(await ground.valuesOf('stored'), 'abcd')
@@ -128,7 +128,7 @@ test('a move does not wait for a repeated question, also where the next writer l
     const from = ground.partition('stored')
     assert.ok(from !== undefined)
     const { leader } = from
-    ground.run.machine(leader).life?.engine?.node.partitions.roll(from, 'rotation')
+    ground.run.machine(leader).incarnation?.engine?.node.partitions.roll(from, 'rotation')
     assert.ok((await ground.finish(ground.append('stored', 0, 'during'))) < 1500)
     assert.notEqual(ground.partition('stored')?.leader, leader)
   }

@@ -45,7 +45,7 @@ async function move(): Promise<string> {
     const { topicId, leader } = ground.partition('a') ?? {}
     ground.run
       .machine(leader as NodeId)
-      .life?.engine?.node.partitions.roll({ topicId: topicId as TopicId, index: 0 }, 'rotation')
+      .incarnation?.engine?.node.partitions.roll({ topicId: topicId as TopicId, index: 0 }, 'rotation')
     appends.push(ground.append('a', 0, 'during the move'))
     pauses.push(Math.max(...(await ground.finish(Promise.all(appends)))))
     await ground.run.pass(300)

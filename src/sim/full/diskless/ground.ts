@@ -5,7 +5,7 @@
 import assert from 'node:assert/strict'
 import type { Offset } from '../../../base/ids.ts'
 import { flattenRope, ropeOf } from '../../../base/rope.ts'
-import { archiveSettings, type TieringSettings } from '../../../config/tiering-settings.ts'
+import { type TieringSettings, tieringSettings } from '../../../config/tiering-settings.ts'
 import type { AppendOutcome, PartitionStore } from '../../../engine/api/storage.ts'
 import { buildBatch } from '../../../wire/build-batch.ts'
 import { readBatchHeader } from '../../../wire/record-batch.ts'
@@ -25,7 +25,7 @@ export class DisklessFixture implements Disposable {
   readonly requests: StoreRequest[] = []
 
   private constructor(
-    archive: Partial<TieringSettings>,
+    tiering: Partial<TieringSettings>,
     cacheBytes: number,
     wishes: ScenarioOptions,
     retentionCheckMs: number,
@@ -33,7 +33,7 @@ export class DisklessFixture implements Disposable {
     const flush = { flushRunBytes: 4 << 20, flushRunBytesMax: 8 << 20, flushThinBytes: 65_536, flushIdleMs: 2000 }
     const journal = { journalFileBytes: 1 << 20, journalBytes: 16 * cacheBytes, groupBytesMax: 2 << 20 }
     const rest = { cacheBytes, openFilesMax: 1000, retentionCheckMs, straightBytesMin: 0 }
-    const tuning = () => ({ ...flush, ...journal, ...rest, archive: { ...archiveSettings, ...archive } })
+    const tuning = () => ({ ...flush, ...journal, ...rest, tiering: { ...tieringSettings, ...tiering } })
     this.run = new NodesRun(1, { storeShare: 1, isUnhurried: true, tuning, ...wishes })
     this.bucket = this.run.bucket as SimulatedBucket
     this.bucket.latencyMs = [0, 0.01]
@@ -47,12 +47,12 @@ export class DisklessFixture implements Disposable {
   }
 
   static async start(
-    archive: Partial<TieringSettings> = {},
+    tiering: Partial<TieringSettings> = {},
     cacheBytes = 4 << 20,
     wishes: ScenarioOptions = {},
     retentionCheckMs = 300_000,
   ): Promise<DisklessFixture> {
-    const ground = new DisklessFixture(archive, cacheBytes, wishes, retentionCheckMs)
+    const ground = new DisklessFixture(tiering, cacheBytes, wishes, retentionCheckMs)
     await ground.run.begin(true)
     return ground
   }

@@ -5,7 +5,7 @@ import { flattenRope, ropeOf } from '../../../base/rope.ts'
 import { readInOrder, wantedFrom } from '../../../broker/records/fetch-read.ts'
 import type { Segment } from '../../../chain/segment.ts'
 import { compactionSettings } from '../../../config/compaction-settings.ts'
-import { archiveSettings } from '../../../config/tiering-settings.ts'
+import { tieringSettings } from '../../../config/tiering-settings.ts'
 import type { PartitionStore } from '../../../engine/api/storage.ts'
 import { endOf } from '../../../log/read.ts'
 import { parsePartitionKey } from '../../../objects/keys.ts'
@@ -23,13 +23,13 @@ class Cluster implements Disposable {
   readonly bucket: SimulatedBucket
 
   constructor(isStateless: boolean) {
-    const archive = { ...archiveSettings, taskIntervalMs: 200, metadataMs: 300, ackMs: 10, blockCacheBytes: 1 << 20 }
+    const tiering = { ...tieringSettings, taskIntervalMs: 200, metadataMs: 300, ackMs: 10, blockCacheBytes: 1 << 20 }
     const compaction = { ...compactionSettings, isOn: true, idleMs: 200 }
     this.run = new NodesRun(1, {
       isStateless,
       storeShare: 1,
       isUnhurried: true,
-      tuning: () => ({ archive, compaction }),
+      tuning: () => ({ tiering, compaction }),
     })
     this.bucket = this.run.bucket as SimulatedBucket
   }

@@ -141,7 +141,7 @@ test('nodes that start from old backups write no shared object, which could repl
   for (const nodeId of run.nodeIds) run.start(nodeId)
   await run.pass(20_000)
   assert.equal(ground.partition('stored'), undefined)
-  assert.ok(run.engines.some(({ archive }) => archive?.problem != null))
+  assert.ok(run.engines.some(({ tiering }) => tiering?.problem != null))
   assert.deepEqual(
     [...bucket.objects.keys()].filter(key => key.includes('/b/')),
     [],

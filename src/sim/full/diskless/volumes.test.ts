@@ -17,7 +17,7 @@ async function onVolumes(context: TestContext, isShared: boolean, settings: Part
   const append = (value: string | Buffer) => ground.finish(ground.append('stored', 0, value))
   await append('<a>')
   const writer = ground.partition('stored')?.leader as number
-  const warnings = () => run.engines.map(({ archive }) => archive?.warning ?? '').join('\n')
+  const warnings = () => run.engines.map(({ tiering }) => tiering?.warning ?? '').join('\n')
   return { ground, run, append, writer, warnings, volume: run.machine(writer).volume as SimulatedVolume }
 }
 

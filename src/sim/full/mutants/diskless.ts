@@ -22,7 +22,7 @@ const ofVolumes = [
       {
         file: 'src/engine/diskless/diskless.ts',
         find: 'this.#volume?.storeOf(store) ?? null',
-        replace: 'this.#volume?.storeOf(store) ?? parts.urgentStore',
+        replace: 'this.#volume?.storeOf(store) ?? deps.urgentStore',
       },
     ],
   },
@@ -32,8 +32,8 @@ const ofVolumes = [
     edits: [
       {
         file: 'src/engine/diskless/journal-volume.ts',
-        find: 'life.within(() => store.put(...request))',
-        replace: "Promise.race([store.put(...request), life.sleep(1).then(() => 'stored' as const)])",
+        find: 'lifetime.within(() => store.put(...request))',
+        replace: "Promise.race([store.put(...request), lifetime.sleep(1).then(() => 'stored' as const)])",
       },
     ],
   },
@@ -45,7 +45,7 @@ const ofVolumes = [
   {
     name: 'acknowledges in the new place of a journal before the move is stored',
     scenario: 'stateless-volumes',
-    edits: [{ file: writer, find: 'await whenStored(this.#parts)', replace: '' }],
+    edits: [{ file: writer, find: 'await whenStored(this.#deps)', replace: '' }],
   },
   {
     name: 'restores a partition without its journal on a volume',
@@ -103,7 +103,7 @@ export const disklessMutants = [
   }),
   planted('wiped', 'deletes trimmed objects as soon as Raft has committed the trim', {
     file: gatherer,
-    find: 'await whenStored(this.#parts)',
+    find: 'await whenStored(this.#deps)',
     replace: '',
   }),
   planted('takeovers', 'takes in only the open segments of a journal', {
@@ -143,7 +143,7 @@ export const disklessMutants = [
   }),
   planted('rewrites-wiped', 'deletes a replaced object before its replacement is in the stored metadata', {
     file: 'src/engine/tiering/cleaner.ts',
-    find: ' && this.#copies.everyCopyHas(applied)',
+    find: ' && this.#snapshots.everySnapshotHas(applied)',
     replace: '',
   }),
 ]

@@ -61,8 +61,8 @@ export const nodesMutants: readonly NodesMutant[] = [
     edits: [
       {
         file: 'src/log/partition-flush.ts',
-        find: 'await this.#log.files.write(copy, copy.batches.lackingOf(run), null)',
-        replace: 'this.#log.files.write(copy, copy.batches.lackingOf(run), null).catch(() => {})',
+        find: 'await this.#log.files.write(replica, replica.batches.lackingOf(run), null)',
+        replace: 'this.#log.files.write(replica, replica.batches.lackingOf(run), null).catch(() => {})',
       },
     ],
   },
@@ -79,7 +79,7 @@ export const nodesMutants: readonly NodesMutant[] = [
       },
       {
         file: 'src/log/recovery.ts',
-        find: 'const heldEnd = Math.min(held.end, copy.end ?? held.end)',
+        find: 'const heldEnd = Math.min(held.end, replica.end ?? held.end)',
         replace: 'const heldEnd = held.end',
       },
     ],
@@ -170,7 +170,7 @@ export const nodesMutants: readonly NodesMutant[] = [
     edits: [
       {
         file: 'src/node/leases.ts',
-        find: 'const wasFull = !this.#ownRoom.look(isFull, sentAtMs) && !isFull',
+        find: 'const wasFull = !this.#fullDiskBackoff.check(isFull, sentAtMs) && !isFull',
         replace: 'this.was ||= isFull\n    const wasFull = this.was === true && !isFull',
       },
     ],
@@ -236,7 +236,9 @@ export const nodesMutants: readonly NodesMutant[] = [
     scenario: 'nodes-corruption',
     seedsMax: 20,
     kinds: ['corrupt replica counts'],
-    edits: [{ file: 'src/engine/integrity/integrity.ts', find: 'if (isFromEarlierBoot &&', replace: 'if (false &&' }],
+    edits: [
+      { file: 'src/engine/integrity/integrity.ts', find: 'if (isFromEarlierIncarnation &&', replace: 'if (false &&' },
+    ],
   },
   {
     name: 'what a corrupt replica has lost is not read from the other replicas',

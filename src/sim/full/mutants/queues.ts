@@ -26,8 +26,8 @@ export const queueMutants = [
   ]),
   planted('a dead job is finished before its letter is appended', 'queues-dead-letters', vanished, [
     'src/broker/queues/dead-letters.ts',
-    'const outcome = await this.#parts.append(',
-    'core.deadLettersWritten(offsets)\nconst outcome = await this.#parts.append(',
+    'const outcome = await this.#deps.append(',
+    'core.deadLettersWritten(offsets)\nconst outcome = await this.#deps.append(',
   ]),
   planted(
     'a key is freed before the end of its record is durable',

@@ -34,7 +34,7 @@ export const refusedDiskMutants: readonly NodesMutant[] = [
     scenario: 'nodes-empty-mount',
     seedsMax: 30,
     kinds: ['lost'],
-    edits: [{ file: takeBack, find: 'if (from >= copy.end) continue', replace: 'continue' }],
+    edits: [{ file: takeBack, find: 'if (from >= restored.end) continue', replace: 'continue' }],
   },
   {
     name: 'a recovery does not count the replica on a disk that has rejoined',

@@ -77,7 +77,7 @@ export const statelessMutants = [
     edits: [
       {
         file: 'src/engine/tiering/metadata-snapshots.ts',
-        find: 'return this.#parts.node().stored.has(applied)',
+        find: 'return this.#deps.node().stored.has(applied)',
         replace: 'return true',
       },
     ],

@@ -69,14 +69,14 @@ export class QueueContext {
   }
 
   /** Sends a request to a random node. Resolves to null if the node did not respond. */
-  atAnyNode<T>(what: string, request: (broker: Broker, life: NodeIncarnation) => Promise<T>): Promise<T | null> {
+  atAnyNode<T>(what: string, request: (broker: Broker, incarnation: NodeIncarnation) => Promise<T>): Promise<T | null> {
     const node = this.favorite !== null && this.run.prng.chance(0.5) ? this.favorite : this.client.anyNode()
     return orNull(this.client.visit(node, what, request))
   }
 
   /** Sends a request through a node's gateway, as HTTP and the text protocol do. */
-  throughDoor<T>(what: string, request: (door: Gateway) => Promise<T>): Promise<T | null> {
-    return this.atAnyNode(what, broker => request(broker.door('User:simulated')))
+  throughGateway<T>(what: string, request: (gateway: Gateway) => Promise<T>): Promise<T | null> {
+    return this.atAnyNode(what, broker => request(broker.gateway('User:simulated')))
   }
 
   stored(partition: number, { offset, value }: { offset: number; value: Buffer | null }): Stored {

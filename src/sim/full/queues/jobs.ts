@@ -15,7 +15,7 @@ import { consumeShare, work } from './workers.ts'
 
 /** Longer than the 30 s for which a failed retry may keep dead letters locked. */
 const drainLimitMs = 45_000
-const lookMs = 500
+const checkMs = 500
 
 export class Jobs implements Feature {
   readonly ground: QueueContext
@@ -98,7 +98,7 @@ export class Jobs implements Feature {
   async #drain(): Promise<{ readonly kind: string; readonly text: string } | null> {
     const { ground } = this
     const untilMs = ground.nowMs + drainLimitMs
-    for (let problem = { kind: 'stuck queue', text: '' }; ; await ground.run.sleep(lookMs)) {
+    for (let problem = { kind: 'stuck queue', text: '' }; ; await ground.run.sleep(checkMs)) {
       const retried = await retryLetters(ground)
       const backlog = await this.#backlog()
       if (backlog === null && retried === 0 && (await this.#readTopics())) {
@@ -114,7 +114,7 @@ export class Jobs implements Feature {
 
   /** Describes the remaining backlog. Returns null if the queue reports that it is empty. */
   async #backlog(): Promise<string | null> {
-    const described = await this.ground.throughDoor('describe', ({ queues }) => queues.describe(groupId, jobsTopic))
+    const described = await this.ground.throughGateway('describe', ({ queues }) => queues.describe(groupId, jobsTopic))
     if (described === null) return 'no response'
     if (described.error !== 'NONE') return described.message
     const busy = described.partitions.find(
@@ -143,7 +143,7 @@ export class Jobs implements Feature {
       for (const { index: partition, logStartOffset } of engine?.topicByName(topic)?.partitions ?? []) {
         const records: KafkaRecord[] = []
         for (let from: Offset = logStartOffset, end = Number.POSITIVE_INFINITY; from < end; ) {
-          const read = await broker.ownDoor('User:simulated').read({ topic, partition, from, isCommitted: true })
+          const read = await broker.ownGateway('User:simulated').read({ topic, partition, from, isCommitted: true })
           if (read.error !== 'NONE' || (read.next <= from && from < read.highWatermark)) return null
           records.push(...read.records.map(one => ({ ...one, value: one.value && Buffer.from(one.value) })))
           ;[from, end] = [read.next, read.highWatermark]

@@ -62,9 +62,9 @@ export class Members implements Feature {
     const assignor = cluster.prng.pick(['uniform', 'range'])
     for (const name of ['a', 'b', 'c']) {
       cluster.spawn(async prng => {
-        for (let life = 0; !this.#isOver; life++) {
+        for (let incarnation = 0; !this.#isOver; incarnation++) {
           await cluster.sleep(1000 * prng.float())
-          const member = { memberId: `${name}-${life}`, epoch: 0, owned: [], safeUntilMs: 0 }
+          const member = { memberId: `${name}-${incarnation}`, epoch: 0, owned: [], safeUntilMs: 0 }
           this.#members.add(member)
           await this.#live(member, assignor, prng)
           this.#members.delete(member)

@@ -17,7 +17,7 @@ const againMs = 200
 /** Resolves to how many records were retried, or null if that is not known. */
 export async function retryLetters(ground: QueueContext): Promise<number | null> {
   const ended = beginRevival(ground, 'dead')
-  const outcome = await ground.throughDoor('retry', ({ queues }) => queues.retry(groupId))
+  const outcome = await ground.throughGateway('retry', ({ queues }) => queues.retry(groupId))
   ended(outcome?.error === 'NONE')
   if (outcome?.error !== 'NONE') return null
   ground.count('dead jobs retried', outcome.retried)
@@ -59,7 +59,7 @@ export async function deleteRecords(ground: QueueContext, prng: Prng): Promise<v
 /** Deletes and recreates the jobs topic. The old topic's dead letters stay. */
 export async function replaceTopic(ground: QueueContext): Promise<void> {
   const old = ground.run.metadata?.byName.get(jobsTopic)
-  await ground.throughDoor('delete the topic', door => door.deleteTopic(jobsTopic))
+  await ground.throughGateway('delete the topic', gateway => gateway.deleteTopic(jobsTopic))
   // Repeats the deletion until it is confirmed, so that it cannot take effect late, while the queue drains.
   await retryUntilConfirmed(
     ground,

@@ -15,7 +15,7 @@ export async function addJobs(ground: QueueContext, prng: Prng): Promise<void> {
   while (!ground.isDraining) {
     const { records } = drawJobs(ground, prng, 0)
     const partition = prng.between(0, ground.plan.partitions)
-    const added = await ground.throughDoor('add', door => door.produce(jobsTopic, partition, records))
+    const added = await ground.throughGateway('add', gateway => gateway.produce(jobsTopic, partition, records))
     if (added?.error === 'NONE') ground.count('jobs added', records.length)
     await ground.run.sleep(300 * prng.float())
   }

@@ -23,7 +23,7 @@ export async function work(ground: QueueContext, prng: Prng): Promise<void> {
     while (ground.isResting) await ground.run.sleep(againMs / 5)
     const request = { groupId, topic: jobsTopic, recordsMax: prng.pick([1, 3, 10]), waitMs }
     // Records deliveries at the node, so that those with a lost response count too.
-    const taken = await ground.throughDoor('take', async ({ queues }) => {
+    const taken = await ground.throughGateway('take', async ({ queues }) => {
       const askedMs = ground.nowMs
       const outcome = await queues.take(request)
       if (outcome.error !== 'NONE') return null
@@ -44,7 +44,7 @@ async function handle(ground: QueueContext, prng: Prng, receipt: string, deliver
   const { lockMs } = ground.plan
   const send = async (type: End['type'] | 'renew', delayMs?: number) => {
     const acknowledgement = { receipt, type, ...(delayMs === undefined ? {} : { delayMs }) }
-    const outcome = await ground.throughDoor(type, ({ queues }) =>
+    const outcome = await ground.throughGateway(type, ({ queues }) =>
       queues.acknowledge(groupId, jobsTopic, [acknowledgement]),
     )
     const error = outcome?.error === 'NONE' ? outcome.results[0]?.error : outcome?.error
@@ -80,15 +80,15 @@ export async function consumeShare(ground: QueueContext, prng: Prng, name: strin
 async function shareSession(ground: QueueContext, prng: Prng, memberId: string, partition: number): Promise<void> {
   const { client, run } = ground
   const node = await client.findLeader(jobsTopic, partition)
-  const life = run.machines.get(node)?.life
-  const topic = life?.engine?.topicByName(jobsTopic)
+  const incarnation = run.machines.get(node)?.incarnation
+  const topic = incarnation?.engine?.topicByName(jobsTopic)
   const store = topic?.partitions[partition]
   if (topic === undefined || store === undefined) return
   const topics = <B>(acknowledgementBatches: B[]) => [
     { topicId: topic.id, partitions: [{ partitionIndex: partition, acknowledgementBatches }] },
   ]
   // The protocol does not tell a share consumer the owner epoch.
-  const owner = () => life?.broker?.queues.loaded.find(groupId, store)?.ownerEpoch ?? null
+  const owner = () => incarnation?.broker?.queues.loaded.find(groupId, store)?.ownerEpoch ?? null
   let epoch = 0
   const session = () => ({ groupId, memberId, shareSessionEpoch: epoch++ })
   for (let left = prng.between(1, 5); left > 0 && !ground.isOver && !ground.isResting; left--) {

@@ -208,7 +208,7 @@ export class RelayTraffic {
   }
 
   #isUpForItself(nodeId: number): boolean {
-    const nodes = this.#ground.machines.get(nodeId)?.life?.engine?.nodes()
+    const nodes = this.#ground.machines.get(nodeId)?.incarnation?.engine?.nodes()
     return nodes?.some(one => one.nodeId === nodeId && one.isUp) === true
   }
 

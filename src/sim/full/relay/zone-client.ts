@@ -28,7 +28,7 @@ interface ServingIncarnation {
 export interface ZoneContext {
   readonly prng: Prng
   readonly memory: BufferPool
-  readonly machines: ReadonlyMap<number, { readonly rack: string; readonly life: ServingIncarnation | null }>
+  readonly machines: ReadonlyMap<number, { readonly rack: string; readonly incarnation: ServingIncarnation | null }>
   readonly scheduler: { readonly wallMs: number }
   readonly isBroken: boolean
   readonly hasOneAddress: boolean
@@ -41,7 +41,7 @@ export interface ZoneContext {
 export type DescribedPartition = Body<typeof apis.metadata.response>['topics'][number]['partitions'][number]
 
 interface Connection {
-  readonly life: ServingIncarnation
+  readonly incarnation: ServingIncarnation
   readonly context: ConnectionContext
   readonly closed: AbortController
   responded: Promise<unknown>
@@ -95,7 +95,7 @@ export class ZoneClient {
     if (connection === null) return Promise.resolve(null)
     const whole = encodeRequest(api, version, { correlationId: 1, clientId: this.#clientId }, body)
     const frame = copyIn(ground.memory, sliceRope(whole, frameLengthBytes, whole.length))
-    const handled = (connection.life.broker as Broker).handle(frame, connection.context).then(
+    const handled = (connection.incarnation.broker as Broker).handle(frame, connection.context).then(
       answer => {
         const copy = answer && Buffer.concat(answer.chunks as Buffer[], answer.length).subarray(frameLengthBytes)
         answer?.release?.()
@@ -104,7 +104,7 @@ export class ZoneClient {
         return copy && decodeResponse(api, version, ropeOf(copy)).body
       },
       error => {
-        if (!(error instanceof ProtocolError) && !connection.life.isOver)
+        if (!(error instanceof ProtocolError) && !connection.incarnation.isOver)
           ground.broken('request failed', formatError(error))
         connection.closed.abort()
         return null
@@ -115,11 +115,11 @@ export class ZoneClient {
     return response.then(([body]) => (connection.closed.signal.aborted ? null : body))
   }
 
-  async #unlessSilent<T>({ life, closed }: Connection, handled: Promise<T | null>): Promise<T | null> {
+  async #unlessSilent<T>({ incarnation, closed }: Connection, handled: Promise<T | null>): Promise<T | null> {
     const result = handled.then(value => ({ value }))
-    for (let waitedMs = 0; waitedMs < silenceMsMax && !life.isOver; waitedMs += checkMs) {
+    for (let waitedMs = 0; waitedMs < silenceMsMax && !incarnation.isOver; waitedMs += checkMs) {
       const done = await Promise.race([result, this.#ground.sleep(checkMs)])
-      if (done !== undefined && !life.isOver) return done.value
+      if (done !== undefined && !incarnation.isOver) return done.value
     }
     closed.abort()
     return null
@@ -128,13 +128,14 @@ export class ZoneClient {
   /** Returns the same connection object until it is closed, or null if the node is not serving. */
   connectionTo(nodeId: number): Connection | null {
     const known = this.#connections.get(nodeId)
-    if (known !== undefined && !known.closed.signal.aborted) return known.life.isServing ? known : this.#close(known)
-    const life = this.#ground.machines.get(nodeId === sharedBrokerId ? this.anyNode() : nodeId)?.life
-    if (life?.isServing !== true) return null
+    if (known !== undefined && !known.closed.signal.aborted)
+      return known.incarnation.isServing ? known : this.#close(known)
+    const incarnation = this.#ground.machines.get(nodeId === sharedBrokerId ? this.anyNode() : nodeId)?.incarnation
+    if (incarnation?.isServing !== true) return null
     const closed = new AbortController()
     const from = { principal: 'User:simulated', clientHost: '/127.0.0.1', listener: 'OTHER' }
     const context = { ...from, advertised: { host: 'simulated', port: 9092 }, signal: closed.signal }
-    const connection = { life, context, closed, responded: Promise.resolve() }
+    const connection = { incarnation, context, closed, responded: Promise.resolve() }
     this.#connections.set(nodeId, connection)
     return connection
   }

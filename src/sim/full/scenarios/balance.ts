@@ -16,7 +16,7 @@ const balance: NodesScenario = {
     await run.pass(2000 + 1000 * run.prng.float())
     const nodeId = await run.add()
     const writersAt = (id: number) => loadOf(run.metadata?.loads ?? new Map(), id as NodeId).writers
-    const isSettled = () => run.machine(nodeId).life?.engine?.node.load.status?.isSettled === true
+    const isSettled = () => run.machine(nodeId).incarnation?.engine?.node.load.status?.isSettled === true
     if (!(await run.poll(isSettled, 100, 10_000)) || writersAt(nodeId) === 0) {
       return run.broken('no balance', `the nodes write ${run.nodeIds.map(writersAt)} partitions`)
     }

@@ -6,7 +6,7 @@ import type { Prng } from '../../../base/prng.ts'
 import { loadIdentity, type NodeIdentity } from '../../../cluster/identity.ts'
 import type { Journal } from '../../../cluster/journals.ts'
 import type { Metadata, Topic } from '../../../cluster/metadata.ts'
-import { archiveSettings } from '../../../config/tiering-settings.ts'
+import { tieringSettings } from '../../../config/tiering-settings.ts'
 import { isUndecided } from '../../../engine/api/faults.ts'
 import {
   firstRepairNumber,
@@ -29,8 +29,8 @@ const takeoverLimitMs = 60_000
 
 /** Makes objects small and frequent, so that even a short run trims journals, rolls segments and evicts cached data. */
 export function storedTuning(prng: Prng): Partial<NodeTuning> {
-  const archive = {
-    ...archiveSettings,
+  const tiering = {
+    ...tieringSettings,
     ...{ taskIntervalMs: 200, metadataMs: 300, blockCacheBytes: 1 << 20, scrubMs: Number.POSITIVE_INFINITY },
     objectBytes: prng.pick([1000, 1 << 20]),
     ackMs: prng.pick([10, 50, 100]),
@@ -38,7 +38,7 @@ export function storedTuning(prng: Prng): Partial<NodeTuning> {
     sharedMs: prng.pick([0, 500, 3000]),
     cacheBytes: prng.pick([0, 1 << 30]),
   }
-  return { archive, isStoredByDefault: true }
+  return { tiering, isStoredByDefault: true }
 }
 
 const stored = { storeShare: 1, isUnhurried: true, transactionTimeoutMs: 4000, tuning: storedTuning }
@@ -134,7 +134,7 @@ async function disturbTakeover(run: NodesRun): Promise<void> {
 async function killAfterMove(run: NodesRun): Promise<void> {
   const partition = () => run.metadata?.topicNamed(topicName)?.partitions[0]?.chain.at(-1)
   const before = partition()
-  const engine = run.machine(before?.writer ?? 1).life?.engine
+  const engine = run.machine(before?.writer ?? 1).incarnation?.engine
   const topicId = run.metadata?.topicNamed(topicName)?.id
   if (before === undefined || engine == null || topicId === undefined) return
   engine.node.partitions.roll({ topicId, index: 0 }, 'rotation')
@@ -152,7 +152,7 @@ async function restartWriter(run: NodesRun): Promise<void> {
   else run.losePower(journal.nodeId)
   run.count('writers restarted at once')
   run.start(journal.nodeId)
-  await run.until(() => run.machine(journal.nodeId).life?.isServing === true, startLimitMs)
+  await run.until(() => run.machine(journal.nodeId).incarnation?.isServing === true, startLimitMs)
 }
 
 /**
@@ -176,7 +176,7 @@ async function delayTrim(run: NodesRun): Promise<void> {
     await run.until(() => stateIn(run.metadata) !== 'open', 5000)
     run.heal()
     const wanted = run.prng.pick([['taken in'], ['taken in'], ['closed', 'taken in']])
-    const isSeen = () => wanted.includes(stateIn(run.machine(journal.nodeId).life?.engine?.node.metadata))
+    const isSeen = () => wanted.includes(stateIn(run.machine(journal.nodeId).incarnation?.engine?.node.metadata))
     if (await run.until(isSeen, 8000)) run.count('trims delayed until their journal was closed')
   }
   bucket.intercept = null
@@ -193,7 +193,7 @@ async function replaceDisk(run: NodesRun, nodeId: number): Promise<void> {
   if (isWiped) run.count('disks wiped')
   await run.until(() => run.metadata?.nodes.get(nodeId as Journal['nodeId'])?.isUp === false, 5000)
   run.start(nodeId)
-  await run.until(() => run.machine(nodeId).life?.isServing === true, startLimitMs)
+  await run.until(() => run.machine(nodeId).incarnation?.isServing === true, startLimitMs)
   if (isWiped) await run.mustBeHealthy(nodeId)
 }
 
@@ -329,8 +329,8 @@ export async function loseAllDisks(run: NodesRun): Promise<void> {
 
 /** Rolls segments early, so that there are consecutive small segments to merge. */
 function rollingTuning(prng: Prng): Partial<NodeTuning> {
-  const { archive = archiveSettings, ...rest } = storedTuning(prng)
-  return { ...rest, archive: { ...archive, rollMs: prng.pick([60, 200]) } }
+  const { tiering = tieringSettings, ...rest } = storedTuning(prng)
+  return { ...rest, tiering: { ...tiering, rollMs: prng.pick([60, 200]) } }
 }
 
 /**

@@ -46,8 +46,8 @@ function moveLeader(run: NodesRun): void {
 
 /** Counts the batches forwarded by the processes that are still running. */
 function countForwarded(run: NodesRun): void {
-  for (const { life } of run.machines.values())
-    run.count('batches forwarded', life?.broker?.relay?.forwardedBatches ?? 0)
+  for (const { incarnation } of run.machines.values())
+    run.count('batches forwarded', incarnation?.broker?.relay?.forwardedBatches ?? 0)
 }
 
 function plannedMoves(run: NodesRun): Promise<void> {

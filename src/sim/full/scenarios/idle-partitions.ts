@@ -112,8 +112,8 @@ class Consumer {
   }
 
   #facts(): Facts[] {
-    const life = this.#run.machine(this.#node).life
-    const all = life?.isServing === true ? (life.engine?.topicByName(topic)?.partitions ?? []) : []
+    const incarnation = this.#run.machine(this.#node).incarnation
+    const all = incarnation?.isServing === true ? (incarnation.engine?.topicByName(topic)?.partitions ?? []) : []
     return all.map(({ leader, leaderEpoch, highWatermark, logStartOffset }) => {
       return { leader, leaderEpoch, highWatermark, logStartOffset }
     })

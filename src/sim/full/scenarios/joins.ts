@@ -111,7 +111,7 @@ async function replace(run: NodesRun, nodeId: NodeId): Promise<void> {
 }
 
 const knows = (from: Machine | undefined, to: Machine | undefined) =>
-  from?.life?.known?.all.some(
+  from?.incarnation?.known?.all.some(
     ({ nodeId, host, port }) => nodeId === to?.nodeId && host === to.address.host && port === to.address.port,
   ) === true
 
@@ -120,7 +120,7 @@ const knows = (from: Machine | undefined, to: Machine | undefined) =>
  * connected peers is connected to.
  */
 function connectByAddress(run: NodesRun): void {
-  const peersOf = (nodeId: NodeId) => run.machines.get(nodeId)?.life?.engine?.node.connectedPeers ?? []
+  const peersOf = (nodeId: NodeId) => run.machines.get(nodeId)?.incarnation?.engine?.node.connectedPeers ?? []
   run.links.finds = (from, to) =>
     knows(run.machines.get(from), run.machines.get(to)) ||
     peersOf(from).some(({ nodeId }) => peersOf(nodeId).some(peer => peer.nodeId === to))

@@ -4,10 +4,10 @@ import { TidelogError } from '../../../base/errors.ts'
 import type { NodeId } from '../../../base/ids.ts'
 import { ropeOf } from '../../../base/rope.ts'
 import {
-  isArchived,
   isDiskless,
   isGivenUp,
   isInJournal,
+  isUploaded,
   type PartitionId,
   type Segment,
 } from '../../../chain/segment.ts'
@@ -113,7 +113,7 @@ async function measureDrain(run: NodesRun, nodeId: number, draining: readonly nu
   run.spawn(() => send(run, nodeId, 'drain'))
   const watch = async (what: string, isTrue: () => boolean, limitMs: number) => {
     const isSo = await run.until(() => {
-      copies.look()
+      copies.check()
       const wrong = copies.made.find(({ to }) => draining.includes(to))
       if (wrong !== undefined) run.broken('replica on a draining node', `segment ${wrong.segment.id}, node ${wrong.to}`)
       return isTrue()
@@ -142,10 +142,10 @@ const reboot: NodesScenario = {
     const copies = new ReplicaTracker(run)
     run.kill(nodeId)
     await writeSegments(run, 'history')
-    await run.poll(() => Boolean(copies.look()), 1000, rebootMs)
+    await run.poll(() => Boolean(copies.check()), 1000, rebootMs)
     run.start(nodeId)
     await run.mustBeHealthy(nodeId)
-    copies.look()
+    copies.check()
     const older = copies.made.filter(made => held.some(({ segment }) => segment.id === made.segment.id))
     const sum = (list: typeof older | typeof held) => list.reduce((bytes, { segment }) => bytes + segment.bytes, 0)
     run.count('bytes on the absent node', sum(held))
@@ -211,7 +211,7 @@ const toBroker: NodesScenario = {
       ['remote.storage.enable', 'true'],
       ['file.delete.delay.ms', '0'],
     ])
-    const uploaded = () => sealedSegments(run).find(({ name, segment }) => /^tiered/.test(name) && isArchived(segment))
+    const uploaded = () => sealedSegments(run).find(({ name, segment }) => /^tiered/.test(name) && isUploaded(segment))
     await run.poll(() => uploaded() !== undefined, 100, startLimitMs)
     const [nodeId = 1] = uploaded()?.segment.complete ?? []
     await drain(run, nodeId)
@@ -220,7 +220,7 @@ const toBroker: NodesScenario = {
     const machine = run.machine(nodeId)
     machine.role = 'broker'
     run.start(nodeId)
-    await run.until(() => machine.life?.isServing === true, startLimitMs)
+    await run.until(() => machine.incarnation?.isServing === true, startLimitMs)
     await must(run, nodeId, 'undrain')
     mustHaveAllReplicas(run, nodeId)
     const left = () => machine.files.walk(topicsFolder).filter(path => path.endsWith('.log'))
@@ -457,7 +457,7 @@ function onNoOtherDisk(run: NodesRun, nodeId: number): Sealed[] {
   )
 }
 
-/** Tracks the sealed segments that are copied to a new replica from now on. Call `look` after every event. */
+/** Tracks the sealed segments that are copied to a new replica from now on. Call `check` after every event. */
 class ReplicaTracker {
   readonly made: { readonly to: NodeId; readonly segment: Segment }[] = []
   /** The replicas of segments that were not in the object store when first seen. */
@@ -468,14 +468,14 @@ class ReplicaTracker {
 
   constructor(run: NodesRun) {
     this.#run = run
-    this.look()
+    this.check()
   }
 
   get bytes(): number {
     return this.made.reduce((sum, { segment }) => sum + segment.bytes, 0)
   }
 
-  look(): void {
+  check(): void {
     const applied = this.#run.metadata?.applied ?? -1
     if (applied === this.#applied) return
     this.#applied = applied
@@ -484,7 +484,7 @@ class ReplicaTracker {
       const now = segment.replicas.map(({ nodeId }) => nodeId)
       this.#replicas.set(segment.id, now)
       for (const nodeId of now) {
-        if (before === undefined && !isArchived(segment)) this.outsideStore.push({ nodeId, bytes: segment.bytes })
+        if (before === undefined && !isUploaded(segment)) this.outsideStore.push({ nodeId, bytes: segment.bytes })
         if (before?.includes(nodeId) === false) this.made.push({ to: nodeId, segment })
       }
     }

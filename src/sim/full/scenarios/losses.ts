@@ -81,13 +81,13 @@ async function loseMajority(
   }
   await recoverCluster(run, survivors, lost)
   if (returning !== null) await returnInVain(run, returning)
-  for (const nodeId of lost) if (run.machine(nodeId).life === null) await replace(run, nodeId)
+  for (const nodeId of lost) if (run.machine(nodeId).incarnation === null) await replace(run, nodeId)
   await allServe(run)
   await ledger.check(had.whyKept)
   if (run.isBroken) return
   const gone = had.topics.find(name => run.engines[0]?.topicByName(name) === undefined)
   if (gone !== undefined) return run.broken('lost', `topic ${gone}, although a survivor knew it`)
-  checkNewLife(run, ledger, used)
+  checkNewGeneration(run, ledger, used)
   await mustHeal(run)
 }
 
@@ -172,7 +172,7 @@ async function restoreApart(run: NodesRun, ledger: Ledger): Promise<void> {
   const taken: { nodeId: number; files: ReadonlyMap<string, Buffer>; had: ReturnType<typeof whatTheyHave> }[] = []
   const firstMs = scheduler.nowMs
   for (const nodeId of run.shuffledNodeIds()) {
-    const engine = run.machine(nodeId).life?.engine as Engine
+    const engine = run.machine(nodeId).incarnation?.engine as Engine
     // Sometimes saves a metadata snapshot first, because a snapshot cannot be truncated as a log can.
     if (prng.chance(0.5)) await run.complete(engine.saveMetadata(), startLimitMs)
     const had = whatTheyHave(run, [nodeId])
@@ -221,7 +221,7 @@ async function restoreApart(run: NodesRun, ledger: Ledger): Promise<void> {
     const why = newest.had.whyKept(book, entry)
     return why === null || isNamed ? null : `${why}, which does not say that it is missing`
   })
-  checkNewLife(run, ledger, used)
+  checkNewGeneration(run, ledger, used)
   await mustHeal(run)
 }
 
@@ -284,7 +284,7 @@ function usedNumbers({ metadata }: NodesRun) {
  * Checks I15: partitions must continue with unused segment ids and leader epochs, although the lost nodes may have
  * issued some that no survivor knows.
  */
-function checkNewLife(run: NodesRun, ledger: Ledger, used: ReturnType<typeof usedNumbers>): void {
+function checkNewGeneration(run: NodesRun, ledger: Ledger, used: ReturnType<typeof usedNumbers>): void {
   for (const { id, name } of run.isBroken ? [] : ledger.books) {
     const before = used.partitions.get(id.topicId)?.[id.index] as Partition
     const open = run.metadata?.partition(id)?.chain.at(-1)
@@ -306,7 +306,8 @@ async function recoverCluster(run: NodesRun, survivors: readonly number[], lost:
   if (plan?.missingNodes.join() !== missingNodes.join())
     return run.broken('no recovery', `the plan: ${JSON.stringify(plan)}`)
   const accepted = { isAccepted: true, missingNodes }
-  const hasController = () => survivors.some(one => (run.machine(one).life?.engine?.node.leader ?? null) !== null)
+  const hasController = () =>
+    survivors.some(one => (run.machine(one).incarnation?.engine?.node.leader ?? null) !== null)
   if (hasController()) return run.broken('no plan', 'asking for the plan has changed the cluster')
   if (prng.chance(0.5)) {
     run.count('recoveries cut short')
@@ -324,9 +325,9 @@ async function returnInVain(run: NodesRun, nodeId: number): Promise<void> {
   run.machine(nodeId).mayBeRefused = true
   run.start(nodeId)
   await run.pass(2000)
-  const { life, diskId } = run.machine(nodeId)
+  const { incarnation, diskId } = run.machine(nodeId)
   const hasSeat = run.engines.some(({ raft }) => raft.membership.some(seat => seat.diskId === diskId))
-  if (life?.isServing === true || hasSeat)
+  if (incarnation?.isServing === true || hasSeat)
     run.broken('old voter', `node ${nodeId} is back with the disk that was given up`)
   run.kill(nodeId)
   run.machine(nodeId).mayBeRefused = false
@@ -394,8 +395,8 @@ export async function allServe(run: NodesRun): Promise<void> {
 
 export async function mustHeal(run: NodesRun): Promise<void> {
   if (!run.isBroken) await run.mustBeHealthy(run.prng.pick(run.nodeIds))
-  const stopped = run.engines.find(({ archive }) => (archive?.problem ?? null) !== null)
-  if (stopped !== undefined) run.broken('store stopped', `node ${stopped.nodeId}: ${stopped.archive?.problem}`)
+  const stopped = run.engines.find(({ tiering }) => (tiering?.problem ?? null) !== null)
+  if (stopped !== undefined) run.broken('store stopped', `node ${stopped.nodeId}: ${stopped.tiering?.problem}`)
 }
 
 async function ask(
@@ -411,10 +412,13 @@ async function send(
   nodeId: number,
   request: Partial<RecoverRequest>,
 ): Promise<RecoverResponse | undefined> {
-  const { life } = run.machine(nodeId)
+  const { incarnation } = run.machine(nodeId)
   const body = { topic: null, partition: -1, isAccepted: false, missingNodes: [], ...request }
   const whole = encodeRequest(recoverClusterApi, 0, { correlationId: 1, clientId: 'operator' }, body)
-  const answer = await life?.broker?.handle(sliceRope(whole, frameLengthBytes, whole.length), life.connection)
+  const answer = await incarnation?.broker?.handle(
+    sliceRope(whole, frameLengthBytes, whole.length),
+    incarnation.connection,
+  )
   return answer == null
     ? undefined
     : decodeResponse(recoverClusterApi, 0, ropeOf(flattenRope(answer).subarray(frameLengthBytes))).body

@@ -226,11 +226,11 @@ async function loseTail(run: NodesRun, ground: QueueContext): Promise<void> {
     job.serial >= firstSerial && index === partition.index && end?.confirmedMs != null
   machine.slowness = 200
   await run.poll(() => deliveries.slice(known).some(isNewAndAccepted), 5, 3000)
-  const end = machine.life?.engine?.topicByName(jobsTopic)?.partitions[partition.index]?.highWatermark ?? 0
+  const end = machine.incarnation?.engine?.topicByName(jobsTopic)?.partitions[partition.index]?.highWatermark ?? 0
   run.losePower(machine.nodeId)
   machine.slowness = 1
   heal(run)
-  const again = () => machine.life?.engine?.topicByName(jobsTopic)?.partitions[partition.index]
+  const again = () => machine.incarnation?.engine?.topicByName(jobsTopic)?.partitions[partition.index]
   if (await run.until(() => again()?.isReady === true, startLimitMs))
     ground.count('offsets lost', end - (again()?.logEndOffset ?? end))
 }

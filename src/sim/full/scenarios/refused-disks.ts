@@ -144,7 +144,7 @@ async function rejoinRefused(run: NodesRun, nodeId: number, files: FileSystem): 
   machine.mayBeRefused = true
   machine.refusal = null
   run.start(nodeId)
-  await run.until(() => machine.refusal !== null || machine.life?.isServing === true, startLimitMs)
+  await run.until(() => machine.refusal !== null || machine.incarnation?.isServing === true, startLimitMs)
   const refusal = machine.refusal as string | null
   if (refusal?.includes('tidelog rejoin') !== true) {
     if (!run.isBroken) run.broken('outdated disk accepted', `node ${nodeId}: ${refusal ?? run.state}`)

@@ -29,8 +29,8 @@ const brokersOf = (run: NodesRun) => run.nodeIds.filter(nodeId => run.machine(no
  * disk, and that no cache copy outlives its process.
  */
 function watchRoles(run: NodesRun): void {
-  for (const { nodeId, role, life, files } of run.machines.values()) {
-    const chain = life?.engine?.node.chain
+  for (const { nodeId, role, incarnation, files } of run.machines.values()) {
+    const chain = incarnation?.engine?.node.chain
     if (chain == null) continue
     if (role === 'storage' && chain.writers.size > 0) run.broken('roles', `storage node ${nodeId} writes a segment`)
     if (role !== 'broker') continue
@@ -44,7 +44,7 @@ function watchRoles(run: NodesRun): void {
 }
 
 function isOfEarlierProcess(run: NodesRun, nodeId: number, path: string): boolean {
-  const { metadata, peer } = run.machine(nodeId).life?.engine?.node ?? {}
+  const { metadata, peer } = run.machine(nodeId).incarnation?.engine?.node ?? {}
   const segments = metadata?.allPartitions().flatMap(id => metadata.partition(id)?.chain ?? []) ?? []
   return segments.some(
     ({ id, writerIncarnation }) => path.includes(`.${id}.`) && writerIncarnation !== peer?.incarnation,

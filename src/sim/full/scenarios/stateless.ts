@@ -158,7 +158,7 @@ const oldClusterWakes: NodesScenario = {
     }
     await mustKeepStore(run, era)
     // The old cluster must not take over the store even while the new cluster is down for a restart.
-    if (old.machines.some(({ life }) => life?.isServing)) return
+    if (old.machines.some(({ incarnation }) => incarnation?.isServing)) return
     for (const nodeId of run.nodeIds) run.kill(nodeId)
     await mustKeepStore(run, era, 2 * silentMs)
   },

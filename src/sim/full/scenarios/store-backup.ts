@@ -27,8 +27,8 @@ export const storeBackup: NodesScenario = {
   isUnhurried: true,
   hasOwnClients: true,
   tuning: prng => {
-    const { archive, ...rest } = storedTuning(prng)
-    return { ...rest, ...(archive && { archive: { ...archive, sharedMs: prng.pick([3000, 6000]) } }) }
+    const { tiering, ...rest } = storedTuning(prng)
+    return { ...rest, ...(tiering && { tiering: { ...tiering, sharedMs: prng.pick([3000, 6000]) } }) }
   },
   run: async run => {
     const { prng, nodeIds } = run

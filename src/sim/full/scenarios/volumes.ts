@@ -23,7 +23,7 @@ export async function restart(run: NodesRun, nodeId: number, volume: SimulatedVo
   run.kill(nodeId)
   run.machine(nodeId).volume = volume
   run.start(nodeId)
-  await run.until(() => run.machine(nodeId).life?.isServing === true, startLimitMs)
+  await run.until(() => run.machine(nodeId).incarnation?.isServing === true, startLimitMs)
 }
 
 /** Adds `--journal-store` to the nodes in a rolling restart, as an operator would. */

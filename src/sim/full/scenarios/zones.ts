@@ -16,7 +16,7 @@ const finishLimitMs = 40_000
 /** Lowers `relayObjectBytesMin`, so that even a short run relays batches both directly and through the object store. */
 function zoneTuning(prng: Prng) {
   const tuning = storedTuning(prng)
-  return { ...tuning, archive: { ...(tuning.archive as TieringSettings), relayObjectBytesMin: prng.pick([400, 2000]) } }
+  return { ...tuning, tiering: { ...(tuning.tiering as TieringSettings), relayObjectBytesMin: prng.pick([400, 2000]) } }
 }
 
 const zoned = { storeShare: 1, isUnhurried: true, hasZones: true, transactionTimeoutMs: 4000, tuning: zoneTuning }
@@ -67,7 +67,7 @@ export async function withRelayTraffic(run: NodesRun, load: Load, trouble: () =>
 async function moveWriter(run: NodesRun): Promise<void> {
   const topic = run.metadata?.topicNamed(disklessTopic)
   const index = run.prng.between(0, partitions)
-  const engine = run.machines.get(topic?.partitions[index]?.chain.at(-1)?.writer ?? 0)?.life?.engine
+  const engine = run.machines.get(topic?.partitions[index]?.chain.at(-1)?.writer ?? 0)?.incarnation?.engine
   if (topic !== undefined) engine?.node.partitions.roll({ topicId: topic.id, index }, 'rotation')
   run.count('zones: writers moved')
   await run.pass(500)

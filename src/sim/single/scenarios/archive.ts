@@ -1,5 +1,5 @@
 import type { Prng } from '../../../base/prng.ts'
-import { archiveSettings, type TieringSettings } from '../../../config/tiering-settings.ts'
+import { type TieringSettings, tieringSettings } from '../../../config/tiering-settings.ts'
 import { fairWeather, type StoreFaultRates } from '../../testing/object-store.ts'
 import { TieringOracle } from '../archive-oracle.ts'
 import type { Overrides, Scenario, Simulation } from '../simulation.ts'
@@ -7,7 +7,7 @@ import { drawProfile, drawTuning } from '../tuning.ts'
 import type { TopicPlan } from '../workload.ts'
 import { runCycles } from './cycles.ts'
 
-export const archive: Scenario = {
+export const tiering: Scenario = {
   name: 'archive',
   title: 'Old records go to an object store that is slow, away, forgetful or garbled, and leave the disk.',
   overrides: withStore,
@@ -22,7 +22,7 @@ export const archive: Scenario = {
       weather: injectStoreFaults,
       whileDown: leaveStoreAway,
       beforeEnd: async () => {
-        await readWhileItRots(simulation)
+        await readWhileCorrupted(simulation)
         await readWithoutAnObject(simulation, oracle)
         if (prng.chance(0.2)) await cleanUp(simulation, oracle)
       },
@@ -31,10 +31,10 @@ export const archive: Scenario = {
 }
 
 /** Reads everything while the store corrupts the first response for each object. No client may notice. */
-async function readWhileItRots(simulation: Simulation): Promise<void> {
+async function readWhileCorrupted(simulation: Simulation): Promise<void> {
   const { world } = simulation
   if (world.process === null) await simulation.startForSure()
-  simulation.workload.setDoors(true)
+  simulation.workload.acceptClients(true)
   // Lets local retention delete what is due, and restarts the node to empty its caches. Clients stay paused until
   // everything is read.
   await world.run(500)
@@ -87,7 +87,7 @@ async function cleanUp(simulation: Simulation, oracle: TieringOracle): Promise<v
   await simulation.rest()
   // Sets the store's clock ahead, so that no object is dated in its future after the clock's earlier jumps.
   if (world.bucket !== null) world.bucket.clockAheadMs = 3_600_000
-  for (let lookedMs = 0; lookedMs < cleanMsMax && oracle.excess() !== null; lookedMs += 1000) await world.run(1000)
+  for (let checkedMs = 0; checkedMs < cleanMsMax && oracle.excess() !== null; checkedMs += 1000) await world.run(1000)
   const excess = oracle.excess()
   if (excess !== null) world.broken('left in the store', excess)
   world.count('stores found clean')
@@ -97,14 +97,14 @@ const cleanMsMax = 600_000
 
 /** Draws sizes and topics as for any run, and enables tiered storage. */
 export function withStore(prng: Prng): Overrides {
-  const tuning = { ...drawTuning(prng.fork()), archive: drawTiering(prng) }
+  const tuning = { ...drawTuning(prng.fork()), tiering: drawTiering(prng) }
   const profile = drawProfile(prng.fork(), tuning)
   return { tuning, profile: { ...profile, plans: profile.plans.map(plan => tiered(prng, plan)) } }
 }
 
 function drawTiering(prng: Prng): TieringSettings {
   return {
-    ...archiveSettings,
+    ...tieringSettings,
     taskIntervalMs: prng.pick([5, 50, 300]),
     copyBytesPerSecond: Number.POSITIVE_INFINITY,
     fetchBytesPerSecond: Number.POSITIVE_INFINITY,
@@ -140,7 +140,7 @@ export async function startWithoutWrites(simulation: Simulation): Promise<boolea
   const writes = () => (world.counts.get('store: put') ?? 0) + (world.counts.get('store: remove') ?? 0)
   const before = writes()
   await simulation.startForSure()
-  workload.setDoors(true)
+  workload.acceptClients(true)
   await simulation.probe()
   await world.run(prng.between(500, 2000))
   return writes() === before

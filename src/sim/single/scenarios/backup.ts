@@ -14,7 +14,7 @@ export const backup: Scenario = {
     profile: { sendsMax: prng.pick([100, 400]) },
     // No topic config changes and no replaced group topic: clients that check the backup must not know of changes made
     // after it.
-    crowd: {
+    clientMix: {
       admin: { trims: prng.chance(0.7), deletesTopics: prng.chance(0.4), changesTopics: false, clockJumpsMs: 0 },
       groups: { ...drawGroups(prng), replacesTopic: false },
     },
@@ -22,13 +22,13 @@ export const backup: Scenario = {
   run: async simulation => {
     const { world, workload, prng } = simulation
     await simulation.startForSure()
-    workload.setDoors(true)
+    workload.acceptClients(true)
     await simulation.populate()
-    for (let lives = prng.between(0, 3); lives > 0; lives--) {
+    for (let incarnations = prng.between(0, 3); incarnations > 0; incarnations--) {
       await world.run(prng.pick([10, 200, 1000]))
       world.kill()
       await simulation.startForSure()
-      workload.setDoors(true)
+      workload.acceptClients(true)
     }
     await world.run(prng.pick([10, 200, 1000]))
     const taken = await simulation.until(takeBackup(simulation), 600_000)

@@ -1,5 +1,5 @@
 import type { Prng } from '../../../base/prng.ts'
-import { archiveSettings } from '../../../config/tiering-settings.ts'
+import { tieringSettings } from '../../../config/tiering-settings.ts'
 import { TieringOracle } from '../archive-oracle.ts'
 import { CompactionOracle, type CompactionOracleDeps, type CompactionPlan } from '../compaction-oracle.ts'
 import type { Scenario, Simulation } from '../simulation.ts'
@@ -14,7 +14,7 @@ export const compaction: Scenario = {
   overrides: prng => ({
     tuning: { compaction: { isOn: true, idleMs: prng.pick([5, 50]), mapBytesMax: prng.pick([100, 1000, 1 << 20]) } },
     profile: { plans: [] },
-    crowd: {
+    clientMix: {
       plainProducers: [],
       idempotentProducers: [],
       tailReaders: 0,
@@ -44,9 +44,9 @@ export const compaction: Scenario = {
     await simulation.until(Promise.all(clients), 60_000)
     for (const how of ['close', 'power', 'close'] as const) {
       if (world.process === null) await simulation.startForSure()
-      await simulation.until(oracle.look(), 60_000)
+      await simulation.until(oracle.check(), 60_000)
       await world.run(3000)
-      await simulation.until(oracle.look(), 60_000)
+      await simulation.until(oracle.check(), 60_000)
       await checkFiles(simulation)
       if (how === 'power') world.losePower()
       else await simulation.stop()
@@ -61,13 +61,13 @@ export const storedCompaction: Scenario = {
   overrides: prng => {
     const { tuning, ...rest } = compaction.overrides?.(prng) ?? {}
     const often = { taskIntervalMs: 20, metadataMs: 50, ackMs: 5, sharedMs: 200, rollMs: prng.pick([-1, 20]) }
-    const archive = {
-      ...archiveSettings,
+    const tiering = {
+      ...tieringSettings,
       ...often,
       objectBytes: prng.pick([500, 1 << 20]),
       scrubMs: Number.POSITIVE_INFINITY,
     }
-    return { ...rest, tuning: { ...tuning, archive, isStoredByDefault: true } }
+    return { ...rest, tuning: { ...tuning, tiering, isStoredByDefault: true } }
   },
   run: simulation => {
     const { world } = simulation
@@ -112,7 +112,7 @@ function drawPlan(prng: Prng): CompactionPlan {
     minLagMs: prng.pick([0, 0, 200]),
     deleteRetentionMs: prng.pick([0, 100, 1_000_000]),
     pauseMs: prng.pick([0.5, 5]),
-    lookPauseMs: 20,
+    checkPauseMs: 20,
   }
 }
 

@@ -27,14 +27,14 @@ export interface Story {
 export async function runCycles(simulation: Simulation, story: Story): Promise<void> {
   const { world, prng } = simulation
   await simulation.startForSure()
-  simulation.workload.setDoors(true)
+  simulation.workload.acceptClients(true)
   await simulation.populate()
   for (let cycle = 0; cycle < story.cycles; cycle++) {
     if (world.process === null) {
       if (prng.chance(0.2)) endLater(simulation, prng.pick(['kill', 'power'] as const), 30)
       const up = await simulation.start()
       if (up && prng.chance(0.4)) await simulation.verify()
-      simulation.workload.setDoors(true)
+      simulation.workload.acceptClients(true)
     }
     story.weather?.(simulation)
     if (world.process !== null) await oneCycle(simulation, prng.pick(story.ends))

@@ -8,17 +8,20 @@ export const emptiedStore: Scenario = {
   name: 'emptied-store',
   title: 'The bucket is emptied, is another one, or lets objects expire: what only the disk has then stays there.',
   // No readers, because they would correctly get errors for the lost records.
-  overrides: prng => ({ ...withStore(prng), crowd: { groups: null, admin: null, tailReaders: 0, catchUpReaders: 0 } }),
+  overrides: prng => ({
+    ...withStore(prng),
+    clientMix: { groups: null, admin: null, tailReaders: 0, catchUpReaders: 0 },
+  }),
   run: async simulation => {
     const { world, workload, prng } = simulation
     const bucket = world.useStore()
     bucket.latencyMs = [0.1, 0.5]
     const oracle = new TieringOracle(world)
     await simulation.startForSure()
-    workload.setDoors(true)
+    workload.acceptClients(true)
     await simulation.populate()
     for (let times = prng.between(1, 3); times > 0; times--) {
-      workload.setDoors(true)
+      workload.acceptClients(true)
       await world.run(prng.between(100, 1500))
       await goOnWithout(simulation, bucket, oracle)
       await simulation.stop()
@@ -45,7 +48,7 @@ async function goOnWithout(simulation: Simulation, bucket: SimulatedBucket, orac
   const { world, prng } = simulation
   const gone = () => oracle.objects().filter(({ key }) => bucket.lost.has(key))
   // The oracle learns the cluster id from the store.
-  oracle.newestCopy()
+  oracle.newestSnapshot()
   const isRunning = prng.chance(0.5)
   if (!isRunning) {
     await simulation.stop()

@@ -10,7 +10,7 @@ export const groups: Scenario = {
   overrides: prng => ({
     tuning: { offsetsRewriteBytesMin: prng.pick([500, 2000, 10_000]) },
     profile: { sendsMax: 50 },
-    crowd: {
+    clientMix: {
       groups: { ...drawGroups(prng), commitsMax: prng.pick([300, 800]) },
       plainProducers: [{ pauseMs: 10, pipelined: 1 }],
       idempotentProducers: [],

@@ -1,7 +1,7 @@
 /** All scenarios, in the order in which a search takes them up. */
 
 import type { Scenario } from '../simulation.ts'
-import { archive } from './archive.ts'
+import { tiering } from './archive.ts'
 import { backup } from './backup.ts'
 import { compaction, storedCompaction } from './compaction.ts'
 import { kills, powerLosses } from './crashes.ts'
@@ -14,7 +14,7 @@ import { lostMarkers } from './lost-markers.ts'
 import { mixed } from './mixed.ts'
 import { oldNode } from './old-node.ts'
 import { readAhead } from './read-ahead.ts'
-import { rot } from './rot.ts'
+import { corruption } from './rot.ts'
 import { shortJournal } from './short-journal.ts'
 import { stored, storedGroups } from './stored.ts'
 import { text } from './text.ts'
@@ -27,11 +27,11 @@ export const scenarios: readonly Scenario[] = [
   kills,
   fullDisk,
   failedSync,
-  rot,
+  corruption,
   groups,
   text,
   transactions,
-  archive,
+  tiering,
   lostDisk,
   twoRestores,
   lostMarkers,

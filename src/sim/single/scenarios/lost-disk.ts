@@ -1,4 +1,4 @@
-import { archivedEnd, partitionKey } from '../../../chain/segment.ts'
+import { partitionKey, uploadedEnd } from '../../../chain/segment.ts'
 import type { Metadata } from '../../../cluster/metadata.ts'
 import { fairWeather } from '../../testing/object-store.ts'
 import { TieringOracle } from '../archive-oracle.ts'
@@ -19,7 +19,7 @@ interface Contents {
 export const lostDisk: Scenario = {
   name: 'lost-disk',
   title: 'A disk is lost, again and again: what the store had is back, every record once, at its offset.',
-  overrides: prng => ({ ...withStore(prng), crowd: { groups: null, admin: null } }),
+  overrides: prng => ({ ...withStore(prng), clientMix: { groups: null, admin: null } }),
   run: simulation => loseDisks(simulation, null),
 }
 
@@ -30,7 +30,7 @@ export async function loseDisks(simulation: Simulation, meanwhile: (() => () => 
   const oracle = new TieringOracle(world)
   oracle.watch(20)
   await simulation.startForSure()
-  workload.setDoors(true)
+  workload.acceptClients(true)
   await simulation.populate()
   injectStoreFaults(simulation)
   await world.run(prng.between(100, 3000))
@@ -39,22 +39,23 @@ export async function loseDisks(simulation: Simulation, meanwhile: (() => () => 
   // Turns off the history checks. From here on, restores are compared with the log's contents, not with what was
   // acknowledged.
   for (const { key } of workload.partitions) world.record({ type: 'deleting', partition: key })
-  const lives: Contents[][] = []
-  for (let losses = prng.between(1, 4); losses > 0; losses--) await loseDisk(simulation, oracle, lives, meanwhile)
+  const incarnations: Contents[][] = []
+  for (let losses = prng.between(1, 4); losses > 0; losses--)
+    await loseDisk(simulation, oracle, incarnations, meanwhile)
   await simulation.probe()
   await simulation.stop()
 }
 
-/** Loses the disk once and checks the restore. `lives` holds the contents before each earlier loss. */
+/** Loses the disk once and checks the restore. `incarnations` holds the contents before each earlier loss. */
 async function loseDisk(
   simulation: Simulation,
   oracle: TieringOracle,
-  lives: Contents[][],
+  incarnations: Contents[][],
   meanwhile: (() => () => Promise<void>) | null,
 ): Promise<void> {
   const { world, workload, prng } = simulation
   if (world.process === null) await simulation.startForSure()
-  workload.setDoors(true)
+  workload.acceptClients(true)
   await world.run(prng.pick([0, 100, 2000]))
   const before = await simulation.until(contents(simulation), 120_000)
   if (before === undefined) return
@@ -63,16 +64,16 @@ async function loseDisk(
   const { process } = world
   if (process === null) return
   const metadata = process.node.metadata()
-  const ends = archivedEnds(metadata)
+  const ends = uploadedEnds(metadata)
   const starts = logStarts(workload, process)
   // Topics created after the newest metadata snapshot are lost with the disk.
-  const copy = oracle.newestCopy()
+  const copy = oracle.newestSnapshot()
   const copied = new Set((copy?.allPartitions() ?? []).map(({ topicId }) => topicId))
-  const copiedEnds = copy === null ? new Map<string, number>() : archivedEnds(copy)
+  const copiedEnds = copy === null ? new Map<string, number>() : uploadedEnds(copy)
   // If the last cluster generation uploaded no metadata snapshot, the restore starts from an earlier generation's. It
   // may then find uploads that came too late for the last restore.
-  const earlier = copy !== null && copy.era < metadata.era ? lives.flat() : []
-  lives.push(before)
+  const earlier = copy !== null && copy.era < metadata.era ? incarnations.flat() : []
+  incarnations.push(before)
   world.kill()
   world.replaceDisk()
   const { partitions } = workload
@@ -91,7 +92,7 @@ async function loseDisk(
   oracle.restored()
   await end?.()
   simulation.heal()
-  workload.setDoors(true)
+  workload.acceptClients(true)
   const after = await simulation.until(contents(simulation), 120_000)
   if (after === undefined) return world.broken('stuck', 'a restored log cannot be read')
   for (const { partition, batches } of before) {
@@ -103,7 +104,7 @@ async function loseDisk(
     const kept = batches.filter(batch => batch.base >= start)
     const found = after.find(one => one.partition === partition)
     const same = earlier.filter(one => one.partition === partition)
-    if (found !== undefined) compare(simulation, { before: kept, earlier: same, after: found, archivedEnd: wanted })
+    if (found !== undefined) compare(simulation, { before: kept, earlier: same, after: found, uploadedEnd: wanted })
     else if (copied.has(partition.topicId)) world.broken('not restored', `${partition.key} is gone`)
   }
 }
@@ -115,14 +116,14 @@ interface Compared {
    */
   readonly earlier: readonly Contents[]
   readonly after: Contents
-  readonly archivedEnd: number
+  readonly uploadedEnd: number
 }
 
 /**
  * A7: every batch below the uploaded end is restored, once and at its offset. No restored batch differs from what the
  * partition once had at that offset.
  */
-function compare({ world }: Simulation, { before, earlier, after, archivedEnd }: Compared): void {
+function compare({ world }: Simulation, { before, earlier, after, uploadedEnd }: Compared): void {
   const { key } = after.partition
   world.count('restored partitions')
   world.count('restored batches', after.batches.length)
@@ -131,14 +132,14 @@ function compare({ world }: Simulation, { before, earlier, after, archivedEnd }:
   const first = before[0]?.base ?? Number.POSITIVE_INFINITY
   for (const batch of after.batches) {
     if (batch.base < first || had.get(batch.base)?.fingerprint === batch.fingerprint) continue
-    if (batch.base >= archivedEnd && earlier.some(life => hadOrPassed(life, batch)))
+    if (batch.base >= uploadedEnd && earlier.some(incarnation => hadOrPassed(incarnation, batch)))
       world.count('late uploads taken in')
     else world.broken('not restored', `${key} has something else at ${batch.base}`)
   }
   const has = new Set(after.batches.map(({ base }) => base))
-  const lost = before.find(batch => batch.end <= archivedEnd && batch.base >= after.logStart && !has.has(batch.base))
+  const lost = before.find(batch => batch.end <= uploadedEnd && batch.base >= after.logStart && !has.has(batch.base))
   if (lost !== undefined)
-    world.broken('not restored', `${key} lacks ${lost.base}, though the store had all up to ${archivedEnd}`)
+    world.broken('not restored', `${key} lacks ${lost.base}, though the store had all up to ${uploadedEnd}`)
 }
 
 /** Whether these contents had the batch, or retention may have deleted it before they were read. */
@@ -185,12 +186,12 @@ function toldHole(metadata: Metadata, { topicId, index }: Contents['partition'],
 }
 
 /** For each partition, the offset up to which it is uploaded without a gap. */
-function archivedEnds(metadata: Metadata): Map<string, number> {
+function uploadedEnds(metadata: Metadata): Map<string, number> {
   return new Map(
     metadata.allPartitions().map(id => {
       const chain = metadata.partition(id)?.chain ?? []
-      const open = chain.find(segment => archivedEnd(segment) !== segment.end)
-      return [partitionKey(id), open === undefined ? (chain.at(-1)?.end ?? 0) : archivedEnd(open)]
+      const open = chain.find(segment => uploadedEnd(segment) !== segment.end)
+      return [partitionKey(id), open === undefined ? (chain.at(-1)?.end ?? 0) : uploadedEnd(open)]
     }),
   )
 }

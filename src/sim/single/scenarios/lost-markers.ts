@@ -11,12 +11,12 @@ export const lostMarkers: Scenario = {
     'A disk is lost, and with it the unsealed ends of logs with the markers in them: what the restore left open is ended, as its coordinator knows.',
   overrides: prng => {
     const drawn = withStore(prng)
-    const { crowd } = transactions.overrides?.(prng) ?? {}
-    const plan = crowd?.transactions ?? null
+    const { clientMix } = transactions.overrides?.(prng) ?? {}
+    const plan = clientMix?.transactions ?? null
     return {
       ...drawn,
       profile: { ...drawn.profile, sendsMax: 20 },
-      crowd: { ...crowd, transactions: plan === null ? null : { ...plan, isTiered: true } },
+      clientMix: { ...clientMix, transactions: plan === null ? null : { ...plan, isTiered: true } },
     }
   },
   run: async simulation => {
@@ -25,7 +25,7 @@ export const lostMarkers: Scenario = {
     if (all === null) return
     world.useStore()
     await simulation.startForSure()
-    workload.setDoors(true)
+    workload.acceptClients(true)
     await simulation.populate()
     await world.run(prng.between(100, 3000))
     // In some runs all transactions have ended. In the others, producers die together with the disk.
@@ -37,7 +37,7 @@ export const lostMarkers: Scenario = {
     const areKnown = isAtRest && prng.chance(0.7) && (await isStored(simulation))
     await world.run(prng.pick([0, 10, 100]))
     // Pauses the clients for good, because their earlier responses no longer hold.
-    workload.setDoors(false)
+    workload.acceptClients(false)
     world.kill()
     world.replaceDisk()
     workload.partitions.splice(0)

@@ -8,16 +8,16 @@ export const oldNode: Scenario = {
   name: 'old-node',
   title: 'A node lives on, and is started again, while others restore its cluster: it deletes nothing that they need.',
   // No groups: the offsets log is trimmed only once the store has its rewrite, and the old node must stop uploading.
-  overrides: prng => ({ ...withStore(prng), crowd: { groups: null } }),
+  overrides: prng => ({ ...withStore(prng), clientMix: { groups: null } }),
   run: async simulation => {
     const { world, workload, prng } = simulation
     const bucket = world.useStore()
     const oracle = new TieringOracle(world)
     oracle.watch(20)
     await simulation.startForSure()
-    workload.setDoors(true)
+    workload.acceptClients(true)
     await simulation.populate()
-    await world.run(60_000, () => oracle.newestCopy() !== null)
+    await world.run(60_000, () => oracle.newestSnapshot() !== null)
     await world.run(prng.between(100, 2000))
     if (prng.chance(0.5)) injectStoreFaults(simulation)
     simulation.later(prng.between(500, 3000), () => simulation.heal())

@@ -1,6 +1,6 @@
 import type { Scenario } from '../simulation.ts'
 import { mixed } from './mixed.ts'
-import { rot } from './rot.ts'
+import { corruption } from './rot.ts'
 
 export const readAhead: Scenario = {
   name: 'read-ahead',
@@ -13,7 +13,7 @@ export const readAhead: Scenario = {
       readAhead: { readBytesMin: 1, bytesMax: prng.pick([1, 8]) * 65_536 },
     },
     profile: { sendsMax: 400, recordsMax: 5, fillBytesMax: 50, steadyReadBytes: prng.pick([600, 1200]) },
-    crowd: { catchUpReaders: 4 },
+    clientMix: { catchUpReaders: 4 },
   }),
-  run: simulation => simulation.prng.pick([mixed, mixed, rot]).run(simulation),
+  run: simulation => simulation.prng.pick([mixed, mixed, corruption]).run(simulation),
 }

@@ -4,7 +4,7 @@ import type { FileNode } from '../../testing/file-system.ts'
 import type { Scenario, Simulation } from '../simulation.ts'
 import { runCycles } from './cycles.ts'
 
-export const rot: Scenario = {
+export const corruption: Scenario = {
   name: 'rot',
   title:
     'Bits flip in files, while the node is down and while it runs, and files are cut or go missing: damage is reported, never served and never dropped silently.',

@@ -26,7 +26,7 @@ export const shortJournal: Scenario = {
         fillBytesMax: 600,
         hugeEvery: 0,
       },
-      crowd: {
+      clientMix: {
         plainProducers: Array.from({ length: prng.between(1, 6) }, () => ({
           pauseMs: 0.2,
           pipelined: prng.pick([1, 10]),

@@ -1,4 +1,4 @@
-import { archiveSettings } from '../../../config/tiering-settings.ts'
+import { tieringSettings } from '../../../config/tiering-settings.ts'
 import { fairWeather } from '../../testing/object-store.ts'
 import { TieringOracle } from '../archive-oracle.ts'
 import type { Scenario } from '../simulation.ts'
@@ -10,8 +10,8 @@ export const stored: Scenario = {
   name: 'stored',
   title: 'All topics are acknowledged by the object store, and each start takes over the journal of the one before.',
   overrides: prng => {
-    const archive = {
-      ...archiveSettings,
+    const tiering = {
+      ...tieringSettings,
       ...{ taskIntervalMs: 50, metadataMs: 100, blockCacheBytes: 1 << 20, sweepAgeMs: 0 },
       scrubMs: Number.POSITIVE_INFINITY,
       ackMs: prng.pick([1, 20]),
@@ -19,7 +19,7 @@ export const stored: Scenario = {
       sharedMs: prng.pick([0, 100, 60_000]),
       cacheBytes: prng.pick([0, 1 << 30]),
     }
-    const tuning = { ...drawTuning(prng.fork()), archive, isStoredByDefault: true }
+    const tuning = { ...drawTuning(prng.fork()), tiering, isStoredByDefault: true }
     return { tuning, profile: drawProfile(prng.fork(), tuning) }
   },
   run: simulation => {

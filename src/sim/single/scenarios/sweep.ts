@@ -43,7 +43,7 @@ export function sweepScenario(fault: SweepFault, at: number): Scenario {
         fillBytesMax: 100,
         hugeEvery: 0,
       },
-      crowd: {
+      clientMix: {
         plainProducers: [{ pauseMs: 2, pipelined: 3 }],
         idempotentProducers: [{ pauseMs: 2, pipelined: 3 }],
         tailReaders: 1,
@@ -88,12 +88,12 @@ async function runSweep(simulation: Simulation, fault: SweepFault, at: number): 
     return null
   })
   await simulation.startForSure()
-  workload.setDoors(true)
+  workload.acceptClients(true)
   await simulation.populate()
   await world.run(lengthMs, () => world.process === null)
   if (world.process !== null) await simulation.stop()
   world.count('operations', operations)
   simulation.heal()
-  workload.setDoors(true)
+  workload.acceptClients(true)
   await simulation.finish()
 }

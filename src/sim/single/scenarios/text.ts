@@ -8,7 +8,7 @@ export const text: Scenario = {
     "The text protocol's shared cursor, through kills, power losses and replies that never arrive: nothing is skipped.",
   overrides: prng => ({
     profile: { sendsMax: 20 },
-    crowd: {
+    clientMix: {
       text: {
         writers: prng.between(1, 4),
         readers: prng.between(1, 5),

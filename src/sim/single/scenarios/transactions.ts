@@ -9,7 +9,7 @@ export const transactions: Scenario = {
   overrides: prng => ({
     tuning: { offsetsRewriteBytesMin: prng.pick([1000, 10_000, 100_000]) },
     profile: { sendsMax: 20 },
-    crowd: {
+    clientMix: {
       transactions: {
         producers: prng.between(1, 4),
         loops: prng.between(0, 3),

@@ -76,11 +76,11 @@ function judgeOlder({ world }: Simulation, era: number): void {
     isOlder: false,
     isFirst: false,
   } as const satisfies Partial<OwnState>
-  const standing = storeOwnershipOf(found, {
+  const ownership = storeOwnershipOf(found, {
     ...own,
     hasObjects: true,
     nodeId: 1 as OwnState['nodeId'],
     incarnation: 1,
   })
-  if (standing.kind !== 'stopped') world.broken('two truths', `era ${era} goes on beside a later one`)
+  if (ownership.kind !== 'stopped') world.broken('two truths', `era ${era} goes on beside a later one`)
 }

@@ -38,13 +38,13 @@ function takeStep(world: World, random: Prng, history: string[], thoroughly: boo
   const line = nextCommand(world.group, world, random)
   history.push(line)
   const generation = world.group.generation
-  const life = world.life
+  const incarnation = world.incarnation
   const [verb = '', ...words] = line.split(' ')
   commands[verb]?.(world, words)
   history.push(...world.lines.map(each => `    ${each}`))
   checkAssigned(world)
   world.lines.length = 0
-  if (world.life === life) assert.ok(world.group.generation >= generation, 'generations rise')
+  if (world.incarnation === incarnation) assert.ok(world.group.generation >= generation, 'generations rise')
   checkState(world)
   if (thoroughly) checkDurable(world)
 }

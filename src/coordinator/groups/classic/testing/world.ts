@@ -34,7 +34,7 @@ export class World {
   /** Writes that have not come back. */
   readonly unwritten = new Map<number, Written>()
   /** What is durable, in the order in which it was written, and of whichever life. */
-  readonly log: { readonly life: number; readonly write: number; readonly entry: Written | Marker }[] = []
+  readonly log: { readonly incarnation: number; readonly write: number; readonly entry: Written | Marker }[] = []
   settings: GroupSettings = groupDefaults
   monotonicMs = 0
   nowMs = 1_000_000
@@ -42,7 +42,7 @@ export class World {
   /** Sees every event before the group does, and may look at the effects. */
   observe: (event: GroupEvent) => ((effects: readonly string[]) => void) | null = () => null
   /** Counts the lives of the group: each begins with a new one, or one that has read the log. */
-  life = 0
+  incarnation = 0
   #requests = 0
   #uuids = 0
 
@@ -87,8 +87,11 @@ export class World {
 
   /** A transaction's marker is durable, behind all that was written and before what is still under way. */
   ended(producerId: number, isCommit: boolean): void {
-    const write = Math.max(0, ...this.log.filter(({ life }) => life === this.life).map(each => each.write))
-    this.log.push({ life: this.life, write, entry: { producerId, isCommit } })
+    const write = Math.max(
+      0,
+      ...this.log.filter(({ incarnation }) => incarnation === this.incarnation).map(each => each.write),
+    )
+    this.log.push({ incarnation: this.incarnation, write, entry: { producerId, isCommit } })
     this.feed({ do: 'transactionEnded', producerId, isCommit })
   }
 
@@ -116,7 +119,7 @@ export class World {
     this.waiting.clear()
     this.unwritten.clear()
     this.group = this.replayed()
-    this.life += 1
+    this.incarnation += 1
     this.feed({ do: 'loaded' })
   }
 
@@ -132,10 +135,10 @@ export class World {
 
   /** Results may overtake each other, what is written does not. */
   #append(write: number, entry: Written): void {
-    const life = this.life
+    const incarnation = this.incarnation
     let at = this.log.length
-    while (at > 0 && this.log[at - 1]!.life === life && this.log[at - 1]!.write > write) at -= 1
-    this.log.splice(at, 0, { life, write, entry })
+    while (at > 0 && this.log[at - 1]!.incarnation === incarnation && this.log[at - 1]!.write > write) at -= 1
+    this.log.splice(at, 0, { incarnation, write, entry })
   }
 
   #step(event: GroupEvent): void {
@@ -148,7 +151,7 @@ export class World {
       this.lines.push(`now ${this.group.state} in generation ${this.group.generation}`)
     if (exists(this.group)) return
     this.group = newGroup('g', this.settings, this.nowMs)
-    this.life += 1
+    this.incarnation += 1
   }
 
   #perform(effect: GroupEffect): void {

@@ -14,7 +14,7 @@ import type { DisklessFixture } from '../ground.ts'
 export const journalOf = ({ run }: DisklessFixture) =>
   [...(run.metadata?.journals.records.values() ?? [])][0] as Journal
 
-export const engineOf = ({ run }: DisklessFixture, nodeId: number) => run.machine(nodeId).life?.engine as Engine
+export const engineOf = ({ run }: DisklessFixture, nodeId: number) => run.machine(nodeId).incarnation?.engine as Engine
 
 export const openSegment = ({ run }: DisklessFixture, topic: string) =>
   run.metadata?.topicNamed(topic)?.partitions[0]?.chain.at(-1)
