@@ -9,7 +9,7 @@
  */
 import { readFileSync } from 'node:fs'
 import { parseArgs } from 'node:util'
-import { forEachConcurrently } from '../src/base/side-by-side.ts'
+import { forEachConcurrently } from '../src/base/concurrently.ts'
 import type { RecordsPage } from '../src/broker/gateway/browse/types.ts'
 import type { Codec } from '../src/io/compute.ts'
 import { compress } from '../src/platform/compute/compress.ts'

@@ -21,7 +21,6 @@ import {
 } from '../src/coordinator/groups/model/offsets-format.ts'
 import { transactionLogKey, transactionLogValue } from '../src/coordinator/transactions/transactions-format.ts'
 import { checkpointEntry } from '../src/log/checkpoint.ts'
-import { replicaEntry } from '../src/log/copy-facts.ts'
 import {
   encodeEntryHeader,
   encodeFileHeader,
@@ -33,6 +32,7 @@ import {
   journalVersion,
   sectorBytes,
 } from '../src/log/journal-format.ts'
+import { replicaEntry } from '../src/log/replica-facts.ts'
 import { encodeWhole } from '../src/log/whole-file.ts'
 import { int32, type Message, message } from '../src/wire/messages/schema.ts'
 import { onDisk } from '../src/wire/on-disk.ts'

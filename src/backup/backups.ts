@@ -2,7 +2,7 @@
  * Backups of a running node: a point-in-time view of its files (a `BackupSnapshot`), served in pieces. The view equals what a
  * power loss at that time would have left on disk. A node that starts from it runs normal crash recovery, and all its
  * partitions, groups and transactions are from the same point in time. A backup does not block writes;
- * `keeping-disk.ts` explains how.
+ * `snapshot-disk.ts` explains how.
  *
  * Only one backup runs at a time. It ends on request, after a minute without a request from the client, or when the
  * disk needs the space.
@@ -12,10 +12,10 @@ import { systemCode } from '../base/errors.ts'
 import type { Clock, Timer } from '../io/clock.ts'
 import type { Disk, DiskFile } from '../io/disk.ts'
 import type { Random } from '../io/random.ts'
-import { type BackgroundIoQueue, BackgroundWriteThrottle, pieceBytes } from '../log/background-pace.ts'
+import { type BackgroundIoQueue, BackgroundWriteThrottle, pieceBytes } from '../log/background-throttle.ts'
 import type { FileNow } from '../log/files-now.ts'
 import { readWholeFile } from '../log/whole-file.ts'
-import type { SnapshotDisk } from './keeping-disk.ts'
+import type { SnapshotDisk } from './snapshot-disk.ts'
 
 export interface BackupFile extends FileNow {
   /** The file's content at the time of the backup. Set only for files that are replaced as a whole. */

@@ -25,7 +25,7 @@ import { BrokerOverview, type BrokerOverviewDeps } from './gateway/overview.ts'
 import { unknownApiVersionsVersion } from './handlers/api-versions.ts'
 import { backupHandlers } from './internal/backups.ts'
 import type { NodeQueues } from './queues/node-queues.ts'
-import type { RecordTimestampCache } from './records/record-times.ts'
+import type { RecordTimestampCache } from './records/record-timestamp-cache.ts'
 import type { Relay } from './relay/relay.ts'
 import type { MetadataCatchUp } from './request/catch-up.ts'
 import { type ConnectionContext, isOfClient, peerConnection, type RequestContext } from './request/context.ts'
@@ -33,7 +33,7 @@ import type { Handler, HandlerResponse } from './request/handler.ts'
 import type { Intercept, Verdict } from './request/intercept.ts'
 import { RequestStats } from './request/request-stats.ts'
 import { unservedApi, unservedVersion } from './request/unserved.ts'
-import type { CursorServer } from './text/take-server.ts'
+import type { CursorServer } from './text/cursor-server.ts'
 
 /**
  * Upper limit on how long a request waits, whatever timeout it states. Group members that wait for a rebalance are

@@ -8,8 +8,8 @@
  */
 
 import type { Offset, SegmentId } from '../base/ids.ts'
-import { truncate, verifyAndSeal } from './copies.ts'
 import type { ChainEvent, ProposalOutcome } from './events.ts'
+import { truncate, verifyAndSeal } from './local-replicas.ts'
 import type { MessageOf } from './messages.ts'
 import { dropReplica } from './removal.ts'
 import { learnProducers, openLocal, raiseFence, segmentRecord, stateOf, takeBatches } from './replica.ts'

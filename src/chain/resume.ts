@@ -9,7 +9,7 @@
  */
 import type { SegmentId } from '../base/ids.ts'
 import type { ProducerState } from '../log/producers.ts'
-import { producersAtEnd } from './copies.ts'
+import { producersAtEnd } from './local-replicas.ts'
 import { onRecover } from './recoverer.ts'
 import { learnEpoch, learnProducers, noteCommit, tableOf } from './replica.ts'
 import { addWriter, askProducers, startWriting } from './roll.ts'

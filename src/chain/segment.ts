@@ -27,7 +27,7 @@ export interface UploadedRange {
 }
 
 /**
- * Minimum jump of the leader epoch between two cluster generations (`cluster/lives.ts`), even if both begin within
+ * Minimum jump of the leader epoch between two cluster generations (`cluster/generations.ts`), even if both begin within
  * seconds. Within a generation, each leader change adds one.
  */
 export const leaderEpochsPerGeneration = 1000
@@ -193,7 +193,7 @@ export function unsealed(partition: Pick<Partition, 'chain'>): Segment | null {
 }
 
 /**
- * Whether the segment was open when the cluster continued from an older state (`cluster/lives.ts`). Clients distinguish
+ * Whether the segment was open when the cluster continued from an older state (`cluster/generations.ts`). Clients distinguish
  * the records of two generations by leader epoch, and a segment has only one. So it accepts no more batches and is
  * recovered.
  */

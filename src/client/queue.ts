@@ -2,13 +2,13 @@
 import { TidelogError } from '../base/errors.ts'
 import type { Clock } from '../io/clock.ts'
 import { nodeClock } from '../platform/clock.ts'
-import { JobBatcher } from './adds.ts'
 import { checkOptions, nameOf, usageError, wholeNumber } from './arguments.ts'
 import { type Codec, checkedBytes, codecOf, type ValueCodec } from './codec.ts'
 import { decodeValue, type Job, LockedJob } from './job.ts'
+import { JobBatcher } from './job-batcher.ts'
+import { JobFetcher, takeMax } from './job-fetcher.ts'
 import { JobLocks } from './locks.ts'
 import { type QueueDeps, retrying } from './retries.ts'
-import { JobFetcher, takeMax } from './takes.ts'
 import type {
   Added,
   Bytes,

@@ -7,7 +7,7 @@ import type { Clock } from '../io/clock.ts'
 import { keepAlive } from '../platform/real-time.ts'
 import { checkOptions, usageError, wholeNumber } from './arguments.ts'
 import type { Job, LockedJob } from './job.ts'
-import { takeMax } from './takes.ts'
+import { takeMax } from './job-fetcher.ts'
 import { type Delivery, isRetriable } from './transport.ts'
 
 /** Returning accepts the job, and throwing releases it for another attempt. */

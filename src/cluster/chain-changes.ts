@@ -38,10 +38,10 @@ import {
   wantedOfOpen,
   writesToCache,
 } from '../chain/segment.ts'
-import { withoutReplicas, withoutUploadedRanges, withUploadedRanges } from './archived-segments.ts'
 import { withReassignmentFinished } from './assignment.ts'
 import { type Refused, refused } from './outcome.ts'
 import type { NodeRole } from './record-tables.ts'
+import { withoutReplicas, withoutUploadedRanges, withUploadedRanges } from './uploaded-segments.ts'
 
 /** A node's current registration. */
 export interface RegisteredNode {

@@ -342,7 +342,7 @@ export const commandTables = {
     security,
   ),
   /**
-   * Begins a new cluster generation from an older state (`lives.ts`). The id counters advance by `skippedIds`, and
+   * Begins a new cluster generation from an older state (`generations.ts`). The id counters advance by `skippedIds`, and
    * every partition's leader epoch rises to at least `leaderEpoch`. `from` is the era that the proposer saw, so if
    * several nodes propose the same generation, only the first takes effect.
    */

@@ -55,7 +55,7 @@ export const identityTable = message({
     isOlder: tagged(2, 0, bool, false),
     /**
      * If the directory holds an older state of its cluster, the era in which the next start begins a new generation
-     * (`lives.ts`). Otherwise -1.
+     * (`generations.ts`). Otherwise -1.
      */
     newLife: tagged(3, 0, int64, goesOn),
     /**

@@ -12,13 +12,13 @@ import {
   type Segment,
   uploadedEnd,
 } from '../chain/segment.ts'
-import { folderOfShared, withUploadedRanges } from './archived-segments.ts'
 import { changePartition, givenUp, withoutGone, withSealed, withSegment } from './chain-changes.ts'
 import type { CommandOf } from './commands.ts'
 import { folderOfJournal, type Journal, type JournalSegment } from './journals.ts'
 import type { Metadata } from './metadata.ts'
 import { done, type Outcome, type Refused, refused } from './outcome.ts'
 import { changeContext } from './topic-changes.ts'
+import { folderOfShared, withUploadedRanges } from './uploaded-segments.ts'
 
 /** Bounds the number of ranges that a takeover gives a segment. */
 export const sharedObjectsMax = 64

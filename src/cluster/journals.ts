@@ -9,7 +9,7 @@
  */
 import type { NodeId, SegmentId } from '../base/ids.ts'
 import { isInJournal, type Partition, type PartitionId, type Segment } from '../chain/segment.ts'
-import { changedSegments, isShared } from './archived-segments.ts'
+import { changedSegments, isShared } from './uploaded-segments.ts'
 
 export type JournalState = 'open' | 'closed' | 'taken in'
 

@@ -29,7 +29,7 @@ import {
   withSegment,
 } from './chain-changes.ts'
 import { type CommandOf, rejoins, repairs } from './commands.ts'
-import { beginGeneration } from './lives.ts'
+import { beginGeneration } from './generations.ts'
 import type { Metadata } from './metadata.ts'
 import { type Outcome, type Refused, refused } from './outcome.ts'
 import { noDisk } from './peer-records.ts'

@@ -10,7 +10,7 @@
  * applied any of the log, so its record keeps the id of the request that created it.
  *
  * This file holds the state and keeps the derived data (checksum, loads, condemned objects) up to date. The commands
- * are implemented in `node-changes.ts`, `topic-changes.ts`, `chain-changes.ts`, `lives.ts`, `losses.ts`,
+ * are implemented in `node-changes.ts`, `topic-changes.ts`, `chain-changes.ts`, `generations.ts`, `losses.ts`,
  * `broker-configs.ts`, `group-configs.ts` and `security-state.ts`.
  */
 
@@ -24,7 +24,6 @@ import {
   type Replica,
   type ReplicationConfig,
 } from '../chain/segment.ts'
-import { folderOfObjects, forgottenObjects, hasObjects } from './archived-segments.ts'
 import { wantedOf } from './assignment.ts'
 import { configureBrokers, noBrokerConfigs } from './broker-configs.ts'
 import {
@@ -36,19 +35,19 @@ import {
 } from './chain-changes.ts'
 import { type Command, decodeCommand, firstFeatureLevel, levelOf, tooNew } from './commands.ts'
 import { setNodeState } from './departures.ts'
+import { beginGeneration, setStore } from './generations.ts'
 import { StoredGroupConfigs } from './group-configs.ts'
 import { closeJournal, followJournals, takeIn, trimJournal } from './journal-changes.ts'
 import { JournalRegistry } from './journals.ts'
-import { beginGeneration, setStore } from './lives.ts'
 import { recoverCluster, recoverPartition, shortenReplica, takeBack } from './losses.ts'
 import { registerNode, removeNode, setFeatureLevel, setNodeUp } from './node-changes.ts'
 import { countPartition, type LoadByNode } from './node-load.ts'
-import { rollSingleReplica } from './one-copy.ts'
 import { done, type Outcome, type Refused, refused, tooOld } from './outcome.ts'
 import { type PeerRecord, setPeerAddress, takeNodeId } from './peer-records.ts'
 import type { NodeRole } from './record-tables.ts'
 import { rewriteSealed } from './rewrites.ts'
 import { SecurityState } from './security-state.ts'
+import { rollSingleReplica } from './single-replica.ts'
 import { StateChecksum } from './state-checksum.ts'
 import {
   assignReplicas,
@@ -58,6 +57,7 @@ import {
   createTopic,
   unassignReplicas,
 } from './topic-changes.ts'
+import { folderOfObjects, forgottenObjects, hasObjects } from './uploaded-segments.ts'
 
 export interface Topic {
   readonly id: TopicId

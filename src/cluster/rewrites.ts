@@ -4,11 +4,11 @@
  */
 import type { SegmentId } from '../base/ids.ts'
 import { ackQuorumOf, isDiskless, isGivenUp, isUploaded, type Partition, type Segment } from '../chain/segment.ts'
-import { withUploadedRanges } from './archived-segments.ts'
 import { type Changed, whyNotSameIncarnation } from './chain-changes.ts'
 import type { CommandOf } from './commands.ts'
 import type { Metadata } from './metadata.ts'
 import { type Refused, refused } from './outcome.ts'
+import { withUploadedRanges } from './uploaded-segments.ts'
 
 type Rewrite = CommandOf<'rewriteSealed'>
 

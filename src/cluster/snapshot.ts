@@ -44,7 +44,6 @@ import { wantedOf } from './assignment.ts'
 import { newestFeatureLevel, security, tieredStorage, tooNew } from './commands.ts'
 import type { JournalState } from './journals.ts'
 import { Metadata, type NodeState, type Topic } from './metadata.ts'
-import { singleReplicaPlacement } from './one-copy.ts'
 import type { Outcome, Refusal } from './outcome.ts'
 import {
   acl,
@@ -65,6 +64,7 @@ import {
 } from './record-tables.ts'
 import { replicationOf } from './replication.ts'
 import { mechanismsByNumber, type SecurityState, type User } from './security-state.ts'
+import { singleReplicaPlacement } from './single-replica.ts'
 
 const segmentStates: readonly SegmentState[] = ['open', 'sealed', 'deleting', 'sealing']
 

@@ -5,9 +5,9 @@ import { assign, wantedOf, withReassignmentFinished } from './assignment.ts'
 import { type ChangeContext, changePartition, createPartition, openSegment } from './chain-changes.ts'
 import type { CommandOf } from './commands.ts'
 import type { Metadata, Topic } from './metadata.ts'
-import { singleReplicaPlacement } from './one-copy.ts'
 import { done, type Outcome, type Refused, refused } from './outcome.ts'
 import { replicationOf } from './replication.ts'
+import { singleReplicaPlacement } from './single-replica.ts'
 
 /** The limit per topic: more than any cluster could serve, but few enough to create in one command. */
 const partitionsMax = 100_000

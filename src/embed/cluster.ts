@@ -24,7 +24,6 @@ import { setImmediate } from '../platform/real-time.ts'
 import { addressText } from '../platform/sockets/address.ts'
 import { TcpBalancer } from '../platform/sockets/tcp-balancer.ts'
 import { anyNode } from '../wire/peer-join.ts'
-import { ProcessKeepAlive } from './awake.ts'
 import type { EmbeddedBroker, TopicOptions } from './broker.ts'
 import {
   type AddBrokerOptions,
@@ -36,6 +35,7 @@ import {
 } from './cluster-options.ts'
 import { shown, wrongUse } from './failure.ts'
 import { withWorkingSockets } from './fake-ticks.ts'
+import { ProcessKeepAlive } from './keep-alive.ts'
 import { ClusterMember } from './member.ts'
 import { MemoryDisk } from './memory-disk.ts'
 import { embeddedTransport } from './queue-transport.ts'

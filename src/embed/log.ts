@@ -20,13 +20,13 @@ import { takeDataDir } from '../server/data-dir/take-data-dir.ts'
 import { openLog as openServerLog } from '../server/logging/log.ts'
 import { logLevels } from '../server/settings/settings.ts'
 import type { LogLevel } from '../server/settings/types.ts'
-import { ProcessKeepAlive } from './awake.ts'
+import { AppendBatcher } from './append-batcher.ts'
 import { orThrow, shown, wrongOption, wrongUse } from './failure.ts'
-import { FatalErrorState } from './fate.ts'
+import { FatalErrorState } from './fatal-error.ts'
+import { ProcessKeepAlive } from './keep-alive.ts'
 import { checkConfigs, checkNames, sizesFor } from './options.ts'
 import { type ReadOptions, readTopic } from './reading.ts'
 import { type Bytes, type ConsumedRecord, newRecord, type ProducerRecord } from './records.ts'
-import { AppendBatcher } from './turn.ts'
 
 /** Options of `openLog`. All are optional. */
 export interface LogOptions {

@@ -18,7 +18,7 @@ import {
   type OwnPorts,
   settingsOf,
 } from './cluster-options.ts'
-import { Incarnation } from './life.ts'
+import { Incarnation } from './incarnation.ts'
 import { MemoryDisk } from './memory-disk.ts'
 
 export interface MemberDeps {

@@ -10,7 +10,7 @@ import {
   resourcesOf,
   type WrittenOperation,
   writtenOperations,
-} from '../security/written-rule.ts'
+} from '../security/acl-spec.ts'
 import { credentialsOf } from '../server/auth/users.ts'
 import { orThrow, shown, wrongOption, wrongUse } from './failure.ts'
 

@@ -15,12 +15,12 @@ import type { Network } from '../io/network.ts'
 import type { ObjectStore } from '../io/object-store.ts'
 import type { Random } from '../io/random.ts'
 import type { Volume } from '../io/volume.ts'
-import { commitPaceSettings } from '../log/commit-pace.ts'
+import { commitPaceSettings } from '../log/group-commit-policy.ts'
 import type { LogEvent, LogStoreSettings } from '../log/log-store.ts'
 import type { PeerMessage } from '../node/peer-messages.ts'
 import type { NodeSettings } from '../node/ports.ts'
 import type { BrokerEvent } from './api/events.ts'
-import type { TieringEvent } from './tiering/parts.ts'
+import type { TieringEvent } from './tiering/deps.ts'
 
 export interface EngineIo {
   readonly disk: Disk

@@ -2,7 +2,7 @@
 import type { Histogram } from '../base/histogram.ts'
 import type { LogStore, LogStoreSettings } from '../log/log-store.ts'
 import type { CompactionCounts } from './compaction/compactor.ts'
-import type { IntegrityFigures } from './integrity/parts.ts'
+import type { IntegrityFigures } from './integrity/deps.ts'
 
 /** Counts are since the node's start. */
 export interface EngineFigures {

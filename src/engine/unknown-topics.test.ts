@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict'
 import { it } from 'node:test'
 import type { TopicId } from '../base/ids.ts'
-import type { LocalReplicas } from '../node/stored-copies.ts'
+import type { LocalReplicas } from '../node/local-replicas.ts'
 import type { BrokerEvent } from './api/events.ts'
 import { reportUnknown } from './open-topics.ts'
 

@@ -5,8 +5,8 @@ import type { BatchHeader } from '../wire/record-batch.ts'
 import { lend } from './log-cache.ts'
 import type { PartitionLog } from './partition-log.ts'
 import { type BatchInFile, endOf, readBatchAt, walkFile } from './read.ts'
-import type { SegmentReplica } from './segment-copy.ts'
 import type { IndexPoint } from './segment-index.ts'
+import type { SegmentReplica } from './segment-replica.ts'
 
 /** `base` is the batch's base offset, which is not yet set in the header of a batch in memory. */
 export type BatchFilter = (header: BatchHeader, base: Offset) => boolean

@@ -12,7 +12,7 @@ import type { JournalFile } from './journal-files.ts'
 import { entryKinds } from './journal-format.ts'
 import type { CachedBytes, Evictable } from './log-cache.ts'
 
-import type { SegmentReplica } from './segment-copy.ts'
+import type { SegmentReplica } from './segment-replica.ts'
 
 /** Is notified when a batch is written to the journal, and when it is synced. */
 export interface BatchOwner {

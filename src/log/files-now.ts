@@ -6,7 +6,7 @@
 import type { JournalPosition } from './journal.ts'
 import type { JournalFile } from './journal-files.ts'
 import { sectorBytes } from './journal-format.ts'
-import type { SegmentReplica } from './segment-copy.ts'
+import type { SegmentReplica } from './segment-replica.ts'
 
 export interface FileNow {
   readonly path: string

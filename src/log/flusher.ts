@@ -17,7 +17,7 @@
  */
 import { isTransient, TidelogError } from '../base/errors.ts'
 import type { Clock, Timer } from '../io/clock.ts'
-import { BackgroundWriteThrottle, IngestRate, pieceBytes, restPerWork } from './background-pace.ts'
+import { BackgroundWriteThrottle, IngestRate, pieceBytes, restPerWork } from './background-throttle.ts'
 import type { PartitionFlush } from './partition-flush.ts'
 
 export interface FlushSettings {

@@ -6,10 +6,10 @@ import { loadCheckpointTable } from './checkpoint.ts'
 import { JournalForwarding } from './forwarding.ts'
 import type { JournalFile } from './journal-files.ts'
 import { entryKinds } from './journal-format.ts'
-import type { SegmentReplica } from './segment-copy.ts'
-import { Copies } from './testing/copies.ts'
+import type { SegmentReplica } from './segment-replica.ts'
 import { readJournal, rest, TestEntry, until } from './testing/journal.ts'
 import { Chain, type OpenStore, openStore, smallStore, storedAt, TestPartition, testBatch } from './testing/log.ts'
+import { Copies } from './testing/replicas.ts'
 
 const { journal } = smallStore
 const files = (bytes: number) => Math.ceil(bytes / journal.fileBytes)

@@ -19,7 +19,7 @@
  * are prepared; the rest is left to the flusher.
  */
 import type { Rope } from '../base/rope.ts'
-import type { DropJournalEntry } from './drop-note.ts'
+import type { DropJournalEntry } from './drop-entry.ts'
 import type { JournalEntry } from './journal.ts'
 import type { JournalFile, JournalFiles } from './journal-files.ts'
 import { type EntryKind, entryHeaderBytes, groupHeaderBytes, toSector } from './journal-format.ts'

@@ -4,10 +4,10 @@
  */
 import type { Offset, Position, SegmentId, TopicId } from '../base/ids.ts'
 import { type CheckpointRow, type Held, type Progress, toAborted, toHeld, toPoints } from './checkpoint.ts'
-import type { ReplicaFacts } from './copy-facts.ts'
 import type { JournalFile } from './journal-files.ts'
 import { toProducers } from './producer-table.ts'
 import type { ProducerState } from './producers.ts'
+import type { ReplicaFacts } from './replica-facts.ts'
 import type { IndexPoint } from './segment-index.ts'
 import type { AbortedRange } from './transactions.ts'
 

@@ -2,12 +2,12 @@ import assert from 'node:assert/strict'
 import { describe, it } from 'node:test'
 import { Prng } from '../base/prng.ts'
 import { MemoryDisk } from '../sim/testing/disk.ts'
+import type { JournalBypassSettings } from './journal-bypass.ts'
 import type { LogStoreSettings } from './log-store.ts'
-import type { SegmentReplica } from './segment-copy.ts'
-import type { JournalBypassSettings } from './straight-runs.ts'
-import { Copies } from './testing/copies.ts'
+import type { SegmentReplica } from './segment-replica.ts'
 import { rest } from './testing/journal.ts'
 import { testBatch } from './testing/log.ts'
+import { Copies } from './testing/replicas.ts'
 
 describe('a large run of a copy of which something may yet be cut off', () => {
   const straight: JournalBypassSettings = { bytesMin: 300, runBytesMax: 2000, waitingBytesMin: 0, inCluster: true }

@@ -2,7 +2,7 @@ import assert from 'node:assert/strict'
 import { describe, it } from 'node:test'
 import { ManualClock } from '../sim/testing/clock.ts'
 import type { Operation } from '../sim/testing/disk.ts'
-import { pieceBytes } from './background-pace.ts'
+import { pieceBytes } from './background-throttle.ts'
 import { batchOfBytes, freshJournal, rest, TestEntry, until } from './testing/journal.ts'
 
 const workMs = 2

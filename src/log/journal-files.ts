@@ -15,9 +15,9 @@ import { invariant } from '../base/invariant.ts'
 import type { Clock, Timer } from '../io/clock.ts'
 import type { Disk } from '../io/disk.ts'
 import type { Random } from '../io/random.ts'
-import { BackgroundWriteThrottle, pieceBytes } from './background-pace.ts'
-import type { CommitPaceSettings } from './commit-pace.ts'
-import { DiskFullTracker } from './disk-room.ts'
+import { BackgroundWriteThrottle, pieceBytes } from './background-throttle.ts'
+import { DiskFullTracker } from './disk-full-tracker.ts'
+import type { CommitPaceSettings } from './group-commit-policy.ts'
 import {
   encodeFileHeader,
   journalVersion,
@@ -26,7 +26,7 @@ import {
   toSector,
   unusedFileSeq,
 } from './journal-format.ts'
-import { ReopenableFile } from './renewable-file.ts'
+import { ReopenableFile } from './reopenable-file.ts'
 import { isFailedSync, syncFile, syncFolder } from './whole-file.ts'
 
 export const journalFolder = 'journal'

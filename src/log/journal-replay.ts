@@ -21,7 +21,7 @@ import {
 } from './journal-format.ts'
 import { type CheckedGroup, findGroup, type GroupStep, JournalWalk, type Reads, scanBytes } from './journal-walk.ts'
 import { ReadWindow } from './read-window.ts'
-import { ReopenableFile } from './renewable-file.ts'
+import { ReopenableFile } from './reopenable-file.ts'
 import { syncFile } from './whole-file.ts'
 
 /**

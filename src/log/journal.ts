@@ -3,7 +3,7 @@
  * durability guarantee rests on it: an entry's `durable` runs only after the sync that covers it has returned.
  *
  * At most one sync is in flight, and entries that arrive meanwhile form the next group. Only a busy journal waits
- * longer (`commit-pace.ts`). No group is written before the sync of the previous one has returned, so any valid byte of
+ * longer (`group-commit-policy.ts`). No group is written before the sync of the previous one has returned, so any valid byte of
  * group N+1 proves N durable. When no group follows, a mark (a group without entries) proves the last one.
  *
  * After a failed sync nothing is ever acknowledged again: `onFailure` ends the process. A full disk is not a failure,
@@ -14,8 +14,8 @@ import { isDiskFull, isTransient, TidelogError } from '../base/errors.ts'
 import { Histogram, latencyBoundsMs } from '../base/histogram.ts'
 import type { Rope } from '../base/rope.ts'
 import { type Clock, sleep, type Timer } from '../io/clock.ts'
-import { GroupCommitPolicy } from './commit-pace.ts'
-import { DiskFullTracker } from './disk-room.ts'
+import { DiskFullTracker } from './disk-full-tracker.ts'
+import { GroupCommitPolicy } from './group-commit-policy.ts'
 import type { JournalFile, JournalFiles, JournalSettings } from './journal-files.ts'
 import {
   addEntryChecksum,
@@ -30,7 +30,7 @@ import {
   toSector,
 } from './journal-format.ts'
 import { JournalQueue, type Rank, rankOf, ranks } from './journal-queue.ts'
-import type { ReopenableFile } from './renewable-file.ts'
+import type { ReopenableFile } from './reopenable-file.ts'
 import { syncFile } from './whole-file.ts'
 
 /** An entry to be written. The journal calls back in order: `placed`, then `written`, then `durable`. */
@@ -49,7 +49,7 @@ export interface JournalEntry {
    * share of the reserved file.
    */
   readonly isCommit?: boolean
-  /** For batches: a busy journal may wait for more batches before it writes this one (`commit-pace.ts`). */
+  /** For batches: a busy journal may wait for more batches before it writes this one (`group-commit-policy.ts`). */
   readonly mayWait?: boolean
   /**
    * For batches: the journal already has this one and is rewriting it. It is written before all entries except Raft's.

@@ -8,8 +8,8 @@ import { batchHeaderBytes, readBatchHeader } from '../wire/record-batch.ts'
 import type { PartitionLog } from './partition-log.ts'
 import { endOf } from './read.ts'
 import { ReadWindow } from './read-window.ts'
-import type { SegmentReplica } from './segment-copy.ts'
 import type { IndexPoint } from './segment-index.ts'
+import type { SegmentReplica } from './segment-replica.ts'
 
 const windowBytes = 64 * 1024
 /** After a batch of this size or more, only the next header is read instead of a whole window. */

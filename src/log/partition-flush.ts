@@ -1,20 +1,20 @@
 /**
  * Writes the batches of one partition to its segment files: after the journal when the flusher picks it (`flusher.ts`),
- * or bypassing the journal (`straight-runs.ts`). A checkpoint entry follows each write. Only then may the journal and
+ * or bypassing the journal (`journal-bypass.ts`). A checkpoint entry follows each write. Only then may the journal and
  * the cache release the batches.
  */
 import type { Offset } from '../base/ids.ts'
 import { transactionPart } from '../wire/control-batch.ts'
-import type { BackgroundWriteThrottle } from './background-pace.ts'
+import type { BackgroundWriteThrottle } from './background-throttle.ts'
 import type { CachedBatch } from './batches-in-memory.ts'
-import { CheckpointJournalEntry } from './checkpoint-note.ts'
+import { CheckpointJournalEntry } from './checkpoint-entry.ts'
 import type { JournalRun } from './forwarding.ts'
 import type { JournalEntry } from './journal.ts'
 import type { JournalFile } from './journal-files.ts'
 import { lend } from './log-cache.ts'
 import type { PartitionLog } from './partition-log.ts'
 import { noteBatch, type ProducerTable } from './producers.ts'
-import type { SegmentReplica } from './segment-copy.ts'
+import type { SegmentReplica } from './segment-replica.ts'
 import { type AbortedRange, abortedBy } from './transactions.ts'
 
 export class PartitionFlush {

@@ -1,6 +1,6 @@
 /**
  * One partition's log on this disk: this node's replicas of the partition's segments. The chain core writes them
- * (`copies.ts`) and reports how far they are committed. The metadata sets the log start offset. The layers above use
+ * (`replicas.ts`) and reports how far they are committed. The metadata sets the log start offset. The layers above use
  * only this class and `LogStore`.
  *
  * Lifecycle: created by `recover` (once, after the journal replay) or `empty`. Replicas are then opened, appended to,
@@ -11,7 +11,8 @@ import type { Offset, SegmentId, TopicId } from '../base/ids.ts'
 import { invariant } from '../base/invariant.ts'
 import { transactionPart } from '../wire/control-batch.ts'
 import type { BatchOwner, CachedBatch } from './batches-in-memory.ts'
-import { CheckpointJournalEntry } from './checkpoint-note.ts'
+import { CheckpointJournalEntry } from './checkpoint-entry.ts'
+import type { DurableWriteTracker } from './durable-write-tracker.ts'
 import { type FileNow, replicaFilesNow } from './files-now.ts'
 import type { LogStore } from './log-store.ts'
 import { PartitionFiles } from './partition-files.ts'
@@ -27,9 +28,8 @@ import {
   type SegmentReadRequest,
 } from './read.ts'
 import { recoverPartition } from './recovery.ts'
-import { type ReplicaRecord, SegmentReplica } from './segment-copy.ts'
+import { type ReplicaRecord, SegmentReplica } from './segment-replica.ts'
 import { type SegmentSummary, segmentSummary, summaryOfFile } from './segment-summary.ts'
-import type { DurableWriteTracker } from './write-order.ts'
 
 export interface PartitionLogOptions {
   readonly store: LogStore

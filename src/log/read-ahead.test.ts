@@ -5,7 +5,7 @@ import { flattenRope } from '../base/rope.ts'
 import type { ManualClock } from '../sim/testing/clock.ts'
 import type { Fault, Operation } from '../sim/testing/disk.ts'
 import { keepMs } from './read-ahead.ts'
-import type { SegmentReplica } from './segment-copy.ts'
+import type { SegmentReplica } from './segment-replica.ts'
 import { Gate, rest, until } from './testing/journal.ts'
 import { storedAt, type TestBatch, TestPartition, testBatch } from './testing/log.ts'
 

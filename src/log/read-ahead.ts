@@ -20,7 +20,7 @@ import {
   type SegmentReadRequest,
   windowBytesFor,
 } from './read.ts'
-import type { SegmentReplica } from './segment-copy.ts'
+import type { SegmentReplica } from './segment-replica.ts'
 
 export interface ReadAheadSettings {
   /** Shorter reads are left to the kernel's own read-ahead. */

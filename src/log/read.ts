@@ -2,7 +2,7 @@
  * Reads a segment replica: from memory if its batches are still cached, and otherwise from its file. Every batch read
  * from a file is verified before it is returned, so a consumer gets the acknowledged bytes or an error, never anything
  * else. A caller that only forwards the bytes may get a file range instead, once that range has been verified
- * (`checked-stretches.ts`).
+ * (`verified-ranges.ts`).
  */
 
 import type { BufferPool } from '../base/buffer-pool.ts'
@@ -10,12 +10,12 @@ import type { Offset, Position } from '../base/ids.ts'
 import { emptyRope, type Rope, ropeFrom, ropeOf } from '../base/rope.ts'
 import { type BatchHeader, batchCrcMatches, batchHeaderBytes, readBatchHeader } from '../wire/record-batch.ts'
 import { RecordsInFile } from '../wire/records-in-file.ts'
-import type { VerifiedRanges } from './checked-stretches.ts'
 import type { FileDescriptorCache } from './descriptors.ts'
 import { lend, type Slab } from './log-cache.ts'
 import type { ReadAhead } from './read-ahead.ts'
 import { ReadWindow } from './read-window.ts'
-import type { SegmentReplica } from './segment-copy.ts'
+import type { SegmentReplica } from './segment-replica.ts'
+import type { VerifiedRanges } from './verified-ranges.ts'
 
 export interface SegmentRead {
   /** CORRUPT_MESSAGE means that the batch at `from` is lost or fails its checksum. */

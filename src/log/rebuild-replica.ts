@@ -15,15 +15,15 @@ import {
   batchUnsummedBytes,
   readBatchHeader,
 } from '../wire/record-batch.ts'
-import { backgroundIoOf, pieceBytes } from './background-pace.ts'
+import { backgroundIoOf, pieceBytes } from './background-throttle.ts'
 import { fromAborted } from './checkpoint.ts'
 import type { PartitionLog } from './partition-log.ts'
 import { topicsFolder } from './paths.ts'
 import { noteBatch, type ProducerState, type ProducerTable, tableOf } from './producers.ts'
 import { endOf } from './read.ts'
 import { type SealBody, writeSealFile } from './seal-file.ts'
-import type { SegmentReplica } from './segment-copy.ts'
 import { SegmentIndex } from './segment-index.ts'
+import type { SegmentReplica } from './segment-replica.ts'
 import { type AbortedRange, abortedBy } from './transactions.ts'
 import { syncFolder } from './whole-file.ts'
 

@@ -4,7 +4,7 @@ import type { Offset } from '../base/ids.ts'
 import { Prng } from '../base/prng.ts'
 import { type Fault, MemoryDisk, type Operation } from '../sim/testing/disk.ts'
 import { saveCheckpointTable } from './checkpoint.ts'
-import { checkpointRows } from './checkpoint-note.ts'
+import { checkpointRows } from './checkpoint-entry.ts'
 import { turn, until } from './testing/journal.ts'
 import {
   Chain,

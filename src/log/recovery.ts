@@ -31,7 +31,7 @@ import { toProducers } from './producer-table.ts'
 import { mergeProducer, noteBatch, type ProducerState, type ProducerTable, putProducer, tableOf } from './producers.ts'
 import { type BatchInFile, endOf, readBatchAt, walkFile } from './read.ts'
 import { producersAtEndOf } from './replay.ts'
-import { type ReplicaRecord, SegmentReplica } from './segment-copy.ts'
+import { type ReplicaRecord, SegmentReplica } from './segment-replica.ts'
 import { type AbortedRange, abortedBy } from './transactions.ts'
 import { syncFile, syncFolder, syncFolderIfThere } from './whole-file.ts'
 

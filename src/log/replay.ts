@@ -10,7 +10,7 @@ import type { FileDescriptorCache } from './descriptors.ts'
 import { toProducers } from './producer-table.ts'
 import { noteBatch, type ProducerState, type ProducerTable, tableOf } from './producers.ts'
 import { type BatchInFile, endOf, readBatchAt, walkFile } from './read.ts'
-import type { SegmentReplica } from './segment-copy.ts'
+import type { SegmentReplica } from './segment-replica.ts'
 import { TransactionScan } from './transaction-scan.ts'
 import { openAmong, type SegmentTransactions } from './transactions.ts'
 

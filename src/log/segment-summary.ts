@@ -8,7 +8,7 @@ import { peekRope } from '../base/rope.ts'
 import { batchUnsummedBytes } from '../wire/record-batch.ts'
 import type { FileDescriptorCache } from './descriptors.ts'
 import { endOf, readBatchAt, walkFile } from './read.ts'
-import type { SegmentReplica } from './segment-copy.ts'
+import type { SegmentReplica } from './segment-replica.ts'
 
 export interface SegmentSummary {
   readonly bytes: number

@@ -6,13 +6,13 @@ import { crc32c } from '../base/crc32c.ts'
 import { systemCode, TidelogError } from '../base/errors.ts'
 import type { Offset } from '../base/ids.ts'
 import { batchCrcFrom, batchHeaderBytes, batchUnsummedBytes, readBatchHeader } from '../wire/record-batch.ts'
-import { backgroundIoOf, restPerLightWork } from './background-pace.ts'
+import { backgroundIoOf, restPerLightWork } from './background-throttle.ts'
 import type { Progress } from './checkpoint.ts'
 import { FileDescriptorCache } from './descriptors.ts'
 import type { PartitionLog } from './partition-log.ts'
 import { endOf } from './read.ts'
 import { SealFile } from './seal-file.ts'
-import type { SegmentReplica } from './segment-copy.ts'
+import type { SegmentReplica } from './segment-replica.ts'
 
 export interface VerifyOptions {
   /** Holds one piece of the file. */

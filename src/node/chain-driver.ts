@@ -20,9 +20,9 @@ import type { PartitionId, Placement, SealReason } from '../chain/segment.ts'
 import type { ChainSettings } from '../chain/settings.ts'
 import type { ThrottleSide } from '../cluster/broker-configs.ts'
 import type { Metadata } from '../cluster/metadata.ts'
-import { ReplicationThrottle } from './copy-throttle.ts'
 import { HeldPeerMessages } from './held-messages.ts'
 import type { NodeObserver, NodePorts } from './ports.ts'
+import { ReplicationThrottle } from './replication-throttle.ts'
 import type { Ticker } from './ticker.ts'
 
 export type OnResult = (result: ProduceResult) => void

@@ -10,7 +10,7 @@
 import type { NodeId } from '../base/ids.ts'
 import type { Chain } from '../chain/core.ts'
 import { isDiskless, type PartitionId, type Placement, type Segment, unsealed } from '../chain/segment.ts'
-import { type FreeSpace, withMostFreeSpace } from '../cluster/control/room.ts'
+import { type FreeSpace, withMostFreeSpace } from '../cluster/control/free-space.ts'
 import type { ChainOrder } from '../cluster/control/round.ts'
 import { mayWrite } from '../cluster/eligibility.ts'
 import type { NodeView } from './view.ts'

@@ -9,6 +9,7 @@
 import type { NodeId } from '../base/ids.ts'
 import type { Peer } from '../chain/messages.ts'
 import type { Space } from '../cluster/control/disk-relief.ts'
+import type { FreeSpace } from '../cluster/control/free-space.ts'
 import {
   createGrantor,
   createHolder,
@@ -20,8 +21,7 @@ import {
   holderStep,
 } from '../cluster/control/liveness.ts'
 import type { BalanceStatus, LoadReport } from '../cluster/control/load-reports.ts'
-import type { FreeSpace } from '../cluster/control/room.ts'
-import { FullDiskBackoff } from './lasting-room.ts'
+import { FullDiskBackoff } from './full-disk-backoff.ts'
 import type { LoadMeter } from './load-meter.ts'
 import type { PeerMessage } from './peer-messages.ts'
 import type { MetadataProposals } from './proposals.ts'

@@ -11,9 +11,9 @@ import type { RaftStore } from '../cluster/raft-store.ts'
 import type { RefusedDiskError } from '../cluster/refused-disk.ts'
 import { sleep } from '../io/clock.ts'
 import type { LogStore } from '../log/log-store.ts'
+import type { LocalReplicas } from './local-replicas.ts'
 import type { Node } from './node.ts'
 import type { IncarnationIdentity, NodeStore, RaftSave } from './ports.ts'
-import type { LocalReplicas } from './stored-copies.ts'
 
 export interface NodeDiskDeps {
   readonly store: LogStore

@@ -19,7 +19,7 @@ import type { Member, Membership, MembershipChange } from '../raft/membership.ts
 import { isValidMessage } from '../raft/message-check.ts'
 import type { Message } from '../raft/messages.ts'
 import type { RaftEntry } from '../raft/storage.ts'
-import { ConfirmedLeadership } from './confirmed-lead.ts'
+import { ConfirmedLeadership } from './confirmed-leadership.ts'
 import type { RaftSave } from './ports.ts'
 
 /** The state machine to which entries are applied. It also receives Raft's other notifications. */

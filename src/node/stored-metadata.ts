@@ -49,7 +49,7 @@ interface Waiter {
 /** A request or its response may be lost. */
 const askAgainMs = 250
 
-/** A restore skips a million producer ids (`cluster/lives.ts`), so this many above the stored state are never given out twice. */
+/** A restore skips a million producer ids (`cluster/generations.ts`), so this many above the stored state are never given out twice. */
 const unstoredProducerIdsMax = 500_000
 
 const clientChanges: ReadonlySet<Command['do']> = new Set([

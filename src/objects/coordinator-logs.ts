@@ -1,7 +1,8 @@
 /** Reads the logs of the transaction coordinators from the object store, to learn the outcomes of transactions. */
+
+import { forEachConcurrently } from '../base/concurrently.ts'
 import { crc32c } from '../base/crc32c.ts'
 import { flattenRope } from '../base/rope.ts'
-import { forEachConcurrently } from '../base/side-by-side.ts'
 import type { PartitionId } from '../chain/segment.ts'
 import type { TransactionOutcomes } from './holes.ts'
 import { type ClusterId, partitionObjectKey } from './keys.ts'

@@ -5,15 +5,15 @@
 
 import { TidelogError } from '../base/errors.ts'
 import type { PartitionId, UploadedRange } from '../chain/segment.ts'
-import { isShared } from '../cluster/archived-segments.ts'
+import { isShared } from '../cluster/uploaded-segments.ts'
 import type { Clock } from '../io/clock.ts'
 import type { ObjectRange } from '../io/object-store.ts'
-import { type NoBlock, slowMsMax } from './block-loads.ts'
+import { type NoBlock, slowMsMax } from './block-loader.ts'
 import { loadParts } from './directory.ts'
 import { parseJournalKey } from './keys.ts'
 import type { ObjectPart } from './object-format.ts'
 import { type TieredPart, tieredPart } from './object-part.ts'
-import { RecentStoreProblems } from './recent-findings.ts'
+import { RecentStoreProblems } from './recent-problems.ts'
 import type { RetryingStoreGets } from './store-gets.ts'
 
 /** An object's parts, keyed by partition and base offset. */

@@ -5,8 +5,8 @@
 
 import type { Offset, SegmentId } from '../base/ids.ts'
 import type { PartitionId, Segment, UploadedRange } from '../chain/segment.ts'
-import { isShared } from '../cluster/archived-segments.ts'
 import type { Metadata } from '../cluster/metadata.ts'
+import { isShared } from '../cluster/uploaded-segments.ts'
 import { orNull } from './coordinator-logs.ts'
 import { loadDirectory, loadParts } from './directory.ts'
 import { knownInHole, type Sides } from './holes.ts'

@@ -2,10 +2,10 @@
  * Compares the objects that the metadata's segments reference with the objects in the store. It lists one folder at a
  * time, and reads no records.
  */
-import { forEachConcurrently } from '../base/side-by-side.ts'
+import { forEachConcurrently } from '../base/concurrently.ts'
 import { isDiskless, type PartitionId, type Segment, type UploadedRange } from '../chain/segment.ts'
-import { isShared } from '../cluster/archived-segments.ts'
 import type { Metadata } from '../cluster/metadata.ts'
+import { isShared } from '../cluster/uploaded-segments.ts'
 import { type ObjectEntry, type ObjectStore, pagesOf } from '../io/object-store.ts'
 import { orNull } from './coordinator-logs.ts'
 import { type ClusterId, partitionObjectKey } from './keys.ts'

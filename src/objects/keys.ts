@@ -10,8 +10,8 @@ import { crc32c } from '../base/crc32c.ts'
 import type { DiskId, NodeId, Offset, TopicId } from '../base/ids.ts'
 import { invariant } from '../base/invariant.ts'
 import type { PartitionId } from '../chain/segment.ts'
-import { folderOfShared, isShared } from '../cluster/archived-segments.ts'
 import { folderOfJournal } from '../cluster/journals.ts'
+import { folderOfShared, isShared } from '../cluster/uploaded-segments.ts'
 
 /** 32 hex digits, as in the identity file. */
 export type ClusterId = string

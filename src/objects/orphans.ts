@@ -6,8 +6,8 @@
  */
 import type { Offset } from '../base/ids.ts'
 import { isUploaded, type Partition, type PartitionId, partitionKey, uploadedEnd } from '../chain/segment.ts'
-import { folderOfObjects, folderOfShared, objectOf } from '../cluster/archived-segments.ts'
 import type { Metadata } from '../cluster/metadata.ts'
+import { folderOfObjects, folderOfShared, objectOf } from '../cluster/uploaded-segments.ts'
 import { firstRepairNumber, type JournalKey, type ObjectName, type PartitionObject, parsePartitionRef } from './keys.ts'
 
 interface Known {

@@ -4,9 +4,10 @@
  * transaction, and the segment's last part lists no producer either. The missing state is derived from the object's
  * batches.
  */
+
+import { BoundedMap } from '../base/bounded-map.ts'
 import { TidelogError } from '../base/errors.ts'
 import type { Offset } from '../base/ids.ts'
-import { BoundedMap } from '../base/newest-map.ts'
 import { flattenRope, ropeOf } from '../base/rope.ts'
 import type { Segment } from '../chain/segment.ts'
 import type { Clock } from '../io/clock.ts'

@@ -9,12 +9,13 @@
  * no marker without its transaction, no committed offset without its record. Objects never change, so a further attempt
  * copies only new ones.
  */
+
+import { forEachConcurrently } from '../base/concurrently.ts'
 import { TidelogError } from '../base/errors.ts'
-import { forEachConcurrently } from '../base/side-by-side.ts'
-import { folderOfShared } from '../cluster/archived-segments.ts'
 import type { Journal } from '../cluster/journals.ts'
 import type { Metadata } from '../cluster/metadata.ts'
 import { decodeMetadata } from '../cluster/snapshot.ts'
+import { folderOfShared } from '../cluster/uploaded-segments.ts'
 import { type Clock, sleep } from '../io/clock.ts'
 import type { ObjectEntry, ObjectStore } from '../io/object-store.ts'
 import { nameOf } from './cluster-kinds.ts'

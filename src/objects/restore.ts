@@ -4,7 +4,7 @@
  *
  *     keptOf ──► takeIn … takeIn ──► restoredMetadata
  *
- * No id or epoch is ever reused (`cluster/lives.ts`), nor are the incarnations in object names. So objects that an old
+ * No id or epoch is ever reused (`cluster/generations.ts`), nor are the incarnations in object names. So objects that an old
  * node still uploads, or that an abandoned restore left, are never mistaken for objects of the new cluster generation.
  */
 import { type DiskId, type NodeId, noTopicId, type Offset } from '../base/ids.ts'
@@ -19,10 +19,10 @@ import {
   uploadedEnd,
   writtenAs,
 } from '../chain/segment.ts'
-import { folderOfObjects, forgottenObjects, hasObjects } from '../cluster/archived-segments.ts'
 import { tieredStorage } from '../cluster/commands.ts'
-import { leaderEpochInGeneration, leastLeaderEpoch, skippedBetween } from '../cluster/lives.ts'
+import { leaderEpochInGeneration, leastLeaderEpoch, skippedBetween } from '../cluster/generations.ts'
 import { Metadata, type Topic } from '../cluster/metadata.ts'
+import { folderOfObjects, forgottenObjects, hasObjects } from '../cluster/uploaded-segments.ts'
 import type { ObjectRef } from './keys.ts'
 import { type ObjectPart, rangeOf } from './object-format.ts'
 

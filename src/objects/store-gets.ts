@@ -8,8 +8,8 @@
 import { TidelogError } from '../base/errors.ts'
 import { type Clock, sleep } from '../io/clock.ts'
 import type { ObjectBytes, ObjectRange, ObjectStore } from '../io/object-store.ts'
+import { ByteRateLimiter } from './byte-rate-limiter.ts'
 import { HedgedGet } from './hedged-get.ts'
-import { ByteRateLimiter } from './pace.ts'
 import { withRetries } from './retry.ts'
 
 export interface GetRequest {

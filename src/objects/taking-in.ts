@@ -4,9 +4,10 @@
  *
  * Uploads complete in any order. If a segment is missing before later ones, a hole replaces it (`hole-object.ts`).
  */
+
+import { forEachConcurrently } from '../base/concurrently.ts'
 import { TidelogError } from '../base/errors.ts'
 import type { Offset, SegmentId } from '../base/ids.ts'
-import { forEachConcurrently } from '../base/side-by-side.ts'
 import { isInJournal, type PartitionId, type PartitionKey, partitionKey, type Segment } from '../chain/segment.ts'
 import { transactionTopicName } from '../cluster/commands.ts'
 import type { Metadata } from '../cluster/metadata.ts'

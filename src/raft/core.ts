@@ -4,7 +4,7 @@
  *
  * See also `election.ts` (elections), `replication.ts` and `follower.ts` (log replication at the leader and the
  * follower), `progress.ts` (the leader's view of a follower), `reads.ts`, `membership.ts`, `snapshot-sender.ts` and
- * `snapshot-receiver.ts`, `turn.ts` (ordering of writes and messages), and `generations.ts` (recovery after losing the
+ * `snapshot-receiver.ts`, `step-context.ts` (ordering of writes and messages), and `generations.ts` (recovery after losing the
  * majority).
  */
 import type { LogIndex, NodeId, Term } from '../base/ids.ts'
@@ -42,9 +42,9 @@ import { becomeFollower } from './role.ts'
 import { onSnapshotChunk, onSnapshotTaken } from './snapshot-receiver.ts'
 import { onSnapshotAck } from './snapshot-sender.ts'
 import { membershipOf, type Raft } from './state.ts'
+import { finishStep, type StepContext, settleWrites, startStep } from './step-context.ts'
 import { entryTypes } from './storage.ts'
 import { onTransfer, tickTransfer } from './transfer.ts'
-import { finishStep, type StepContext, settleWrites, startStep } from './turn.ts'
 
 export { membershipOf, type Raft } from './state.ts'
 

@@ -7,7 +7,7 @@ import type { LogIndex } from '../base/ids.ts'
 import { invariant } from '../base/invariant.ts'
 import type { AppliedChecksum } from './messages.ts'
 import type { Raft } from './state.ts'
-import type { StepContext } from './turn.ts'
+import type { StepContext } from './step-context.ts'
 
 /** How many recent checksums a member keeps for comparison. */
 const checksumsMax = 16

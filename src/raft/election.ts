@@ -15,8 +15,8 @@ import type { PreVote, PreVoteReply, Vote, VoteReply } from './messages.ts'
 import { appendAsLeader, broadcastAppends } from './replication.ts'
 import { becomeFollower, hearsLeader, resetElectionTimer } from './role.ts'
 import { membershipOf, type Raft } from './state.ts'
+import { type StepContext, send, sendAfterTerm } from './step-context.ts'
 import { entryTypes } from './storage.ts'
-import { type StepContext, send, sendAfterTerm } from './turn.ts'
 
 const nothing = Buffer.alloc(0)
 

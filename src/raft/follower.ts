@@ -10,8 +10,8 @@ import { forgetMemberships, noteMembership } from './membership-history.ts'
 import type { Append, Heartbeat, SnapshotChunk, TimeoutNow } from './messages.ts'
 import { becomeFollower, resetElectionTimer } from './role.ts'
 import type { Raft } from './state.ts'
+import { appendEntry, type StepContext, sendAfterLog, sendAfterTerm, truncateLog } from './step-context.ts'
 import { entryTypes, type RaftEntry } from './storage.ts'
-import { appendEntry, type StepContext, sendAfterLog, sendAfterTerm, truncateLog } from './turn.ts'
 
 /**
  * Accepts the sender of a leader's message as the current leader. Returns false for a stale leader, which is sent the

@@ -19,8 +19,8 @@ import { noteMembership, restartMemberships } from './membership-history.ts'
 import type { Message } from './messages.ts'
 import { becomeFollower } from './role.ts'
 import type { Raft } from './state.ts'
+import { appendEntry, type StepContext, saveSnapshot } from './step-context.ts'
 import { entryTypes } from './storage.ts'
-import { appendEntry, type StepContext, saveSnapshot } from './turn.ts'
 
 /**
  * More than the number of elections that any group will hold. Kafka's DescribeQuorum reports the term as an int32,

@@ -9,7 +9,7 @@ import type { RaftSettings, Token } from './events.ts'
 import { lastIndex, termAt } from './log.ts'
 import { isVoter, reachedByMajority } from './membership.ts'
 import { membershipOf, type Raft } from './state.ts'
-import { refuseRead, type StepContext, send } from './turn.ts'
+import { refuseRead, type StepContext, send } from './step-context.ts'
 
 export function onRead(context: StepContext, token: Token) {
   const { leading, role, settings } = context.raft

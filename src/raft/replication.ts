@@ -20,9 +20,9 @@ import { admitReads, confirmRounds, hasCommittedInTerm } from './reads.ts'
 import { becomeFollower } from './role.ts'
 import { resendChunk, startTransfer } from './snapshot-sender.ts'
 import { membershipOf, type Raft } from './state.ts'
+import { appendEntry, refuse, type StepContext, send } from './step-context.ts'
 import { entryTypes, type RaftEntry } from './storage.ts'
 import { handOver } from './transfer.ts'
-import { appendEntry, refuse, type StepContext, send } from './turn.ts'
 
 export function onPropose(context: StepContext, token: Token, data: Buffer) {
   const { raft } = context

@@ -3,7 +3,7 @@ import type { Term } from '../base/ids.ts'
 import { invariant } from '../base/invariant.ts'
 import type { Member } from './membership.ts'
 import type { Raft } from './state.ts'
-import { refuseRead, type StepContext } from './turn.ts'
+import { refuseRead, type StepContext } from './step-context.ts'
 
 /** Becomes a follower in `term`. `leader` is null if it is not known yet. A newer term clears the vote. */
 export function becomeFollower(context: StepContext, term: Term, leader: Member | null): void {

@@ -11,7 +11,7 @@ import { compact, hasEntry, replace, termAt } from './log.ts'
 import { compactMemberships, membershipAfter, restartMemberships } from './membership-history.ts'
 import type { SnapshotChunk } from './messages.ts'
 import type { IncomingSnapshot, Raft } from './state.ts'
-import { type StepContext, saveSnapshot, sendAfterTerm } from './turn.ts'
+import { type StepContext, saveSnapshot, sendAfterTerm } from './step-context.ts'
 
 export function onSnapshotChunk(context: StepContext, chunk: SnapshotChunk) {
   const { raft } = context

@@ -7,7 +7,7 @@ import { invariant } from '../base/invariant.ts'
 import type { SnapshotAck } from './messages.ts'
 import { becomeSnapshot, type Progress } from './progress.ts'
 import type { Raft } from './state.ts'
-import { type StepContext, send } from './turn.ts'
+import { type StepContext, send } from './step-context.ts'
 
 export function startTransfer(context: StepContext, progress: Progress): void {
   const { raft } = context

@@ -14,7 +14,7 @@ export interface Raft {
   readonly self: Member
   readonly settings: RaftSettings
 
-  // The term and the vote. A message that depends on them is sent only once they are durable (`turn.ts`).
+  // The term and the vote. A message that depends on them is sent only once they are durable (`step-context.ts`).
   term: Term
   votedFor: NodeId | null
   /**

@@ -5,7 +5,7 @@
 import type { NodeId } from '../base/ids.ts'
 import { lastIndex } from './log.ts'
 import { membershipOf } from './state.ts'
-import { type StepContext, send } from './turn.ts'
+import { type StepContext, send } from './step-context.ts'
 
 export function onTransfer(context: StepContext, to: NodeId): void {
   const { raft } = context

@@ -3,7 +3,7 @@
  * password. Its salt is fake, but always the same.
  */
 import { hash, timingSafeEqual } from 'node:crypto'
-import { BoundedMap } from '../base/newest-map.ts'
+import { BoundedMap } from '../base/bounded-map.ts'
 import type { Clock } from '../io/clock.ts'
 import type { Random } from '../io/random.ts'
 import {
@@ -15,8 +15,8 @@ import {
   type SaslExchange,
   type SaslMechanism,
 } from './authentication.ts'
+import { AuthenticationThrottle } from './authentication-throttle.ts'
 import { readBearer } from './bearer.ts'
-import { AuthenticationThrottle } from './login-brakes.ts'
 import { readPlain, userInPlain, wrongPassword } from './plain.ts'
 import { principalOf, userOf } from './principal.ts'
 import {

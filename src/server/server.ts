@@ -3,7 +3,7 @@
  * reverse order. HTTP opens early, so that it can report the progress of startup.
  */
 import { TidelogError } from '../base/errors.ts'
-import { ResourceStack } from '../base/opened.ts'
+import { ResourceStack } from '../base/resource-stack.ts'
 import type { Broker } from '../broker/broker.ts'
 import { troubleNotes } from '../broker/queues/trouble.ts'
 import type { Engine } from '../engine/engine.ts'

@@ -1,5 +1,5 @@
 /** What all phases of `Server.open` share. */
-import type { ResourceStack } from '../base/opened.ts'
+import type { ResourceStack } from '../base/resource-stack.ts'
 import type { Host } from './host.ts'
 import type { Health } from './http/health.ts'
 import type { AuthenticationLog } from './logging/authentication-log.ts'

@@ -3,7 +3,7 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import type { NodeId } from '../../src/base/ids.ts'
 import { isSeal, journalObjectKey, parseJournalKey, sharedObjectKey, sharedRef } from '../../src/objects/keys.ts'
-import { DisklessFixture } from '../../src/sim/full/diskless/ground.ts'
+import { DisklessFixture } from '../../src/sim/full/diskless/fixture.ts'
 import {
   appendAll,
   createAt,

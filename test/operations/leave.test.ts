@@ -1,7 +1,7 @@
 /** The commands of "Remove a node" in docs/cluster.md, against real processes. */
 import assert from 'node:assert/strict'
 import { it } from 'node:test'
-import { withBroker } from '../../src/cli/client/broker-ask.ts'
+import { withBroker } from '../../src/cli/client/broker-connection.ts'
 import { apis } from '../../src/wire/api-keys.ts'
 import { kafkaErrorName } from '../../src/wire/kafka-errors.ts'
 import { Cli } from '../support/cli.ts'

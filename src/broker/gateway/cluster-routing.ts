@@ -17,13 +17,13 @@ import type { RecordDraft } from '../../wire/build-batch.ts'
 import { type KafkaErrorName, kafkaErrorName } from '../../wire/kafka-errors.ts'
 import { leaderMoved } from '../../wire/moved-errors.ts'
 import { nothingFound, type ReadResult, upToStable } from '../records/fetch-read.ts'
+import { CursorClient } from './cursor-client.ts'
+import { IdempotentAppender } from './idempotent-appender.ts'
 import { askFacts, type FactsQuery, type LeaderFacts, type PartitionView, viewOf } from './leader-offsets.ts'
 import type { LocalRouting } from './local-routing.ts'
 import { nearOffsetApi } from './near-offsets.ts'
 import { coordinatorOf, errorOf, leaderOf } from './requests.ts'
 import type { FoundOffset, RoutedRead, Routing, Voter } from './routing.ts'
-import { IdempotentAppender } from './sequenced-appends.ts'
-import { CursorClient } from './take-client.ts'
 
 export interface ClusterRoutingDeps {
   readonly storage: Storage

@@ -22,7 +22,7 @@ import {
   struct,
   tagged,
 } from '../../wire/messages/schema.ts'
-import type { LookupBudget } from '../records/record-times.ts'
+import type { LookupBudget } from '../records/record-timestamp-cache.ts'
 import type { BrokerDeps, RequestContext } from '../request/context.ts'
 import { errorOf, forwardToCoordinator } from './requests.ts'
 

@@ -8,7 +8,7 @@ import { peerApi, peerTable } from '../../engine/api/peer-api.ts'
 import type { PartitionStore, Storage } from '../../engine/api/storage.ts'
 import { noNextRecord } from '../../engine/partition/next-record-time.ts'
 import { array, int16, int32, int64, message, struct, uuid } from '../../wire/messages/schema.ts'
-import type { RecordTimestampCache } from '../records/record-times.ts'
+import type { RecordTimestampCache } from '../records/record-timestamp-cache.ts'
 import { type Handler, handler } from '../request/handler.ts'
 
 /** The displayed state of a partition, whichever node leads it. */

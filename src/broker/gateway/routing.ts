@@ -8,8 +8,8 @@ import type { AppendOutcome, PartitionStore, QuorumMember, Topic } from '../../e
 import type { RecordDraft } from '../../wire/build-batch.ts'
 import type { KafkaErrorName } from '../../wire/kafka-errors.ts'
 import type { ReadResult } from '../records/fetch-read.ts'
+import type { CursorClient } from './cursor-client.ts'
 import type { PartitionView } from './leader-offsets.ts'
-import type { CursorClient } from './take-client.ts'
 
 export interface Routing {
   /** Whether this node leads the partition and its view of the offsets is current. */

@@ -1,7 +1,7 @@
 /** Handles the controller's orders to upload segments to the object store. */
 import type { SegmentId } from '../../base/ids.ts'
 import type { UploadService } from '../../engine/api/services.ts'
-import { orderApi } from '../../engine/tiering/upload-orders.ts'
+import { orderApi } from '../../engine/tiering/upload-assigner.ts'
 import { ordersMax } from '../../engine/tiering/upload-shares.ts'
 import { kafkaErrors } from '../../wire/kafka-errors.ts'
 import { type Handler, handler } from '../request/handler.ts'

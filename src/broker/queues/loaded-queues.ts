@@ -21,7 +21,7 @@ import type { Random } from '../../io/random.ts'
 import { type Failure, failure } from './api.ts'
 import { BatchCache } from './batch-cache.ts'
 import type { DeadLetterDeps } from './dead-letters.ts'
-import { QueueCounters, QueueDriver, type QueueHost, searchMsMax } from './led-queue.ts'
+import { QueueCounters, QueueDriver, type QueueHost, searchMsMax } from './queue-driver.ts'
 import { QueueWriteRounds } from './rounds.ts'
 import { memoryFullText, namedMax, type QueueTrouble } from './trouble.ts'
 

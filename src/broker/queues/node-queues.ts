@@ -5,16 +5,16 @@ import type { RoutedQueueStore } from '../../coordinator/queues/routed-queue-sto
 import { isFatal, isUndecided } from '../../engine/api/faults.ts'
 import type { RequestForwarder } from '../../engine/api/forward.ts'
 import { type Failure, failure, type Queues, type TakenRecord } from './api.ts'
+import { DeadLetterSweeper } from './dead-letter-sweeper.ts'
 import type { LeaderQueues } from './leader-api.ts'
-import { byLeader, QueueLeaderRouter } from './leaders.ts'
-import { DeadLetterSweeper } from './letter-sweep.ts'
+import { byLeader, QueueLeaderRouter } from './leader-router.ts'
 import { LoadedQueues, type LoadedQueuesDeps } from './loaded-queues.ts'
 import { itemsMax, withAction } from './messages.ts'
-import { ReceiptDelivery } from './receipt-leader.ts'
+import { ReceiptDelivery } from './receipt-delivery.ts'
 import { type QueueCaller, QueueService, type QueueServiceDeps } from './service.ts'
-import { ShareFetchDelivery } from './share-leader.ts'
+import { ShareFetchDelivery } from './share-fetch-delivery.ts'
 import { ShareSessions } from './share-sessions.ts'
-import { type PooledTake, WaitingTakes } from './take-pool.ts'
+import { type PooledTake, WaitingTakes } from './waiting-takes.ts'
 
 export interface NodeQueuesDeps extends Omit<LoadedQueuesDeps, 'fail'> {
   readonly store: RoutedQueueStore

@@ -5,7 +5,7 @@
 import { advance, type Offset } from '../../base/ids.ts'
 import { ropeOf } from '../../base/rope.ts'
 import { type Compute, decompressedBytesMax, isPermanentDecompressionError } from '../../io/compute.ts'
-import { RecordIterator } from '../../log/compaction/record-walk.ts'
+import { RecordIterator } from '../../log/compaction/record-iterator.ts'
 import { updateBatchCrc } from '../../wire/build-batch.ts'
 import { ProtocolError } from '../../wire/protocol-error.ts'
 import { type BatchHeader, batchHeaderBytes, batchPrefixBytes, codecOfBatch } from '../../wire/record-batch.ts'

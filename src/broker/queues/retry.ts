@@ -14,7 +14,7 @@ import { type Clock, sleep } from '../../io/clock.ts'
 import { kafkaErrorName } from '../../wire/kafka-errors.ts'
 import { type Failure, failure, type Outcome, type Retried, type TakenRecord } from './api.ts'
 import { addressOf, outdatedAmong } from './dead-letters.ts'
-import { failureIn, leaderSilent, type QueueLeaderRouter } from './leaders.ts'
+import { failureIn, leaderSilent, type QueueLeaderRouter } from './leader-router.ts'
 import { withAction } from './messages.ts'
 
 export interface DeadLetterRetryDeps {

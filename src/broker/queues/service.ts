@@ -23,10 +23,10 @@ import {
   type TakenRecord,
   type TakeRequest,
 } from './api.ts'
-import { byLeader, failureIn, type QueueLeaderRouter } from './leaders.ts'
+import { byLeader, failureIn, type QueueLeaderRouter } from './leader-router.ts'
 import { itemsMax, parseReceipt, receiptActions } from './messages.ts'
 import { retryDeadLetters } from './retry.ts'
-import type { PooledTake } from './take-pool.ts'
+import type { PooledTake } from './waiting-takes.ts'
 
 export interface QueueServiceDeps {
   readonly storage: Storage

@@ -12,7 +12,7 @@ import type { Clock } from '../../io/clock.ts'
 import type { Random } from '../../io/random.ts'
 import type { KafkaErrorName } from '../../wire/kafka-errors.ts'
 import { type FetchPartition, IdlePartitions } from './idle-partitions.ts'
-import { SessionlessFetchCache } from './repeated-fetches.ts'
+import { SessionlessFetchCache } from './sessionless-fetch-cache.ts'
 
 export interface FetchSession {
   readonly id: number

@@ -8,7 +8,7 @@
  * from a batch that was still in the socket. It therefore holds the response back until the client has paused, so that
  * any later batch was sent after the error.
  */
-import { BoundedMap } from '../../base/newest-map.ts'
+import { BoundedMap } from '../../base/bounded-map.ts'
 import { isBehindGap } from '../../engine/api/sequence-gap.ts'
 import type { AppendOutcome, BatchOrder, PartitionStore, Refused } from '../../engine/api/storage.ts'
 import { type Clock, sleep } from '../../io/clock.ts'
@@ -16,7 +16,7 @@ import { isLaterSequence } from '../../log/producers.ts'
 import type { KafkaErrorName } from '../../wire/kafka-errors.ts'
 import { coordinatorMoved } from '../../wire/moved-errors.ts'
 import { type BatchHeader, transactionalBit } from '../../wire/record-batch.ts'
-import { GroupCommitEligibility } from './producer-pace.ts'
+import { GroupCommitEligibility } from './group-commit-eligibility.ts'
 
 /** Errors after which a client resends the same batch, and which are unrelated to its content. */
 export const retriable: ReadonlySet<KafkaErrorName> = new Set([

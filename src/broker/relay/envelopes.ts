@@ -2,8 +2,9 @@
  * Forwards a client's request in an envelope to the node that serves it, usually a coordinator. The envelope carries
  * the client's identity, so that node runs the normal handler with ACL checks. Only the first node charges quotas.
  */
+
+import { BoundedMap } from '../../base/bounded-map.ts'
 import type { NodeId } from '../../base/ids.ts'
-import { BoundedMap } from '../../base/newest-map.ts'
 import { emptyRope, type Rope, sliceRope } from '../../base/rope.ts'
 import { sleep } from '../../io/clock.ts'
 import type { Api } from '../../wire/api-keys.ts'

@@ -3,8 +3,9 @@
  * (docs/internals/relay.md). It has three uses: batches for a partition whose leader has moved, all requests of a
  * shared listener, and clients in a different zone from a diskless partition's writer.
  */
+
+import { BoundedMap } from '../../base/bounded-map.ts'
 import type { NodeId } from '../../base/ids.ts'
-import { BoundedMap } from '../../base/newest-map.ts'
 import type { RequestForwarder } from '../../engine/api/forward.ts'
 import type { RelayStore } from '../../engine/api/services.ts'
 import type { Storage } from '../../engine/api/storage.ts'

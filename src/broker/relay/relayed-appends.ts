@@ -3,8 +3,9 @@
  * the leader refuses all later batches that the relay sent before it learned of the problem. The earlier batch can then
  * be resent without being overtaken.
  */
+
+import { BoundedMap } from '../../base/bounded-map.ts'
 import type { Offset } from '../../base/ids.ts'
-import { BoundedMap } from '../../base/newest-map.ts'
 import { within } from '../../engine/api/deadline.ts'
 import type { Acks, AppendOutcome, Refused } from '../../engine/api/storage.ts'
 import { kafkaErrorName, kafkaErrors } from '../../wire/kafka-errors.ts'

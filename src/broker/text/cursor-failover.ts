@@ -13,8 +13,8 @@ import type { Body } from '../../wire/messages/schema.ts'
 import type { Refused } from '../gateway/outcomes.ts'
 import { leaveApi } from '../gateway/take-messages.ts'
 import { movedOn } from './cursor.ts'
+import type { TakeServerDeps } from './cursor-server-deps.ts'
 import type { CursorTakeover, UncommittedPosition } from './partition-cursor.ts'
-import type { TakeServerDeps } from './take-server-deps.ts'
 import type { UncommittedPositions } from './uncommitted-positions.ts'
 
 /**

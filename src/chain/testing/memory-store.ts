@@ -2,8 +2,8 @@
 import type { Offset, SegmentId } from '../../base/ids.ts'
 import { invariant } from '../../base/invariant.ts'
 import type { ProducerState } from '../../log/producers.ts'
-import { producersAfter } from '../copies.ts'
 import type { ChainRecord, RestoredSegment } from '../events.ts'
+import { producersAfter } from '../local-replicas.ts'
 import type { Batch } from '../messages.ts'
 import { later, type SegmentFacts, type SegmentStore } from '../store.ts'
 

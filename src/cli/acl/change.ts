@@ -21,7 +21,7 @@ import {
   written,
   writtenOperations,
   writtenPrincipal,
-} from '../../security/written-rule.ts'
+} from '../../security/acl-spec.ts'
 import { type ClusterConnection, withCluster } from '../client/connection.ts'
 import { attempt, CliError } from '../terminal/failure.ts'
 import type { BrokerFlags, OutputFlags } from '../terminal/options.ts'

@@ -17,7 +17,7 @@ import {
 import { lowerPriority } from '../../platform/priority.ts'
 import { type Address, addressText } from '../../platform/sockets/address.ts'
 import { lockDataDir } from '../../server/data-dir/lock.ts'
-import { type BrokerConnection, withBroker } from '../client/broker-ask.ts'
+import { type BrokerConnection, withBroker } from '../client/broker-connection.ts'
 import { parseBrokers } from '../client/brokers.ts'
 import { isOneAddress } from '../client/one-address.ts'
 import { verdictOf } from '../inspect/run.ts'

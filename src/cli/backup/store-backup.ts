@@ -1,10 +1,10 @@
 /** Backups of an object store, which has all data of a stateless cluster: `tidelog backup` and `tidelog restore` with `--store`. */
 import * as fs from 'node:fs/promises'
 import { dirname, join } from 'node:path'
+import { forEachConcurrently } from '../../base/concurrently.ts'
 import { crc32c } from '../../base/crc32c.ts'
 import { exitCodes, TidelogError } from '../../base/errors.ts'
 import { emptyRope, ropeOf } from '../../base/rope.ts'
-import { forEachConcurrently } from '../../base/side-by-side.ts'
 import { noDisk } from '../../cluster/peer-records.ts'
 import { findCluster } from '../../engine/stateless/store.ts'
 import { sleep } from '../../io/clock.ts'

@@ -2,7 +2,7 @@
 import { listNodesApi } from '../../broker/internal/list-nodes.ts'
 import type { Address } from '../../platform/sockets/address.ts'
 import type { Body } from '../../wire/messages/schema.ts'
-import { withBroker } from './broker-ask.ts'
+import { withBroker } from './broker-connection.ts'
 
 /**
  * Returns null if no broker lists the nodes: it is Apache Kafka or an older release, or an ACL is missing. The caller

@@ -7,9 +7,9 @@ import { flattenRope } from '../../base/rope.ts'
 import { apis } from '../../wire/api-keys.ts'
 import { encodeResponse } from '../../wire/exchange.ts'
 import { kafkaErrors } from '../../wire/kafka-errors.ts'
-import { pollUntil } from './ask-until.ts'
 import { findHttpEndpoint } from './http-address.ts'
 import { requireSameBroker } from './http-api.ts'
+import { pollUntil } from './poll-until.ts'
 
 async function listening(server: Server): Promise<number> {
   await once(server.listen(0, '127.0.0.1'), 'listening')

@@ -8,7 +8,7 @@ import { sharedBrokerId } from '../../cluster/shared-address.ts'
 import { type Address, addressText } from '../../platform/sockets/address.ts'
 import { apis } from '../../wire/api-keys.ts'
 import { CliError } from '../terminal/failure.ts'
-import { type BrokerConnection, withBroker } from './broker-ask.ts'
+import { type BrokerConnection, withBroker } from './broker-connection.ts'
 
 /**
  * With this many connections, a load balancer that picks among nine nodes at random misses a given node less than 1 %

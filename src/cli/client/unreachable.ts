@@ -15,7 +15,7 @@ export function unreachable(addresses: readonly Address[], error: unknown): CliE
   const refusal = loginRefusal(error) ?? certificateRefusal(error)
   if (refusal !== null) return new CliError(exitCodes.denied, `${where}: ${refusal}`)
   const isCutOff = codes.some(code => /^(?:PLT_KFK_(?:NETWORK|TIMEOUT)|ECONNRESET|EPIPE)$/.test(String(code)))
-  // `broker-ask.ts` throws the errors with these two messages.
+  // `broker-connection.ts` throws the errors with these two messages.
   if (isCutOff || everyError(error).some(({ message }) => message === 'closed' || message === 'no answer')) {
     return new CliError(
       exitCodes.unreachable,

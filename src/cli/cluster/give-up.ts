@@ -8,7 +8,7 @@ import { kafkaErrorName } from '../../wire/kafka-errors.ts'
 import { CliError } from '../terminal/failure.ts'
 import type { BrokerFlags, OutputFlags } from '../terminal/options.ts'
 import { bytesText, counted, note, printable, show, tableOf } from '../terminal/output.ts'
-import { sendToAnyBroker } from './ask-any.ts'
+import { sendToAnyBroker } from './any-broker.ts'
 
 interface Flags extends BrokerFlags, OutputFlags {
   readonly topic?: string

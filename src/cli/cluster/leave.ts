@@ -7,7 +7,7 @@ import { kafkaErrorName } from '../../wire/kafka-errors.ts'
 import { CliError } from '../terminal/failure.ts'
 import type { BrokerFlags, OutputFlags } from '../terminal/options.ts'
 import { note, printable, show } from '../terminal/output.ts'
-import { NoResponseError, sendToAnyBroker } from './ask-any.ts'
+import { NoResponseError, sendToAnyBroker } from './any-broker.ts'
 
 type Flags = BrokerFlags & OutputFlags
 type Status = Awaited<ReturnType<typeof ask>>

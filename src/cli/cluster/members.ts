@@ -150,7 +150,7 @@ export class LocalClusterMembers {
    * replaced. Also returns false if the cluster does not respond.
    */
   async #isKnown(nodeId: number): Promise<boolean> {
-    const { sendToAnyBroker } = await import('./ask-any.ts')
+    const { sendToAnyBroker } = await import('./any-broker.ts')
     const asking = { brokers: this.nodes.map(({ kafka }) => `localhost:${kafka}`).join(','), waitMs: askMsMax }
     const request = { nodeId, action: 'describe', acceptsDataLoss: false }
     const response = await sendToAnyBroker(asking, changeNodeApi, request).catch(() => null)

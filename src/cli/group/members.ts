@@ -1,7 +1,7 @@
 /** The members of share groups and streams groups. The client library has no codecs for these requests. */
 import type { Address } from '../../platform/sockets/address.ts'
 import { apis } from '../../wire/api-keys.ts'
-import { requireSuccess, sendDirectRequest } from '../client/ask-own.ts'
+import { requireSuccess, sendDirectRequest } from '../client/direct-request.ts'
 import type { Assignment } from './assignment.ts'
 
 export interface MemberFacts {

@@ -1,7 +1,7 @@
 /** The start offsets of a share group, which take the place of committed offsets. */
 import type { Address } from '../../platform/sockets/address.ts'
 import { apis } from '../../wire/api-keys.ts'
-import { requireSuccess, sendDirectRequest } from '../client/ask-own.ts'
+import { requireSuccess, sendDirectRequest } from '../client/direct-request.ts'
 
 export interface StartOffset {
   readonly topic: string

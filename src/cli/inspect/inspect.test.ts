@@ -8,7 +8,6 @@ import type { TopicId } from '../../base/ids.ts'
 import { ropeOf } from '../../base/rope.ts'
 import { identityTable } from '../../cluster/identity.ts'
 import { checkpointTable } from '../../log/checkpoint.ts'
-import { dropEntry, replicaEntry } from '../../log/copy-facts.ts'
 import {
   addEntryChecksum,
   type EntryKind,
@@ -22,6 +21,7 @@ import {
   sectorBytes,
   toSector,
 } from '../../log/journal-format.ts'
+import { dropEntry, replicaEntry } from '../../log/replica-facts.ts'
 import { encodeWhole } from '../../log/whole-file.ts'
 import { encodeHardState } from '../../raft/storage.ts'
 import { buildBatch } from '../../wire/build-batch.ts'

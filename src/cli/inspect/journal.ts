@@ -1,7 +1,6 @@
 /** Lists the entries of a journal file (docs/formats/journal.md), and its damage. It walks the file as recovery does. */
 import { decodeCommand } from '../../cluster/commands.ts'
 import { checkpointEntry } from '../../log/checkpoint.ts'
-import { dropEntry, replicaEntry } from '../../log/copy-facts.ts'
 import {
   claimedFileSeq,
   decodeFileHeader,
@@ -20,6 +19,7 @@ import {
   type Reads,
   type WalkedFile,
 } from '../../log/journal-walk.ts'
+import { dropEntry, replicaEntry } from '../../log/replica-facts.ts'
 import { decodeMembership } from '../../raft/membership.ts'
 import { decodeHardState, decodeRaftEntry, entryTypes } from '../../raft/storage.ts'
 import { decodeRecord } from '../../wire/on-disk.ts'

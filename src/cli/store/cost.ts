@@ -7,7 +7,7 @@ import type { StoreOperation } from '../../engine/tiering/store-meter.ts'
 import { addressText } from '../../platform/sockets/address.ts'
 import { apis } from '../../wire/api-keys.ts'
 import { allNodes } from '../client/all-nodes.ts'
-import { brokerConfigAt, withBroker } from '../client/broker-ask.ts'
+import { brokerConfigAt, withBroker } from '../client/broker-connection.ts'
 import { parseBrokers } from '../client/brokers.ts'
 import { findHttpEndpoint } from '../client/http-address.ts'
 import {

@@ -4,7 +4,7 @@ import { keepsFactor, replicateTopicApi } from '../../broker/internal/replicate-
 import { sharedBrokerId } from '../../cluster/shared-address.ts'
 import { kafkaErrorName } from '../../wire/kafka-errors.ts'
 import { allNodes } from '../client/all-nodes.ts'
-import { withBroker } from '../client/broker-ask.ts'
+import { withBroker } from '../client/broker-connection.ts'
 import type { ClusterConnection, TopicFacts } from '../client/connection.ts'
 import { attempt, CliError } from '../terminal/failure.ts'
 import { counted, note, printable } from '../terminal/output.ts'

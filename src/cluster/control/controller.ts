@@ -37,10 +37,10 @@ import type { Metadata, Topic } from '../metadata.ts'
 import { loadOf } from '../node-load.ts'
 import { type Balancer, balance, createBalancer } from './balancer.ts'
 import type { Spaces } from './disk-relief.ts'
+import type { FreeSpace } from './free-space.ts'
 import { type Grantor, isLive, watch } from './liveness.ts'
 import { addPlacement, type PlacementRequest, placeNext } from './placement.ts'
 import { createRepairs, type Repairs, repair } from './repair.ts'
-import type { FreeSpace } from './room.ts'
 import type { ControllerSettings, Order, Round } from './round.ts'
 
 export const defaultControllerSettings: ControllerSettings = {

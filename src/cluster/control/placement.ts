@@ -29,7 +29,7 @@ import {
 import { hasBrokerRole, mayStore, mayWrite } from '../eligibility.ts'
 import { type Metadata, machineOf } from '../metadata.ts'
 import { addLoad, type LoadByNode, loadOf, type NodeLoad } from '../node-load.ts'
-import { type FreeSpace, withMostFreeSpace } from './room.ts'
+import { type FreeSpace, withMostFreeSpace } from './free-space.ts'
 
 /** A node that could become the writer or a replica. */
 interface Candidate extends Replica, NodeLoad {

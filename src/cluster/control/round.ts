@@ -5,7 +5,7 @@ import type { Command } from '../commands.ts'
 import type { Metadata } from '../metadata.ts'
 import type { LoadByNode } from '../node-load.ts'
 import type { Spaces } from './disk-relief.ts'
-import type { FreeSpace } from './room.ts'
+import type { FreeSpace } from './free-space.ts'
 
 export interface ControllerSettings {
   /** An order or proposal that has had no effect is repeated after this time. */

@@ -16,7 +16,7 @@ import type { Storage, Topic, TransactionMarker } from '../../engine/api/storage
 import type { Clock, Timer } from '../../io/clock.ts'
 import type { Random } from '../../io/random.ts'
 import type { KafkaErrorName } from '../../wire/kafka-errors.ts'
-import { PendingRequests } from '../state/open-requests.ts'
+import { PendingRequests } from '../state/pending-requests.ts'
 import { CoordinatorStateLog } from '../state/state-log.ts'
 import { type Refusal, StateTopicManager } from '../state/topic-manager.ts'
 import type { DeleteResponse, GroupEvent, GroupResponse } from './classic/events.ts'

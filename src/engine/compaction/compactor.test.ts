@@ -6,7 +6,7 @@ import { inlineCompute } from '../../broker/testing/inline-compute.ts'
 import { folderOfPartition, segmentPath } from '../../log/paths.ts'
 import { openStore, topicId } from '../../log/testing/log.ts'
 import { replaceFile } from '../../log/whole-file.ts'
-import { StagedReplicas } from '../../node/staged-copies.ts'
+import { StagedReplicas } from '../../node/staged-replicas.ts'
 import { MemoryDisk } from '../../sim/testing/disk.ts'
 import { Compactor } from './compactor.ts'
 

@@ -19,8 +19,8 @@ import type { TopicSettings } from '../../config/topic-settings.ts'
 import { type Clock, mayDeleteByAge } from '../../io/clock.ts'
 import { type Place, type Plan, planOf, type SealedSegment } from '../../log/compaction/plan.ts'
 import { sealOf } from '../../log/compaction/round.ts'
+import type { LocalReplicas } from '../../node/local-replicas.ts'
 import type { Node } from '../../node/node.ts'
-import type { LocalReplicas } from '../../node/stored-copies.ts'
 import type { PartitionStore } from '../api/storage.ts'
 
 export interface PlannerDeps {

@@ -5,7 +5,7 @@ import { inlineCompute } from '../../broker/testing/inline-compute.ts'
 import { PartitionFiles } from '../../log/partition-files.ts'
 import { folderOfPartition } from '../../log/paths.ts'
 import { openStore, topicId } from '../../log/testing/log.ts'
-import { StagedReplicas } from '../../node/staged-copies.ts'
+import { StagedReplicas } from '../../node/staged-replicas.ts'
 import { MemoryDisk } from '../../sim/testing/disk.ts'
 import { CompactedReplicaReceiver } from './replica-receiver.ts'
 

@@ -5,7 +5,7 @@
 import type { NodeId } from '../../base/ids.ts'
 import type { PartitionId, Replica } from '../../chain/segment.ts'
 import type { Timer } from '../../io/clock.ts'
-import { backgroundIoOf, pieceBytes } from '../../log/background-pace.ts'
+import { backgroundIoOf, pieceBytes } from '../../log/background-throttle.ts'
 import type { CompactedSegment } from '../../log/compaction/round.ts'
 import type { LogStore } from '../../log/log-store.ts'
 import { folderOfPartition, segmentPath } from '../../log/paths.ts'

@@ -4,9 +4,9 @@
  */
 import { isInJournal, isUploaded } from '../../chain/segment.ts'
 import type { JournalSegment } from '../../cluster/journals.ts'
-import { proposeOrNull } from '../tiering/parts.ts'
+import { proposeOrNull } from '../tiering/deps.ts'
 import type { Upload } from '../tiering/upload-queue.ts'
-import type { DisklessDeps } from './parts.ts'
+import type { DisklessDeps } from './deps.ts'
 
 /**
  * The age at which a cache copy is evicted. Low-traffic partitions never fill the cache, and each copy costs two files.

@@ -21,8 +21,8 @@ import { putShared, SharedObjectWriter } from '../../objects/journal/shared-obje
 import { journalObjectKey, type ObjectRef, sharedObjectKey } from '../../objects/keys.ts'
 import { withRetries } from '../../objects/retry.ts'
 import { readBatchHeader } from '../../wire/record-batch.ts'
-import { proposeOrNull } from '../tiering/parts.ts'
-import { type DisklessDeps, whenStored } from './parts.ts'
+import { proposeOrNull } from '../tiering/deps.ts'
+import { type DisklessDeps, whenStored } from './deps.ts'
 
 export interface GathererHooks {
   readonly isStopped: () => boolean

@@ -8,7 +8,7 @@ import { ropeOf } from '../../base/rope.ts'
 import { isStoreError, type ObjectStore, pagesOf } from '../../io/object-store.ts'
 import type { MountedVolume, Volume } from '../../io/volume.ts'
 import { isSeal, parseJournalKey } from '../../objects/keys.ts'
-import { type DisklessDeps, whenStored } from './parts.ts'
+import { type DisklessDeps, whenStored } from './deps.ts'
 
 /** A put that takes longer counts as failed. */
 const silentMs = 3000

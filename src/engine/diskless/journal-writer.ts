@@ -24,10 +24,10 @@ import { JournalQueue, type SentObject } from '../../objects/journal/queue.ts'
 import { hasBody } from '../../objects/journal/shared-object.ts'
 import { journalObjectKey } from '../../objects/keys.ts'
 import { withRetries } from '../../objects/retry.ts'
+import { proposeOrNull } from '../tiering/deps.ts'
 import { isClosed } from '../tiering/lifetime.ts'
-import { proposeOrNull } from '../tiering/parts.ts'
+import { type DisklessDeps, whenStored } from './deps.ts'
 import { JournalGatherer, type JournalPlace } from './gatherer.ts'
-import { type DisklessDeps, whenStored } from './parts.ts'
 
 /**
  * `refuse` means that the store has stalled. Requests that wait for it must not use up the memory that other topics

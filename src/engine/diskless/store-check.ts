@@ -12,7 +12,7 @@ import { isStoreError } from '../../io/object-store.ts'
 import { checkFolder, fencingAdvice, rounds, whyNotAtomic } from '../../objects/journal/only-new.ts'
 import { listMetadata } from '../../objects/metadata-folder.ts'
 import { newestEra } from '../../objects/store-ownership.ts'
-import type { TieringDeps } from '../tiering/parts.ts'
+import type { TieringDeps } from '../tiering/deps.ts'
 
 const firstPauseMs = 50
 const pauseMsMax = 1000

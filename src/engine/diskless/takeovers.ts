@@ -14,9 +14,9 @@ import { missingVolumeText } from '../../objects/journal/restore-journals.ts'
 import type { JournalStore } from '../../objects/journal/sealing.ts'
 import { lossLines, pendingSegments, takeInCommands, takeOverJournal } from '../../objects/journal/takeover.ts'
 import { retryingStore } from '../../objects/retry.ts'
+import { proposeOrNull } from '../tiering/deps.ts'
 import { isClosed } from '../tiering/lifetime.ts'
-import { proposeOrNull } from '../tiering/parts.ts'
-import { type DisklessDeps, whenStored } from './parts.ts'
+import { type DisklessDeps, whenStored } from './deps.ts'
 
 interface Watched {
   /** When the journal was found closed, or when this node's latest attempt ended. */

@@ -5,7 +5,7 @@ import { uploadedEnd } from '../../chain/segment.ts'
 import { newestBatch } from '../../log/producers.ts'
 import { placeOf } from '../api/segment-place.ts'
 import type { ActiveProducer, SegmentFacts, Tiers } from '../api/storage.ts'
-import type { LegacySegmentTimestamps } from './segment-times.ts'
+import type { LegacySegmentTimestamps } from './legacy-timestamps.ts'
 import type { PartitionState } from './state.ts'
 
 /** Excludes segments below the log start offset, which are about to be deleted. Kafka does not count them either. */

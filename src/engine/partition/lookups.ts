@@ -10,7 +10,7 @@ import { canWait } from '../api/faults.ts'
 import { otherReplicas } from '../api/segment-place.ts'
 import type { FoundRecord, RemoteReplicas } from '../api/storage.ts'
 import type { TieredReads } from '../tiering/tiered-reads.ts'
-import type { LegacySegmentTimestamps } from './segment-times.ts'
+import type { LegacySegmentTimestamps } from './legacy-timestamps.ts'
 import type { PartitionState } from './state.ts'
 import {
   findAmong,

@@ -4,8 +4,9 @@
  * second of two pipelined batches after refusing the first for lack of replicas or capacity. The retry of the first
  * would then be out of order, or be mistaken for a duplicate and lost.
  */
+
+import { BoundedMap } from '../../base/bounded-map.ts'
 import type { LeaderEpoch } from '../../base/ids.ts'
-import { BoundedMap } from '../../base/newest-map.ts'
 import { isLaterSequence } from '../../log/producers.ts'
 import type { BatchHeader } from '../../wire/record-batch.ts'
 

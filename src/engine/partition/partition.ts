@@ -31,12 +31,12 @@ import type {
 import { PartitionAppends } from './appends.ts'
 import { activeProducersOf, segmentsOf, storedBytesOf, tiersOf } from './describe.ts'
 import { endOfEpoch, epochOf, hasRecentTakeover } from './leader-epochs.ts'
+import { LegacySegmentTimestamps } from './legacy-timestamps.ts'
 import { PartitionLookups } from './lookups.ts'
 import { isReadReplica, readReplicasOf } from './read-replicas.ts'
 import { PartitionReads } from './reads.ts'
 import { PartitionRetention, type Retained } from './retention.ts'
 import { PartitionRolls } from './rolls.ts'
-import { LegacySegmentTimestamps } from './segment-times.ts'
 import { type Leadership, type PartitionDeps, PartitionState } from './state.ts'
 import { markerBatch, PartitionTransactions } from './transactions.ts'
 

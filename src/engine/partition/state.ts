@@ -9,15 +9,15 @@ import type { TopicSettings } from '../../config/topic-settings.ts'
 import type { Clock } from '../../io/clock.ts'
 import type { Compute } from '../../io/compute.ts'
 import type { PartitionLog } from '../../log/partition-log.ts'
-import type { SegmentReplica } from '../../log/segment-copy.ts'
+import type { SegmentReplica } from '../../log/segment-replica.ts'
+import type { LocalReplicas } from '../../node/local-replicas.ts'
 import type { Node } from '../../node/node.ts'
-import type { LocalReplicas } from '../../node/stored-copies.ts'
 import type { RemoteReplicas } from '../api/storage.ts'
 import type { DisklessService } from '../diskless/diskless.ts'
 import type { TieredReads } from '../tiering/tiered-reads.ts'
 import type { Tiering } from '../tiering/tiering.ts'
 import type { DecompressionLimit } from './decompression-limit.ts'
-import type { RedundancyCache } from './replica-census.ts'
+import type { RedundancyCache } from './redundancy-cache.ts'
 
 export interface PartitionDeps {
   readonly clock: Clock

@@ -12,7 +12,7 @@ import { type Compute, decompressedBytesMax, isPermanentDecompressionError } fro
 import { batchesFrom, batchesSince } from '../../log/batch-lookup.ts'
 import { pointNearTime } from '../../log/near-time.ts'
 import type { PartitionLog } from '../../log/partition-log.ts'
-import type { SegmentReplica } from '../../log/segment-copy.ts'
+import type { SegmentReplica } from '../../log/segment-replica.ts'
 import { ProtocolError } from '../../wire/protocol-error.ts'
 import {
   type BatchHeader,
@@ -23,8 +23,8 @@ import {
 } from '../../wire/record-batch.ts'
 import { walkRecords } from '../../wire/records.ts'
 import type { FoundRecord } from '../api/storage.ts'
+import type { LegacySegmentTimestamps } from './legacy-timestamps.ts'
 import { headerLagMsMax } from './record-validation.ts'
-import type { LegacySegmentTimestamps } from './segment-times.ts'
 
 /** The context of a lookup in one partition. */
 export interface TimeLookup {

@@ -1,5 +1,5 @@
 /**
- * A node whose data directory holds an older state of its cluster begins a new cluster generation (`cluster/lives.ts`)
+ * A node whose data directory holds an older state of its cluster begins a new cluster generation (`cluster/generations.ts`)
  * before it serves clients.
  *
  * A node with a corrupt journal does not. That would seal the segments whose newest records may be lost, and those must
@@ -9,13 +9,13 @@ import { isTransient, TidelogError } from '../../base/errors.ts'
 import type { NodeId, TopicId } from '../../base/ids.ts'
 import type { PartitionId } from '../../chain/segment.ts'
 import type { Command } from '../../cluster/commands.ts'
+import { beginGenerationCommand, generationRequestId, hasBegunSince } from '../../cluster/generations.ts'
 import { goesOn, hasRun, type NodeIdentity, notStateless, sameEra, saveIdentity } from '../../cluster/identity.ts'
-import { beginGenerationCommand, generationRequestId, hasBegunSince } from '../../cluster/lives.ts'
 import type { Metadata } from '../../cluster/metadata.ts'
 import { done, type Outcome } from '../../cluster/outcome.ts'
 import type { Clock } from '../../io/clock.ts'
 import type { LogEvent, LogStore } from '../../log/log-store.ts'
-import type { SegmentReplica } from '../../log/segment-copy.ts'
+import type { SegmentReplica } from '../../log/segment-replica.ts'
 import type { Node } from '../../node/node.ts'
 import { requestError } from '../../node/requests.ts'
 import type { RaftOptions } from '../../raft/events.ts'

@@ -7,8 +7,8 @@ import type { NodeId } from '../../base/ids.ts'
 import type { RestoredSegment } from '../../chain/events.ts'
 import type { Partition, PartitionId } from '../../chain/segment.ts'
 import { type CommandOf, encodeCommand, repairs } from '../../cluster/commands.ts'
+import { beginGenerationCommand } from '../../cluster/generations.ts'
 import { randomId } from '../../cluster/identity.ts'
-import { beginGenerationCommand } from '../../cluster/lives.ts'
 import type { Metadata } from '../../cluster/metadata.ts'
 import { noDisk } from '../../cluster/peer-records.ts'
 import { type Clock, sleep } from '../../io/clock.ts'
@@ -27,9 +27,9 @@ import {
   surveyApi,
 } from '../api/recovery-requests.ts'
 import type { RecoveryService, Survivors } from '../api/services.ts'
-import { nodesText, QuorumLossDetector, settleMs } from './majority-watch.ts'
 import { metadataAtStart } from './metadata-at-start.ts'
 import { type Loss, lacksFenceQuorum, newestLog, type PartitionPlan, RecoveryPlanner, segmentsInDoubt } from './plan.ts'
+import { nodesText, QuorumLossDetector, settleMs } from './quorum-loss-detector.ts'
 
 export interface DisasterRecoveryDeps {
   readonly clock: Clock

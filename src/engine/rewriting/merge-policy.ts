@@ -14,7 +14,7 @@ import {
   type SealReason,
   type Segment,
 } from '../../chain/segment.ts'
-import { isShared } from '../../cluster/archived-segments.ts'
+import { isShared } from '../../cluster/uploaded-segments.ts'
 import type { TopicSettings } from '../../config/topic-settings.ts'
 
 export interface MergeRules {

@@ -4,8 +4,8 @@
  * unchanged. It also removes a partition's last expired records from the object store (`expired.ts`).
  */
 
+import { forEachConcurrently } from '../../base/concurrently.ts'
 import { InvariantViolation } from '../../base/invariant.ts'
-import { forEachConcurrently } from '../../base/side-by-side.ts'
 import type { Partition, PartitionId, Segment } from '../../chain/segment.ts'
 import type { TopicSettings } from '../../config/topic-settings.ts'
 import { isStoreError } from '../../io/object-store.ts'
@@ -13,8 +13,8 @@ import { StepMeter } from '../../io/steps.ts'
 import { SegmentDeleted } from '../../log/compaction/round.ts'
 import { isOfObject } from '../../objects/directory.ts'
 import type { PartitionStore, Topic } from '../api/storage.ts'
+import { isTopicUnchanged, proposeOrNull, type TieringTask } from '../tiering/deps.ts'
 import { isClosed } from '../tiering/lifetime.ts'
-import { isTopicUnchanged, proposeOrNull, type TieringTask } from '../tiering/parts.ts'
 import { type Expired, emptyBatchesOf, expiredInStore, mayErase } from './expired.ts'
 import { mergedBytesMax, mergeRulesOf, nextMerge } from './merge-policy.ts'
 import { rewriteStore, SegmentRewrite, type SegmentRewriteDeps } from './rewrite.ts'

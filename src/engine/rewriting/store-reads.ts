@@ -2,9 +2,10 @@
  * Reads whole segments of one partition from the object store, for a rewrite. It bypasses the block cache, which is
  * reserved for consumers.
  */
+
+import { BoundedMap } from '../../base/bounded-map.ts'
 import { TidelogError } from '../../base/errors.ts'
 import type { Offset, SegmentId } from '../../base/ids.ts'
-import { BoundedMap } from '../../base/newest-map.ts'
 import { flattenRope, sliceRope } from '../../base/rope.ts'
 import {
   isDiskless,
@@ -23,7 +24,7 @@ import type { ObjectPart } from '../../objects/object-format.ts'
 import { isValidBlock, tieredPart } from '../../objects/object-part.ts'
 import { completePart, endTimesOf, piecesOf } from '../../objects/part-scans.ts'
 import { producersAtEnd } from '../../objects/producers-at-end.ts'
-import type { TieringDeps } from '../tiering/parts.ts'
+import type { TieringDeps } from '../tiering/deps.ts'
 
 type GetResult = Awaited<ReturnType<ObjectStore['get']>>
 

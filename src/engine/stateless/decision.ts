@@ -9,7 +9,7 @@
 import type { NodeId } from '../../base/ids.ts'
 import type { Neighbor, StatelessFacts } from '../../io/network.ts'
 import type { ClusterId } from '../../objects/keys.ts'
-import { nodesText } from '../recovery/majority-watch.ts'
+import { nodesText } from '../recovery/quorum-loss-detector.ts'
 
 /** Without a controller for this long, a node is overdue: no election takes that long. */
 export const overdueMs = 10_000

@@ -13,8 +13,8 @@ import { TidelogError } from '../../base/errors.ts'
 import type { LogIndex, NodeId } from '../../base/ids.ts'
 import { isStoreError, pagesOf } from '../../io/object-store.ts'
 import { isSeal, spreadKey } from '../../objects/keys.ts'
+import { proposeOrNull, type TieringDeps, type TieringTask } from './deps.ts'
 import type { MetadataSnapshots } from './metadata-snapshots.ts'
-import { proposeOrNull, type TieringDeps, type TieringTask } from './parts.ts'
 
 /** The maximum number of keys in one store request or one command. */
 const keysMax = 1000

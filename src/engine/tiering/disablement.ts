@@ -13,7 +13,7 @@ import { untiering } from '../../cluster/commands.ts'
 import { StepMeter } from '../../io/steps.ts'
 import { sumOfFile } from '../../log/compaction/file-sum.ts'
 import type { Topic } from '../api/storage.ts'
-import { isTopicUnchanged, proposeOrNull, type TieringDeps, type TieringTask } from './parts.ts'
+import { isTopicUnchanged, proposeOrNull, type TieringDeps, type TieringTask } from './deps.ts'
 import { holdersOf } from './upload-queue.ts'
 
 export class TieringDisablement implements TieringTask {

@@ -25,14 +25,14 @@ import { StepMeter } from '../../io/steps.ts'
 import { retainedFrom } from '../../log/retention.ts'
 import { isOfObject } from '../../objects/directory.ts'
 import type { SegmentFacts, Topic } from '../api/storage.ts'
-import { directoryOf, type ReferencedObject } from './named-object.ts'
 import {
   isTopicUnchanged,
   type MetadataSnapshotsView,
   proposeOrNull,
   type TieringDeps,
   type TieringTask,
-} from './parts.ts'
+} from './deps.ts'
+import { directoryOf, type ReferencedObject } from './referenced-object.ts'
 
 export class LocalRetention implements TieringTask {
   readonly name = 'local retention'

@@ -18,10 +18,9 @@ import { TidelogError } from '../../base/errors.ts'
 import type { DiskId, SegmentId, TopicId } from '../../base/ids.ts'
 import { crc32cOfRope } from '../../base/rope.ts'
 import { isUploaded, type PartitionId } from '../../chain/segment.ts'
-import { hasObjects } from '../../cluster/archived-segments.ts'
 import type { Command } from '../../cluster/commands.ts'
 import { disksLostInRecoveries } from '../../cluster/departures.ts'
-import { beginGenerationCommand } from '../../cluster/lives.ts'
+import { beginGenerationCommand } from '../../cluster/generations.ts'
 import { type Metadata, rememberedOutcomesMax, type Topic as TopicRecord } from '../../cluster/metadata.ts'
 import {
   decodeMetadata,
@@ -30,6 +29,7 @@ import {
   lastRequestIn,
   toFile,
 } from '../../cluster/snapshot.ts'
+import { hasObjects } from '../../cluster/uploaded-segments.ts'
 import type { Timer } from '../../io/clock.ts'
 import { isDenied, isStoreError, type ObjectStore } from '../../io/object-store.ts'
 import { runSteps } from '../../io/steps.ts'
@@ -54,8 +54,8 @@ import {
   storeOwnershipOf,
 } from '../../objects/store-ownership.ts'
 import type { Topic } from '../api/storage.ts'
+import type { MetadataSnapshotsView, TieringDeps } from './deps.ts'
 import { MetadataLog } from './metadata-log.ts'
-import type { MetadataSnapshotsView, TieringDeps } from './parts.ts'
 import { StoreWarnings } from './store-warnings.ts'
 
 export interface MetadataSnapshotsDeps

@@ -1,8 +1,8 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { setImmediate } from 'node:timers/promises'
+import type { TieringDeps } from './deps.ts'
 import { MissingObjects } from './missing-objects.ts'
-import type { TieringDeps } from './parts.ts'
 
 test('a controller that learned after its start that the cluster is stateless checks as soon as health asks', async () => {
   const metadata = { isStateless: false, restoredFrom: 0, topics: new Map(), allPartitions: () => [] }

@@ -14,7 +14,7 @@ import {
   rangeText,
 } from '../../objects/inventory.ts'
 import type { NodeProblem } from '../api/cluster-findings.ts'
-import type { TieringDeps, TieringTask } from './parts.ts'
+import type { TieringDeps, TieringTask } from './deps.ts'
 
 const idleMs = 250
 const retryMs = 2000

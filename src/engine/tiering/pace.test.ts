@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict'
 import { it } from 'node:test'
-import { ByteRateLimiter } from '../../objects/pace.ts'
+import { ByteRateLimiter } from '../../objects/byte-rate-limiter.ts'
 import { ManualClock } from '../../sim/testing/clock.ts'
 import { isClosed, ServiceLifetime } from './lifetime.ts'
 

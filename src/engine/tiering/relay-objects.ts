@@ -7,7 +7,7 @@ import { crc32cOfRope, type Rope } from '../../base/rope.ts'
 import { isStoreError, pagesOf } from '../../io/object-store.ts'
 import { spreadKey } from '../../objects/keys.ts'
 import type { RelayStore } from '../api/services.ts'
-import type { TieringDeps, TieringTask } from './parts.ts'
+import type { TieringDeps, TieringTask } from './deps.ts'
 
 const ageMs = 60_000
 /**

@@ -12,9 +12,9 @@ import type { UploadedRange } from '../../chain/segment.ts'
 import { toProducers } from '../../log/producer-table.ts'
 import { type ObjectPart, rangeOf } from '../../objects/object-format.ts'
 import { doubtOf } from '../../objects/object-part.ts'
-import type { ReferencedObject } from './named-object.ts'
-import type { ObjectUploader } from './object-puts.ts'
-import { proposeOrNull, type TieringDeps } from './parts.ts'
+import { proposeOrNull, type TieringDeps } from './deps.ts'
+import type { ObjectUploader } from './object-uploader.ts'
+import type { ReferencedObject } from './referenced-object.ts'
 
 /**
  * Thrown when retention has already removed the object, or when the replacement has fewer records than the original.

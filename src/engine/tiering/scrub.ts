@@ -13,10 +13,10 @@ import { isStoreError } from '../../io/object-store.ts'
 import { isOfObject } from '../../objects/directory.ts'
 import type { ObjectPart } from '../../objects/object-format.ts'
 import { isValidBlock, type PlacedBlock, type TieredPart, tieredPart } from '../../objects/object-part.ts'
+import type { TieringDeps, TieringTask } from './deps.ts'
 import type { MetadataSnapshots } from './metadata-snapshots.ts'
-import { directoryOf, type ReferencedObject } from './named-object.ts'
-import { ObjectUploader } from './object-puts.ts'
-import type { TieringDeps, TieringTask } from './parts.ts'
+import { ObjectUploader } from './object-uploader.ts'
+import { directoryOf, type ReferencedObject } from './referenced-object.ts'
 import { repairObject } from './repair.ts'
 
 /** An object that seems corrupt is read a second time before it is reported. */

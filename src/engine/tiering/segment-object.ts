@@ -19,13 +19,13 @@ import { toProducers } from '../../log/producer-table.ts'
 import type { ProducerState } from '../../log/producers.ts'
 import type { BatchBoundary, SegmentRead } from '../../log/read.ts'
 import type { SealBody } from '../../log/seal-file.ts'
-import type { SegmentReplica } from '../../log/segment-copy.ts'
+import type { SegmentReplica } from '../../log/segment-replica.ts'
 import { openAmong, type SegmentTransactions } from '../../log/transactions.ts'
+import type { ByteRateLimiter } from '../../objects/byte-rate-limiter.ts'
 import type { KnownAtEnd, PartitionObjectWriter } from '../../objects/object-format.ts'
-import type { ByteRateLimiter } from '../../objects/pace.ts'
 import { batchCrcMatches, batchHeaderBytes, readBatchHeader } from '../../wire/record-batch.ts'
 import { otherReplicas } from '../api/segment-place.ts'
-import type { TieringDeps } from './parts.ts'
+import type { TieringDeps } from './deps.ts'
 
 /**
  * Limits of one read. A piece blocks the event loop for about half a millisecond. With small batches, the cost depends

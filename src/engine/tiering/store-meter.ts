@@ -11,7 +11,7 @@ import type { Clock } from '../../io/clock.ts'
 import { isDenied, isStoreError, type ObjectStore } from '../../io/object-store.ts'
 import { topicOfKey } from '../../objects/keys.ts'
 import type { ServiceLifetime } from './lifetime.ts'
-import { StoreRequestLimiter, type StoreUse } from './request-gate.ts'
+import { StoreRequestLimiter, type StoreUse } from './request-limiter.ts'
 
 export type StoreOperation = 'put' | 'get' | 'list' | 'remove'
 

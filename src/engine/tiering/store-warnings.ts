@@ -1,6 +1,6 @@
 /** Logs the traits of an object store that fail no request but make it grow without bound: once when they appear, and once when they end. */
 import { deleteErrorText, keepsVersionsText, type StoreTraits } from '../../io/object-store.ts'
-import type { TieringDeps } from './parts.ts'
+import type { TieringDeps } from './deps.ts'
 
 export class StoreWarnings {
   readonly #report: TieringDeps['report']

@@ -13,7 +13,7 @@ import type { Clock, ClockTrust } from '../../io/clock.ts'
 import { firstRepairNumber, parsePartitionKey, partitionObjectKey } from '../../objects/keys.ts'
 import { OrphanDetector } from '../../objects/orphans.ts'
 import { SimulatedBucket } from '../../sim/testing/object-store.ts'
-import type { TieringDeps } from './parts.ts'
+import type { TieringDeps } from './deps.ts'
 import { OrphanSweeper } from './sweep.ts'
 
 /** A store that answers at once. */

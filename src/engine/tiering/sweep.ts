@@ -14,8 +14,8 @@ import { isStoreError, type ObjectStore, pagesOf } from '../../io/object-store.t
 import { isSeal, type PartitionObject, parseJournalKey, parsePartitionKey } from '../../objects/keys.ts'
 import { OrphanDetector } from '../../objects/orphans.ts'
 import type { SweepFigures } from '../api/services.ts'
+import type { TieringDeps, TieringTask } from './deps.ts'
 import type { MetadataSnapshots } from './metadata-snapshots.ts'
-import type { TieringDeps, TieringTask } from './parts.ts'
 
 const foldersCount = 256
 const folderMsMax = 60_000

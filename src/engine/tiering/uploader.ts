@@ -7,7 +7,7 @@
  *
  * An object name is used only once, so an object that was never recorded in the metadata only takes up space until the
  * sweep deletes it. A standalone broker uploads all segments. In a cluster, each node uploads those assigned to it
- * (`upload-orders.ts`).
+ * (`upload-assigner.ts`).
  */
 
 import { BufferPool } from '../../base/buffer-pool.ts'
@@ -18,9 +18,9 @@ import { withinBudget } from '../../base/memory-budget.ts'
 import { isDiskless, type PartitionId, type Segment, type UploadedRange, uploadedEnd } from '../../chain/segment.ts'
 import type { ObjectPart } from '../../objects/object-format.ts'
 import type { UploadReport } from '../api/services.ts'
+import { proposeOrNull, type TieringDeps, type TieringTask } from './deps.ts'
 import { isClosed } from './lifetime.ts'
-import { ObjectUploader } from './object-puts.ts'
-import { proposeOrNull, type TieringDeps, type TieringTask } from './parts.ts'
+import { ObjectUploader } from './object-uploader.ts'
 import { dueUploads, mayUpload, type Upload } from './upload-queue.ts'
 import { ordersMax } from './upload-shares.ts'
 

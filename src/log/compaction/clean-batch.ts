@@ -21,7 +21,7 @@ import { WireWriter } from '../../wire/writer.ts'
 import { endOf } from '../read.ts'
 import type { NewestOffsetBitmap } from './newest-offsets.ts'
 import { keysAtOnce, type OffsetMap } from './offset-map.ts'
-import { RecordIterator } from './record-walk.ts'
+import { RecordIterator } from './record-iterator.ts'
 import { type CompactionTransactions, isControl } from './transactions.ts'
 
 /** The inputs of a round's second pass. */

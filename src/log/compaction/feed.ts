@@ -7,9 +7,9 @@ import { invariant } from '../../base/invariant.ts'
 import type { FilePiece, SealedFile } from '../../io/compaction.ts'
 import type { Compute } from '../../io/compute.ts'
 import type { DiskFile } from '../../io/disk.ts'
-import { backgroundIoOf, restPerLightWork } from '../background-pace.ts'
+import { backgroundIoOf, restPerLightWork } from '../background-throttle.ts'
 import type { PartitionLog } from '../partition-log.ts'
-import type { SegmentReplica } from '../segment-copy.ts'
+import type { SegmentReplica } from '../segment-replica.ts'
 
 const readBytes = 2 << 20
 /**

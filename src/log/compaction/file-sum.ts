@@ -4,7 +4,7 @@
  */
 import type { Compute } from '../../io/compute.ts'
 import type { PartitionLog } from '../partition-log.ts'
-import type { SegmentReplica } from '../segment-copy.ts'
+import type { SegmentReplica } from '../segment-replica.ts'
 import { feed, feedMemory } from './feed.ts'
 
 /** Returns the file's length, and its checksum as seal files and the segment chain record it. */

@@ -3,7 +3,7 @@
  * counts as a segment only after it is renamed to its final name. A start removes leftover temporary files.
  */
 import type { LeaderEpoch, Offset, SegmentId } from '../../base/ids.ts'
-import { backgroundIoOf, pieceBytes } from '../background-pace.ts'
+import { backgroundIoOf, pieceBytes } from '../background-throttle.ts'
 import type { LogStore } from '../log-store.ts'
 import { segmentPath } from '../paths.ts'
 import { replaceFile, syncFolder } from '../whole-file.ts'

@@ -20,8 +20,9 @@ import type {
 } from '../../io/compaction.ts'
 import type { Compute } from '../../io/compute.ts'
 import { type BatchHeader, batchUnsummedBytes } from '../../wire/record-batch.ts'
-import { pieceBytes } from '../background-pace.ts'
+import { pieceBytes } from '../background-throttle.ts'
 import { endOf } from '../read.ts'
+import { SegmentBatchReader } from './batch-reader.ts'
 import {
   type CleanRules,
   type Codecs,
@@ -31,10 +32,9 @@ import {
   mapKeys,
   markerKey,
 } from './clean-batch.ts'
-import { SegmentBatchReader } from './file-batches.ts'
 import { OffsetMap } from './offset-map.ts'
-import { SegmentOutputBuffer } from './outflow.ts'
-import { CompactedSegmentBuilder, type Inherited } from './segment-draft.ts'
+import { SegmentOutputBuffer } from './output-buffer.ts'
+import { CompactedSegmentBuilder, type Inherited } from './segment-builder.ts'
 import { CompactionTransactions, isControl } from './transactions.ts'
 
 const nothing = Buffer.alloc(0)

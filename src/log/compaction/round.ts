@@ -18,14 +18,14 @@ import type {
   RoundWork,
 } from '../../io/compaction.ts'
 import type { Compute } from '../../io/compute.ts'
-import { backgroundIoOf } from '../background-pace.ts'
+import { backgroundIoOf } from '../background-throttle.ts'
 import type { PartitionLog } from '../partition-log.ts'
 import type { SealBody } from '../seal-file.ts'
-import type { SegmentReplica } from '../segment-copy.ts'
+import type { SegmentReplica } from '../segment-replica.ts'
 import { type FeedContext, feed, feedFrom, feedMemory } from './feed.ts'
 import { type NewSegment, NewSegmentFile } from './new-segment.ts'
 import { groupsOf, type Plan, type SealedSegment } from './plan.ts'
-import type { Inherited } from './segment-draft.ts'
+import type { Inherited } from './segment-builder.ts'
 
 export interface RoundDeps {
   readonly log: PartitionLog

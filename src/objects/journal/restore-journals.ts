@@ -4,8 +4,9 @@
  *
  * A journal on a volume that this node cannot see stays closed, and its partitions wait for a node that can.
  */
+
+import { forEachConcurrently } from '../../base/concurrently.ts'
 import { TidelogError } from '../../base/errors.ts'
-import { forEachConcurrently } from '../../base/side-by-side.ts'
 import { isDiskless, isUploaded } from '../../chain/segment.ts'
 import { closeJournal, followJournals, takeIn } from '../../cluster/journal-changes.ts'
 import type { Journal, JournalSegment } from '../../cluster/journals.ts'

@@ -6,7 +6,7 @@ import { tempDir } from '../../../test/support/temp-dir.ts'
 import { Prng } from '../../base/prng.ts'
 import { alignedMemory } from './aligned-memory.ts'
 import { nodeDisk } from './disk.ts'
-import { SendfileLeases } from './lent-files.ts'
+import { SendfileLeases } from './sendfile-leases.ts'
 
 const kib = 1024
 

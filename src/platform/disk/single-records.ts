@@ -3,7 +3,7 @@
  * single records. Such a client notices anything that blocks the event loop for a millisecond, unlike one that produces
  * megabytes. Meanwhile, bulk copies to and from sockets use small pieces.
  */
-import { nextWriteMs, RecentActivity } from './lately.ts'
+import { nextWriteMs, RecentActivity } from './recent-activity.ts'
 
 const shortGroupBytesMax = 64 << 10
 /**

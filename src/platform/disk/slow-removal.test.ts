@@ -3,7 +3,7 @@ import { closeSync, fstatSync, openSync, truncateSync, writeFileSync } from 'nod
 import { join } from 'node:path'
 import { it } from 'node:test'
 import { tempDir } from '../../../test/support/temp-dir.ts'
-import { SendfileLeases } from './lent-files.ts'
+import { SendfileLeases } from './sendfile-leases.ts'
 import { removalPace, removeSlowly } from './slow-removal.ts'
 
 const mib = 1 << 20

@@ -104,7 +104,7 @@ static napi_value begin(napi_env env, napi_callback_info info) {
 
 NAPI_MODULE_INIT() {
   napi_value send;
-  /* `lent-files.ts` relies on how the page cache behaves with 4 KiB pages. */
+  /* `sendfile-leases.ts` relies on how the page cache behaves with 4 KiB pages. */
   if (sysconf(_SC_PAGESIZE) != 4096) return refuse(env, "pages of this machine are not of 4 KiB");
   napi_create_function(env, "send", NAPI_AUTO_LENGTH, begin, NULL, &send);
   napi_set_named_property(env, exports, "send", send);

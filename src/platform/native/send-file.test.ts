@@ -10,7 +10,7 @@ import { eventually } from '../../../test/support/waiting.ts'
 import type { Disk, LentFile } from '../../io/disk.ts'
 import { descriptorOf } from '../../server/net/file-responses.ts'
 import { nodeDisk } from '../disk/disk.ts'
-import { type SendFile, SendfileLeases } from '../disk/lent-files.ts'
+import { type SendFile, SendfileLeases } from '../disk/sendfile-leases.ts'
 import { loadSendFile } from './send-file.ts'
 
 const mib = 1 << 20

@@ -3,7 +3,7 @@
  * has no API for that.
  */
 import { readFile } from 'node:fs/promises'
-import type { SendFile } from '../disk/lent-files.ts'
+import type { SendFile } from '../disk/sendfile-leases.ts'
 import { type LoadOptions, loadAddOn } from './add-on.ts'
 
 /** Returns null if the add-on is unavailable. */

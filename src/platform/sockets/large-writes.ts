@@ -8,7 +8,7 @@
 
 import type { Writable } from 'node:stream'
 import { type Rope, sliceRope } from '../../base/rope.ts'
-import { TimeSlicer } from '../../objects/short-turns.ts'
+import { TimeSlicer } from '../../objects/time-slicer.ts'
 import { nodeClock } from '../clock.ts'
 import { bulkPieceBytes, smallPieceBytes } from '../disk/single-records.ts'
 import { nextIteration } from '../real-time.ts'

@@ -5,7 +5,13 @@ import type { ObjectStore } from '../../io/object-store.ts'
 import type { Volume } from '../../io/volume.ts'
 import { nodeClock } from '../clock.ts'
 import { type CredentialSource, credentialsIn, type Environment } from './credentials.ts'
-import { bucketUrlOf, InvalidStoreLocation, parseStoreLocation, type S3Location, type StoreLocation } from './place.ts'
+import {
+  bucketUrlOf,
+  InvalidStoreLocation,
+  parseStoreLocation,
+  type S3Location,
+  type StoreLocation,
+} from './location.ts'
 import { defaultTimeLimits, type TimeLimits } from './time-limit.ts'
 
 export interface StoreOptions {

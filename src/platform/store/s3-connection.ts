@@ -19,8 +19,8 @@ import type { CredentialSource, Credentials } from './credentials.ts'
 import { DirectGetClient } from './direct-gets.ts'
 import { signForGoogle } from './google.ts'
 import { agentFor, proxyFailure } from './proxy.ts'
-import type { S3Response } from './s3-answer.ts'
 import { failureOf } from './s3-errors.ts'
+import type { S3Response } from './s3-response.ts'
 import { InactivityTimer, limitMsOf, type TimeLimits } from './time-limit.ts'
 
 export interface S3Server {

@@ -5,7 +5,7 @@
 import { systemCode, TidelogError } from '../../base/errors.ts'
 import { flattenRope } from '../../base/rope.ts'
 import type { StoreErrorCode } from '../../io/object-store.ts'
-import type { S3Response } from './s3-answer.ts'
+import type { S3Response } from './s3-response.ts'
 import { reasonIn, textIn } from './s3-xml.ts'
 
 /**

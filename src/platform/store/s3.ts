@@ -1,9 +1,9 @@
 /** An object store backed by an S3 bucket, or by a prefix within one. */
 
 import { createHash } from 'node:crypto'
+import { forEachConcurrently } from '../../base/concurrently.ts'
 import { TidelogError } from '../../base/errors.ts'
 import { flattenRope, type Rope, ropeOf } from '../../base/rope.ts'
-import { forEachConcurrently } from '../../base/side-by-side.ts'
 import type { Clock } from '../../io/clock.ts'
 import {
   isDenied,
@@ -16,10 +16,10 @@ import {
 import type { CredentialSource } from './credentials.ts'
 import { onlyNewAtGoogle } from './google.ts'
 import { checkKey, listedMax, removedMax } from './keys.ts'
-import { bucketUrlOf, isGoogle, type S3Location } from './place.ts'
-import type { S3Response } from './s3-answer.ts'
+import { bucketUrlOf, isGoogle, type S3Location } from './location.ts'
 import { isSuccessStatus, S3Connection, type S3Request } from './s3-connection.ts'
 import { isNotImplemented, printable, refusalOf } from './s3-errors.ts'
+import type { S3Response } from './s3-response.ts'
 import { readList, readRemoval, removalOf } from './s3-xml.ts'
 import type { TimeLimits } from './time-limit.ts'
 

@@ -12,7 +12,7 @@ import {
   requireVariables,
 } from './credentials.ts'
 import { CredentialsEndpoint, readToken } from './credentials-endpoint.ts'
-import { amazonOrigin, regionPattern } from './place.ts'
+import { amazonOrigin, regionPattern } from './location.ts'
 import { reasonIn, textIn } from './s3-xml.ts'
 
 const amazonRolePattern = /^arn:aws[a-z-]*:iam::\d{12}:role\//

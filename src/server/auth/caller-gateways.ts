@@ -2,7 +2,7 @@
  * Caches a gateway to the broker for each recent caller. A gateway holds the caller's cached ACL results and its
  * round-robin position among partitions.
  */
-import { BoundedMap } from '../../base/newest-map.ts'
+import { BoundedMap } from '../../base/bounded-map.ts'
 import type { Broker } from '../../broker/broker.ts'
 import type { Gateway } from '../../broker/gateway/gateway.ts'
 import type { Caller } from './caller.ts'

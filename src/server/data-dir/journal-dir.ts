@@ -10,7 +10,7 @@
 import { randomBytes } from 'node:crypto'
 import * as fs from 'node:fs/promises'
 import { join, resolve, sep } from 'node:path'
-import { keptFolder } from '../../backup/keeping-disk.ts'
+import { keptFolder } from '../../backup/snapshot-disk.ts'
 import { TidelogError } from '../../base/errors.ts'
 import { journalFolder } from '../../log/journal-files.ts'
 import { syncFolder } from '../../platform/disk/folder-sync.ts'

@@ -5,8 +5,8 @@
 
 import { TidelogError } from '../../base/errors.ts'
 import { isDiskless } from '../../chain/segment.ts'
-import { hasObjects } from '../../cluster/archived-segments.ts'
 import type { Metadata, Topic } from '../../cluster/metadata.ts'
+import { hasObjects } from '../../cluster/uploaded-segments.ts'
 
 const namesMax = 10
 

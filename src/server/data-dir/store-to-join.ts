@@ -6,8 +6,8 @@ import { TidelogError } from '../../base/errors.ts'
 import { type Clock, sleep } from '../../io/clock.ts'
 import { isStoreError, type ObjectStore } from '../../io/object-store.ts'
 import { listMetadata } from '../../objects/metadata-folder.ts'
+import { type StoreLocation, storeText } from '../../platform/store/location.ts'
 import { openStore } from '../../platform/store/open.ts'
-import { type StoreLocation, storeText } from '../../platform/store/place.ts'
 import type { Admitted } from '../../wire/peer-join.ts'
 
 /** The check is retried, because a cluster records its store's URL shortly before it uploads its first snapshot. */

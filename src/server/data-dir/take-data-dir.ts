@@ -4,7 +4,7 @@
  */
 import { rm } from 'node:fs/promises'
 import { join, resolve } from 'node:path'
-import { keptFolder } from '../../backup/keeping-disk.ts'
+import { keptFolder } from '../../backup/snapshot-disk.ts'
 import { TidelogError } from '../../base/errors.ts'
 import { discardedEra, goesOn, loadIdentity, notStateless, saveIdentity } from '../../cluster/identity.ts'
 import { statelessIdentity } from '../../engine/stateless/directory.ts'

@@ -3,7 +3,7 @@
 import type { ClusterActivity } from '../../broker/activity/activity.ts'
 import type { GroupOffset, GroupView } from '../../broker/gateway/group-view.ts'
 import type { QueueCounts } from '../../broker/queues/api.ts'
-import type { QueueCounters } from '../../broker/queues/led-queue.ts'
+import type { QueueCounters } from '../../broker/queues/queue-driver.ts'
 import type { StorePrices } from '../../config/store-prices.ts'
 import type { ListedGroup } from '../../coordinator/groups/model/requests.ts'
 import type { Topic, Traffic } from '../../engine/api/storage.ts'

@@ -3,7 +3,7 @@
  */
 
 import { storageDollars } from '../../config/store-prices.ts'
-import type { StoreUse } from '../../engine/tiering/request-gate.ts'
+import type { StoreUse } from '../../engine/tiering/request-limiter.ts'
 import { placesOf } from '../../engine/tiering/tiered-bytes.ts'
 import type { Tiering } from '../../engine/tiering/tiering.ts'
 import type { Metric, Sample } from './metric.ts'

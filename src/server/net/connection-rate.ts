@@ -3,7 +3,7 @@
  * takes half a millisecond of the event loop. A flood of attempts then gets only a bounded share of the loop. Each
  * address also has a small allowance of its own, so a flooding client blocks only its own address.
  */
-import { BoundedMap } from '../../base/newest-map.ts'
+import { BoundedMap } from '../../base/bounded-map.ts'
 import { TokenBucket } from '../../security/token-bucket.ts'
 
 /** The default of `max.connection.creation.rate`, which means no limit. */

@@ -5,8 +5,8 @@
 import type { Clock } from '../../io/clock.ts'
 import { type Address, addressText } from '../../platform/sockets/address.ts'
 import type { NodeFacts } from '../../wire/peer-handshake.ts'
-import { factsOf, type HandshakeResult } from './greeting.ts'
-import { Reconnector } from './reach.ts'
+import { factsOf, type HandshakeResult } from './handshake.ts'
+import { Reconnector } from './reconnector.ts'
 
 export interface ContactDeps {
   readonly clock: Clock

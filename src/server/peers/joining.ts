@@ -10,7 +10,7 @@ import { anyNode, type JoinResponse, readJoinResponse, writeJoinResponse } from 
 import { ProtocolError } from '../../wire/protocol-error.ts'
 import type { Logger } from '../logging/log.ts'
 import { otherCluster } from './contacts.ts'
-import { factsOf, type HandshakeResult } from './greeting.ts'
+import { factsOf, type HandshakeResult } from './handshake.ts'
 import type { Joiner, PeerNetwork } from './network.ts'
 import { refusalText } from './refusal-text.ts'
 import type { PeerStream } from './stream.ts'

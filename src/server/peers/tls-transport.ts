@@ -13,7 +13,7 @@ import { type Address, addressText } from '../../platform/sockets/address.ts'
 import type { RateLimitedLog } from '../logging/log.ts'
 import type { TlsCredentials } from '../tls/credentials.ts'
 import { handshakeMsMax, TlsHandshaker } from '../tls/handshake.ts'
-import { peersFirst } from '../tls/peers-first.ts'
+import { peersFirst } from '../tls/peer-priority.ts'
 import { type PeerTransport, plainTransport, type ReadBufferSource, tlsHandshakeByte } from './transport.ts'
 
 /** The limit on connections in their TLS handshake. At the limit, the oldest is closed. */

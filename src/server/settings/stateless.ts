@@ -1,6 +1,6 @@
 /** The defaults of `--stateless`, and the settings that cannot be combined with it. */
 import type { BrokerConfigs } from '../../config/configs.ts'
-import type { StoreLocation } from '../../platform/store/place.ts'
+import type { StoreLocation } from '../../platform/store/location.ts'
 import type { GivenSetting } from './given-setting.ts'
 
 export const statelessDefaults: readonly GivenSetting[] = [

@@ -11,7 +11,7 @@ import type { RateLimitedLog } from '../logging/log.ts'
 import type { ClientAuth } from '../settings/tls-settings.ts'
 import { judgeCertificate } from './client-certificate.ts'
 import type { TlsCredentials } from './credentials.ts'
-import { peersFirst } from './peers-first.ts'
+import { peersFirst } from './peer-priority.ts'
 
 /** The handshake timeout, for clients that send nothing or never finish. */
 export const handshakeMsMax = 5_000

@@ -3,7 +3,7 @@
  * generator, so a seed determines the workload. They run through all faults until `stop`, and `readEverything` is the
  * final step.
  */
-import type { ClientGateway } from './client-door.ts'
+import type { ClientGateway } from './client-gateway.ts'
 import { drain } from './drain.ts'
 import type { History } from './history.ts'
 import { drawStyle, Producer, type ProducerStyle, steadyStyle } from './producer.ts'

@@ -11,13 +11,19 @@ import type { NewBatch, ProduceResult } from '../../chain/events.ts'
 import { type Partition, type PartitionId, partitionKey, type Segment } from '../../chain/segment.ts'
 import { newestFeatureLevel } from '../../cluster/commands.ts'
 import type { PeerMessage } from '../../node/peer-messages.ts'
-import { SimTieredStore } from './archive.ts'
-import type { ClientGateway, ProduceRequest, ReadRecord, SimProduceResponse, SimReadResponse } from './client-door.ts'
+import type {
+  ClientGateway,
+  ProduceRequest,
+  ReadRecord,
+  SimProduceResponse,
+  SimReadResponse,
+} from './client-gateway.ts'
 import { calmDisk, type DiskSettings } from './disk.ts'
 import { Host } from './host.ts'
 import { lendMessage, messageKept } from './lent-batches.ts'
 import { calmNetwork, Network, type NetworkSettings } from './network.ts'
 import { type NodeWorld, SimNode } from './node.ts'
+import { SimTieredStore } from './tiered-store.ts'
 import { Timeline } from './timeline.ts'
 import type { ClusterTuning } from './tuning.ts'
 import { Witness } from './witness.ts'

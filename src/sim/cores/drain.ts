@@ -3,7 +3,7 @@
  * from the log start offset to that node's high watermark. Offsets that a node still does not serve after retries are
  * skipped and recorded as unreadable.
  */
-import type { SimReadResponse } from './client-door.ts'
+import type { SimReadResponse } from './client-gateway.ts'
 import type { Workload } from './workload.ts'
 
 const recordsMax = 200

@@ -3,7 +3,7 @@
  * nothing else. A response refers to its request by number, because the valid responses depend on what was known when
  * the request was made. A request without a response needs no further event, since its outcome is unknown.
  */
-import type { ProduceRequest, SimReadResponse } from './client-door.ts'
+import type { ProduceRequest, SimReadResponse } from './client-gateway.ts'
 
 /** Records that may legitimately be lost, because more of their replicas were destroyed than the topic tolerates. */
 export interface Destroyed {

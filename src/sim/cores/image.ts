@@ -5,8 +5,8 @@
  */
 import type { DiskId, NodeId, Offset, SegmentId } from '../../base/ids.ts'
 import { invariant } from '../../base/invariant.ts'
-import { producersAfter } from '../../chain/copies.ts'
 import type { ChainRecord, RestoredSegment } from '../../chain/events.ts'
+import { producersAfter } from '../../chain/local-replicas.ts'
 import type { Batch } from '../../chain/messages.ts'
 import type { PartitionId } from '../../chain/segment.ts'
 import type { SegmentFacts } from '../../chain/store.ts'

@@ -3,7 +3,7 @@
  * offset, or acknowledged there with acks=all, no other record may ever appear at that offset.
  */
 import type { AnomalyKind } from './anomalies.ts'
-import type { ProduceRequest, ReadRecord, SimReadResponse } from './client-door.ts'
+import type { ProduceRequest, ReadRecord, SimReadResponse } from './client-gateway.ts'
 import type { Destroyed, HistoryEvent } from './history.ts'
 
 /** What is known about a batch, over all its send attempts. */

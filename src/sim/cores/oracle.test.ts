@@ -4,7 +4,7 @@
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import type { ProduceRequest, ReadRecord } from './client-door.ts'
+import type { ProduceRequest, ReadRecord } from './client-gateway.ts'
 import type { Destroyed } from './history.ts'
 import { by, kinds, log, Story } from './testing/story.ts'
 

@@ -7,9 +7,9 @@
  */
 import { invariant } from '../../base/invariant.ts'
 import type { Anomaly, AnomalyKind } from './anomalies.ts'
-import type { ProduceRequest, Serial } from './client-door.ts'
+import type { ProduceRequest, Serial } from './client-gateway.ts'
+import { type Guarantees, runFinalChecks } from './final-checks.ts'
 import type { History, HistoryEvent } from './history.ts'
-import { type Guarantees, runFinalChecks } from './last-look.ts'
 import { type BatchFacts, LogOracle, type ReadBaseline, type Sending } from './log-oracle.ts'
 
 /** Limit on the anomalies reported for one history. The first ones are the informative ones. */

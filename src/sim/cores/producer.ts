@@ -11,7 +11,7 @@
  * All timeouts and counts are drawn once per client, so that one run mixes clients with long and short timeouts.
  */
 import type { Prng } from '../../base/prng.ts'
-import type { ProduceRequest, SimProduceResponse } from './client-door.ts'
+import type { ProduceRequest, SimProduceResponse } from './client-gateway.ts'
 import { KnownWriter } from './known-writer.ts'
 import { Alarm, type Workload } from './workload.ts'
 

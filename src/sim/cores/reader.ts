@@ -6,7 +6,7 @@
  * The readers check nothing themselves: their requests and the responses go into the history.
  */
 import type { Prng } from '../../base/prng.ts'
-import type { SimReadResponse } from './client-door.ts'
+import type { SimReadResponse } from './client-gateway.ts'
 import { KnownWriter } from './known-writer.ts'
 import { Alarm, roundingMs, type Workload } from './workload.ts'
 

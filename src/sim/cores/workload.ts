@@ -3,7 +3,7 @@
  * partition. All of it is the clients' own knowledge; none comes from inside the cluster.
  */
 import type { Prng } from '../../base/prng.ts'
-import type { ClientGateway, SimReadResponse } from './client-door.ts'
+import type { ClientGateway, SimReadResponse } from './client-gateway.ts'
 import type { History } from './history.ts'
 
 /** Counters of client activity, for the run's report. */

@@ -3,7 +3,7 @@
  * offset than any node reported earlier.
  */
 import type { Feature, NodesCluster } from './cluster.ts'
-import type { KafkaGateway } from './door.ts'
+import type { KafkaGateway } from './kafka-gateway.ts'
 
 const pauseMs = 250
 

@@ -4,7 +4,7 @@
  * the main topic's clients keep running between the backups, because only their oracle can be told what may be lost.
  */
 import type { BackupService } from '../../backup/backups.ts'
-import { leastLeaderEpoch } from '../../cluster/lives.ts'
+import { leastLeaderEpoch } from '../../cluster/generations.ts'
 import { padded } from '../single/scenarios/backup.ts'
 import { startLimitMs } from './cluster.ts'
 import { type NodesRun, topicName } from './run.ts'

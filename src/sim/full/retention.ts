@@ -3,7 +3,7 @@
  * records must be deleted eventually.
  */
 import type { Feature, NodesCluster } from './cluster.ts'
-import { KafkaGateway, notIdempotent } from './door.ts'
+import { KafkaGateway, notIdempotent } from './kafka-gateway.ts'
 import { drawTopicConfigs } from './topics.ts'
 
 const topic = 'expiring'

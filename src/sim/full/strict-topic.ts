@@ -4,7 +4,7 @@
  * everything else keeps working.
  */
 import type { Feature, NodesCluster } from './cluster.ts'
-import { KafkaGateway, notIdempotent } from './door.ts'
+import { KafkaGateway, notIdempotent } from './kafka-gateway.ts'
 
 const topic = 'strict'
 const pauseMs = 5

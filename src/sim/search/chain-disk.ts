@@ -4,8 +4,8 @@
  */
 import type { Offset, SegmentId } from '../../base/ids.ts'
 import { invariant } from '../../base/invariant.ts'
-import { producersAfter } from '../../chain/copies.ts'
 import type { ChainRecord, RestoredSegment } from '../../chain/events.ts'
+import { producersAfter } from '../../chain/local-replicas.ts'
 import type { Batch } from '../../chain/messages.ts'
 import type { PartitionId } from '../../chain/segment.ts'
 import { type Later, later, type SegmentStore } from '../../chain/store.ts'

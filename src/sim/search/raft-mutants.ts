@@ -44,7 +44,7 @@ export const raftMutants: readonly SearchMutant[] = [
     model: 'raft-elections',
     edits: [
       {
-        file: 'src/raft/turn.ts',
+        file: 'src/raft/step-context.ts',
         find: 'raft.term !== writes.hardState.term || raft.votedFor !== writes.hardState.votedFor',
         replace: 'raft.term !== writes.hardState.term',
       },
@@ -144,7 +144,7 @@ export const raftMutants: readonly SearchMutant[] = [
     model: 'raft-replication',
     edits: [
       {
-        file: 'src/raft/turn.ts',
+        file: 'src/raft/step-context.ts',
         find: 'Math.min(raft.commit, raft.log.durable) as LogIndex',
         replace: 'raft.commit',
       },
@@ -303,7 +303,7 @@ export const raftMutants: readonly SearchMutant[] = [
     model: 'raft-snapshots',
     edits: [
       {
-        file: 'src/raft/turn.ts',
+        file: 'src/raft/step-context.ts',
         find: 'if (raft.restoring !== null && raft.restoring.write <= write) {',
         replace: 'if (raft.restoring !== null) {',
       },

@@ -430,7 +430,7 @@ export const mutants: readonly Mutant[] = [
     name: 'a restore gives ids out again',
     scenario: 'lost-disk',
     seedsMax: 60,
-    bug: edit('cluster/lives.ts', 'skippedIds * erasBetween(from, era)', '0 * erasBetween(from, era)'),
+    bug: edit('cluster/generations.ts', 'skippedIds * erasBetween(from, era)', '0 * erasBetween(from, era)'),
   },
   {
     name: 'blocks out of the store are served without a look at their checksums',
@@ -502,7 +502,7 @@ export const mutants: readonly Mutant[] = [
     name: 'a start keeps a compacted segment that the chain never named',
     scenario: 'compaction',
     seedsMax: 40,
-    bug: edit('node/staged-copies.ts', 'of [...this.#former]', 'of []'),
+    bug: edit('node/staged-replicas.ts', 'of [...this.#former]', 'of []'),
   },
   {
     name: 'writes over a journal file that a backup still needs',
@@ -514,7 +514,7 @@ export const mutants: readonly Mutant[] = [
     name: 'removes a file that a backup still needs',
     scenario: 'backup',
     seedsMax: 40,
-    bug: edit('backup/keeping-disk.ts', 'kept === undefined || kept.place !== path', "path !== ''"),
+    bug: edit('backup/snapshot-disk.ts', 'kept === undefined || kept.place !== path', "path !== ''"),
   },
   ...transactionMutants,
 ]

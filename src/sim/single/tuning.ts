@@ -7,7 +7,7 @@
 import type { Prng } from '../../base/prng.ts'
 import type { CompactionSettings } from '../../config/compaction-settings.ts'
 import type { TieringSettings } from '../../config/tiering-settings.ts'
-import type { CommitPaceSettings } from '../../log/commit-pace.ts'
+import type { CommitPaceSettings } from '../../log/group-commit-policy.ts'
 import type { ReadAheadSettings } from '../../log/read-ahead.ts'
 import type { TransactionsPlan } from '../transactions/workload.ts'
 import type { AdminOptions } from './admin.ts'

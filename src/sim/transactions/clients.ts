@@ -6,7 +6,7 @@
 
 import type { Prng } from '../../base/prng.ts'
 import type { KafkaErrorName } from '../../wire/kafka-errors.ts'
-import type { Consumer, Member, ProducerIdentity, ProducerIdResponse, Server } from './ground.ts'
+import type { Consumer, Member, ProducerIdentity, ProducerIdResponse, Server } from './env.ts'
 import type { Source } from './oracle.ts'
 import { type Producer, valueBatch } from './records.ts'
 import { inputTopic, outputTopic, type TransactionWorkload } from './workload.ts'

@@ -3,7 +3,7 @@
  * verification. The clients themselves are in `clients.ts`.
  */
 import type { Prng } from '../../base/prng.ts'
-import type { Server, TransactionEnv } from './ground.ts'
+import type { Server, TransactionEnv } from './env.ts'
 import { type Placed, TransactionOracle } from './oracle.ts'
 import { committedValues } from './records.ts'
 

@@ -2,14 +2,14 @@
  * Positions and lag of groups of every type. Only resources that the caller may describe are shown or counted. If a
  * partition's leader does not respond, every sum that includes the partition is unknown.
  */
-import { forEachConcurrently } from '../../../base/side-by-side.ts'
+import { forEachConcurrently } from '../../../base/concurrently.ts'
 import { consumerAssignment } from '../../../coordinator/groups/model/assignment.ts'
 import type { DescribedGroup, ListedGroup } from '../../../coordinator/groups/model/requests.ts'
 import { within } from '../../../engine/api/deadline.ts'
 import type { PartitionStore } from '../../../engine/api/storage.ts'
 import { type Clock, sleep } from '../../../io/clock.ts'
 import type { Queues } from '../../queues/api.ts'
-import type { LookupBudget } from '../../records/record-times.ts'
+import type { LookupBudget } from '../../records/record-timestamp-cache.ts'
 import type { GroupView } from '../group-view.ts'
 import { lagIn } from '../lag.ts'
 import { type ShownCounts, type ShownQueue, shownQueues } from '../queue-counts.ts'

@@ -7,7 +7,7 @@
  * to which it was scanned. The partition that comes first by that time either supplies its record or is scanned
  * further. A partition with nothing for this page is therefore read little or not at all.
  */
-import { forEachConcurrently } from '../../../base/side-by-side.ts'
+import { forEachConcurrently } from '../../../base/concurrently.ts'
 import type { Clock } from '../../../io/clock.ts'
 import type { RecordPreview, UnreadableBatch } from '../../../io/record-scan.ts'
 import type { Gateway } from '../gateway.ts'

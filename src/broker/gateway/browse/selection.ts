@@ -1,5 +1,5 @@
 /** A client's selection of records in a topic, and the start position that it gives in each partition. */
-import { forEachConcurrently } from '../../../base/side-by-side.ts'
+import { forEachConcurrently } from '../../../base/concurrently.ts'
 import type { PartitionStore, Topic } from '../../../engine/api/storage.ts'
 import type { RecordFilter } from '../../../io/record-scan.ts'
 import type { Gateway } from '../gateway.ts'

@@ -2,7 +2,7 @@
 import { isIP } from 'node:net'
 import { kafkaHost } from '../../../platform/sockets/address.ts'
 import { type Acl, everywhere, operations, patternTypes, permissions, resourceTypes } from '../../../security/acl.ts'
-import { written, writtenPrincipal } from '../../../security/written-rule.ts'
+import { written, writtenPrincipal } from '../../../security/acl-spec.ts'
 import { objectIn, textIn, wrongField } from '../writes/fields.ts'
 import type { AclRow } from './types.ts'
 

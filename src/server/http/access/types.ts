@@ -11,7 +11,7 @@ import {
   string,
   type TypeOf,
 } from '../../../base/json-schema.ts'
-import { writtenOperations } from '../../../security/written-rule.ts'
+import { writtenOperations } from '../../../security/acl-spec.ts'
 
 export type Permission = TypeOf<typeof permission>
 export const permission = named(

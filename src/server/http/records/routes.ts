@@ -16,7 +16,7 @@ import { choiceIn, integerIn, parametersIn } from '../query.ts'
 import { type ReadCall, type Routes, read, StreamedResponse } from '../route.ts'
 import type { CallerView } from '../subject.ts'
 import { placeMax, searchCharsMax, selectionIn, selectionParameters } from './query.ts'
-import { ReadSlots } from './turns.ts'
+import { ReadSlots } from './read-slots.ts'
 
 const pageLimit = { byDefault: 50, max: 500 }
 const recordPreviewBytes = 256 * 1024

@@ -2,8 +2,8 @@
 import { accessRules, clusterResource, clusterRule } from '../../../broker/access/api-permissions.ts'
 import type { Broker } from '../../../broker/broker.ts'
 import { extentsOf, sizeOf, summaryOf } from '../../../broker/gateway/admin/extents.ts'
+import { GroupLagCache } from '../../../broker/gateway/admin/group-lag-cache.ts'
 import { groupLags, groupPositions, type LagDeps } from '../../../broker/gateway/admin/group-lags.ts'
-import { GroupLagCache } from '../../../broker/gateway/admin/recent-lags.ts'
 import type {
   GroupDetails,
   GroupLag,

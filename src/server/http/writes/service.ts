@@ -13,15 +13,15 @@ import { plainHost } from '../../../platform/sockets/address.ts'
 import type { Caller } from '../../auth/caller.ts'
 import { CallerGateways } from '../../auth/caller-gateways.ts'
 import type { SharedLimits } from '../../net/listener.ts'
-import type { LongPolls } from '../../net/waits.ts'
+import type { LongPolls } from '../../net/long-polls.ts'
 import { refuse, sendJson } from '../answer.ts'
-import type { HttpAuthenticator, HttpCaller } from '../callers.ts'
+import type { HttpAuthenticator, HttpCaller } from '../authenticator.ts'
 import { HttpProblem, problem, problemStatus } from '../problem.ts'
 import type { FoundRoute, PathParams, Reply, WriteRoute } from '../route.ts'
 import type { Writes } from '../server.ts'
 import { callerViewOf, type NodeAccess } from '../subject.ts'
+import type { HttpAuditLog } from './audit-log.ts'
 import { RequestBody } from './body.ts'
-import type { HttpAuditLog } from './change-log.ts'
 
 export interface HttpWriteServiceDeps {
   readonly subject: NodeAccess

@@ -31,7 +31,7 @@ export const voterAndBalanceMutants = [
   planted(
     'voter-is-replaced',
     'waits for ever for a voter that is down',
-    'node/control-loop.ts',
+    'node/controller-loop.ts',
     '>= settings.controller.voterAbsenceMs',
     '< 0',
   ),

@@ -79,7 +79,7 @@ export const clusterMutants: readonly ClusterMutant[] = [
   ]),
   planted('close', 'begins to write before it has fetched what it knows of producers', 194, [
     chain(
-      'copies.ts',
+      'local-replicas.ts',
       'return proposed?.end === end ? proposed : store.summary(id, end)',
       'return store.summary(id, end)',
     ),
@@ -106,7 +106,7 @@ export const clusterMutants: readonly ClusterMutant[] = [
     ),
   ]),
   planted('close', 'remembers producers whose batches were cut off', 12, [
-    chain('copies.ts', 'while (local.undo.length > 0 && local.undo.at(-1)!.end > end) takeBack(local)', ''),
+    chain('local-replicas.ts', 'while (local.undo.length > 0 && local.undo.at(-1)!.end > end) takeBack(local)', ''),
   ]),
   planted('silent-replica', 'commits only what every replica has', 3, [
     chain('writer.ts', 'if (count >= ackQuorum) best', 'if (count >= replicas.length) best'),
@@ -127,7 +127,7 @@ export const clusterMutants: readonly ClusterMutant[] = [
     ),
   ]),
   planted('close', 'shows what was cut off by a seal', 7, [
-    chain('copies.ts', '  if (local.end > end) truncate(context, local, end)\n', ''),
+    chain('local-replicas.ts', '  if (local.end > end) truncate(context, local, end)\n', ''),
   ]),
   planted('close', 'counts a restarted writer as the writer that it was', 4, [
     chain('record.ts', ' && open.writerIncarnation === incarnation', ''),
@@ -224,20 +224,20 @@ export const clusterMutants: readonly ClusterMutant[] = [
   // ── tiered storage
   planted('archived', 'releases what the archive does not have whole', 1, [
     meta(
-      'archived-segments.ts',
+      'uploaded-segments.ts',
       "  if (!isUploaded(segment)) return refused('INVALID', 'the archive does not have all of it')\n",
       '',
     ),
   ]),
   planted('archived', 'lets go of what was archived', 1, [
     meta(
-      'archived-segments.ts',
+      'uploaded-segments.ts',
       "  if (reached < uploadedEnd(segment)) return refused('INVALID', 'what is archived stays so')\n",
       '',
     ),
   ]),
   planted('archived', 'condemns objects that are still named', 1, [
-    meta('archived-segments.ts', 'for (const kept of objectsOf(id, now)) lost.delete(kept)', '{}'),
+    meta('uploaded-segments.ts', 'for (const kept of objectsOf(id, now)) lost.delete(kept)', '{}'),
   ]),
   planted('archived', 'keeps copies that were released', 1, [
     chain(

@@ -32,7 +32,6 @@
  * covers them: it runs one node's production code down to the journal.
  */
 import type { ClusterScenario } from '../run.ts'
-import { tieringScenarios } from './archives.ts'
 import { balanceStories } from './balance.ts'
 import { clocks } from './clocks.ts'
 import { close } from './close.ts'
@@ -55,6 +54,7 @@ import { silences } from './silences.ts'
 import { sizes } from './sizes.ts'
 import { slownesses } from './slowness.ts'
 import { storm } from './storm.ts'
+import { tieringScenarios } from './tiering.ts'
 import { voterStories } from './voters.ts'
 import { wholes } from './wholes.ts'
 import { zombies } from './zombies.ts'

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import type { ProduceRequest } from '../client-door.ts'
+import type { ProduceRequest } from '../client-gateway.ts'
 import { History } from '../history.ts'
 import { linesAbout } from './event-lines.ts'
 

@@ -2,7 +2,7 @@
  * Formats a history as readable lines: all of it for a trace, or the events that concern one offset range after a
  * failure there.
  */
-import type { ProduceRequest } from '../client-door.ts'
+import type { ProduceRequest } from '../client-gateway.ts'
 import type { History, HistoryEvent } from '../history.ts'
 
 export function lineOf(event: HistoryEvent): string {

@@ -3,7 +3,13 @@
  * network that delays and loses. What is broken about it is switched on by a test.
  */
 import { Prng } from '../../../base/prng.ts'
-import type { ClientGateway, ProduceRequest, ReadRecord, SimProduceResponse, SimReadResponse } from '../client-door.ts'
+import type {
+  ClientGateway,
+  ProduceRequest,
+  ReadRecord,
+  SimProduceResponse,
+  SimReadResponse,
+} from '../client-gateway.ts'
 
 export interface Manners {
   /** Of requests, and again of answers. */

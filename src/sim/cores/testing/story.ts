@@ -1,5 +1,5 @@
 /** Histories as the tests of the oracle write them. */
-import type { ProduceRequest, ReadRecord } from '../client-door.ts'
+import type { ProduceRequest, ReadRecord } from '../client-gateway.ts'
 import { type Destroyed, History, type HistoryEvent } from '../history.ts'
 import { Oracle } from '../oracle.ts'
 

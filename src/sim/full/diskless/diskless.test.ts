@@ -6,7 +6,7 @@ import type { Engine } from '../../../engine/engine.ts'
 import { isSeal, journalObjectKey, parseJournalKey } from '../../../objects/keys.ts'
 import { runNodes } from '../run.ts'
 import { disklessScenarios } from '../scenarios/diskless.ts'
-import { DisklessFixture } from './ground.ts'
+import { DisklessFixture } from './fixture.ts'
 
 const journalOf = ({ run }: DisklessFixture) => [...(run.metadata?.journals.records.values() ?? [])][0] as Journal
 

@@ -3,7 +3,7 @@
  * counts: `node src/sim/full/diskless/figures.ts [NAME]`.
  */
 import type { NodeId, TopicId } from '../../../base/ids.ts'
-import { DisklessFixture } from './ground.ts'
+import { DisklessFixture } from './fixture.ts'
 
 const indexes = (count: number) => [...Array(count).keys()]
 const rounded = (ms: number) => `${Math.round(ms)} ms`

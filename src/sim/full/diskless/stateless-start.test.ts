@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import type { NodeId } from '../../../base/ids.ts'
-import { DisklessFixture } from './ground.ts'
+import { DisklessFixture } from './fixture.ts'
 import { engineOf } from './testing/steps.ts'
 
 test('a cluster that restarts from its store admits clients within 15 s, though one founder stays away', async () => {

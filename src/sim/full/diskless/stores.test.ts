@@ -8,7 +8,7 @@ import type { PartitionStore } from '../../../engine/api/storage.ts'
 import { viewCurrentCluster } from '../../../engine/health/cluster-view.ts'
 import { buildBatch } from '../../../wire/build-batch.ts'
 import { readBatchHeader } from '../../../wire/record-batch.ts'
-import { DisklessFixture } from './ground.ts'
+import { DisklessFixture } from './fixture.ts'
 import { appendAll, createAt, engineOf, journalOf, openSegment, valuesOf } from './testing/steps.ts'
 
 async function healthAt(ground: DisklessFixture, nodeId: number): Promise<string> {

@@ -8,7 +8,7 @@ import { lacksFenceQuorum } from '../../../engine/recovery/plan.ts'
 import { journalObjectKey } from '../../../objects/keys.ts'
 import { SimulatedBucket } from '../../testing/object-store.ts'
 import { takeBackup } from '../restore.ts'
-import { DisklessFixture } from './ground.ts'
+import { DisklessFixture } from './fixture.ts'
 import {
   appendAll,
   batchAt,

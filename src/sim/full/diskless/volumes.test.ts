@@ -5,7 +5,7 @@ import { viewCurrentCluster } from '../../../engine/health/cluster-view.ts'
 import { isSeal } from '../../../objects/keys.ts'
 import type { SimulatedVolume } from '../../testing/volume.ts'
 import { giveVolumes, newVolume, restart } from '../scenarios/volumes.ts'
-import { DisklessFixture } from './ground.ts'
+import { DisklessFixture } from './fixture.ts'
 import { engineOf } from './testing/steps.ts'
 
 async function onVolumes(context: TestContext, isShared: boolean, settings: Partial<TieringSettings> = {}) {

@@ -5,7 +5,7 @@
 
 import { disklessTopic } from '../relay/traffic.ts'
 import { withRelayTraffic } from '../scenarios/zones.ts'
-import { DisklessFixture } from './ground.ts'
+import { DisklessFixture } from './fixture.ts'
 
 const seconds = Number(process.argv[2] ?? 10)
 const load = { topics: { [disklessTopic]: 12 }, batchBytes: [192 << 10], pauseMs: 220, rackZone: null }

@@ -3,7 +3,7 @@ import type { Edit } from '../../single/mutant.ts'
 
 const writer = 'src/engine/diskless/journal-writer.ts'
 const gatherer = 'src/engine/diskless/gatherer.ts'
-const reach = 'src/engine/diskless/store-reach.ts'
+const reach = 'src/engine/diskless/store-reachability.ts'
 const changes = 'src/cluster/journal-changes.ts'
 const takeover = 'src/objects/journal/takeover.ts'
 
@@ -82,7 +82,7 @@ export const disklessMutants = [
     replace: 'return this.#hasCluster',
   }),
   planted('reach', 'waits for a request whose connection was dropped', {
-    file: 'src/objects/second-attempts.ts',
+    file: 'src/objects/hedged-requests.ts',
     find: 'attempt(other)',
     replace: '',
   }),

@@ -38,7 +38,7 @@ export const nodesMutants: readonly NodesMutant[] = [
     scenario: 'nodes-roles',
     seedsMax: 20,
     kinds: ['cache outlives a start'],
-    edits: [{ file: 'src/node/copies-on-disk.ts', find: 'await removeCacheFiles(found.store.io.disk)', replace: '' }],
+    edits: [{ file: 'src/node/replicas-on-disk.ts', find: 'await removeCacheFiles(found.store.io.disk)', replace: '' }],
   },
   ...joinMutants,
   ...refusedDiskMutants,
@@ -48,7 +48,7 @@ export const nodesMutants: readonly NodesMutant[] = [
     seedsMax: 60,
     edits: [
       {
-        file: 'src/node/stored-copies.ts',
+        file: 'src/node/local-replicas.ts',
         find: 'const { cached } = appendToReplica(',
         replace: 'this.writes.skip(write)\n    const { cached } = appendToReplica(',
       },
@@ -104,7 +104,7 @@ export const nodesMutants: readonly NodesMutant[] = [
     // uploads.
     edits: [
       { file: 'src/chain/writer.ts', find: 'hasAnswered && batches[0]?.base !== writer.base', replace: 'hasAnswered' },
-      { file: 'src/log/segment-copy.ts', find: 'if (knowsProducers) return {', replace: 'return {' },
+      { file: 'src/log/segment-replica.ts', find: 'if (knowsProducers) return {', replace: 'return {' },
       {
         file: 'src/engine/tiering/segment-object.ts',
         find: 'isRight ? stated : writer.scan.found',
@@ -273,11 +273,11 @@ export const nodesMutants: readonly NodesMutant[] = [
     kinds: ['throttle ignored'],
     edits: [
       {
-        file: 'src/node/copy-throttle.ts',
+        file: 'src/node/replication-throttle.ts',
         find: 'isThrottled && (rate === 0 || this.#allowanceBytes < 0)',
         replace: 'false',
       },
-      { file: 'src/node/copy-throttle.ts', find: 'proceed({ ...read, bytesMax })', replace: 'proceed(read)' },
+      { file: 'src/node/replication-throttle.ts', find: 'proceed({ ...read, bytesMax })', replace: 'proceed(read)' },
     ],
   },
   ...rackMutants,

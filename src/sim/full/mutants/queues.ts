@@ -10,7 +10,7 @@ function planted(name: string, scenario: string, kinds: readonly string[], ...ed
 
 export const queueMutants = [
   planted('a leader confirms an acknowledgement before it is durable', 'queues-faults', cameAgain, [
-    'src/broker/queues/led-queue.ts',
+    'src/broker/queues/queue-driver.ts',
     "if (durableVersion >= version) return Promise.resolve('NONE')",
     "return Promise.resolve('NONE')",
   ]),

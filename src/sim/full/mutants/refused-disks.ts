@@ -55,6 +55,6 @@ export const refusedDiskMutants: readonly NodesMutant[] = [
     scenario: 'nodes-hung-disk',
     seedsMax: 10,
     kinds: ['stuck node is up'],
-    edits: [{ file: 'src/node/control-loop.ts', find: '    this.#leaveIfStuck(nowMs)\n', replace: '' }],
+    edits: [{ file: 'src/node/controller-loop.ts', find: '    this.#leaveIfStuck(nowMs)\n', replace: '' }],
   },
 ]

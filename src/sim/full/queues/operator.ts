@@ -5,7 +5,7 @@ import { isUndecided } from '../../../engine/api/faults.ts'
 import type { Engine } from '../../../engine/engine.ts'
 import { apis } from '../../../wire/api-keys.ts'
 import { groupKeys, orNull } from '../kafka-client.ts'
-import { groupId, jobsTopic, lettersTopic, type QueueContext } from './ground.ts'
+import { groupId, jobsTopic, lettersTopic, type QueueContext } from './context.ts'
 import type { Revival } from './oracle.ts'
 
 export type Action = (ground: QueueContext, prng: Prng) => Promise<unknown>

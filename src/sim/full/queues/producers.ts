@@ -3,10 +3,10 @@ import { gzipSync } from 'node:zlib'
 import type { Prng } from '../../../base/prng.ts'
 import { delayHeader } from '../../../broker/queues/queue-reader.ts'
 import { buildBatch } from '../../../wire/build-batch.ts'
-import type { ProducerIdentity } from '../../transactions/ground.ts'
+import type { ProducerIdentity } from '../../transactions/env.ts'
 import { orNull } from '../kafka-client.ts'
 import { KafkaServer } from '../transactions.ts'
-import { jobsTopic, type QueueContext } from './ground.ts'
+import { jobsTopic, type QueueContext } from './context.ts'
 
 const transactionTimeoutMs = 2_000
 const gzip = { codec: 'gzip', compress: (records: Buffer) => gzipSync(records) } as const

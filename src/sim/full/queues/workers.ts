@@ -8,7 +8,7 @@ import { apis } from '../../../wire/api-keys.ts'
 import { batchHeaderBytes, codecMask, readBatchHeader } from '../../../wire/record-batch.ts'
 import { type KafkaRecord, readRecords } from '../../../wire/records.ts'
 import { orNull } from '../kafka-client.ts'
-import { groupId, jobsTopic, type QueueContext } from './ground.ts'
+import { groupId, jobsTopic, type QueueContext } from './context.ts'
 import type { Delivery, End } from './oracle.ts'
 
 const againMs = 100

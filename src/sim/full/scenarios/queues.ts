@@ -6,7 +6,7 @@ import { isUndecided } from '../../../engine/api/faults.ts'
 import { startLimitMs } from '../cluster.ts'
 import { anyFault } from '../faults.ts'
 import { replaceDisks } from '../operator.ts'
-import { drawQueuePlan, jobsTopic, type QueueContext, type QueuePlan } from '../queues/ground.ts'
+import { drawQueuePlan, jobsTopic, type QueueContext, type QueuePlan } from '../queues/context.ts'
 import { Jobs } from '../queues/jobs.ts'
 import { Members, memberConfigs } from '../queues/members.ts'
 import {

@@ -4,7 +4,7 @@
  */
 
 import { ropeOf } from '../../../base/rope.ts'
-import { hasObjects } from '../../../cluster/archived-segments.ts'
+import { hasObjects } from '../../../cluster/uploaded-segments.ts'
 import type { Engine } from '../../../engine/engine.ts'
 import { absentMs } from '../../../engine/stateless/absent-nodes.ts'
 import { silentMs } from '../../../objects/heartbeat.ts'

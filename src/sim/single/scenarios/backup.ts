@@ -1,5 +1,5 @@
 import type { BackupFile, BackupSnapshot } from '../../../backup/backups.ts'
-import { keptFolder } from '../../../backup/keeping-disk.ts'
+import { keptFolder } from '../../../backup/snapshot-disk.ts'
 import { check } from '../checker.ts'
 import type { Scenario, Simulation } from '../simulation.ts'
 import { drawGroups } from '../tuning.ts'

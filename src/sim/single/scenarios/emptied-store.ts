@@ -1,8 +1,8 @@
 import { parsePartitionKey } from '../../../objects/keys.ts'
 import type { SimulatedBucket } from '../../testing/object-store.ts'
-import { TieringOracle } from '../archive-oracle.ts'
 import type { Scenario, Simulation } from '../simulation.ts'
-import { startWithoutWrites, withStore } from './archive.ts'
+import { TieringOracle } from '../tiering-oracle.ts'
+import { startWithoutWrites, withStore } from './tiering.ts'
 
 export const emptiedStore: Scenario = {
   name: 'emptied-store',

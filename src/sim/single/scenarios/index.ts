@@ -1,9 +1,9 @@
 /** All scenarios, in the order in which a search takes them up. */
 
 import type { Scenario } from '../simulation.ts'
-import { tiering } from './archive.ts'
 import { backup } from './backup.ts'
 import { compaction, storedCompaction } from './compaction.ts'
+import { corruption } from './corruption.ts'
 import { kills, powerLosses } from './crashes.ts'
 import { emptiedStore } from './emptied-store.ts'
 import { failedSync } from './failed-sync.ts'
@@ -14,10 +14,10 @@ import { lostMarkers } from './lost-markers.ts'
 import { mixed } from './mixed.ts'
 import { oldNode } from './old-node.ts'
 import { readAhead } from './read-ahead.ts'
-import { corruption } from './rot.ts'
 import { shortJournal } from './short-journal.ts'
 import { stored, storedGroups } from './stored.ts'
 import { text } from './text.ts'
+import { tiering } from './tiering.ts'
 import { transactions } from './transactions.ts'
 import { twoRestores } from './two-restores.ts'
 

@@ -1,12 +1,12 @@
 import { partitionKey, uploadedEnd } from '../../../chain/segment.ts'
 import type { Metadata } from '../../../cluster/metadata.ts'
 import { fairWeather } from '../../testing/object-store.ts'
-import { TieringOracle } from '../archive-oracle.ts'
 import { readBatches, type StoredBatch } from '../batches.ts'
 import { logStarts } from '../leftovers.ts'
 import type { Scenario, Simulation } from '../simulation.ts'
+import { TieringOracle } from '../tiering-oracle.ts'
 import type { Partition } from '../workload.ts'
-import { injectStoreFaults, withStore } from './archive.ts'
+import { injectStoreFaults, withStore } from './tiering.ts'
 
 /** The contents of a partition at the time of one read. */
 interface Contents {

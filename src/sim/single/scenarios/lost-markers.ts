@@ -2,7 +2,7 @@ import { transactionTopicName } from '../../../cluster/commands.ts'
 import { fairWeather } from '../../testing/object-store.ts'
 import type { Scenario, Simulation } from '../simulation.ts'
 import { serverOf } from '../transactions.ts'
-import { withStore } from './archive.ts'
+import { withStore } from './tiering.ts'
 import { transactions } from './transactions.ts'
 
 export const lostMarkers: Scenario = {

@@ -1,7 +1,7 @@
 import { parseMetadataKey } from '../../../objects/keys.ts'
-import { TieringOracle } from '../archive-oracle.ts'
 import type { Scenario } from '../simulation.ts'
-import { injectStoreFaults, startWithoutWrites, withStore } from './archive.ts'
+import { TieringOracle } from '../tiering-oracle.ts'
+import { injectStoreFaults, startWithoutWrites, withStore } from './tiering.ts'
 import { restoreOnOtherDisk } from './two-restores.ts'
 
 export const oldNode: Scenario = {

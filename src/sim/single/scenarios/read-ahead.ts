@@ -1,6 +1,6 @@
 import type { Scenario } from '../simulation.ts'
+import { corruption } from './corruption.ts'
 import { mixed } from './mixed.ts'
-import { corruption } from './rot.ts'
 
 export const readAhead: Scenario = {
   name: 'read-ahead',

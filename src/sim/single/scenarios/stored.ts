@@ -1,7 +1,7 @@
 import { tieringSettings } from '../../../config/tiering-settings.ts'
 import { fairWeather } from '../../testing/object-store.ts'
-import { TieringOracle } from '../archive-oracle.ts'
 import type { Scenario } from '../simulation.ts'
+import { TieringOracle } from '../tiering-oracle.ts'
 import { drawProfile, drawTuning } from '../tuning.ts'
 import { runCycles } from './cycles.ts'
 import { groups } from './groups.ts'

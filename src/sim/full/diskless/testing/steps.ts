@@ -1,4 +1,4 @@
-/** Test helpers for the simulated cluster of `sim/full/diskless/ground.ts`. Records go to partition 0. */
+/** Test helpers for the simulated cluster of `sim/full/diskless/fixture.ts`. Records go to partition 0. */
 import assert from 'node:assert/strict'
 import type { NodeId, Offset } from '../../../../base/ids.ts'
 import { flattenRope } from '../../../../base/rope.ts'
@@ -9,7 +9,7 @@ import type { Engine } from '../../../../engine/engine.ts'
 import { restoreDisk } from '../../../../objects/restore/restoring.ts'
 import { MemoryDisk } from '../../../testing/disk.ts'
 import { FileSystem } from '../../../testing/file-system.ts'
-import type { DisklessFixture } from '../ground.ts'
+import type { DisklessFixture } from '../fixture.ts'
 
 export const journalOf = ({ run }: DisklessFixture) =>
   [...(run.metadata?.journals.records.values() ?? [])][0] as Journal

@@ -1,0 +1,25 @@
+import assert from 'node:assert/strict'
+import { describe, it } from 'node:test'
+import { ResourceStack } from './resource-stack.ts'
+
+describe('what was opened', () => {
+  it('is closed in the reverse order, whatever fails, and by its last owner only', async () => {
+    const closed: string[] = []
+    const opened = new ResourceStack()
+    opened.defer(() => closed.push('first'))
+    opened.defer(async () => closed.push('second'))
+    opened.defer(() => {
+      throw new Error('third')
+    })
+    opened.defer(async () => {
+      throw new Error('fourth')
+    })
+    const moved = opened.move()
+    await opened.disposeAsync()
+    assert.deepEqual(closed, [])
+    await assert.rejects(moved.disposeAsync(), { message: 'fourth' })
+    assert.deepEqual(closed, ['second', 'first'])
+    await moved.disposeAsync()
+    assert.equal(closed.length, 2)
+  })
+})

@@ -1,0 +1,110 @@
+/** Routes queue operations to partition leaders: by a direct call if this node leads, otherwise by a request. */
+import type { NodeId, TopicId } from '../../base/ids.ts'
+import type { RequestForwarder } from '../../engine/api/forward.ts'
+import type { Storage, Topic } from '../../engine/api/storage.ts'
+import type { Api } from '../../wire/api-keys.ts'
+import { kafkaErrorName } from '../../wire/kafka-errors.ts'
+import type { Body, Draft } from '../../wire/messages/schema.ts'
+import { type Failure, failure, type Scrape } from './api.ts'
+import { acknowledgeApi, describeApi, type LockResult, lockApi, retryApi, unpackLock, watchApi } from './messages.ts'
+import { durableMsMax } from './queue-driver.ts'
+import type { ReceiptDelivery } from './receipt-delivery.ts'
+
+export interface QueueLeaderRouterDeps {
+  readonly storage: Storage
+  readonly local: ReceiptDelivery
+  /** Null on a standalone node. */
+  readonly forwarder: RequestForwarder | null
+}
+
+type Request<A extends Api> = Body<A['request']>
+
+/** Time allowed for the leader's response, in addition to the request's own maximum wait. */
+const responseMs = 10_000
+const none = -1 as NodeId
+
+export const leaderSilent = failure('LEADER_NOT_AVAILABLE', "The partition's leader does not respond; try again.")
+
+/**
+ * Each call goes to the leader of the first partition that it names, and resolves to null if that leader does not
+ * respond.
+ */
+export class QueueLeaderRouter {
+  readonly #deps: QueueLeaderRouterDeps
+
+  constructor(deps: QueueLeaderRouterDeps) {
+    this.#deps = deps
+  }
+
+  async lock(request: Request<typeof lockApi>): Promise<LockResult | null> {
+    const leader = this.#remote(request.topicId, request.partitions[0])
+    if (leader === null) return this.#deps.local.lock(request)
+    const response = await this.#ask(leader, lockApi, request, responseMs)
+    return response === null ? null : unpackLock(response)
+  }
+
+  watch(request: Request<typeof watchApi>) {
+    const leader = this.#remote(request.topicId, request.partitions[0])
+    if (leader === null) return this.#deps.local.watch(request)
+    return this.#ask(leader, watchApi, request, request.waitMs + responseMs)
+  }
+
+  acknowledge(request: Request<typeof acknowledgeApi>) {
+    const leader = this.#remote(request.topicId, request.receipts[0]?.partition)
+    if (leader === null) return this.#deps.local.acknowledge(request)
+    return this.#ask(leader, acknowledgeApi, request, durableMsMax + responseMs)
+  }
+
+  describe(asked: Omit<Request<typeof describeApi>, 'isScrape'>, scrape?: Scrape) {
+    const request = { ...asked, isScrape: scrape !== undefined }
+    const leader = this.#remote(request.topicId, request.partitions[0]?.partition)
+    return leader === null
+      ? this.#deps.local.describe(request)
+      : this.#ask(leader, describeApi, request, scrape?.waitMs ?? responseMs)
+  }
+
+  retry(request: Request<typeof retryApi>) {
+    const leader = this.#remote(request.topicId, request.partition)
+    if (leader === null) return this.#deps.local.retry(request)
+    return this.#ask(leader, retryApi, request, durableMsMax + responseMs)
+  }
+
+  /**
+   * Returns a lookup of the remote leader, or null if this node handles the call. That includes a partition without a
+   * leader, for which this node returns the error.
+   */
+  #remote(topicId: TopicId, index = 0): (() => NodeId) | null {
+    const { storage, forwarder } = this.#deps
+    const leader = () => storage.topicById(topicId)?.partitions[index]?.leader ?? none
+    const now = forwarder === null ? none : leader()
+    return now === none || now === storage.nodeId ? null : leader
+  }
+
+  async #ask<A extends Api>(leader: () => NodeId, api: A, body: Draft<A['request']>, waitMs: number) {
+    return (await this.#deps.forwarder?.ask({ api, body: () => body, leader, hasMoved: () => false, waitMs })) ?? null
+  }
+}
+
+/** Returns the failure in a leader's response, or null on success. A missing response is a failure. */
+export function failureIn(response: { readonly errorCode: number; readonly message: string } | null): Failure | null {
+  if (response === null) return leaderSilent
+  return response.errorCode === 0 ? null : failure(kafkaErrorName(response.errorCode), response.message)
+}
+
+/** Groups the items by partition leader into lists of at most `countMax`, preserving their order. */
+export function byLeader<T>(
+  topic: Topic,
+  items: readonly T[],
+  partitionOf: (item: T) => number,
+  countMax: number,
+): T[][] {
+  const lists: T[][] = []
+  const open = new Map<NodeId, T[]>()
+  for (const item of items) {
+    const leader = topic.partitions[partitionOf(item)]?.leader ?? none
+    const list = open.get(leader)
+    if (list !== undefined && list.length < countMax) list.push(item)
+    else open.set(leader, lists[lists.push([item]) - 1] as T[])
+  }
+  return lists
+}

@@ -1,0 +1,300 @@
+/**
+ * The leader's side of the `Queues` service: delivers decoded records with receipts. Each method handles one request of
+ * `messages.ts`. The sending node, which may be this one, has already authorized the client.
+ */
+import type { Offset } from '../../base/ids.ts'
+import { canWait } from '../../engine/api/faults.ts'
+import type { PartitionStore } from '../../engine/api/storage.ts'
+import { type Clock, sleep } from '../../io/clock.ts'
+import { type KafkaErrorName, kafkaErrors } from '../../wire/kafka-errors.ts'
+import type { Body } from '../../wire/messages/schema.ts'
+import { type LookupBudget, RecordTimestampCache } from '../records/record-timestamp-cache.ts'
+import { type Failure, failure, type TakenRecord } from './api.ts'
+import type { LoadedQueues } from './loaded-queues.ts'
+import {
+  type acknowledgeApi,
+  coded,
+  type describeApi,
+  formatReceipt,
+  itemsMax,
+  type LockResult,
+  type lockApi,
+  ok,
+  receiptActions,
+  type retryApi,
+  type watchApi,
+} from './messages.ts'
+import { type Locked, QueueDriver, searchMsMax } from './queue-driver.ts'
+import { untilCalled } from './waits.ts'
+
+type Request<A extends { readonly request: unknown }> = Body<A['request']>
+type Response<A extends { readonly response: unknown }> = Body<A['response']>
+type Take = Request<typeof lockApi>['takes'][number]
+type Described = Response<typeof describeApi>['partitions'][number]
+
+/** The member id under which receipt-based locks are held. No real member of a share group has this id. */
+const receiptHolder = ''
+/** Size limit of a response. The take that exceeds it is the last one served. */
+const responseBytesMax = 8 << 20
+const failedAgainMs = 250
+const undecodedPerStep = 50
+const letterAgainMs = 20
+/**
+ * Maximum number of record timestamp lookups per scrape, since each may read from disk. Later scrapes look up the rest.
+ */
+const scrapeLookupsMax = 200
+
+export class ReceiptDelivery {
+  readonly #queues: LoadedQueues
+  readonly #clock: Clock
+  readonly #times = new RecordTimestampCache()
+
+  constructor(queues: LoadedQueues, clock: Clock) {
+    this.#queues = queues
+    this.#clock = clock
+  }
+
+  async lock({ takes, ...asked }: Request<typeof lockApi>): Promise<LockResult> {
+    const { queues, failed } = await this.#open(asked)
+    const untilMs = this.#clock.monotonicMs() + searchMsMax
+    const served: TakenRecord[][] = []
+    const filled = { records: 0, bytes: 0 }
+    // Round-robin: each take starts at a different partition, and fills up from the following ones.
+    const turn = queues.filter(queue => queue.hasRecords)
+    for (const take of takes) {
+      if (filled.bytes >= responseBytesMax || (served.length > 0 && filled.records + take.recordsMax > itemsMax)) break
+      const records = await this.#fill(turn, take, filled, untilMs)
+      if (records.length === 0) break
+      served.push(records)
+    }
+    const unread = queues.find(queue => queue.readError !== 'NONE')
+    const problem = failed ?? (unread === undefined ? null : readFailure(unread))
+    const isDrained = !queues.some(queue => queue.hasRecords || queue.isRetired)
+    return { ...(problem === null ? ok : coded(problem)), isDrained, takes: served }
+  }
+
+  async watch({ waitMs, ...asked }: Request<typeof watchApi>): Promise<Response<typeof watchApi>> {
+    const { queues, failed } = await this.#open(asked)
+    if (queues.some(queue => queue.hasRecords || queue.isRetired)) return ok
+    // No event signals that a failed partition is usable again, so end the watch early and let the requesting node
+    // retry.
+    const lists = queues.map(({ watchers }) => watchers)
+    await untilCalled(lists, this.#clock, failed === null ? waitMs : Math.min(waitMs, failedAgainMs))
+    return ok
+  }
+
+  async acknowledge({
+    groupId,
+    topicId,
+    receipts,
+  }: Request<typeof acknowledgeApi>): Promise<Response<typeof acknowledgeApi>> {
+    const { allowsRenewal, lockDurationMs } = this.#queues.configOf(groupId)
+    const used = new Map<number, QueueDriver | undefined>()
+    const queueOf = (index: number) => {
+      if (used.has(index)) return used.get(index)
+      const partition = this.#queues.led({ topicId, partition: index })
+      const queue = 'error' in partition ? undefined : this.#queues.find(groupId, partition)
+      queue?.use()
+      used.set(index, queue)
+      return queue
+    }
+    const changed = new Set<QueueDriver>()
+    const outcomes = receipts.map(({ partition, offset: from, ownerEpoch, lockId, action, delayMs }) => {
+      const queue = queueOf(partition)
+      const type = receiptActions[action]
+      if (type === undefined || (type === 'renew' && !allowsRenewal)) return 'INVALID_REQUEST'
+      if (queue?.ownerEpoch !== ownerEpoch) return 'INVALID_RECORD_STATE'
+      const one = { from, to: from + 1, type }
+      const error = queue.acknowledge({ lockId }, [type === 'release' && delayMs >= 0 ? { ...one, delayMs } : one])
+      if (error !== 'NONE' || type === 'renew' || type === 'giveBack') return error
+      changed.add(queue)
+      return queue
+    })
+    for (const queue of used.values()) queue?.settle()
+    const stored = new Map(await Promise.all([...changed].map(async queue => [queue, await queue.durable()] as const)))
+    const errorCodes = outcomes.map(outcome => {
+      const error = typeof outcome === 'string' ? outcome : (stored.get(outcome) as KafkaErrorName)
+      return kafkaErrors[error === 'NOT_LEADER_OR_FOLLOWER' ? 'INVALID_RECORD_STATE' : error]
+    })
+    return { ...ok, lockMs: lockDurationMs, errorCodes }
+  }
+
+  async describe({
+    groupId,
+    topicId,
+    isScrape,
+    partitions,
+  }: Request<typeof describeApi>): Promise<Response<typeof describeApi>> {
+    const lookups = { left: isScrape ? scrapeLookupsMax : partitions.length }
+    const describing = partitions.map(async ({ partition: index, isStored }): Promise<Described> => {
+      const id = { topicId, partition: index }
+      const queue = !isStored
+        ? null
+        : await (isScrape ? this.#queues.observe(groupId, id) : this.#queues.open(groupId, id, null))
+      if (queue instanceof QueueDriver) return this.#describe(queue, lookups)
+      if (queue !== null && queue.error !== 'OFFSET_NOT_AVAILABLE') return { ...noCounts, ...coded(queue) }
+      const partition = this.#queues.led(id)
+      return 'error' in partition
+        ? { ...noCounts, ...coded(partition) }
+        : this.#describeNew(groupId, partition, lookups)
+    })
+    return { ...ok, partitions: await Promise.all(describing) }
+  }
+
+  async retry({ groupId, offsets, ...id }: Request<typeof retryApi>): Promise<Response<typeof retryApi>> {
+    const queue = await this.#queues.open(groupId, id, null)
+    if (!(queue instanceof QueueDriver))
+      return { ...(queue.error === 'OFFSET_NOT_AVAILABLE' ? ok : coded(queue)), retried: 0 }
+    // A dead letter is visible shortly before its record is finished, and for longer after a crash. Wait, because such
+    // a record cannot be retried yet.
+    const named = new Set(offsets)
+    for (
+      let waitedMs = 0;
+      queue.core.deadLetters(itemsMax).some(({ offset }) => named.has(offset));
+      waitedMs += letterAgainMs
+    ) {
+      if (waitedMs >= searchMsMax || queue.isRetired) return { ...coded(lettersInFlight), retried: 0 }
+      await sleep(this.#clock, letterAgainMs)
+    }
+    const retried = queue.core.retry(named)
+    const error = await queue.durable()
+    return error === 'NONE' ? { ...ok, retried } : { ...coded(failure(error, notStored)), retried: 0 }
+  }
+
+  async #open({ groupId, topicId, partitions }: Omit<Request<typeof lockApi>, 'takes'>) {
+    const opened = await Promise.all(
+      partitions.map(partition => this.#queues.open(groupId, { topicId, partition }, 'earliest')),
+    )
+    const queues = opened.filter(one => one instanceof QueueDriver)
+    return { queues, failed: opened.find((one): one is Failure => !(one instanceof QueueDriver)) ?? null }
+  }
+
+  /**
+   * Locks records for one take from the queues in `turn`. Rotates `turn`, and removes the queues that have no records
+   * left.
+   */
+  async #fill(turn: QueueDriver[], take: Take, filled: { records: number; bytes: number }, untilMs: number) {
+    const records: TakenRecord[] = []
+    let bytesMax = take.bytesMax
+    for (let left = turn.length; left > 0 && records.length < take.recordsMax && bytesMax > 0; left--) {
+      const queue = turn.shift() as QueueDriver
+      const minOne = records.length === 0
+      const wanted = { recordsMax: take.recordsMax - records.length, bytesMax, minOne, as: 'records' } as const
+      let isAlone = false
+      for (let attempt = 1, before = records.length; records.length === before; attempt++) {
+        const locked = this.#clock.monotonicMs() < untilMs ? await queue.lock(receiptHolder, wanted) : null
+        if (locked === null) break
+        // A record's last delivery attempt gets a response of its own. Otherwise another bad record in the response
+        // could use up that attempt.
+        if (locked.taken.alone && !minOne) {
+          queue.core.undoTake(locked.taken)
+          queue.settle()
+          break
+        }
+        isAlone = locked.taken.alone
+        queue.activity.deliveries += locked.taken.count
+        const bytes = decode(queue, locked, records)
+        bytesMax -= bytes
+        filled.bytes += bytes
+        if (records.length === before && attempt % undecodedPerStep === 0) await sleep(this.#clock, 0)
+      }
+      if (queue.hasRecords) turn.push(queue)
+      if (isAlone && records.length > 0) break
+    }
+    filled.records += records.length
+    return records
+  }
+
+  async #describe(queue: QueueDriver, lookups: LookupBudget): Promise<Described> {
+    await queue.readAhead()
+    queue.tick()
+    const endOffset = queue.reader.end
+    const summary = queue.core.summary(endOffset)
+    return {
+      ...summary,
+      ...ok,
+      endOffset,
+      oldestAgeMs: await this.#ageOf(queue.partition, summary.oldestOffset, lookups),
+      deadLettersWaiting: summary.deadLettersPending,
+      deadLetterProblem: queue.letters.problem,
+      badDelayHeaders: queue.reader.badDelayHeaders,
+    }
+  }
+
+  async #describeNew(groupId: string, partition: PartitionStore, lookups: LookupBudget): Promise<Described> {
+    const unknown = failure('OFFSET_NOT_AVAILABLE', "The leader does not know the partition's offsets at the moment.")
+    if (!partition.isReady) return { ...noCounts, ...coded(unknown) }
+    try {
+      const startOffset = await this.#queues.startOf(groupId, partition, 'earliest')
+      const endOffset = partition.highWatermark
+      const oldestAgeMs = await this.#ageOf(partition, startOffset < endOffset ? startOffset : null, lookups)
+      return { ...noCounts, startOffset, endOffset, ready: endOffset - startOffset, oldestAgeMs }
+    } catch (error) {
+      if (canWait(error)) return { ...noCounts, ...coded(unknown) }
+      throw error
+    }
+  }
+
+  async #ageOf(partition: PartitionStore, offset: number | null, lookups: LookupBudget): Promise<number> {
+    if (offset === null) return 0
+    const timeMs = await this.#times.of(partition, offset as Offset, partition, lookups)
+    return timeMs === null || Number.isNaN(timeMs) ? -1 : Math.max(Math.floor(this.#clock.nowMs() - timeMs), 0)
+  }
+}
+
+const notStored = 'The group coordinator did not store the change; try again.'
+const lettersInFlight = failure('REQUEST_TIMED_OUT', 'Some of the dead letters are still being written; try again.')
+
+const noCounts: Described = {
+  ...ok,
+  startOffset: 0,
+  endOffset: 0,
+  ready: 0,
+  locked: 0,
+  delayed: 0,
+  blocked: 0,
+  dead: 0,
+  expired: 0,
+  oldestAgeMs: 0,
+  deadLettersWaiting: 0,
+  deadLetterProblem: null,
+  badDelayHeaders: 0,
+}
+
+/**
+ * Appends the locked records to `records`, and returns their size. A record that does not decode counts as a failed
+ * delivery.
+ */
+function decode(queue: QueueDriver, { taken, pieces }: Locked, records: TakenRecord[]): number {
+  const { ownerEpoch, config } = queue
+  const { lockId } = taken
+  const partition = queue.partition.index
+  const lockMs = config.lockDurationMs
+  const failed: { from: number; to: number; type: 'release' }[] = []
+  let bytes = 0
+  let place = 0
+  for (const { from, to, deliveryCount } of taken.acquired) {
+    for (let at = from; at < to; at++) {
+      while (pieces[place]!.to <= at) place++
+      const { batch } = pieces[place]!
+      const record = batch.record(at)
+      if (record === null) {
+        failed.push({ from: at, to: at + 1, type: 'release' })
+        continue
+      }
+      const { offset, timestampMs, key, value, headers } = record
+      const receipt = formatReceipt({ partition, offset, ownerEpoch, lockId })
+      records.push({ partition, offset, timestampMs, key, value, headers, deliveryCount, lockMs, receipt })
+      bytes += batch.bytesIn(at, at + 1)
+    }
+  }
+  if (failed.length > 0) {
+    queue.acknowledge({ lockId }, failed)
+    queue.settle()
+  }
+  return bytes
+}
+
+function readFailure({ readError, partition }: QueueDriver): Failure {
+  return failure(readError, `The next records of partition ${partition.index} cannot be read: ${readError}.`)
+}

@@ -1,0 +1,274 @@
+/**
+ * The takes that wait at this node for one group and topic. They share requests: each leader has at most one lock
+ * request in flight, which carries all waiting takes, and a take is sent to one leader at a time. A leader that had no
+ * records is watched instead of polled.
+ */
+import type { NodeId, TopicId } from '../../base/ids.ts'
+import type { Storage } from '../../engine/api/storage.ts'
+import { type Clock, sleep, type Timer } from '../../io/clock.ts'
+import type { KafkaErrorName } from '../../wire/kafka-errors.ts'
+import { type Failure, failure, type TakenRecord } from './api.ts'
+import { failureIn, type QueueLeaderRouter } from './leader-router.ts'
+
+export interface WaitingTakesDeps {
+  readonly storage: Storage
+  readonly clock: Clock
+  readonly leaders: QueueLeaderRouter
+  /** Frees the locks of records whose take has ended. */
+  giveBack(groupId: string, topicId: TopicId, records: readonly TakenRecord[]): void
+  /** Converts an exception to the failure to report. */
+  failed(error: unknown): Failure
+}
+
+export interface PooledTake {
+  readonly recordsMax: number
+  readonly bytesMax: number
+  readonly waitMs: number
+  readonly signal: AbortSignal | undefined
+}
+
+interface Waiter extends Pick<PooledTake, 'recordsMax' | 'bytesMax'> {
+  /** Sequence number, in order of arrival. */
+  number: number
+  /** Until this monotonic time, the take keeps waiting for a leaderless partition even if its own wait has expired. */
+  readonly graceUntilMs: number
+  timer: Timer | null
+  isAtLeader: boolean
+  end(result: readonly TakenRecord[] | Failure): void
+}
+
+/** The partitions of one leader. */
+interface Source {
+  readonly partitions: number[]
+  mayHaveRecords: boolean
+  /** The leader had no records for the takes up to this sequence number. */
+  drainedThrough: number
+  failure: Failure | null
+  isLocking: boolean
+  isWatched: boolean
+}
+
+const takesPerRequestMax = 1_000
+const watchMs = 30_000
+const watchAgainMs = 100
+const leaderlessMsMax = 1_900
+/** Permanent errors, which end all waiting takes immediately. After other errors the takes keep waiting. */
+const lasting: ReadonlySet<KafkaErrorName> = new Set(['GROUP_ID_NOT_FOUND', 'INVALID_GROUP_ID', 'UNSUPPORTED_VERSION'])
+const topicGone = failure('UNKNOWN_TOPIC_OR_PARTITION', 'The topic was deleted.')
+
+export class WaitingTakes {
+  readonly #deps: WaitingTakesDeps
+  readonly #groupId: string
+  readonly #topicId: TopicId
+  /** In order of arrival. */
+  readonly #waiters = new Set<Waiter>()
+  /**
+   * Takes whose wait has expired. Each ends without records once every leader has reported none since the take arrived.
+   */
+  readonly #overdue = new Set<Waiter>()
+  /** The leader of each partition when `#sources` were made, and the source of each. */
+  #leaders: readonly NodeId[] = []
+  #sourceOf: readonly Source[] = []
+  #sources: readonly Source[] = []
+  #arrivals = 0
+  /** The partition at which the next request begins. */
+  #turn = 0
+  #isScheduled = false
+
+  constructor(deps: WaitingTakesDeps, groupId: string, topicId: TopicId) {
+    this.#deps = deps
+    this.#groupId = groupId
+    this.#topicId = topicId
+  }
+
+  get size(): number {
+    return this.#waiters.size
+  }
+
+  take(take: PooledTake): Promise<readonly TakenRecord[] | Failure> {
+    const { recordsMax, bytesMax, waitMs, signal } = take
+    return new Promise(resolve => {
+      const abort = () => waiter.end([])
+      const end: Waiter['end'] = result => {
+        this.#waiters.delete(waiter)
+        this.#overdue.delete(waiter)
+        waiter.timer?.cancel()
+        signal?.removeEventListener('abort', abort)
+        resolve(result)
+      }
+      const waiter: Waiter = {
+        recordsMax,
+        bytesMax,
+        number: ++this.#arrivals,
+        graceUntilMs: this.#deps.clock.monotonicMs() + leaderlessMsMax,
+        timer: null,
+        isAtLeader: false,
+        end,
+      }
+      // A leader that was not watched while the pool was empty may have new records.
+      if (this.#waiters.size === 0)
+        for (const source of this.#sources) source.mayHaveRecords ||= !source.isWatched && source.failure === null
+      this.#waiters.add(waiter)
+      signal?.addEventListener('abort', abort)
+      if (waitMs > 0) this.#postpone(waiter, waitMs)
+      else this.#overdue.add(waiter)
+      this.schedule()
+    })
+  }
+
+  endAll(result: Failure): void {
+    for (const waiter of this.#waiters) waiter.end(result)
+  }
+
+  /** Schedules a step, which takes from the same event loop iteration share. Also call it after a metadata change. */
+  schedule(): void {
+    if (this.#isScheduled || this.#waiters.size === 0) return
+    this.#isScheduled = true
+    this.#guard(
+      Promise.resolve().then(() => {
+        this.#isScheduled = false
+        this.#step()
+      }),
+    )
+  }
+
+  #step(): void {
+    if (!this.#followLeaders()) {
+      this.endAll(topicGone)
+      return
+    }
+    const drainedThrough = Math.min(...this.#sources.map(source => source.drainedThrough))
+    let newestOverdue = 0
+    for (const waiter of this.#overdue) {
+      if (waiter.isAtLeader) continue
+      if (waiter.number <= drainedThrough) this.#endEmpty(waiter)
+      else newestOverdue = Math.max(newestOverdue, waiter.number)
+    }
+    const first =
+      this.#next(source => source.mayHaveRecords) ?? this.#next(source => source.drainedThrough < newestOverdue)
+    const free = first === null ? [] : this.#free()
+    if (first !== null && free.length > 0) {
+      this.#turn = first + 1
+      this.#guard(this.#lock(this.#sourceOf[first] as Source, first, free))
+    }
+    if (this.#waiters.size === 0) return
+    for (const source of this.#sources)
+      if (!source.mayHaveRecords && !source.isWatched && !source.isLocking) this.#guard(this.#watch(source))
+  }
+
+  /** Returns the oldest takes that are not in a request to a leader. */
+  #free(): Waiter[] {
+    const free: Waiter[] = []
+    for (const waiter of this.#waiters) if (!waiter.isAtLeader && free.push(waiter) === takesPerRequestMax) break
+    return free
+  }
+
+  /** Returns the next partition, in round-robin order, whose leader is worth a lock request. */
+  #next(isWorthAsking: (source: Source) => boolean): number | null {
+    const count = this.#sourceOf.length
+    for (let i = 0; i < count; i++) {
+      const index = (this.#turn + i) % count
+      const source = this.#sourceOf[index] as Source
+      if (!source.isLocking && isWorthAsking(source)) return index
+    }
+    return null
+  }
+
+  /** Ends a take that got no records. The result is empty only if no leader failed; otherwise it is that failure. */
+  #endEmpty(waiter: Waiter): void {
+    const failure = this.#sources.find(source => source.failure !== null)?.failure ?? null
+    const mayPass = failure?.error === 'NOT_LEADER_OR_FOLLOWER' && this.#deps.clock.monotonicMs() < waiter.graceUntilMs
+    if (mayPass) this.#postpone(waiter, watchAgainMs)
+    else waiter.end(failure ?? [])
+  }
+
+  #postpone(waiter: Waiter, waitMs: number): void {
+    this.#overdue.delete(waiter)
+    waiter.timer = this.#deps.clock.setTimer(waitMs, () => {
+      this.#overdue.add(waiter)
+      // An earlier failure may be outdated, so renumber the take to make it query every leader again.
+      if (this.#sources.some(source => source.failure !== null)) waiter.number = ++this.#arrivals
+      this.schedule()
+    })
+  }
+
+  async #lock(source: Source, first: number, waiters: readonly Waiter[]): Promise<void> {
+    const at = source.partitions.indexOf(first)
+    const partitions = [...source.partitions.slice(at), ...source.partitions.slice(0, at)]
+    const arrivals = this.#arrivals
+    source.isLocking = true
+    // A watch that completes during the request sets this to true again.
+    source.mayHaveRecords = false
+    for (const waiter of waiters) waiter.isAtLeader = true
+    if (waiters.length === takesPerRequestMax) this.schedule()
+    try {
+      const request = { groupId: this.#groupId, topicId: this.#topicId, partitions, takes: waiters }
+      const result = await this.#deps.leaders.lock(request)
+      const takes = result?.takes ?? []
+      for (const [i, records] of takes.entries()) {
+        const waiter = waiters[i] as Waiter
+        if (this.#waiters.has(waiter)) waiter.end(records)
+        else this.#deps.giveBack(this.#groupId, this.#topicId, records)
+      }
+      source.failure = failureIn(result)
+      source.mayHaveRecords ||= result?.isDrained === false
+      // Also treat a fruitless search as drained, for example among records that do not decode. Otherwise the leader
+      // could hold a take beyond its timeout.
+      if (result?.isDrained !== false || takes.length === 0) source.drainedThrough = arrivals
+      if (source.failure !== null && lasting.has(source.failure.error)) this.endAll(source.failure)
+    } finally {
+      source.isLocking = false
+      for (const waiter of waiters) waiter.isAtLeader = false
+      this.schedule()
+    }
+  }
+
+  async #watch(source: Source): Promise<void> {
+    const { leaders, clock } = this.#deps
+    const { partitions } = source
+    source.isWatched = true
+    try {
+      const response = await leaders.watch({
+        groupId: this.#groupId,
+        topicId: this.#topicId,
+        partitions,
+        waitMs: watchMs,
+      })
+      // Send no takes to an unresponsive leader, because they would wait for it while other leaders have records.
+      if (failureIn(response) === null) source.mayHaveRecords = true
+      else await sleep(clock, watchAgainMs)
+    } finally {
+      source.isWatched = false
+      this.schedule()
+    }
+  }
+
+  /**
+   * Rebuilds the sources after a leader change. Returns false if the topic was deleted. Requests to former leaders run
+   * to completion, and still serve their takes.
+   */
+  #followLeaders(): boolean {
+    const partitions = this.#deps.storage.topicById(this.#topicId)?.partitions
+    if (partitions === undefined) return false
+    const known = this.#leaders
+    if (partitions.length === known.length && partitions.every(({ leader }, i) => leader === known[i])) return true
+    const sources = new Map<NodeId, Source>()
+    this.#leaders = partitions.map(({ leader }) => leader)
+    this.#sourceOf = this.#leaders.map((leader, index) => {
+      const source = sources.get(leader) ?? newSource()
+      sources.set(leader, source)
+      source.partitions.push(index)
+      return source
+    })
+    this.#sources = [...sources.values()]
+    return true
+  }
+
+  #guard(work: Promise<void>): void {
+    work.catch(error => this.endAll(this.#deps.failed(error)))
+  }
+}
+
+function newSource(): Source {
+  return { partitions: [], mayHaveRecords: true, drainedThrough: 0, failure: null, isLocking: false, isWatched: false }
+}

@@ -1,0 +1,46 @@
+/** Sends requests for which the client library has no codec, and turns their failures into CLI errors. */
+import { exitCodes } from '../../base/errors.ts'
+import { type Address, addressText } from '../../platform/sockets/address.ts'
+import type { Api } from '../../wire/api-keys.ts'
+import { kafkaErrorName } from '../../wire/kafka-errors.ts'
+import type { Body, Draft } from '../../wire/messages/schema.ts'
+import { CliError, refusalOf } from '../terminal/failure.ts'
+import { withBroker } from './broker-connection.ts'
+
+export interface DirectRequest<A extends Api> {
+  /** The action, for error messages. Example: `describe group senders`. */
+  readonly doing: string
+  readonly api: A
+  readonly body: Draft<A['request']>
+  readonly waitMs?: number
+}
+
+/** Tries the addresses in order until one responds. Uses the newest version of the API that tidelog knows. */
+export async function sendDirectRequest<A extends Api>(
+  addresses: readonly Address[],
+  { doing, api, body, waitMs = 30_000 }: DirectRequest<A>,
+): Promise<Body<A['response']>> {
+  let why = ''
+  for (const address of addresses) {
+    try {
+      return await withBroker(address, broker => broker.ask(api, api.versions[1], body), waitMs)
+    } catch (error) {
+      why = (error as Error).message
+    }
+  }
+  const where = addresses.map(addressText).join(',')
+  throw new CliError(
+    exitCodes.unreachable,
+    `${doing}: ${where} did not respond (${why}); it has stopped, or does not support ${api.name}`,
+  )
+}
+
+/** Throws the first error among these parts of a response. */
+export function requireSuccess(
+  doing: string,
+  parts: readonly { readonly errorCode: number; readonly errorMessage?: string | null; readonly message?: string }[],
+): void {
+  const failed = parts.find(({ errorCode }) => errorCode !== 0)
+  if (failed === undefined) return
+  throw refusalOf(doing, kafkaErrorName(failed.errorCode), failed.errorMessage || failed.message || 'refused')
+}

@@ -1,0 +1,43 @@
+import assert from 'node:assert/strict'
+import { test } from 'node:test'
+import type { Segment } from '../../chain/segment.ts'
+import { sealSettlesMs } from '../../cluster/redundancy.ts'
+import { disk, node, TestCluster } from '../../cluster/testing/cluster.ts'
+import { RedundancyCache } from './redundancy-cache.ts'
+
+function start(ownDisk = disk(0xd3)) {
+  const cluster = new TestCluster().withNodes('', '', '')
+  const topicId = cluster.createTopic(1, 2)
+  const clock = { now: sealSettlesMs, nowMs: () => clock.now }
+  const peer = { nodeId: node(3), diskId: ownDisk, incarnation: 1 }
+  const census = new RedundancyCache(clock, () => ({ metadata: cluster.metadata, peer }))
+  return { cluster, census, clock, first: { topicId, index: 0 }, second: { topicId, index: 1 } }
+}
+
+test('a chain is gone through once, and again only when it or a node has changed', () => {
+  const { cluster, census, first, second } = start()
+  cluster.roll(first)
+  const [sealed, open] = cluster.partition(first).chain as [Segment, Segment]
+  let checks = 0
+  const watched = Object.defineProperty({ ...sealed }, 'state', { get: () => ++checks && 'sealed' })
+  const record = { ...cluster.partition(first), chain: [...Array<Segment>(1000).fill(watched), open] }
+  assert.equal(census.of(record).inSync.length, 3)
+  assert.equal(checks, 1000)
+  cluster.roll(second)
+  census.of(record)
+  assert.equal(checks, 1000)
+  cluster.wipe(1)
+  assert.equal(census.of(record).missingBytes, 100_000)
+})
+
+test('a replica that a roll has left behind stops counting without a change of the metadata', () => {
+  const { cluster, census, clock, first } = start()
+  cluster.roll(first, [1, 2])
+  const isrAt = (now: number) => Object.assign(clock, { now }) && census.of(cluster.partition(first)).inSync.length
+  assert.deepEqual([isrAt(0), isrAt(sealSettlesMs - 1), isrAt(sealSettlesMs)], [3, 3, 2])
+})
+
+test('a node with a new disk does not count its former one while it replays the metadata', () => {
+  const { cluster, census, first } = start(disk(0xbeef))
+  assert.deepEqual(census.of(cluster.partition(first)).inSync.toSorted(), [1, 2])
+})

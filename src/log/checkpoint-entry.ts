@@ -1,0 +1,112 @@
+/**
+ * Builds checkpoints (`checkpoint.ts`) from the flush progress of segment files: journal entries, and rows of the
+ * checkpoint table.
+ */
+import { emptyRope, type Rope, ropeOf } from '../base/rope.ts'
+import { encodeRecord } from '../wire/on-disk.ts'
+import {
+  type CheckpointEntry,
+  type CheckpointReplica,
+  type CheckpointRow,
+  checkpointEntry,
+  fromAborted,
+  heldRow,
+  indexPointsMax,
+} from './checkpoint.ts'
+import type { JournalEntry } from './journal.ts'
+import { entryKinds } from './journal-format.ts'
+import type { PartitionLog } from './partition-log.ts'
+import type { ProducerState } from './producers.ts'
+import { rowOf } from './replica-facts.ts'
+import type { SegmentReplica } from './segment-replica.ts'
+import type { AbortedRange } from './transactions.ts'
+
+export class CheckpointJournalEntry implements JournalEntry {
+  readonly kind = entryKinds.checkpoint
+  readonly segmentId: number
+  readonly base: number
+  readonly end: number
+  readonly #replica: SegmentReplica
+  readonly #facts: Omit<CheckpointEntry, 'durableEnd'>
+  #body: Rope = emptyRope
+  #bodyEnd = -1
+
+  readonly durable: () => void
+
+  /**
+   * `producers` are the producers of the batches just flushed, or with `allProducers` the complete state. `aborted` are
+   * the transactions whose abort marker was just flushed.
+   */
+  constructor(
+    replica: SegmentReplica,
+    producers: readonly ProducerState[],
+    {
+      allProducers = false,
+      aborted = [],
+      durable = () => {},
+    }: { allProducers?: boolean; aborted?: readonly AbortedRange[]; durable?: () => void } = {},
+  ) {
+    this.segmentId = replica.id
+    this.base = replica.base
+    this.end = replica.progress.flushedEnd
+    this.#replica = replica
+    this.#facts = { ...replica.progress, ...heldRow(replica), producers, allProducers, aborted: fromAborted(aborted) }
+    const { flushedBytes } = replica.progress
+    this.durable = () => {
+      replica.vouchedBytes = flushedBytes
+      durable()
+    }
+  }
+
+  /**
+   * Encoded when the entry is written rather than when it is queued, because its `durableEnd` must cover every journal
+   * group before its own. The body's length does not depend on that value.
+   */
+  get body(): Rope {
+    const { durableEnd } = this.#replica
+    if (durableEnd !== this.#bodyEnd) {
+      this.#body = ropeOf(encodeRecord(checkpointEntry, { ...this.#facts, durableEnd }))
+      this.#bodyEnd = durableEnd
+    }
+    return this.#body
+  }
+
+  placed(): void {}
+  written(): void {}
+}
+
+/** The rows that one partition contributes to a checkpoint table. */
+export function checkpointRows(log: PartitionLog): CheckpointRow[] {
+  const rows: CheckpointRow[] = []
+  for (const replica of log.unflushed()) {
+    if (replica.isCache) continue
+    const { progress, held } = replica
+    const isFirst = rows.length === 0
+    if (!isFirst && held.bytes === 0 && !progress.suspect && progress.holes.length === 0) continue
+    rows.push({
+      ...progress,
+      ...heldRow(replica),
+      knowsProducers: replica.producers !== null,
+      durableEnd: replica.durableEnd,
+      producers: [...(replica.producers?.values() ?? [])],
+      aborted: fromAborted(replica.aborted),
+      points: replica.index?.thinned(indexPointsMax).filter(point => point.position < progress.flushedBytes) ?? [],
+    })
+  }
+  return rows
+}
+
+/**
+ * The checkpoint table's rows for the replicas that have no seal file. A replica is not recorded as sealed while some
+ * of its batches, or a truncation, are not yet durable in the journal. Otherwise, after a power loss, the table would
+ * call it complete although it lacks those batches or still has the truncated ones.
+ */
+export function replicaRows(log: PartitionLog): CheckpointReplica[] {
+  const rows: CheckpointReplica[] = []
+  for (const { id, base, facts, durableEnd, cutsUnderWay, isCache } of log.unflushed()) {
+    if (isCache) continue
+    const isComplete = facts.sealedEnd !== null && facts.sealedEnd <= durableEnd && cutsUnderWay === 0
+    rows.push({ segmentId: id, base, ...rowOf(isComplete ? facts : { ...facts, sealedEnd: null }) })
+  }
+  return rows
+}

@@ -1,0 +1,76 @@
+/**
+ * The journal entry of a dropped replica whose files may still exist. It stays in the journal until the files are
+ * deleted.
+ */
+import { type Rope, ropeOf } from '../base/rope.ts'
+import type { JournalRun, Pinned } from './forwarding.ts'
+import type { JournalFile } from './journal-files.ts'
+import { entryKinds } from './journal-format.ts'
+import type { PartitionLog } from './partition-log.ts'
+import { encodeDrop } from './replica-facts.ts'
+import type { SegmentReplica } from './segment-replica.ts'
+
+export class DropJournalEntry implements Pinned {
+  readonly kind = entryKinds.drop
+  readonly segmentId: number
+  readonly base: number
+  readonly end: number
+  readonly bytes: Buffer
+  readonly body: Rope
+  file: JournalFile | null = null
+  readonly #log: PartitionLog
+  readonly #replica: SegmentReplica
+  #isHurried = false
+
+  constructor(log: PartitionLog, replica: SegmentReplica) {
+    this.#log = log
+    this.#replica = replica
+    this.segmentId = replica.id
+    this.base = replica.base
+    this.end = replica.nextOffset
+    this.bytes = encodeDrop({ topicId: log.topicId, partition: log.index })
+    this.body = ropeOf(this.bytes)
+  }
+
+  placed(file: JournalFile): void {
+    this.file = file
+    file.pins++
+    this.#log.store.dropped.add(this)
+  }
+
+  unpin(): void {
+    if (this.file !== null) this.file.pins--
+    this.file = null
+  }
+
+  gone(): void {
+    this.unpin()
+    this.#log.store.dropped.delete(this)
+  }
+
+  /**
+   * Offers this entry for forwarding to a new journal file. Returns null if the same segment has a replica here again,
+   * because a repeated drop entry would drop that one too. The old files are then deleted at once.
+   */
+  runInJournal(): JournalRun | null {
+    const { file: oldest, body } = this
+    if (oldest === null) return null
+    const isBack = this.#log.replicas.some(({ id }) => id === this.segmentId)
+    if (isBack) this.#hurry()
+    return isBack ? null : { oldest, bytes: body.length, count: 1, isStuck: true, entries: () => [this] }
+  }
+
+  #hurry(): void {
+    if (this.#isHurried) return
+    this.#isHurried = true
+    const { store } = this.#log
+    this.#log.removeReplica(this.#replica).then(
+      () => {
+        this.gone()
+        store.flusher.kick()
+      },
+      // On failure, the regular delayed deletion tries again.
+      () => {},
+    )
+  }
+}

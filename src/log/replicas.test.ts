@@ -1,0 +1,321 @@
+import assert from 'node:assert/strict'
+import { describe, it } from 'node:test'
+import type { LeaderEpoch, Offset } from '../base/ids.ts'
+import { ropeOf } from '../base/rope.ts'
+import { readBatchHeader, stampBatch } from '../wire/record-batch.ts'
+import { replicaRows } from './checkpoint-entry.ts'
+import type { SegmentReplica } from './segment-replica.ts'
+import { rest, until } from './testing/journal.ts'
+import { smallStore, TestPartition, testBatch } from './testing/log.ts'
+import { Copies, producer } from './testing/replicas.ts'
+
+describe('copies of replicated segments', () => {
+  it('keep their order where it becomes known late that groups commit there', async () => {
+    const first = await Copies.open()
+    const one = first.begin(1)
+    const expected = Array.from({ length: 20 }, (_, i) => i)
+    for (const i of expected) {
+      if (i === 10) first.log.hasCommits = true
+      first.append(one)
+    }
+    const next = await first.restart()
+    assert.deepEqual(next.damage, [])
+    assert.deepEqual(await next.offsets(next.copy(1)), expected)
+  })
+
+  it('keep the order of what is said of them, also when some of it has waited for batches', async () => {
+    const first = await Copies.open()
+    // Nothing else fits into its group.
+    const large = testBatch({ fill: 8000 })
+    const one = first.begin(1)
+    first.append(one, large, () => first.fence(one, 9))
+    first.fence(one, 8)
+    const two = first.begin(2, 50)
+    first.append(two, large, () => first.dropInPart(two))
+    first.seal(two)
+    const next = await first.restart()
+    assert.equal(next.copy(1).facts.fenceEpoch, 9)
+    assert.equal(
+      next.log.replicas.find(({ id }) => id === 2),
+      undefined,
+      'it was given up',
+    )
+    assert.deepEqual(next.damage, [])
+    await next.store.close()
+  })
+
+  it('know the epoch of their batches after a start, also where only their file has any', async () => {
+    const first = await Copies.open()
+    const one = first.begin(1, 0, [producer], -1)
+    const batch = testBatch()
+    stampBatch(ropeOf(batch.bytes), 0 as Offset, 7 as LeaderEpoch)
+    first.append(one, { ...batch, header: readBatchHeader(batch.bytes) })
+    await first.flush()
+    const next = await first.restart()
+    assert.deepEqual([one.leaderEpoch, next.copy(1).leaderEpoch], [7, 7])
+    assert.deepEqual(await next.offsets(next.copy(1)), [0])
+    await next.store.close()
+  })
+
+  it('are there after a start, with what was promised about them, from the disk alone', async () => {
+    const first = await Copies.open()
+    const one = first.begin(1)
+    first.append(one)
+    first.append(one, testBatch({ records: 3 }))
+    first.fence(one, 9)
+    const two = first.begin(5, 100, null)
+    first.append(two)
+    first.learn(two, 6, [producer])
+    const next = await first.restart()
+    assert.deepEqual(next.damage, [])
+    assert.deepEqual(await next.offsets(next.copy(1)), [0, 1])
+    assert.deepEqual(await next.offsets(next.copy(5)), [100])
+    const { epoch, fenceEpoch, leaderEpoch, sealedEnd, producersAtBase } = next.copy(1).facts ?? assert.fail()
+    assert.deepEqual([epoch, fenceEpoch, leaderEpoch, sealedEnd, producersAtBase], [1, 9, 3, null, [producer]])
+    assert.deepEqual([next.copy(5).facts?.epoch, next.copy(5).facts?.producersAtBase], [6, [producer]])
+    await next.store.close()
+  })
+
+  it('lose what was cut off, in memory, in flight and after a start, and go on behind the cut', async () => {
+    for (const isSettled of [true, false]) {
+      const first = await Copies.open()
+      const one = first.begin(1)
+      for (let i = 0; i < 4; i++) first.append(one)
+      if (isSettled) await first.settled()
+      first.cut(one, 2)
+      assert.equal(one.nextOffset, 2)
+      first.append(one, testBatch({ records: 5 }))
+      await first.settled()
+      assert.deepEqual(await first.offsets(one), [0, 1, 2])
+      const next = await first.restart()
+      assert.deepEqual(await next.offsets(next.copy(1)), [0, 1, 2])
+      assert.equal(next.copy(1).nextOffset, 7)
+      assert.deepEqual(next.damage, [])
+      await next.store.close()
+    }
+  })
+
+  it('go to their files as far as they are committed', async () => {
+    const first = await Copies.open()
+    const one = first.begin(1)
+    for (let i = 0; i < 4; i++) first.append(one)
+    first.committed = 2
+    await first.flush()
+    assert.equal(one.progress.flushedEnd, 2)
+    first.cut(one, 3)
+    const next = await first.restart()
+    assert.deepEqual(await next.offsets(next.copy(1)), [0, 1, 2])
+    await next.store.close()
+  })
+
+  it('are complete once sealed and flushed, and need the journal no more', async () => {
+    const first = await Copies.open()
+    const one = first.begin(1)
+    for (let i = 0; i < 3; i++) first.append(one, testBatch({ producerId: 7, sequence: i }))
+    first.seal(one)
+    await first.flush()
+    assert.ok(one.isFlushed)
+    const { body } = await one.seal()
+    assert.deepEqual([body.end, body.knowsProducers, body.producersAtBase], [3, true, [producer]])
+    assert.equal(body.producers[0]?.batches.length, 3)
+    assert.equal(replicaRows(first.log).length, 0)
+    await first.store.close()
+  })
+
+  it('get their seal file also where an older one is still open', async () => {
+    const first = await Copies.open()
+    first.append(first.begin(1))
+    const two = first.begin(2, 50)
+    first.append(two)
+    await first.flush()
+    first.seal(two)
+    await first.settled()
+    assert.ok(first.log.flush.needsFlush, 'the flusher is told')
+    await first.flush()
+    assert.deepEqual([two.isFlushed, first.log.flush.needsFlush], [true, false])
+    await first.store.close()
+  })
+
+  it('that are given up do not come back, and the same segment may begin anew', async () => {
+    const first = await Copies.open()
+    const one = first.begin(1)
+    for (let i = 0; i < 3; i++) first.append(one)
+    await first.flush()
+    const dropped = first.drop(one)
+    const again = first.begin(1)
+    first.append(again, testBatch({ records: 2 }))
+    await first.settled()
+    await dropped
+    await first.flush()
+    assert.deepEqual(await first.offsets(again), [0])
+    const next = await first.restart()
+    assert.deepEqual(await next.offsets(next.copy(1)), [0])
+    assert.equal(next.copy(1).nextOffset, 2)
+    void next.drop(next.copy(1))
+    const last = await next.restart()
+    assert.deepEqual(last.log.replicas, [])
+    await last.store.close()
+  })
+
+  it('that come back before the files of the former copy go keep their own', async () => {
+    const first = await Copies.open()
+    const one = first.begin(1)
+    for (let i = 0; i < 3; i++) first.append(one)
+    await first.flush()
+    const remove = await first.dropForLater(one)
+    const again = first.begin(1)
+    first.append(again, testBatch({ records: 2 }))
+    first.seal(again)
+    await first.flush()
+    assert.ok(again.isFlushed)
+    await remove()
+    const names = await first.store.io.disk.list(first.log.folder)
+    assert.deepEqual(names.toSorted(), ['00000000000000000000.1.log', '00000000000000000000.1.seal'])
+    const next = await first.restart()
+    assert.deepEqual(next.damage, [])
+    await next.store.close()
+  })
+
+  it('whose removal a crash cut off leave no file that the next copy would take for its own', async () => {
+    const first = await Copies.open()
+    const one = first.begin(1)
+    for (let i = 0; i < 3; i++) first.append(one)
+    await first.flush()
+    first.dropInPart(one)
+    await rest()
+    first.append(first.begin(1, 0, null), testBatch({ records: 9 }))
+    const next = await first.restart()
+    assert.deepEqual(await next.offsets(next.copy(1)), [0])
+    assert.equal(next.copy(1).nextOffset, 9)
+    assert.deepEqual(next.damage, [])
+    await next.store.close()
+  })
+
+  it('that are complete are not taken for the former copy, whatever a crash has left of its files', async () => {
+    for (const left of [['log', 'seal'], ['seal'], ['log']]) {
+      const first = await Copies.open()
+      const one = first.begin(1)
+      for (let i = 0; i < 3; i++) first.append(one)
+      first.seal(one)
+      await first.flush()
+      assert.ok(one.isFlushed)
+      first.dropInPart(one)
+      await rest()
+      const again = first.begin(1, 0, null)
+      first.append(again, testBatch({ records: 9 }))
+      first.seal(again)
+      await first.settled()
+      for (const ending of ['log', 'seal']) {
+        if (!left.includes(ending))
+          await first.store.io.disk.remove(`${first.log.folder}/00000000000000000000.1.${ending}`)
+      }
+      const next = await first.restart()
+      assert.deepEqual(await next.offsets(next.copy(1)), [0], `with the former ${left}`)
+      assert.deepEqual([next.copy(1).end, next.damage], [9, []])
+      await next.flush()
+      const last = await next.restart()
+      assert.deepEqual([await last.offsets(last.copy(1)), last.copy(1).end, last.damage], [[0], 9, []])
+      await last.store.close()
+    }
+  })
+
+  it('are not complete in the checkpoint table before the journal has all of them', async () => {
+    const t = await Copies.open()
+    const segment = t.begin(1)
+    t.append(segment)
+    await t.settled()
+    t.append(segment)
+    t.seal(segment)
+    const sealedEnd = () => replicaRows(t.log).map(row => row.sealedEnd)
+    assert.deepEqual(sealedEnd(), [-1])
+    await t.settled()
+    assert.deepEqual(sealedEnd(), [segment.nextOffset])
+  })
+
+  it('outlive the journal files that spoke of them', async () => {
+    const first = await Copies.open()
+    const one = first.begin(1)
+    const two = first.begin(2, 50)
+    first.fence(two, 8)
+    for (let i = 0; i < 200; i++) {
+      first.append(one, testBatch({ fill: 500 }))
+      if (i % 10 === 9) await first.flush()
+    }
+    await first.flush()
+    const { live } = first.store.files
+    while (first.store.files.freeable() > 1) {
+      delete (first.store.flusher as { kick?: unknown }).kick
+      first.store.flusher.kick()
+      await rest()
+    }
+    assert.ok((live[0]?.seq ?? 0) > 1, 'the oldest journal files are gone')
+    const next = await first.restart()
+    assert.equal(next.copy(1).nextOffset, 200)
+    assert.deepEqual([next.copy(2).base, next.copy(2).facts?.fenceEpoch], [50, 8])
+    assert.deepEqual(next.damage, [])
+    await next.store.close()
+  })
+
+  it('outlive them also where a later one was complete before', async () => {
+    const first = await Copies.open()
+    const one = first.begin(1)
+    for (let i = 0; i < 3; i++) first.append(one)
+    first.fence(one, 7)
+    const two = first.begin(2, 50)
+    first.append(two)
+    first.seal(two)
+    await first.flush()
+    assert.ok(two.isFlushed && one.progress.flushedEnd === 3)
+    const three = first.begin(3, 100)
+    for (let i = 0; i < 200; i++) {
+      first.append(three, testBatch({ fill: 500 }))
+      if (i % 10 === 9) await first.flush()
+    }
+    delete (first.store.flusher as { kick?: unknown }).kick
+    while (first.store.files.freeable() > 1) {
+      first.store.flusher.kick()
+      await rest()
+    }
+    const next = await first.restart()
+    assert.deepEqual(next.damage, [])
+    assert.deepEqual([next.copy(1).nextOffset, next.copy(1).facts.fenceEpoch], [3, 7])
+    assert.deepEqual(await next.offsets(next.copy(1)), [0, 1, 2])
+    await next.store.close()
+  })
+
+  it('that others had committed before this disk had them go to their files by themselves', async () => {
+    const first = await Copies.open()
+    const one = first.begin(1)
+    first.append(one, testBatch({ fill: 2000 }))
+    first.log.advanceTo(1 as Offset)
+    // The flusher looks at it before it is durable, and finds nothing to do.
+    assert.equal(await first.log.flush.flushNext(1 << 20), false)
+    first.store.flusher.remove(first.log.flush)
+    await first.settled()
+    delete (first.store.flusher as { kick?: unknown }).kick
+    first.store.flusher.hurry()
+    await until(() => one.progress.flushedEnd === 1, 'the flush')
+    await first.store.close()
+  })
+
+  it('of a node that was by itself know their producers, each its own', async () => {
+    const alone = await TestPartition.fresh()
+    const batch = testBatch({ producerId: 5, sequence: 0 })
+    await alone.acknowledged(batch)
+    await alone.roll()
+    await alone.acknowledged(testBatch())
+    const member = { journal: { ...smallStore.journal, recordsReplicas: true } }
+    const joined = await alone.restart({ settings: member })
+    await joined.store.adoptReplicas()
+    const [sealed, open] = joined.log.replicas as [SegmentReplica, SegmentReplica]
+    await joined.drop([sealed])
+    await joined.settled()
+    const next = await Copies.open(joined.disk.kill({}))
+    const known = next.log.producersOf(next.copy(open.id))
+    assert.deepEqual(
+      known?.map(({ producerId }) => producerId),
+      [5],
+    )
+    await next.store.close()
+  })
+})

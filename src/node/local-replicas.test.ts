@@ -1,0 +1,154 @@
+import assert from 'node:assert/strict'
+import { test } from 'node:test'
+import { setImmediate } from 'node:timers/promises'
+import type { Offset, SegmentId } from '../base/ids.ts'
+import { ropeOf } from '../base/rope.ts'
+import { batchOf, payloadOf } from '../chain/payload.ts'
+import { later } from '../chain/store.ts'
+import type { LogStore } from '../log/log-store.ts'
+import { openStore, smallStore, testBatch, topicId } from '../log/testing/log.ts'
+import { MemoryDisk } from '../sim/testing/disk.ts'
+import { batchCrcMatches } from '../wire/record-batch.ts'
+import { LocalReplicas } from './local-replicas.ts'
+
+function copiesIn(
+  store: LogStore,
+  written: (through: number) => void = () => {},
+  requestBytesMax?: number,
+): LocalReplicas {
+  return new LocalReplicas({
+    store,
+    settingsOf: () => ({ indexIntervalBytes: 4096, isRelaxed: false, hasCommits: false, fileDeleteDelayMs: 0 }),
+    node: () => ({ partitions: { segmentRecord: () => null, committedEnd: () => null }, written }) as never,
+    fail: error => assert.fail(error as Error),
+    requestBytesMax,
+  })
+}
+
+test('what waits for other nodes, on its way and behind that, leaves a part of the memory for requests', async () => {
+  const { store } = await openStore(new MemoryDisk({}), smallStore)
+  const bounded = copiesIn(store, () => {}, 16_384).stuckBytesMax
+  assert.ok(bounded * 3 < 16_384 && bounded > 0, `${bounded}`)
+  assert.ok(copiesIn(store).stuckBytesMax > bounded)
+  await store.close()
+})
+
+test('what is known of producers at an end says nothing of what lies behind it, cut off or not', async () => {
+  const { store } = await openStore(new MemoryDisk({}), { journal: { ...smallStore.journal, recordsReplicas: true } })
+  store.endRecovery()
+  const replicas = copiesIn(store)
+  const segment = 1 as SegmentId
+  const place = { partition: { topicId, index: 0 }, segment, base: 0 as Offset }
+  replicas.write(1, { kind: 'open', ...place, epoch: 1, producers: [] } as never)
+  for (let base = 0; base < 3; base++) {
+    const { header, bytes } = testBatch({ producerId: 7, sequence: base })
+    const batch = { ...batchOf({ header, bytes: ropeOf(Buffer.from(bytes)) }), base, end: base + 1 }
+    replicas.write(base + 2, { kind: 'batch', segment, batch } as never)
+  }
+  const lastAt = (end: number) => {
+    const known = replicas.producersAtEnd(segment, end as Offset)
+    return known === null || known === later ? known : known[0]?.batches.at(-1)?.lastSequence
+  }
+  assert.deepEqual([lastAt(3), lastAt(2), lastAt(1)], [2, 1, 0])
+  await store.close()
+})
+
+test('what a writer carries from one segment to the next stays as it is while the old copy is cut', async () => {
+  const settings = { journal: { ...smallStore.journal, recordsReplicas: true }, cacheBytes: 1 << 20, wipesMemory: true }
+  const { store } = await openStore(new MemoryDisk({}), settings)
+  store.flusher.kick = () => {}
+  store.endRecovery()
+  const replicas = copiesIn(store, through => written(through))
+  let write = 0
+  const isDurable = Promise.withResolvers<void>()
+  const written = (through: number) => {
+    if (through === 41) isDurable.resolve()
+  }
+  const open = (segment: number, base: number) => {
+    const place = { partition: { topicId, index: 0 }, segment: segment as SegmentId, base: base as Offset }
+    replicas.write(++write, { kind: 'open', ...place, epoch: segment, producers: [] } as never)
+  }
+  open(1, 0)
+  for (let base = 0; base < 40; base++) {
+    const { header, bytes } = testBatch({ fill: 1500 })
+    const batch = { ...batchOf({ header, bytes: ropeOf(Buffer.from(bytes)) }), base, end: base + 1 }
+    replicas.write(++write, { kind: 'batch', segment: 1 as SegmentId, batch } as never)
+  }
+  await isDurable.promise
+  const carried = replicas.read(1 as SegmentId, 0 as Offset, 1 << 20)
+  assert.ok(carried !== later && carried.length === 40)
+  replicas.write(++write, { kind: 'truncate', segment: 1 as SegmentId, end: 0 as Offset })
+  open(2, 0)
+  for (const batch of carried) replicas.write(++write, { kind: 'batch', segment: 2 as SegmentId, batch })
+  for (const batch of carried) {
+    const { header, bytes } = payloadOf(batch)
+    assert.ok(batchCrcMatches(bytes, header), `the batch at ${batch.base} is whole`)
+  }
+  await store.close()
+})
+
+test('a start tells what speaks against a copy, whether or not its record is known', async () => {
+  const { store } = await openStore(new MemoryDisk({}), { journal: { ...smallStore.journal, recordsReplicas: true } })
+  store.endRecovery()
+  const replicas = copiesIn(store)
+  for (const segment of [1, 2] as SegmentId[]) {
+    const place = { partition: { topicId, index: segment }, segment, base: 0 as Offset }
+    replicas.write(segment, { kind: 'open', ...place, epoch: 1, producers: [] } as never)
+  }
+  replicas.all()[0]?.suspect(true)
+  const found = (isClean: boolean) => replicas.restored(isClean).map(one => [one.standing, one.isUnsynced])
+  assert.deepEqual(found(true), [
+    ['damaged', false],
+    ['clean', false],
+  ])
+  assert.deepEqual(found(false), [
+    ['damaged', true],
+    ['clean', true],
+  ])
+  await store.close()
+})
+
+test('what others send has room until memory is full of what no file has', async () => {
+  const settings = { journal: { ...smallStore.journal, recordsReplicas: true }, cacheBytes: 1 << 16 }
+  const { store } = await openStore(new MemoryDisk({}), settings)
+  store.flusher.kick = () => {}
+  store.endRecovery()
+  const replicas = copiesIn(store)
+  const partition = { topicId, index: 0 }
+  const segment = 1 as SegmentId
+  replicas.write(1, { kind: 'open', partition, segment, base: 0 as Offset, epoch: 1, producers: [] } as never)
+  const { header, bytes } = testBatch({ fill: 1500 })
+  let base = 0
+  for (; base < 1000 && replicas.hasRoom(partition, bytes.length); base++) {
+    const batch = { ...batchOf({ header, bytes: ropeOf(Buffer.from(bytes)) }), base, end: base + 1 }
+    replicas.write(base + 2, { kind: 'batch', segment, batch } as never)
+  }
+  assert.ok(base > 20 && base * bytes.length <= settings.cacheBytes, `${base} batches`)
+  await store.close()
+})
+
+test('two readers that take the same answer from each other leave the event loop to the disk', async () => {
+  const { store } = await openStore(new MemoryDisk({}), smallStore)
+  const partition = { topicId, index: 0 }
+  let loads = 0
+  // As two postponed reads do while their batches are on the way: the first takes the producers, and the second asks for them again.
+  const askTwice = () => {
+    for (const _reader of [1, 2]) replicas.producersInStore(partition, 1 as SegmentId)
+  }
+  let isWaiting = true
+  const loaded = () => {
+    if (isWaiting && ++loads < 1000) askTwice()
+  }
+  const replicas = new LocalReplicas({
+    store,
+    settingsOf: () => assert.fail('no replica is opened'),
+    node: () => ({ loaded }) as never,
+    fail: error => assert.fail(error as Error),
+    producersInStore: async () => [],
+  })
+  askTwice()
+  await setImmediate()
+  isWaiting = false
+  assert.ok(loads >= 1 && loads <= 2, `${loads} loads before the event loop had a turn`)
+  await store.close()
+})

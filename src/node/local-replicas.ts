@@ -1,0 +1,576 @@
+/**
+ * The production store for a node's segment replicas. The chain core's writes go to the partitions' logs, and its
+ * queries are served from them. Recent batches are in memory. For older ones a query returns `later`, and the files are
+ * read meanwhile.
+ */
+
+import { BoundedMap } from '../base/bounded-map.ts'
+import { holdMemory } from '../base/buffer-pool.ts'
+import { isTransient, TidelogError } from '../base/errors.ts'
+import type { Offset, SegmentId, TopicId } from '../base/ids.ts'
+import { invariant, unreachable } from '../base/invariant.ts'
+import { flattenRope, type Rope, ropeOf } from '../base/rope.ts'
+import type { ChainRecord, RestoredSegment } from '../chain/events.ts'
+import type { Batch } from '../chain/messages.ts'
+import { type BatchPayload, batchOf, payloadOf } from '../chain/payload.ts'
+import { type Partition, type PartitionId, type PartitionKey, partitionKey, type Segment } from '../chain/segment.ts'
+import { type Later, later, type ReplicaChecks, type SegmentFacts, type SegmentStore } from '../chain/store.ts'
+import { sleep, type Timer } from '../io/clock.ts'
+import type { CachedBatch } from '../log/batches-in-memory.ts'
+import { DurableWriteTracker } from '../log/durable-write-tracker.ts'
+import { forwardedShare } from '../log/forwarding.ts'
+import { type CachedBytes, lend, type Slab } from '../log/log-cache.ts'
+import type { LogStore } from '../log/log-store.ts'
+import { removePartitionFolder } from '../log/partition-files.ts'
+import { PartitionLog } from '../log/partition-log.ts'
+import { segmentPath } from '../log/paths.ts'
+import type { ProducerState } from '../log/producers.ts'
+import { type LocalLog, producersAtBaseOf, producersAtEndOf } from '../log/replay.ts'
+import {
+  appendToReplica,
+  dropReplica,
+  fenceReplica,
+  openReplica,
+  sealReplica,
+  truncateReplica,
+  updateReplica,
+} from '../log/replicas.ts'
+import { type ReplicaRecord, SegmentReplica } from '../log/segment-replica.ts'
+import { segmentSummary } from '../log/segment-summary.ts'
+import { type BatchHeader, readBatchHeader } from '../wire/record-batch.ts'
+import type { Node } from './node.ts'
+import { recordOfChain } from './replica-records.ts'
+import { StagedReplicas } from './staged-replicas.ts'
+
+/**
+ * The settings of a partition's log. They are fetched on each use, because configs change. An unknown topic gets the
+ * defaults.
+ */
+export interface ReplicaSettings {
+  readonly indexIntervalBytes: number
+  readonly isRelaxed: boolean
+  readonly hasCommits: boolean
+  readonly fileDeleteDelayMs: number
+}
+
+/**
+ * Observes the core's writes to cache copies, synchronously within its step. The journal in the object store gets its
+ * batches this way.
+ */
+export interface CacheWatcher {
+  opened(partition: PartitionId, replica: SegmentReplica): void
+  appended(replica: SegmentReplica, batch: Batch, bytes: Rope): void
+}
+
+export interface LocalReplicasDeps {
+  readonly store: LogStore
+  readonly settingsOf: (topicId: TopicId) => ReplicaSettings
+  /** Available by the time the store is first used. */
+  readonly node: () => Pick<Node, 'metadata' | 'partitions' | 'written' | 'writtenEarly' | 'loaded'>
+  readonly fail: (error: unknown) => void
+  /** The memory budget of requests that are waiting for their response. Absent if there is no limit. */
+  readonly requestBytesMax?: number | undefined
+  /**
+   * Reads the producer state at the end of a segment that exists only in the object store. Waits while the store is
+   * unreachable.
+   */
+  readonly producersInStore?: (partition: PartitionId, segment: SegmentId) => Promise<readonly ProducerState[]>
+  /**
+   * Rebuilds the producer state at the end of a segment from the partition's batches. Resolves to null if it is no
+   * longer needed.
+   */
+  readonly rebuildProducers?: (partition: PartitionId, segment: SegmentId) => Promise<readonly ProducerState[] | null>
+}
+
+/**
+ * A produced batch to which this node assigns offsets. Its bytes move into the log cache, and replication sends them
+ * from there.
+ */
+export class ProducedBatchPayload implements BatchPayload {
+  readonly header: BatchHeader
+  readonly mayWait: boolean
+  bytes: Rope
+  hold: () => () => void = () => () => {}
+  #isStored = false
+  #giveBack: (() => void) | null = null
+
+  constructor(header: BatchHeader, bytes: Rope, mayWait = false) {
+    this.header = header
+    this.mayWait = mayWait
+    this.bytes = bytes
+  }
+
+  /**
+   * Holds on to the batch's memory when no request is waiting for the result, since the request's buffer is reused from
+   * now on. This protects a batch that the core has not written yet because a segment is rolling. A batch that is never
+   * written is left to the garbage collector.
+   */
+  keep(): void {
+    if (!this.#isStored) this.#giveBack = holdMemory(this.bytes.chunks)
+  }
+
+  stored({ rope, slabs }: CachedBytes): void {
+    this.bytes = rope
+    this.hold = () => lend(slabs)
+    this.#isStored = true
+    this.#giveBack?.()
+    this.#giveBack = null
+  }
+}
+
+interface LocalReplica {
+  readonly log: PartitionLog
+  readonly replica: SegmentReplica
+}
+
+interface DroppedReplicaFiles {
+  readonly log: PartitionLog
+}
+
+/** A result that was read from a file for the core, and is kept until the core repeats its query. */
+type Fetched =
+  | { readonly kind: 'batches'; readonly from: Offset; readonly batches: readonly Batch[] }
+  | { readonly kind: 'summary'; readonly end: Offset; readonly facts: SegmentFacts | null }
+  | { readonly kind: 'producers'; readonly producers: readonly ProducerState[] | null }
+
+/**
+ * The most results that wait for a repeated query. Beyond that the oldest is dropped, and is read again when needed.
+ */
+const fetchedMax = 64
+const removeRetryMs = 1000
+/**
+ * The share of the log cache for this node's uncommitted batches, and the same again for those of each other writer.
+ * That leaves space for partitions that are not waiting for other nodes.
+ */
+const stuckCacheShare = 1 / 4
+/**
+ * The share of the request budget for uncommitted batches. Up to twice this share is in flight to other nodes, and one
+ * more share is queued behind it. The last quarter is for requests that need no other node.
+ */
+const stuckRequestShare = 1 / 4
+
+export class LocalReplicas implements SegmentStore {
+  readonly writes: DurableWriteTracker
+  checks: ReplicaChecks | undefined
+  cacheWatcher: CacheWatcher | null = null
+  readonly #deps: LocalReplicasDeps
+  readonly #logs = new Map<PartitionKey, PartitionLog>()
+  readonly #replicas = new Map<SegmentId, LocalReplica>()
+  /** Dropped replicas whose files still exist. */
+  readonly #leaving = new Map<SegmentId, DroppedReplicaFiles>()
+  /** The timers for the delayed deletion of dropped replicas' files. */
+  readonly #removals = new Map<Timer, () => Promise<void>>()
+  /** Written by compaction, and not in the chain yet. */
+  readonly staged: StagedReplicas
+  #isClosed = false
+  readonly #fetching = new Set<string>()
+  /** True while the core is being notified of a loaded result, and is handling the messages that waited for one. */
+  #isDelivering = false
+  readonly #fetched = new BoundedMap<string, Fetched>(fetchedMax)
+
+  constructor(deps: LocalReplicasDeps) {
+    this.#deps = deps
+    const { store, node } = deps
+    this.writes = new DurableWriteTracker(
+      write => node().written(write),
+      (batch, isSynced) => node().writtenEarly(batch.replica.id, batch.end, isSynced),
+    )
+    store.onCommitted = () => this.writes.tell()
+    this.staged = new StagedReplicas({ disk: store.io.disk, descriptors: store.descriptors })
+  }
+
+  // ── partitions
+
+  /** Returns a partition's log, and creates it on first use. */
+  logOf(partition: PartitionId): PartitionLog {
+    const key = partitionKey(partition)
+    let log = this.#logs.get(key)
+    if (log === undefined) {
+      log = PartitionLog.empty(this.#optionsOf(partition))
+      this.#logs.set(key, log)
+    }
+    // Set on each call, because at startup the topics of the recovered replicas are not known yet.
+    log.hasCommits = this.#deps.settingsOf(partition.topicId).hasCommits
+    return log
+  }
+
+  /**
+   * Called when the topic is deleted. Removes the log now if it is empty; otherwise that happens with its last replica.
+   */
+  forget(partition: PartitionId): void {
+    const key = partitionKey(partition)
+    const log = this.#logs.get(key)
+    if (log?.isGone !== true) return
+    this.#logs.delete(key)
+    log.store.unregister(log)
+  }
+
+  /** Recovers a partition's log from what was found at startup. */
+  async recover(
+    partition: PartitionId,
+    records: readonly ReplicaRecord[],
+    { logStartOffset, names }: { readonly logStartOffset: Offset; readonly names: ReadonlySet<string> },
+  ): Promise<void> {
+    const log = await PartitionLog.recover(this.#optionsOf(partition), records, logStartOffset, names)
+    this.#logs.set(partitionKey(partition), log)
+    for (const replica of log.replicas) this.#replicas.set(replica.id, { log, replica })
+  }
+
+  /** Turns the staged segments that the record now lists into ordinary replicas. */
+  adopt(partition: PartitionId, record: Partition | null): RestoredSegment[] {
+    return this.staged
+      .take(record)
+      .map(segment => this.#restored(this.logOf(partition), this.load(partition, segment), true))
+  }
+
+  /** Opens the complete files of a sealed segment that compaction or a repair has written. */
+  load(partition: PartitionId, segment: Segment): SegmentReplica {
+    const log = this.logOf(partition)
+    const { descriptors } = log.store
+    const path = segmentPath(log.folder, segment)
+    const replica = SegmentReplica.flushed({ record: recordOfChain(partition, segment), path, descriptors, seal: null })
+    log.insert(replica)
+    this.#replicas.set(replica.id, { log, replica })
+    return replica
+  }
+
+  find(id: SegmentId): LocalReplica | undefined {
+    return this.#replicas.get(id)
+  }
+
+  all(): SegmentReplica[] {
+    return Array.from(this.#replicas.values(), ({ replica }) => replica)
+  }
+
+  #optionsOf(partition: PartitionId) {
+    const { store, settingsOf, node } = this.#deps
+    const { topicId, index } = partition
+    return {
+      store,
+      topicId,
+      index,
+      indexIntervalBytes: () => settingsOf(topicId).indexIntervalBytes,
+      isRelaxed: () => settingsOf(topicId).isRelaxed,
+      committedEnd: ({ id }: SegmentReplica) => node().partitions.committedEnd(partition, id),
+      writes: this.writes,
+    }
+  }
+
+  /**
+   * The replicas with which the core starts. `isClean` is true if the previous incarnation persisted everything that it
+   * ever acknowledged.
+   */
+  restored(isClean: boolean): RestoredSegment[] {
+    return Array.from(this.#replicas.values(), ({ log, replica }) => this.#restored(log, replica, isClean))
+  }
+
+  #restored(log: PartitionLog, replica: SegmentReplica, isClean: boolean): RestoredSegment {
+    const { id, base, facts, nextOffset, bytes } = replica
+    return {
+      partition: { topicId: log.topicId, index: log.index },
+      segment: id,
+      base,
+      epoch: facts.epoch,
+      fenceEpoch: facts.fenceEpoch,
+      end: nextOffset,
+      sealedEnd: facts.sealedEnd,
+      // Only committed batches are flushed, so the flushed end is committed.
+      commit: replica.progress.flushedEnd,
+      standing: replica.holes.length > 0 || replica.progress.suspect ? 'damaged' : 'clean',
+      isUnsynced: !isClean && facts.sealedEnd === null,
+      producersAtBase: facts.sealedEnd === null ? facts.producersAtBase : null,
+      producers: facts.sealedEnd === null ? log.producersOf(replica) : null,
+      bytes,
+    }
+  }
+
+  // ── what the core writes
+
+  write(write: number, record: ChainRecord): void {
+    switch (record.kind) {
+      case 'open':
+        this.#open(write, record)
+        break
+      case 'batch':
+        this.#append(write, record.segment, record.batch)
+        break
+      case 'fence': {
+        const { log, replica } = this.#replica(record.segment)
+        fenceReplica(log, replica, record.epoch, write)
+        break
+      }
+      case 'truncate': {
+        const { log, replica } = this.#replica(record.segment)
+        truncateReplica(log, replica, record.end, write)
+        break
+      }
+      case 'seal': {
+        const { log, replica } = this.#replica(record.segment)
+        sealReplica(log, replica, record.end, write)
+        break
+      }
+      case 'drop':
+        this.#drop(write, record.segment)
+        break
+      default:
+        unreachable(record)
+    }
+  }
+
+  #open(write: number, record: Extract<ChainRecord, { kind: 'open' }>): void {
+    const { partition, segment: id, base, epoch, producers, isCache = false } = record
+    const known = this.#replicas.get(id)
+    if (known !== undefined) {
+      updateReplica(known.log, known.replica, { epoch, producers }, write)
+      return
+    }
+    const log = this.logOf(partition)
+    const leaderEpoch = this.#deps.node().partitions.segmentRecord(partition, id)?.leaderEpoch ?? (-1 as const)
+    const replica = openReplica(log, { id, base, epoch, leaderEpoch, producers, isCache }, write)
+    this.#replicas.set(id, { log, replica })
+    if (isCache) this.cacheWatcher?.opened(partition, replica)
+  }
+
+  #append(write: number, id: SegmentId, batch: Batch): void {
+    const { log, replica } = this.#replica(id)
+    const payload = payloadOf(batch)
+    const { header, bytes, mayWait = false } = payload
+    const { cached } = appendToReplica(log, replica, { header, bytes, base: batch.base, mayWait }, write)
+    if (payload instanceof ProducedBatchPayload) payload.stored(cached)
+    if (replica.isCache) this.cacheWatcher?.appended(replica, batch, cached.rope)
+  }
+
+  #drop(write: number, id: SegmentId): void {
+    const { log, replica } = this.#replica(id)
+    this.#replicas.delete(id)
+    const { clock } = this.#deps.store.io
+    const leaving: DroppedReplicaFiles = { log }
+    this.#leaving.set(id, leaving)
+    const removeLater = (remove: () => Promise<void>, delayMs: number) => {
+      if (this.#isClosed) return
+      const timer = clock.setTimer(delayMs, () => {
+        this.#removals.delete(timer)
+        remove().catch(error => {
+          if (isTransient(error)) removeLater(remove, removeRetryMs)
+          else this.#deps.fail(error)
+        })
+      })
+      this.#removals.set(timer, remove)
+    }
+    dropReplica(log, replica, write, removeFiles => {
+      const { fileDeleteDelayMs } = this.#deps.settingsOf(log.topicId)
+      removeLater(() => this.#remove(id, leaving, removeFiles), replica.isCache ? 0 : fileDeleteDelayMs)
+    })
+  }
+
+  /** Removes a dropped replica's files. The last replica of a deleted topic's partition also removes the folder. */
+  async #remove(id: SegmentId, leaving: DroppedReplicaFiles, removeFiles: () => Promise<void>): Promise<void> {
+    await removeFiles()
+    // The segment may have been reopened and dropped again meanwhile.
+    if (this.#leaving.get(id) !== leaving) return
+    const { log } = leaving
+    const isDeleted = this.#deps.node().metadata.topics.get(log.topicId)?.isDeleting !== false
+    if (log.isGone && isDeleted) await removePartitionFolder(log.store, log.folder)
+    this.#leaving.delete(id)
+    if (isDeleted) this.forget(log)
+  }
+
+  /**
+   * Deletes the files of dropped replicas now, because there are no more readers. Files that cannot be deleted are
+   * removed after the next start.
+   */
+  async close(): Promise<void> {
+    this.#isClosed = true
+    for (const [timer, remove] of this.#removals) {
+      timer.cancel()
+      await remove().catch(() => {})
+    }
+    this.#removals.clear()
+  }
+
+  /** Whether a dropped replica still has files. */
+  hasFiles(id: SegmentId): boolean {
+    return this.#leaving.has(id)
+  }
+
+  hasFilesOf(topicId: TopicId): boolean {
+    for (const leaving of this.#leaving.values()) if (leaving.log.topicId === topicId) return true
+    return false
+  }
+
+  #replica(id: SegmentId): LocalReplica {
+    const stored = this.#replicas.get(id)
+    invariant(stored !== undefined, 'a copy is opened before anything else is written of it')
+    return stored
+  }
+
+  // ── what the core reads
+
+  read(id: SegmentId, from: Offset, bytesMax: number): readonly Batch[] | Later {
+    const stored = this.#replicas.get(id)
+    if (stored === undefined || from >= stored.replica.nextOffset) return []
+    if (from >= stored.replica.cachedFrom) return fromMemory(stored.replica, from, bytesMax)
+    const fetched = this.#take(`${id} batches ${from}`)
+    if (fetched?.kind === 'batches') return fetched.batches
+    return this.#fetch(id, `${id} batches ${from}`, async () => {
+      const batches = await fromFile(stored, from, bytesMax)
+      return { kind: 'batches', from, batches }
+    })
+  }
+
+  summary(id: SegmentId, end: Offset): SegmentFacts | null | Later {
+    const stored = this.#replicas.get(id)
+    if (stored === undefined || stored.replica.nextOffset < end) return null
+    const atHand = segmentSummary(stored.replica, end)
+    if (atHand !== null) return atHand
+    const key = `${id} summary ${end}`
+    const fetched = this.#take(key)
+    if (fetched?.kind === 'summary') return fetched.facts
+    return this.#fetch(id, key, async () => ({
+      kind: 'summary',
+      end,
+      facts: await stored.log.summaryOf(stored.replica, end),
+    }))
+  }
+
+  mayEnd(id: SegmentId, end: Offset): boolean {
+    const stored = this.#replicas.get(id)
+    return stored === undefined || stored.log.store.straight.mayEnd(stored.replica, end)
+  }
+
+  /** Offset commits are always accepted here, because their partition leader limits them. */
+  hasRoom(partition: PartitionId, bytes: number): boolean {
+    return this.#logs.get(partitionKey(partition))?.hasCommits === true || this.#deps.store.hasMemory(bytes)
+  }
+
+  /**
+   * The limit on uncommitted bytes. The journal keeps forwarding them while they are stuck, and each batch needs an
+   * entry header that may be as long as the batch, hence only half of the forwarding budget.
+   */
+  get stuckBytesMax(): number {
+    const { store, requestBytesMax = Number.POSITIVE_INFINITY } = this.#deps
+    const { cacheBytes, journal } = store.settings
+    const journalShare = (journal.bytesMax * forwardedShare) / 2
+    return Math.min(cacheBytes * stuckCacheShare, journalShare, requestBytesMax * stuckRequestShare)
+  }
+
+  producersAtBase(id: SegmentId): readonly ProducerState[] | null | Later {
+    const stored = this.#replicas.get(id)
+    if (stored === undefined) return null
+    const { log, replica } = stored
+    if (!replica.isFlushed && replica.facts.producersAtBase !== null) return replica.facts.producersAtBase
+    return this.#producers(id, 'at base', () => replica.holding(() => producersAtBaseOf(localLogOf(log), replica)))
+  }
+
+  producersAtEnd(id: SegmentId, end: Offset): readonly ProducerState[] | null | Later {
+    const stored = this.#replicas.get(id)
+    if (stored === undefined) return null
+    const { log, replica } = stored
+    if (!replica.isFlushed) return log.producersOf(replica, end)
+    return this.#producers(id, 'at end', () => replica.holding(() => producersAtEndOf(localLogOf(log), replica)))
+  }
+
+  producersInStore(partition: PartitionId, id: SegmentId): readonly ProducerState[] | Later {
+    const { producersInStore } = this.#deps
+    if (producersInStore === undefined) return []
+    return this.#producers(id, 'archived', () => producersInStore(partition, id))
+  }
+
+  producersRebuilt(partition: PartitionId, id: SegmentId): readonly ProducerState[] | null | Later {
+    const { rebuildProducers, store } = this.#deps
+    if (rebuildProducers === undefined) return null
+    return this.#producers(id, 'rebuilt', () =>
+      rebuildProducers(partition, id).catch(error => {
+        if (!(error instanceof TidelogError) || error.code !== 'CORRUPT') throw error
+        const what = `the partition of segment ${id} takes no records, as its producer state cannot be rebuilt: ${error.message}`
+        store.hooks.report({ event: 'damage', what })
+        return null
+      }),
+    )
+  }
+
+  #producers<T extends readonly ProducerState[] | null>(
+    id: SegmentId,
+    which: string,
+    load: () => Promise<T>,
+  ): T | Later {
+    const key = `${id} producers ${which}`
+    const fetched = this.#take(key)
+    if (fetched?.kind === 'producers') return fetched.producers as T
+    return this.#fetch(id, key, async () => ({ kind: 'producers', producers: await load() }))
+  }
+
+  /** A loaded result is handed out only once, because the next query for it may come much later. */
+  #take(key: string): Fetched | undefined {
+    const fetched = this.#fetched.get(key)
+    this.#fetched.delete(key)
+    return fetched
+  }
+
+  #fetch(id: SegmentId, key: string, task: () => Promise<Fetched>): Later {
+    if (this.#fetching.has(key)) return later
+    this.#fetching.add(key)
+    // Yield to the event loop first. Two messages that wait for a file may keep taking a result from each other. If
+    // that result comes from memory, they would starve the event loop, and the file would never be read.
+    const fetching = this.#isDelivering ? sleep(this.#deps.store.io.clock, 0).then(task) : task()
+    fetching.then(
+      fetched => {
+        this.#fetching.delete(key)
+        this.#fetched.set(key, fetched)
+        this.#isDelivering = true
+        this.#deps.node().loaded(id)
+        this.#isDelivering = false
+      },
+      error => {
+        // The core retries the query later. A file that was deleted meanwhile or is corrupt yields no result.
+        this.#fetching.delete(key)
+        if (!isTransient(error) && this.#replicas.has(id))
+          this.#deps.store.hooks.report({ event: 'damage', what: `segment ${id} cannot be read: ${String(error)}` })
+      },
+    )
+    return later
+  }
+}
+
+function localLogOf(log: PartitionLog): LocalLog {
+  const { descriptors, io } = log.store
+  const replicaAt = (offset: Offset) => log.replicaAt(offset)
+  return { descriptors, logStartOffset: log.logStartOffset, replicaAt, nowMs: io.clock.nowMs() }
+}
+
+/**
+ * Returns cached batches. Within one step, the core may truncate them here and write or send them to another segment or
+ * node, so their memory is held until the step is over.
+ */
+function fromMemory(replica: SegmentReplica, from: Offset, bytesMax: number): Batch[] {
+  const found: Batch[] = []
+  const slabs: Slab[] = []
+  let bytes = 0
+  for (const batch of replica.batches.from(from)) {
+    bytes += batch.body.length
+    if (found.length > 0 && bytes > bytesMax) break
+    found.push(chainBatch(replica, batch))
+    for (const slab of batch.cached.slabs) if (slabs.at(-1) !== slab) slabs.push(slab)
+  }
+  void Promise.resolve().then(lend(slabs))
+  return found
+}
+
+function chainBatch({ leaderEpoch }: SegmentReplica, { header, base, cached }: CachedBatch): Batch {
+  const placed = header.baseOffset === base ? header : { ...header, baseOffset: base, leaderEpoch }
+  return batchOf({ header: placed, bytes: cached.rope, hold: () => lend(cached.slabs) })
+}
+
+async function fromFile({ log, replica }: LocalReplica, from: Offset, bytesMax: number): Promise<Batch[]> {
+  const read = await log.readReplica(replica, { from, bytesMax, minOne: true }, replica.nextOffset)
+  // Copy the bytes, because it is unknown when the core and the sockets will be done with them.
+  const bytes = Buffer.from(flattenRope(read.records))
+  read.release?.()
+  const found: Batch[] = []
+  for (let at = 0; at < bytes.length; ) {
+    const header = readBatchHeader(bytes, at)
+    found.push(batchOf({ header, bytes: ropeOf(bytes.subarray(at, at + header.bytes)) }))
+    at += header.bytes
+  }
+  return found
+}

@@ -1,0 +1,42 @@
+import assert from 'node:assert/strict'
+import { describe, it } from 'node:test'
+import { ManualClock } from '../sim/testing/clock.ts'
+import { TimeSlicer } from './time-slicer.ts'
+
+describe('short turns', () => {
+  it('are as long in all as that of the others was, up to a millisecond, and each gets his', async () => {
+    const clock = new ManualClock()
+    let nowMs = 0
+    const turns = new TimeSlicer({
+      nowMs: () => 0,
+      monotonicMs: () => nowMs,
+      setTimer: (ms, task) => clock.setTimer(ms, task),
+    })
+    const done: string[] = []
+    const work = async (name: string) => {
+      for (let i = 0; i < 3; i++) {
+        await turns.run(() => {
+          nowMs += 0.4
+          done.push(name)
+        })
+      }
+    }
+    const all = Promise.all(['a', 'b', 'c', 'd'].map(work))
+    const byTurn: string[] = []
+    while (byTurn.join('').length < 12) {
+      await new Promise<void>(resolve => setImmediate(resolve))
+      byTurn.push(done.splice(0).join(''))
+      nowMs += [0, 0.7][byTurn.length - 1] ?? 5
+      clock.advance(0)
+    }
+    await all
+    assert.deepEqual(byTurn, ['a', 'b', 'cd', 'abc', 'dab', 'cd'])
+  })
+
+  it('go on behind one that fails', async () => {
+    const turns = new TimeSlicer(new ManualClock())
+    const failing = () => turns.run(() => assert.fail('it failed'))
+    await assert.rejects(failing, /it failed/)
+    assert.equal(await turns.run(() => 1), 1)
+  })
+})

@@ -1,0 +1,128 @@
+import assert from 'node:assert/strict'
+import { describe, it } from 'node:test'
+import {
+  bucketUrlOf,
+  InvalidStoreLocation,
+  isGoogle,
+  parseStoreLocation,
+  type S3Location,
+  storeText,
+} from './location.ts'
+import { openStore } from './open.ts'
+
+describe('the place of a store', () => {
+  it('is a bucket with a prefix, a folder, or off', () => {
+    assert.deepEqual(parseStoreLocation('s3://logs/tide/a/?region=eu-west-1'), {
+      kind: 's3',
+      bucket: 'logs',
+      prefix: 'tide/a/',
+      region: 'eu-west-1',
+      endpoint: null,
+      credentials: 'environment',
+    })
+    assert.deepEqual(parseStoreLocation('s3://logs?endpoint=http://127.0.0.1:7070/'), {
+      kind: 's3',
+      bucket: 'logs',
+      prefix: '',
+      region: 'us-east-1',
+      endpoint: 'http://127.0.0.1:7070',
+      credentials: 'environment',
+    })
+    assert.deepEqual(parseStoreLocation('./folder'), { kind: 'folder', path: './folder' })
+    assert.deepEqual(parseStoreLocation('off'), { kind: 'off' })
+  })
+
+  it('is written as it can be read again', () => {
+    for (const text of [
+      's3://logs/tide?region=eu-west-1',
+      's3://logs/?region=x&endpoint=http://[::1]:7070',
+      's3://logs/?region=x&credentials=web-identity',
+      's3://logs/env=prod?endpoint=https://store.test&addressing=virtual',
+      's3://logs?endpoint=https://store.test&provider=gcs',
+      './a b',
+      'off',
+    ]) {
+      const place = parseStoreLocation(text)
+      assert.ok(!(place instanceof InvalidStoreLocation))
+      assert.deepEqual(parseStoreLocation(storeText(place)), place)
+    }
+  })
+
+  it('is Google Cloud Storage by its name, or where the URL says so', () => {
+    const endpoints = ['storage.googleapis.com', 'store.test&provider=gcs', 'store.test', 'notgoogleapis.com']
+    const found = endpoints.map(one => isGoogle(parseStoreLocation(`s3://logs?endpoint=https://${one}`) as S3Location))
+    assert.deepEqual(found, [true, true, false, false])
+    assert.ok(
+      parseStoreLocation('s3://logs?endpoint=https://store.test&provider=other') instanceof InvalidStoreLocation,
+    )
+  })
+
+  it('names the bucket in the host or in the path', () => {
+    for (const [text, url] of Object.entries({
+      's3://logs?region=eu-west-1': 'https://logs.s3.eu-west-1.amazonaws.com',
+      's3://logs?region=cn-north-1&addressing=path': 'https://s3.cn-north-1.amazonaws.com.cn/logs',
+      's3://my.logs?region=eu-west-1': 'https://s3.eu-west-1.amazonaws.com/my.logs',
+      's3://logs?endpoint=https://store.test:9000': 'https://store.test:9000/logs',
+      's3://logs?endpoint=https://store.test:9000&addressing=virtual': 'https://logs.store.test:9000',
+    })) {
+      const place = parseStoreLocation(text)
+      assert.ok(!(place instanceof InvalidStoreLocation) && place.kind === 's3')
+      assert.equal(bucketUrlOf(place), url)
+    }
+  })
+
+  it('is refused with the part that is wrong', () => {
+    const wrong: Record<string, RegExp> = {
+      '': /names no store/,
+      's3://logs': /lacks its region/,
+      's3:///tide?region=a': /no bucket/,
+      's3://Logs?region=a': /no bucket/,
+      's3:logs': /must have the form/,
+      's3://logs/a//b?region=a': /prefix/,
+      's3://logs/a/../b?region=a': /prefix/,
+      's3://logs/%zz?region=a': /prefix/,
+      's3://logs?regoin=a': /unknown parameter regoin/,
+      's3://logs?region=a&region=b': /region twice/,
+      's3://logs?region=a b': /an invalid region/,
+      's3://logs?endpoint=localhost:7070': /an invalid endpoint/,
+      's3://logs?endpoint=http://a/b': /more than scheme, host and port/,
+      's3://logs?region=a&credentials=provider': /without one of environment, file, web-identity/,
+      'https://s3.example/logs': /s3:\/\/BUCKET\?endpoint=URL/,
+      's3://logs?region=a&addressing=dns': /without virtual or path/,
+      's3://logs?endpoint=http://127.0.0.1:7070&addressing=virtual': /needs a host name/,
+      's3://logs?endpoint=http://[::1]&addressing=virtual': /needs a host name/,
+      'gs://logs': /not gs:/,
+      'file:///logs': /plain path/,
+    }
+    for (const [text, sentence] of Object.entries(wrong)) {
+      const place = parseStoreLocation(text)
+      assert.ok(place instanceof InvalidStoreLocation, `${text} is taken`)
+      assert.match(place.sentence, sentence)
+    }
+  })
+
+  it('never repeats a secret that somebody wrote there', () => {
+    const secret = 'hush7hush'
+    for (const text of [
+      `s3://me:${secret}@logs/a?region=a`,
+      `s3://${secret}@logs/a?region=a`,
+      `s3://logs?region=a&secret_access_key=${secret}`,
+      `s3://logs?region=a&${secret}`,
+      `s3://logs?endpoint=http://me:${secret}@127.0.0.1:1`,
+      `s3://logs?region=${secret}!`,
+      `s3://logs?region=a&credentials=${secret}`,
+      `http://me:${secret}@127.0.0.1:1`,
+    ]) {
+      const place = parseStoreLocation(text)
+      assert.ok(place instanceof InvalidStoreLocation, `${text} is taken`)
+      assert.doesNotMatch(place.sentence, new RegExp(secret))
+    }
+  })
+
+  it('is of no use without credentials in the environment, and no request is made', async () => {
+    const url = 's3://logs?endpoint=http://127.0.0.1:9'
+    await assert.rejects(openStore(url, {}), { code: 'CONFIG', message: /AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY/ })
+    await assert.rejects(openStore(url, { AWS_ACCESS_KEY_ID: 'a' }), { message: /set AWS_SECRET_ACCESS_KEY/ })
+    assert.equal(await openStore('off', {}), null)
+  })
+})

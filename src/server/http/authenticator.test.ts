@@ -1,0 +1,49 @@
+import assert from 'node:assert/strict'
+import type { IncomingMessage } from 'node:http'
+import { it } from 'node:test'
+import { nodeClock } from '../../platform/clock.ts'
+import { nodeRandom } from '../../platform/random.ts'
+import { keysOf } from '../../security/scram.ts'
+import { UserAuthenticator, type UserCredentials } from '../../security/users.ts'
+import { ConsoleSessions } from '../auth/sessions.ts'
+import { HttpAuthenticator } from './authenticator.ts'
+
+async function withPassword(password: string): Promise<{ credentials: UserCredentials }> {
+  return { credentials: Object.fromEntries((await keysOf(password, nodeRandom)).map(keys => [keys.mechanism, keys])) }
+}
+
+async function open() {
+  const known = new Map([['ada', await withPassword('old')]])
+  const parts = { users: () => known, clock: nodeClock, random: nodeRandom }
+  const authenticator = new UserAuthenticator({ ...parts, failureDelayMs: 0 })
+  const sessions = new ConsoleSessions({ ...parts, reauthMs: 0 })
+  return { known, callers: new HttpAuthenticator({ authenticator, tls: null, users: parts.users, sessions }) }
+}
+
+const request = (authorization?: string, remoteAddress = '127.0.0.1') =>
+  ({ headers: { authorization }, socket: { remoteAddress } }) as IncomingMessage
+const password = `Basic ${btoa('ada:old')}`
+
+it('offers no password login where the password would travel in clear text', async () => {
+  const { callers } = await open()
+  const methodsFrom = async (address: string) => callers.methodsFor(await callers.identify(request(undefined, address)))
+  assert.deepEqual([await methodsFrom('127.0.0.1'), await methodsFrom('192.0.2.7')], [['password'], []])
+})
+
+it('keeps no login whose password was changed while it was checked', async () => {
+  const { known, callers } = await open()
+  const changed = await withPassword('new')
+  const checking = callers.of(request(password))
+  await new Promise(resolve => setImmediate(resolve))
+  known.set('ada', changed)
+  const caller = await checking
+  assert.throws(() => callers.confirm(caller), /has ended/)
+})
+
+it('keeps a session when the metadata is loaded again, and refuses it for a WebSocket', async () => {
+  const { known, callers } = await open()
+  const { secret } = callers.sessions.begin((await callers.of(request(password))).proof!)
+  known.set('ada', { credentials: { ...known.get('ada')?.credentials } })
+  assert.equal((await callers.of(request(`Session ${secret}`))).principal, 'User:ada')
+  await assert.rejects(callers.visitor(request(`Session ${secret}`)), /unsupported scheme/)
+})

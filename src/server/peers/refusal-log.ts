@@ -1,0 +1,55 @@
+/** Logs each reason for refusing a peer only once, because a refused peer retries every second. */
+import { type NodeId, topicIdText } from '../../base/ids.ts'
+import type { ClusterNote } from '../../engine/api/cluster-findings.ts'
+import type { Clock } from '../../io/clock.ts'
+import type { NodeFacts } from '../../wire/peer-handshake.ts'
+import { type Logger, RateLimitedLog } from '../logging/log.ts'
+import type { HandshakeResult } from './handshake.ts'
+
+/** Health names a caller from another cluster for this long after its last call. */
+const foreignMs = 15_000
+
+export class PeerRefusalLog {
+  readonly #log: RateLimitedLog
+  /** The reasons already logged, for known nodes only. Node ids that unknown peers claim take no memory. */
+  readonly #said = new Map<NodeId, Set<string>>()
+  readonly #isKnown: (nodeId: NodeId) => boolean
+  readonly #clock: Clock
+  /** Only the newest. */
+  #foreign: { readonly message: string; readonly atMs: number } | null = null
+
+  constructor(log: Logger, clock: Clock, isKnown: (nodeId: NodeId) => boolean) {
+    this.#log = new RateLimitedLog(log, clock)
+    this.#isKnown = isKnown
+    this.#clock = clock
+  }
+
+  /** For health. */
+  get notes(): readonly ClusterNote[] {
+    if (this.#foreign === null || this.#clock.monotonicMs() - this.#foreign.atMs > foreignMs) return []
+    return [{ code: 'FOREIGN_CLUSTER', message: this.#foreign.message }]
+  }
+
+  /** At the end of each handshake that another node has begun. */
+  noteCaller(greeting: HandshakeResult, self: NodeFacts, host: string): void {
+    const peer = greeting.is === 'agreed' ? greeting.agreement.peer : greeting.is === 'refused' ? greeting.peer : null
+    if (peer?.clusterId == null || self.clusterId === null || peer.clusterId === self.clusterId) return
+    const caller = `node ${peer.nodeId} of another cluster (${topicIdText(peer.clusterId)}) at ${host}`
+    const message = `node ${self.nodeId} is called by ${caller}, which expects one of its own nodes at this address: check --peers and --join in both clusters, and which one your clients use`
+    this.#foreign = { message, atMs: this.#clock.monotonicMs() }
+  }
+
+  /** `kind` must come from a small fixed set. */
+  say(nodeId: NodeId | null, kind: string, sentence: string): void {
+    if (nodeId !== null && this.#isKnown(nodeId) && !this.#said.has(nodeId)) this.#said.set(nodeId, new Set())
+    const said = nodeId === null ? undefined : this.#said.get(nodeId)
+    if (said?.has(kind)) return
+    said?.add(kind)
+    this.#log.warn(said === undefined ? kind : `${kind} ${nodeId}`, { component: 'peers' }, sentence)
+  }
+
+  /** Called when the node's connection works, so that its next problem is logged again. */
+  forget(nodeId: NodeId): void {
+    this.#said.delete(nodeId)
+  }
+}
