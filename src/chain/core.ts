@@ -44,6 +44,7 @@ import {
   remindWriters,
   stateOf,
 } from './replica.ts'
+import { isWaiting, watchReplicas } from './replica-timeouts.ts'
 import { resumeLoaded, watchUnresumed } from './resume.ts'
 import {
   onPlacement,
@@ -68,7 +69,6 @@ import {
 } from './state.ts'
 import type { SegmentStore } from './store.ts'
 import {
-  isWaiting,
   loseReplica,
   onAck,
   onGap,
@@ -80,7 +80,6 @@ import {
   resumeProduces,
   revive,
   settle,
-  watchReplicas,
 } from './writer.ts'
 
 export {

@@ -1,10 +1,20 @@
 /**
  * Which work a node may be given, according to its state and role in the metadata. Placement, repair, the balancer and
  * the choice of voters all use these functions. Liveness and free disk space are separate questions. An unregistered
- * node gets no work.
+ * node gets no work. The metadata also checks here that the nodes in a command are still eligible.
  */
 import type { NodeId } from '../base/ids.ts'
+import {
+  ackQuorumOf,
+  type Placement,
+  type Replica,
+  type ReplicationConfig,
+  wantedOfOpen,
+  writesToCache,
+} from '../chain/segment.ts'
+import type { ChangeContext } from './chain-changes.ts'
 import type { Node } from './metadata.ts'
+import { type Refused, refused } from './outcome.ts'
 
 type Known = Pick<Node, 'state' | 'role'> | undefined
 
@@ -36,3 +46,57 @@ export const mayStore = (node: Known): boolean => isActive(node) && hasStorageRo
 
 /** May be a voter of the metadata quorum. */
 export const mayVote = (node: Known): boolean => isActive(node)
+
+// ── checks of the nodes that a command names
+
+/**
+ * Refuses replicas whose node has restarted or changed its disk since it responded, because it may have lost the data
+ * that it reported.
+ */
+export function whyNotSameIncarnation(
+  replicas: readonly Replica[],
+  { nodes }: Pick<ChangeContext, 'nodes'>,
+): Refused | null {
+  for (const { nodeId, diskId, incarnation } of replicas) {
+    const node = nodes.get(nodeId)
+    if (node?.diskId !== diskId) return refused('STALE', `node ${nodeId} is on another disk`)
+    if (node.incarnation !== incarnation) return refused('STALE', `node ${nodeId} has started again`)
+    if (node.role === 'broker') return refused('INVALID', `node ${nodeId} holds no replicas`)
+  }
+  return null
+}
+
+export function whyNotPlaced(wanted: ReplicationConfig, next: Placement, { nodes }: ChangeContext): Refused | null {
+  const config = wantedOfOpen(wanted)
+  const { replicas, writer } = next
+  const replicaCount = replicas.length
+  if (new Set(replicas.map(replica => replica.nodeId)).size !== replicaCount)
+    return refused('INVALID', 'a node has one copy')
+  const misfit = config.flush === 'store' ? whyNotStored(next, nodes) : whyNotRoles(next, nodes)
+  if (misfit !== null) return misfit
+  if (replicaCount > config.replicas) return refused('INVALID', `the topic wants ${config.replicas} copies`)
+  if (replicaCount < config.minInsync) return refused('INVALID', `the topic wants at least ${config.minInsync} copies`)
+  if (next.ackQuorum !== ackQuorumOf(replicaCount, config.minInsync))
+    return refused('INVALID', 'another quorum follows')
+  if (nodes.get(writer)?.incarnation !== next.writerIncarnation) return refused('STALE', 'the writer has started again')
+  const stranger = replicas.find(({ nodeId, diskId }) => nodes.get(nodeId)?.diskId !== diskId)
+  if (stranger !== undefined) return refused('STALE', `node ${stranger.nodeId} is on another disk, or gone`)
+  return null
+}
+
+/**
+ * The writer may lack a replica only if one of the placement's nodes has a single role. Below feature level 10 such a
+ * placement is refused.
+ */
+function whyNotRoles(next: Placement, nodes: ChangeContext['nodes']): Refused | null {
+  const writer = nodes.get(next.writer)?.role
+  const replicas = next.replicas.map(({ nodeId }) => nodes.get(nodeId)?.role)
+  if (writer === 'storage' || replicas.includes('broker')) return refused('STALE', 'a node has another role')
+  const mayCache = writer === 'broker' || replicas.includes('storage')
+  return writesToCache(next) && !mayCache ? refused('INVALID', 'the writer has a copy') : null
+}
+
+function whyNotStored(next: Placement, nodes: ChangeContext['nodes']): Refused | null {
+  if (nodes.get(next.writer)?.role === 'storage') return refused('STALE', 'a node has another role')
+  return writesToCache(next) ? refused('INVALID', 'the writer is the only replica of a stored segment') : null
+}

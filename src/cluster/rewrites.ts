@@ -4,8 +4,9 @@
  */
 import type { SegmentId } from '../base/ids.ts'
 import { ackQuorumOf, isDiskless, isGivenUp, isUploaded, type Partition, type Segment } from '../chain/segment.ts'
-import { type Changed, whyNotSameIncarnation } from './chain-changes.ts'
+import type { Changed } from './chain-changes.ts'
 import type { CommandOf } from './commands.ts'
+import { whyNotSameIncarnation } from './eligibility.ts'
 import type { Metadata } from './metadata.ts'
 import { type Refused, refused } from './outcome.ts'
 import { withUploadedRanges } from './uploaded-segments.ts'

@@ -21,7 +21,6 @@ import {
   type NodeIdentity,
   newIdentity,
   notStateless,
-  sameEra,
   saveIdentity,
 } from '../cluster/identity.ts'
 import type { NodeAddress } from '../cluster/metadata.ts'
@@ -35,7 +34,6 @@ import { LocalReplicas } from '../node/local-replicas.ts'
 import { Node } from '../node/node.ts'
 import { NodeDisk } from '../node/node-disk.ts'
 import { recoverReplicas } from '../node/replicas-on-disk.ts'
-import { nodeSettings } from '../node/settings.ts'
 import type { KafkaErrorName } from '../wire/kafka-errors.ts'
 import { BrokerConfigStore } from './api/broker-config-store.ts'
 import type { ChangeOutcome } from './api/change-outcome.ts'
@@ -57,7 +55,6 @@ import type {
   TopicSpec,
 } from './api/storage.ts'
 import { withDynamicConfigs } from './dynamic-settings.ts'
-import { skewTexts } from './health/clock-skew.ts'
 import { ClusterEventReporter } from './health/cluster-health.ts'
 import { JoinBalanceReporter } from './health/join-balance.ts'
 import { mustBeStandalone } from './joining/not-standalone.ts'
@@ -74,6 +71,7 @@ import { RestoredNode } from './recovery/restored-node.ts'
 import { takeBack } from './recovery/take-back.ts'
 import { BackgroundServices } from './services.ts'
 import type { ClusterConfig, EngineHooks, EngineIo, EngineSettings } from './settings.ts'
+import { bootOf, clusterClockOf, nodeSettingsOf, standaloneConfig } from './startup.ts'
 import { type EngineFigures, figuresOf } from './stats.ts'
 import { historyOf } from './tiering/restore-history.ts'
 import { TopicAdmin } from './topics.ts'
@@ -176,14 +174,9 @@ export class Engine implements Storage, AsyncDisposable {
         : { producersInStore: async (id, segment) => (await this.tiering?.producersAtEnd(id, segment)) ?? [] }),
     })
     const { clock, random } = io
-    const isStateless = identity.statelessEra !== notStateless
-    this.recovery = new DisasterRecovery({
-      ...this.#lossDeps,
-      clock,
-      random,
-      confirmed: identity.confirmed,
-      isStateless,
-    })
+    const { confirmed, statelessEra } = identity
+    const isStateless = statelessEra !== notStateless
+    this.recovery = new DisasterRecovery({ ...this.#lossDeps, clock, random, confirmed, isStateless })
     this.#services = new BackgroundServices({
       io,
       settings: this.#settings,
@@ -226,13 +219,7 @@ export class Engine implements Storage, AsyncDisposable {
   ): Promise<Engine> {
     const journal = { ...settings.log.journal, recordsReplicas: true }
     let engine: Engine | null = null
-    const clock = new ClusterClock({
-      clock: io.clock,
-      nodeId: cluster.identity.nodeId as NodeId,
-      network: cluster.network,
-      others: () => engine?.node.others ?? cluster.nodeIds().filter(nodeId => nodeId !== cluster.identity.nodeId),
-      onSkew: skew => hooks.onEvent?.({ event: 'clocks', problems: skewTexts(skew) }),
-    })
+    const clock = clusterClockOf(io, hooks, cluster, () => engine?.node.others)
     engine = await Engine.#recover({ ...io, clock }, { ...settings, log: { ...settings.log, journal } }, hooks, cluster)
     return engine
   }
@@ -269,13 +256,7 @@ export class Engine implements Storage, AsyncDisposable {
   /** Opens the engine of a standalone broker, which founds its own cluster and needs no other node. */
   static async open(io: EngineIo, settings: EngineSettings, hooks: EngineHooks): Promise<Engine> {
     const identity = (await loadIdentity(io.disk)) ?? (await saveIdentity(io.disk, newIdentity(io.random, 1 as NodeId)))
-    const engine = await Engine.#recover(io, settings, hooks, {
-      identity,
-      network: { send: () => {} },
-      nodeIds: () => [],
-      rack: '',
-      settings: { ...nodeSettings, raft: { ...nodeSettings.raft, trailingEntries: 0 } },
-    })
+    const engine = await Engine.#recover(io, settings, hooks, standaloneConfig(identity))
     try {
       await mustBeStandalone(io.disk, identity, engine.raft.membership)
       engine.begin([])
@@ -321,12 +302,7 @@ export class Engine implements Storage, AsyncDisposable {
   async #start(cluster: ClusterConfig): Promise<void> {
     const { network, nodeIds, rack, role } = cluster
     const { segmentWriter } = this.#topics.settingsOf()
-    const { absenceMs = cluster.settings.controller.absenceMs } = this.#settings
-    const leadsBack = this.#settings.leadersGoBack ?? true
-    const settings = {
-      ...cluster.settings,
-      controller: { ...cluster.settings.controller, segmentWriter, leadsBack, absenceMs },
-    }
+    const settings = nodeSettingsOf(cluster, this.#settings, segmentWriter)
     const { clock, random, disk } = this.#io
     const self = { nodeId: this.nodeId, diskId: this.identity.diskId }
     const initialMembership = this.identity.isGuest ? [] : [{ ...self, role: 'voter' as const }]
@@ -338,20 +314,13 @@ export class Engine implements Storage, AsyncDisposable {
     this.identity = await noteSegmentId(this.identity, restored, this.#store)
     if (nodeIds().length === 0) this.identity = await afterLostJournal(this.identity, restored, this.#store)
     const { identity } = this
-    // Check the stored membership too, because the settings of a standalone node that others have joined name no other
-    // node.
-    const wasOneOfSeveral = this.clusterClock !== null && (restored.snapshot?.membership.length ?? 0) > 1
-    const isRestored = identity.newLife === sameEra && (nodeIds().length > 0 || wasOneOfSeveral)
-    // A restored backup counts as a clean stop. Every backup may lack acknowledged records; if that disqualified its
-    // replicas, no segment with relaxed flushing could be recovered.
-    const wasClean = identity.wasStopped || isRestored
-    const boot = { identity, wasClean, isRestored, takesBack: identity.takesBack >= 0 }
+    const boot = bootOf(identity, cluster, this.clusterClock === null ? 0 : (restored.snapshot?.membership.length ?? 0))
     this.#disk = new NodeDisk({
       store: this.#store,
       replicas: this.#replicas,
       raft,
       identity,
-      wasClean,
+      wasClean: boot.wasClean,
       node: () => this.node,
       fail: error => this.#fail(error),
     })
@@ -722,8 +691,5 @@ export class Engine implements Storage, AsyncDisposable {
   }
 }
 
-/**
- * The timeout of `catchUp`: how long a node waits for the Raft leader, for example before it reports a topic as
- * unknown.
- */
+/** How long `catchUp` waits for the Raft leader, for example before the node reports a topic as unknown. */
 const catchUpMs = 1000

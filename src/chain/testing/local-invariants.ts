@@ -1,7 +1,7 @@
 /** What must hold of one node's state after every step, whatever it was told. */
 import { invariant } from '../../base/invariant.ts'
+import { isWaiting } from '../replica-timeouts.ts'
 import type { Chain, LocalSegment, Writer } from '../state.ts'
-import { isWaiting } from '../writer.ts'
 
 export function checkLocal(chain: Chain): void {
   for (const { record, copies } of chain.partitions.values())

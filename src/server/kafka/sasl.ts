@@ -27,7 +27,8 @@ import { type KafkaErrorName, kafkaErrors } from '../../wire/kafka-errors.ts'
 import { ProtocolError } from '../../wire/protocol-error.ts'
 import { clientContextFrom } from '../auth/caller.ts'
 import type { AuthenticationLog } from '../logging/authentication-log.ts'
-import { type SentResponse, type Service, unauthenticatedFrameBytesMax } from '../net/connection.ts'
+import type { SentResponse, Service } from '../net/connection.ts'
+import { unauthenticatedFrameBytesMax } from '../net/connection-limits.ts'
 
 export interface KafkaSaslServiceOptions {
   readonly service: Service

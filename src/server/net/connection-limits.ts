@@ -2,6 +2,7 @@
  * Limits on how much memory one client can make the broker hold, and for how long. `connection.ts` describes what
  * happens at each limit.
  */
+import type { FrameLimits } from '../../wire/frame.ts'
 
 /**
  * The size class of a request's response. A connection may have many `small` ones pending, but only one `large`. A
@@ -54,4 +55,30 @@ export const defaultLimits: ConnectionLimits = {
   fromFilesMsMax: 30_000,
   untakenMsMax: 30_000,
   closingMsMax: 500,
+}
+
+/** The maximum request size before authentication. It allows for tokens, which can have several thousand bytes. */
+export const unauthenticatedFrameBytesMax = 64 * 1024
+
+/**
+ * Frame size limits that are evaluated for each frame, because a client may send larger ones once it has authenticated.
+ */
+export class LimitsByAuthentication implements FrameLimits {
+  readonly #client: { readonly isUnauthenticated: boolean }
+  readonly #limits: ConnectionLimits
+
+  constructor(client: { readonly isUnauthenticated: boolean }, limits: ConnectionLimits) {
+    this.#client = client
+    this.#limits = limits
+  }
+
+  /** A SASL token may be shorter than any request. */
+  get bytesMin(): number {
+    return this.#client.isUnauthenticated ? 0 : this.#limits.frameBytesMin
+  }
+
+  get bytesMax(): number {
+    const { frameBytesMax } = this.#limits
+    return this.#client.isUnauthenticated ? Math.min(unauthenticatedFrameBytesMax, frameBytesMax) : frameBytesMax
+  }
 }

@@ -22,6 +22,7 @@ import { type FrameLimits, FrameReader } from '../../wire/frame.ts'
 import { ProtocolError, UnservedRequest } from '../../wire/protocol-error.ts'
 import { advertisedHost } from '../tls/advertised-host.ts'
 import type { ConnectionLimits, ResponseSize } from './connection-limits.ts'
+import { LimitsByAuthentication } from './connection-limits.ts'
 import { descriptorOf, FileResponse } from './file-responses.ts'
 import { ResponseOutbox } from './outbox.ts'
 import type { RequestBudget } from './request-budget.ts'
@@ -56,9 +57,6 @@ export interface Framing<F extends Frame> {
   /** How long a partial request may stall before `end` is called and the connection is closed. */
   readonly stallMsMax?: number
 }
-
-/** The maximum request size before authentication. It allows for tokens, which can have several thousand bytes. */
-export const unauthenticatedFrameBytesMax = 64 * 1024
 
 /** A pool of buffers for large requests, shared by all Kafka connections. */
 const requestMemory = new BufferPool(16 << 20)
@@ -681,29 +679,6 @@ export class Connection<F extends Frame = Rope> implements ConnectionContext {
     this.#parked = null
     this.#dropFrom(this.#firstPending)
     this.#host.closed(this, this.#misdeed)
-  }
-}
-
-/**
- * Frame size limits that are evaluated for each frame, because a client may send larger ones once it has authenticated.
- */
-class LimitsByAuthentication implements FrameLimits {
-  readonly #client: { readonly isUnauthenticated: boolean }
-  readonly #limits: ConnectionLimits
-
-  constructor(client: { readonly isUnauthenticated: boolean }, limits: ConnectionLimits) {
-    this.#client = client
-    this.#limits = limits
-  }
-
-  /** A SASL token may be shorter than any request. */
-  get bytesMin(): number {
-    return this.#client.isUnauthenticated ? 0 : this.#limits.frameBytesMin
-  }
-
-  get bytesMax(): number {
-    const { frameBytesMax } = this.#limits
-    return this.#client.isUnauthenticated ? Math.min(unauthenticatedFrameBytesMax, frameBytesMax) : frameBytesMax
   }
 }
 

@@ -22,7 +22,6 @@ import type { PeerMessage } from '../../node/peer-messages.ts'
 import { type Address, addressText } from '../../platform/sockets/address.ts'
 import { bind } from '../../platform/sockets/bind.ts'
 import type { ArrivedFrame } from '../../wire/frame.ts'
-import { keepAliveTiming } from '../../wire/keep-alive.ts'
 import {
   AcceptorHandshake,
   type Agreement,
@@ -50,23 +49,11 @@ import { PeerRefusals } from './refusals.ts'
 import { PeerRoutes } from './routes.ts'
 import { secretOf } from './secret.ts'
 import { PeerSession, sessionChannels } from './session.ts'
+import { defaultTiming, type PeerSettings, type PeerTiming } from './settings.ts'
 import type { PeerStream } from './stream.ts'
 import { type PeerTransport, plainTransport, type ReadBufferSource, tlsHandshakeByte } from './transport.ts'
 
 export type { PeerAddress }
-
-export interface PeerSettings {
-  readonly nodeId: NodeId
-  readonly listen: Address
-  /** The address at which other nodes reach this one. It is announced in each handshake. */
-  readonly address?: Address | undefined
-  /** The other nodes of `--peers`. */
-  readonly peers: readonly PeerAddress[]
-  /** The addresses of `--join`. They are contacted while no node is connected. */
-  readonly contacts?: readonly Address[] | undefined
-  /** The shared secret that a peer needs to connect. If null, any process that reaches the port may connect. */
-  readonly secret: Buffer | null
-}
 
 export interface PeerDeps {
   readonly clock: Clock
@@ -85,31 +72,6 @@ export interface PeerDeps {
 }
 
 const frameMemory = new BufferPool(16 << 20)
-
-export interface PeerTiming {
-  /** The keepalive interval of a connection without other traffic. */
-  readonly aliveMs: number
-  /** A peer that is silent for this long is presumed dead. */
-  readonly silentMsMax: number
-  /** A connection without messages for this long counts as idle, and then carries only one keepalive in that time. */
-  readonly idleMs: number
-  /** The initial timeout of an outgoing handshake. It doubles each time that it expires. */
-  readonly greetingMs: number
-  /** The maximum timeout of an outgoing handshake, and the fixed timeout of an incoming one. */
-  readonly greetingMsMax: number
-  /** An unreachable node is logged only after this long, because nodes may start one after another. */
-  readonly absentMsMax: number
-  /** If all other nodes refuse this one for longer than this, it concludes that it does not belong to their cluster. */
-  readonly refusedMsMax: number
-}
-
-const defaultTiming: PeerTiming = {
-  ...keepAliveTiming,
-  greetingMs: 2_000,
-  greetingMsMax: 20_000,
-  absentMsMax: 3_000,
-  refusedMsMax: 5_000,
-}
 
 /** The limit on unauthenticated peer connections. At the limit, the oldest is closed. */
 const strangersMax = 64

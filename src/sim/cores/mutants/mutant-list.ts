@@ -340,7 +340,7 @@ export const clusterMutants: readonly ClusterMutant[] = [
       'if (replicaCount === 0 ||',
     ),
     meta(
-      'chain-changes.ts',
+      'eligibility.ts',
       'if (replicaCount < config.minInsync) return refused(',
       'if (replicaCount < 1) return refused(',
     ),

@@ -1,0 +1,61 @@
+/** What the engine derives from its settings and its identity to start its `Node`. */
+import type { NodeId } from '../base/ids.ts'
+import { type NodeIdentity, sameEra } from '../cluster/identity.ts'
+import { ClusterClock } from '../node/cluster-clock.ts'
+import type { NodeSettings } from '../node/ports.ts'
+import { nodeSettings } from '../node/settings.ts'
+import { skewTexts } from './health/clock-skew.ts'
+import type { ClusterConfig, EngineHooks, EngineIo, EngineSettings } from './settings.ts'
+
+/** A standalone broker is a cluster of one node, without a network. */
+export function standaloneConfig(identity: NodeIdentity): ClusterConfig {
+  return {
+    identity,
+    network: { send: () => {} },
+    nodeIds: () => [],
+    rack: '',
+    settings: { ...nodeSettings, raft: { ...nodeSettings.raft, trailingEntries: 0 } },
+  }
+}
+
+/** `others` returns the other nodes, or undefined until the node exists. The configured nodes are used until then. */
+export function clusterClockOf(
+  io: EngineIo,
+  hooks: EngineHooks,
+  cluster: ClusterConfig,
+  others: () => readonly NodeId[] | undefined,
+): ClusterClock {
+  return new ClusterClock({
+    clock: io.clock,
+    nodeId: cluster.identity.nodeId as NodeId,
+    network: cluster.network,
+    others: () => others() ?? cluster.nodeIds().filter(nodeId => nodeId !== cluster.identity.nodeId),
+    onSkew: skew => hooks.onEvent?.({ event: 'clocks', problems: skewTexts(skew) }),
+  })
+}
+
+/** The cluster's settings, with the controller's settings that come from broker configs. */
+export function nodeSettingsOf(
+  cluster: ClusterConfig,
+  engine: EngineSettings,
+  segmentWriter: NodeSettings['controller']['segmentWriter'],
+): NodeSettings {
+  const { absenceMs = cluster.settings.controller.absenceMs } = engine
+  const leadsBack = engine.leadersGoBack ?? true
+  return {
+    ...cluster.settings,
+    controller: { ...cluster.settings.controller, segmentWriter, leadsBack, absenceMs },
+  }
+}
+
+/** Tells how the previous incarnation ended. `storedMemberCount` is 0 for a standalone broker. */
+export function bootOf(identity: NodeIdentity, { nodeIds }: ClusterConfig, storedMemberCount: number) {
+  // Check the stored membership too, because the settings of a standalone node that others have joined name no other
+  // node.
+  const wasOneOfSeveral = storedMemberCount > 1
+  const isRestored = identity.newLife === sameEra && (nodeIds().length > 0 || wasOneOfSeveral)
+  // A restored backup counts as a clean stop. Every backup may lack acknowledged records; if that disqualified its
+  // replicas, no segment with relaxed flushing could be recovered.
+  const wasClean = identity.wasStopped || isRestored
+  return { identity, wasClean, isRestored, takesBack: identity.takesBack >= 0 }
+}
