@@ -78,6 +78,33 @@ const filesMax = 35
 /** One file for each Kafka API, twice; and the log, whose files all work on the same few objects. */
 const largeFolders: ReadonlySet<string> = new Set(['src/broker/handlers', 'src/wire/messages', 'src/log'])
 
+/** Words that earlier code used in identifiers, each with the term to use instead. */
+const retiredWords: readonly (readonly [words: RegExp, instead: string])[] = [
+  [/^doors?$/, 'listener or gateway'],
+  [/^(?:life|lives)$/, 'incarnation, generation or lifetime'],
+  [/^archiv/, 'tiering or uploaded'],
+  [/^releaser$/, 'local retention'],
+  [/^leavers?$/, 'tiering disablement'],
+  [/^guests?$/, 'unauthenticated connection or joining node'],
+  [/^crowd$/, 'connection counts'],
+  [/^look(?:ed|ing)?$/, 'check, lookup or validation'],
+  [/^unfold/, 'decompress'],
+  [/^rot(?:s|ten|ted)?$/, 'corruption'],
+  [/^mend/, 'repair'],
+  [/^patience$/, 'retry policy'],
+  [/^(?:somebody|anybody|everybody|nobody|whoever)$/, 'the client, node or operator'],
+]
+
+/** These have a retired word and stay, because they are released. */
+const releasedNames: ReadonlySet<string> = new Set([
+  // A metric's label, and a field of HTTP responses.
+  ...['door', 'doors'],
+  // Metadata commands, and a segment's field in them.
+  ...['beginLife', 'setArchived', 'forgetArchive', 'archive'],
+  // Fields of the identity file.
+  ...['isGuest', 'newLife'],
+])
+
 /** Spelt in parts, so that this file does not find itself. */
 const marks = new RegExp(`\\b(?:${['TO' + 'DO', 'FIX' + 'ME', 'XX' + 'X', 'HA' + 'CK'].join('|')})\\b`, 'g')
 const escapes = new RegExp(['@ts-' + 'ignore', '@ts-' + 'nocheck', 'biome-' + 'ignore-all'].join('|'), 'g')
@@ -267,6 +294,10 @@ describe('the code base', () => {
     )
   })
 
+  it('has no retired word in an identifier', () => {
+    assertNone('Names use the terms of Kafka and of docs/glossary.md:', shipped.flatMap(retiredNamesIn))
+  })
+
   it('leaves no marks for later and switches no check off', () => {
     const files = [...filesIn('src'), ...filesIn('test'), ...filesIn('bench'), ...filesIn('bin'), ...filesIn('docs')]
     const findings = files.flatMap(path => {
@@ -322,6 +353,12 @@ describe('the scanner of these tests', () => {
     assert.equal(code.split('\n').length, 4)
   })
 
+  it('finds retired words in identifiers, but not in longer words, released names, literals or comments', () => {
+    const found = (text: string) => retiredNamesIn(parse(text)).length
+    assert.equal(found('class TlsDoor { #life = unfoldedBytes }'), 3)
+    assert.equal(found("const lifetime = lookup(doors, protocol, 'a door') // a life"), 0)
+  })
+
   it('finds cycles', () => {
     const source = (path: string, ...targets: string[]) =>
       parseSource(path, targets.map(target => `import './${target}'`).join('\n'))
@@ -345,6 +382,17 @@ describe('the scanner of these tests', () => {
     assert.deepEqual(folderCycles([down, up]), [['src/a', 'src/a/b', 'src/a']])
   })
 })
+
+function retiredNamesIn(source: Source): string[] {
+  // The console's markup has prose between its tags, which the scanner takes for code.
+  const identifiers = source.path.endsWith('.tsx') ? /\b\w*[a-z][A-Z]\w*/g : /[A-Za-z_]\w*/g
+  return [...source.code.matchAll(identifiers)].flatMap(({ 0: name, index }) => {
+    if (releasedNames.has(name)) return []
+    const words = name.split(/(?<=[a-z\d])(?=[A-Z])|_/).map(word => word.toLowerCase())
+    const retired = retiredWords.find(([pattern]) => words.some(word => pattern.test(word)))
+    return retired === undefined ? [] : [`${at(source, lineOf(source.code, index))} ${name}; say ${retired[1]}`]
+  })
+}
 
 function cycles(files: readonly Source[]): string[][] {
   const targetsOf = (source: Source) =>
