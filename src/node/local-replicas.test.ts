@@ -1,6 +1,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { setImmediate } from 'node:timers/promises'
+import { TidelogError } from '../base/errors.ts'
 import type { Offset, SegmentId } from '../base/ids.ts'
 import { ropeOf } from '../base/rope.ts'
 import { batchOf, payloadOf } from '../chain/payload.ts'
@@ -15,6 +16,7 @@ function copiesIn(
   store: LogStore,
   written: (through: number) => void = () => {},
   requestBytesMax?: number,
+  producersInStore = async () => [],
 ): LocalReplicas {
   return new LocalReplicas({
     store,
@@ -22,6 +24,7 @@ function copiesIn(
     node: () => ({ partitions: { segmentRecord: () => null, committedEnd: () => null }, written }) as never,
     fail: error => assert.fail(error as Error),
     requestBytesMax,
+    producersInStore,
   })
 }
 
@@ -124,6 +127,23 @@ test('what others send has room until memory is full of what no file has', async
     replicas.write(base + 2, { kind: 'batch', segment, batch } as never)
   }
   assert.ok(base > 20 && base * bytes.length <= settings.cacheBytes, `${base} batches`)
+  await store.close()
+})
+
+test('a read that a shutdown interrupts is not reported as damage', async t => {
+  const { store } = await openStore(new MemoryDisk({}), smallStore)
+  store.endRecovery()
+  const [partition, segment] = [{ topicId, index: 0 }, 1 as SegmentId]
+  const report = t.mock.method(store.hooks, 'report')
+  let code: 'CLOSED' | 'CORRUPT'
+  const replicas = copiesIn(store, undefined, undefined, () => Promise.reject(new TidelogError(code, code)))
+  replicas.write(1, { kind: 'open', partition, segment, base: 0, epoch: 1, producers: [] } as never)
+  for (code of ['CLOSED', 'CORRUPT'] as const) {
+    replicas.producersInStore(partition, segment)
+    await setImmediate()
+  }
+  const reports = report.mock.calls.map(call => call.arguments[0])
+  assert.deepEqual(reports, [{ event: 'damage', what: 'segment 1 cannot be read: TidelogError: CORRUPT' }])
   await store.close()
 })
 

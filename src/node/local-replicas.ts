@@ -524,7 +524,8 @@ export class LocalReplicas implements SegmentStore {
       error => {
         // The core retries the query later. A file that was deleted meanwhile or is corrupt yields no result.
         this.#fetching.delete(key)
-        if (!isTransient(error) && this.#replicas.has(id))
+        const isClosed = error instanceof TidelogError && error.code === 'CLOSED'
+        if (!isClosed && !isTransient(error) && this.#replicas.has(id))
           this.#deps.store.hooks.report({ event: 'damage', what: `segment ${id} cannot be read: ${String(error)}` })
       },
     )
