@@ -7,7 +7,7 @@
 import type { LogIndex, NodeId, SegmentId, Term, TopicId } from '../base/ids.ts'
 import { ropeOf } from '../base/rope.ts'
 import type { Partition, ReplicationConfig, Segment, SegmentState } from '../chain/segment.ts'
-import { StepMeter, type Steps } from '../io/steps.ts'
+import { type Steps, WorkSliceCounter } from '../io/steps.ts'
 import { decodeOrThrowCorrupt } from '../log/whole-file.ts'
 import type { Snapshot } from '../raft/events.ts'
 import type { Membership } from '../raft/membership.ts'
@@ -288,7 +288,7 @@ export function* decodeTopicsInSteps(encoded: Buffer): Steps<Map<TopicId, Topic>
   const state = yield* decodeLongRecord(metadataState, versionOf(encoded), longArrays, encoded.subarray(2))
   checkLevel(state)
   const topics = new Map<TopicId, Topic>()
-  const meter = new StepMeter()
+  const meter = new WorkSliceCounter()
   for (const row of state.topics) {
     const topic = toTopic({ ...row, partitions: [] })
     const partitions: Partition[] = []

@@ -22,12 +22,12 @@ import { makeDataDir } from '../server/data-dir/data-dir.ts'
 import { openLog as openServerLog } from '../server/logging/log.ts'
 import { Server } from '../server/server.ts'
 import type { Reopening } from '../server/stateless.ts'
-import { type Call, CallRecorder } from './calls.ts'
+import { type Call, RequestRecorder } from './calls.ts'
 import { orThrow, shown, wrongUse } from './failure.ts'
 import { withWorkingSockets } from './fake-ticks.ts'
 import { FatalErrorState } from './fatal-error.ts'
 import { Faults } from './faults.ts'
-import { ListenerGate } from './gate.ts'
+import { PausableRequestGate } from './gate.ts'
 import { ProcessKeepAlive } from './keep-alive.ts'
 import { lagOf } from './lag.ts'
 import { type BrokerStartOptions, type CheckedOptions, checkNames, checkOptions, wholeOption } from './options.ts'
@@ -147,8 +147,8 @@ export class EmbeddedBroker implements AsyncDisposable {
   readonly queue: OpenQueue = queueOpener({ transport: () => embeddedTransport(work => this.withGateway(work)) })
   readonly #server: Server
   readonly #place: EmbeddedStorage
-  readonly #gate: ListenerGate
-  readonly #recorder: CallRecorder
+  readonly #gate: PausableRequestGate
+  readonly #recorder: RequestRecorder
   readonly #faults: Faults
   readonly #fate: FatalErrorState
   readonly #isMember: boolean
@@ -166,8 +166,8 @@ export class EmbeddedBroker implements AsyncDisposable {
   private constructor(deps: {
     server: Server
     place: EmbeddedStorage
-    gate: ListenerGate
-    recorder: CallRecorder
+    gate: PausableRequestGate
+    recorder: RequestRecorder
     faults: Faults
     fate: FatalErrorState
     isMember: boolean
@@ -198,8 +198,8 @@ export class EmbeddedBroker implements AsyncDisposable {
     // The directory must exist before its disk is inspected.
     if (dir !== null) await makeDataDir(dir)
     const place = dir === null ? memoryStorage(memoryBytesMax, nodeRandom) : directoryStorage(dir, nodeRandom)
-    const recorder = new CallRecorder(callsMax, nodeClock.nowMs)
-    const opened: { server: Server | null; gate: ListenerGate | null; broker: EmbeddedBroker | null } = {
+    const recorder = new RequestRecorder(callsMax, nodeClock.nowMs)
+    const opened: { server: Server | null; gate: PausableRequestGate | null; broker: EmbeddedBroker | null } = {
       server: null,
       gate: null,
       broker: null,
@@ -226,10 +226,10 @@ export class EmbeddedBroker implements AsyncDisposable {
         usesAddOns: false,
         sizes,
         service: broker => {
-          opened.gate = new ListenerGate(nodeClock, broker)
+          opened.gate = new PausableRequestGate(nodeClock, broker)
           return opened.gate
         },
-        pass: work => (opened.gate as ListenerGate).pass(work),
+        pass: work => (opened.gate as PausableRequestGate).pass(work),
       },
       signal: member === undefined ? failed.signal : AbortSignal.any([failed.signal, member.signal]),
       reopening: member?.reopening ?? {
@@ -246,7 +246,7 @@ export class EmbeddedBroker implements AsyncDisposable {
     opened.broker = new EmbeddedBroker({
       server,
       place,
-      gate: opened.gate as ListenerGate,
+      gate: opened.gate as PausableRequestGate,
       recorder,
       faults,
       fate,

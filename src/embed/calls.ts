@@ -20,7 +20,7 @@ const depthMax = 8
 const itemsMax = 100
 const charsMax = 1000
 
-export class CallRecorder {
+export class RequestRecorder {
   readonly #max: number
   readonly #nowMs: () => number
   #calls: Call[] = []

@@ -13,7 +13,7 @@ import type { ResponseSize } from '../server/net/connection-limits.ts'
 /** How long requests in progress may take to finish after the gate is shut. */
 const emptyMsMax = 5000
 
-export class ListenerGate implements Service {
+export class PausableRequestGate implements Service {
   readonly #clock: Clock
   readonly #service: ReturnType<typeof kafkaService>
   #shut = 0

@@ -3,7 +3,7 @@
 import { forgetProducers } from '../chain/queries.ts'
 import { skewMsMax } from '../cluster/clock-agreement.ts'
 import { type Clock, deletionTimeMs, sleep, type Timer } from '../io/clock.ts'
-import { StepMeter } from '../io/steps.ts'
+import { WorkSliceCounter } from '../io/steps.ts'
 import type { Node } from '../node/node.ts'
 import { type Moment, momentOf } from './api/deadline.ts'
 import type { BrokerEvent } from './api/events.ts'
@@ -55,7 +55,7 @@ export class RetentionScheduler {
 
   async #tick(): Promise<void> {
     const { topics, onEvent, node, clock } = this.#deps
-    const meter = new StepMeter()
+    const meter = new WorkSliceCounter()
     const expireBefore = this.#producersExpireBeforeMs()
     for (const topic of topics()) {
       for (const partition of topic.partitions) {

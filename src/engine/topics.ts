@@ -54,7 +54,7 @@ export class TopicAdmin {
         assignments: assignments.map((nodes, partition) => ({ partition, nodes })),
       })
     let outcome = await propose()
-    // A node of the placement has restarted or left meanwhile.
+    // STALE: a node that was chosen for a replica has restarted or left meanwhile, so choose again.
     for (let left = placementsMax; --left > 0 && !outcome.ok && outcome.error === 'STALE'; ) outcome = await propose()
     if (!outcome.ok) return { error: kafkaError(outcome), message: outcome.message }
     const topic = this.#deps.topics.byId(topicId)

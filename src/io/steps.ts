@@ -20,7 +20,7 @@ export async function runSteps<T>(clock: Clock, steps: Steps<T>): Promise<T> {
 const itemsMax = 2_000
 
 /** Counts processed items, such as segments and partitions, to decide when a step ends. */
-export class StepMeter {
+export class WorkSliceCounter {
   #items = 0
 
   /** Adds `items` to the current step. Returns true if that fills the step, and then starts the next one. */

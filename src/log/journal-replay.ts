@@ -313,7 +313,7 @@ class JournalReplay {
 /** Several of the largest ordinary groups, so that few groups cross the end of the window and are read twice. */
 const windowBytes = 16 << 20
 
-/** Performs the reads of a walk until its next result. */
+/** Reads the byte ranges that the journal parser asks for, until the parser has a result. */
 async function perform<T>(reads: Reads<T>, window: ReadWindow): Promise<T> {
   let next = reads.next()
   while (next.done !== true) next = reads.next(await window.load(next.value.position, next.value.length))

@@ -45,7 +45,7 @@ import { type Request, requestError } from './requests.ts'
 import { isDurableInStore, StoredMetadata } from './stored-metadata.ts'
 import { type Pace, Ticker } from './ticker.ts'
 import { draw, type NodeView } from './view.ts'
-import { LostWriteWitnesses } from './witnesses.ts'
+import { DiskRollbackDetector } from './witnesses.ts'
 
 /**
  * How long a lease may lapse before the node counts as partitioned: during a controller election, and (`slownessMsMax`)
@@ -70,7 +70,7 @@ export class Node implements NodeView {
   readonly #control: ControllerLoop
   readonly #reads: LinearizableReads
   readonly #peers = new PeerStates()
-  readonly #witnesses: LostWriteWitnesses
+  readonly #witnesses: DiskRollbackDetector
   readonly #ticker: Ticker
   #isLeaving = false
   #stopping: Promise<void> | null = null
@@ -96,7 +96,7 @@ export class Node implements NodeView {
       isPaced: () => ports.store.isPaced === true,
     })
     this.#applied = new AppliedMetadata(ports, raft.snapshot)
-    this.#witnesses = new LostWriteWitnesses(this)
+    this.#witnesses = new DiskRollbackDetector(this)
     const { electionTicks } = settings.raft
     this.#raft = new RaftDriver({
       self: { nodeId: identity.nodeId, diskId: identity.diskId },

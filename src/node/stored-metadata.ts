@@ -31,7 +31,7 @@ export interface MetadataUploader {
 }
 
 /** The command is committed but not yet stored: the cluster would lose it if it lost all disks now. */
-export class NotYetStored extends TidelogError {
+export class MetadataNotUploaded extends TidelogError {
   readonly outcome: Outcome
 
   constructor(outcome: Outcome) {
@@ -102,7 +102,7 @@ export class StoredMetadata {
   }
 
   /**
-   * Waits until `applied` is stored. Rejects with `NotYetStored` or `CLOSED`. `outcome` is that of the awaited command.
+   * Waits until `applied` is stored. Rejects with `MetadataNotUploaded` or `CLOSED`. `outcome` is that of the awaited command.
    */
   wait(applied: number, timeoutMs: number, outcome: Outcome = done()): Promise<void> {
     if (this.has(applied)) return Promise.resolve()
@@ -110,7 +110,7 @@ export class StoredMetadata {
     return new Promise((resolve, reject) => {
       const timer = this.#node.ports.clock.setTimer(Math.max(0, timeoutMs), () => {
         cancel()
-        reject(new NotYetStored(outcome))
+        reject(new MetadataNotUploaded(outcome))
       })
       const ending = (end: () => void) => () => {
         timer.cancel()

@@ -18,7 +18,7 @@ type Synced = Extract<PeerMessage, { readonly type: 'synced' }>
 const tellMs = 250
 const witnessesMax = 5
 
-export class LostWriteWitnesses {
+export class DiskRollbackDetector {
   readonly #node: NodeView
   /** The durable group at startup. Writes of this process must not hide the loss of an earlier process's writes. */
   readonly #groupAtStart: number

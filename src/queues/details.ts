@@ -30,9 +30,9 @@ export type RunVisitor = (from: number, to: number, flags: number, dueMs: number
 const rowBytes = 12
 const pageOverheadBytes = 800
 
-export class DeliveryDetails {
-  readonly #pages = new Map<number, PageColumns>()
-  readonly #byDueTime = new TimeHeap<PageColumns>()
+export class DeliveryStateTable {
+  readonly #pages = new Map<number, DeliveryStatePage>()
+  readonly #byDueTime = new TimeHeap<DeliveryStatePage>()
   #memoryBytes = 0
   #timedCount = 0
   #deadCount = 0
@@ -82,7 +82,7 @@ export class DeliveryDetails {
 
   /** Fills a page that has no details yet. `read` must add runs in ascending order, and about `rows` offsets in all. */
   fill(number: number, rows: number, read: (add: RunVisitor) => void): void {
-    const page = new PageColumns(number * pageSize, Math.min(Math.max(rows, 4), pageSize))
+    const page = new DeliveryStatePage(number * pageSize, Math.min(Math.max(rows, 4), pageSize))
     let earliestMs = none
     read((from, to, flags, dueMs) => {
       page.append(from - page.base, to - page.base, flags, dueMs)
@@ -105,7 +105,7 @@ export class DeliveryDetails {
       return
     }
     for (let number = pageOf(from); number * pageSize < to; number++) {
-      const page = this.#pages.get(number) ?? new PageColumns(number * pageSize)
+      const page = this.#pages.get(number) ?? new DeliveryStatePage(number * pageSize)
       this.#pages.set(number, page)
       this.#account(page, -1)
       page.set(Math.max(from - page.base, 0), Math.min(to - page.base, pageSize), flagsOf(details), details.dueMs)
@@ -141,14 +141,14 @@ export class DeliveryDetails {
     return this.#pages.get(number)?.countWaiting(from, nowMs) ?? { delayed: 0, dead: 0 }
   }
 
-  #clear(page: PageColumns | undefined, from: number, to: number): void {
+  #clear(page: DeliveryStatePage | undefined, from: number, to: number): void {
     if (page === undefined || page.base >= to || page.base + pageSize <= from) return
     this.#account(page, -1)
     page.clear(from - page.base, to - page.base)
     this.#shrink(page)
   }
 
-  #shrink(page: PageColumns): void {
+  #shrink(page: DeliveryStatePage): void {
     if (page.timedCount === 0) {
       this.#byDueTime.delete(page)
       page.timeMs = none
@@ -158,7 +158,7 @@ export class DeliveryDetails {
     this.#account(page, 1)
   }
 
-  #account(page: PageColumns, sign: 1 | -1): void {
+  #account(page: DeliveryStatePage, sign: 1 | -1): void {
     if (page.usedCount > 0) this.#memoryBytes += sign * (pageOverheadBytes + page.capacity * rowBytes)
     this.#timedCount += sign * page.timedCount
     this.#deadCount += sign * page.deadCount
@@ -166,7 +166,7 @@ export class DeliveryDetails {
 }
 
 /** The rows of one page, ascending by index. A cleared row stays as zeros until `compact`, so clearing moves nothing. */
-class PageColumns implements Timed {
+class DeliveryStatePage implements Timed {
   readonly base: number
   /** A lower bound on the page's earliest due time. */
   timeMs = none

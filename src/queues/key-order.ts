@@ -23,7 +23,7 @@ interface Entry {
   next: Entry | null
 }
 
-export class KeyOrder {
+export class PerKeyOrdering {
   /** Offsets that are not durably finished, and whose key is not known yet. */
   readonly unread = new OffsetSet()
   /** The offsets in all lists. */

@@ -14,7 +14,7 @@ import { unreachable } from '../base/invariant.ts'
 import type { Prng } from '../base/prng.ts'
 import type { Clock } from '../io/clock.ts'
 import { deliveryCountMax, dueMsMax, plain } from './details.ts'
-import { blockedMax, KeyOrder } from './key-order.ts'
+import { blockedMax, PerKeyOrdering } from './key-order.ts'
 import { AcquisitionLocks, abandonedMs, type Lock } from './locks.ts'
 import { none, OffsetSet, pageSize } from './offset-set.ts'
 import { backoffMs, takeLimit } from './retries.ts'
@@ -60,7 +60,7 @@ export class Queue {
   readonly #ready = new OffsetSet()
   /** Offsets whose dead-letter mark is durable. */
   readonly #letters = new OffsetSet()
-  #keys: KeyOrder | null = null
+  #keys: PerKeyOrdering | null = null
   /** The queue reads and delivers nothing until this version of its state is durable. */
   #requiredVersion = 0
   #lastLockId = 0
@@ -97,7 +97,7 @@ export class Queue {
   }
 
   #orderByKey(): void {
-    this.#keys = new KeyOrder()
+    this.#keys = new PerKeyOrdering()
     this.#keys.unread.addAll(this.#state.unfinished)
     this.#ready.delete(0, none)
     this.#unsorted.delete(0, none)
@@ -214,7 +214,7 @@ export class Queue {
   }
 
   #learnKey(offset: number, found: Found): void {
-    const keys = this.#keys as KeyOrder
+    const keys = this.#keys as PerKeyOrdering
     keys.unread.delete(offset, offset + 1)
     if (typeof found.key === 'number') keys.append(offset, found.key)
     this.#offerIfFree({ from: offset, to: offset + 1 })

@@ -4,7 +4,7 @@
  * applying changes. The partition leader has its own instance, which also includes the changes not yet written.
  */
 import { TidelogError } from '../base/errors.ts'
-import { DeliveryDetails, plain } from './details.ts'
+import { DeliveryStateTable, plain } from './details.ts'
 import { none, OffsetSet, pageSize } from './offset-set.ts'
 import type { Change, Details, Range, Restart, Summary, Totals } from './types.ts'
 
@@ -18,7 +18,7 @@ export class QueueState {
   restarts: readonly Restart[] = []
   readonly unfinished = new OffsetSet()
   /** Only unfinished offsets have details. */
-  readonly details = new DeliveryDetails()
+  readonly details = new DeliveryStateTable()
 
   /** A queue that begins at `frontier`. A reset replaces the state with such a new one. */
   constructor(frontier = 0) {

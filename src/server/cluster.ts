@@ -27,7 +27,7 @@ import type { ClusterOptions, StatelessEntry } from './cluster-options.ts'
 import { settleLostState } from './lost-state.ts'
 import { findCluster } from './peers/founding.ts'
 import { admitJoiners, askForCluster, askToJoin } from './peers/joining.ts'
-import { PeerNeighbors } from './peers/neighbors.ts'
+import { StatelessPeerDiscovery } from './peers/neighbors.ts'
 import { type PeerDeps, type PeerIdentity, PeerNetwork } from './peers/network.ts'
 import { foundersOf, ownAddress } from './settings/cluster-settings.ts'
 
@@ -72,7 +72,7 @@ export async function enterCluster(
     if (identity?.hasLostState === true) identity = await settleLostState(peers, identity, options)
     if (identity !== null) {
       peers.introduce(introductionOf(identity))
-      const neighbors = stateless !== undefined && { neighbors: new PeerNeighbors(peers, settings, clock) }
+      const neighbors = stateless !== undefined && { neighbors: new StatelessPeerDiscovery(peers, settings, clock) }
       return {
         identity,
         peers,
@@ -100,7 +100,9 @@ async function statelessIdentityOf(options: ClusterOptions, stateless: Stateless
   for (;;) {
     const nodeId = (await loadIdentity(disk))?.nodeId ?? unknown
     const peers = await listen(options, nodeId, { stateless: { era: 0, phase: 'leaderless', isOverdue: false } })
-    const entry = await stateless.enter(nodeId, new PeerNeighbors(peers, settings, clock)).finally(() => peers.close())
+    const entry = await stateless
+      .enter(nodeId, new StatelessPeerDiscovery(peers, settings, clock))
+      .finally(() => peers.close())
     if ('identity' in entry || settings.join === undefined) return identityOf(entry, { disk, random, nodeId })
     const late = new AbortController()
     const timer = clock.setTimer(statelessJoinMs, () => late.abort())

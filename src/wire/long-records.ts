@@ -3,7 +3,7 @@
  * `encodeRecord`.
  */
 import { flattenRope, ropeOf } from '../base/rope.ts'
-import { StepMeter, type Steps } from '../io/steps.ts'
+import { type Steps, WorkSliceCounter } from '../io/steps.ts'
 import { memberReaders, memberWriters } from './compile.ts'
 import type { Body, Draft, Message, StructNode } from './messages/schema.ts'
 import { WireReader } from './reader.ts'
@@ -29,7 +29,7 @@ const copiedBytesMax = 4 << 20
 interface Output {
   to: WireWriter
   readonly pieces: Buffer[]
-  readonly meter: StepMeter
+  readonly meter: WorkSliceCounter
 }
 
 type Row = Readonly<Record<string, unknown>>
@@ -43,7 +43,7 @@ type RowWriter = (output: Output, row: Row) => Steps<void> | null
 export function longRecordEncoder<M extends Message>(table: M, version: number, path: readonly string[]) {
   const write = rowWriter(table.body, version, path)
   return function* (prefix: Buffer, draft: Draft<M>): Steps<Buffer> {
-    const output: Output = { to: new WireWriter(), pieces: [prefix], meter: new StepMeter() }
+    const output: Output = { to: new WireWriter(), pieces: [prefix], meter: new WorkSliceCounter() }
     yield* write(output, draft as Row) ?? []
     cut(output)
     return yield* joined(output.pieces)
@@ -101,12 +101,12 @@ export function* decodeLongRecord<M extends Message>(
   bytes: Buffer,
 ): Steps<Body<M>> {
   const from = new WireReader(ropeOf(bytes), Number.POSITIVE_INFINITY)
-  const body = yield* rowReader(table.body, version, path)(from, new StepMeter())
+  const body = yield* rowReader(table.body, version, path)(from, new WorkSliceCounter())
   from.finish()
   return body as Body<M>
 }
 
-type RowReader = (from: WireReader, meter: StepMeter) => Steps<unknown>
+type RowReader = (from: WireReader, meter: WorkSliceCounter) => Steps<unknown>
 
 function rowReader(struct: StructNode, version: number, [name, ...deeper]: readonly string[]): RowReader {
   const { before, after, element } = memberReaders(struct, { version, flexible: true }, name)

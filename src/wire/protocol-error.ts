@@ -7,4 +7,4 @@ export class ProtocolError extends Error {
 }
 
 /** A request for an API or a version that is not served. A client repeats it until its configuration is changed. */
-export class UnservedRequest extends ProtocolError {}
+export class UnsupportedRequest extends ProtocolError {}

@@ -9,7 +9,7 @@
  */
 import type { NodeId } from '../../base/ids.ts'
 import type { SealReason, Segment } from '../../chain/segment.ts'
-import { StepMeter, type Steps } from '../../io/steps.ts'
+import { type Steps, WorkSliceCounter } from '../../io/steps.ts'
 
 export const chainEventKinds = ['failover', 'recovery', 'handover', 'replicas', 'roll'] as const
 
@@ -42,7 +42,7 @@ export function* chainEvents(topics: readonly TopicChains[]): Steps<ChainEvent[]
   const partitionCount = topics.reduce((sum, { partitions }) => sum + partitions.length, 0)
   const linksMax = Math.max(Math.floor(segmentsMax / partitionCount), 2)
   const buckets = new Map<string, ChainEvent>()
-  const steps = new StepMeter()
+  const steps = new WorkSliceCounter()
   for (const { name, partitions } of topics) {
     for (const { chain } of partitions) {
       const links = chain.slice(-linksMax)

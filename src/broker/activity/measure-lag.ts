@@ -7,7 +7,7 @@ import { offsetsTopicName } from '../../config/topic-names.ts'
 import type { GroupCoordinator } from '../../coordinator/groups/coordinator.ts'
 import type { PartitionStore, Storage } from '../../engine/api/storage.ts'
 import { type Clock, sleep } from '../../io/clock.ts'
-import { StepMeter } from '../../io/steps.ts'
+import { WorkSliceCounter } from '../../io/steps.ts'
 import { lagIn } from '../gateway/lag.ts'
 import type { GroupLag } from './ring.ts'
 
@@ -64,7 +64,7 @@ async function positionsOf({ storage, clock, groups }: LagDeps): Promise<Positio
   const listed = await groups.list()
   if (listed.error !== 'NONE') return null
   const positions: Position[] = []
-  const steps = new StepMeter()
+  const steps = new WorkSliceCounter()
   for (const { groupId, type } of listed.groups) {
     if (type === 'share') continue
     const committed = await groups.firstOffsets(groupId, () => true, offsetsMax - positions.length)

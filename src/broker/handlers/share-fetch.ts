@@ -14,7 +14,7 @@ import { accessRules } from '../access/api-permissions.ts'
 import type { Acquired, QueuePartition } from '../queues/leader-api.ts'
 import { partitionKey, type ShareSession, shareEpochs } from '../queues/share-sessions.ts'
 import { untilCalled } from '../queues/waits.ts'
-import { noRelays, ZoneView } from '../request/client-zone.ts'
+import { ClientZoneView, noRelays } from '../request/client-zone.ts'
 import type { RequestContext } from '../request/context.ts'
 import { handler } from '../request/handler.ts'
 import { LeaderHints } from '../request/leader-hints.ts'
@@ -138,7 +138,7 @@ async function fetch(
     context.releases.push(() => answerMemory.release(bytes))
   }
   const elsewhere = fetched.flatMap(one => ledByOtherNode(one, context) ?? [])
-  const view = elsewhere.length === 0 ? null : ZoneView.of(context)
+  const view = elsewhere.length === 0 ? null : ClientZoneView.of(context)
   // Relays do not forward ShareFetch, so this client's metadata must name the real leaders from now on.
   if (view !== null && elsewhere.some(partition => view.relayOf(partition) !== null))
     context.deps.relaying?.noteRack(context, noRelays)

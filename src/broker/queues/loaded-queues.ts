@@ -22,7 +22,7 @@ import { type Failure, failure } from './api.ts'
 import { BatchCache } from './batch-cache.ts'
 import type { DeadLetterDeps } from './dead-letters.ts'
 import { QueueCounters, QueueDriver, type QueueHost, searchMsMax } from './queue-driver.ts'
-import { QueueWriteRounds } from './rounds.ts'
+import { QueueStateBatcher } from './rounds.ts'
 import { memoryFullText, namedMax, type QueueTrouble } from './trouble.ts'
 
 export interface LoadedQueuesDeps extends DeadLetterDeps {
@@ -86,7 +86,7 @@ export class LoadedQueues {
       // Seeded on first use, so that a node without queues draws no random numbers for them.
       prng: () => (this.#prng ??= new Prng(deps.random.bytes(4).readUInt32BE())),
       cache: new BatchCache(clock, compute),
-      rounds: new QueueWriteRounds({ store, clock, fail }),
+      rounds: new QueueStateBatcher({ store, clock, fail }),
       memory: { bytes: 0, bytesMax: deps.memoryBytesMax ?? withinBudget('ceiling', memoryBytesMaxDefault) },
       configOf: groupId => this.configOf(groupId),
       tickBy: atMs => this.#arm(atMs),

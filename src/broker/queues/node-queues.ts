@@ -14,7 +14,7 @@ import { ReceiptDelivery } from './receipt-delivery.ts'
 import { type QueueCaller, QueueService, type QueueServiceDeps } from './service.ts'
 import { ShareFetchDelivery } from './share-fetch-delivery.ts'
 import { ShareSessions } from './share-sessions.ts'
-import { type PooledTake, WaitingTakes } from './waiting-takes.ts'
+import { type PooledTake, QueueLongPolls } from './waiting-takes.ts'
 
 export interface NodeQueuesDeps extends Omit<LoadedQueuesDeps, 'fail'> {
   readonly store: RoutedQueueStore
@@ -41,7 +41,7 @@ export class NodeQueues {
   readonly receipts: ReceiptDelivery
   readonly #deps: NodeQueuesDeps
   readonly #service: QueueServiceDeps
-  readonly #pools = new Map<string, WaitingTakes>()
+  readonly #pools = new Map<string, QueueLongPolls>()
   readonly #letterSweep: DeadLetterSweeper
   readonly #unsubscribe: () => void
   #sweepAtSize = poolsKept
@@ -114,7 +114,7 @@ export class NodeQueues {
     return result
   }
 
-  #poolOf(groupId: string, topicId: TopicId): WaitingTakes {
+  #poolOf(groupId: string, topicId: TopicId): QueueLongPolls {
     const key = `${topicId} ${groupId}`
     const known = this.#pools.get(key)
     if (known !== undefined) return known
@@ -123,7 +123,7 @@ export class NodeQueues {
       this.#sweepAtSize = Math.max(poolsKept, 2 * this.#pools.size)
     }
     const deps = { ...this.#service, failed: (error: unknown) => this.#report(error) }
-    const pool = new WaitingTakes(deps, groupId, topicId)
+    const pool = new QueueLongPolls(deps, groupId, topicId)
     this.#pools.set(key, pool)
     return pool
   }

@@ -17,7 +17,7 @@ import type { KafkaErrorName } from '../../wire/kafka-errors.ts'
 import type { BatchCache, ReadMiss } from './batch-cache.ts'
 import { type DeadLetterDeps, DeadLetterWriter } from './dead-letters.ts'
 import { type Piece, QueueReader, type TakeLimits } from './queue-reader.ts'
-import type { ChangeSource, QueueWriteRounds } from './rounds.ts'
+import type { ChangeSource, QueueStateBatcher } from './rounds.ts'
 
 /** Resources shared by all queues of a node. */
 export interface QueueHost extends DeadLetterDeps {
@@ -25,7 +25,7 @@ export interface QueueHost extends DeadLetterDeps {
   readonly clock: Clock
   readonly prng: () => Prng
   readonly cache: BatchCache
-  readonly rounds: QueueWriteRounds
+  readonly rounds: QueueStateBatcher
   readonly memory: { bytes: number; readonly bytesMax: number }
   configOf(groupId: string): ShareGroupConfig
   /** Schedules a call of `tick` no later than `atMs`, in monotonic time. */

@@ -25,7 +25,7 @@ export interface QueueWriteRoundsDeps {
 const roundBytesMax = 512 << 10
 const retryMs = 50
 
-export class QueueWriteRounds {
+export class QueueStateBatcher {
   readonly #deps: QueueWriteRoundsDeps
   /**
    * The queues with unsent changes, by group. An entry exists while the group has a round in flight or about to begin.

@@ -56,7 +56,7 @@ const leaderlessMsMax = 1_900
 const lasting: ReadonlySet<KafkaErrorName> = new Set(['GROUP_ID_NOT_FOUND', 'INVALID_GROUP_ID', 'UNSUPPORTED_VERSION'])
 const topicGone = failure('UNKNOWN_TOPIC_OR_PARTITION', 'The topic was deleted.')
 
-export class WaitingTakes {
+export class QueueLongPolls {
   readonly #deps: WaitingTakesDeps
   readonly #groupId: string
   readonly #topicId: TopicId

@@ -8,7 +8,7 @@
 import type { MarkerWriter } from '../../coordinator/transactions/marker-writer.ts'
 import type { TransactionVerifier } from '../../coordinator/transactions/verifier.ts'
 import type { Acks, AppendOutcome, Batch, PartitionStore, Refused, Storage } from '../../engine/api/storage.ts'
-import { MissedProducerBatches } from '../../engine/partition/missed-batches.ts'
+import { RefusedProducerBatches } from '../../engine/partition/missed-batches.ts'
 import type { Clock } from '../../io/clock.ts'
 import type { KafkaErrorName } from '../../wire/kafka-errors.ts'
 
@@ -50,7 +50,7 @@ export class TransactionalAppends {
    * Batches that were refused and may be retried. Later batches of the same producer must not be appended in their
    * place.
    */
-  readonly #missed = new WeakMap<PartitionStore, MissedProducerBatches>()
+  readonly #missed = new WeakMap<PartitionStore, RefusedProducerBatches>()
 
   constructor(deps: TransactionalAppendsDeps) {
     this.#deps = deps
@@ -130,7 +130,7 @@ export class TransactionalAppends {
     const at = { leaderEpoch: partition.leaderEpoch, nowMs: this.#deps.clock.monotonicMs() }
     const missed = this.#missed.get(partition)
     if (error !== 'NONE') {
-      const batches = missed ?? new MissedProducerBatches()
+      const batches = missed ?? new RefusedProducerBatches()
       this.#missed.set(partition, batches)
       batches.note(batch.header, at)
       const message = `The batch is not part of a transaction that includes this partition: ${error}.`

@@ -20,7 +20,7 @@ export interface QueuedBatch {
   /** Deadline for the response to its request, in monotonic time. */
   readonly untilMs: number
   /** Appends the batch at the round's leader. */
-  attempt(place: AppendRoundSlot): AppendOutcome | Promise<AppendOutcome>
+  attempt(place: ForwardedBatchSlot): AppendOutcome | Promise<AppendOutcome>
   /** Reverts the changes that a refused attempt made to the batch's bytes. */
   restore(): void
 }
@@ -44,7 +44,7 @@ const backoffMsMax = 200
  */
 const marginMs = 250
 
-export class AppendRound {
+export class ForwardedBatchGroup {
   readonly id: number
   readonly leader: NodeId
   /** The number of the round's newest batch. Numbers start at 1. */
@@ -62,13 +62,13 @@ export class AppendRound {
 }
 
 /** A batch's position in its round. */
-export class AppendRoundSlot implements OrderedPlace {
-  readonly round: AppendRound
+export class ForwardedBatchSlot implements OrderedPlace {
+  readonly round: ForwardedBatchGroup
   readonly number: number
   readonly order: OrderedPlace['order']
   readonly #ofConnection: ProduceOrderSlot | null
 
-  constructor(round: AppendRound, ofConnection: ProduceOrderSlot | null) {
+  constructor(round: ForwardedBatchGroup, ofConnection: ProduceOrderSlot | null) {
     this.round = round
     this.number = ++round.last
     this.order = { id: ofConnection?.order.id ?? 0, mayWait: ofConnection?.order.mayWait ?? true, arrive: refusalOf }
@@ -105,7 +105,7 @@ interface Entry {
 export class AppendQueue {
   readonly #partition: PartitionStore
   readonly #deps: QueueDeps
-  #round: AppendRound | null = null
+  #round: ForwardedBatchGroup | null = null
   /**
    * Batches that wait for the next round. Each belongs to a request in flight, so the request budget bounds this list.
    */
@@ -134,18 +134,18 @@ export class AppendQueue {
    * Returns the current round if it is still usable, or starts a new one. Returns null while the previous round has
    * batches in flight.
    */
-  #openRound(): AppendRound | null {
+  #openRound(): ForwardedBatchGroup | null {
     const { leader } = this.#partition
     const round = this.#round
     if (round?.leader === leader && round.refusedAt === Number.POSITIVE_INFINITY) return round
     if (round !== null && round.underWay > 0) return null
-    this.#round = new AppendRound(this.#deps.nextRoundId(), leader)
+    this.#round = new ForwardedBatchGroup(this.#deps.nextRoundId(), leader)
     return this.#round
   }
 
-  #send(entry: Entry, round: AppendRound): void {
+  #send(entry: Entry, round: ForwardedBatchGroup): void {
     if (round.underWay++ === 0) round.settled = round.last
-    const place = new AppendRoundSlot(round, entry.batch.place)
+    const place = new ForwardedBatchSlot(round, entry.batch.place)
     const appending = place.refusal ?? entry.batch.attempt(place)
     if (!(appending instanceof Promise) && appending.error !== 'NONE') place.refused(appending)
     Promise.resolve(appending).then(
@@ -164,7 +164,7 @@ export class AppendQueue {
     )
   }
 
-  #onRefusal(entry: Entry, place: AppendRoundSlot, refusal: Refused): void {
+  #onRefusal(entry: Entry, place: ForwardedBatchSlot, refusal: Refused): void {
     if (place.round !== this.#round) {
       refuse(entry, refusal)
       return
@@ -175,7 +175,7 @@ export class AppendQueue {
     this.#wait(entry)
   }
 
-  #onOutcome(round: AppendRound): void {
+  #onOutcome(round: ForwardedBatchGroup): void {
     if (--round.underWay > 0 || round !== this.#round || this.#waiting.length === 0) return
     this.#refuseFinal()
     if (this.#waiting[0]?.refusal == null || this.#partition.leader !== round.leader) this.#resend()

@@ -8,10 +8,10 @@ import type { AppendOutcome, PartitionStore, Refused, Storage } from '../../engi
 import { type BatchHeader, logAppendTimeBit, readBatchHeaderOfRope, stampCreateTime } from '../../wire/record-batch.ts'
 import { appendProduced, noPartition, notLeaderYet, type ProducedBatch } from '../records/append.ts'
 import type { ProduceOrderSlot } from '../records/produce-order.ts'
-import { ZoneView } from '../request/client-zone.ts'
+import { ClientZoneView } from '../request/client-zone.ts'
 import type { ConnectionContext, RequestContext } from '../request/context.ts'
 import { sharedListenerOf, takesForwarded } from '../request/nodes.ts'
-import { AppendQueue, type AppendRoundSlot, type QueueDeps } from './append-queue.ts'
+import { AppendQueue, type ForwardedBatchSlot, type QueueDeps } from './append-queue.ts'
 import { type RelayCalls, unsent } from './calls.ts'
 import { relayedAppendApi } from './messages.ts'
 import { outcomeOf } from './relayed-appends.ts'
@@ -62,11 +62,11 @@ export class ForwardedAppends {
     return queue
   }
 
-  #attempt(batch: ProducedBatch, place: AppendRoundSlot, context: RequestContext): Refused | Promise<AppendOutcome> {
+  #attempt(batch: ProducedBatch, place: ForwardedBatchSlot, context: RequestContext): Refused | Promise<AppendOutcome> {
     const { storage } = this.#deps
     const { partition, records } = batch
     const { leader } = place.round
-    const view = ZoneView.of(context)
+    const view = ClientZoneView.of(context)
     if (leader === storage.nodeId) {
       if (view !== null && partition.isStored) partition.noteZone(view.zone, records?.length ?? 0)
       return appendProduced(batch, place, context.deps)
@@ -79,7 +79,7 @@ export class ForwardedAppends {
     return leader < 0 || !storage.isLeased ? notLeaderYet : this.#forward(batch, place, view?.zone ?? '', false)
   }
 
-  async #forward(batch: ProducedBatch, place: AppendRoundSlot, zone: string, isAcrossZones: boolean) {
+  async #forward(batch: ProducedBatch, place: ForwardedBatchSlot, zone: string, isAcrossZones: boolean) {
     const { partition, records, acks, produceVersion, transactionalId, untilMs } = batch
     const { round, number, order } = place
     const timeoutMs = Math.max(Math.ceil(untilMs - this.#deps.clock.monotonicMs()), 0)

@@ -11,7 +11,7 @@ import type { RelayStore } from '../../engine/api/services.ts'
 import type { Storage } from '../../engine/api/storage.ts'
 import type { Clock } from '../../io/clock.ts'
 import type { Random } from '../../io/random.ts'
-import { ProtocolError, UnservedRequest } from '../../wire/protocol-error.ts'
+import { ProtocolError, UnsupportedRequest } from '../../wire/protocol-error.ts'
 import {
   type ConnectionContext,
   isOfClient,
@@ -127,7 +127,7 @@ export class Relay implements Relaying {
         if (route === 'here' || route === 'leaders') return plain.handle(request, context)
         if (route !== 'nowhere') return this.#envelopes.handle(plain, route, request, context)
         if (plain.api.name === 'ShareGroupHeartbeat') return plain.failed(request, 'UNSUPPORTED_VERSION', context)
-        throw new UnservedRequest(`a shared listener does not serve ${plain.api.name}; see docs/cluster.md`)
+        throw new UnsupportedRequest(`a shared listener does not serve ${plain.api.name}; see docs/cluster.md`)
       },
     }
   }

@@ -8,7 +8,7 @@ import type { RequestForwarder } from '../../engine/api/forward.ts'
 import type { PartitionStore } from '../../engine/api/storage.ts'
 import type { Api } from '../../wire/api-keys.ts'
 import { kafkaErrors } from '../../wire/kafka-errors.ts'
-import { ZoneView } from '../request/client-zone.ts'
+import { ClientZoneView } from '../request/client-zone.ts'
 import type { RequestContext } from '../request/context.ts'
 import type { Handler, HandlerResponse } from '../request/handler.ts'
 import { hasRemoteLeader, sharedListenerOf } from '../request/nodes.ts'
@@ -44,7 +44,12 @@ const indexOf = ({ partitionIndex, partition }: PartitionItem) => partitionIndex
 const keyOf = (topic: TopicItem, index: number) => `${index} ${nameOf(topic)}`
 
 export function relayedLookup(plain: Handler, forwarder: Pick<RequestForwarder, 'askNode'>): Handler {
-  async function relay(request: Lookup, own: Lookup, view: ZoneView | null, context: RequestContext): Promise<Lookup> {
+  async function relay(
+    request: Lookup,
+    own: Lookup,
+    view: ClientZoneView | null,
+    context: RequestContext,
+  ): Promise<Lookup> {
     const isRelayed = (one: PartitionStore) => view?.isRelayedHere(one) ?? hasRemoteLeader(context.deps.storage, one)
     const writers = new Map<string, NodeId>()
     for (const topic of own.topics) {
@@ -79,7 +84,7 @@ export function relayedLookup(plain: Handler, forwarder: Pick<RequestForwarder, 
   return {
     ...plain,
     handle(request, context) {
-      const view = ZoneView.of(context)
+      const view = ClientZoneView.of(context)
       const own = plain.handle(request, context)
       if (view === null && sharedListenerOf(context) === null) return own
       const relayed = Promise.resolve(own).then(response => relay(request as Lookup, response as Lookup, view, context))

@@ -16,7 +16,7 @@ import type { FetchRequest } from '../../wire/messages/fetch.ts'
 import { accessRules } from '../access/api-permissions.ts'
 import { bytesOf, nothingFound, type ReadResult, type ResponseMemory, withoutRecords } from '../records/fetch-read.ts'
 import type { FetchPartition } from '../records/idle-partitions.ts'
-import { ZoneView, zoneOf } from '../request/client-zone.ts'
+import { ClientZoneView, zoneOf } from '../request/client-zone.ts'
 import { type ConnectionContext, peerConnection, type ReadHere, type RequestContext } from '../request/context.ts'
 import { findTopic } from '../request/find-partition.ts'
 import { type Handler, handler } from '../request/handler.ts'
@@ -97,7 +97,7 @@ export class FetchRelay {
   #relayedOf(partitions: readonly FetchPartition[], request: FetchRequest, context: RequestContext): Relayed[] {
     const { rackId, replicaId, replicaState } = request
     const zone = zoneOf(context) ?? (isOwnRack(rackId, context) ? rackId : null)
-    const view = zone === null ? null : new ZoneView(context, zone)
+    const view = zone === null ? null : new ClientZoneView(context, zone)
     if ((view === null && sharedListenerOf(context) === null) || replicaId >= 0 || replicaState.replicaId >= 0)
       return []
     const isRelayed = (one: PartitionStore) => view?.isRelayedHere(one) ?? hasRemoteLeader(context.deps.storage, one)

@@ -30,7 +30,7 @@ export function zoneOf({ deps, connection, clientId }: ZonedRequester): string |
 }
 
 /** One client's view of the nodes in one zone, valid for one request. */
-export class ZoneView {
+export class ClientZoneView {
   readonly zone: string
   readonly #asker: ZonedRequester
   readonly #members: readonly NodeId[]
@@ -45,14 +45,14 @@ export class ZoneView {
   }
 
   /** Null for a client without a zone. */
-  static of(asker: ZonedRequester): ZoneView | null {
+  static of(asker: ZonedRequester): ClientZoneView | null {
     const zone = zoneOf(asker)
-    return zone === null ? null : new ZoneView(asker, zone)
+    return zone === null ? null : new ClientZoneView(asker, zone)
   }
 
   /** Like `of`, for responses that name leaders. Also returns null for a share consumer. */
-  static shownTo(asker: ZonedRequester): ZoneView | null {
-    return asker.deps.relaying?.rackOf(asker) === noRelays ? null : ZoneView.of(asker)
+  static shownTo(asker: ZonedRequester): ClientZoneView | null {
+    return asker.deps.relaying?.rackOf(asker) === noRelays ? null : ClientZoneView.of(asker)
   }
 
   /**

@@ -4,7 +4,7 @@ import { sharedBrokerId } from '../../cluster/shared-address.ts'
 import type { PartitionStore, Topic } from '../../engine/api/storage.ts'
 import { type KafkaErrorName, kafkaErrors } from '../../wire/kafka-errors.ts'
 import type { AccessRule } from '../access/api-permissions.ts'
-import { noRelays, ZoneView } from './client-zone.ts'
+import { ClientZoneView, noRelays } from './client-zone.ts'
 import type { RequestContext, ZonedRequester } from './context.ts'
 import { sharedListenerOf } from './nodes.ts'
 
@@ -86,9 +86,9 @@ export type PartitionFinder = (
 export function partitionDescriber(asker: ZonedRequester) {
   const { deps } = asker
   const isShared = sharedListenerOf(asker) !== null
-  const ownZone = ZoneView.shownTo(asker)
+  const ownZone = ClientZoneView.shownTo(asker)
   const rack = ownZone === null && !isShared ? (deps.relaying?.rackOf(asker) ?? null) : null
-  const view = rack === null || rack === noRelays ? ownZone : new ZoneView(asker, rack)
+  const view = rack === null || rack === noRelays ? ownZone : new ClientZoneView(asker, rack)
   const alive = new Set<number>()
   for (const { nodeId, isUp } of deps.storage.nodes()) if (isUp) alive.add(nodeId)
   const isGone = (nodeId: number) => !alive.has(nodeId)

@@ -4,7 +4,7 @@
  */
 import type { TopicId } from '../../base/ids.ts'
 import type { KafkaErrorName } from '../../wire/kafka-errors.ts'
-import { ZoneView } from './client-zone.ts'
+import { ClientZoneView } from './client-zone.ts'
 import type { RequestContext } from './context.ts'
 import { type NodeEndpoint, nodeSeenBy, sharedListenerOf } from './nodes.ts'
 
@@ -27,7 +27,7 @@ export class LeaderHints {
     const { leader, leaderEpoch } = partition
     // Name the client's relay if it has one. A client that was sent to the writer would stay there and cause cross-zone
     // traffic.
-    const leaderId = ZoneView.shownTo(this.#context)?.relayOf(partition) ?? leader
+    const leaderId = ClientZoneView.shownTo(this.#context)?.relayOf(partition) ?? leader
     const node = nodeSeenBy(this.#context, leaderId)
     if (node !== null) this.#nodes.set(leaderId, node)
     return { currentLeader: { leaderId, leaderEpoch } }

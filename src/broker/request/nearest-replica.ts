@@ -10,7 +10,7 @@ import type { PartitionStore, Topic } from '../../engine/api/storage.ts'
 import type { Clock } from '../../io/clock.ts'
 import type { KafkaErrorName } from '../../wire/kafka-errors.ts'
 import { nothingFound, notWanted, type PartitionRead, type ReadResult } from '../records/fetch-read.ts'
-import { ZoneView, zoneOf } from './client-zone.ts'
+import { ClientZoneView, zoneOf } from './client-zone.ts'
 import type { ConnectionContext, RequestContext } from './context.ts'
 import { nodesSeenBy } from './nodes.ts'
 
@@ -84,7 +84,7 @@ export class ReadReplicaSelector {
  */
 function relayFor(partition: PartitionStore, rack: string, context: RequestContext): NodeId | null {
   const isByRack = context.deps.relaying != null && zoneOf(context) === null
-  return isByRack ? new ZoneView(context, rack).relayOf(partition) : null
+  return isByRack ? new ClientZoneView(context, rack).relayOf(partition) : null
 }
 
 /** Whether this node, as a follower, would serve a consumer of that rack. */

@@ -41,8 +41,8 @@ export function sharedBrokerOf(asker: Asker): NodeEndpoint | null {
   const shared = sharedListenerOf(asker)
   if (shared === null) return null
   const { storage } = asker.deps
-  // While the brokers advertise different addresses, a broker with its own address advertises that one and so keeps its
-  // clients.
+  // While a cluster is switched to one address, a broker that does not advertise it yet names its old address, so that
+  // its clients stay connected to it.
   const own = shared.others.includes(storage.nodeId) ? storage.nodes().find(one => one.nodeId === storage.nodeId) : null
   const address = addressFor(shared.listener, own?.addresses ?? []) ?? { ...shared, name: shared.listener }
   const host = hostSeen(address, asker.connection.advertised.host)

@@ -6,7 +6,7 @@
 import { peekRope, type Rope } from '../../base/rope.ts'
 import type { Api } from '../../wire/api-keys.ts'
 import { peekRequest, requestPrefixBytes } from '../../wire/headers.ts'
-import { UnservedRequest } from '../../wire/protocol-error.ts'
+import { UnsupportedRequest } from '../../wire/protocol-error.ts'
 
 const clientIdBytesMax = 200
 
@@ -14,15 +14,17 @@ const tooOld =
   "set the client's Kafka version to 2.1.0 or later (kafka_version in Telegraf, Config.Version in Sarama), or upgrade the client"
 const tooNew = "set the client's Kafka version to 4.3.0 or earlier, or let it negotiate versions"
 
-export function unservedApi(frame: Rope): UnservedRequest {
+export function unservedApi(frame: Rope): UnsupportedRequest {
   const { apiKey } = peekRequest(frame)
-  return new UnservedRequest(`there is no API ${apiKey} here, which ${clientOf(frame)} asked for; see docs/clients.md`)
+  return new UnsupportedRequest(
+    `there is no API ${apiKey} here, which ${clientOf(frame)} asked for; see docs/clients.md`,
+  )
 }
 
-export function unservedVersion(frame: Rope, { name, versions: [min, max] }: Api): UnservedRequest {
+export function unservedVersion(frame: Rope, { name, versions: [min, max] }: Api): UnsupportedRequest {
   const { apiVersion } = peekRequest(frame)
   const what = `${clientOf(frame)} sent ${name} v${apiVersion}, and this broker serves v${min} to v${max}`
-  return new UnservedRequest(`${what}; ${apiVersion < min ? tooOld : tooNew}`)
+  return new UnsupportedRequest(`${what}; ${apiVersion < min ? tooOld : tooNew}`)
 }
 
 /**

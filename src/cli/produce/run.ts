@@ -19,7 +19,7 @@ import { type Line, linesOf } from '../terminal/lines.ts'
 import type { BrokerFlags } from '../terminal/options.ts'
 import { note } from '../terminal/output.ts'
 import { ProgressLine } from '../terminal/progress.ts'
-import { StallNotice } from './stall-notice.ts'
+import { ProducerStallWarning } from './stall-notice.ts'
 import { compileTemplate } from './template.ts'
 
 interface ProduceFlags extends BrokerFlags, SendSettings {
@@ -56,7 +56,7 @@ export async function produce(name: string, files: readonly string[], flags: Pro
       const which = partitions === 1 ? 'it has only partition 0' : `it has 0 to ${partitions - 1}`
       throw new CliError(exitCodes.notFound, `topic ${name} has no partition ${flags.partition}; ${which}`)
     }
-    const heldUp = new StallNotice(flags)
+    const heldUp = new ProducerStallWarning(flags)
     await using sender = await BatchSender.open(cluster, name, flags, {
       signal,
       onRetry: error => heldUp.noteFailure(error),
@@ -116,7 +116,7 @@ interface Sending {
   readonly flags: ProduceFlags
   /** Whether a user types the lines at a terminal. */
   readonly isTyped: boolean
-  readonly heldUp: StallNotice
+  readonly heldUp: ProducerStallWarning
 }
 
 async function sendAll(

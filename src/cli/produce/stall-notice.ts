@@ -9,7 +9,7 @@ import type { BrokerFlags } from '../terminal/options.ts'
 /** The delay before the notice. Longer than a failover takes. */
 const heldUpMs = 5_000
 
-export class StallNotice {
+export class ProducerStallWarning {
   readonly #flags: BrokerFlags
   #refusal: string | null = null
   #clusterProblem: string | null = null

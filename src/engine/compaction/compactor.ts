@@ -31,7 +31,7 @@ import { sleep } from '../../io/clock.ts'
 import type { LastOfProducer } from '../../io/compaction.ts'
 import type { Compute } from '../../io/compute.ts'
 import { isStoreError } from '../../io/object-store.ts'
-import { StepMeter } from '../../io/steps.ts'
+import { WorkSliceCounter } from '../../io/steps.ts'
 import type { Plan } from '../../log/compaction/plan.ts'
 import { type CompactedSegment, runRound, SegmentDeleted } from '../../log/compaction/round.ts'
 import type { LogStore } from '../../log/log-store.ts'
@@ -194,7 +194,7 @@ export class Compactor {
   async #dirtiest(): Promise<Candidate | null> {
     const nowMs = this.#deps.store.io.clock.monotonicMs()
     let dirtiest: Candidate | null = null
-    const meter = new StepMeter()
+    const meter = new WorkSliceCounter()
     for (const topic of this.#deps.topics()) {
       if (!topic.settings.compacts || topic.internal) continue
       for (const partition of topic.partitions) {

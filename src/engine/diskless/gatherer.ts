@@ -62,7 +62,7 @@ const gatherFromCount = 4096
 const untrimmedCountMax = 65_536
 const moveCheckMs = 50
 
-export class JournalGatherer {
+export class JournalTrimmer {
   readonly #deps: DisklessDeps
   readonly #journal: number
   readonly #hooks: GathererHooks

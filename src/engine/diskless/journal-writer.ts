@@ -27,7 +27,7 @@ import { withRetries } from '../../objects/retry.ts'
 import { proposeOrNull } from '../tiering/deps.ts'
 import { isClosed } from '../tiering/lifetime.ts'
 import { type DisklessDeps, whenStored } from './deps.ts'
-import { JournalGatherer, type JournalPlace } from './gatherer.ts'
+import { type JournalPlace, JournalTrimmer } from './gatherer.ts'
 
 /**
  * `refuse` means that the store has stalled. Requests that wait for it must not use up the memory that other topics
@@ -57,7 +57,7 @@ const volumeAckMs = 2
 
 export class JournalWriter {
   readonly id: number
-  readonly gatherer: JournalGatherer
+  readonly gatherer: JournalTrimmer
   readonly #deps: DisklessDeps
   readonly #journal: Journal
   readonly #wanted: () => JournalPlace
@@ -84,7 +84,7 @@ export class JournalWriter {
     this.#place = { id: '', store: deps.urgentStore }
     this.#onRoom = onRoom
     this.#queue = new JournalQueue({ objectBytes: deps.settings.journalObjectBytes, ackMs: deps.settings.ackMs })
-    this.gatherer = new JournalGatherer(deps, journal.id, this.#place, {
+    this.gatherer = new JournalTrimmer(deps, journal.id, this.#place, {
       isStopped: () => this.#isStopped,
       onTrimmed: () => this.#progress(),
       onError: error => this.#failed(error),

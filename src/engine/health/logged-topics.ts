@@ -2,7 +2,7 @@
  * Finds the topics that may have findings for the broker log, in steps, so that a scan of all partitions does not block
  * the event loop.
  */
-import { StepMeter, type Steps } from '../../io/steps.ts'
+import { type Steps, WorkSliceCounter } from '../../io/steps.ts'
 import type { Topic } from '../api/storage.ts'
 
 /**
@@ -13,7 +13,7 @@ export function* loggedTopics(
   topics: readonly Topic[],
   segmentsOf: (topic: Topic, index: number) => number,
 ): Steps<Set<Topic['id']>> {
-  const meter = new StepMeter()
+  const meter = new WorkSliceCounter()
   const found = new Set<Topic['id']>()
   for (const topic of topics) {
     if (topic.settings.isMinInsyncSet && topic.settings.minInsyncReplicas === 1) found.add(topic.id)

@@ -7,7 +7,7 @@ import type { NodeId } from '../../base/ids.ts'
 import { isDiskless, type Partition, type Replica, type Segment, unsealed } from '../../chain/segment.ts'
 import { type Metadata, machineOf } from '../../cluster/metadata.ts'
 import { groupsOf, needsReplicas } from '../../cluster/segment-groups.ts'
-import { runSteps, StepMeter, type Steps } from '../../io/steps.ts'
+import { runSteps, type Steps, WorkSliceCounter } from '../../io/steps.ts'
 import type { Node } from '../../node/node.ts'
 import { majorityOf } from '../../raft/membership.ts'
 
@@ -50,7 +50,7 @@ export async function survivalOf(
 
 /** The distinct exposures of all retained segments. */
 function* exposuresOfRecords({ topics }: Metadata, running: Running): Steps<Exposure[]> {
-  const meter = new StepMeter()
+  const meter = new WorkSliceCounter()
   const found = new Map<string, Exposure>()
   const add = (nodeIds: NodeId[], fatal: number) => found.set(`${fatal} of ${nodeIds.sort()}`, { nodeIds, fatal })
   for (const { isDeleting, partitions } of [...topics.values()]) {

@@ -15,7 +15,7 @@ import type { Compute } from '../../io/compute.ts'
 import type { BatchHeader } from '../../wire/record-batch.ts'
 import type { Acks, AppendOutcome, Batch, Refused } from '../api/storage.ts'
 import type { DecompressionLimit } from './decompression-limit.ts'
-import { MissedProducerBatches, type Moment } from './missed-batches.ts'
+import { type Moment, RefusedProducerBatches } from './missed-batches.ts'
 import { OrderedQueue } from './ordered-queue.ts'
 import {
   canValidateInline,
@@ -78,7 +78,7 @@ const validatingBytesMax = 32 << 20
 
 export class AppendAdmission {
   readonly #deps: AppendAdmissionDeps
-  readonly #missed = new MissedProducerBatches()
+  readonly #missed = new RefusedProducerBatches()
   /** Batches that are being validated, and those queued behind them. */
   readonly #validations = new OrderedQueue<ValidationResult>()
   #waiting: Waiting[] = []

@@ -13,15 +13,15 @@ import { behindGap } from '../api/sequence-gap.ts'
 import type { Acks, AppendOutcome, Batch, Refused } from '../api/storage.ts'
 import type { Admittance } from '../diskless/journal-writer.ts'
 import { AppendAdmission, refuse, slowReplicas } from './admission.ts'
-import type { PartitionRolls } from './rolls.ts'
+import type { SegmentRoller } from './rolls.ts'
 import type { PartitionState } from './state.ts'
 
 export class PartitionAppends {
   readonly #state: PartitionState
-  readonly #rolls: PartitionRolls
+  readonly #rolls: SegmentRoller
   readonly #admission: AppendAdmission
 
-  constructor(state: PartitionState, rolls: PartitionRolls) {
+  constructor(state: PartitionState, rolls: SegmentRoller) {
     const { node, log } = state
     const { clock, compute, gate, settings, fail } = state.deps
     this.#state = state

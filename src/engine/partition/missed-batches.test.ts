@@ -3,7 +3,7 @@ import { test } from 'node:test'
 import type { LeaderEpoch } from '../../base/ids.ts'
 import { buildBatch } from '../../wire/build-batch.ts'
 import { type BatchHeader, readBatchHeader } from '../../wire/record-batch.ts'
-import { MissedProducerBatches } from './missed-batches.ts'
+import { RefusedProducerBatches } from './missed-batches.ts'
 
 const plain = readBatchHeader(buildBatch([{ key: null, value: Buffer.from('v') }]))
 const batch = (baseSequence: number, producerEpoch = 0): BatchHeader => ({
@@ -16,7 +16,7 @@ const batch = (baseSequence: number, producerEpoch = 0): BatchHeader => ({
 const at = (nowMs: number, leaderEpoch = 3) => ({ nowMs, leaderEpoch: leaderEpoch as LeaderEpoch })
 
 test('what comes after a refused batch is refused until that one comes again', () => {
-  const missed = new MissedProducerBatches()
+  const missed = new RefusedProducerBatches()
   missed.note(batch(0), at(0))
   missed.note(batch(14), at(0))
   assert.equal(missed.isAfterMissed(batch(14), at(10)), true)
@@ -25,7 +25,7 @@ test('what comes after a refused batch is refused until that one comes again', (
 })
 
 test('what was refused in the newest term is waited for, also where a refusal of an older one is remembered', () => {
-  const missed = new MissedProducerBatches()
+  const missed = new RefusedProducerBatches()
   missed.note({ ...batch(0), producerId: 1 }, at(0, 3))
   missed.note(batch(0), at(10, 4))
   missed.follow(4 as LeaderEpoch)
@@ -35,7 +35,7 @@ test('what was refused in the newest term is waited for, also where a refusal of
 })
 
 test('a new epoch, a minute, another leader, and producers without an id have nothing to wait for', () => {
-  const missed = new MissedProducerBatches()
+  const missed = new RefusedProducerBatches()
   for (const [next, moment] of [
     [batch(14, 1), at(10)],
     [batch(14), at(60_000)],
@@ -49,7 +49,7 @@ test('a new epoch, a minute, another leader, and producers without an id have no
 })
 
 test('what was refused in another term is let go, and what was refused in this one is not', () => {
-  const missed = new MissedProducerBatches()
+  const missed = new RefusedProducerBatches()
   missed.note(batch(0), at(0, 3))
   missed.follow(3 as LeaderEpoch)
   assert.equal(missed.isAfterMissed(batch(14), at(10, 3)), true)
@@ -58,7 +58,7 @@ test('what was refused in another term is let go, and what was refused in this o
 })
 
 test('a marker is not missed, and takes the place of nothing that is', () => {
-  const missed = new MissedProducerBatches()
+  const missed = new RefusedProducerBatches()
   missed.note(batch(-1), at(0))
   assert.equal(missed.isAfterMissed(batch(0), at(1)), false)
   missed.note(batch(0), at(2))
@@ -67,7 +67,7 @@ test('a marker is not missed, and takes the place of nothing that is', () => {
 })
 
 test('sequences that have started over are later than those before', () => {
-  const missed = new MissedProducerBatches()
+  const missed = new RefusedProducerBatches()
   const nearEnd = 2 ** 31 - 8
   missed.note(batch(nearEnd), at(0))
   missed.note(batch(9), at(0))

@@ -29,7 +29,7 @@ const rememberedMs = 60_000
 /** Producers remembered per partition; beyond it the oldest is forgotten. */
 const producersMax = 1000
 
-export class MissedProducerBatches {
+export class RefusedProducerBatches {
   readonly #missed = new BoundedMap<number, Missed>(producersMax)
 
   get isEmpty(): boolean {

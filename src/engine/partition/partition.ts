@@ -36,7 +36,7 @@ import { PartitionLookups } from './lookups.ts'
 import { isReadReplica, readReplicasOf } from './read-replicas.ts'
 import { PartitionReads } from './reads.ts'
 import { PartitionRetention, type Retained } from './retention.ts'
-import { PartitionRolls } from './rolls.ts'
+import { SegmentRoller } from './rolls.ts'
 import { type Leadership, type PartitionDeps, PartitionState } from './state.ts'
 import { markerBatch, PartitionTransactions } from './transactions.ts'
 
@@ -47,7 +47,7 @@ export class Partition implements PartitionStore {
   /** Each helper is created on first use, because most of ten thousand partitions get no request soon after a start. */
   #madeTimes: LegacySegmentTimestamps | null = null
   #madeAppends: PartitionAppends | null = null
-  #madeRolls: PartitionRolls | null = null
+  #madeRolls: SegmentRoller | null = null
   #madeReads: PartitionReads | null = null
   #madeTransactions: PartitionTransactions | null = null
   readonly #openedAtMs: number
@@ -95,8 +95,8 @@ export class Partition implements PartitionStore {
     return this.#madeAppends
   }
 
-  get #rolls(): PartitionRolls {
-    this.#madeRolls ??= new PartitionRolls(this.#state, this.#openedAtMs)
+  get #rolls(): SegmentRoller {
+    this.#madeRolls ??= new SegmentRoller(this.#state, this.#openedAtMs)
     return this.#madeRolls
   }
 

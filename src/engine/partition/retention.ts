@@ -12,7 +12,7 @@ import type { RetentionEvent } from '../api/events.ts'
 import { canWait } from '../api/faults.ts'
 import type { PartitionStore } from '../api/storage.ts'
 import type { LegacySegmentTimestamps } from './legacy-timestamps.ts'
-import type { PartitionRolls } from './rolls.ts'
+import type { SegmentRoller } from './rolls.ts'
 import type { PartitionState } from './state.ts'
 
 export class PartitionRetention {
@@ -25,7 +25,7 @@ export class PartitionRetention {
   }
 
   /** The leader's periodic check: rolls the open segment if it is old enough, then applies retention. Returns what was deleted. */
-  async check(open: SegmentReplica, rolls: PartitionRolls): Promise<Retained | null> {
+  async check(open: SegmentReplica, rolls: SegmentRoller): Promise<Retained | null> {
     const { settings, clock } = this.#state.deps
     const rules = retentionRules(settings())
     const now = deletionTimeMs(clock)
@@ -41,7 +41,7 @@ export class PartitionRetention {
     }
   }
 
-  async deleteRecords(before: Offset, rolls: PartitionRolls): ReturnType<PartitionStore['deleteRecords']> {
+  async deleteRecords(before: Offset, rolls: SegmentRoller): ReturnType<PartitionStore['deleteRecords']> {
     const state = this.#state
     const offset = before === -1 ? state.highWatermark : before
     if (offset > state.highWatermark) return { error: 'OFFSET_OUT_OF_RANGE', logStartOffset: state.logStartOffset }

@@ -19,7 +19,7 @@ const deletedBytesMin = 1 << 20
 /** On a full disk, a roll first waits some seconds for batches that cannot be written. */
 const deletedRollMsMax = 10_000
 
-export class PartitionRolls {
+export class SegmentRoller {
   /**
    * When the newest batch arrived, or when the partition was opened if none has since. Records without timestamps age
    * from this time.

@@ -9,7 +9,7 @@ import { InvariantViolation } from '../../base/invariant.ts'
 import type { Partition, PartitionId, Segment } from '../../chain/segment.ts'
 import type { TopicSettings } from '../../config/topic-settings.ts'
 import { isStoreError } from '../../io/object-store.ts'
-import { StepMeter } from '../../io/steps.ts'
+import { WorkSliceCounter } from '../../io/steps.ts'
 import { SegmentDeleted } from '../../log/compaction/round.ts'
 import { isOfObject } from '../../objects/directory.ts'
 import type { PartitionStore, Topic } from '../api/storage.ts'
@@ -50,7 +50,7 @@ export class SegmentMerger implements TieringTask {
 
   async check(): Promise<void> {
     const { topics, lifetime } = this.#deps
-    const meter = new StepMeter()
+    const meter = new WorkSliceCounter()
     const due: Due[] = []
     for (const topic of topics()) {
       for (const partition of topic.partitions) {

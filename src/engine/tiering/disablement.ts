@@ -10,7 +10,7 @@ import { systemCode, TidelogError } from '../../base/errors.ts'
 import type { SegmentId } from '../../base/ids.ts'
 import { hasChecksum, isDiskless, type PartitionId, type Segment } from '../../chain/segment.ts'
 import { untiering } from '../../cluster/commands.ts'
-import { StepMeter } from '../../io/steps.ts'
+import { WorkSliceCounter } from '../../io/steps.ts'
 import { sumOfFile } from '../../log/compaction/file-sum.ts'
 import type { Topic } from '../api/storage.ts'
 import { isTopicUnchanged, proposeOrNull, type TieringDeps, type TieringTask } from './deps.ts'
@@ -35,7 +35,7 @@ export class TieringDisablement implements TieringTask {
    */
   async check(): Promise<void> {
     const { topics, node, lifetime } = this.#deps
-    const meter = new StepMeter()
+    const meter = new WorkSliceCounter()
     if (node().metadata.featureLevel < untiering) return
     for (const topic of topics()) {
       if (topic.internal || topic.settings.isTiered || topic.settings.flush === 'store') continue
@@ -63,7 +63,7 @@ export class TieringDisablement implements TieringTask {
     }
   }
 
-  /** The segments that this node must check. Each is checked by one node that has its file. */
+  /** The segments whose local replica this node must verify before their objects are deleted. One node verifies each. */
   #due(id: PartitionId): readonly Segment[] {
     const { node, nodeId, replicas } = this.#deps
     const { metadata } = node()

@@ -21,7 +21,7 @@ import {
 } from '../../chain/segment.ts'
 import { deletionTimeMs } from '../../io/clock.ts'
 import { isStoreError } from '../../io/object-store.ts'
-import { StepMeter } from '../../io/steps.ts'
+import { WorkSliceCounter } from '../../io/steps.ts'
 import { retainedFrom } from '../../log/retention.ts'
 import { isOfObject } from '../../objects/directory.ts'
 import type { SegmentFacts, Topic } from '../api/storage.ts'
@@ -66,7 +66,7 @@ export class LocalRetention implements TieringTask {
 
   async #releaseAll(): Promise<void> {
     const { topics, node, lifetime } = this.#deps
-    const meter = new StepMeter()
+    const meter = new WorkSliceCounter()
     for (const topic of topics()) {
       if (!hasLocalRetention(topic)) continue
       for (const { index } of topic.partitions) {

@@ -11,7 +11,7 @@ import { readDirect } from './direct-reads.ts'
 import { isAligned, openDirect, writeDirect } from './direct-writes.ts'
 import { chunksPerWriteMax, type FileCalls, lengthOf, threadCalls } from './file-calls.ts'
 import { syncFolder } from './folder-sync.ts'
-import { OnePerIteration } from './one-per-iteration.ts'
+import { EventLoopPacer } from './one-per-iteration.ts'
 import { nextWriteMs, RecentActivity } from './recent-activity.ts'
 import { cutBytes, type SendFile, type SendfileLeases } from './sendfile-leases.ts'
 import { noteSyncedWrite } from './single-records.ts'
@@ -22,7 +22,7 @@ import { UncachedBlocks } from './uncached-blocks.ts'
 const longReadBytesMin = 64 * 1024
 /** A read of this size takes a while to verify and send, so such results are handed out one at a time. */
 const turnBytesMin = 512 * 1024
-const longReads = new OnePerIteration()
+const longReads = new EventLoopPacer()
 /**
  * The largest read while producers are waiting for the disk, except for the 1 MiB blocks of cold data. The journal's
  * writes need one of the few threads that readers also use, and the drive persists nothing while it reads. Four readers
@@ -73,7 +73,9 @@ export function nodeDisk(root: string, options: NodeDiskOptions = {}): Disk {
     open: (path, mode) =>
       new Promise((resolve, reject) => {
         fs.open(at(path), openFlags[mode], 0o644, (error, fd) =>
-          error ? reject(error) : resolve(new NodeFile(at(path), fd, { calls, readers, waiters, lent, onCached })),
+          error
+            ? reject(error)
+            : resolve(new FileSystemFile(at(path), fd, { calls, readers, waiters, lent, onCached })),
         )
       }),
 
@@ -131,7 +133,7 @@ interface Shared {
   readonly onCached: () => void
 }
 
-class NodeFile implements DiskFile {
+class FileSystemFile implements DiskFile {
   readonly #path: string
   readonly #fd: number
   /** A second descriptor of the file, whose writes return once they are on stable storage. Null if there is none. */

@@ -1,10 +1,10 @@
 import assert from 'node:assert/strict'
 import { stat } from 'node:fs'
 import { it } from 'node:test'
-import { OnePerIteration } from './one-per-iteration.ts'
+import { EventLoopPacer } from './one-per-iteration.ts'
 
 it('lets the first go on at once, and the event loop look at sockets before each other one', async () => {
-  const turns = new OnePerIteration()
+  const turns = new EventLoopPacer()
   let turn = 0
   let isOver = false
   const count = () => {

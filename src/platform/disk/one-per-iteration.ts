@@ -4,7 +4,7 @@
  * measured to delay producers by 9 ms.
  */
 import { setImmediate } from '../real-time.ts'
-export class OnePerIteration {
+export class EventLoopPacer {
   /** In order of arrival. */
   readonly #waiting: (() => void)[] = []
   #isTaken = false

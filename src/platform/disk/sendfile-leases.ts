@@ -1,11 +1,11 @@
 /**
- * Tracks files that are lent out for sendfile, whose bytes go to sockets without being read by this process
+ * Tracks files that are reserved for sendfile, whose bytes go to sockets without being read by this process
  * (`platform/native/send-file.ts`).
  *
  * The kernel copies nothing in that case. The file's pages stay in the socket queues until the clients have read them,
  * which may be long after the send has returned. Truncating a file zeroes the rest of the page cache folio (a group of
  * pages) at the new end, and a client would receive those zeros. So files are truncated only at folio boundaries, and a
- * lent file is only unlinked, not truncated, until it is given back.
+ * reserved file is only unlinked, not truncated, until it is given back.
  */
 import { constants } from 'node:os'
 import { openFilesLimit } from '../open-files.ts'
@@ -20,12 +20,12 @@ export type SendFile = (
 ) => Promise<readonly [sent: number, error: number]>
 
 /**
- * Files that may ever have been lent are truncated at multiples of this size. It is the largest page cache folio with 4
+ * Files that sendfile may ever have read are truncated at multiples of this size. It is the largest page cache folio with 4
  * KiB pages, the only page size that `send-file.c` supports.
  */
 export const cutBytes = 2 << 20
 /**
- * Each loan holds a descriptor, possibly of a file that is already removed. Beyond this limit, files are read normally.
+ * Each reservation holds a descriptor, possibly of a file that is already removed. Beyond this limit, files are read normally.
  */
 const lentMax = Math.floor(openFilesLimit() / 8)
 
@@ -49,12 +49,12 @@ export class SendfileLeases {
   #send: SendFile | null = null
   #lent = 0
 
-  /** `onRefused` is called when lending stops because the kernel does not support it here. */
+  /** `onRefused` is called when sendfile is turned off because the kernel does not support it here. */
   constructor(onRefused: (errno: number) => void) {
     this.#onRefused = onRefused
   }
 
-  /** Enables lending. */
+  /** Enables sendfile. */
   begin(send: SendFile): void {
     this.#send = send
   }
@@ -63,7 +63,7 @@ export class SendfileLeases {
     return this.#send !== null
   }
 
-  /** Starts a loan, which must be ended with `giveBack`. Returns null if lending is off or at its limit. */
+  /** Reserves a file for sendfile, which keeps it from being truncated until `giveBack`. Null if sendfile is off or at its limit. */
   take(inode: number): SendFile | null {
     const send = this.#send
     if (send === null || this.#lent >= lentMax) return null
@@ -86,7 +86,7 @@ export class SendfileLeases {
     holders.resolve()
   }
 
-  /** Resolves when the file's last loan has ended. Returns null if it is not lent now. */
+  /** Resolves when the file's last reservation has ended. Returns null if it has none. */
   untilBack(inode: number): Promise<void> | null {
     return this.#holders.get(inode)?.promise ?? null
   }

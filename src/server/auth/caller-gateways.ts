@@ -9,7 +9,7 @@ import type { Caller } from './caller.ts'
 
 const callersMax = 1_000
 
-export class CallerGateways {
+export class GatewayCache {
   #broker: Broker | null = null
   #byCaller = new BoundedMap<string, Gateway>(callersMax)
 

@@ -5,7 +5,7 @@ import { Metadata } from '../../cluster/metadata.ts'
 import { done, refused } from '../../cluster/outcome.ts'
 import { checkOptions } from '../../embed/options.ts'
 import { SecurityStore } from '../../engine/api/security-store.ts'
-import { NotYetStored } from '../../node/stored-metadata.ts'
+import { MetadataNotUploaded } from '../../node/stored-metadata.ts'
 import type { Logger } from '../logging/log.ts'
 import { makeUsers } from './users.ts'
 
@@ -24,11 +24,11 @@ async function startWith(error: Error): Promise<string[]> {
 }
 
 it('a start goes on when its users exist and only the object store has yet to confirm them', async () => {
-  const warnings = await startWith(new NotYetStored(done()))
+  const warnings = await startWith(new MetadataNotUploaded(done()))
   assert.equal(warnings.filter(text => text.includes('has not confirmed the users')).length, 2)
 })
 
 it('a start fails when its users were refused, or may not exist', async () => {
-  await assert.rejects(startWith(new NotYetStored(refused('INVALID', 'no'))), { code: 'REFUSED' })
+  await assert.rejects(startWith(new MetadataNotUploaded(refused('INVALID', 'no'))), { code: 'REFUSED' })
   await assert.rejects(startWith(new TidelogError('TIMED_OUT', 'no majority')), { code: 'TIMED_OUT' })
 })

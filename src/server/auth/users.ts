@@ -5,7 +5,7 @@ import { mechanismNumbers, type User } from '../../cluster/security-state.ts'
 import type { TokenSettings } from '../../config/configs.ts'
 import type { ChangeOutcome } from '../../engine/api/change-outcome.ts'
 import { changeOutcomeOf, type SecurityStore } from '../../engine/api/security-store.ts'
-import { NotYetStored } from '../../node/stored-metadata.ts'
+import { MetadataNotUploaded } from '../../node/stored-metadata.ts'
 import { nodeClock } from '../../platform/clock.ts'
 import { nodeRandom } from '../../platform/random.ts'
 import { readText } from '../../platform/read-text.ts'
@@ -105,7 +105,7 @@ async function putAtStart(
   try {
     return await store.change({ do: 'changeUsers', removals: [], credentials, isFirst })
   } catch (error) {
-    if (!(error instanceof NotYetStored)) throw error
+    if (!(error instanceof MetadataNotUploaded)) throw error
     log.warn({ component: 'security' }, 'the object store has not confirmed the users of this start yet')
     return changeOutcomeOf(error.outcome)
   }

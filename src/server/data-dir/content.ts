@@ -173,8 +173,8 @@ async function findContradiction(
   }
   if (gap >= 0) return `the journal has no part ${first + gap}, and has part ${needed[gap]}`
   // Checkpoints of earlier releases do not record which incarnation wrote them, so look for a very old journal file
-  // instead. Journal files are reused in rotation and one may be skipped for a long time, so it counts only together
-  // with a segment file that is too short.
+  // instead. Journal files are reused in rotation and one may be skipped for a long time, so an old one proves an
+  // inconsistent copy only if a segment file is too short as well.
   const oldest = Math.min(...fileSeqs)
   const short = oldest < first - journal.length ? await findShortSegment(path, table?.segments ?? []) : null
   return short && `${short} is shorter than what was synced, and the journal has part ${oldest} beside part ${first}`

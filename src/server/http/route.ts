@@ -123,7 +123,7 @@ export class EncodedResponse {
 }
 
 /**
- * A route that changes something: a POST, PUT, PATCH or DELETE with a JSON body. The request has passed `WriteGuard`
+ * A route that changes something: a POST, PUT, PATCH or DELETE with a JSON body. The request has passed `HttpWriteGuard`
  * and is authenticated.
  */
 export interface WriteRoute {

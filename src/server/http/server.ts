@@ -34,7 +34,7 @@ import { RequestRateLimiter } from './rate-limiter.ts'
 import type { FoundRoute } from './route.ts'
 import { type RequestTarget, takeTarget } from './target.ts'
 import { type WebSocketRoute, WebSockets } from './web-sockets.ts'
-import { type GuardedRequest, type Permissions, WriteGuard, type WriteKind } from './write-guard.ts'
+import { type GuardedRequest, HttpWriteGuard, type Permissions, type WriteKind } from './write-guard.ts'
 
 export interface HttpOptions {
   readonly host: string
@@ -83,7 +83,7 @@ export interface Pages {
   explain(response: ServerResponse, refusal: Problem): void
 }
 
-/** The routes that change something. They receive only requests that passed `WriteGuard`, and have their own limits. */
+/** The routes that change something. They receive only requests that passed `HttpWriteGuard`, and have their own limits. */
 export interface Writes {
   serve(request: IncomingMessage, response: ServerResponse, found: FoundRoute): void
   /** Ends the waiting requests. */
@@ -135,7 +135,7 @@ export class HttpServer {
   readonly #plain = new Set<Socket>()
   /** Connections of producers and workers. They count against the limits of the Kafka port instead. */
   readonly #admitted = new Set<Socket>()
-  readonly #guard: WriteGuard
+  readonly #guard: HttpWriteGuard
   #writes: Writes | null = null
   readonly #inFlight = new WeakMap<Socket, number>()
   /** An action to run once the connection has no request in flight. */
@@ -156,7 +156,7 @@ export class HttpServer {
   private constructor(options: HttpOptions) {
     this.#options = options
     this.#webSockets = new WebSockets(options.log)
-    this.#guard = new WriteGuard(options.writePolicy ?? 'local', options.hosts, options.consoleMode)
+    this.#guard = new HttpWriteGuard(options.writePolicy ?? 'local', options.hosts, options.consoleMode)
     this.#healthPace = new RequestRateLimiter(bounds.health, options.clock)
     this.pace = new RequestRateLimiter(bounds.routes, options.clock)
   }

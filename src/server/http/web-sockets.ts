@@ -18,7 +18,7 @@ export interface WebSocketRoute {
 
 export interface WebSocketClient {
   readonly visitor: ClientContext
-  /** The commands that `WriteGuard` denies this client. */
+  /** The commands that `HttpWriteGuard` denies this client. */
   readonly refusals: CommandRefusals
 }
 

@@ -3,7 +3,7 @@ import type { IncomingMessage } from 'node:http'
 import { describe, it } from 'node:test'
 import type { HttpWrites } from '../settings/types.ts'
 import { AllowedHosts } from './hosts.ts'
-import { WriteGuard } from './write-guard.ts'
+import { HttpWriteGuard } from './write-guard.ts'
 
 interface Case {
   readonly policy?: HttpWrites
@@ -21,7 +21,7 @@ function verdicts(given: Case): { post: string | undefined; webSocket: string | 
   const headers = { 'content-type': 'application/json', ...given.headers }
   const guarded = { request: { socket, httpVersion, headers } as IncomingMessage, host, isAuthenticated }
   const hosts = new AllowedHosts(['tides.example'])
-  const guard = new WriteGuard(policy, hosts)
+  const guard = new HttpWriteGuard(policy, hosts)
   const webSocket = hosts.allowsPage(given.headers?.['origin'], host)
     ? guard.webSocketRefusalsOf(guarded).queues?.code
     : 'FOREIGN_ORIGIN'

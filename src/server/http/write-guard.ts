@@ -48,7 +48,7 @@ export const isFromPage = (request: IncomingMessage): boolean =>
 
 const proxyHeaders = ['forwarded', 'via', 'x-forwarded-for', 'x-forwarded-host', 'x-forwarded-proto', 'x-real-ip']
 
-export class WriteGuard {
+export class HttpWriteGuard {
   readonly #policy: HttpWrites
   readonly #hosts: AllowedHosts
   readonly #isConsoleReadOnly: boolean

@@ -1,13 +1,13 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import fc from '../../base/testing/fast-check.ts'
-import { CommandOrder } from './command-order.ts'
+import { CommandSequencer } from './command-order.ts'
 
 test('commands begin in order, and only shared ones side by side, however they end', async () => {
   const command = fc.record({ isShared: fc.boolean(), turns: fc.nat(4), fails: fc.boolean(), later: fc.boolean() })
   await fc.assert(
     fc.asyncProperty(fc.array(command, { maxLength: 20 }), async commands => {
-      const turns = new CommandOrder()
+      const turns = new CommandSequencer()
       const begun: number[] = []
       const running = new Set<number>()
       const asked: Promise<unknown>[] = []
@@ -34,7 +34,7 @@ test('commands begin in order, and only shared ones side by side, however they e
 })
 
 test('a command with nothing before it begins within the call', () => {
-  const turns = new CommandOrder()
+  const turns = new CommandSequencer()
   const begun: string[] = []
   const work = (name: string) => async () => void begun.push(name)
   void turns.run(true, work('a'))

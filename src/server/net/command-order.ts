@@ -7,7 +7,7 @@ interface Waiting {
   readonly begin: () => void
 }
 
-export class CommandOrder {
+export class CommandSequencer {
   readonly #waiting: Waiting[] = []
   #running = 0
   #isAlone = false

@@ -19,7 +19,7 @@ import { type Address, kafkaHost, plainHost } from '../../platform/sockets/addre
 import { isLong, sendLong } from '../../platform/sockets/large-writes.ts'
 import { anonymous, type Identity } from '../../security/principal.ts'
 import { type FrameLimits, FrameReader } from '../../wire/frame.ts'
-import { ProtocolError, UnservedRequest } from '../../wire/protocol-error.ts'
+import { ProtocolError, UnsupportedRequest } from '../../wire/protocol-error.ts'
 import { advertisedHost } from '../tls/advertised-host.ts'
 import type { ConnectionLimits, ResponseSize } from './connection-limits.ts'
 import { LimitsByAuthentication } from './connection-limits.ts'
@@ -644,7 +644,7 @@ export class Connection<F extends Frame = Rope> implements ConnectionContext {
   #fail(error: unknown): void {
     const isMisdeed = error instanceof ProtocolError
     if (!isMisdeed) this.#host.fault(error, this)
-    const kind = error instanceof UnservedRequest ? 'unserved' : 'protocol'
+    const kind = error instanceof UnsupportedRequest ? 'unserved' : 'protocol'
     this.#refuse(isMisdeed ? { kind, why: error.message } : null)
   }
 

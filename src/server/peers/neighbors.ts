@@ -14,7 +14,7 @@ const heardMs = 1500
 /** A node that hangs must not hold up a round for long. */
 const askMs = 2000
 
-export class PeerNeighbors implements Neighbors {
+export class StatelessPeerDiscovery implements Neighbors {
   readonly founders: readonly NodeId[]
   readonly #peers: PeerNetwork
   readonly #settings: ClusterSettings

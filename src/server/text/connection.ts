@@ -4,7 +4,7 @@ import type { ConnectionContext } from '../../broker/request/context.ts'
 import type { TextReply } from '../../broker/text/text-service.ts'
 import { monotonicMs } from '../../platform/real-time.ts'
 import { encodeTextReply, type TextContent, type TextFrame, type TextMode } from '../../wire/text.ts'
-import { CommandOrder } from '../net/command-order.ts'
+import { CommandSequencer } from '../net/command-order.ts'
 import type { SentResponse, Service } from '../net/connection.ts'
 
 /** Calls `onGone` if the client disconnects while a command waits. Returns the function that ends the watch. */
@@ -26,9 +26,9 @@ export interface ServedClient {
 }
 
 export function textService(clientOf: (connection: ConnectionContext) => ServedClient): Service<TextFrame> {
-  const known = new WeakMap<ConnectionContext, { readonly client: ServedClient; readonly turns: CommandOrder }>()
+  const known = new WeakMap<ConnectionContext, { readonly client: ServedClient; readonly turns: CommandSequencer }>()
   const visitOf = (connection: ConnectionContext) => {
-    const visit = known.get(connection) ?? { client: clientOf(connection), turns: new CommandOrder() }
+    const visit = known.get(connection) ?? { client: clientOf(connection), turns: new CommandSequencer() }
     known.set(connection, visit)
     return visit
   }

@@ -13,7 +13,7 @@ import type { Authenticator } from '../../security/authentication.ts'
 import { anonymous } from '../../security/principal.ts'
 import { type TextContent, type TextFrame, TextReader } from '../../wire/text.ts'
 import { type Caller, type ClientContext, clientContextFrom } from '../auth/caller.ts'
-import { CallerGateways } from '../auth/caller-gateways.ts'
+import { GatewayCache } from '../auth/caller-gateways.ts'
 import type { WebSocketRoute } from '../http/web-sockets.ts'
 import type { CommandRefusals } from '../http/write-guard.ts'
 import type { AuthenticationLog } from '../logging/authentication-log.ts'
@@ -57,7 +57,7 @@ export class TextServer {
   readonly #sockets: TextWebSockets
   #listener: Listener<TextFrame> | null = null
   #service: { readonly broker: Broker; readonly text: TextService } | null = null
-  readonly #gateways = new CallerGateways()
+  readonly #gateways = new GatewayCache()
   readonly #waits = new LongPolls()
 
   private constructor(options: TextServerOptions) {

@@ -9,7 +9,7 @@ import type { Clock } from '../../io/clock.ts'
 import { type Address, addressText } from '../../platform/sockets/address.ts'
 import { type TextContent, textFaults } from '../../wire/text.ts'
 import type { RateLimitedLog } from '../logging/log.ts'
-import { CommandOrder } from '../net/command-order.ts'
+import { CommandSequencer } from '../net/command-order.ts'
 import type { ConnectionLimits } from '../net/connection-limits.ts'
 import { ConnectionSweeper } from '../net/sweeper.ts'
 import { type UnauthenticatedConnection, UnauthenticatedConnections } from '../net/unauthenticated.ts'
@@ -105,7 +105,7 @@ class TextWebSocket {
   readonly #socket: WebSocket
   readonly #client: ServedClient
   readonly #options: WebSocketsOptions
-  readonly #turns = new CommandOrder()
+  readonly #turns = new CommandSequencer()
   #inFlight = 0
   #inFlightBytes = 0
   #isPaused = false

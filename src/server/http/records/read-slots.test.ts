@@ -1,10 +1,10 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { setImmediate } from 'node:timers/promises'
-import { ReadSlots } from './read-slots.ts'
+import { ConcurrentReadLimiter } from './read-slots.ts'
 
 test('a few run at a time and the others wait in order; past the bound only admitted work may wait; a failure frees its turn', async () => {
-  const turns = new ReadSlots(2, 1)
+  const turns = new ConcurrentReadLimiter(2, 1)
   const started: number[] = []
   const ends = [0, 1, 2, 3, 4].map(() => Promise.withResolvers<void>())
   const run = (i: number, isAdmitted = false) =>

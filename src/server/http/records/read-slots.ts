@@ -4,7 +4,7 @@
  */
 import { HttpProblem } from '../problem.ts'
 
-export class ReadSlots {
+export class ConcurrentReadLimiter {
   readonly #waitingMax: number
   readonly #waiting: (() => void)[] = []
   #free: number

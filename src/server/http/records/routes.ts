@@ -16,7 +16,7 @@ import { choiceIn, integerIn, parametersIn } from '../query.ts'
 import { type ReadCall, type Routes, read, StreamedResponse } from '../route.ts'
 import type { CallerView } from '../subject.ts'
 import { placeMax, searchCharsMax, selectionIn, selectionParameters } from './query.ts'
-import { ReadSlots } from './read-slots.ts'
+import { ConcurrentReadLimiter } from './read-slots.ts'
 
 const pageLimit = { byDefault: 50, max: 500 }
 const recordPreviewBytes = 256 * 1024
@@ -172,11 +172,11 @@ async function searchRefusal(gateway: Gateway, topic: string, search: Search | n
   return 'refusal' in done.scanned ? { error: 'INVALID_REGULAR_EXPRESSION', message: done.scanned.refusal } : null
 }
 
-const limits = new WeakMap<Broker, { readonly turns: ReadSlots; downloads: number }>()
+const limits = new WeakMap<Broker, { readonly turns: ConcurrentReadLimiter; downloads: number }>()
 
 function limitsOf(seen: CallerView) {
   const broker = seen.broker()
-  const found = limits.get(broker) ?? { turns: new ReadSlots(4, 64), downloads: 0 }
+  const found = limits.get(broker) ?? { turns: new ConcurrentReadLimiter(4, 64), downloads: 0 }
   limits.set(broker, found)
   return found
 }

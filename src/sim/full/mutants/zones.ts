@@ -10,7 +10,7 @@ export const zoneMutants = [
     edits: [
       {
         file: 'src/broker/request/leader-hints.ts',
-        find: 'ZoneView.shownTo(this.#context)?.relayOf(partition) ?? leader',
+        find: 'ClientZoneView.shownTo(this.#context)?.relayOf(partition) ?? leader',
         replace: 'leader',
       },
     ],
