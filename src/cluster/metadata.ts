@@ -192,6 +192,7 @@ export class Metadata {
   readonly security = new SecurityState((entry, sign) => this.#checksum.secured(entry, sign))
   readonly groupConfigs = new StoredGroupConfigs((entry, sign) => this.#checksum.groupConfigured(entry, sign))
   readonly #touched = new Map<PartitionKey, PartitionId>()
+  #bareVersions = 0
 
   /** `seen` is how many commands the proposer had applied when it first proposed this one, or -1. */
   apply(command: Command, requestId: TopicId, seen = -1): Outcome {
@@ -317,9 +318,15 @@ export class Metadata {
       return changed
     })
     this.#setTopic({ ...topic, version: topic.version + 1, partitions })
-    // Even if no partition has changed, brokers must learn the new version, or their changes would be refused as stale.
-    const first = { topicId: topic.id, index: 0 }
-    if (partitions.every((one, index) => one === topic.partitions[index])) this.#touched.set(partitionKey(first), first)
+    if (partitions.every((one, index) => one === topic.partitions[index])) this.#bareVersions++
+  }
+
+  /**
+   * Counts the times that a topic got a new version although none of its partitions changed. Brokers must learn that
+   * version too, or their changes of the topic would be refused as stale. Not stored.
+   */
+  get bareVersions(): number {
+    return this.#bareVersions
   }
 
   /** Replaces the records of many partitions, copying each topic only once. */

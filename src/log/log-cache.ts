@@ -127,7 +127,7 @@ export class LogCache {
    * Otherwise it is copied.
    */
   admit(rope: Rope): CachedBytes {
-    const cached = this.#keep(rope) ?? this.#replica(rope)
+    const cached = this.#keep(rope) ?? this.#copy(rope)
     this.#batches++
     this.#unflushedBytes += rope.length
     this.#trim()
@@ -159,7 +159,7 @@ export class LogCache {
     return slab
   }
 
-  #replica(rope: Rope): CachedBytes {
+  #copy(rope: Rope): CachedBytes {
     const filling = rope.length <= shortBatchBytes ? this.#short : this.#long
     let chunks: Buffer[] | null = null
     let slabs: Slab[] | null = null

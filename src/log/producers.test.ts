@@ -138,8 +138,8 @@ describe('an idempotent producer', () => {
   })
 
   it('is judged the same when the state was saved and restored after every batch', () => {
-    const replica = (producers: ProducerTable) => tableOf(structuredClone([...producers.values()]))
-    fc.assert(fc.property(script, start, (steps, first) => void play(steps, first, replica)))
+    const copy = (producers: ProducerTable) => tableOf(structuredClone([...producers.values()]))
+    fc.assert(fc.property(script, start, (steps, first) => void play(steps, first, copy)))
   })
 
   it('is known for its last five batches: a retry of the sixth is refused, not stored', () => {

@@ -24,6 +24,7 @@ export class AppliedMetadata {
   /** The count of deleted users that the hooks were last notified of. */
   #departures = 0
   #groupConfigChanges = 0
+  #bareVersions = 0
   readonly #replaced = new Set<DiskId>()
 
   constructor(ports: NodePorts, snapshot: Saved | null) {
@@ -89,7 +90,9 @@ export class AppliedMetadata {
     const { changes } = this.#state.groupConfigs
     const hasNewGroupConfigs = changes !== this.#groupConfigChanges
     this.#groupConfigChanges = changes
-    if (touched === null) hooks.onTopics?.(null)
+    const hasBareVersions = this.#state.bareVersions !== this.#bareVersions
+    this.#bareVersions = this.#state.bareVersions
+    if (touched === null || hasBareVersions) hooks.onTopics?.(null)
     else if (touched.length > 0 || hasNewGroupConfigs) hooks.onTopics?.(new Set(touched.map(({ topicId }) => topicId)))
     const { departures } = this.#state.security
     const areUsersGone = touched === null || departures !== this.#departures

@@ -211,7 +211,7 @@ export class InProcessLink implements Network<PeerMessage>, Calls, Neighbors {
     const connection = this.#connections.get(to)
     const sender = this.#self?.peer
     if (connection?.state !== 'up' || sender === undefined) return
-    const frame = replicaOf(encodePeerMessage(message, version), this.#links.memory)
+    const frame = copyOf(encodePeerMessage(message, version), this.#links.memory)
     this.#links.onBytes(this.nodeId, to, frame.length)
     this.#links.carry(this.nodeId, to, () => {
       if (connection.state === 'up') {
@@ -229,7 +229,7 @@ export class InProcessLink implements Network<PeerMessage>, Calls, Neighbors {
       return Promise.reject(new TidelogError('OVERLOADED', `there is no connection to node ${to}`))
     }
     const { memory } = this.#links
-    const frame = replicaOf(request, memory)
+    const frame = copyOf(request, memory)
     this.#links.onBytes(this.nodeId, to, frame.length)
     return new Promise((resolve, reject) => {
       const fail = (why: string) => {
@@ -250,10 +250,10 @@ export class InProcessLink implements Network<PeerMessage>, Calls, Neighbors {
         const called = connection.state === 'up' ? this.#links.at(to)?.self : null
         called?.answerCall(sender, frame).then(
           answer => {
-            const replica = answer === null ? emptyRope : replicaOf(answer, memory)
+            const copy = answer === null ? emptyRope : copyOf(answer, memory)
             answer?.release?.()
-            this.#links.onBytes(to, this.nodeId, replica.length)
-            this.#links.carry(to, this.nodeId, () => answered(replica))
+            this.#links.onBytes(to, this.nodeId, copy.length)
+            this.#links.carry(to, this.nodeId, () => answered(copy))
           },
           () => this.#links.carry(to, this.nodeId, () => fail('another node failed to respond')),
         )
@@ -306,7 +306,7 @@ export class InProcessLink implements Network<PeerMessage>, Calls, Neighbors {
 }
 
 /** Copies a frame, so that it does not matter when the sender reuses its memory. */
-function replicaOf(rope: Rope, memory: BufferPool | null): ArrivedFrame {
+function copyOf(rope: Rope, memory: BufferPool | null): ArrivedFrame {
   return memory === null ? ropeOf(Buffer.concat(rope.chunks as Buffer[], rope.length)) : copyIn(memory, rope)
 }
 

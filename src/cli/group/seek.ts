@@ -103,7 +103,7 @@ function targetOf(flags: SeekFlags): Target {
   const choices = '--to-earliest, --to-latest, --to-offset, --to-datetime, --by-duration or --shift-by'
   throw new CliError(
     exitCodes.usage,
-    `say ${target === undefined ? 'where to' : 'only one target is allowed'}: ${choices}`,
+    `${target === undefined ? 'say where to' : 'only one target is allowed'}: ${choices}`,
   )
 }
 

@@ -75,7 +75,7 @@ describe('nodes find each other', { timeout: 60_000 }, () => {
       const { peers } = await cluster.start(removed)
       await assert.rejects(peers.whenRefused, {
         code: 'CONFIG',
-        message: /continued without this data directory: the node was removed/,
+        message: /continued without this data directory: this node was removed/,
       })
       assert.deepEqual(staying.events, [])
     })

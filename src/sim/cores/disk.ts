@@ -40,7 +40,7 @@ export class SimDisk {
   #waiting: DiskRecord[] = []
   #inFlight: DiskRecord[] | null = null
   #isHeld = false
-  /** A sync that became due during `hold`. It completes after `releaseBufferedBytes`. */
+  /** A sync that became due during `hold`. It completes after `letGo`. */
   #late: (() => void) | null = null
 
   constructor(timeline: Timeline, prng: Prng, settings: DiskSettings) {
@@ -83,7 +83,7 @@ export class SimDisk {
     this.#forget()
   }
 
-  /** Blocks all syncs from completing until `releaseBufferedBytes`. */
+  /** Blocks all syncs from completing until `letGo`. */
   hold(): void {
     this.#isHeld = true
   }

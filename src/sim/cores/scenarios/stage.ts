@@ -279,7 +279,7 @@ export class Stage {
 
   // ── messages
 
-  /** Holds back matching messages from now on, until `releaseBufferedBytes` or `forget` is called. */
+  /** Holds back matching messages from now on, until `letGo` or `forget` is called. */
   hold(isMeant: MessageFilter): HeldBack {
     return new HeldBack(this.cluster, isMeant)
   }
