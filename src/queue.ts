@@ -2,7 +2,7 @@
  * The client for the queues of a remote broker or cluster, over HTTP. It loads none of the broker's code. See
  * docs/queues.md.
  */
-// For TypeScript programs that do not include Node's types themselves.
+// Pulls in Node's types, for TypeScript programs that do not include them.
 /// <reference types="node" preserve="true" />
 
 export { type ErrorCode, TidelogError } from './base/errors.ts'

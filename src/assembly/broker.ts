@@ -80,7 +80,7 @@ export interface BrokerOptions {
   readonly calls?: Calls | null
   /** Overrides the memory limit of queues, for tests. */
   readonly queueBytesMax?: number
-  /** In place of the coordinators' default limits, for the simulator. */
+  /** Overrides the coordinators' default limits, for the simulator. */
   readonly bounds?: Partial<CoordinatorBounds & TransactionBounds>
   /** Called for logging when a handler throws. The client gets UNKNOWN_SERVER_ERROR. */
   readonly onFault?: (error: unknown, request: RequestFacts) => void
@@ -97,7 +97,10 @@ export interface BrokerOptions {
   readonly onFatal?: (error: unknown) => void
 }
 
-/** The order of construction is fixed: parts draw random numbers and set timers, and the seeds of the simulator depend on both. */
+/**
+ * The order of construction is fixed: components draw random numbers and set timers, so another order changes what each
+ * simulator seed does.
+ */
 export function assembleBroker(given: BrokerOptions): Broker {
   const live = liveConfigs(given.configs, () => given.storage.brokerConfigs.of(given.storage.nodeId))
   const options = { ...given, configs: live, clock: given.storage.clusterClock ?? given.clock }

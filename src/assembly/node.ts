@@ -27,19 +27,21 @@ export interface NodeOptions {
   /** The node must stop: the disk failed, or an invariant is broken. Nothing is acknowledged after this. */
   readonly onFatal: (error: Error) => void
   readonly broker?: Pick<BrokerOptions, 'access' | 'bounds' | 'intercept' | 'onFault' | 'onReport' | 'queueBytesMax'>
-  /** Left out for a standalone node. */
+  /** Omitted for a standalone node. */
   readonly cluster?: ClusterOptions | undefined
 }
 
 export interface ClusterOptions extends Omit<ClusterConfig, 'network'> {
   readonly peers: PeerConnections
-  /** Returns the addresses of the other nodes, which then follow the metadata. Left out where nodes have no addresses. */
+  /**
+   * Returns the other nodes' addresses, which are then updated from the metadata. Omitted if nodes have no addresses.
+   */
   readonly attach?: ((engine: Engine, onFailure: (error: unknown) => void) => KnownNodes) | undefined
 }
 
-/** The connections to the other nodes: sockets in a server, links in memory elsewhere. The caller closes them. */
+/** The connections to the other nodes: sockets in a server, in-memory links otherwise. The caller closes them. */
 export interface PeerConnections extends Calls, Pick<ClusterConfig['network'], 'send'> {
-  /** Introduces this node to the others. It is called again when the node gets another incarnation. */
+  /** Opens the connections with this node's identity. Called again when the node gets a new incarnation number. */
   open(
     self: ClusterConfig['identity'] & { readonly incarnation: number },
     node: Node,
@@ -50,7 +52,7 @@ export interface PeerConnections extends Calls, Pick<ClusterConfig['network'], '
   refuseDisks?(diskIds: ReadonlySet<DiskId>): void
 }
 
-/** The engine's share of the broker configs. */
+/** Extracts the engine's settings from the broker configs. */
 export function engineSettings(configs: BrokerConfigs, log: LogStoreSettings): EngineSettings {
   const { settings } = configs
   return {
@@ -67,7 +69,7 @@ export function engineSettings(configs: BrokerConfigs, log: LogStoreSettings): E
   }
 }
 
-/** Opens the engine and the broker, after crash recovery of the disk. */
+/** Runs crash recovery on the disk and opens the engine, either standalone or as a member of a cluster. */
 export function openEngine({ io, settings, hooks: given, onFatal, cluster }: NodeOptions): Promise<Engine> {
   const hooks = { ...given, fail: onFatal }
   if (cluster === undefined) return Engine.open(io, settings, hooks)
@@ -96,8 +98,8 @@ export class BrokerNode implements AsyncDisposable {
   }
 
   /**
-   * Takes part in the cluster, where clients reach this node at these addresses. Resolves when the cluster has registered this
-   * incarnation, and rejects when it refuses the node.
+   * Registers this node with the cluster, advertising `addresses` to clients. Resolves when the cluster has registered
+   * this incarnation, and rejects if the cluster refuses the node.
    */
   async register(addresses: readonly NodeAddress[]): Promise<void> {
     const [{ engine }, peers] = [this, this.#peers]

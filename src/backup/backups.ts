@@ -76,8 +76,8 @@ const pieceBytesMax = 2 << 20
 /** Size limit of a response while producers are writing. */
 const sharedBytesMax = 1 << 20
 /**
- * Milliseconds of delay for each millisecond between a response and the next request, so that the client uses only part
- * of its disk's time.
+ * Throttles the backup client: a response is delayed by this factor times the time that the client spent on the
+ * previous one. The client therefore never keeps its disk fully busy.
  */
 const restPerAnswer = 1
 const wantedMax = 1_000
@@ -141,9 +141,9 @@ export class BackupService {
   }
 
   /**
-   * Reads files in the order of `wanted`, up to the size limit of a response. The client often writes them to this same
-   * disk. So while producers are writing, responses are smaller, and each is delayed by the time that the client spent
-   * on the previous one.
+   * Reads files in the order of `wanted`, up to the size limit of a response. The backup client often writes the files
+   * to the broker's own disk. So while producers are writing, responses are smaller, and each is delayed by the time
+   * that the client spent on the previous one.
    */
   async read(id: number, wanted: readonly FileReadRequest[]): Promise<readonly Piece[] | Refusal> {
     const current = this.#use(id)
@@ -253,15 +253,15 @@ export class BackupService {
     await this.#released
   }
 
-  /** Errors are ignored: the next start removes the files that cannot be removed now. */
+  /** Deletes the files kept for the backup. Errors are ignored, because the next start removes any leftovers. */
   async #release(): Promise<void> {
     await this.#deps.disk.release().catch(() => {})
   }
 }
 
 /**
- * Reads the identity, metadata and checkpoint files, which are small and replaced as a whole. Replacements wait until
- * this has finished.
+ * Reads the identity, metadata and checkpoint files, which are small and replaced as a whole. Writers that replace
+ * these files wait until the read has finished.
  */
 async function readRoot(disk: Disk): Promise<BackupFile[]> {
   for (;;) {

@@ -17,7 +17,7 @@ interface KeptFile {
   readonly bytes: number
   /** The file's current path. */
   place: string
-  /** Set while the file is being moved to `keptFolder`. Never rejects. */
+  /** Set while the file is being moved to `keptFolder`. The promise never rejects. */
   moving: Promise<void> | null
 }
 
@@ -36,7 +36,7 @@ export class SnapshotDisk implements Disk {
   #keeping: KeepOptions | null = null
   #goneBytes = 0
   #places = 0
-  /** Set while the files at the top of the data directory are being read. Changes to them wait for it. */
+  /** Pending while a backup reads the top-level files of the data directory. Changes to those files wait for it. */
   #reading: Promise<unknown> | null = null
 
   constructor(disk: Disk) {
@@ -48,7 +48,7 @@ export class SnapshotDisk implements Disk {
     return this.#disk.makeDirectory(keptFolder)
   }
 
-  /** Starts keeping the given files. The caller must list them and call this without an `await` in between. */
+  /** Starts preserving the given files for a backup. The caller must not `await` between listing them and this call. */
   keep(keeping: KeepOptions): void {
     this.#kept.clear()
     this.#keeping = keeping

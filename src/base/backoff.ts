@@ -4,5 +4,5 @@
 export const backoffMs = (failures: number, firstMs: number, maxMs = Number.POSITIVE_INFINITY): number =>
   Math.min(firstMs * 2 ** failures, maxMs)
 
-/** The same, for a caller that keeps the last wait instead of a count. */
+/** Like `backoffMs`, for a caller that stores the previous wait instead of a failure count. */
 export const nextBackoffMs = (lastMs: number, maxMs: number): number => backoffMs(1, lastMs, maxMs)

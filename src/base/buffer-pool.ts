@@ -14,7 +14,7 @@ export const pooledBytesMin = 4 * 1024
 /** Byte that overwrites released memory when wiping is enabled. */
 export const wipedByte = 0xdb
 
-/** Finds a pooled buffer by its underlying memory, so that code which has only a view can hold the buffer. */
+/** Maps an `ArrayBuffer` to its pooled buffer, so that code which has only a view can add a reference to the buffer. */
 const byMemory = new WeakMap<ArrayBufferLike, PooledBuffer>()
 
 export class BufferPool {
@@ -38,7 +38,7 @@ export class BufferPool {
     return this.#idleBytes
   }
 
-  /** Bytes that were taken and not yet given back. */
+  /** Total size of the buffers that callers have taken from the pool and not yet released. */
   get lentBytes(): number {
     return this.#lentBytes
   }

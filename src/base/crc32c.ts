@@ -77,7 +77,9 @@ export function joinCrc32c(first: number, second: number, length: number): numbe
   return (multiply(shift, first) ^ second) >>> 0
 }
 
-/** Caches the shift for the most recent length, because several checksums are often extended by the same bytes. */
+/**
+ * Caches the result of `shiftOf` for the last length, because several checksums are often extended by the same bytes.
+ */
 let shiftedBytes = 0
 let shift = 0x80000000
 
@@ -102,7 +104,7 @@ function multiply(a: number, b: number): number {
   return product
 }
 
-/** The portable routine; exported so that a test compares the two. */
+/** The pure JavaScript CRC-32C. Exported so that a test can compare it with the native routine. */
 export function crc32cShort(bytes: Uint8Array, previous = 0): number {
   return sumShort(bytes, 0, bytes.length, previous)
 }

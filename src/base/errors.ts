@@ -51,7 +51,7 @@ const table = {
   OUT_OF_RANGE: exitCodes.runtime,
   /** A wait timed out. */
   TIMED_OUT: exitCodes.runtime,
-  /** A job of a queue is no longer locked for this client, and may be delivered again. */
+  /** The client no longer holds the lock on a queue's job, so the job may be delivered again. */
   LOCK_LOST: exitCodes.runtime,
   /** The object store is not accepting requests now. The same request may be retried. */
   STORE_BUSY: exitCodes.runtime,
@@ -119,7 +119,9 @@ export function asError(error: unknown): Error {
   return isError(error) ? error : new Error(String(error))
 }
 
-/** Under Jest the errors of Node's own modules come from another realm, and are no instances of this `Error`. */
+/**
+ * Not just `instanceof`: under Jest, Node's own modules throw errors from another realm, with another `Error` class.
+ */
 function isError(error: unknown): error is Error {
   return error instanceof Error || Object.prototype.toString.call(error) === '[object Error]'
 }

@@ -4,7 +4,10 @@
  * on real time are in `platform/real-time.ts`.
  */
 
-/** Jest and Vitest mark their fakes with `clock` or as mock functions; those of node:test have other names than the originals. */
+/**
+ * Whether a test runner has replaced a timer function with a fake. Jest and Vitest mark their fakes with `clock` or as
+ * mock functions. The fakes of node:test differ from the originals by name.
+ */
 export function isFake(candidate: { readonly name: string }, realName: string): boolean {
   return candidate.name !== realName || 'clock' in candidate || 'isMock' in candidate || '_isMockFunction' in candidate
 }
@@ -12,8 +15,8 @@ export function isFake(candidate: { readonly name: string }, realName: string): 
 const found = globalThis.queueMicrotask
 
 /**
- * The real `queueMicrotask` if available. Unlike the promise fallback, it raises a task's exception as uncaught
- * immediately, not after all other microtasks.
+ * The real `queueMicrotask`, or a promise-based fallback if a test runner has faked it. The real one is preferred: it
+ * reports a task's exception as uncaught immediately, not after all other microtasks.
  */
 export const queueMicrotask: (task: () => void) => void = isFake(found, 'queueMicrotask')
   ? task => void Promise.resolve().then(task)

@@ -9,8 +9,8 @@
 const mib = 1 << 20
 
 /**
- * `share` is the part of the budget, in 64ths, that one holder may fill. `holders` is how many holders can be full at
- * the same time. The products add up to the whole budget.
+ * Divides the memory budget among its uses. `share` is the part of the budget, in 64ths, that one cache or pool may
+ * fill. `holders` is how many of those can be full at once. The sum of `share * holders` is the whole budget.
  */
 export const memoryShares = {
   logCache: { share: 16, holders: 1 },
@@ -21,18 +21,18 @@ export const memoryShares = {
   responses: { share: 4, holders: 1 },
   blockCache: { share: 4, holders: 1 },
   keyMap: { share: 4, holders: 1 },
-  /** Objects being uploaded to the store: one holder each for tiered topics, diskless topics and a rewrite. */
+  /** Objects being uploaded. The three holders are tiered topics, diskless topics and a segment rewrite. */
   objects: { share: 4, holders: 3 },
   /**
-   * A diskless journal's batches that await upload, and twice that amount for a shared object. A takeover at startup
-   * uses the same share.
+   * Batches of diskless topics that await upload, plus twice that amount for building a shared object, which gathers
+   * many segments' batches. The takeover of a diskless journal at startup uses the same share.
    */
   journal: { share: 2, holders: 3 },
   /** Idle buffers that each pool keeps for reuse. */
   idle: { share: 0.5, holders: 6 },
   /** Blocks of segment files that are read bypassing the page cache. */
   coldBlocks: { share: 2, holders: 1 },
-  /** Records that are kept for queues, text cursors and relays. */
+  /** Records held in memory for queues, for cursors of the text protocol, and for requests relayed to other nodes. */
   gateway: { share: 1, holders: 3 },
 } as const
 

@@ -1,6 +1,6 @@
 /**
- * Regular expressions that clients send. RE2 takes time linear in the text, whereas `RegExp` backtracks, so that one client's pattern
- * could stop the broker. The library is loaded for the first pattern.
+ * Compiles regular expressions that clients send. RE2 takes time linear in the text, whereas `RegExp` backtracks, so
+ * one client's pattern could stall the broker. The RE2 library is loaded on first use.
  */
 import { createRequire } from 'node:module'
 import type { RE2JS } from 're2js'
@@ -13,8 +13,9 @@ export type CompiledPattern =
 let library: typeof import('re2js') | undefined
 
 /**
- * A match takes at most `instructionsMax` steps for each character. Counted repetitions multiply: `(a{30}){30}` has 900. The size is
- * estimated first, because the library would spend seconds on compiling a million instructions.
+ * Compiles a pattern, and rejects one with more than `instructionsMax` instructions, which bounds the matching steps
+ * per character. Counted repetitions multiply: `(a{30}){30}` has 900. The size is estimated first, because the library
+ * would take seconds to compile a million instructions.
  */
 export function compilePattern(source: string, instructionsMax: number, matchesCase = true): CompiledPattern {
   const tooComplex = { ok: false, syntaxError: null } as const
@@ -42,11 +43,14 @@ export function namePattern(source: string): NamePattern {
     return { ok: false, reason: `it has more than ${namePatternCharsMax} characters` }
   const compiled = compilePattern(source, namePatternInstructionsMax)
   if (!compiled.ok) return { ok: false, reason: compiled.syntaxError ?? 'it is too complex' }
-  // Through a matcher, because `pattern.matches` keeps up to 8 MB of states for each pattern.
+  // Use a matcher, because `pattern.matches` caches up to 8 MB of automaton states for each pattern.
   return { ok: true, matches: name => compiled.pattern.matcher(name).matches() }
 }
 
-/** Quoted text, an escape, a character class, a counted repetition with its highest count, or any other character. */
+/**
+ * Splits a pattern into tokens: quoted text, an escape, a character class, a counted repetition (capturing its upper
+ * bound), or any other character.
+ */
 const tokens =
   /\\Q(.*?)(?:\\E|$)|\\[pPx]\{\w*\}|\\.|\[\^?\]?(?:\[:\^?\w+:\]|\\.|[^\]\\])*\]?|\{(?:\d+,(?=\d))?(\d+),?\}|./gs
 
@@ -63,7 +67,7 @@ function estimatedPatternSize(source: string): number {
       size += quoted?.length ?? 1
       last = 1
     } else {
-      // RE2 refuses higher counts, with a better message.
+      // Cap the count at 1000: RE2 rejects higher counts itself, with a better error message.
       size += last * Math.max(0, Math.min(Number(count), 1000) - 1)
     }
   }

@@ -50,7 +50,7 @@ export class Prng {
     return bytes
   }
 
-  /** An independent stream, so that one actor's draws do not shift another's. */
+  /** Returns an independent generator, so that one component's random draws do not change another's sequence. */
   fork(): Prng {
     return new Prng(this.uint32() * 0x20_0000 + (this.uint32() & 0x1f_ffff))
   }

@@ -2,7 +2,7 @@
  * A rope is a list of byte chunks, as received, with their total length. Message bytes travel as ropes from the socket
  * to the journal and back out, so chunks are never concatenated. Only bytes that must outlive their chunk are copied.
  *
- * The list is immutable. The single owner of an append may overwrite the bytes in place.
+ * The list is immutable. The code that appends a batch is its only owner, and may overwrite its bytes in place.
  */
 import { crc32cOfRange } from './crc32c.ts'
 import { invariant } from './invariant.ts'

@@ -1,6 +1,6 @@
 /**
- * Decodes a text file however an editor or shell saved it: UTF-8 with or without a byte-order mark, or UTF-16, which
- * Windows writes for `>`. Accepts Unix, Windows and classic Mac line endings.
+ * Decodes a text file in any encoding that an editor or shell commonly saves: UTF-8 with or without a byte-order mark,
+ * or UTF-16, which output redirection (`>`) writes on Windows. Accepts Unix, Windows and classic Mac line endings.
  */
 import { textEncodingOf } from './text-encoding.ts'
 

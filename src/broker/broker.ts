@@ -41,23 +41,23 @@ import type { CursorServer } from './text/cursor-server.ts'
  */
 const requestMsMax = 300_000
 /**
- * Time limit for handing over text cursors at shutdown. If it is exceeded, the last records that `GET` delivered may be
- * delivered again.
+ * Time limit for handing the text protocol's cursors to the next coordinator at shutdown. If it is exceeded, the last
+ * records that `GET` delivered may be delivered again.
  */
 const handOnMsMax = 2_000
 
 /** An encoded response, including its length prefix. */
 export interface ResponseFrame extends SentRope {
   /**
-   * Call once when the bytes have been sent or will never be sent, so that the log can reuse their memory. If it is not
-   * called, the memory is merely garbage-collected, but files that the response refers to stay open.
+   * Call once when the bytes have been sent or will never be sent, so that the log can reuse their memory. Without this
+   * call, the memory is merely garbage-collected, but files that the response refers to stay open.
    */
   readonly release?: () => void
   /** Throttle time: how long the connection must stop reading, because the client exceeded its quota. */
   readonly quietMs?: number
 }
 
-/** What `assembly/broker.ts` builds for a broker. */
+/** The broker's components, which `assembly/broker.ts` builds. */
 export interface BrokerDeps {
   /** Dependencies for requests that bypass ACLs: those from other nodes and from the embedding program. */
   readonly deps: GatewayDeps & BrokerOverviewDeps
@@ -128,7 +128,9 @@ export class Broker implements AsyncDisposable {
     return new Gateway(this.#handlerDeps, principal)
   }
 
-  /** The coordinator of this node's groups, for simulated clients that call it as the handlers do. */
+  /**
+   * This node's group coordinator. Exposed for simulated clients, which call it directly as the request handlers do.
+   */
   get groups(): GroupCoordinator {
     return this.#handlerDeps.groups
   }
@@ -173,7 +175,7 @@ export class Broker implements AsyncDisposable {
     await Promise.all([this.#deps.takes?.close(), this.queues.handOver()])
   }
 
-  /** Whether the client may lose records when this node closes its connection under a request. */
+  /** Whether the client may silently drop records if this node closes the connection while a request is in flight. */
   mayDropRecords(connection: ConnectionContext): boolean {
     return this.relay?.mayDropRecords({ deps: this.#handlerDeps, connection }) ?? false
   }
@@ -196,8 +198,8 @@ export class Broker implements AsyncDisposable {
   }
 
   /**
-   * Prompts the next coordinators to take over the cursor positions that this node could not commit, while it can still
-   * respond to them.
+   * At shutdown, prompts each group's next coordinator to take over the text cursor positions that this node could not
+   * commit. The coordinators fetch the positions from this node, so it must still be able to respond.
    */
   async #handOn(): Promise<void> {
     const { cluster, storage, clock } = this.#handlerDeps

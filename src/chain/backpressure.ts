@@ -39,11 +39,11 @@ export function mayAppend(view: View, writer: Writer, isShort: boolean, batch: S
 
 /**
  * Whether the limits on uncommitted bytes allow another batch. These bytes stay in memory if the replicas fail, so one
- * partition may have at most `stuckBytesMax` in flight, and all partitions together twice that. Bytes that are already
- * stuck do not reduce the allowance of healthy partitions.
+ * partition may have at most `stuckBytesMax` in flight, and all partitions together twice that. Bytes of partitions
+ * whose replicas do not respond do not reduce the allowance of healthy partitions.
  *
- * Other batches wait for commits. If no commit can come, the batch passes here and the append decides. A partition may
- * always have one batch in flight.
+ * A batch beyond the limits waits for commits. If no commit can come, this returns true, and the append itself accepts
+ * or refuses the batch. A partition may always have one batch in flight.
  */
 function mayLeave({ chain, store }: View, writer: Writer, isShort: boolean, bytes: number): boolean {
   const own = uncommittedBytes(writer)
@@ -59,15 +59,15 @@ function mayLeave({ chain, store }: View, writer: Writer, isShort: boolean, byte
 }
 
 /**
- * Whether the writer's buffer has space for a batch. Commits may take arbitrarily long, so the buffers of all
- * partitions also share one limit. A batch above that limit may wait if it is the only one.
+ * Whether the writer's buffer of waiting batches has space for another. Commits may take arbitrarily long, so the
+ * buffers of all partitions also share one limit. A batch larger than that limit may wait if it is the only one.
  */
 export function mayHold({ chain, store }: View, writer: Writer, bytes: number): boolean {
   const { bufferBytesMax, bufferBatchesMax } = chain.settings
   if (writer.buffer.length >= bufferBatchesMax) return false
   const isWriting = writer.phase === 'writing'
   const isAlone = isWriting && writer.buffer.length === 0
-  // This batch takes the place of the one batch that a partition may always have in flight.
+  // A partition may always have one batch in flight. It has none now, so it may buffer this one instead.
   if (isAlone && uncommittedBytes(writer) === 0) return true
   if (!isAlone && writer.bufferBytes + bytes > bufferBytesMax) return false
   // During a roll fewer bytes are in flight, so twice as many may be buffered.
@@ -108,9 +108,9 @@ export function spendCredit({ replicas }: Writer, bytes: number): void {
 }
 
 /**
- * Whether the seal of a full segment should still wait for a live replica to get all of it. Otherwise a replica that is
- * slower than the quorum would fall further behind with each segment. A replica that has acknowledged nothing of this
- * segment may be stalled, and gets less time.
+ * Whether sealing a full segment should still wait for a live replica to receive the whole segment. Otherwise a replica
+ * that is slower than the quorum would fall further behind with each segment. A replica that has acknowledged nothing
+ * of this segment may be stalled, and gets less time.
  */
 export function isCompleting(chain: Chain, { replicas, base, next }: Writer): boolean {
   const { lagWaitMs, drainMs } = chain.settings

@@ -1,13 +1,14 @@
 /**
- * The entry point of the chain's core: one state per node, and one function that advances it. `step` takes an event and
- * returns effects. The driver performs the effects in order, and reads the state only through the queries.
+ * The entry point of the state machine (core) that replicates partitions' segments: one state per node, and one
+ * function that advances it. `step` takes an event and returns effects. The driver performs the effects in order, and
+ * reads the state only through the queries.
  *
  * The driver's contract:
  *
- * - Writes are numbered 1, 2, 3 … and become durable in that order; `durable` reports the latest. They are visible in
- *   the store before the next step.
+ * - Disk writes are numbered 1, 2, 3 … and become durable in that order; `durable` reports the latest. They are visible
+ *   in the segment store before the next step.
  * - Messages may be lost, duplicated, delayed and reordered. The connection identifies their sender.
- * - When the store has fetched data for which it returned `later`, the driver sends `loaded`.
+ * - When the segment store has read data for which it returned `later`, the driver sends `loaded`.
  * - Ticks carry a monotonic clock, and all waits are measured in ticks. One tick counts for at most `tickMsMax`, so a
  *   node that stalled does not mistake its stall for silence of the other nodes.
  * - After a `halt` the core emits no more effects.
@@ -116,7 +117,10 @@ export interface ChainOptions {
   readonly wallMs?: number
 }
 
-/** Creates a node's state at startup. Restored replicas get a role only when the partition's metadata arrives. */
+/**
+ * Creates a node's replication state at startup. Replicas found on disk get a role only when the partition's metadata
+ * arrives.
+ */
 export function createChain({ self, settings, restored, mayHaveLost, isRestored, wallMs }: ChainOptions): Chain {
   const chain: Chain = {
     self,
@@ -392,8 +396,8 @@ function onWritten(context: StepContext, write: number): void {
 }
 
 /**
- * Routes a proposal's outcome to the operation that waits for it. An outcome that arrives after the operation has ended
- * is ignored.
+ * Routes the outcome of a proposed metadata command to the roll, recovery, repair or removal that waits for it. An
+ * outcome that arrives after that operation has ended is ignored.
  */
 function onOutcome(context: StepContext, proposal: number, outcome: ProposalOutcome): void {
   const { undecided, writers, recoveries, repairs, removals } = context.chain
@@ -432,7 +436,8 @@ function onTick(context: StepContext, nowMs: number): void {
     }
     if (writer === undefined || !isWaiting(writer)) chain.watched.delete(segment)
   }
-  // Resume held batches on ticks too: if acknowledgements have stopped, only a timeout ends their wait.
+  // Retry the buffered batches on ticks too: if the replicas have stopped acknowledging, only a timeout ends their
+  // wait.
   if (chain.heldBytes > 0) for (const segment of chain.watched) resumeProduces(context, chain.writers.get(segment))
   for (const recovery of chain.recoveries.values()) watchRecovery(context, recovery)
   watchUnresumed(context)
@@ -499,6 +504,6 @@ function onReplicaUp(context: StepContext, writer: Writer, { nodeId, diskId }: P
   if (progress === undefined || writer.phase === 'stopped') return
   if (progress.diskId !== diskId) loseReplica(context, writer, progress, 'unfit')
   else if (progress.state === 'lost') revive(context, writer, progress)
-  // The replica may have restarted and lost data, so probe whether it is still clean.
+  // The replica may have restarted and lost data, so probe whether it still has everything that it acknowledged.
   else probe(context, writer, progress)
 }

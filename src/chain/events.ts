@@ -1,6 +1,7 @@
 /**
- * The inputs (events) and outputs (effects) of the chain's core. `step(chain, event, store)` depends only on its
- * arguments; time, randomness, the disk, the metadata and the peers are all outside the core.
+ * The inputs (events) and outputs (effects) of the state machine (core) that replicates segments. `step(chain, event,
+ * store)` depends only on its arguments; time, randomness, the disk, the metadata and the peers are all outside the
+ * core.
  */
 import type { NodeId, Offset, SegmentId } from '../base/ids.ts'
 import type { ProducerState } from '../log/producers.ts'
@@ -45,21 +46,21 @@ export type ChainEvent =
   /** All writes up to number `write` are synced. The event is cumulative; it may be delayed, or never arrive. */
   | { readonly type: 'durable'; readonly write: number }
   /**
-   * A segment's batches up to `end` were written ahead of earlier writes, and may be acknowledged. With `flush:
-   * relaxed` the write is enough; otherwise they were also synced (`isSynced`). A `durable` event still follows for
-   * them, and everything except the acknowledgement waits for it.
+   * A segment's batches up to `end` reached the disk before writes with lower numbers, and may be acknowledged. With
+   * `flush: relaxed` they need not be synced; otherwise they were (`isSynced`). A `durable` event still follows for
+   * them, and only the acknowledgement does not wait for that event.
    */
   | { readonly type: 'written'; readonly segment: SegmentId; readonly end: Offset; readonly isSynced?: boolean }
   /**
-   * The journal in the object store has a diskless segment up to `end`, and every restore would find it there.
-   * Cumulative.
+   * A diskless segment's batches up to `end` are in the object store's journal, where every restore would find them.
+   * The event is cumulative.
    */
   | { readonly type: 'journaled'; readonly segment: SegmentId; readonly end: Offset }
-  /** The store has fetched the data for which it returned `later`. */
+  /** The segment store has finished a disk read for which it had returned `later`. */
   | { readonly type: 'loaded'; readonly segment: SegmentId }
   /**
-   * The store has a complete replica that compaction created, bypassing the core. The next event is the metadata that
-   * lists it.
+   * Compaction has written a complete replica of a new segment to disk, without going through this state machine. The
+   * next event is the metadata that lists that segment.
    */
   | { readonly type: 'adopted'; readonly copy: RestoredSegment }
   | {
@@ -70,8 +71,8 @@ export type ChainEvent =
       readonly acks: Acks
     }
   /**
-   * The outcome of a proposed command. With `unknown` it may have been applied or may still be, and the core retries
-   * with the same number.
+   * The outcome of a proposed metadata command. With `unknown` the command may have been applied or may still be, and
+   * it is retried with the same proposal number.
    */
   | { readonly type: 'outcome'; readonly proposal: number; readonly outcome: ProposalOutcome }
   /**
@@ -80,13 +81,13 @@ export type ChainEvent =
    */
   | { readonly type: 'tick'; readonly nowMs: number; readonly wallMs?: number }
   /**
-   * The end of this node's lease, counted from the moment it sent the renewal that was granted. The latest event
-   * applies. It is sent only once the local metadata is at least as new as this incarnation's registration.
+   * The time at which this node's lease ends, counted from when the node sent the renewal that was granted. The latest
+   * event applies. The driver sends none until the local metadata includes this incarnation's registration.
    */
   | { readonly type: 'lease'; readonly untilMs: number }
   /**
-   * The placement of the next segment, either in response to a `place` effect or ordered by the controller (rotation,
-   * drain, restoring the replica count). `next` is null if there are not enough live nodes.
+   * The writer and replicas of the next segment, either in response to a `place` effect or ordered by the controller
+   * (rotation, drain, restoring the replica count). `next` is null if there are not enough live nodes.
    */
   | {
       readonly type: 'placement'
@@ -105,8 +106,8 @@ export type ChainEvent =
       readonly spares: readonly Replica[]
     }
   /**
-   * The controller orders this node to get a complete replica of a sealed segment. If the node has one and the metadata
-   * lacks the checksum, it reports the checksum instead.
+   * The controller orders this node to get a complete replica of a sealed segment. If the node already has one and the
+   * metadata lacks the segment's checksum, the node reports the checksum instead.
    */
   | {
       readonly type: 'repair'
@@ -125,7 +126,10 @@ export type ProposalOutcome =
   | { readonly kind: 'refused'; readonly error: string }
   | { readonly kind: 'unknown' }
 
-/** The metadata commands that the chain proposes, all of them conditional. `cluster/commands.ts` encodes them. */
+/**
+ * The metadata commands that segment replication proposes. Each is refused if the state that it names has changed.
+ * `cluster/commands.ts` encodes them.
+ */
 export type ChainCommand =
   | {
       readonly do: 'sealAndOpen'
@@ -188,8 +192,8 @@ export type ChainCommand =
     }
 
 /**
- * An entry that the core writes to the node's journal, in order. It is visible through `store` immediately, and durable
- * once a `durable` event covers it.
+ * An entry that the replication state machine writes to the node's journal, in order. It is visible in the segment
+ * store immediately, and durable once a `durable` event covers it.
  */
 export type ChainRecord =
   /**
@@ -203,7 +207,10 @@ export type ChainRecord =
       readonly base: Offset
       readonly epoch: number
       readonly producers: readonly ProducerState[] | null
-      /** Marks a cache copy. Its writes need not be durable, and it must be gone after a restart. */
+      /**
+       * Marks the cache copy of a writer that is not a replica. Its writes need not be durable, and it must be gone
+       * after a restart.
+       */
       readonly isCache?: true
     }
   | { readonly kind: 'batch'; readonly segment: SegmentId; readonly batch: Batch }
@@ -247,7 +254,7 @@ export type ChainEffect =
   | { readonly do: 'answer'; readonly token: number; readonly result: ProduceResult }
   /** Proposes a metadata command. A repeated `proposal` number is a retry, and must use the same request id. */
   | { readonly do: 'propose'; readonly proposal: number; readonly command: ChainCommand }
-  /** Requests a placement for the next segment. The driver responds with a `placement` event. */
+  /** Requests a choice of writer and replicas for the next segment. The driver responds with a `placement` event. */
   | {
       readonly do: 'place'
       readonly partition: PartitionId
@@ -271,7 +278,8 @@ export interface RestoredSegment {
   /** The offset up to which the segment is known to be committed. Omitted if unknown. */
   readonly commit?: Offset
   /**
-   * The replica's condition according to the disk alone. The core interprets it once it has the partition's metadata.
+   * The replica's condition according to the disk alone. The final condition is decided once the partition's metadata
+   * has arrived.
    */
   readonly standing: 'clean' | 'dirty' | 'damaged'
   /**

@@ -109,8 +109,9 @@ export function onRead(context: StepContext, asker: Peer, message: MessageOf<'re
   const { segment, epoch, from, bytesMax } = message
   const local = context.chain.segments.get(segment)
   const end = local === undefined ? null : givableEnd(context, local, epoch)
-  // Get the producer state before the batches. The store gives each result only once, so the first must be fetched
-  // again while the second is pending, and the producer state is the smaller.
+  // Get the producer state before the batches. The store keeps a result from disk only until it is returned once, so
+  // the first of the two must be loaded again if the second is not ready. The producer state is the cheaper one to
+  // reload.
   const producers = end !== null && from === local?.base ? producersAtBase(context, local) : null
   if (producers === later) {
     postpone(context, asker, message)

@@ -1,6 +1,6 @@
 /**
- * Encodes and decodes the chain's messages (docs/formats/peer.md). Batches follow their message in their stored form,
- * and the fields that the chain needs are read back from their headers.
+ * Encodes and decodes the messages of segment replication (docs/formats/peer.md). Record batches follow their message
+ * in their stored form, and the decoder reads their offsets and producer fields from the batch headers.
  */
 import type { Offset, SegmentId } from '../base/ids.ts'
 import { betweenNodes, enumIndexOf, enumValueAt, type Kinds, kind, UnionCodec } from '../wire/kinds.ts'

@@ -15,7 +15,7 @@ export interface Peer {
   readonly incarnation: number
 }
 
-/** A record batch as the chain sees it: its offsets, some header fields, and an opaque payload. */
+/** A record batch as segment replication sees it: its offsets, some header fields, and an opaque payload. */
 export interface Batch {
   readonly base: Offset
   readonly end: Offset
@@ -72,7 +72,7 @@ export type ChainMessage =
       /** The recovery's epoch. From now on the replica accepts nothing with a lower one. */
       readonly epoch: number
     }
-  /** The fence is durable, and so is everything below `end`. */
+  /** The replica's response to a fence: the fence is durable there, and so are all records below `end`. */
   | {
       readonly type: 'fenceReply'
       readonly segment: SegmentId

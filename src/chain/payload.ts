@@ -1,6 +1,6 @@
 /**
- * The production form of a batch's opaque payload: the record batch as it is stored. All other fields of the chain's
- * `Batch` can be derived from it, so only these bytes are sent and stored.
+ * The payload of a replicated `Batch` outside the simulators: the Kafka record batch as it is stored. All other fields
+ * of `Batch` can be derived from it, so only these bytes are sent and stored.
  */
 import { advance } from '../base/ids.ts'
 import { transactionPart } from '../wire/control-batch.ts'
@@ -15,7 +15,7 @@ export interface BatchPayload extends StoredBatch {
   readonly mayWait?: boolean
 }
 
-/** Converts a stored batch to the chain's `Batch`. Its header must already be validated. */
+/** Converts a stored record batch to the `Batch` that replication uses. Its header must already be validated. */
 export function batchOf(payload: BatchPayload): Batch {
   const { baseOffset, bytes, crc, maxTimestamp, producerId, producerEpoch, baseSequence, lastOffsetDelta } =
     payload.header

@@ -1,6 +1,6 @@
 /**
- * Queries of the chain's core for the rest of the node: which node serves an offset and how far consumers may read
- * (R5), the log end offset, this node's role in a partition, and the producer state. All are read-only except
+ * Queries of the segment replication state for the rest of the node: which node serves an offset and how far consumers
+ * may read (R5), the log end offset, this node's role in a partition, and the producer state. All are read-only except
  * `forgetProducers`.
  */
 import type { NodeId, Offset, SegmentId } from '../base/ids.ts'
@@ -87,8 +87,8 @@ export function isIrreplaceable(chain: Chain, partition: PartitionId): boolean {
 }
 
 /**
- * Whether any work is waiting for a timeout. An idle standalone broker needs no ticks. A node of a cluster always needs
- * them, because it measures its lease by them.
+ * Whether any work is waiting for a timeout, and so needs clock ticks. An idle standalone broker needs none. A node of
+ * a cluster is always sent ticks, because they tell it when its lease expires.
  */
 export function needsTicks(chain: Chain): boolean {
   const { watched, recoveries, unresumed, repairs, removals, unpublished, behind } = chain

@@ -1,7 +1,7 @@
 /**
- * Reconciles this node with a change of a partition's metadata (its `record`). Replicas of sealed segments are
- * truncated, verified and sealed (R6), and deleted ones are dropped. The old segment's writer stops, and the new one's
- * starts. Finished recoveries and repairs end. The metadata is authoritative and overrides any local state.
+ * Reconciles this node with a change of a partition's metadata (the parameter `record`). Replicas of sealed segments
+ * are truncated, verified and sealed (R6), and deleted ones are dropped. The old segment's writer stops, and the new
+ * one's starts. Finished recoveries and repairs end. The metadata is authoritative and overrides any local state.
  */
 
 import type { Offset, SegmentId } from '../base/ids.ts'
@@ -38,7 +38,7 @@ export function onRecord(context: StepContext, partition: PartitionId, record: P
     return
   }
   const state = stateOf(context.chain, partition)
-  // Versions arrive once and in order, so any other is a duplicate.
+  // Metadata versions arrive in order, so one that is not newer is a duplicate.
   if (state.record !== null && record.version <= state.record.version) return
   const shown = highWatermarkOf(context.chain, state)
   const changed = changedSegments(state, record)
@@ -105,14 +105,14 @@ function forget(context: StepContext, key: PartitionKey): void {
 // ── finding the changes
 
 /**
- * Returns the segments that differ from the previous version, so that the cost of a change does not depend on the
- * chain's length. Returns null if a full pass is needed: versions were skipped, segments were removed, or this node has
- * replicas that the metadata did not list.
+ * Returns the segments that differ from the partition's previous metadata, so that the cost of a change does not depend
+ * on the number of segments. Returns null if all segments must be checked: versions were skipped, segments were
+ * removed, or this node has replicas that the metadata did not list.
  */
 function changedSegments(state: PartitionState, record: Partition): readonly Segment[] | null {
   const before = state.record
   if (before === null || record.version !== before.version + 1 || state.hasStrays) return null
-  // Retention removes segments from the front. That needs no full pass if this node has no replicas of them.
+  // Retention removes the oldest segments. If this node has no replicas of them, the others need not be checked.
   const start = before.chain.findIndex(({ id }) => id === record.chain[0]?.id)
   if (start < 0 || before.chain.slice(0, start).some(({ id }) => state.copies.has(id))) return null
   const changed: Segment[] = []
@@ -143,18 +143,19 @@ function fitAll(context: StepContext, state: PartitionState, record: Partition):
 function fitOne(context: StepContext, record: Partition, segment: Segment): void {
   const local = context.chain.segments.get(segment.id)
   if (local === undefined) return
-  // The metadata of a diskless segment lists its cache copy for as long as that copy must be kept and read.
+  // Drop the local copy of a sealed diskless segment once the metadata no longer lists it. Until then it must be kept
+  // to serve reads.
   if (isDiskless(segment) && segment.end !== null && !isReplica(segment, context.chain.self)) {
     dropReplica(context, local)
     return
   }
   judge(context.chain, local, segment, record)
-  // A fence created this replica, and a crash may have lost the fence. The replica then accepts its writer, like one
-  // that was never fenced.
+  // This replica has no write epoch because a recovery's fence created it. Take the epoch from the metadata: if a crash
+  // has lost the fence, the replica accepts the writer's appends as if it had never been fenced.
   if (local.epoch === 0) learnEpoch(local, segment)
   const isLastSealed = record.chain.at(-2) === segment
-  // Seal the last sealed segment even if it is being deleted. It is dropped only after the next writer has read its
-  // producer state.
+  // Seal the local replica of the newest sealed segment even if that segment is being deleted. The replica is dropped
+  // only after the next writer has read its producer state.
   if (segment.end !== null && (segment.state === 'sealed' || isLastSealed)) sealLocal(context, local, segment)
   else if (segment.state === 'deleting') return
   else meetWriter(context, local, segment)
@@ -163,8 +164,8 @@ function fitOne(context: StepContext, record: Partition, segment: Segment): void
 }
 
 /**
- * Sets the condition of a replica found at startup. A damaged sole replica still serves what is left of it. If there
- * are other replicas, one of them is intact, so this one is marked as damaged.
+ * Sets the condition of a replica found at startup. A corrupt replica that is the segment's only one still serves its
+ * remaining records. If there are other replicas, one of them is intact, so this one is marked as damaged.
  */
 function judge({ self, isCurrent }: Chain, local: LocalSegment, segment: Segment, { config }: Partition): void {
   const { found } = local
@@ -182,7 +183,10 @@ function dropDeleted(context: StepContext, { id, state }: Segment): void {
   if (local !== undefined) dropReplica(context, local)
 }
 
-/** After a restart the replica's commit offset is unknown, so it asks the writer, which may have no appends to send. */
+/**
+ * After a restart the replica does not know the commit offset. It must request that from the writer, which may have no
+ * appends to send.
+ */
 function meetWriter({ chain }: StepContext, local: LocalSegment, { writer }: Segment): void {
   local.writer ??= writer
   if (local.standing === 'clean' && local.end > local.commit) chain.behind.add(local.id)
@@ -199,7 +203,8 @@ function forgetOldProducers({ chain }: StepContext, record: Partition): void {
 }
 
 function fitStray(context: StepContext, state: PartitionState, local: LocalSegment, record: Partition): void {
-  // A cache copy is created from the metadata, so it cannot be ahead of it and is safe to drop.
+  // The metadata does not list this segment. A cache copy is only created after the metadata has listed its segment, so
+  // it is obsolete and safe to drop.
   if (local.isCache || isReplacedEmpty(local, record) || isCompacted(local, record)) {
     dropReplica(context, local)
     return
@@ -228,9 +233,9 @@ function isReplacedEmpty(local: LocalSegment, { chain, config }: Partition): boo
 }
 
 /**
- * Whether compaction has replaced this replica's segment, possibly together with others. The new segment has all the
- * records that are still needed. This also holds for a partial replica: only a replaced segment can be older than the
- * compacted one and begin inside it.
+ * Whether compaction has replaced this replica's segment, possibly together with others. The compacted segment has all
+ * the records that are still needed. A partial replica is recognized too: a segment that is older than the compacted
+ * one and begins inside its offset range must have been replaced by it.
  */
 function isCompacted(local: LocalSegment, { chain, config }: Partition): boolean {
   const { id, base, sealedEnd } = local
@@ -253,8 +258,8 @@ function sealLocal(context: StepContext, local: LocalSegment, segment: Segment):
   local.isClosed = true
   chain.behind.delete(local.id)
   if (knowsOtherEnd(local, end) && mayLackCommitted(stateOf(chain, local.partition).record as Partition, segment)) {
-    // Records that were committed here cannot be truncated. Drop the replica, so that it is copied again from one that
-    // ends where the metadata says.
+    // This replica knows of committed records beyond the segment's end, and cannot truncate those. Drop it, so that it
+    // is copied again from a replica that ends where the metadata says.
     if (local.sealedEnd !== null || local.end > end) {
       dropReplica(context, local)
       return
@@ -336,7 +341,7 @@ function beginNewWriter(
   const isMine = open?.state === 'open' && open.writer === nodeId && open.writerIncarnation === incarnation
   if (open === null || !isMine || chain.segments.has(open.id) || isPerhapsLost(chain, record, open)) {
     // This node will not write the new segment, for example because a recovery's fence arrived before this metadata.
-    // Refuse the carried batches.
+    // Refuse the batches that were carried over from the previous segment.
     if (carried !== null) refuseWaiting(context, carried)
     resumeWriting(context, state, record)
     return
@@ -350,8 +355,9 @@ function beginNewWriter(
 }
 
 /**
- * Stops the writer of a segment from an earlier cluster generation. This includes a writer that has just started,
- * because one metadata update can contain both changes.
+ * Stops the writer if its segment was opened before the cluster was restored to an older state (a new generation). That
+ * includes a writer that has just started, because one metadata update can both open the segment and begin the
+ * generation.
  */
 function endEarlierGeneration(context: StepContext, record: Partition): void {
   const open = unsealed(record)

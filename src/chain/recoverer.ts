@@ -1,14 +1,15 @@
 /**
- * Recovers and seals a segment whose writer has failed, on the controller's order. If the recoverer has a replica
+ * Recovers and seals a segment whose writer has failed, on the controller's order. If the recovering node has a replica
  * itself, it treats that one like the others, through messages to itself.
  *
- *     beginning ──epoch──► fencing ──fence quorum──► copying ──quorum has the tail──► completing ──record──► over
+ *     beginning ──epoch──► fencing ──fence quorum──► copying ──quorum has the tail──► completing ──metadata──► over
  *                             ▲                                                          │
- *                             └───────────── a replica has started again ────────────────┘
+ *                             └───────────── a replica has restarted ────────────────────┘
  *
- * The segment ends at the longest clean replica. Every committed record was acknowledged by an acknowledgement quorum,
- * and every fence quorum includes one of those replicas, which acknowledged the record before it was fenced. Keeping
- * records beyond the commit offset is safe, because no producer got a definite error for them.
+ * The segment ends at the longest clean replica (one that has lost nothing that it acknowledged). Every committed
+ * record was acknowledged by an acknowledgement quorum, and every fence quorum includes one of those replicas, which
+ * acknowledged the record before it was fenced. Keeping records beyond the commit offset is safe, because no producer
+ * got a definite error for them.
  *
  * A crash at any point is harmless: another recovery starts with a higher epoch, and replicas obey the highest one.
  */
@@ -86,8 +87,8 @@ export function onRecoveryOutcome(context: StepContext, recovery: Recovery, outc
   if (recovery.phase !== 'completing') return
   recovery.proposal = null
   if (outcome.kind === 'done') recovery.phase = 'done'
-  // Refused, because a replica has restarted or the placement is stale, so fence again. If another node has taken over
-  // the recovery, the metadata will end this one.
+  // The metadata refused `completeRecovery`, because a replica has restarted or the next segment's placement is stale.
+  // Fence the replicas again. If another node has taken over, a metadata update will end this recovery.
   else startFencing(context, recovery)
 }
 
@@ -164,8 +165,9 @@ export function onFenceReply(context: StepContext, from: Peer, message: MessageO
 }
 
 /**
- * Whether a replica's reply counts. A dirty replica does not, because others may have what it lost. A sole replica
- * counts even if dirty, because no more data can ever be found.
+ * Whether a replica's fence reply counts towards the quorum. That of a dirty replica, which may have lost data, does
+ * not, because others may still have the data. A sole replica counts even if dirty, because no more data can ever be
+ * found.
  */
 function vouches({ replicas }: Recovery, standing: ReplicaCondition): boolean {
   return standing === 'clean' || (standing === 'dirty' && replicas.length === 1)
@@ -192,8 +194,8 @@ function decide(context: StepContext, recovery: Recovery, isLate: boolean): void
 }
 
 /**
- * Halts the node if the chosen end is below a known commit offset. Exempt is a sole replica that may be given up: it
- * can return with committed records after its segment has ended without them.
+ * Halts the node if the end that the recovery chose is below a known commit offset. A sole replica with `uncleanSeal`
+ * is exempt: it can come back with committed records after its segment was sealed without them.
  */
 function checkCommit(
   context: StepContext,
@@ -219,7 +221,10 @@ function addLate(context: StepContext, recovery: Recovery, from: Peer, end: Offs
 
 // ── copying the tail
 
-/** Copies the tail to replicas until an acknowledgement quorum holds everything below the end. */
+/**
+ * Copies the segment's missing last batches to replicas, until an acknowledgement quorum holds everything below the
+ * chosen end.
+ */
 function copy(context: StepContext, recovery: Recovery): void {
   if (recovery.phase !== 'copying' || context.chain.halted !== null) return
   const holders = holdersOf(recovery)
@@ -244,7 +249,7 @@ function addSpares(recovery: Recovery): void {
   const fit = [...recovery.targets.values()].filter(({ isUnfit }) => !isUnfit).length
   if (fit >= recovery.ackQuorum) return
   for (const spare of recovery.spares) {
-    // A node with a new disk can be a spare for its own former replica.
+    // A node whose disk was replaced can serve as a spare for the replica that was on its old disk.
     const isReplica = recovery.replicas.some(({ nodeId, diskId }) => nodeId === spare.nodeId && diskId === spare.diskId)
     if (!isReplica && !recovery.targets.has(spare.nodeId)) addTarget(recovery, spare, recovery.base)
   }
@@ -344,8 +349,8 @@ function complete(context: StepContext, recovery: Recovery, holders: readonly Co
   const facts = own ? store.summary(segment, end) : null
   if (facts !== null && facts !== later) {
     const local = chain.segments.get(segment)
-    // Remember the checksum. The metadata will have the same one, so the seal need not reread the replica while the
-    // next segment waits for its producer state.
+    // Remember the checksum. The metadata will have the same one, so sealing the local replica need not reread it,
+    // which would delay the next segment's writer that waits for the producer state.
     if (local !== undefined) local.proposed = { end, checksum: facts.checksum }
     proposeCompletion(context, recovery, holders, facts)
     return
@@ -393,8 +398,9 @@ function proposeCompletion(
 // ── timeouts
 
 /**
- * Backups are from different times, so after a restore one replica alone may have acknowledged records. For the first
- * minute a recovery waits longer for it, but less than the three seconds after which the controller replaces a recoverer.
+ * The nodes' backups are from different times, so after a restore only one replica may have some acknowledged records.
+ * For the first minute a recovery therefore waits longer for all fence replies, but less than the three seconds after
+ * which the controller replaces the recovering node.
  */
 const afterRestore = { forMs: 60_000, fenceWaitMs: 2000 }
 
@@ -419,8 +425,8 @@ function watchCopying(context: StepContext, recovery: Recovery): void {
   const { chain } = context
   const { resendMs, replicaTimeoutMs } = chain.settings
   if (isDue(chain, recovery.progressMs, replicaTimeoutMs)) {
-    // The replica with the tail may be gone for good, so fence again. Any fence quorum that replies now gives a safe
-    // end, though possibly a lower one.
+    // Copying has stalled. The replica with the last batches may be gone for good, so fence again. Any fence quorum
+    // that replies now gives a safe end, though possibly a lower one.
     startFencing(context, recovery)
     sendFences(context, recovery)
   } else if (isDue(chain, recovery.sentMs, resendMs)) {

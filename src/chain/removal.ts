@@ -24,7 +24,8 @@ export function dropReplica(context: StepContext, local: LocalSegment): void {
   chain.pending.push({ write: number, kind: 'drop', segment: local.id })
   chain.segments.delete(local.id)
   chain.behind.delete(local.id)
-  // Discard postponed messages: they were meant to be compared with this replica, and must not create a new one.
+  // Discard the messages that wait for a disk read of this replica. Processing them after the drop could create a new
+  // replica.
   if (chain.postponed.length > 0) forgetPostponed(chain, local.id)
   const { copies, caches } = stateOf(chain, local.partition)
   copies.delete(local.id)
@@ -40,8 +41,8 @@ function forgetPostponed({ postponed }: Chain, id: SegmentId): void {
  * replica or none is needed. That happens when the topic wants fewer replicas, after a reassignment, or once the
  * segment is in tiered storage.
  *
- * It waits for the first lease. Before that, the metadata may be stale and lack a replica that an earlier incarnation
- * of this node added.
+ * Nothing is dropped before this node's first lease. Until then the metadata may be stale and lack a replica that an
+ * earlier incarnation of this node added.
  */
 export function dropSurplus(context: StepContext, segment: Segment): void {
   const { chain } = context
@@ -90,8 +91,8 @@ function tell(context: StepContext, removal: Removal): void {
 }
 
 /**
- * Starts a removal for each deleted segment that still lists this node. It is proposed once no local data of the
- * segment is left.
+ * For each deleted segment that still lists this node as a replica, starts removing that entry from the metadata. The
+ * command is proposed once no local data of the segment is left.
  */
 export function noteRemovals(context: StepContext, state: PartitionState, record: Partition): void {
   const { chain } = context
@@ -109,8 +110,9 @@ export function noteRemovals(context: StepContext, state: PartitionState, record
 }
 
 /**
- * A refusal may concern only the request and not the removal: its request id may have been too old for the metadata to
- * remember. The removal is then proposed again as a new request, because no later metadata change might trigger it.
+ * Handles the outcome of `removeReplica`. The command may have been refused only because its request id was too old for
+ * the metadata to deduplicate. It is then proposed again as a new request, because there may be no later metadata
+ * change to trigger a retry.
  */
 export function onRemovalOutcome(context: StepContext, removal: Removal, outcome: ProposalOutcome): void {
   if (outcome.kind === 'unknown') return

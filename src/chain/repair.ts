@@ -40,7 +40,7 @@ export function onRepair(
     known.sources = others
     return
   }
-  // A cache copy cannot become the replica, because it would be gone after a restart.
+  // A writer's cache copy of the segment cannot become the replica, because a restart deletes it.
   const local = chain.segments.get(id)
   if (local?.isCache === true) dropReplica(context, local)
   const repair: Repair = {
@@ -59,8 +59,9 @@ export function onRepair(
 }
 
 /**
- * Whether this node has no repair work for the segment. Without a checksum no new replica can be made, because it could
- * not be verified; only a complete replica has work then, which is to report the checksum.
+ * Whether this node has no repair work for the segment. If the metadata lacks the segment's checksum, no new replica
+ * can be made, because it could not be verified. The only work then is for a node with a complete replica to report the
+ * checksum.
  */
 function isDone(context: StepContext, segment: Segment): boolean {
   if (needsNoReplica(segment)) return true
@@ -80,11 +81,12 @@ function isCountedOn({ self }: Chain, segment: Segment): boolean {
 }
 
 /**
- * Updates repairs after a change of the segment's metadata. It ends a finished repair. It also starts one without the
- * controller's order if the metadata counts this replica as complete but it is damaged or has lost acknowledged data
- * (`flush: relaxed`); no other node can know that.
+ * Updates repairs after a change of the segment's metadata, and ends a finished repair. Starts one without the
+ * controller's order if the metadata counts the local replica as complete although it is damaged or has lost
+ * acknowledged data (`flush: relaxed`); no other node can know that.
  *
- * Such a repair waits for the first lease, because stale metadata may count a replica that has since been given up.
+ * Such a repair waits for this node's first lease, because stale metadata may count a replica that has since been given
+ * up.
  */
 export function fitRepair(context: StepContext, state: PartitionState, segment: Segment): void {
   const { chain } = context
@@ -118,8 +120,8 @@ function goOn(context: StepContext, repair: Repair, segment: Segment): void {
 }
 
 /**
- * Whether the local replica is damaged and must not be replaced yet. If the store has rebuilt it, this marks it as
- * clean.
+ * Whether the local replica is damaged and must not be replaced yet. If its files have been rebuilt meanwhile, marks
+ * the replica as clean.
  */
 function keepsDamaged({ chain, store }: StepContext, { id }: Segment): boolean {
   const local = chain.segments.get(id)
@@ -161,15 +163,15 @@ function newReplica(
   if (damaged !== undefined) dropReplica(context, damaged)
   const local = openLocal(context, partition, segment.id, segment.base, segment.writeEpoch, producers)
   local.isClosed = true
-  // An earlier replica here may have been fenced, so fence this one too. After a crash it must not accept a writer that
-  // does not know that the segment has ended.
+  // An earlier replica of the segment on this node may have been fenced, so fence the new one too. After a crash it
+  // must not accept appends from a writer that does not know that the segment has ended.
   raiseFence(context, local, stateOf(context.chain, partition).record?.nextEpoch ?? segment.writeEpoch, null)
   return local
 }
 
 /**
- * Requests the next piece from a source. If the store has no capacity for it, nothing is requested, and the next tick
- * checks again.
+ * Requests the next batches of the segment from a source replica. If the local store has no capacity for them, nothing
+ * is requested, and the next tick checks again.
  */
 function readNext(context: StepContext, repair: Repair, from: Offset): void {
   const { chain, store } = context
@@ -225,7 +227,8 @@ export function onCopied(context: StepContext, local: LocalSegment): void {
 }
 
 function finishCopy(context: StepContext, repair: Repair, local: LocalSegment, segment: Segment): void {
-  // Either the source or this disk has bad data, so start over with another source.
+  // Verify the copied replica. If its checksum is wrong, either the source or this disk has bad data, so start over
+  // with another source.
   if (verifyAndSeal(context, local, segment) === 'damaged') askAnother(context, repair)
 }
 
@@ -247,14 +250,14 @@ function tell(context: StepContext, repair: Repair): void {
   const { partition, segment } = repair
   const local = context.chain.segments.get(segment)
   const wasSealedAtStart = local?.openedBy === 0 && local.atStart === null
-  // The store does not allow it yet; the next tick tries again.
+  // The store's integrity checks do not yet allow this replica to count as complete. The next tick tries again.
   if (context.store.checks?.mayCount(segment, wasSealedAtStart) === false) return
   repair.proposal = propose(context, { do: 'addReplica', partition, segment, replica: context.chain.self })
 }
 
 /**
- * The outcome may arrive before the metadata that shows it. The repair stays active until then, so that the replica is
- * not dropped as surplus.
+ * Handles the outcome of the repair's metadata command, which may arrive before this node has applied the change. The
+ * repair stays active until then, so that the new replica is not dropped as surplus.
  */
 export function onRepairOutcome(context: StepContext, repair: Repair, outcome: ProposalOutcome): void {
   if (outcome.kind === 'unknown') return

@@ -3,8 +3,8 @@ import { hasNoRemoteReplicas, isDue, type StepContext, type Writer } from './sta
 import { loseReplica, pump, sendAgain } from './writer.ts'
 
 /**
- * Whether the writer needs ticks. A sole replica waits only for its own disk, and a timeout could not find a better
- * one.
+ * Whether the writer has a timeout to watch, and so needs clock ticks. A writer with no other replicas sets no timeout
+ * on its own disk, because there is no replica to switch to.
  */
 export function isWaiting(writer: Writer): boolean {
   const { phase, place, roll, replicas, next, commit, isLeaseBound } = writer

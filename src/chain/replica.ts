@@ -128,7 +128,8 @@ type Absence =
 
 function absenceOf(chain: Chain, partition: PartitionId, id: SegmentId, epoch: number): Absence {
   const record = chain.partitions.get(partitionKey(partition))?.record ?? null
-  // The segment's topic was deleted, so the message is stale.
+  // The segment id is known to be allocated, but its partition is not in the metadata. So the topic was deleted, and
+  // the message is stale.
   if (record === null && id <= chain.newestSegment) return { kind: 'over', epoch: epoch + 1 }
   const segment = record?.chain.findLast(each => each.id === id)
   if (record !== null && segment === undefined && record.nextEpoch >= epoch)
@@ -137,20 +138,20 @@ function absenceOf(chain: Chain, partition: PartitionId, id: SegmentId, epoch: n
     return { kind: 'over', epoch: record.nextEpoch + 1 }
   if (segment !== undefined && !isReplica(segment, chain.self)) return { kind: 'unfit', reason: 'stranger' }
   if (!chain.mayHaveLost) return { kind: 'new' }
-  // Once it has its first lease, this node knows all segments that were opened before its restart, so an unknown one
-  // must be new.
+  // Once this node has its first lease, its metadata lists all segments that were opened before its restart. An
+  // unlisted segment must then be new.
   if (segment === undefined) return { kind: chain.isCurrent ? 'new' : 'unclear' }
   if (record?.config.flush === 'sync' || !mayAckUnsynced(segment)) return { kind: 'new' }
-  // If the segment was opened for an earlier incarnation of this node, that one may have acknowledged records and then
-  // lost them.
+  // If the segment was opened for an earlier incarnation of this node, that incarnation may have acknowledged records
+  // and lost them in a crash.
   const mine = segment.replicas.find(({ nodeId }) => nodeId === chain.self.nodeId)
   if (mine === undefined) return { kind: 'unclear' }
   return mine.incarnation === chain.self.incarnation ? { kind: 'new' } : { kind: 'unfit', reason: 'dirty' }
 }
 
 /**
- * Whether the replica's condition after a restart is still undecided. That depends on the segment's metadata, so the
- * replica does not respond until that has arrived.
+ * Whether it is still undecided after a restart if the replica is clean, dirty or damaged. That depends on the
+ * segment's metadata, so the replica does not respond until the metadata has arrived.
  */
 const isUnclear = (chain: Chain, { found, isClosed, partition, id }: LocalSegment) =>
   found !== null && !isClosed && segmentRecord(chain, partition, id) === undefined
@@ -174,8 +175,8 @@ export function onAppend(context: StepContext, from: Peer, message: MessageOf<'a
 
 /**
  * Drops the new batches of an append if the store has no capacity for them. The writer resends them, and eventually
- * continues without this replica. Batches that the replica already has are still acknowledged, because they cannot
- * leave memory until the writer knows of them.
+ * continues without this replica. Batches that the replica already has are still acknowledged: they stay in memory
+ * until committed, which needs that acknowledgement.
  */
 function withinRoom({ store }: StepContext, local: LocalSegment, batches: readonly Batch[]): readonly Batch[] {
   let heldCount = 0
@@ -206,8 +207,8 @@ function openForWriter(context: StepContext, from: Peer, message: MessageOf<'app
 }
 
 /**
- * Checks that an append comes from the segment's writer and may be accepted. If not, it sends the refusal where one is
- * due.
+ * Checks that an append comes from the segment's writer and may be accepted. If not, sends `fenced` or `unfit` where
+ * one of them applies.
  */
 function isItsWriter(context: StepContext, local: LocalSegment, from: Peer, message: MessageOf<'append'>): boolean {
   // R1: a replica accepts no append with an epoch below its fence.
@@ -237,8 +238,8 @@ const epochBeyond = (chain: Chain, local: LocalSegment) =>
   Math.max(stateOf(chain, local.partition).record?.nextEpoch ?? 0, local.fenceEpoch) + 1
 
 /**
- * Stores the producer state at the replica's base if it is missing. That is the case for a replica that a fence
- * created.
+ * Stores the producer state at the replica's base offset if it is missing, as it is when a recovery's fence created the
+ * replica.
  */
 export function learnProducers(
   context: StepContext,
@@ -253,8 +254,9 @@ export function learnProducers(
 }
 
 /**
- * The result of `takeBatches`. With `rest`, the store must first load the batch to compare `rest[0]` with. The batches
- * before it are done, and must not be compared again because the store gives each result only once.
+ * The result of `takeBatches`. With `rest`, `rest[0]` duplicates a stored batch, which must first be loaded from disk
+ * for comparison. The batches before it are done, and must not be compared again because the store returns each loaded
+ * result only once.
  */
 type Taken = 'written' | 'held' | 'gap' | 'different' | { readonly rest: readonly Batch[] }
 
@@ -308,8 +310,8 @@ function holds(context: StepContext, local: LocalSegment, batch: Batch): boolean
 }
 
 /**
- * Finds a batch that was written earlier in this step, and so is not in the store yet. One step can process several
- * messages.
+ * Finds a batch whose write was emitted earlier in this step of the state machine, and so is not in the store yet. One
+ * step can process several messages.
  */
 function writtenNow({ effects }: StepContext, { id }: LocalSegment, base: Offset): readonly Batch[] | null {
   for (const effect of effects) {
@@ -371,8 +373,8 @@ function tellReadable(context: StepContext, local: LocalSegment, before: Offset)
 }
 
 /**
- * Repeats the acknowledgement of each replica that has records above its known commit offset. That prompts the writer
- * to send the commit offset.
+ * Repeats the acknowledgement of each local replica that has records above its known commit offset. That prompts the
+ * writer to send the commit offset.
  */
 export function remindWriters(context: StepContext): void {
   const { chain } = context
@@ -416,7 +418,7 @@ export function onFence(context: StepContext, from: Peer, message: MessageOf<'fe
 }
 
 /**
- * Whether the replica is sealed although the segment is open in the metadata, because the cluster continued from an
+ * Whether the replica is sealed although the segment is open in the metadata, because the cluster was restored to an
  * older state. A sealed replica accepts no appends, so it needs no fence.
  */
 export function isSealedInEarlierGeneration(chain: Chain, { sealedEnd, partition, id }: LocalSegment): boolean {
@@ -426,7 +428,7 @@ export function isSealedInEarlierGeneration(chain: Chain, { sealedEnd, partition
   return record !== null && open?.id === id && mayLackCommitted(record, open)
 }
 
-/** Whether the current fence is durable, or a reply to `to` is already pending for when it is. */
+/** Whether the current fence is durable, or a reply to node `to` is already waiting for the fence's sync. */
 function isAnswered({ pending }: Chain, { id, fenceEpoch, durableFence }: LocalSegment, to: NodeId): boolean {
   if (durableFence >= fenceEpoch) return true
   return pending.some(
@@ -485,8 +487,8 @@ export function onRecoveryAppend(context: StepContext, from: Peer, message: Mess
 }
 
 /**
- * Creates a replica for a recovery append. A spare is not yet a replica of the segment, so it must receive all of it
- * from the base.
+ * Creates a replica for a recovery append. This node is a spare that is not yet a replica of the segment, so it must
+ * receive all batches from the base offset.
  */
 function openForRecovery(context: StepContext, from: Peer, message: MessageOf<'recoveryAppend'>): LocalSegment | null {
   const { partition, segment, segmentBase, epoch, batches, producers } = message
@@ -553,7 +555,7 @@ function takeDone(chain: Chain, write: number): readonly PendingWrite[] {
 }
 
 /**
- * Acknowledges batches that were written, or even synced, ahead of earlier writes. With `flush: relaxed` a batch is
+ * Acknowledges batches that reached the disk before writes that were queued earlier. With `flush: relaxed` a batch is
  * acknowledged before its sync. After an unclean shutdown such a replica therefore reports itself as dirty (R8).
  */
 export function onWrittenEarly(context: StepContext, segment: SegmentId, end: Offset, isSynced: boolean): void {

@@ -30,15 +30,15 @@ import type { Chain, LocalSegment, PartitionState, StepContext } from './state.t
 import { later } from './store.ts'
 
 /**
- * Whether the writer may act only while it has a lease. No other node can fence the writer of a sole replica, and with
- * `uncleanSeal` the topic prefers losing that replica to waiting for it.
+ * Whether the writer may act only while it has a lease. That applies to a sole replica with `uncleanSeal`: the segment
+ * may be sealed without that replica, and no other node can fence its writer.
  */
 export const isLeaseBound = ({ config }: Partition, segment: Segment): boolean =>
   segment.replicas.length === 1 && config.uncleanSeal && !isDiskless(segment)
 
 /**
- * Whether a segment that was opened for an earlier incarnation is missing on disk. With `flush: relaxed`, its records
- * may have been acknowledged and lost.
+ * Whether a segment that was opened for an earlier incarnation of this node is missing on disk. With `flush: relaxed`,
+ * its records may have been acknowledged and lost.
  */
 export function isPerhapsLost(
   { mayHaveLost, segments, self }: Chain,
@@ -59,7 +59,8 @@ export function resumeWriting(context: StepContext, state: PartitionState, recor
   const open = unsealed(record)
   const isMine = open?.writer === self.nodeId && open.writerIncarnation === self.incarnation
   if (open === null || !isMine || open.replicas.length > 1 || chain.writers.has(open.id)) return
-  // These segments cannot be resumed; the controller orders their recovery.
+  // A segment from before a cluster restore, or one that this node holds only as a cache copy, cannot be resumed. The
+  // controller orders its recovery.
   if (isOfEarlierGeneration(record, open) || writesToCache(open) || isDiskless(open)) return
   const local = chain.segments.get(open.id)
   // A recovery is in progress, even if the metadata does not show it yet.
@@ -103,8 +104,8 @@ function goOn(
 }
 
 /**
- * Returns the producer state at the replica's end. Null means that the replica is empty and other nodes must be asked.
- * State that is lost counts as empty, so that no producer is refused because of it.
+ * Returns the producer state at the replica's end. Null means that the replica is empty and the state must be requested
+ * from other nodes. State that is lost counts as empty, so that the loss does not get any producer refused.
  */
 function producersHeld(
   context: StepContext,
@@ -143,8 +144,8 @@ function recoverFirst(context: StepContext, { id: partition }: PartitionState, {
 }
 
 /**
- * Restarts recoveries that ended without a result. A proposal can be refused merely because it came too late for the
- * metadata to know whether it was already applied.
+ * Restarts the recoveries of this node's sole replicas that ended without sealing the segment. Their metadata command
+ * can be refused merely because its request id was too old for the metadata to deduplicate.
  */
 export function watchUnresumed(context: StepContext): void {
   const { recoveries, unresumed } = context.chain

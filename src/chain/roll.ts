@@ -3,11 +3,11 @@
  * committed; a roll that drops a lost replica does not wait. If this node also writes the next segment, uncommitted
  * batches are carried over to it with the same offsets.
  *
- *     writing ──placement──► draining ──committed──► frozen ──record──► the next segment's writer
+ *     writing ──placement──► draining ──committed──► frozen ──metadata──► the next segment's writer
  *                 └─(replica lost)────────────────────┘ └─refused──► placing ──placement──► frozen
  *
- * A frozen writer never unfreezes. Its proposal may be applied at any time, even after a refusal if the request was
- * sent twice. Only the metadata shows the outcome.
+ * A frozen writer has fixed the segment's end and proposed the seal. It never unfreezes: the proposal may be applied at
+ * any time, even after a refusal if the request was sent twice. Only the metadata shows the outcome.
  */
 import type { NodeId, Offset, SegmentId } from '../base/ids.ts'
 import { invariant } from '../base/invariant.ts'
@@ -62,8 +62,8 @@ import {
 // ── ending a segment
 
 /**
- * Starts or continues a roll with the placement of the next segment. `next` is null if there are not enough live nodes
- * for one.
+ * Starts or continues a roll, given the writer and replicas of the next segment (`next`). `next` is null if there are
+ * not enough live nodes.
  */
 export function onPlacement(
   context: StepContext,
@@ -80,7 +80,7 @@ export function onPlacement(
   writer.place = null
   if (writer.phase === 'placing') writer.roll = { ...(writer.roll as Roll), next }
   else {
-    // A repeated order does not restart the drain's timers.
+    // A repeated order to roll does not restart the timers of the wait for in-flight batches to commit.
     const { startedMs, advancedMs } = (writer.phase === 'draining' && writer.roll) || {
       startedMs: context.chain.pacedMs,
       advancedMs: context.chain.pacedMs,
@@ -131,8 +131,9 @@ function refuseEntry(
 }
 
 /**
- * Advances a roll as soon as possible. A planned roll freezes when everything is committed or it has waited long
- * enough. A roll that is already frozen keeps its end, and only needed a new placement.
+ * Advances a roll as far as possible. A planned roll fixes the segment's end and proposes the seal once everything is
+ * committed, or after a timeout. If an earlier proposal was refused, the roll keeps that end and proposes it with the
+ * new placement.
  */
 export function resumeRoll(context: StepContext, writer: Writer): void {
   const { roll } = writer
@@ -143,18 +144,18 @@ export function resumeRoll(context: StepContext, writer: Writer): void {
 }
 
 /**
- * Whether the roll may freeze now. Uncommitted batches are written again to the next segment. On slow disks that could
- * be nearly the whole segment, so the next one would fill just as fast, and the disks would do little but rewrite. At
- * least half is therefore committed first, so that a batch is written at most twice on average.
+ * Whether the roll may fix the segment's end now. Uncommitted batches are written again to the next segment. On slow
+ * disks that could be nearly the whole segment, so the next one would fill just as fast, and the disks would do little
+ * but rewrite. At least half is therefore committed first, so that a batch is written at most twice on average.
  *
- * A full segment waits for all commits, or it would end short of its limit. If commits stop advancing altogether, a
- * replica is lost, and the next segment goes on without it.
+ * A full segment waits for all commits, or it would end short of its size limit. If commits stop advancing altogether,
+ * a replica counts as lost, and the next segment opens without it.
  */
 function isDrained(chain: Chain, writer: Writer, { reason, next, isUrgent, startedMs, advancedMs }: Roll): boolean {
   if (reason === 'replica lost' || isUrgent) return true
   if (writer.commit === writer.next) return !(writer.isFull && isCompleting(chain, writer))
-  // Keep waiting: the next diskless segment would wait for the same object store, and upload these batches a second
-  // time.
+  // Keep waiting for the uncommitted batches. The next diskless segment would wait for the same object store, and
+  // upload them a second time.
   if (writer.storedEnd !== null && stateOf(chain, writer.partition).record?.config.flush === 'store') return false
   const { drainMs, replicaTimeoutMs, resendMs } = chain.settings
   // Wait less if this node's disk is full: its replica cannot advance, and other nodes have free space.
@@ -171,8 +172,8 @@ function sealAndOpen(context: StepContext, writer: Writer, roll: Roll, next: Pla
   // With `flush: relaxed`, a sole replica must be synced up to `end` before the seal. After a crash, no other node
   // could supply what it lost.
   if (hasNoRemoteReplicas(writer) && !writer.isCache && ownReplica(context.chain, writer).syncedEnd < end) return
-  // The store cannot end the segment here. The writer is not frozen yet, so it continues and can seal at a later
-  // offset.
+  // If the store cannot end the segment at this offset, do not propose the seal yet. The writer continues and can seal
+  // at a later offset.
   if (!context.store.mayEnd(segment, end)) return
   const facts = factsOf(context, writer, end)
   if (facts === null) return
@@ -203,8 +204,8 @@ export function onSealOutcome({ chain }: StepContext, writer: Writer, outcome: P
   if (writer.phase !== 'frozen' || roll === null || roll.proposal === null) return
   // If done, the metadata will show the seal. If unknown, the proposal is retried after a timeout.
   if (outcome.kind !== 'refused') return
-  // Refused: either a recovery has begun, which the metadata will show, or the placement is stale and another may work.
-  // Request a new one after a delay, because an immediate request would spin if no placement helps.
+  // The seal was refused: either a recovery has begun, which the metadata will show, or the next segment's placement is
+  // stale. Request a new placement after a delay, because an immediate request would spin if no placement helps.
   writer.phase = 'placing'
   writer.roll = { ...roll, next: null, proposal: null }
   writer.place = { reason: roll.reason, avoid: [], askedMs: chain.pacedMs }
@@ -292,7 +293,7 @@ export function refuseWaiting(context: StepContext, { entries, buffer }: Pick<Ca
 
 /**
  * Fails pending produces, so that clients look for another leader. Appended batches stay in the segment, because the
- * seal may still succeed and carry them over.
+ * roll may still succeed and carry them over to the next one.
  */
 function sendAway(context: StepContext, writer: Writer): void {
   refuseWaiting(context, writer)
@@ -314,8 +315,8 @@ export function onWriterFenced(context: StepContext, segment: SegmentId, epoch: 
 
 /**
  * Starts writing `segment`, which the metadata assigns to this node. `producers` is the producer state at its base, or
- * null if it must be requested from other nodes. The caller has checked that no local replica exists yet; one that a
- * fence created belongs to a recovery.
+ * null if that must be requested from other nodes. The caller has checked that this node has no replica of the segment
+ * yet, which would mean that a recovery has already fenced it.
  */
 export function beginWriting(
   context: StepContext,
@@ -338,8 +339,8 @@ export function beginWriting(
 }
 
 /**
- * Returns the producer state for the segment's base. A new cluster generation may lack batches that producers sent to
- * the previous one, so they may continue with a sequence gap, as after any data loss.
+ * Returns the producer state for the segment's base. After the cluster was restored to an older state, the log may lack
+ * batches that producers had sent. These producers may then continue with a sequence gap, as after any data loss.
  */
 function atBase(
   { chain }: StepContext,
@@ -422,7 +423,10 @@ function progressOf(
   }
 }
 
-/** Appends the carried batches with their existing offsets. Their sequence numbers were already validated. */
+/**
+ * Appends the batches carried over from the previous segment, with their existing offsets. Their sequence numbers were
+ * already validated.
+ */
 function takeOver(context: StepContext, writer: Writer, { batches, entries, buffer }: Carried): void {
   const local = ownReplica(context.chain, writer)
   for (const [i, batch] of batches.entries()) {
@@ -444,8 +448,8 @@ export function startWriting(context: StepContext, writer: Writer): void {
   writer.phase = 'writing'
   endAsking(context, writer)
   appendBuffered(context, writer)
-  // If the writer has only a cache copy, send the producer state now. A replica compacts the partition, and needs that
-  // state even if no batch arrives.
+  // If the writer is not a replica itself, send the producer state to the replicas now. One of them compacts the
+  // partition, and needs that state even if no batch arrives.
   const record = segmentRecord(context.chain, writer.partition, writer.segment)
   if (record === undefined || !writesToCache(record) || writer.next > writer.base) return
   for (const progress of writer.replicas) if (progress.state === 'live') probe(context, writer, progress)
@@ -477,7 +481,8 @@ export function askProducers(context: StepContext, writer: Writer): void {
     startWriting(context, writer)
     return
   }
-  // This may include this node itself, which may have to load the state from disk.
+  // Request the producer state from every node with a complete replica. That may include this node, which may have to
+  // load the state from disk.
   for (const nodeId of before.complete ?? []) {
     send(context, nodeId, 'control', { type: 'producers', segment: before.id })
   }
@@ -495,8 +500,8 @@ export function onProducersReply(context: StepContext, { segment, end, producers
   const { asking, writers } = context.chain
   const writer = writers.get(asking.get(segment) as SegmentId)
   if (writer?.phase !== 'starting' || writer.before !== segment || end !== writer.base) return
-  // The other replicas may lack the state too, so rebuild it from the batches. A rebuild that finishes later is picked
-  // up with the reply to the next retry.
+  // If the reply has no producer state, the other replicas may lack it too, so rebuild it from the segment's batches.
+  // If the rebuild is not finished yet, its result is used when the retried request gets a reply.
   const known = producers ?? context.store.producersRebuilt?.(writer.partition, segment) ?? null
   if (known === null || known === later) return
   learnProducers(context, ownReplica(context.chain, writer), atBase(context, writer, known))

@@ -1,5 +1,5 @@
 /**
- * The metadata records of a segment chain, which Raft replicates, and pure functions on them. A partition is a chain of
+ * The metadata of a partition's segments, which Raft replicates, and pure functions on it. A partition is a chain of
  * segments, oldest first. Only the last may be unsealed.
  *
  *     open ──(writer: SealAndOpen)──────────────────────────────► sealed ──► deleting ──► gone
@@ -27,8 +27,8 @@ export interface UploadedRange {
 }
 
 /**
- * Minimum jump of the leader epoch between two cluster generations (`cluster/generations.ts`), even if both begin within
- * seconds. Within a generation, each leader change adds one.
+ * Minimum jump of the leader epoch when the cluster is restored to an older state and begins a new generation
+ * (`cluster/generations.ts`), even if the last one began seconds ago. Within a generation, each leader change adds one.
  */
 export const leaderEpochsPerGeneration = 1000
 
@@ -53,8 +53,8 @@ export type SealReason =
   /** Every replica was lost, and an operator gave the records up. */
   | 'given up'
   /**
-   * The segment ends at the longest surviving replica, and may lack acknowledged records. Set when that recovery is
-   * ordered.
+   * An operator forced the recovery: the segment ends at the longest surviving replica, and may lack acknowledged
+   * records. Set as soon as the recovery is ordered.
    */
   | 'forced recovery'
 
@@ -81,8 +81,8 @@ export interface Segment {
   readonly bytes: number
   readonly maxTimestamp: number
   /**
-   * For a sealed segment, 0 means unknown, because release 0.1.0 did not record it. Its complete replicas are then
-   * trusted without verification.
+   * The checksum of the segment's batches. For a sealed segment, 0 means unknown, because release 0.1.0 did not record
+   * it. The complete replicas are then trusted without verification.
    */
   readonly checksum: number
   readonly archive: readonly UploadedRange[]
@@ -94,8 +94,8 @@ export interface Segment {
    */
   readonly journal?: number
   /**
-   * Only for a segment that was rewritten within or out of the object store: the original id of the newest segment that
-   * went into it.
+   * Only for a segment that was made by rewriting segments in the object store: the original id of the newest of those
+   * segments.
    */
   readonly originId?: SegmentId
   /** Only for a segment that compaction wrote to the object store: the offset below which it is compacted. */
@@ -109,13 +109,13 @@ export interface ReplicationConfig {
   /** Kafka's min.insync.replicas. */
   readonly minInsync: number
   /**
-   * When a batch is acknowledged: after the sync (`sync`), or by explicit choice after the write (`relaxed`) or once
-   * the object store has it (`store`).
+   * When a batch is acknowledged: after the fsync (`sync`, the default), after the write without fsync (`relaxed`), or
+   * once the object store has it (`store`).
    */
   readonly flush: 'sync' | 'relaxed' | 'store'
   /**
-   * If true, a segment whose only replica is gone may be sealed at the end that the metadata knows, losing all later
-   * records.
+   * Like Kafka's unclean leader election. If true, a segment whose only replica is gone may be sealed at the end that
+   * the metadata knows, losing all later records.
    */
   readonly uncleanSeal: boolean
 }
@@ -162,10 +162,16 @@ export function partitionKey({ topicId, index }: PartitionId): PartitionKey {
   return keys[index]
 }
 
-/** The writer and replicas of the next segment. A writer that is not among the replicas keeps a cache copy. */
+/**
+ * The writer and replicas of the next segment. A writer that is not among the replicas keeps only a non-durable cache
+ * copy.
+ */
 export interface Placement {
   readonly writer: NodeId
-  /** The intended incarnation of the writer. A node that has restarted since must not take over on this placement. */
+  /**
+   * The incarnation of the node that was chosen as writer. If the node has restarted since, it must not write the
+   * segment.
+   */
   readonly writerIncarnation: number
   readonly replicas: readonly Replica[]
   readonly ackQuorum: number
@@ -179,8 +185,9 @@ export function ackQuorumOf(replicas: number, minInsync: number): number {
 }
 
 /**
- * Returns how many clean fence replies a recovery needs. It is one more than the number of replicas that a committed
- * record may have missed, so at least one of them has every committed record.
+ * Returns how many intact replicas must confirm a fence before a recovery can choose the segment's end. That is one
+ * more than the number of replicas that a committed record may have missed, so at least one of them has every committed
+ * record.
  */
 export function fenceQuorumOf(segment: Pick<Segment, 'replicas' | 'ackQuorum'>): number {
   return segment.replicas.length - segment.ackQuorum + 1
@@ -193,16 +200,17 @@ export function unsealed(partition: Pick<Partition, 'chain'>): Segment | null {
 }
 
 /**
- * Whether the segment was open when the cluster continued from an older state (`cluster/generations.ts`). Clients distinguish
- * the records of two generations by leader epoch, and a segment has only one. So it accepts no more batches and is
- * recovered.
+ * Whether the segment was open when the cluster was restored to an older state, which begins a new generation
+ * (`cluster/generations.ts`). Clients distinguish the records of two generations by leader epoch, and a segment has
+ * only one leader epoch. Such a segment therefore accepts no more batches and is recovered.
  */
 export const isOfEarlierGeneration = (partition: Partition, segment: Segment): boolean =>
   segment.leaderEpoch < partition.leaderEpoch
 
 /**
- * Whether the segment ends, or will end, where the cluster continued from backups or from the surviving replicas. A
- * replica that took no part in that may know of more committed records, which then does not indicate a bug.
+ * Whether the segment's end was, or will be, set by a restore from backups or by a forced recovery from the surviving
+ * replicas. A replica that took no part in that may know of committed records beyond the end, which then does not
+ * indicate a bug.
  */
 export function mayLackCommitted(partition: Partition, segment: Segment): boolean {
   if (segment.sealReason === 'forced recovery' || isGivenUp(segment)) return true
@@ -241,7 +249,10 @@ export const needsNoReplica = (segment: Segment): boolean => isReleased(segment)
 
 export const isDiskless = ({ journal }: Pick<Segment, 'journal'>): boolean => journal !== undefined
 
-/** Whether this is a diskless segment whose records a takeover would have to read from its journal. */
+/**
+ * Whether this is a diskless segment that is not fully uploaded, so that a node taking it over would have to read its
+ * records from the journal in the object store.
+ */
 export const isInJournal = (segment: Segment): boolean =>
   isDiskless(segment) && segment.state !== 'deleting' && !isUploaded(segment) && !isGivenUp(segment)
 
@@ -273,8 +284,8 @@ export const writesToCache = ({ writer, replicas }: Pick<Placement, 'writer' | '
   !replicas.some(({ nodeId }) => nodeId === writer)
 
 /**
- * Whether a replica may acknowledge before its sync under `flush: relaxed`. The only replica of another node's segment
- * may not, because the writer could not tell when it is safe to seal.
+ * Whether a replica may acknowledge before its sync under `flush: relaxed`. A sole replica on a node other than the
+ * writer may not, because the writer could not know when it is safe to seal.
  */
 export const mayAckUnsynced = (segment: Segment): boolean => segment.replicas.length > 1 || !writesToCache(segment)
 

@@ -1,6 +1,6 @@
 /**
- * The limits and timeouts of the chain's core, and what happens at each. Timeouts are measured only by `tick` events,
- * as `now - since >= wait`, so 0 means the next tick.
+ * The limits and timeouts of segment replication, and what happens at each. Timeouts are measured only by `tick`
+ * events, as `now - since >= wait`, so 0 means the next tick.
  */
 export interface ChainSettings {
   /** Maximum size of one append or repair message. A single larger batch is still sent. */
@@ -32,7 +32,7 @@ export interface ChainSettings {
    */
   readonly bufferBytesMax: number
   readonly bufferBatchesMax: number
-  /** When a segment reaches this size, its writer requests a placement for the next one. */
+  /** When a segment reaches this size, its writer starts a roll by requesting the next segment's replicas. */
   readonly rollBytes: number
   readonly rollRecords: number
   /** Hard size limit for a segment that cannot be rolled. Beyond it batches are refused as `THROTTLED`. */
@@ -42,19 +42,22 @@ export interface ChainSettings {
   /** A message without a response for this long is considered lost and is resent. */
   readonly resendMs: number
   /**
-   * Minimum time that a planned roll waits for batches in flight to commit, before it may freeze at the current commit
-   * offset.
+   * Minimum time that a planned roll waits for batches in flight to commit, before it may seal the segment at the
+   * current commit offset.
    */
   readonly drainMs: number
   /** Interval at which a command with an unknown outcome is proposed again, under the same request id. */
   readonly proposeRetryMs: number
-  /** Interval at which a placement is requested again if none arrived or it was refused. */
+  /**
+   * Interval at which a rolling writer requests the next segment's placement again, if none arrived or the seal was
+   * refused.
+   */
   readonly placeRetryMs: number
   /** Minimum interval between two messages with commit offsets to a peer. */
   readonly publishMs: number
   /**
-   * How long after fencing began a recovery with a fence quorum still waits for the other replicas, which may have more
-   * records.
+   * How long a recovery that already has a quorum of fence replies still waits for the other replicas, which may have
+   * more records. Counted from the start of fencing.
    */
   readonly fenceWaitMs: number
   /** With `uncleanSeal`, a segment whose only replica does not reply to a fence for this long is given up. */

@@ -1,6 +1,7 @@
 /**
- * The state of the chain's core, as plain data that `structuredClone` can copy. One `Chain` per node holds the node's
- * view of all partitions, its replicas of segments, and its current roles: writer, recoverer and repairer.
+ * The state of the segment replication state machine, as plain data that `structuredClone` can copy. One `Chain` per
+ * node holds the node's view of all partitions, its replicas of segments, and its current roles: writer, recoverer and
+ * repairer.
  */
 import type { DiskId, LeaderEpoch, NodeId, Offset, SegmentId } from '../base/ids.ts'
 import type { ProducerState, ProducerTable } from '../log/producers.ts'
@@ -36,9 +37,9 @@ export interface Chain {
   nextWrite: number
   durableWrite: number
   nextProposal: number
-  /** By proposal number, the segment of each proposal that has no final outcome yet. */
+  /** By proposal number, the segment of each proposed metadata command that has no final outcome yet. */
   readonly undecided: Map<number, SegmentId>
-  /** Why the core halted, or null. A halted core ignores all events. */
+  /** Why the state machine halted, or null. Once halted, it ignores all events. */
   halted: string | null
   /** Writes whose durability triggers an action, in journal order. */
   pending: PendingWrite[]
@@ -48,9 +49,9 @@ export interface Chain {
   /** The partitions that are in the metadata or have data on this node. */
   readonly partitions: Map<PartitionKey, PartitionState>
   /**
-   * The highest segment id allocated in the metadata that this node has applied. Ids are allocated in log order, so an
-   * id up to this one that no partition lists belongs to a deleted segment. No other record of deleted segments is
-   * needed.
+   * The highest segment id allocated in the metadata that this node has applied. Ids are allocated in Raft log order,
+   * so an id up to this one that no partition lists belongs to a deleted segment. Deleted segments therefore need no
+   * tombstones.
    */
   newestSegment: SegmentId
   readonly segments: Map<SegmentId, LocalSegment>
@@ -67,7 +68,10 @@ export interface Chain {
    * only increased in between.
    */
   stuckBytes: number
-  /** Bytes in the buffers of this node's writers. Recounted at each tick and adjusted in between. */
+  /**
+   * Bytes of the batches that wait in the buffers of this node's writers. Recounted at each tick and adjusted in
+   * between.
+   */
   heldBytes: number
   /** For each writer that is requesting the producer state, maps the previous segment to the writer's segment. */
   readonly asking: Map<SegmentId, SegmentId>
@@ -78,14 +82,18 @@ export interface Chain {
   readonly unpublished: Set<SegmentId>
   /** Local replicas that have records above their known commit offset. */
   readonly behind: Set<SegmentId>
-  /** Segments whose only replica is on this node, and which must be recovered before it can resume writing. */
+  /**
+   * Open segments whose only replica is on this node and may have lost data. They must be recovered before the node
+   * resumes writing their partitions.
+   */
   readonly unresumed: Map<SegmentId, PartitionId>
-  /** Messages that wait for the store to load data. */
+  /** Messages whose processing waits for a disk read of the segment store. */
   readonly postponed: Postponed[]
 }
 
 /**
- * A message that will be processed again later. That is safe, because the network could have delayed it just as long.
+ * A peer's message that waits for a disk read and is then processed again. That is safe, because the network could have
+ * delayed it just as long.
  */
 export interface Postponed {
   readonly from: Peer
@@ -103,9 +111,12 @@ export interface PartitionState {
   record: Partition | null
   /** The segments of which this node has a replica, in the order in which it learned of them. */
   readonly copies: Set<SegmentId>
-  /** The subset of `copies` that are cache copies of replicated segments. */
+  /**
+   * The subset of `copies` that this node holds only as their writer's cache, without being a replica. Diskless
+   * segments are excluded.
+   */
   readonly caches: Set<SegmentId>
-  /** True if some of `copies` may be missing from the metadata, either not yet or no longer listed. */
+  /** True if this node may have replicas of segments that the metadata does not list yet, or no longer lists. */
   hasStrays: boolean
   /** The segment that this node writes, or wrote last. */
   writing: SegmentId | null
@@ -137,7 +148,9 @@ export interface LocalSegment {
   readonly partition: PartitionId
   readonly id: SegmentId
   readonly base: Offset
-  /** This node writes or wrote the segment without being a replica (`writesToCache`). */
+  /**
+   * True for a cache copy: this node writes or wrote the segment without being one of its replicas (`writesToCache`).
+   */
   readonly isCache: boolean
   /**
    * The only epoch under which normal appends are accepted. 0 while the segment is known only from a fence or a
@@ -154,7 +167,10 @@ export interface LocalSegment {
   durableEnd: Offset
   /** The end of the synced batches. */
   syncedEnd: Offset
-  /** The end of the batches that were acknowledged on a `written` event, before their `durable` event. */
+  /**
+   * The end of the batches that were acknowledged as soon as they reached the disk (`written` event), without waiting
+   * for earlier writes (`durable` event).
+   */
   earlyEnd: Offset
   /**
    * The highest commit offset that this node has learned. After a restart it is `base` unless the disk has recorded
@@ -178,7 +194,8 @@ export interface LocalSegment {
    */
   found: Pick<RestoredSegment, 'standing' | 'isUnsynced'> | null
   /**
-   * The number of the write that created this replica. Completions of earlier writes for the same segment are ignored.
+   * The sequence number of the journal write that created this replica. Completions of earlier writes belong to a
+   * previous replica of the segment, and are ignored.
    */
   openedBy: number
   /**
@@ -214,7 +231,7 @@ export interface Writer {
   readonly epoch: number
   readonly leaderEpoch: LeaderEpoch
   readonly ackQuorum: number
-  /** True if the writer keeps only a cache copy, and is not among `replicas`. */
+  /** True if the writer is not among `replicas`, and keeps only a non-durable cache copy of the segment. */
   readonly isCache: boolean
   /**
    * For a diskless segment, the end offset that its journal in the object store has reached; `replicas` is then empty.
@@ -226,8 +243,8 @@ export interface Writer {
   /**
    * - `starting`: fetching the producer state.
    * - `draining`: a planned roll waits for the batches in flight.
-   * - `placing`: frozen, and waiting for a placement.
-   * - `frozen`: a SealAndOpen is in progress.
+   * - `placing`: the seal was refused, and waits for a new choice of the next segment's replicas.
+   * - `frozen`: the segment's end is fixed, and its SealAndOpen command is in progress.
    * - `stopped`: another writer takes over.
    */
   phase: 'starting' | 'writing' | 'draining' | 'placing' | 'frozen' | 'stopped'
@@ -245,22 +262,26 @@ export interface Writer {
   /** Index in `entries` of the first one that is not committed. */
   committed: number
   /**
-   * Index in `entries` of the first batch that is not on this node's disk or, with a cache copy, on any replica's disk.
+   * Index in `entries` of the first batch that is not yet durable enough for acks=1: on this node's disk or, if this
+   * node is not a replica, on any replica's disk.
    */
   local: number
   /** Produces that wait for the next segment, for the producers' state, or for commits. */
   readonly buffer: Produce[]
   bufferBytes: number
-  /** True while the writer is frozen without a lease. Its pending produces were failed when that began. */
+  /**
+   * True if this node's lease expired while the writer was sealing its segment. Its pending produces were failed at
+   * that moment.
+   */
   isCutOff: boolean
   /** True if the segment has reached a limit of its topic. It will be sealed after all appended batches. */
   isFull: boolean
-  /** The pending request for a placement, or null. */
+  /** The pending request for the next segment's writer and replicas, or null. */
   place: { readonly reason: SealReason; readonly avoid: NodeId[]; askedMs: number } | null
   roll: Roll | null
   /** The previous segment, whose replicas have the producer state at `base`. Null for the oldest retained segment. */
   readonly before: SegmentId | null
-  /** When the writer last requested that producer state. */
+  /** When the writer last requested the producer state from the previous segment's replicas. */
   askedMs: number
 }
 
@@ -318,7 +339,10 @@ export interface Roll {
   advancedMs: number
   /** If true, the roll does not wait for uncommitted batches. */
   readonly isUrgent: boolean
-  /** The proposed end of the segment. Once it is set, no record at or after it is acknowledged. Null while draining. */
+  /**
+   * The proposed end of the segment. Once it is set, no record at or after it is acknowledged. Null while the roll
+   * waits for batches in flight.
+   */
   end: Offset | null
   proposal: Proposal | null
 }
@@ -344,11 +368,11 @@ export interface Recovery {
   epoch: number
   proposal: Proposal | null
   readonly replies: Map<NodeId, FenceReply>
-  /** The highest commit offset in any clean fence reply. */
+  /** The highest commit offset that any intact replica reported in its fence reply. */
   commit: Offset
   fencingSinceMs: number
   sentMs: number
-  /** When the copying of the tail last made progress. */
+  /** When the copying of missing batches to replicas last made progress. */
   progressMs: number
   /** The segment's end, chosen once a fence quorum has replied. */
   end: Offset
@@ -361,7 +385,7 @@ export interface FenceReply {
   readonly end: Offset
 }
 
-/** A replica or spare that must hold the tail, with its progress. */
+/** A replica or spare node to which a recovery copies the segment's missing batches, with its progress. */
 export interface CopyTarget {
   replica: Replica
   durableEnd: Offset
@@ -382,8 +406,8 @@ export interface Repair {
   isReading: boolean
   proposal: Proposal | null
   /**
-   * Once the proposal has an outcome, the partition version that reflects it. The repair ends when this node has
-   * applied that version.
+   * Once the repair's metadata command has an outcome, the version of the partition's metadata that reflects it. The
+   * repair ends when this node has applied that version.
    */
   shownAt: number | null
 }
@@ -396,7 +420,10 @@ export interface Removal {
   refusedMs: number | null
 }
 
-/** The context of one step: the core's state, the store that it reads and the effects that it produces. */
+/**
+ * The context of one step of the state machine: its state, the segment store that it reads and the effects that it
+ * produces.
+ */
 export interface StepContext {
   readonly chain: Chain
   readonly store: SegmentStore
@@ -420,14 +447,15 @@ export function send(context: StepContext, to: NodeId, channel: 'data' | 'contro
 }
 
 /**
- * Maximum number of postponed messages. Beyond it the oldest is dropped as if the network had lost it, and its sender
- * retries.
+ * Maximum number of messages that wait for a disk read. Beyond it the oldest is dropped as if the network had lost it,
+ * and its sender retries.
  */
 const postponedMax = 64
 
 /**
- * Queues a message until the store has loaded the data that it needs. It is then processed again from the start, like a
- * duplicate. The caller must therefore remove the batches that were already compared with the replica.
+ * Queues a message until the store has read the data that it needs from disk. The message is then processed again from
+ * the start, like a duplicate. The caller must therefore first remove the batches that it has already compared with the
+ * replica's.
  */
 export function postpone({ chain }: StepContext, from: Peer, message: Postponed['message']): void {
   if (chain.postponed.length >= postponedMax) chain.postponed.shift()
@@ -435,9 +463,9 @@ export function postpone({ chain }: StepContext, from: Peer, message: Postponed[
 }
 
 /**
- * Strips the payloads from a postponed message, because its memory is reused after the step. Only the headers of
- * batches that the replica already has are kept, for comparison. The sender learns the replica's end and resends the
- * rest.
+ * Strips the batch payloads from a message that must wait, because their memory is reused after this step. Only the
+ * headers of batches that the replica already has are kept, for comparison. The sender learns the replica's end and
+ * resends the rest.
  */
 function withoutBytes<Message extends { readonly segment: SegmentId; readonly batches: readonly Batch[] }>(
   { segments }: Chain,
@@ -460,7 +488,7 @@ export function propose(context: StepContext, command: ChainCommand): Proposal {
   return { number, command, askedMs: context.chain.pacedMs }
 }
 
-/** Repeats a proposal under the same request id once `proposeRetryMs` has passed. */
+/** Proposes a metadata command again, under the same request id, once `proposeRetryMs` has passed. */
 export function proposeAgain(context: StepContext, proposal: Proposal): void {
   if (!isDue(context.chain, proposal.askedMs, context.chain.settings.proposeRetryMs)) return
   proposal.askedMs = context.chain.pacedMs

@@ -1,10 +1,10 @@
 /**
- * The interface through which the chain's core reads this node's segments. It reflects every `write` effect performed
- * so far, durable or not.
+ * The interface through which the replication state machine reads this node's segments. It reflects every `write`
+ * effect performed so far, durable or not.
  *
- * A store keeps recent data in memory and the rest on disk, and a step cannot wait for a disk. So any query may return
- * `later`. The store then loads the result and keeps it until the query is repeated, and the driver sends `loaded`.
- * Each loaded result is returned only once, so a caller that needs several must remember its progress.
+ * A store keeps recent data in memory and the rest on disk, and the state machine cannot wait for a disk. So any query
+ * may return `later`. The store then loads the result and keeps it until the query is repeated, and the driver sends
+ * `loaded`. Each loaded result is returned only once, so a caller that needs several must remember its progress.
  */
 import type { Offset, SegmentId } from '../base/ids.ts'
 import type { ProducerState } from '../log/producers.ts'
@@ -28,13 +28,13 @@ export interface ReplicaChecks {
   /** Reports that the metadata counts this node's replica of a sealed segment as complete although it is not. */
   lacks(partition: PartitionId, segment: SegmentId): void
   /**
-   * Decides what to do with a damaged replica, which may have batches that no other replica has. `keep`: ask again
-   * later. `discard`: it may be dropped and copied again. `rebuilt`: the store has made it complete.
+   * Decides what to do with a damaged replica, which may have batches that no other replica has. `keep`: call again
+   * later. `discard`: the replica may be dropped and copied again. `rebuilt`: the store has already repaired it.
    */
   whatOfDamaged(segment: SegmentId): 'keep' | 'discard' | 'rebuilt'
   /**
-   * Whether a sealed replica may be reported as complete. One that an earlier incarnation sealed may have been found
-   * corrupt before the restart.
+   * Whether a sealed replica may be reported as complete. A replica that was sealed before this node's restart may have
+   * been found corrupt at that time.
    */
   mayCount(segment: SegmentId, isFromEarlierIncarnation: boolean): boolean
   /** Whether lookups should go to another replica, because this one may be corrupt. */
@@ -52,8 +52,8 @@ export interface SegmentStore {
   /** Returns the size, maximum timestamp and checksum of [base, end), or null if the replica does not reach `end`. */
   summary(segment: SegmentId, end: Offset): SegmentFacts | null | Later
   /**
-   * Whether the segment that this node writes may be sealed at `end` although its replica is longer. False while the
-   * store could not truncate there. After returning true, the store guarantees that it can.
+   * Whether a segment that this node writes may be sealed at `end`, although the local replica is longer. False while
+   * the store could not truncate the replica there. Returning true guarantees that the truncation will be possible.
    */
   mayEnd(segment: SegmentId, end: Offset): boolean
   /** Whether the store can accept `bytes` from another node now. */

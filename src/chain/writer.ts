@@ -85,25 +85,25 @@ export function mustWait(view: Pick<StepContext, 'chain' | 'store'>, partition: 
 }
 
 function whyNot(chain: Chain, writer: Writer, { token, acks }: Produce, isShort: boolean): ProduceError | null {
-  // acks=0, acks=1 and lease-bound writers rely on the writer alone, so they need its lease. For acks=all, fencing is
-  // enough.
+  // acks=0 and acks=1 rely on the writer alone, and so does a writer that no other node can fence. These need a valid
+  // lease. Otherwise, for acks=all, fencing is enough.
   if ((acks !== 'all' || writer.isLeaseBound) && !hasLease(chain)) return 'NOT_LEADER_OR_FOLLOWER'
   const isWanting = (acks === 'all' && isShort) || isCutOff(chain, writer)
   return isWanting ? notEnoughReplicasError(chain, writer, token, 'NOT_ENOUGH_REPLICAS') : null
 }
 
 /**
- * Whether the writer is frozen and its lease has expired. Another node may have been the writer for a long time, so
- * this one should fail pending produces instead of holding them.
+ * Whether this node's lease has expired while the writer is sealing its segment. Another node may have been the writer
+ * for a long time, so this one should fail pending produces instead of holding them.
  */
 export function isCutOff(chain: Chain, writer: Writer): boolean {
   return isFrozen(writer) && chain.leaseUntilMs > 0 && !hasLease(chain)
 }
 
 /**
- * Chooses the error for a lack of replicas. Without a lease, another node may be the writer, so NOT_LEADER_OR_FOLLOWER
+ * Chooses the error for a lack of replicas. Without a lease, another node may be the leader, so NOT_LEADER_OR_FOLLOWER
  * sends the client to look for it. But if too few replicas are reachable, they may all be dead, leaving no other
- * writer. This node cannot know which, so every second request gets the real `error`.
+ * leader. This node cannot know which, so requests then alternate between that error and `error`.
  */
 export function notEnoughReplicasError<Error extends ProduceError>(
   { nowMs, leaseUntilMs, self, peers }: Chain,
@@ -143,7 +143,7 @@ export function releaseBufferedBytes(chain: Chain, writer: Writer, bytes: number
   chain.heldBytes -= bytes
 }
 
-/** Appends the buffered batches that were waiting for commits. */
+/** Appends the buffered batches that were waiting for earlier batches to commit. */
 export function resumeProduces(context: StepContext, writer: Writer | undefined): void {
   if (writer?.phase === 'writing' && writer.buffer.length > 0) appendBuffered(context, writer)
 }
@@ -176,7 +176,7 @@ type Refused = Map<string | null, ProduceError>
 
 /**
  * Returns the key of the batches that must keep their order: the idempotent producer, or else the connection. Null for
- * markers, which have no order.
+ * transaction markers, which have no order.
  */
 function orderKey({ producerId, producerEpoch, baseSequence, sender }: NewBatch): string | null {
   if (baseSequence >= 0) return `${producerId} ${producerEpoch}`
@@ -189,8 +189,8 @@ function noteRefused(refused: Refused, batch: NewBatch, error: ProduceError): vo
 }
 
 /**
- * Refuses the buffered batches that follow a refused batch of the same producer. That batch will be retried, and if the
- * partition has no state for the producer, a later one could be appended in its place.
+ * Refuses the buffered batches that follow a refused batch of the same producer. The producer will retry the refused
+ * batch, and if the partition has no state for that producer, a later batch could overtake the retry.
  */
 function refuseBehind(context: StepContext, writer: Writer, refused: Refused): void {
   for (const produce of writer.buffer.splice(0)) {
@@ -297,8 +297,8 @@ export const ownReplica = (chain: Chain, writer: Writer): LocalSegment =>
   chain.segments.get(writer.segment) as LocalSegment
 
 /**
- * Handles a producer's retry of a batch that is already appended. If that batch is still in flight, the retry gets its
- * response together with it.
+ * Handles a producer's retry of a batch that is already appended. If the original is still in flight, both get their
+ * responses at the same time.
  */
 function answerDuplicate(
   context: StepContext,
@@ -330,8 +330,8 @@ function sendBatch(context: StepContext, writer: Writer, local: LocalSegment, ba
     }
     if (progress.state !== 'live') continue
     if (progress.durableEnd === batch.base) progress.progressMs = chain.pacedMs
-    // A batch that does not fit in the window, or follows one that did not, is read back from the store when the window
-    // opens.
+    // Skip a replica whose send window is full, or that has not been sent the previous batch. The batch is read back
+    // from the store when the window opens.
     if (progress.sentEnd !== batch.base || isWindowFull(chain, progress)) continue
     if (progress.hasAnswered) shared ??= appendMessage(writer, local, [batch], true)
     const message = progress.hasAnswered ? shared : null
@@ -384,8 +384,8 @@ function appendMessage(
   batches: readonly Batch[],
   hasAnswered: boolean,
 ): MessageOf<'append'> {
-  // Always send the producer state with the first batch: the replica may have acknowledged a probe that was sent before
-  // that state was known.
+  // Always send the producer state with the segment's first batch. An earlier ack does not prove that the replica has
+  // the state: it may be for an empty append sent before the state was known.
   const hasProducers = hasAnswered && batches[0]?.base !== writer.base
   return {
     type: 'append',
@@ -415,7 +415,8 @@ export function pump(context: StepContext, writer: Writer, progress: Progress): 
   const local = ownReplica(chain, writer)
   while (progress.sentEnd < writer.next && !isWindowFull(chain, progress)) {
     const batches = store.read(writer.segment, progress.sentEnd, chain.settings.appendBytesMax)
-    // Batches written in this step are not in the store yet. The next ack or tick sends them.
+    // Batches appended in this step of the state machine are not in the store yet. They are sent at the next ack or
+    // tick.
     if (batches === later || batches.length === 0) return
     if (batches[0]!.base !== progress.sentEnd) {
       halt(context, `the writer's own copy of segment ${writer.segment} has no batch at ${progress.sentEnd}`)
@@ -488,8 +489,8 @@ export function onGap(context: StepContext, from: Peer, message: MessageOf<'gap'
   const writer = chain.writers.get(message.segment)
   const progress = writer && progressOf(writer, from)
   if (writer === undefined || progress === undefined || !isCurrent(writer, message.epoch)) return
-  // Ignore a gap below the acknowledged end, which is stale. Also ignore one at or after `sentEnd`: several appends in
-  // flight each report the same gap.
+  // Ignore a gap report below the replica's acknowledged end, which is stale. Also ignore one at or after `sentEnd`:
+  // several appends in flight each cause a report of the same gap.
   if (message.end < progress.durableEnd || message.end >= progress.sentEnd) return
   // If messages are reordered, each early one causes a gap report. Resending for each would multiply the traffic, so
   // resend only once until that range is acknowledged or `resendMs` has passed.
@@ -571,8 +572,8 @@ function quorumEnd({ replicas, ackQuorum, base }: Writer): Offset {
 }
 
 /**
- * Responds to acks=1 produces once this node's disk has the batch. A cache copy is lost with the process, so in that
- * case one replica must have it.
+ * Responds to acks=1 produces once this node's disk has the batch. If this node is not a replica, its cache copy would
+ * not survive a crash, so one replica must have the batch instead.
  */
 function answerLocal(context: StepContext, writer: Writer): void {
   if (isFrozen(writer)) return
@@ -606,7 +607,7 @@ function answer(context: StepContext, { leaderEpoch }: Writer, token: number, ba
   context.effects.push({ do: 'answer', token, result: { ok: true, base, leaderEpoch } })
 }
 
-/** Removes the entries that are committed, on this node's disk, and acknowledged by every live replica. */
+/** Stops tracking the batches that are committed, on this node's disk, and acknowledged by every live replica. */
 function trim(writer: Writer): void {
   const { entries, replicas } = writer
   let count = Math.min(writer.committed, writer.local)
@@ -663,7 +664,8 @@ export function probe(context: StepContext, writer: Writer, progress: Progress):
 }
 
 export function requestPlacement(context: StepContext, writer: Writer, reason: SealReason): void {
-  // Avoid only lost nodes. A node whose replica of this segment is unfit can still hold the next one.
+  // The next segment avoids only the nodes of lost replicas. A node whose replica of this segment is dirty or corrupt
+  // can still hold the next one.
   const avoid = writer.replicas.filter(({ state }) => state === 'lost').map(({ nodeId }) => nodeId)
   const { place } = writer
   if (place !== null && place.reason === reason && isEqual(place.avoid, avoid)) return

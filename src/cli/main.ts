@@ -84,7 +84,10 @@ function startCommand(action: (flags: Flags) => Promise<void>): Command {
   return command
 }
 
-/** Only shows the default in the help. Defaults are applied later, when all sources of settings are merged. */
+/**
+ * Builds the flag for a setting. Its default appears only in the help text; defaults are applied later, when all
+ * sources of settings are merged.
+ */
 function flagOf({ name, value, isValueOptional = false, help, default: fallback }: OptionDefinition): Option {
   const shown = value !== null && fallback !== null ? `${help} (default: ${fallback})` : help
   const shownValue = value === null ? '' : isValueOptional ? ` [${value}]` : ` <${value}>`

@@ -1,6 +1,6 @@
 /**
- * Sends acknowledgements. One request is in flight at a time, and acknowledgements that are made meanwhile share the
- * next request.
+ * Sends a queue client's job acknowledgements (accept, release, reject, renew) to the broker. One request is in flight
+ * at a time, and acknowledgements that are made meanwhile share the next request.
  */
 import { nextIteration } from '../platform/real-time.ts'
 import { CallRetries, type QueueDeps } from './retries.ts'
@@ -26,7 +26,9 @@ export class AcknowledgementBatcher {
     this.#retries = new CallRetries(deps)
   }
 
-  /** Resolves when the acknowledgement is durable. For a renewal, resolves with the lock's duration. */
+  /**
+   * Resolves when the acknowledgement is durable. For the renewal of a job's lock, resolves with the lock's duration.
+   */
   send(acknowledgement: Acknowledgement): Promise<number> {
     return new Promise((resolve, reject) => {
       this.#pending.push({ acknowledgement, sinceMs: this.#deps.clock.monotonicMs(), resolve, reject })

@@ -6,7 +6,7 @@ import { type Bytes, bufferOf, textOf } from './transport.ts'
 
 export interface Codec<T> {
   encode(value: T): string | Uint8Array
-  /** If this throws, the delivery has failed, as when a handler throws. */
+  /** If this throws, the job's delivery counts as a failed attempt, as when a job handler throws. */
   decode(bytes: Buffer): T
 }
 
@@ -49,7 +49,10 @@ export function codecOf<T>(codec: string | Codec<T> = 'json'): ValueCodec<T> {
   }
 }
 
-/** Bytes are copied: they are sent later, and the caller may reuse its buffer. */
+/**
+ * Validates a key, value or header. A `Uint8Array` is copied, because it is sent later and the caller may reuse its
+ * buffer.
+ */
 export function checkedBytes(bytes: unknown, what: string): Bytes {
   if (typeof bytes === 'string') return bytes.toWellFormed()
   if (isUint8Array(bytes)) return Buffer.from(bytes)

@@ -1,4 +1,4 @@
-/** `connect()`: queues of a remote broker or cluster, over its HTTP port. */
+/** `connect()`: lets a program use the job queues of a remote broker or cluster over HTTP. */
 import { TidelogError } from '../base/errors.ts'
 import { type ConnectOptions, HttpClient } from './http-client.ts'
 import { HttpTransport } from './http-transport.ts'

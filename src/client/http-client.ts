@@ -37,9 +37,9 @@ interface Node {
   readonly request: (options: RequestOptions) => ClientRequest
 }
 
-/** Shorter than the broker's timeout for idle connections. */
+/** How long an idle keep-alive connection stays open. Shorter than the broker's timeout for idle connections. */
 const idleMsMax = 55_000
-/** How long a response may still take after the client has ended its side of the connection. */
+/** How long to wait for a last response after the client has half-closed the socket to end a long poll. */
 const lastResponseMsMax = 1_000
 /** Error codes that are not retried, because a wrong certificate or URL scheme will not fix itself. */
 const permanentFault = /CERT|_SSL_|_TLS_|^EPROTO$|^HPE_|UNABLE_TO_|^ERR_INVALID_/
@@ -102,8 +102,8 @@ function exchange(
     const request = open({ agent, host, port: url.port, method, path: url.pathname + path, headers })
     const giveUp = () => request.destroy(new TidelogError('TIMED_OUT', `${url.origin} did not respond in time.`))
     let timer = nodeClock.setTimer(timeoutMs, giveUp)
-    // Half-close the socket. The broker then has either responded already, or sees that the client is gone and locks no
-    // records.
+    // Ends a long poll by half-closing the socket. The broker then has either responded already, or sees that the
+    // client is gone and locks no jobs for it.
     const endWait = () => {
       if (request.socket?.connecting !== false) return void giveUp()
       request.socket.end()
@@ -155,7 +155,7 @@ function notTidelog({ statusCode = 0 }: IncomingMessage, { origin }: URL): Tidel
   return new TidelogError(statusCode >= 500 || statusCode === 429 ? 'OVERLOADED' : 'REFUSED', message)
 }
 
-/** Errors never quote the given URL, because it may contain a password. */
+/** Parses and validates a node's URL. Error messages never quote the given URL, because it may contain a password. */
 function urlOf(given: string | URL, { tls, password }: ConnectOptions): URL {
   const text = String(given).trim()
   const url = URL.parse(text.includes('://') ? text : `${tls === undefined ? 'http' : 'https'}://${text}`)
@@ -174,7 +174,7 @@ function urlOf(given: string | URL, { tls, password }: ConnectOptions): URL {
 }
 
 function nodeAt(url: URL, { tls }: ConnectOptions): Node {
-  // Imported as a module, node:http would load Node's whole fetch and WebSocket client.
+  // Use `getBuiltinModule`, because an `import` of node:http would also load Node's whole fetch and WebSocket client.
   const module =
     url.protocol === 'https:' ? process.getBuiltinModule('node:https') : process.getBuiltinModule('node:http')
   const agent = new module.Agent({ ...tls, keepAlive: true, timeout: idleMsMax })

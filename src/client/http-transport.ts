@@ -49,7 +49,7 @@ const errorCodes: Readonly<Record<string, ErrorCode>> = {
 
 export class HttpTransport implements Transport {
   readonly #client: HttpClient
-  /** Half of the queue's timeout, which leaves time for another node if one hangs. */
+  /** The timeout of one request: half of the queue's timeout, which leaves time to try another node if one hangs. */
   readonly #timeoutMs: number
 
   constructor(client: HttpClient, timeoutMs: number) {

@@ -1,6 +1,6 @@
 /**
- * Sends added jobs. One request is in flight at a time, and the jobs that are added meanwhile share the next. That also keeps jobs in
- * the order of the calls, across retries.
+ * Sends the jobs that a program adds to a queue. One request is in flight at a time, and jobs that are added meanwhile
+ * share the next request. That also keeps jobs in the order of the `add` calls, across retries.
  */
 import { nextIteration } from '../platform/real-time.ts'
 import { CallRetries, type QueueDeps } from './retries.ts'
@@ -16,8 +16,8 @@ interface Call {
   /** The records before this index are written. */
   next: number
   /**
-   * The call was in a request that the broker refused, perhaps because of another call's record. It is retried in a
-   * request of its own.
+   * Whether this `add` call is retried in a request of its own. Set when the broker refused a shared request, perhaps
+   * because of another call's record.
    */
   isAlone: boolean
   isDone: boolean
@@ -32,15 +32,15 @@ interface Batch {
 
 const recordsMax = 2_000
 /**
- * The size limit of a request, in characters or bytes. Even if JSON needs six bytes for each, the request fits the
- * broker's limit.
+ * The limit on the records in one request, in characters of strings plus bytes of buffers. Even if JSON escapes each as
+ * six bytes, the request fits the broker's limit.
  */
 const sizeMax = 1 << 20
 
 export class JobBatcher {
   readonly #deps: QueueDeps
   readonly #retries: CallRetries
-  /** Oldest first. The calls before `#first` are done. */
+  /** The pending `add` calls, oldest first. Those before `#first` are done. */
   #calls: Call[] = []
   #first = 0
   #sending: Promise<void> | null = null

@@ -1,16 +1,20 @@
 /**
- * Takes jobs for workers and for `take()`. Takers that ask at the same time share one request, which asks for exactly
- * as many jobs as they can start. All workers together have at most one request in flight. Every job in a response is
- * handed to one of the request's takers, even if that taker has stopped waiting, so no job stays locked unnoticed.
+ * Fetches jobs from the broker. A taker is a worker, or a `take()` call, that waits for jobs. Takers that wait at the
+ * same time share one request, for exactly as many jobs as they can start. All workers together have at most one
+ * request in flight. Every job in a response goes to one of the request's takers, even if that taker has stopped
+ * waiting, so no job stays locked unnoticed.
  */
 import { setImmediate } from '../platform/real-time.ts'
 import { CallRetries, type QueueDeps } from './retries.ts'
 import type { Delivery } from './transport.ts'
 
 interface Taker {
-  /** Read when the request is sent, since a worker frees more slots meanwhile. */
+  /**
+   * Returns how many jobs to fetch. Called only when the request is sent, because a worker may finish more jobs until
+   * then.
+   */
   readonly max: () => number
-  /** Infinite for a worker. */
+  /** When to stop waiting for jobs. Infinite for a worker. */
   readonly untilMs: number
   readonly signal: AbortSignal
   readonly resolve: (deliveries: readonly Delivery[]) => void
@@ -21,7 +25,7 @@ interface Taker {
   request: AbortController | null
 }
 
-/** The longest long poll. Short enough for proxy timeouts, and to detect a hung node. */
+/** The maximum duration of a long poll. Short enough to stay below proxy timeouts, and to detect a hung node. */
 const pollMsMax = 10_000
 export const takeMax = 10_000
 
@@ -37,7 +41,7 @@ export class JobFetcher {
     this.#retries = new CallRetries(deps)
   }
 
-  /** Resolves with at least one job, or with none after `waitMs` or an abort. */
+  /** Resolves with at least one job, or with none once `waitMs` has passed or `signal` is aborted. */
   async take(max: () => number, waitMs: number, signal: AbortSignal): Promise<readonly Delivery[]> {
     if (signal.aborted) return []
     const { promise, resolve, reject } = Promise.withResolvers<readonly Delivery[]>()
@@ -85,7 +89,7 @@ export class JobFetcher {
     this.#schedule()
   }
 
-  /** Sends one request, and returns the takers that are still waiting. */
+  /** Sends one request for the takers' jobs and distributes the result. Returns the takers that must keep waiting. */
   async #request(takers: readonly Taker[], signal: AbortSignal): Promise<readonly Taker[]> {
     const { transport, name, clock } = this.#deps
     const beganMs = clock.monotonicMs()

@@ -7,9 +7,9 @@ import { type Acknowledgement, type Bytes, bufferOf, type Delivery, textOf } fro
 
 export interface Job<T> {
   readonly value: T
-  /** As UTF-8 text. */
+  /** The record's key, as UTF-8 text. */
   readonly key: string | null
-  /** As UTF-8 text. If a header name occurs more than once, the last value is used. */
+  /** The record's headers, as UTF-8 text. If a header name occurs more than once, the last value is used. */
   readonly headers: Readonly<Record<string, string | null>>
   /** The bytes of the record, for keys and headers that are not text. */
   readonly raw: RawRecord
@@ -21,11 +21,11 @@ export interface Job<T> {
   readonly timestampMs: number
   /** 1 for the first delivery. */
   readonly attempt: number
-  /** Aborts when the lock is lost, so that another worker may get the job, or when the worker is aborted. */
+  /** Aborts when the job's lock is lost (another worker may then get the job), or when this worker is aborted. */
   readonly signal: AbortSignal
   /**
-   * Marks the job as done. Like `release`, `reject` and `renew`, it resolves when the broker has confirmed it, and may
-   * throw `LOCK_LOST`.
+   * Marks the job as done. Like `release`, `reject` and `renew`, this resolves when the broker has confirmed the call,
+   * and may throw `LOCK_LOST`.
    */
   accept(): Promise<void>
   /** Counts a failed attempt. The job is delivered again after `delayMs`, or else after the queue's backoff. */
@@ -117,7 +117,8 @@ export class LockedJob<T> implements Job<T> {
     const { receipt } = this.#lock.delivery
     const acknowledgement = delayMs === undefined ? { receipt, type } : { receipt, type, delayMs }
     const confirmed = this.#locks.finish(this.#lock, acknowledgement).then(nothing)
-    // A handler need not await this promise: its worker does, and reports a failure.
+    // Avoid an unhandled rejection if the handler does not await this promise. The worker awaits it and reports a
+    // failure.
     if (this.#lock.isRenewed) confirmed.catch(nothing)
     this.#outcome = { type, confirmed }
     return confirmed

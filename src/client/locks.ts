@@ -5,12 +5,12 @@ import { AcknowledgementBatcher } from './acknowledgements.ts'
 import type { QueueDeps } from './retries.ts'
 import type { Acknowledgement, Delivery } from './transport.ts'
 
-/** The lock of one delivery. */
+/** The lock that the broker grants on a delivered job, so that no other worker of the group gets the job. */
 export class JobLock {
   readonly delivery: Delivery
   /**
-   * Whether the lock is renewed automatically, as a worker's locks are. A job from `take()` is not, because the program
-   * may forget it and it must not stay locked forever.
+   * Whether the lock is renewed automatically, as a worker's locks are. The lock of a job from `take()` is not, because
+   * a job that the program forgets must not stay locked forever.
    */
   readonly isRenewed: boolean
   lockMs: number
@@ -29,7 +29,10 @@ export class JobLock {
     this.sinceMs = nowMs
   }
 
-  /** Created on demand, because most handlers never read it and it costs more than the rest of a job. */
+  /**
+   * The job's abort signal. Created on demand, because most handlers never use it and it costs more than the rest of a
+   * job object.
+   */
   get signal(): AbortSignal {
     this.#controller ??= new AbortController()
     if (this.#abort !== null) this.#controller.abort(this.#abort.reason)
@@ -50,7 +53,10 @@ const renewAfter = 1 / 3
 export class JobLocks {
   readonly #deps: QueueDeps
   readonly #acknowledgements: AcknowledgementBatcher
-  /** Renewals are sent separately from other acknowledgements, which wait for the broker's disk. */
+  /**
+   * Lock renewals have their own batcher, so that they do not queue behind acknowledgements that wait for the broker's
+   * disk.
+   */
   readonly #renewals: AcknowledgementBatcher
   readonly #held = new Set<JobLock>()
   #timer: Timer | null = null
@@ -79,8 +85,8 @@ export class JobLocks {
   }
 
   async renew(lock: JobLock): Promise<void> {
-    // Take the time before sending. The broker starts the new period later, so the client never assumes a longer lock
-    // than the broker grants.
+    // Read the clock before sending. The broker restarts the lock's timeout later than that, so the client never
+    // assumes a longer lock than the broker grants.
     const sinceMs = this.#deps.clock.monotonicMs()
     try {
       lock.lockMs = await this.#renewals.send({ receipt: lock.delivery.receipt, type: 'renew' })

@@ -60,11 +60,14 @@ export interface TakeOptions {
   readonly max?: number
   /** How long to wait for the first job. 0 by default. */
   readonly waitMs?: number
-  /** Ends the wait. */
+  /** Aborting this signal ends the wait for jobs. */
   readonly signal?: AbortSignal
 }
 
-/** Opens a queue. Creates its topics if necessary, and stores any settings that differ from those in the broker. */
+/**
+ * Opens a queue. Creates the queue's topics if necessary, and updates the queue's settings at the broker where the
+ * options differ.
+ */
 export interface OpenQueue {
   (topic: string, options: QueueOptions<string> & { readonly codec: 'string' }): Promise<Queue<string>>
   (topic: string, options: QueueOptions<Uint8Array> & { readonly codec: 'bytes' }): Promise<Queue<Uint8Array>>
@@ -89,7 +92,7 @@ export interface Queue<T> extends AsyncDisposable {
   info(): Promise<QueueInfo>
   /** Puts the jobs in the group's dead-letter topic back into their queues, each with its full number of attempts. */
   retryDead(): Promise<RetriedJobs>
-  /** Stops the workers gracefully, and waits for added jobs and acknowledgements. */
+  /** Stops the workers gracefully, and waits until pending `add` calls and acknowledgements have finished. */
   close(): Promise<void>
 }
 
@@ -142,7 +145,10 @@ class OpenedQueue<T> implements Queue<T> {
   /** One controller for each `take()` call that is waiting, so that `close()` can end the wait. */
   readonly #waits = new Set<AbortController>()
   #closing: Promise<void> | null = null
-  /** Set later than `#closing`, because handlers that are finishing may still add jobs. */
+  /**
+   * Set only after the workers have stopped, later than `#closing`, because handlers that are finishing may still add
+   * jobs.
+   */
   #isClosed = false
 
   constructor(deps: QueueDeps, codec: ValueCodec<T>, onError: ErrorListener<T> | undefined, onClosed: () => void) {
@@ -243,8 +249,8 @@ class OpenedQueue<T> implements Queue<T> {
   }
 
   /**
-   * Locks and decodes a delivery. A record that cannot be decoded is released as a failed attempt, so that it
-   * eventually becomes dead.
+   * Turns a delivered record into a job, and starts tracking its lock. A record that cannot be decoded is released as a
+   * failed attempt, so that it eventually runs out of attempts.
    */
   #open(delivery: Delivery, isRenewed: boolean, report: (error: unknown) => void): LockedJob<T> | null {
     const lock = this.#locks.hold(delivery, isRenewed)

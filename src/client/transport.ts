@@ -10,9 +10,15 @@ export type Bytes = string | Uint8Array
 
 export interface Transport {
   setUp(queue: QueueName, settings: QueueSettings): Promise<void>
-  /** Returns an error in the outcome instead of rejecting, because some of the records may have been written. */
+  /**
+   * Appends records. Returns an error in the outcome instead of rejecting, because some of the records may have been
+   * written.
+   */
   add(topic: string, records: readonly OutgoingRecord[]): Promise<AddOutcome>
-  /** An abort ends the wait. Records that were locked before it are still returned. */
+  /**
+   * Fetches and locks up to `max` records. Aborting `signal` ends the wait, but records that are already locked are
+   * still returned.
+   */
   take(queue: QueueName, max: number, waitMs: number, signal: AbortSignal): Promise<readonly Delivery[]>
   acknowledge(queue: QueueName, acknowledgements: readonly Acknowledgement[]): Promise<readonly AcknowledgeResult[]>
   info(queue: QueueName): Promise<QueueInfo>
@@ -28,7 +34,7 @@ export interface QueueName {
 export interface QueueSettings {
   /** The number of partitions, if the topic has to be created. */
   readonly partitions?: number
-  /** How often a job is delivered before it is dead: `share.delivery.count.limit`, 5 by default. */
+  /** How many times a job is delivered before it is given up as dead: `share.delivery.count.limit`, 5 by default. */
   readonly attempts?: number
   /** The wait before the second attempt, which doubles with each further one. 0 by default. */
   readonly backoffMs?: number
@@ -62,7 +68,10 @@ export interface Added {
 }
 
 export interface AddOutcome {
-  /** Null for a record that is not known to be written. Empty if the broker refused all of them. */
+  /**
+   * Each record's partition and offset, or null for a record that is not known to be written. Empty if the broker
+   * refused all records.
+   */
   readonly places: readonly (Added | null)[]
   readonly error: TidelogError | null
 }
@@ -88,17 +97,20 @@ export type AcknowledgeResult = number | TidelogError
 
 /** Counts of jobs, summed over the partitions of the topic. */
 export interface QueueInfo {
-  /** Can be taken now. Includes records that the broker has not read yet, which may turn out to be delayed or blocked. */
+  /**
+   * Jobs that can be taken now. Includes records that the broker has not read yet, which may turn out to be delayed or
+   * blocked.
+   */
   readonly ready: number
-  /** Taken, and not acknowledged yet. */
+  /** Jobs that are taken, and not acknowledged yet. */
   readonly locked: number
-  /** Waiting for their delay or backoff to end. */
+  /** Jobs that wait for their delay or backoff to end. */
   readonly delayed: number
-  /** Waiting for an earlier job with the same key. */
+  /** Jobs that wait for an earlier job with the same key. */
   readonly blocked: number
-  /** Rejected or out of attempts, and not retried since. */
+  /** Jobs that were rejected or ran out of attempts, and have not been retried since. */
   readonly dead: number
-  /** Deleted by retention before they were finished. */
+  /** Jobs that retention deleted before they were finished. */
   readonly expired: number
   /** Age of the oldest unfinished job: 0 if there is none, null if it is unknown. */
   readonly oldestAgeMs: number | null
@@ -113,7 +125,10 @@ export interface QueueInfo {
 export interface RetriedJobs {
   /** Jobs that will be delivered again. */
   readonly retried: number
-  /** Dead letters whose job was deleted by retention, or is in the queue already. */
+  /**
+   * Dead letters that were not retried, because retention has deleted their job or the job is back in the queue
+   * already.
+   */
   readonly skipped: number
 }
 

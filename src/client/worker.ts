@@ -1,6 +1,7 @@
 /**
- * Runs a handler for each job of a queue. It takes a job only for a free slot. A slot is free when its handler has ended, so the next
- * job is taken while the acknowledgement is written.
+ * A worker runs a handler for each job of a queue. It has `concurrency` slots, and takes a job only for a free slot. A
+ * slot is free as soon as its handler has ended, so the next job is taken while the previous job's acknowledgement is
+ * written.
  */
 import { TidelogError } from '../base/errors.ts'
 import type { Clock } from '../io/clock.ts'
@@ -26,11 +27,14 @@ export interface WorkOptions<T> {
 }
 
 export interface Worker extends AsyncDisposable {
-  /** Resolves when the worker has stopped. Rejects if the broker refuses it, for example because of an ACL or a deleted topic. */
+  /**
+   * Resolves when the worker has stopped. Rejects if the broker refuses the worker's requests, for example because of
+   * an ACL or a deleted topic.
+   */
   readonly done: Promise<void>
   /**
-   * Takes no more jobs, and resolves when the running ones have ended and are acknowledged. After `timeoutMs`, it aborts their signals.
-   * A handler must not await this.
+   * Takes no more jobs, and resolves when the running jobs have ended and are acknowledged. After `timeoutMs`, their
+   * signals are aborted. A handler must not await this, because it would wait for itself.
    */
   stop(options?: { readonly timeoutMs?: number }): Promise<void>
 }
@@ -40,7 +44,10 @@ export interface JobSource<T> {
   readonly clock: Clock
   readonly onError: ErrorListener<T> | undefined
   take(max: () => number, signal: AbortSignal): Promise<readonly Delivery[]>
-  /** Returns null if the record cannot be decoded. The record is then reported and released. */
+  /**
+   * Turns a delivered record into a job. If the record cannot be decoded, reports the error, releases the record and
+   * returns null.
+   */
   open(delivery: Delivery, report: (error: unknown) => void): LockedJob<T> | null
 }
 
@@ -96,7 +103,7 @@ export class RunningWorker<T> implements Worker {
     try {
       while (!this.#stopping.signal.aborted) await (this.#freeSlots() > 0 ? this.#takeSome() : this.#change())
     } catch (error) {
-      // The program has closed its broker.
+      // The program has closed its broker or connection, so stop without an error.
       if (isClosed(error)) return this.#abort(error)
       if (this.#onError !== undefined) this.#report(error)
       throw error
@@ -108,8 +115,9 @@ export class RunningWorker<T> implements Worker {
   }
 
   /**
-   * Unconfirmed acknowledgements beyond `concurrency` occupy slots. While acknowledgements stall, the worker thus does
-   * not keep running jobs that would be delivered again.
+   * How many more jobs may start. If more than `concurrency` acknowledgements await the broker's confirmation, the
+   * excess occupies slots. So while acknowledgements stall, the worker does not keep running jobs that would be
+   * delivered again.
    */
   #freeSlots(): number {
     return this.#concurrency - this.#running.size - Math.max(this.#unconfirmed - this.#concurrency, 0)
@@ -124,8 +132,8 @@ export class RunningWorker<T> implements Worker {
   async #takeSome(): Promise<void> {
     let deliveries: readonly Delivery[] = []
     try {
-      // Ask for at least one job: the slot is still free of running jobs, even if unconfirmed acknowledgements have
-      // piled up since.
+      // Request at least one job. The slot that was free before this call still runs no job, even if unconfirmed
+      // acknowledgements have piled up since.
       deliveries = await this.#source.take(() => Math.max(this.#freeSlots(), 1), this.#stopping.signal)
     } catch (error) {
       if (!isRetriable(error)) throw error

@@ -30,7 +30,8 @@ export function wantedOf(
   const { replication, configs } = topic
   const replicas = assignment.length
   if (replicas === 0 || replicas === replication.replicas) return replication
-  // With more replicas than the topic's replication factor, more of the configured `min.insync.replicas` can be met.
+  // If the assignment has more nodes than the replication factor, `min.insync.replicas` is capped at that higher number
+  // instead.
   const minInsync = Math.max(Math.min(replication.minInsync, replicas), replicationOf(replicas, configs).minInsync)
   return { ...replication, replicas, minInsync }
 }
@@ -67,7 +68,7 @@ export function moveOf({ assignment, movedFrom }: Pick<Partition, 'assignment' |
 }
 
 /**
- * The replica list that clients see, preferred writer first: the assigned nodes, the nodes that the partition is moving
+ * The replica list that clients see, preferred leader first: the assigned nodes, the nodes that the partition is moving
  * from, and substitutes for nodes that are down. Without an assignment, the replicas of the last segment.
  */
 export function replicasOf({ assignment, movedFrom, chain }: Partition): readonly NodeId[] {

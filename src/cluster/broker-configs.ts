@@ -1,6 +1,7 @@
 /**
- * Dynamic broker configs in the metadata: the cluster-wide defaults and per-node overrides. The state machine only
- * stores the text. The proposer has validated it, and `config/dynamic-configs.ts` interprets it.
+ * Dynamic broker configs in the metadata: the cluster-wide defaults and per-node overrides. The metadata state machine
+ * only stores the values as text. The node that proposed a value has validated it, and `config/dynamic-configs.ts`
+ * interprets it.
  */
 import type { NodeId } from '../base/ids.ts'
 import type { PartitionId } from '../chain/segment.ts'
@@ -15,9 +16,12 @@ export const clusterWide = -1
 
 /** Never changed in place, so a reader detects a change by comparing object identity. */
 export interface StoredBrokerConfigs {
-  /** One version for all scopes, because a change is validated against the other scopes too. */
+  /**
+   * One version covers the cluster-wide defaults and all nodes' overrides, because a change to one is validated against
+   * the others.
+   */
   readonly version: number
-  /** A scope without configs has no entry. */
+  /** The configs by node id, or `clusterWide` for the defaults. A key without configs is left out. */
   readonly scopes: ReadonlyMap<number, Configs>
 }
 
@@ -34,7 +38,10 @@ export function configureBrokers(
   return done()
 }
 
-/** Returns the next version of the broker configs, with one scope's configs replaced. */
+/**
+ * Returns the next version of the broker configs, in which the configs of `scope` (a node id, or `clusterWide`) are
+ * replaced.
+ */
 export function withScope(before: StoredBrokerConfigs, scope: number, configs: Configs): StoredBrokerConfigs {
   const scopes = new Map(before.scopes)
   if (configs.size === 0) scopes.delete(scope)
@@ -60,7 +67,10 @@ export function throttleRate({ scopes }: StoredBrokerConfigs, side: ThrottleSide
   return Number(scopes.get(nodeId)?.get(name) ?? scopes.get(clusterWide)?.get(name) ?? Number.POSITIVE_INFINITY)
 }
 
-/** The node's rate if the topic lists its replica of the partition as throttled; otherwise infinite. */
+/**
+ * The node's throttle rate if the topic config lists the node's replica of this partition as throttled; otherwise
+ * infinite.
+ */
 export function replicaThrottle(
   { brokerConfigs, topics }: Pick<Metadata, 'brokerConfigs' | 'topics'>,
   side: ThrottleSide,
@@ -75,7 +85,10 @@ export function replicaThrottle(
 }
 
 type ThrottledReplicas = Readonly<Record<ThrottleSide, ReadonlySet<string>>>
-/** Caches the parsed lists, which can have thousands of items and are consulted for every chunk that is copied. */
+/**
+ * Caches each topic's parsed lists of throttled replicas, which can have thousands of items and are consulted for every
+ * chunk that is copied.
+ */
 const parsedLists = new WeakMap<Configs, ThrottledReplicas>()
 
 function throttledReplicas(configs: Configs): ThrottledReplicas {

@@ -1,16 +1,16 @@
 /**
- * The commands that change one partition's metadata record, each as a pure function of the record.
+ * The commands that change one partition's metadata, each as a pure function of the partition's metadata object.
  *
- * A command from the chain core (chain/events.ts) is conditional on a segment id, that segment's state and an epoch. It
- * is therefore safe from any sender and at any delay: two concurrent recoveries, a zombie writer, or a retry that was
- * already applied. Commands of the controller and of the writer's housekeeping are conditional on the partition's
- * version instead.
+ * A command from the replication state machine (chain/events.ts) is conditional on a segment id, that segment's state
+ * and an epoch. It is therefore safe from any sender and at any delay: two concurrent recoveries, a zombie writer, or a
+ * retry that was already applied. Commands of the controller and of the writer's housekeeping are conditional on the
+ * partition's version instead.
  *
  *     createPartition → openFirst → sealAndOpen … (beginRecovery → completeRecovery) …
  *     sealed segments: addReplica, removeReplica, removeSurplus, setArchived → releaseCopies or forgetArchive, replaceSealed
  *                      giveUpSegments, advanceStart → deleting → gone
  *
- * A refused command leaves the record unchanged. A command whose effect is already present succeeds and changes
+ * A refused command leaves the metadata unchanged. A command whose effect is already present succeeds and changes
  * nothing.
  */
 
@@ -50,7 +50,7 @@ export interface RegisteredNode {
   readonly role?: NodeRole
 }
 
-/** The inputs of a change other than the partition's record. */
+/** The inputs of a partition change, other than the partition's own metadata. */
 export interface ChangeContext {
   readonly nodes: ReadonlyMap<NodeId, RegisteredNode>
   /** The time at which the command was proposed. Used for display and for retention. */
@@ -72,8 +72,8 @@ export interface Changed {
    * The command's result:
    * - `beginRecovery`: the recovery epoch.
    * - A command that opens or creates a segment: the segment's id.
-   * - `addReplica`: the version of the partition record that includes the replica.
-   * - `giveUpSegments`: the number of segments given up.
+   * - `addReplica`: the version of the partition's metadata that includes the replica.
+   * - `giveUpSegments`: the number of segments given up as lost.
    * - Otherwise 0.
    */
   readonly value: number
@@ -91,14 +91,17 @@ export interface Compacted {
   readonly checksum: number
   /** All of these replicas are complete. */
   readonly replicas: readonly Replica[]
-  /** The uploaded ranges. If they cover the whole segment, no replicas are needed. */
+  /** The offset ranges that are in the object store. If they cover the whole segment, no replicas are needed. */
   readonly archive?: readonly UploadedRange[] | undefined
   /** A segment id that was reserved earlier. If 0 or absent, the next free id is used. */
   readonly id?: SegmentId | undefined
 }
 
 interface Versioned {
-  /** The partition's version that the proposer saw. */
+  /**
+   * The version of the partition's metadata on which the command is based. The command is refused if that version has
+   * changed.
+   */
   readonly version: number
 }
 
@@ -133,7 +136,9 @@ export function createPartition(config: ReplicationConfig, assignment: readonly 
   }
 }
 
-/** Applies a command to the partition's record. If the record changes, its version increases by one. */
+/**
+ * Applies a command to the partition's metadata. If that changes anything, the partition's version increases by one.
+ */
 export function changePartition(
   partition: Partition,
   change: PartitionChange,
@@ -218,8 +223,8 @@ function sealAndOpen(partition: Partition, change: ChangeOf<'sealAndOpen'>, cont
   if (segment?.id !== change.segment) return refused('STALE', 'it is not the segment that takes records')
   if (segment.state !== 'open') return refused('STALE', 'the segment is being recovered')
   if (segment.writeEpoch !== change.epoch) return refused('STALE', `the segment’s epoch is ${segment.writeEpoch}`)
-  // The writer would carry batches that it stamped with the previous cluster generation's leader epoch into the next
-  // segment.
+  // The cluster has continued from an older state since this segment was opened. A roll would carry batches with the
+  // outdated leader epoch into the next segment.
   if (isOfEarlierGeneration(partition, segment))
     return refused('STALE', 'the segment is of an earlier life, and is recovered')
   const isSameWriter =
@@ -241,8 +246,8 @@ function sealAndOpen(partition: Partition, change: ChangeOf<'sealAndOpen'>, cont
  * Lets a restarted node resume the open segment of which it has the only replica.
  *
  * The leader epoch stays the same, because no consumer can have read a record that this disk lacks. The write epoch is
- * raised, because a seal or recovery proposed before the restart does not account for records written after it. The
- * replica entry keeps its incarnation, which records when the replica was created.
+ * raised, because a seal or recovery that was proposed before the restart does not account for later records. The entry
+ * in `replicas` keeps the node's old incarnation, which shows when the replica was created.
  */
 export function resumeAfterRestart(partition: Partition, { nodeId, diskId, incarnation }: Replica): Partition {
   const segment = unsealed(partition)
@@ -256,7 +261,10 @@ export function resumeAfterRestart(partition: Partition, { nodeId, diskId, incar
   return { ...partition, version, nextEpoch, chain: withLast(partition, resumed) }
 }
 
-/** Starts a recovery. From now on, commands of the writer and of earlier recoverers are refused. */
+/**
+ * Starts the recovery of a failed writer's segment. From now on, commands of that writer and of earlier recovery
+ * attempts are refused.
+ */
 function beginRecovery(partition: Partition, change: ChangeOf<'beginRecovery'>): Changed | Refused {
   const segment = unsealed(partition)
   if (segment?.id !== change.segment) return refused('STALE', 'it is not the segment that takes records')
@@ -267,7 +275,7 @@ function beginRecovery(partition: Partition, change: ChangeOf<'beginRecovery'>):
   return changed({ ...partition, nextEpoch: recoveryEpoch, chain: withLast(partition, sealing) }, recoveryEpoch)
 }
 
-/** The recoverer seals the segment of a failed writer and opens the next. */
+/** Ends a failover: the recovering node seals the segment of the failed writer and opens the next. */
 function completeRecovery(
   partition: Partition,
   change: ChangeOf<'completeRecovery'>,
@@ -281,7 +289,8 @@ function completeRecovery(
   const complete = change.complete.map(replica => replica.nodeId)
   const replicas = change.complete.reduce(withReplica, segment.replicas)
   const isUnclean = isUncleanSeal(partition.config, segment, change)
-  // With `flush: relaxed`, the only replica may have lost records that existed when the log start offset advanced.
+  // With `flush: relaxed`, a sole replica may have lost unsynced records in a crash, so the segment may end below the
+  // log start offset.
   const mayLack = partition.config.flush === 'relaxed' && segment.replicas.length === 1
   const sealReason = segment.sealReason === 'forced recovery' ? segment.sealReason : 'recovery'
   const least = mayLack ? cutStart(partition, change.end) : partition
@@ -301,8 +310,8 @@ function completeRecovery(
 
 /**
  * Whether this is an unclean seal: the segment's only replica is unavailable or cannot be trusted, and the topic
- * prefers losing records to waiting. The segment then ends where the metadata knows it to reach: at its base offset, or
- * at the end of its uploaded ranges.
+ * prefers losing records to waiting. The segment then ends at the last offset that the metadata can vouch for: its base
+ * offset, or the end of its uploaded ranges.
  */
 function isUncleanSeal(config: ReplicationConfig, segment: Segment, change: ChangeOf<'completeRecovery'>): boolean {
   return (
@@ -341,7 +350,7 @@ function sealThenOpen(
 
 /**
  * Replaces the last segment with its sealed form. An empty segment is dropped instead, so that a flapping node does not
- * lengthen the chain.
+ * lengthen the segment chain.
  */
 export function withSealed(partition: Partition, sealed: Segment): Partition {
   const before = partition.chain.slice(0, -1)
@@ -353,7 +362,7 @@ export function withSealed(partition: Partition, sealed: Segment): Partition {
  * Marks sealed segments that lie wholly below the log start offset as `deleting`, except `kept`.
  *
  * If another node may become the writer, the newest sealed segment is kept until the next one is sealed. Its replicas
- * hold the producer state at the base of the open segment. Without that state a producer's retry would not be
+ * hold the producer state at the open segment's base offset. Without that state a producer's retry would not be
  * recognized as a duplicate, and a new writer that has already requested the state would wait in vain.
  */
 function withExpired(partition: Partition, kept: Segment | undefined): Partition {
@@ -385,7 +394,7 @@ function open(
   }
 }
 
-/** Creates the metadata record of a new, empty segment. */
+/** Creates the metadata object of a new, empty segment. */
 export function openSegment(parts: {
   readonly id: SegmentId
   readonly base: Offset
@@ -423,7 +432,7 @@ function withLast({ chain }: Partition, segment: Segment): readonly Segment[] {
   return chain.with(-1, segment)
 }
 
-// ── conditions
+// ── preconditions for sealing a segment
 
 function whyNotEnd(partition: Partition, segment: Segment, end: Offset): Refused | null {
   if (end < segment.base) return refused('INVALID', 'a segment does not end before it begins')
@@ -453,8 +462,8 @@ function addReplica(partition: Partition, change: ChangeOf<'addReplica'>, contex
   const segment = segmentOf(partition, id)
   if (segment === undefined) return refused('UNKNOWN', 'there is no such segment')
   if (segment.state !== 'sealed') return refused('STALE', `the segment is ${segment.state}`)
-  // Refuse a replica whose copying began before the segment stopped needing replicas. Accepting it would make repair
-  // recreate all the others.
+  // Refuse the replica if the segment no longer needs any, for example because it is now kept only in the object store.
+  // Otherwise the controller would see an under-replicated segment and recreate the other replicas.
   if (needsNoReplica(segment) || isDiskless(segment))
     return refused('STALE', 'no node has to keep the segment any more')
   const refusal = whyNotSameIncarnation([replica], context)
@@ -468,8 +477,8 @@ function addReplica(partition: Partition, change: ChangeOf<'addReplica'>, contex
 }
 
 /**
- * Marks a replica as incomplete, unless it is the last complete one. That replica keeps serving what it has, and a
- * segment without any complete replica could be given up entirely.
+ * Marks a corrupt replica as incomplete, unless it is the last complete one. The last one keeps serving its intact
+ * records, whereas a segment without any complete replica could be declared lost entirely.
  */
 function withIncomplete(segment: Segment, replica: Replica, context: ChangeContext): Segment | Refused {
   if (segment.state !== 'sealed') return refused('STALE', `the segment is ${segment.state}`)
@@ -480,8 +489,8 @@ function withIncomplete(segment: Segment, replica: Replica, context: ChangeConte
 }
 
 /**
- * Records the checksum of a segment that was sealed without one. Until then no new replica can be created, because it
- * could not be verified.
+ * Records the checksum of a segment that was sealed without one. Until then no new replica can be created, because the
+ * copied bytes could not be verified.
  */
 function setChecksum(partition: Partition, { segment: id, checksum }: ChangeOf<'setChecksum'>): Changed | Refused {
   const segment = segmentOf(partition, id)
@@ -511,8 +520,8 @@ function removeReplica(
 }
 
 /**
- * The controller removes a replica that exceeds the replication factor. The check of the partition's version keeps two
- * controllers from each removing one.
+ * Removes a replica that exceeds the replication factor, on behalf of the controller. The check of the partition's
+ * version keeps an old and a new controller from each removing one.
  */
 function removeSurplus(
   partition: Partition,
@@ -546,8 +555,8 @@ export function isLost(segment: Segment, context: Pick<ChangeContext, 'nodes'>):
 }
 
 /**
- * Adds or updates a node's replica. A node has at most one, so the new entry replaces any earlier one, even on another
- * disk.
+ * Adds or updates a node's replica in a segment's replica list. A node has at most one, so the new entry replaces an
+ * earlier one, even on another disk.
  */
 function withReplica(replicas: readonly Replica[], replica: Replica): readonly Replica[] {
   const at = replicas.findIndex(({ nodeId }) => nodeId === replica.nodeId)
@@ -579,7 +588,7 @@ function replaceSealed(
   if (run.some(segment => segment.state !== 'sealed')) return refused('INVALID', 'only sealed segments are compacted')
   if (run.some(isGivenUp)) return refused('INVALID', 'a segment that was given up is not compacted')
   if (run.some(isDiskless)) return refused('INVALID', 'a stored segment is not compacted')
-  // Never merge across leader epochs, because the chain records at which offset each leader epoch began.
+  // Never merge across leader epochs, because the segment boundaries record at which offset each leader epoch began.
   if (oldest.leaderEpoch !== newest.leaderEpoch) return refused('INVALID', 'a segment has one leader epoch')
   const { replicas, id = 0 as SegmentId } = compacted
   if (id < 0 || id >= context.nextSegmentId || partition.chain.some(segment => segment.id === id)) {
@@ -609,11 +618,12 @@ function replaceSealed(
 }
 
 /**
- * Gives up all of the named segments or none. Each keeps its offsets, its leader epoch and its uploaded ranges.
+ * Accepts the loss of all the named segments, or of none. Each keeps its offsets, its leader epoch and its uploaded
+ * ranges.
  *
- * The command is conditional on the segments, not on the partition's version: a segment that has regained a replica
- * since the operator listed it is not given up. Corrupt segments still have replicas, and only the proposer knows that
- * none of them is valid.
+ * The command is conditional on the segments, not on the partition's version: it is refused if a segment has regained a
+ * replica since the operator listed it. With `areCorrupt` that check is skipped, because the segments still have
+ * replicas and only the proposing node knows that all are corrupt.
  */
 function giveUpSegments(
   partition: Partition,
@@ -658,7 +668,7 @@ function advanceStart(partition: Partition, offset: Offset, { nodes }: ChangeCon
   return changed(withoutGone(withExpired({ ...partition, logStartOffset: offset }, kept)))
 }
 
-/** Removes the oldest segments from the chain after their replicas have been deleted. */
+/** Removes the oldest segments from the segment chain after their replicas have been deleted. */
 function dropSegments(partition: Partition, through: SegmentId): Changed | Refused {
   const index = partition.chain.findIndex(segment => segment.id === through)
   if (index < 0) return refused('UNKNOWN', 'there is no such segment')
@@ -669,8 +679,8 @@ function dropSegments(partition: Partition, through: SegmentId): Changed | Refus
 }
 
 /**
- * Drops `deleting` segments that have no replica left, which includes those that were only in the object store. Drops
- * only from the front, so that the chain has no gap.
+ * Drops `deleting` segments that have no replica left, including those that were only in the object store. Drops only
+ * the oldest ones, so that the segment chain has no gap.
  */
 export function withoutGone(partition: Partition): Partition {
   const isGone = ({ state, replicas }: Segment) => state === 'deleting' && replicas.length === 0

@@ -17,7 +17,7 @@ export interface ClockReading {
   readonly clusterMs: number | null
   /**
    * False if the round trip was too long, or if this node's clock has been set since. The reading is then only a lower
-   * bound.
+   * bound of the other node's time.
    */
   readonly isExact: boolean
 }
@@ -28,8 +28,8 @@ export interface ClockFacts {
   readonly ownWallMs: number
   readonly readings: readonly ClockReading[]
   /**
-   * The cluster's time as this node last knew it. `holds` is true if its wall clock has not jumped since, which also
-   * rules out a suspend.
+   * The cluster's time as this node last knew it. `holds` is true if this node's wall clock has not jumped since, which
+   * also rules out that the machine was suspended.
    */
   readonly former: { readonly clusterMs: number; readonly holds: boolean } | null
 }
@@ -54,8 +54,8 @@ export function clusterTime({ nodes, ownWallMs, readings, former }: ClockFacts):
   if (former?.holds === true) return { clusterMs: former.clusterMs, by: 'earlier' }
   const told = exact.flatMap(({ clusterMs }) => clusterMs ?? [])
   if (told.length > 0) return { clusterMs: Math.max(...told), by: 'earlier' }
-  // Guess the latest time. A timestamp that is too late only delays a deletion, but one that is too early would make
-  // another node delete too soon.
+  // As a guess, take the latest time that any clock shows. A timestamp that is too late only delays retention, but one
+  // that is too early would make another node delete data too soon.
   const all = [ownWallMs, former?.clusterMs ?? ownWallMs, ...readings.map(({ wallMs }) => wallMs)]
   return { clusterMs: Math.max(...all), by: 'guess' }
 }

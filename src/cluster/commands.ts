@@ -55,51 +55,63 @@ import {
   uploadedRange,
 } from './record-tables.ts'
 
-/** The initial feature level. A command belongs to it unless its row names another level. */
+/** The initial feature level. A command needs only this level unless its entry in `commandTables` names another. */
 export const firstFeatureLevel = 1
-/** Adds partitions to existing topics. */
+/** The feature level for adding partitions to existing topics. */
 const growingTopics = 2
-/** Replication of segments that were sealed before tidelog had clusters, and replicas on explicitly named nodes. */
+/**
+ * The feature level for replicating segments that were sealed before tidelog had clusters, and for replicas on
+ * explicitly named nodes.
+ */
 export const namedReplicas = 3
-/** Replica assignments: partitions that are assigned to specific nodes. */
+/** The feature level for replica assignments, which tie partitions to specific nodes. */
 const assignedReplicas = 4
-/** Tiered storage: segments in an object store, and objects that await deletion. */
+/** The feature level for tiered storage: segments in an object store, and objects that await deletion. */
 export const tieredStorage = 5
 /**
- * Compacted segments with their own ids, and transactions. Earlier releases cannot tell a transaction marker from a
- * record.
+ * The feature level for compacted segments with their own ids, and for transactions. Earlier releases cannot
+ * distinguish a transaction marker from a record.
  */
 export const compaction = 6
-/** Users, ACLs and quotas. */
+/** The feature level for users, ACLs and quotas. */
 export const security = 7
-/** Cluster generations: continuing from an older state without reusing a leader epoch. */
+/**
+ * The feature level for cluster generations, which let a cluster continue from an older state without reusing a leader
+ * epoch.
+ */
 const generations = 8
-/** Topics that leave tiered storage before retention has deleted their segments. */
+/** The feature level for disabling tiered storage on a topic that still has uploaded segments. */
 export const untiering = 9
 /**
- * Repairs by an operator or a node after a loss: giving up segments, and recovering a cluster that has lost its
- * majority.
+ * The feature level for repairs after data loss: accepting the loss of segments, and recovering a cluster that has lost
+ * its majority.
  */
 export const repairs = 10
-/** Dynamic broker configs. They came in the same release as `repairs`. */
+/** The feature level for dynamic broker configs. They came in the same release as `repairs`. */
 export const dynamicConfigs = 10
-/** Nodes that join, drain and leave. This came in the same release as `repairs`. */
+/** The feature level for adding, draining and removing nodes. This came in the same release as `repairs`. */
 export const elastic = 10
 /**
- * Diskless topics, whose writes are acknowledged once the object store has them, and the metadata log in the object
- * store.
+ * The feature level for diskless topics, whose writes are acknowledged once the object store has them, and for keeping
+ * the metadata log in the object store.
  */
 export const diskless = 11
-/** Group configs, and the records of consumer, share and streams groups, which earlier releases would drop. */
+/**
+ * The feature level for group configs, and for the records of consumer, share and streams groups, which earlier
+ * releases would drop.
+ */
 export const queues = 12
 /**
- * A node accepts forwarded requests (`broker/relay/`). It is enough that nodes register this level; it need not be
- * finalized.
+ * A node that supports this feature level accepts requests that other nodes forward (`broker/relay/`). The cluster need
+ * not have finalized the level.
  */
 export const forwarding = 13
-/** Replicas that a disk brings back when it rejoins the cluster. */
+/** The feature level for restoring lost segments from a data directory that rejoins the cluster. */
 export const rejoins = 13
-/** A drain may leave fewer nodes than an internal topic has replicas: the controller then lowers its replication factor. */
+/**
+ * The feature level at which draining may leave fewer nodes than an internal topic has replicas. The controller then
+ * lowers that topic's replication factor.
+ */
 export const shrinking = 13
 export const offsetsTopicName = '__consumer_offsets'
 /** No transaction can begin before this topic exists. */
@@ -129,7 +141,10 @@ const envelope = message({
     requestId: uuid,
     body: bytes,
     level: tagged(0, 0, int16, firstFeatureLevel),
-    /** The proposer's `Metadata.applied` when it first proposed the command, or -1 if unknown. */
+    /**
+     * How much of the metadata log the proposing node had applied (`Metadata.applied`) at its first attempt, or -1 if
+     * unknown.
+     */
     seen: tagged(1, 0, int64, -1),
   },
 })
@@ -142,11 +157,14 @@ function row<const T extends Table>(type: number, name: string, body: T, version
   return { type, level, table: message({ name, ...onDisk, versions: [0, version], body }) }
 }
 
-/** Each entry applies to `count` consecutive partitions, starting at `partition`. */
+/**
+ * The writers and replicas for the first segments of new partitions. Each entry applies to `count` consecutive
+ * partitions, starting at `partition`.
+ */
 const placements = array(struct({ partition: int32, count: withDefault(int32, 1), next: placement }))
 
 const partition = { topicId: uuid, partition: int32 }
-/** `version` is the partition's version that the proposer saw. */
+/** Fields of a command that is refused unless the partition's metadata is still at `version`. */
 const versioned = { ...partition, version: int64 }
 /** The end offset, size, maximum timestamp and checksum of a whole sealed segment. */
 const sealed = { end: offset, bytes: int64, maxTimestamp: int64, checksum: uint32 }
@@ -155,8 +173,9 @@ const sealed = { end: offset, bytes: int64, maxTimestamp: int64, checksum: uint3
 const remnants = array(struct({ segment: segmentId, end: offset, bytes: int64, nodes: array(nodeId) }))
 
 /**
- * The fields with which a starting node registers: the incarnation that it last confirmed, the one that it last
- * attempted, and the one that it requests now.
+ * The fields with which a starting node registers. An incarnation numbers a node's starts: `confirmed` is the last one
+ * that the node knows to be registered, `attempted` the last that it tried, and `incarnation` the one that it requests
+ * now.
  */
 const boot = { nodeId, diskId, confirmed: int64, attempted: int64, incarnation: int64 }
 
@@ -173,12 +192,14 @@ export const commandTables = {
       wasClean: since(1, bool, false),
       /** The newest feature level that the node's release supports. */
       featureLevel: since(1, int16, firstFeatureLevel),
-      /** Whether the node resumes the open segments of which its disk has the only replica. */
+      /** Whether the restarted node continues to write the open segments of which it has the only replica. */
       resumes: since(2, bool, false),
     },
     2,
   ),
-  /** Creates a topic, and opens the first segment of each partition for which there is a placement. */
+  /**
+   * Creates a topic, and opens the first segment of each partition for which `placements` names a writer and replicas.
+   */
   createTopic: row(
     2,
     'CreateTopic',
@@ -195,11 +216,14 @@ export const commandTables = {
     },
     2,
   ),
-  /** Frees the topic's name. Its files are deleted afterwards. */
+  /** Marks a topic as deleted, so that its name can be reused. Its files are deleted afterwards. */
   deleteTopic: row(3, 'DeleteTopic', { topicId: uuid }),
   /** Forgets a deleted topic once its files have been deleted. */
   purgeTopic: row(4, 'PurgeTopic', { topicId: uuid }),
-  /** How a standalone broker rolled a segment before tidelog had clusters. It is still read, but no longer written. */
+  /**
+   * The command with which a standalone broker rolled a segment before tidelog had clusters. It is still read, but no
+   * longer written.
+   */
   rollOneCopy: row(5, 'RollOneCopy', {
     ...versioned,
     end: offset,
@@ -210,7 +234,9 @@ export const commandTables = {
   }),
   /** Advances the log start offset. Sealed segments wholly below it are marked for deletion. */
   advanceStart: row(6, 'AdvanceStart', { ...versioned, offset }),
-  /** Removes the oldest segments, all marked for deletion, from the chain once their files have been deleted. */
+  /**
+   * Removes the oldest segments, all marked for deletion, from the segment chain once their files have been deleted.
+   */
   dropSegments: row(7, 'DropSegments', { ...versioned, through: segmentId }),
   /** Allocates the next block of producer ids. */
   allocateProducerIds: row(8, 'AllocateProducerIds', { nodeId, count: int32 }),
@@ -226,9 +252,12 @@ export const commandTables = {
     next: placement,
     nowMs: int64,
   }),
-  /** Starts a recovery. From then on, neither the segment's writer nor an earlier recoverer can seal it. */
+  /**
+   * Starts the recovery of a failed writer's segment. From then on, neither that writer nor an earlier recovery attempt
+   * can seal the segment.
+   */
   beginRecovery: row(10, 'BeginRecovery', { ...partition, segment: segmentId, epoch: int64, recoverer: nodeId }),
-  /** The recoverer seals the segment of a failed writer and opens the next. */
+  /** Ends a failover: the recovering node seals the segment of the failed writer and opens the next. */
   completeRecovery: row(11, 'CompleteRecovery', {
     ...partition,
     segment: segmentId,
@@ -244,7 +273,7 @@ export const commandTables = {
   removeReplica: row(13, 'RemoveReplica', { ...partition, segment: segmentId, nodeId }),
   /** Removes a replica that exceeds the replication factor. */
   removeSurplus: row(14, 'RemoveSurplus', { ...versioned, segment: segmentId, nodeId }),
-  /** Opens the first segment of a partition that could not be placed when its topic was created. */
+  /** Opens the first segment of a partition for which too few nodes were available when its topic was created. */
   openFirst: row(15, 'OpenFirst', { ...versioned, next: placement, nowMs: int64 }),
   /** Compaction: replaces consecutive sealed segments with one. */
   replaceSealed: row(
@@ -266,8 +295,8 @@ export const commandTables = {
     2,
   ),
   /**
-   * Records a segment's uploaded ranges. They are consecutive, start at its base offset, and never cover less than
-   * before. Version 0, which allowed gaps, was never proposed.
+   * Records which offset ranges of a segment are in the object store. The ranges are consecutive, start at the base
+   * offset, and never cover less than before. Version 0, which allowed gaps, was never proposed.
    */
   setArchived: row(
     17,
@@ -311,15 +340,20 @@ export const commandTables = {
   assignReplicas: row(24, 'AssignReplicas', { topicId: uuid, version: int64, assignments }, 0, assignedReplicas),
   /** Local retention: removes the replicas of a segment that is fully uploaded. */
   releaseCopies: row(25, 'ReleaseCopies', { ...versioned, segment: segmentId }, 0, tieredStorage),
-  /** Forgets condemned objects after they have been deleted from the object store. */
+  /**
+   * Removes objects from the metadata's list of pending deletions, after they have been deleted from the object store.
+   */
   forgetObjects: row(26, 'ForgetObjects', { keys: array(string) }, 0, tieredStorage),
-  /** Records the object store's URL and the cluster's era. `skippedIds` predates `beginLife` and is only still read. */
+  /**
+   * Records the object store's URL and the cluster's era. `skippedIds` is still applied for old commands, but
+   * `beginLife` has replaced it.
+   */
   setStore: row(27, 'SetStore', { url: string, era: int64, skippedIds: withDefault(int64, 0) }, 0, tieredStorage),
-  /** Reserves the next segment id, for files that are written before their segment is in the chain. */
+  /** Reserves the next segment id, for files that are written before their segment is added to the metadata. */
   takeSegmentId: row(28, 'TakeSegmentId', {}, 0, compaction),
   /**
-   * Adds and removes SCRAM credentials. A user exists as long as it has any. With `isFirst`, the user is added only if
-   * it does not exist yet, and becomes a super user.
+   * Adds and removes SCRAM credentials. A user exists as long as it has a credential. With `isFirst`, the user is added
+   * only if it does not exist yet, and becomes a super user.
    */
   changeUsers: row(
     29,
@@ -332,7 +366,7 @@ export const commandTables = {
     0,
     security,
   ),
-  /** Removes and adds ACLs. The outcome counts the removals that existed and the additions that did not. */
+  /** Removes and adds ACLs. The outcome is the number of ACLs that were actually removed or added. */
   changeAcls: row(30, 'ChangeAcls', { removals: array(acl), additions: array(acl) }, 0, security),
   changeQuotas: row(
     31,
@@ -342,24 +376,24 @@ export const commandTables = {
     security,
   ),
   /**
-   * Begins a new cluster generation from an older state (`generations.ts`). The id counters advance by `skippedIds`, and
-   * every partition's leader epoch rises to at least `leaderEpoch`. `from` is the era that the proposer saw, so if
-   * several nodes propose the same generation, only the first takes effect.
+   * Begins a new cluster generation, after the cluster has gone back to an older state (`generations.ts`). The id
+   * counters advance by `skippedIds`, and every partition's leader epoch rises to at least `leaderEpoch`. The command
+   * applies only if the era is still `from`, so if several nodes propose it, only the first takes effect.
    */
   beginLife: row(32, 'BeginLife', { from: int64, era: int64, skippedIds: int64, leaderEpoch: int32 }, 0, generations),
-  /** Forgets a sealed segment's uploaded ranges, once it has enough local replicas. */
+  /** For disabling tiered storage: forgets a sealed segment's uploaded ranges, once it has enough local replicas. */
   forgetArchive: row(33, 'ForgetArchive', { ...versioned, segment: segmentId }, 0, untiering),
   /** An operator accepts the loss of sealed segments that have no replica left. */
   giveUpSegments: row(34, 'GiveUpSegments', { ...partition, segments: array(segmentId), areCorrupt: bool }, 0, repairs),
   /**
    * Raises the feature level although the nodes in `passedOver`, which are down, do not support it. The command itself
-   * belongs to the first level, so that an older release stops at it instead of refusing a command that the other nodes
-   * apply.
+   * belongs to feature level 1. An older release therefore halts when it reads the command, instead of refusing it and
+   * diverging from the other nodes.
    */
   forceFeatureLevel: row(35, 'ForceFeatureLevel', { level: int16, passedOver: array(nodeId) }),
   /**
-   * Recovers from the permanent loss of a majority (`losses.ts`). It raises the feature level to 10 itself, and belongs
-   * to the first level for the same reason as `forceFeatureLevel`.
+   * Recovers from the permanent loss of a majority of nodes (`losses.ts`), and raises the feature level to 10. The
+   * command belongs to level 1, so that an older release halts when it reads the command instead of refusing it.
    */
   recoverCluster: row(36, 'RecoverCluster', {
     survivors: array(replica),
@@ -368,7 +402,7 @@ export const commandTables = {
     leaderEpoch: int32,
     nowMs: int64,
   }),
-  /** Continues one partition with the records that the surviving nodes hold. */
+  /** After a loss of replicas, continues one partition with the records that the surviving nodes hold. */
   recoverPartition: row(
     37,
     'RecoverPartition',
@@ -376,7 +410,10 @@ export const commandTables = {
     0,
     repairs,
   ),
-  /** Reports that a replica which counts as complete was restored from a backup and only reaches `end`. */
+  /**
+   * Reports that a replica which the metadata lists as complete was restored from a backup, and has records only up to
+   * `end`.
+   */
   shortenReplica: row(
     38,
     'ShortenReplica',
@@ -390,8 +427,8 @@ export const commandTables = {
    */
   markIncomplete: row(39, 'MarkIncomplete', { ...partition, segment: segmentId, replica }, 0, repairs),
   /**
-   * Replaces all dynamic broker configs of one scope: a node id, or -1 for the cluster. `version` is the one version
-   * that all scopes share.
+   * Replaces all dynamic broker configs of one scope: a node id, or -1 for the cluster-wide defaults. `version` must
+   * match the current version, which all scopes share.
    */
   configureBrokers: row(
     40,
@@ -401,13 +438,16 @@ export const commandTables = {
     dynamicConfigs,
   ),
   /**
-   * Assigns a node id to a joining node's disk: `wanted`, or a new id if that is -1. `known` lists the peer addresses
-   * that the proposer has.
+   * Assigns a node id to a joining node's disk: `wanted`, or a new id if `wanted` is -1. `known` lists the other nodes'
+   * addresses as the proposing node knows them.
    */
   takeNodeId: row(41, 'TakeNodeId', { diskId, wanted: nodeId, known: array(peerAddress) }, 0, elastic),
   /** Records the address at which other nodes reach a node. */
   setPeerAddress: row(42, 'SetPeerAddress', { nodeId, incarnation: int64, host: string, port: int32 }, 0, elastic),
-  /** A step of a node's departure (`departures.ts`). `state` is `active`, `draining`, `lost` or `removed`. */
+  /**
+   * Moves a node through the steps of decommissioning (`departures.ts`). `state` is `active`, `draining`, `lost` or
+   * `removed`.
+   */
   setNodeState: row(
     47,
     'SetNodeState',
@@ -424,8 +464,8 @@ export const commandTables = {
     elastic,
   ),
   /**
-   * Records which objects of a journal a takeover still needs (`journals.ts`). `version` is the journal's version. The
-   * objects numbered `from` and above are in `store`.
+   * For diskless topics: records which of a journal's objects another node would still need if the writer failed
+   * (`journals.ts`). `version` is the journal's version. The objects numbered `from` and above are in `store`.
    */
   trimJournal: row(
     60,
@@ -435,13 +475,14 @@ export const commandTables = {
     diskless,
   ),
   /**
-   * Closes a journal that its writer cannot continue. A journal is also closed when its node is marked down or
-   * registers again.
+   * For diskless topics: closes a journal in the object store that its writer cannot continue. A journal is also closed
+   * when its node is marked down or registers again.
    */
   closeJournal: row(61, 'CloseJournal', { journal: int64 }, 0, diskless),
   /**
-   * Records the result of a journal takeover. `isCut` means that records may be missing and an operator has accepted
-   * that. `next` has one placement or none.
+   * For diskless topics: seals segments with the records that a node found when it took over a closed journal. `isCut`
+   * means that records may be missing and an operator has accepted that. `next` has the next segment's placement, or is
+   * empty.
    */
   takeIn: row(
     62,
@@ -466,9 +507,9 @@ export const commandTables = {
     diskless,
   ),
   /**
-   * Replaces consecutive sealed segments in the object store with one (`rewrites.ts`). The new segment is in `archive`,
-   * or on `replicas` if the topic has left tiered storage. `cleanedTo` is -1 for a merge, which keeps every batch. `id`
-   * is an id from `takeSegmentId`, or 0 for the next free id.
+   * Replaces consecutive sealed segments in the object store with one (`rewrites.ts`). The new segment is in the
+   * uploaded ranges `archive`, or on `replicas` if the topic has disabled tiered storage. `cleanedTo` is -1 for a merge
+   * without compaction. `id` is an id from `takeSegmentId`, or 0 for the next free id.
    */
   rewriteSealed: row(
     75,
@@ -491,8 +532,8 @@ export const commandTables = {
   /** Removes the replica assignments of all partitions of a topic. `version` is the topic's version. */
   unassignReplicas: row(76, 'UnassignReplicas', { topicId: uuid, version: int64 }, 0, elastic),
   /**
-   * Replaces all configs of one group. `version` is the group's version. A group that has no configs yet is refused if
-   * `groupsMax` groups already have some.
+   * Replaces all configs of one group. `version` is the version of those configs. The first configs of a group are
+   * refused if `groupsMax` groups already have configs.
    */
   configureGroup: row(
     90,
@@ -501,7 +542,10 @@ export const commandTables = {
     0,
     queues,
   ),
-  /** Takes back a segment that a rejoined disk holds up to `end` and that no other disk has. */
+  /**
+   * Restores a lost segment from a data directory that has rejoined the cluster. That directory holds the segment's
+   * records up to `end`, and no other disk has them.
+   */
   takeBack: row(100, 'TakeBack', { ...partition, segment: segmentId, replica, end: offset, bytes: int64 }, 0, rejoins),
 } as const
 
@@ -533,8 +577,8 @@ const namesByType = new Map<number, CommandName>(
 )
 
 /**
- * The feature level that a command needs: the level of its row, or a higher one if its content is only understood by
- * newer releases.
+ * The feature level that a command needs: the level in `commandTables`, or a higher one if only newer releases
+ * understand the command's content.
  */
 export function levelOf(command: Command): number {
   if ('replication' in command && command.replication?.flush === 'store') return diskless
@@ -580,7 +624,10 @@ function versionOf(command: Command): number {
   }
 }
 
-/** `seen` is the proposer's `Metadata.applied` when it first proposed the command. It is the same in every retry. */
+/**
+ * Encodes a command. `seen` is the proposing node's `Metadata.applied` at the first attempt, and is the same in every
+ * retry.
+ */
 export function encodeCommand(command: Command, requestId: TopicId, seen = -1): Buffer {
   const { type, table } = commandTables[command.do]
   const version = versionOf(command)
@@ -600,7 +647,7 @@ export function decodeCommand(encoded: Buffer): DecodedCommand | UnknownCommand 
   return { requestId, seen, command: { do: name, ...value } as ReadCommand }
 }
 
-/** Converts a command of the chain core to a metadata command, adding the proposer's time. */
+/** Converts a command of the replication state machine (`chain/`) to a metadata command, adding the current time. */
 export function fromChain(command: ChainCommand, nowMs: number): Command {
   const { partition: id, ...rest } = command
   return { ...rest, topicId: id.topicId, partition: id.index, nowMs } as Command

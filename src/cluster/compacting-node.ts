@@ -8,11 +8,11 @@ import type { Metadata } from './metadata.ts'
 
 /**
  * Returns the leader if it has a replica. Otherwise returns a live replica of the open segment, because such a node
- * knows the producers and open transactions. Among those it picks the one that must fetch the fewest sealed segments.
- * Returns null if there is none.
+ * knows the producers and open transactions. Among those replicas, picks the one that must fetch the fewest sealed
+ * segments. Returns null if there is none.
  *
- * Nodes may briefly disagree on the result. That only wastes work: one node's new segment replaces the old ones, and
- * the other's is refused.
+ * Nodes may briefly disagree on the result, so that two of them compact the partition. That only wastes work: one
+ * node's new segment replaces the old ones, and the other's is refused.
  */
 export function compactingNode({ nodes }: Pick<Metadata, 'nodes'>, { chain }: Partition): NodeId | null {
   const open = chain.at(-1)

@@ -44,8 +44,8 @@ export function setNodeState(metadata: Metadata, change: Change): Outcome {
 }
 
 /**
- * Returns null if the command would be accepted. A proposer calls this first, so that it does not raise the feature
- * level to `level` for a command that is then refused.
+ * Returns why a node's state change would be refused, or null. The proposing node calls this first, so that it does not
+ * raise the feature level to `level` for a command that is then refused.
  */
 export function whyNotState(
   metadata: Metadata,
@@ -79,12 +79,15 @@ export function whyNotState(
 }
 
 /**
- * Whether an operator has removed the node. `removedNodes` cannot tell, because it also has the nodes that are expected
- * back after a restore.
+ * Whether an operator has removed the node. `removedNodes` alone does not show that, because it also lists the nodes
+ * that are expected back after a restore.
  */
 export const hasLeft = ({ departedNodes }: Metadata, nodeId: NodeId): boolean => departedNodes.has(nodeId)
 
-/** Increases when `cluster recover` gives up disks, but not when an operator removes a node. */
+/**
+ * The number of disks that `cluster recover` has declared lost. Disks of nodes that an operator has removed do not
+ * count.
+ */
 export const disksLostInRecoveries = ({ lostDisks, retiredDisks }: Metadata): number => lostDisks.size - retiredDisks
 
 export const lowerFactorAdvice = 'add a node, or lower the replication factor'
@@ -109,7 +112,10 @@ function whyTooFew({ nodes, topics }: Metadata, nodeId: NodeId, level: number): 
   )
 }
 
-/** A diskless topic needs its replication factor only for segments from before it became diskless. */
+/**
+ * How many nodes a partition needs for its replicas. A diskless one needs only one node, unless it still has replicated
+ * segments from before it became diskless.
+ */
 function nodesNeeded({ config, chain }: Partition): number {
   const isReplicated = (one: Segment) => one.state !== 'deleting' && !isDiskless(one) && !needsNoReplica(one)
   return config.flush !== 'store' || chain.some(isReplicated) ? config.replicas : 1
@@ -134,8 +140,9 @@ function retireDisk(metadata: Metadata, { diskId }: Node): void {
 }
 
 /**
- * Marks a node as lost. Gives up only the segments of which no other disk has any part. An incomplete replica on
- * another node may turn out to be complete, and `cluster give-up` and `cluster recover --topic` deal with the rest.
+ * Marks a node as lost, and accepts the loss of those segments of which no other disk has any part. An incomplete
+ * replica on another node may turn out to be complete, so such segments are left to `cluster give-up` and `cluster
+ * recover --topic`.
  */
 function lose(metadata: Metadata, nodeId: NodeId, node: Node, nowMs: number): void {
   const { nodes } = metadata
@@ -181,7 +188,7 @@ export function dropReplicas(metadata: Metadata, nodeId: NodeId): void {
   metadata.changeAllPartitions(partition => {
     if (!partition.chain.some(isNamed)) return partition
     const chain = partition.chain.map(segment => (isNamed(segment) ? without(segment) : segment))
-    // A segment that is being deleted leaves the chain with its last replica.
+    // Drop the oldest segments if they are being deleted and have just lost their last replica.
     const first = chain.findIndex(({ state, replicas }) => state !== 'deleting' || replicas.length > 0)
     return withReassignmentFinished({ ...partition, chain: chain.slice(Math.max(first, 0)) }, metadata)
   })
@@ -196,9 +203,9 @@ function remove(metadata: Metadata, nodeId: NodeId, node: Node): void {
 }
 
 /**
- * Replaces a departing node in all assignments. The substitute is preferably up, in a rack that the partition lacks,
- * and has the fewest assigned replicas. If there is no substitute, the assignment stays until the node is removed, and
- * is then dropped.
+ * Replaces a departing node in all replica assignments. The substitute is preferably up, in a rack that the partition
+ * lacks, and has the fewest assigned replicas. If there is no substitute, the assignment stays until the node is
+ * removed, and is then dropped.
  */
 function replaceInAssignments(metadata: Metadata, nodeId: NodeId): void {
   const { nodes, topics } = metadata

@@ -1,7 +1,8 @@
 /**
  * Which work a node may be given, according to its state and role in the metadata. Placement, repair, the balancer and
- * the choice of voters all use these functions. Liveness and free disk space are separate questions. An unregistered
- * node gets no work. The metadata also checks here that the nodes in a command are still eligible.
+ * the choice of voters all use these functions, and check liveness and free disk space separately. An unregistered node
+ * gets no work. The metadata state machine also uses this file to check that the nodes named in a command are still
+ * eligible.
  */
 import type { NodeId } from '../base/ids.ts'
 import {
@@ -32,8 +33,8 @@ export const storageNodeIds = (nodes: ReadonlyMap<NodeId, Pick<Node, 'role'>>): 
   [...nodes.keys()].filter(nodeId => hasStorageRole(nodes.get(nodeId)))
 
 /**
- * The number of active storage nodes, which is the most replicas that the cluster gives a topic automatically. More
- * would block a drain. A missing `state` means `active`.
+ * The number of active storage nodes. It caps the replication factors that the cluster chooses automatically, because a
+ * higher one would block a drain. A missing `state` means `active`.
  */
 export const stayingStorageCount = (nodes: readonly Partial<Pick<Node, 'state' | 'role'>>[]): number =>
   Math.max(1, nodes.filter(node => hasStorageRole(node) && (node.state ?? 'active') === 'active').length)
@@ -41,17 +42,17 @@ export const stayingStorageCount = (nodes: readonly Partial<Pick<Node, 'state' |
 /** Whether the node may become the writer of a segment, and so a leader or coordinator for clients. */
 export const mayWrite = (node: Known): boolean => isActive(node) && hasBrokerRole(node)
 
-/** May be given a new replica. */
+/** Whether the node may be given a new replica. */
 export const mayStore = (node: Known): boolean => isActive(node) && hasStorageRole(node)
 
-/** May be a voter of the metadata quorum. */
+/** Whether the node may be a voter of the metadata quorum. */
 export const mayVote = (node: Known): boolean => isActive(node)
 
 // ── checks of the nodes that a command names
 
 /**
- * Refuses replicas whose node has restarted or changed its disk since it responded, because it may have lost the data
- * that it reported.
+ * Refuses a command if the node of one of these replicas has restarted or changed its disk since it reported the
+ * replica, because the node may have lost that data.
  */
 export function whyNotSameIncarnation(
   replicas: readonly Replica[],
@@ -85,8 +86,8 @@ export function whyNotPlaced(wanted: ReplicationConfig, next: Placement, { nodes
 }
 
 /**
- * The writer may lack a replica only if one of the placement's nodes has a single role. Below feature level 10 such a
- * placement is refused.
+ * Checks the roles of a new segment's writer and replicas. The writer may lack a replica only if it is a broker-only
+ * node or a replica is on a storage-only node. Below feature level 10 there are no such nodes.
  */
 function whyNotRoles(next: Placement, nodes: ChangeContext['nodes']): Refused | null {
   const writer = nodes.get(next.writer)?.role

@@ -1,16 +1,16 @@
 /**
- * Cluster generations. A cluster begins a new generation when it continues from an older
- * state of itself: after a restore from its object store, a takeover from the cluster that restored it, or a restore
- * from a backup. The abandoned generation has issued ids and epochs since that state, and clients and disks remember
+ * Cluster generations. A cluster begins a new generation when it continues from an older state of itself: after a
+ * restore from its object store or from a backup, or when it takes the object store back from a cluster that was
+ * restored from it. The abandoned generation has issued ids and epochs since that state, and clients and disks remember
  * them. So a new generation never reuses them, whatever state it starts from:
  *
  *     ids of segments and producers    skip a million with each era
  *     leader epochs                    exceed, in every partition, any that the previous generation can have reached
  *
  * Clients ignore a leader with a lower epoch than they have seen, and assume that an equal epoch means the same
- * records. An old state does not record how far the epochs have risen since, and without an object store nothing does.
- * So a generation starts with an epoch derived from the current time. It seals the segments that it finds open, because
- * a segment has only one leader epoch.
+ * records. An old state does not show how far the epochs have risen since, and without an object store no other source
+ * does. So a generation starts with a leader epoch derived from the current time. It seals the segments that it finds
+ * open, because a segment has only one leader epoch.
  */
 import type { LeaderEpoch, TopicId } from '../base/ids.ts'
 import { leaderEpochsPerGeneration } from '../chain/segment.ts'
@@ -19,18 +19,25 @@ import type { Metadata } from './metadata.ts'
 import { done, type Outcome, refused } from './outcome.ts'
 import { forgetPeerAddresses } from './peer-records.ts'
 
-/** The ids skipped per era: more than any cluster issues between a metadata snapshot and the loss of its disks. */
+/**
+ * How many segment ids and producer ids are skipped per era: more than any cluster issues between a metadata snapshot
+ * and the loss of its disks.
+ */
 const skippedIds = 1_000_000
 
-/** Intermediate eras count too, because they may have issued ids without leaving a metadata snapshot. */
+/**
+ * For how many eras ids and epochs must be skipped. Intermediate eras count too, because they may have issued ids
+ * without leaving a metadata snapshot.
+ */
 const erasBetween = (from: number, era: number): number => Math.max(1, era - from)
 
 /** How many ids are skipped when a state of era `from` continues in `era`. */
 export const skippedBetween = (from: number, era: number): number => skippedIds * erasBetween(from, era)
 
 /**
- * Whether a generation has begun since a state in which `segmentId` was the next id. Nothing else consumes so many ids.
- * Half the skip suffices, because the generation may have begun from another node's somewhat older backup.
+ * Whether a new cluster generation has begun since `segmentId` was the next segment id. Only a new generation advances
+ * the ids that far. Half of `skippedIds` suffices, because the generation may have begun from another node's somewhat
+ * older backup.
  */
 export const hasBegunSince = (segmentId: number, { nextSegmentId }: Pick<Metadata, 'nextSegmentId'>): boolean =>
   nextSegmentId >= segmentId + skippedIds / 2
@@ -52,14 +59,14 @@ export function generationRequestId(
 const generationTag = '11fe'
 
 /**
- * The time-based epoch rises by one every two seconds. Averaged over days, a leader changes less often than that, even
- * with rotating writers.
+ * A new generation's leader epoch is derived from the clock, and rises by one every two seconds. Averaged over days, a
+ * partition's leader changes less often than that, even with rotating writers.
  */
 const epochMs = 2000
 const epochsSinceMs = Date.UTC(2020, 0, 1)
 /**
- * Caps the time-based epoch, which reaches this in 2088 or with a wrong clock. Half of the positive int32 range remains
- * above it.
+ * Caps the leader epoch that is derived from the clock, which reaches this value in 2088 or with a wrong clock. Half of
+ * the positive int32 range remains above it.
  */
 const timeEpochMax = 2 ** 30
 

@@ -1,14 +1,14 @@
 /**
- * Group configs are kept in the metadata, so that every partition leader has them. The state machine only stores the
- * text. The proposer has validated it, and `config/group-configs.ts` interprets it. As in Kafka, configs exist
- * independently of their group.
+ * Group configs are kept in the metadata, so that every partition leader has them. The metadata state machine only
+ * stores the values as text. The node that proposed a value has validated it, and `config/group-configs.ts` interprets
+ * it. As in Kafka, configs exist independently of their group.
  */
 import type { CommandOf } from './commands.ts'
 import { done, type Outcome, refused } from './outcome.ts'
 
 /** Never changed in place, so a reader detects a change by comparing object identity. */
 export interface GroupConfigRecord {
-  /** The sequence number of the command that stored the record. 0 for a group without configs. */
+  /** The sequence number of the metadata command that last changed these configs. 0 for a group without configs. */
   readonly version: number
   readonly configs: ReadonlyMap<string, string>
 }
@@ -20,12 +20,12 @@ export class StoredGroupConfigs {
   readonly #account: (entry: string, sign: 1 | -1) => void
   #changes = 0
 
-  /** `account` is called for each record that is added (1) or removed (-1), to update the metadata checksum. */
+  /** `account` is called whenever a group's configs are added (1) or removed (-1), to update the metadata checksum. */
   constructor(account: (entry: string, sign: 1 | -1) => void) {
     this.#account = account
   }
 
-  /** Only groups that have configs. */
+  /** The configs by group id. Groups without configs are left out. */
   get records(): ReadonlyMap<string, GroupConfigRecord> {
     return this.#records
   }
@@ -39,7 +39,10 @@ export class StoredGroupConfigs {
     return this.#records.get(groupId) ?? unconfigured
   }
 
-  /** `number` is this command's sequence number among all applied commands. */
+  /**
+   * Replaces a group's configs. `number` is this command's sequence number among all applied commands, and becomes the
+   * configs' version.
+   */
   configure({ groupId, version, configs, groupsMax }: CommandOf<'configureGroup'>, number: number): Outcome {
     const before = this.of(groupId)
     if (version !== before.version) return refused('STALE', `the group's configs are at version ${before.version}`)

@@ -36,7 +36,7 @@ export interface Holdings {
   /** The number of sealed diskless segments (`tidelog.flush=store`) whose records are only in the node's journal. */
   readonly inJournal: number
   readonly bytesToCopy: number
-  /** The size of the node's segments that the object store has completely. */
+  /** The total size of the node's segments that are fully in the object store, and so need not be copied. */
   readonly bytesInStore: number
 }
 
@@ -52,7 +52,10 @@ export function otherHolders(nodes: Nodes, { replicas, complete }: Segment, with
     .map(({ nodeId }) => nodeId)
 }
 
-/** Scans all segments. The node's incomplete replicas count too, because one may be all that is left of a segment. */
+/**
+ * Scans all segments for those that still depend on the node. Its incomplete replicas count too, because one may be all
+ * that is left of a segment.
+ */
 export function holdingsOf({ topics, nodes }: Metadata, nodeId: NodeId): Holdings {
   const open: Holdings['open'][number][] = []
   const pending: Pending[] = []

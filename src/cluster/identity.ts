@@ -42,44 +42,49 @@ export const identityTable = message({
     confirmed: int64,
     attempted: int64,
     /**
-     * Whether the node joins a cluster that already existed. Until it knows the Raft membership, it waits to be added.
-     * Any other node starts as a Raft group of one.
+     * Whether the node joins a cluster that already existed. Such a node waits until the Raft leader adds it as a
+     * member, whereas any other node starts as a Raft group of one.
      */
     isGuest: tagged(0, 0, bool, false),
     /** Whether the previous incarnation shut down gracefully, so that the disk has everything it acknowledged. */
     wasStopped: tagged(1, 0, bool, false),
     /**
-     * Whether a later cluster generation was found in the object store. The node then does not touch the store until an
-     * operator accepts the data loss.
+     * Whether the object store belongs to a later generation of the cluster than this directory. The node then does not
+     * touch the store until an operator accepts the data loss.
      */
     isOlder: tagged(2, 0, bool, false),
     /**
-     * If the directory holds an older state of its cluster, the era in which the next start begins a new generation
-     * (`generations.ts`). Otherwise -1.
+     * If the directory holds an older state of its cluster, as after a restore, the era in which the next start begins
+     * a new cluster generation (`generations.ts`). Otherwise -1.
      */
     newLife: tagged(3, 0, int64, goesOn),
     /**
-     * The next segment id that this disk knew before it learned anything of the pending generation. Recorded at the
-     * first start, because later starts may already know of a generation that another node has begun.
+     * The next segment id in the restored metadata. If the cluster's ids are far beyond it, another node has already
+     * begun the new generation. Recorded at the first start, because later starts may already have the new ids.
      */
     segmentIdBefore: tagged(4, 0, int64, unknownId),
-    /** Whether the cluster refused the last start. `tidelog rejoin` may then turn the directory into a new disk. */
+    /**
+     * Whether the cluster refused this directory at the last start. `tidelog rejoin` may then give the directory a new
+     * disk id.
+     */
     wasRefused: tagged(5, 0, bool, false),
     /**
      * Whether the directory lacks writes that the node had acknowledged to other nodes. The node then refuses to start
      * under this disk id.
      */
     hasLostState: tagged(6, 0, bool, false),
-    /** After a rejoin, the disk id that the journal's files still carry. */
+    /**
+     * After `tidelog rejoin` has given the directory a new disk id, the old id that the journal's files still carry.
+     */
     journalDiskId: tagged(7, 0, diskId, sameDisk),
     /**
-     * After a rejoin, an incarnation of the old disk: the directory has every record that this or an earlier
-     * incarnation acknowledged. Reset to -1 once the cluster has taken back the records that only this directory has.
+     * After `tidelog rejoin`, the last incarnation under the old disk id whose acknowledged records are all in this
+     * directory. Reset to -1 once the cluster has restored the records that only this directory has.
      */
     takesBack: tagged(8, 0, int64, -1),
     /**
-     * The era in which a stateless node got this directory. The directory is emptied if the object store has a later
-     * era.
+     * The era in which a `--stateless` node began to use this directory. The directory is emptied if the object store
+     * has a later era.
      */
     statelessEra: tagged(14, 0, int64, notStateless),
   },
@@ -90,7 +95,7 @@ export type NodeIdentity = Body<typeof identityTable>
 const path = 'identity'
 const slotBytes = 512
 
-/** Returns null at the first start. */
+/** Reads the node's identity file. Returns null if there is none, as at the first start. */
 export async function loadIdentity(disk: Disk): Promise<NodeIdentity | null> {
   const bytes = await readWholeFile(disk, path)
   if (bytes === null) return null
@@ -104,8 +109,8 @@ export async function loadIdentity(disk: Disk): Promise<NodeIdentity | null> {
 }
 
 /**
- * Overwrites the older of the file's two slots. This allocates no disk space, so a node can start on a full disk. Each
- * slot is one sector, so the other slot stays intact even if this write is torn.
+ * Saves the identity by overwriting the older of the two slots in the file. This allocates no disk space, so a node can
+ * start on a full disk. Each slot is one sector, so the other slot stays intact even if this write is torn.
  */
 export async function saveIdentity(disk: Disk, identity: NodeIdentity): Promise<NodeIdentity> {
   const saved = { ...identity, generation: identity.generation + 1 }
@@ -147,7 +152,10 @@ export function newIdentity(random: Random, nodeId: NodeId): NodeIdentity {
   }
 }
 
-/** A node has registered from this directory. A restore from the store confirms a start too, but saves the identity only once. */
+/**
+ * Whether a node has ever registered from this directory. A restore from the object store also sets `confirmed`, but
+ * saves the identity only once, which leaves `generation` at 1.
+ */
 export const hasRun = ({ confirmed, generation }: NodeIdentity): boolean => confirmed > 0 && generation > 1
 
 /** Whether the directory is rejoining and the cluster has not accepted its new disk id yet. */

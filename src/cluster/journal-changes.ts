@@ -1,6 +1,6 @@
 /**
- * The commands that trim, close and take in a journal in the object store, and the effects of all other commands on
- * journals.
+ * The metadata commands for the journals that diskless topics keep in the object store: trimming, closing, and
+ * recording a takeover by another node. Also applies the effects of all other commands on those journals.
  */
 import type { Offset } from '../base/ids.ts'
 import {
@@ -20,10 +20,16 @@ import { done, type Outcome, type Refused, refused } from './outcome.ts'
 import { changeContext } from './topic-changes.ts'
 import { folderOfShared, withUploadedRanges } from './uploaded-segments.ts'
 
-/** Bounds the number of ranges that a takeover gives a segment. */
+/**
+ * The limit on a journal's shared objects, which hold records of many partitions. It bounds the number of uploaded
+ * ranges that a segment gets when another node takes the journal over.
+ */
 export const sharedObjectsMax = 64
 
-/** Refused once the journal is closed, because a takeover may be reading the objects that the trim would delete. */
+/**
+ * Records which of a journal's objects are still needed. Refused once the journal is closed, because a node that takes
+ * it over may be reading the objects that the trim would delete.
+ */
 export function trimJournal(
   { journals }: Metadata,
   { journal: id, version, from, shared, store }: CommandOf<'trimJournal'>,
@@ -38,8 +44,8 @@ export function trimJournal(
 }
 
 /**
- * Closes a journal. Its open segments accept no more commands from their writer, and its cache copies are no longer
- * trusted.
+ * Closes a journal. Its writer can no longer seal or roll the journal's open segments, and the writer's local cache of
+ * its sealed segments is no longer trusted.
  */
 export function closeJournal(metadata: Metadata, id: number): Outcome {
   const journal = metadata.journals.records.get(id)
@@ -59,9 +65,9 @@ export function closeJournal(metadata: Metadata, id: number): Outcome {
 type Taken = CommandOf<'takeIn'>['segments'][number]
 
 /**
- * Gives the segments of a closed journal their end offsets and uploaded ranges. Segments that were already taken in or
- * deleted are skipped, and the outcome counts the others. If a placement is missing or stale, the controller opens the
- * next segment later.
+ * Records the takeover of a closed journal: gives its segments their end offsets and uploaded ranges. Segments that are
+ * already done or deleted are skipped, and the outcome counts the others. If the next segment's placement is missing or
+ * stale, the controller opens that segment later.
  */
 export function takeIn(metadata: Metadata, { journal, segments, nowMs }: CommandOf<'takeIn'>): Outcome {
   const state = metadata.journals.records.get(journal)?.state
@@ -107,8 +113,8 @@ function withTaken(partition: Partition, segment: Segment, taken: Taken): Partit
 const withoutCache = (segment: Segment): Segment => ({ ...segment, replicas: [], complete: [] })
 
 /**
- * Runs after every successful command. Creates records for new journals, closes those whose writer is gone, and
- * condemns objects that are no longer needed.
+ * Runs after every successful command. Adds new journals to the metadata, closes those whose writer is gone, and lists
+ * objects that are no longer needed for deletion.
  */
 export function followJournals(metadata: Metadata): void {
   const { journals } = metadata
@@ -128,7 +134,8 @@ export function followJournals(metadata: Metadata): void {
     if (state === 'open' || journals.pendingCount(id) > 0) continue
     if (state === 'closed') {
       journals.records.set(id, { ...journal, state: 'taken in', shared: [] })
-      // Condemn the folder even if the journal ended on a volume, because it may have been in the object store before.
+      // List the journal's key prefix for deletion even if the journal was last on a volume (`--journal-store`),
+      // because it may have been in the object store before.
       metadata.condemn(folderOfJournal(id), applied)
     }
     if (journals.isUsed(id)) continue

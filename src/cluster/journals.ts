@@ -1,11 +1,12 @@
 /**
- * The metadata records of the journals in the object store (docs/internals/diskless.md). A journal belongs to one
- * incarnation of a node, and begins with the first diskless segment that this incarnation opens. It takes that
- * segment's id, so no cluster generation reuses it.
+ * The metadata of the journals that diskless topics keep in the object store (docs/internals/diskless.md). A journal
+ * belongs to one incarnation of a node, and begins with the first diskless segment that this incarnation opens. It
+ * takes that segment's id, so no cluster generation reuses it. It is written as small numbered objects, which are later
+ * merged into larger shared objects.
  *
  *     open ──(its writer is gone, or closeJournal)──► closed ──(takeIn)──► taken in ──(no range is in its shared objects)──► gone
  *
- * This file has the records and an index of their segments. The commands are in `journal-changes.ts`.
+ * This file has the journals' metadata and an index of their segments. The commands are in `journal-changes.ts`.
  */
 import type { NodeId, SegmentId } from '../base/ids.ts'
 import { isInJournal, type Partition, type PartitionId, type Segment } from '../chain/segment.ts'
@@ -18,18 +19,18 @@ export interface Journal {
   readonly nodeId: NodeId
   readonly incarnation: number
   /**
-   * The id of the volume that holds the journal's numbered objects, or empty for the cluster's object store. Shared
-   * objects are always in the object store.
+   * The id of the volume (`--journal-store`) that holds the journal's newest, numbered objects, or empty for the
+   * cluster's object store. The shared objects into which they are merged are always in the object store.
    */
   readonly store: string
   readonly state: JournalState
-  /** Rises with every trim. */
+  /** Increases with every `trimJournal` command. */
   readonly version: number
-  /** The first numbered object that a takeover needs. */
+  /** The number of the first journal object that another node must read if the writer fails. */
   readonly from: number
   /**
-   * The shared objects that a takeover needs, oldest first. They hold the records of the numbered objects before
-   * `from`.
+   * The larger objects into which the journal objects before `from` were merged, oldest first. Another node must read
+   * them too if the writer fails.
    */
   readonly shared: readonly string[]
 }
@@ -47,7 +48,7 @@ interface Uses {
 
 export class JournalRegistry {
   readonly records = new Map<number, Journal>()
-  /** The segments that use each journal. Derived from the chains. */
+  /** The segments that use each journal, by journal id. Derived from the partitions' segment chains. */
   readonly #uses = new Map<number, Uses>()
 
   /** The journal that this incarnation of the node writes to. */
@@ -58,9 +59,7 @@ export class JournalRegistry {
     return undefined
   }
 
-  /**
-   * The segments that need the journal or its shared objects, or that have a cache copy on its writer, oldest first.
-   */
+  /** The segments that have records in the journal's objects or are cached on its writer's disk, oldest first. */
   segmentsOf(id: number): JournalSegment[] {
     return [...(this.#uses.get(id)?.segments.values() ?? [])].sort((a, b) => a.segment.id - b.segment.id)
   }
@@ -78,7 +77,7 @@ export class JournalRegistry {
     return this.#uses.get(id)?.pending ?? 0
   }
 
-  /** The journal ids that segments refer to and that have no record yet. */
+  /** The ids of journals that segments refer to but that are not in `records` yet. */
   unrecorded(): number[] {
     return [...this.#uses.keys()].filter(id => !this.records.has(id)).sort((a, b) => a - b)
   }
@@ -114,5 +113,5 @@ export class JournalRegistry {
   }
 }
 
-/** The key prefix of a journal's numbered objects, as it appears in the list of condemned objects. */
+/** The key prefix of a journal's numbered objects, as it appears in the metadata's list of objects to delete. */
 export const folderOfJournal = (id: number): string => `j/${id}/`

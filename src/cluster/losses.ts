@@ -1,10 +1,10 @@
 /**
  * The commands with which a cluster continues after replicas are permanently lost
- * (docs/internals/decisions/0040-recover-after-a-loss.md). The proposer has asked the surviving nodes what they hold,
- * and lists that in the command. These functions only record it.
+ * (docs/internals/decisions/0040-recover-after-a-loss.md). The proposing node has asked the surviving nodes which
+ * offsets they hold, and lists them in the command. These functions only store the result in the metadata.
  *
- *     open segment, no fence quorum    its longest replica becomes its only one, and an ordinary recovery seals it there
- *     sealed, no complete replica      a replica that has it all becomes complete; else the longest part is kept and the rest given up
+ *     open, too few replicas to fence    its longest replica becomes its only one, and an ordinary recovery seals it there
+ *     sealed, no complete replica        a replica with all records becomes complete; else the longest part is kept and the rest given up
  */
 import type { LeaderEpoch, NodeId, Offset, SegmentId } from '../base/ids.ts'
 import {
@@ -40,14 +40,14 @@ export interface Remnant {
 }
 
 /**
- * The lost part of the metadata log may have issued epochs with which the surviving replicas are fenced, so these are
- * skipped.
+ * How many write epochs each partition skips in a cluster recovery. The lost part of the metadata log may have issued
+ * higher epochs, with which the surviving replicas are already fenced.
  */
 const skippedEpochs = 1000
 
 /**
- * Also begins a new cluster generation, because the lost part of the metadata log may have issued ids and leader
- * epochs.
+ * Continues the cluster with the surviving nodes after a majority was lost. Also begins a new cluster generation,
+ * because the lost part of the metadata log may have issued ids and leader epochs.
  */
 export function recoverCluster(metadata: Metadata, command: CommandOf<'recoverCluster'>): Outcome {
   const { skippedIds, leaderEpoch } = command
@@ -58,8 +58,8 @@ export function recoverCluster(metadata: Metadata, command: CommandOf<'recoverCl
 }
 
 /**
- * Marks every node that is not among the survivors as lost. A new generation has just begun, so the segment ids that
- * this takes are unused.
+ * Marks every node that is not among the survivors as lost, and keeps the surviving parts of segments. A new generation
+ * has just begun, so new segment ids cannot collide with ids from the lost metadata.
  */
 function keepSurvivors(metadata: Metadata, command: CommandOf<'recoverCluster'>): void {
   for (const [nodeId, node] of metadata.nodes) {
@@ -128,8 +128,8 @@ export function shortenReplica(
 }
 
 /**
- * Takes back a segment from a rejoined disk. Records that the log has now are never replaced: this only fills a gap, or
- * ends an open segment that has no successor yet.
+ * Restores a segment from a data directory that has rejoined the cluster. Records that the partition has now are never
+ * replaced: this only fills a gap of lost offsets, or ends an open segment that has no replica left.
  */
 export function takeBack(
   metadata: Metadata,
@@ -157,7 +157,8 @@ export function takeBack(
     const whole = isGivenUp(segment) ? { ...part, bytes, sealReason: 'recovery' as const } : { ...segment, ...named }
     return changed({ ...partition, chain: partition.chain.with(at, whole) })
   }
-  // The rest stays lost until an operator gives it up.
+  // The offsets beyond the restored part become a segment of their own, which stays lost until an operator accepts the
+  // loss.
   const rest = {
     ...segment,
     id: takeSegmentId(metadata),
@@ -177,7 +178,10 @@ const withNewLeaderEpochs = (partition: Partition): Partition => ({
   leaderEpoch: (partition.leaderEpoch + leaderEpochsPerGeneration) as LeaderEpoch,
 })
 
-/** From level 13 on, the longest replica of an open segment may be on a disk that has rejoined. */
+/**
+ * From feature level 13 on, the longest surviving part of an open segment may be on a disk that has rejoined under a
+ * new id. Makes that disk the segment's only replica.
+ */
 function withRejoinedReplica(metadata: Metadata, partition: Partition, remnants: readonly Remnant[]): Partition {
   const open = unsealed(partition)
   const nodeId = remnants.find(({ segment }) => segment === open?.id)?.nodes[0]
@@ -197,15 +201,15 @@ function withRemnants(partition: Partition, remnants: readonly Remnant[], contex
     isLost(segment, context) ? whatIsLeft(segment, byId.get(segment.id), context.takeId) : [segment],
   )
   const open = unsealed(partition)
-  // A diskless segment is sealed by the takeover of its journal instead.
+  // Skip a diskless segment. The node that takes over its journal in the object store seals it instead.
   const remnant = open === null || isDiskless(open) ? undefined : byId.get(open.id)
   const sealed = { ...partition, chain }
   return open === null || remnant === undefined ? sealed : endOpenSegment(sealed, open, remnant, context.nowMs)
 }
 
 /**
- * The segments that replace a sealed segment without a complete replica: the surviving part, and a given-up rest. A
- * partial segment has no checksum until its replica reports one.
+ * The segments that replace a sealed segment without a complete replica: one for the surviving offsets, and one that
+ * marks the rest as lost. A shortened segment has no checksum until its replica reports one.
  */
 function whatIsLeft(segment: Segment, remnant: Remnant | undefined, takeId: () => SegmentId): Segment[] {
   const replicas = segment.replicas.filter(({ nodeId }) => remnant?.nodes.includes(nodeId))

@@ -4,12 +4,12 @@
  * same state, byte for byte.
  *
  * A command names the state for which it was proposed, and changes nothing in any other state. A retried command gets
- * its first outcome again while that outcome is remembered. After that it is refused: the proposer states how much of
- * the log it had applied at its first attempt, and a command older than the remembered outcomes may already have been
- * applied. (Otherwise a late retry could record a replica that has since been deleted.) A registering node has not
- * applied any of the log, so its record keeps the id of the request that created it.
+ * its first outcome again while that outcome is remembered. A later retry is refused, because it might be applied twice
+ * and, for example, add a replica that has since been deleted. To detect such a retry, each command states how much of
+ * the log its proposer had applied at the first attempt. A registering node has applied none, so the node's metadata
+ * keeps the id of its registration request instead.
  *
- * This file holds the state and keeps the derived data (checksum, loads, condemned objects) up to date. The commands
+ * This file holds the state and keeps the derived data (checksum, loads, objects to delete) up to date. The commands
  * are implemented in `node-changes.ts`, `topic-changes.ts`, `chain-changes.ts`, `generations.ts`, `losses.ts`,
  * `broker-configs.ts`, `group-configs.ts` and `security-state.ts`.
  */
@@ -80,19 +80,23 @@ export interface NodeAddress {
 }
 
 /**
- * The host of nodes that share one machine. A client reaches them at the same name or address that it already uses for
- * that machine.
+ * A placeholder for the advertised host of nodes that all run on one machine. A client reaches them at the name or
+ * address that it already uses for that machine.
  */
 export const sameHost = ''
 
-/** The name of a node's inter-node address. It is registered only if its host differs from the advertised one. */
+/**
+ * The listener name under which a node registers its inter-node address. A node does so only if that host differs from
+ * the one advertised to clients.
+ */
 export const peerListener = 'peer'
 
 type Addressed = Pick<Node, 'addresses'>
 
 /**
- * Identifies a node's machine. Nodes that advertise the same host share a machine and fail together. An address that
- * several of `nodes` advertise belongs to a load balancer, so the inter-node host is used instead.
+ * Returns a host name that identifies a node's machine. Nodes that advertise the same host share a machine and fail
+ * together. If several nodes advertise the same host and port, that is a load balancer, so the inter-node host is used
+ * instead.
  */
 export function machineOf({ addresses }: Addressed, nodes: Iterable<Addressed>): string {
   const [first] = addresses
@@ -103,7 +107,10 @@ export function machineOf({ addresses }: Addressed, nodes: Iterable<Addressed>):
   return [...nodes].filter(other => isSame(other.addresses[0])).length > 1 ? peer.host : first.host
 }
 
-/** A node's client listeners. Its text and HTTP ports are given a host that reaches this node and no other. */
+/**
+ * The addresses of a node's client listeners. The text and HTTP listeners get the node's own host, even if its Kafka
+ * listener advertises a load balancer.
+ */
 export function clientAddressesOf(node: Addressed, nodes: Iterable<Addressed>): NodeAddress[] {
   const host = machineOf(node, nodes)
   return node.addresses
@@ -137,8 +144,8 @@ export interface Node extends RegisteredNode {
 }
 
 /**
- * How many outcomes are remembered for retries. This covers a few seconds, unless thousands of partitions fail over at
- * once. A retry that arrives later is refused, and its proposer must make a new request.
+ * How many command outcomes are remembered to deduplicate retries. This covers a few seconds, unless thousands of
+ * partitions fail over at once. A retry that arrives later is refused, and its proposer must make a new request.
  */
 export const rememberedOutcomesMax = 1024
 
@@ -153,7 +160,7 @@ export class Metadata {
   readonly lostDisks = new Set<DiskId>()
   /** Assigned node ids and inter-node addresses (`peer-records.ts`). */
   readonly peers = new Map<NodeId, PeerRecord>()
-  /** How many of `lostDisks` an operator has retired together with their nodes. */
+  /** How many of `lostDisks` belong to nodes that an operator has removed or declared lost. */
   retiredDisks = 0
   /** The subset of `removedNodes` that an operator has removed. */
   readonly departedNodes = new Set<NodeId>()
@@ -161,12 +168,15 @@ export class Metadata {
   /** The ids of the topics that are not being deleted, by name. */
   readonly byName = new Map<string, TopicId>()
   readonly outcomes = new Map<TopicId, Outcome>()
-  /** Derived from the partitions of topics that are not being deleted. */
+  /**
+   * Each node's count of open segments that it writes or has a replica of. Derived from the topics that are not being
+   * deleted.
+   */
   readonly loads: LoadByNode = new Map()
   /**
-   * Keys or key prefixes of objects that no record refers to any more, kept until the objects are deleted. The value is
-   * the `applied` count at which the key became unreferenced. While the object store is unreachable, this grows with
-   * everything that retention deletes.
+   * The keys or key prefixes in the object store that the metadata no longer refers to, kept until the objects are
+   * deleted. The value is the `applied` count at which the key became unreferenced. While the object store is
+   * unreachable, this grows with everything that retention deletes.
    */
   readonly condemned = new Map<string, number>()
   readonly journals = new JournalRegistry()
@@ -179,7 +189,10 @@ export class Metadata {
    * store.
    */
   restoredFrom = 0
-  /** All nodes run with `--stateless`, and all topics are diskless. Only a restore sets it. */
+  /**
+   * Whether all nodes run with `--stateless`, so that all topics are diskless. No command sets it: it is set when such
+   * a cluster is founded in, or restored from, the object store.
+   */
   isStateless = false
   nextSegmentId = 1
   nextProducerId = 1
@@ -194,7 +207,10 @@ export class Metadata {
   readonly #touched = new Map<PartitionKey, PartitionId>()
   #bareVersions = 0
 
-  /** `seen` is how many commands the proposer had applied when it first proposed this one, or -1. */
+  /**
+   * Applies a command, unless it is a retry. `seen` is how many commands the proposing node had applied at its first
+   * attempt, or -1.
+   */
   apply(command: Command, requestId: TopicId, seen = -1): Outcome {
     const before = this.outcomes.get(requestId)
     if (before !== undefined) return before
@@ -205,8 +221,8 @@ export class Metadata {
   }
 
   /**
-   * Decodes and applies a command. Throws if this release does not know a command of a finalized feature level, because
-   * it could only guess its effect.
+   * Decodes and applies a command. Throws if the command's feature level is finalized but this release does not know
+   * the command, because the node could only guess its effect.
    */
   applyEncoded(encoded: Buffer): Outcome {
     const decoded = decodeCommand(encoded)
@@ -255,7 +271,7 @@ export class Metadata {
     return this.#checksum.of(this)
   }
 
-  /** Like `checksum`, but never expensive. Returns null for the first few calls after a large state was restored. */
+  /** Like `checksum`, but spreads the initial computation over several calls, and returns null until that is done. */
   checksumIfQuick(): number | null {
     return this.#checksum.ifQuick(this)
   }
@@ -270,15 +286,18 @@ export class Metadata {
     })
   }
 
-  /** Remembers an outcome. A restore must add the outcomes in their original order. */
+  /**
+   * Remembers a command's outcome, for retries. A restore from a snapshot must add the outcomes in their original
+   * order.
+   */
   putOutcome(requestId: TopicId, outcome: Outcome): void {
     this.outcomes.set(requestId, outcome)
     this.#checksum.remembered(requestId, outcome)
   }
 
   /**
-   * Lists an object for deletion. A key keeps its first `applied`, because the node that deletes the object looks for
-   * it in older metadata snapshots.
+   * Lists an object for deletion. A key that is listed already keeps its earlier `applied` count. The object is deleted
+   * only when every metadata snapshot in the object store has reached that count.
    */
   condemn(key: string, applied: number): void {
     if (this.condemned.has(key)) return
@@ -287,8 +306,8 @@ export class Metadata {
   }
 
   /**
-   * Resumes a restarted node's open segments in all partitions in one pass, because it may have the only replica of
-   * tens of thousands.
+   * Lets a restarted node resume the open segments of which it has the only replica. Handles all partitions in one
+   * pass, because there may be tens of thousands.
    */
   resumeSegments(node: Replica): void {
     for (const topic of this.topics.values()) {
@@ -329,7 +348,7 @@ export class Metadata {
     return this.#bareVersions
   }
 
-  /** Replaces the records of many partitions, copying each topic only once. */
+  /** Replaces the metadata of many partitions, copying each topic's metadata object only once. */
   putPartitions(changed: Iterable<{ readonly id: PartitionId; readonly partition: Partition }>): void {
     for (const [topicId, some] of Map.groupBy(changed, ({ id }) => id.topicId)) {
       const topic = this.topics.get(topicId) as Topic
@@ -360,8 +379,8 @@ export class Metadata {
   }
 
   /**
-   * Until the cluster has finalized a command's feature level, releases that know the command refuse it just like those
-   * that do not.
+   * Refuses a command whose feature level the cluster has not finalized. Releases that know the command thus reach the
+   * same outcome as those that do not.
    */
   #whyNotYet(level: number): Refused | null {
     if (level <= this.featureLevel) return null
@@ -558,8 +577,8 @@ export class Metadata {
   }
 
   /**
-   * Every change that drops an uploaded range must condemn its object here. Otherwise the object would never be
-   * deleted.
+   * Lists for deletion the objects that a partition's segments no longer refer to. Every change that drops an uploaded
+   * range must pass through here, or its object would never be deleted.
    */
   #condemnForgotten(id: PartitionId, before: Partition, after: Partition | null): void {
     const isWhole = after === null && hasObjects(before)

@@ -1,4 +1,7 @@
-/** The commands that change node records, and the feature level, which depends on those records. */
+/**
+ * The commands that change the nodes' metadata, and the one that raises the feature level, which all nodes must
+ * support.
+ */
 import type { NodeId, TopicId } from '../base/ids.ts'
 import { isDiskless, isReplica, type Partition, type Segment } from '../chain/segment.ts'
 import { type CommandOf, firstFeatureLevel, newestFeatureLevel, tooNew } from './commands.ts'
@@ -11,9 +14,9 @@ import { noDisk } from './peer-records.ts'
 type Registration = CommandOf<'registerNode' | 'registerWithRole'>
 
 /**
- * A node stores `attempted` before it registers and `confirmed` afterwards. However it crashed, the incarnation
- * recorded for its disk therefore lies between the two. Any other value means an old copy of the data directory, or a
- * second process.
+ * Registers a starting node. A node stores its incarnation as `attempted` before it registers, and as `confirmed`
+ * afterwards. So after any crash, the incarnation in the metadata lies between the two. Any other value means an old
+ * copy of the data directory, or a second process.
  */
 export function registerNode(metadata: Metadata, command: Registration, requestId: TopicId): Outcome {
   const { nodeId, diskId, incarnation } = command
@@ -58,7 +61,10 @@ export function registerNode(metadata: Metadata, command: Registration, requestI
   return done()
 }
 
-/** A node with only the broker role must hold no replica that counts, because its disk may be wiped at any time. */
+/**
+ * Refuses the broker-only role for a node whose replicas are still needed, because a broker-only node's disk may be
+ * wiped at any time.
+ */
 function whyNotBroker({ topics }: Metadata, node: Registration, isDrained: boolean): Refused | null {
   const { nodeId } = node
   const counts = (segment: Segment) => segment.state !== 'deleting' && !isDiskless(segment) && isReplica(segment, node)
@@ -79,8 +85,8 @@ function whyNotSameDisk({ nodeId, confirmed, attempted }: Registration, recorded
 }
 
 /**
- * Checks a disk that was never registered: a node's first disk, or the replacement of a lost one. `attempted` is
- * ignored, because an earlier failed attempt must not lock the disk out.
+ * Checks the registration of a disk that was never registered: a node's first disk, or the replacement of a lost one.
+ * The `attempted` incarnation is ignored, because an earlier failed attempt must not lock the disk out.
  */
 function whyNotNewDisk(
   metadata: Metadata,
@@ -92,7 +98,8 @@ function whyNotNewDisk(
   }
   if (known === undefined && confirmed !== 0) return refused('STALE', `node ${nodeId} was removed`)
   if (confirmed !== 0) return refused('STALE', `node ${nodeId} was last seen with another disk`)
-  // Otherwise a process that was started with a running node's id would push that node out.
+  // Refuse a new disk while the node is up. Otherwise a process that was started with a running node's id would push
+  // that node out.
   if (known?.isUp === true) return refused('STALE', `node ${nodeId} is up, with another disk`)
   return null
 }
@@ -101,13 +108,13 @@ export function setNodeUp(metadata: Metadata, { nodeId, incarnation, isUp }: Com
   const node = metadata.nodes.get(nodeId)
   if (node === undefined) return refused('UNKNOWN', 'there is no such node')
   if (node.incarnation !== incarnation) return refused('STALE', `node ${nodeId} is at incarnation ${node.incarnation}`)
-  // Needed because a new controller grants a session to every node, even a lost one.
+  // A new controller grants a lease to every node, even a lost one, and may then propose to mark it as up.
   if (isUp && node.diskId === noDisk) return refused('STALE', `node ${nodeId} is lost`)
   metadata.nodes.set(nodeId, { ...node, isUp })
   return done()
 }
 
-/** Refused until all of the node's replicas have been moved to other nodes or deleted. */
+/** Removes a node from the metadata. Refused until all of its replicas have been moved to other nodes or deleted. */
 export function removeNode(metadata: Metadata, { nodeId, incarnation }: CommandOf<'removeNode'>): Outcome {
   const node = metadata.nodes.get(nodeId)
   if (node === undefined) return refused('UNKNOWN', 'there is no such node')

@@ -24,7 +24,7 @@ export function addLoad(loads: LoadByNode, nodeId: NodeId, writers: number, copi
   else loads.set(nodeId, sum)
 }
 
-/** `sign` is 1 for a partition record that is added and -1 for one that is removed. */
+/** Updates the nodes' loads for the partition's unsealed segment: `sign` is 1 to add it and -1 to remove it. */
 export function countPartition(loads: LoadByNode, partition: Partition | null, sign: 1 | -1): void {
   const segment = partition === null ? null : unsealed(partition)
   if (segment === null) return

@@ -28,8 +28,8 @@ export const done = (value = 0): Done => ({ ok: true, value })
 export const refused = (error: Refusal, message: string): Refused => ({ ok: false, error, message })
 
 /**
- * So many commands were applied since the request was first made that the metadata cannot tell whether it was applied
- * before.
+ * The refusal of a late retry. So many commands were applied since its first attempt that the metadata no longer knows
+ * whether it was applied.
  */
 export const tooOld = refused('STALE', 'the request is too old')
 export const isTooOld = (outcome: Outcome): boolean => !outcome.ok && outcome.message === tooOld.message

@@ -1,6 +1,6 @@
 /**
- * What the metadata records of a node apart from its registration: the disk that was assigned its id, and its
- * inter-node address. The record is created before a joining node registers, and stays after the node is removed.
+ * The metadata of a node apart from its registration: the disk that was assigned its id, and its inter-node address.
+ * This entry is created before a joining node registers, and stays after the node is removed.
  */
 import type { DiskId, NodeId } from '../base/ids.ts'
 import { anyNode } from '../wire/peer-join.ts'
@@ -9,7 +9,7 @@ import type { Metadata } from './metadata.ts'
 import { done, type Outcome, type Refused, refused } from './outcome.ts'
 
 export interface PeerRecord {
-  /** The disk that last took this node id, or `noDisk` for a founding node. */
+  /** The disk that was last assigned this node id, or `noDisk` for a node that founded the cluster. */
   readonly diskId: DiskId
   /** Empty if the address is unknown. */
   readonly host: string
@@ -35,12 +35,12 @@ export function takeNodeId(metadata: Metadata, command: CommandOf<'takeNodeId'>)
   const refusal = whyNoId(metadata, diskId, wanted)
   if (refusal !== null) return refusal
   const given = [...peers].find(([, record]) => record.diskId === diskId)?.[0]
-  // Founding nodes that have never registered appear only in `known`.
+  // Include `known`, because it is the only list with founding nodes that have never registered.
   const used = [...nodes.keys(), ...removedNodes.keys(), ...peers.keys(), ...known.map(({ nodeId }) => nodeId)]
   const nodeId = wanted === anyNode ? (given ?? ((Math.max(0, ...used) + 1) as NodeId)) : wanted
   if (nodeId > nodeIdMax) return refused('INVALID', 'the highest node id is in use; choose a free one with --node-id')
-  // Record the proposer's addresses, because a founding node that is down cannot record its own, and the new node has
-  // no other way to learn it.
+  // Store the peer addresses that the proposing node knows. A founding node that is down cannot store its own address,
+  // and the new node has no other way to learn it.
   for (const { nodeId, host, port } of known) {
     if (!peers.has(nodeId) && !removedNodes.has(nodeId)) peers.set(nodeId, { ...noRecord(), host, port })
   }
@@ -49,7 +49,7 @@ export function takeNodeId(metadata: Metadata, command: CommandOf<'takeNodeId'>)
   return done(nodeId)
 }
 
-/** Returns null if the disk may have the id `wanted`, or a new one. */
+/** Returns why the disk cannot be assigned the node id `wanted` (or a new id), or null if it can. */
 export function whyNoId({ nodes, lostDisks }: Metadata, diskId: DiskId, wanted: NodeId): Refused | null {
   if (diskId === noDisk || wanted < anyNode) return refused('INVALID', 'a disk and a node have ids')
   if (lostDisks.has(diskId))
@@ -69,8 +69,8 @@ export function setPeerAddress(metadata: Metadata, command: CommandOf<'setPeerAd
 }
 
 /**
- * A cluster that was restored next to the original must not connect to the original's nodes. Running nodes record their
- * addresses again.
+ * Clears all inter-node addresses, because a restored cluster must not connect to the nodes of the original, which may
+ * still run. Running nodes store their addresses again.
  */
 export function forgetPeerAddresses({ peers }: Metadata): void {
   for (const [nodeId, { diskId }] of peers) peers.set(nodeId, { ...noRecord(), diskId })

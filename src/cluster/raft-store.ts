@@ -29,8 +29,8 @@ import { fromFile, metadataFile, toFile } from './snapshot.ts'
 const snapshotPath = 'metadata'
 
 /**
- * Pins the journal file that holds a Raft record. `index` is null for records that any snapshot covers, such as term
- * and vote.
+ * Keeps a journal file from being reclaimed while it holds a Raft log entry, or a term and vote, that no snapshot
+ * covers. `index` is null for items that any snapshot covers, such as term and vote.
  */
 interface Pin {
   readonly index: LogIndex | null
@@ -47,9 +47,12 @@ interface Begun {
 export class RaftStore {
   readonly #disk: Disk
   readonly #journal: Journal
-  /** In journal order. */
+  /** One pin for each Raft item whose journal file must not be reclaimed yet, in the order of the journal. */
   #pins: Pin[]
-  /** The newest term and vote that the core asked to persist. The core may have voted since it took a snapshot. */
+  /**
+   * The newest term and vote that the Raft state machine asked to persist. Kept here because the node may vote between
+   * taking a snapshot and saving it.
+   */
   #hardState: HardState
   readonly #untilSaved: (task: () => Promise<void>) => Promise<void>
   readonly #onFailure: (error: unknown) => void
@@ -80,17 +83,17 @@ export class RaftStore {
     this.#journal = journal
     this.#pins = [...pins]
     this.#hardState = hardState
-    // Continue the journal's numbering above `replacesThrough`. Otherwise new entries would count as replaced by the
-    // snapshot.
+    // Continue the journal's sequence numbers above `replacesThrough`. Otherwise the next start would discard new
+    // entries as part of the log that the leader's snapshot replaced.
     journal.numberBehind(replacesThrough)
     this.#untilSaved = untilSaved
     this.#onFailure = onFailure
   }
 
   /**
-   * Persists the core's state. `onSaved` is called with the latest write up to which all writes are durable, and never
-   * synchronously. A locally taken snapshot holds nothing that the journal lacks, so it counts as saved at once, and
-   * `whenSaved` writes it to the file later.
+   * Persists Raft's entries, term and vote, or a snapshot. `onSaved` is called with the latest write up to which all
+   * writes are durable, and never synchronously. A locally taken snapshot holds nothing that the journal lacks, so it
+   * counts as saved at once, and `whenSaved` writes it to the file later.
    */
   save(save: Save, onSaved: (write: Write) => void): void {
     if (this.#isReplacing) {
@@ -110,8 +113,8 @@ export class RaftStore {
   }
 
   /**
-   * Writes the newest locally taken snapshot to its file, and unpins the journal records that it covers. Rejects with
-   * the disk's error.
+   * Writes the newest locally taken snapshot to its file, so that the journal may reclaim the Raft entries that it
+   * covers. Rejects with the disk's error.
    */
   async whenSaved(): Promise<void> {
     await this.#inTurn(async () => {
@@ -129,7 +132,7 @@ export class RaftStore {
     return saving
   }
 
-  /** `durable` runs after the last of the records is synced. */
+  /** Appends the term, vote and entries to the journal. `durable` runs after the last of them is synced. */
   #persist({ hardState, entries }: Extract<Save, { do: 'persist' }>, durable: () => void): void {
     if (hardState === null && entries.length === 0) void Promise.resolve().then(durable)
     if (hardState !== null) {
@@ -151,9 +154,9 @@ export class RaftStore {
   }
 
   /**
-   * Installs a snapshot from the leader. It replaces everything written before it, even entries with higher indexes,
-   * which belong to a log that the group did not agree on. So it waits for all earlier writes, and later writes wait
-   * for it.
+   * Installs a snapshot from the leader. The snapshot replaces everything written before it, even entries with higher
+   * indexes, which were never committed. So the installation waits for all earlier writes, and later writes wait for
+   * the installation.
    */
   #replaceLog({ snapshot }: Extract<Save, { do: 'saveSnapshot' }>, begun: Begun, done: () => void): void {
     this.#isReplacing = true
@@ -168,7 +171,7 @@ export class RaftStore {
     replace().catch(this.#onFailure)
   }
 
-  /** Replaces the snapshot file, and unpins the records that the snapshot covers. */
+  /** Replaces the snapshot file, and then lets the journal reclaim the Raft entries that the snapshot covers. */
   async #saveSnapshot(snapshot: Snapshot, replacesThrough = -1): Promise<void> {
     const covered = replacesThrough >= 0 ? new Set(this.#pins) : coveredBy(snapshot, this.#pins)
     await saveWhole(this.#disk, snapshotPath, metadataFile, { ...toFile(snapshot, this.#hardState), replacesThrough })
@@ -188,15 +191,15 @@ export class RaftStore {
 function nothing(): void {}
 
 /**
- * The pins that a snapshot releases. They include entries that a covered entry truncated: those were written earlier,
- * and may have higher indexes than the snapshot.
+ * The pins of the journal entries that a snapshot makes unnecessary. They include Raft entries that were truncated and
+ * overwritten by an entry in the snapshot, even if their indexes are higher than the snapshot's.
  */
 function coveredBy(snapshot: Snapshot, pins: readonly Pin[]): Set<Pin> {
   const last = pins.findLastIndex(({ index }) => index !== null && index <= snapshot.index)
   return new Set(pins.filter(({ index }, at) => index === null || at <= last))
 }
 
-/** The Raft state loaded at startup: `restored` for the core, and `kept` for the `RaftStore`. */
+/** The Raft state loaded at startup: `restored` for the Raft state machine, and `kept` for the `RaftStore`. */
 export interface LoadedRaft {
   readonly restored: RaftOptions['restored']
   readonly kept: {
@@ -262,8 +265,8 @@ async function loadSnapshot(
 }
 
 /**
- * Throws if the entries have a gap. This is checked only after loading, because the journal may have dropped the first
- * of some entries that were truncated later.
+ * Throws if the Raft entries have a gap. This is checked only after all truncations are replayed, because the journal
+ * may have reclaimed only part of a range of entries that was truncated later.
  */
 function refuseGap(before: LogIndex, entries: readonly RaftEntry[]): void {
   let last = before
@@ -279,15 +282,15 @@ function refuseGap(before: LogIndex, entries: readonly RaftEntry[]): void {
 }
 
 /**
- * Raises the term to that of the last entry, in case corruption destroyed the record of that term. The node then counts
- * as having voted in that term, so no other node gets its vote.
+ * Raises the stored term to that of the last log entry, in case corruption destroyed the journal entry with that term
+ * and vote. The node then counts as having voted for itself, so it cannot vote twice in that term.
  */
 function atLeast(hardState: HardState, entries: readonly RaftEntry[], [self]: Membership): HardState {
   const term = entries.at(-1)?.term ?? hardState.term
   return term <= hardState.term ? hardState : { term, votedFor: self?.nodeId ?? null }
 }
 
-/** A Raft record that is being appended to the journal. */
+/** A Raft log entry, or a term and vote, that is being appended to the journal. */
 class RaftJournalEntry implements JournalEntry {
   readonly kind: JournalEntry['kind']
   readonly segmentId = 0

@@ -41,17 +41,18 @@ export const isWithin = ({ base, end }: UnreadableRange, offset: Offset) =>
 export interface Redundancy {
   /** The replication factor of this partition. */
   readonly wanted: number
-  /** The replicas of the open segment that are up on their registered disks. */
+  /** The nodes that can acknowledge writes: the open segment's replicas that are up and still have the same disk. */
   readonly acknowledging: readonly NodeId[]
   /**
-   * The ISR: the `acknowledging` nodes that lack no sealed segment. Never larger than the replica count of the worst
-   * replicated segment.
+   * The ISR: the live replicas of the open segment that lack no sealed segment. Never larger than the replica count of
+   * the worst replicated segment.
    */
   readonly inSync: readonly NodeId[]
   /** Nodes that should have sealed segments and do not, with the bytes that each lacks. */
   readonly lacking: ReadonlyMap<NodeId, number>
   /**
-   * The largest number of replicas that any sealed segment lacks and that cannot be attributed to a particular node.
+   * The number of missing replicas that cannot be attributed to a particular node, for the sealed segment that has the
+   * most.
    */
   readonly unplaced: number
   /** The bytes to copy until every sealed segment has all its replicas. */
@@ -60,14 +61,14 @@ export interface Redundancy {
   readonly movingBytes: number
   /** Sorted by offset. */
   readonly unreadable: readonly UnreadableRange[]
-  /** The result is valid until this wall-clock time, unless the partition's record or a node changes. */
+  /** The result is valid until this wall-clock time, unless the metadata of the partition or of a node changes. */
   readonly untilMs: number
 }
 
 /**
- * A writer seals as soon as a quorum has everything, and the remaining replica is recorded as complete a moment later.
- * For this long after a roll, that replica still counts as in sync. Otherwise every roll under load would shrink the
- * ISR.
+ * A writer seals a segment as soon as a quorum has all its records, and the remaining replica is marked complete a
+ * moment later. For this long after a roll, that replica still counts as in sync. Otherwise every roll under load would
+ * shrink the ISR.
  */
 export const sealSettlesMs = 5000
 const plannedRolls: ReadonlySet<SealReason> = new Set(['size', 'age', 'rotation'])
@@ -91,23 +92,28 @@ export function wholeHistory(wanted: number, acknowledging: readonly NodeId[]): 
 
 /**
  * Whether the partition is under-replicated. Pass `wanted` if the desired replication factor is higher than the one in
- * the partition's record.
+ * the partition's metadata.
  */
 export function lacksReplicas(redundancy: Redundancy, wanted = redundancy.wanted): boolean {
   const { acknowledging, lacking, unplaced, unreadable } = redundancy
   return acknowledging.length < wanted || lacking.size + unplaced + unreadable.length > 0
 }
 
-/** The first call for a partition record takes time proportional to its chain, so callers cache the result. */
+/**
+ * Computes a partition's ISR and missing replicas. The first call after its metadata has changed scans all its
+ * segments, so callers cache the result.
+ */
 export function redundancyOf(record: Partition, nodes: NodeStates, nowMs: number): Redundancy {
   const { chain, logStartOffset } = record
   const tally = new RedundancyCounter(record, nodes, nowMs)
   const count = (segment: Segment, bytes: number, sealedAtMs: number) => {
-    // The newest sealed segment is kept below the log start offset, because the next writer needs its producer state.
+    // A segment below the log start offset counts only if it is lost. The newest such segment is kept because the next
+    // writer needs its producer state.
     const isExpired = (segment.end as Offset) <= logStartOffset
     if (!isExpired || isLost(segment, { nodes })) tally.count(segment, bytes, sealedAtMs)
   }
-  // Count by groups if possible. If a segment was just sealed or is unreadable, count the segments one by one.
+  // For speed, count segments that have the same replicas together. If a segment was just sealed or is unreadable,
+  // count the segments one by one.
   const grouped = groupsOf(record)
   const isSettled = grouped !== null && nowMs - grouped.sealedToMs >= sealSettlesMs
   if (isSettled && grouped.groups.every(({ first }) => tally.isReadable(first))) {
@@ -130,7 +136,8 @@ interface Verdict {
   readonly segment: Segment
   readonly holders: readonly NodeId[]
   /**
-   * The nodes that lack the segment. Null if it is lost: there is no source to copy from, so no node counts as behind.
+   * The nodes that lack the segment. Null if the segment is lost: there is no source to copy from, so no node counts as
+   * behind.
    */
   readonly lacking: readonly NodeId[] | null
 }
@@ -162,14 +169,17 @@ class RedundancyCounter {
     return segment.replicas.some(replica => this.#isComplete(segment, replica))
   }
 
-  /** Counts one segment, or a group of segments that it represents. `bytes` is the size of all of them. */
+  /**
+   * Adds the missing replicas of one segment to the totals. The segment may stand for several with the same replicas,
+   * and `bytes` is the size of all of them.
+   */
   count(segment: Segment, bytes: number, sealedAtMs: number): void {
     const wanted = this.#record.config.replicas
     let complete = 0
     for (const replica of segment.replicas) if (this.#isComplete(segment, replica)) complete++
     if (complete >= wanted && this.#adding.length === 0) return
-    // The grace period after a roll applies only if a quorum is complete, so that the segment survives the loss of any
-    // one node.
+    // Just after a roll, an incomplete replica still counts as in sync, but only if a quorum is complete, so that the
+    // segment survives the loss of any one node.
     const isRecent = Math.abs(this.#nowMs - sealedAtMs) < sealSettlesMs
     const isSettling = isRecent && plannedRolls.has(segment.sealReason) && complete >= Math.max(segment.ackQuorum, 2)
     if (isSettling) this.#untilMs = Math.min(this.#untilMs, sealedAtMs + sealSettlesMs)
@@ -223,8 +233,9 @@ class RedundancyCounter {
   }
 
   /**
-   * Reuses the previous verdict, since adjacent segments are mostly on the same disks. Speed matters: when a node
-   * fails, every segment lacks a replica, and clients request metadata at that very moment.
+   * Returns which nodes have and lack the segment. Reuses the previous segment's result if the replicas are the same,
+   * as they mostly are. Speed matters: when a node fails, every segment lacks a replica, and clients request metadata
+   * at that very moment.
    */
   #judgeAsBefore(segment: Segment): Verdict {
     if (this.#last === null || !haveSameReplicas(this.#last.segment, segment)) this.#last = this.#judge(segment, false)

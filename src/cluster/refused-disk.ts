@@ -1,10 +1,13 @@
-/** The cluster does not accept a node's data directory as it is (docs/internals/decisions/0074-a-refused-disk-rejoins.md). */
+/**
+ * The error for a data directory that the cluster refuses at startup
+ * (docs/internals/decisions/0074-a-refused-disk-rejoins.md).
+ */
 import { TidelogError } from '../base/errors.ts'
 
 export class RefusedDiskError extends TidelogError {
   /**
-   * True if the directory lacks writes that the node had confirmed to other nodes. Otherwise the cluster has merely
-   * continued without it.
+   * True if the directory lacks writes that the node had confirmed to other nodes. False if the cluster has merely
+   * continued without the directory.
    */
   readonly hasLostState: boolean
 
@@ -17,17 +20,26 @@ export class RefusedDiskError extends TidelogError {
 const howToRejoin =
   'If the node has a newer directory, start it with that one. If it is to run on this one, stop any other process with this node id, run `tidelog rejoin` with its --data-dir and start the node again; it joins as a new disk, and the cluster takes back what only this directory has'
 
-/** This advice is safe whatever the directory holds. */
+/** Advice for the operator of a refused data directory. It is safe to follow whatever the directory holds. */
 export const rejoinAdvice = `Do not delete the directory: it may have the last copy of some records. ${howToRejoin}`
 
-/** Only a drain moves the records. A node that is removed as dead may have the last copy of some. */
+/**
+ * Advice for a removed node. It applies only after a drain, because a node that was removed as dead may have the only
+ * replica of some records.
+ */
 export const drainedAdvice =
   'If the node was drained on this directory and then removed, its records have moved, and the directory can be deleted once `tidelog cluster health` says healthy'
 
-/** The other nodes do not tell why the cluster continued without a directory, but the operator knows. */
+/**
+ * Advice for a directory that the cluster has continued without. It covers both a drain and a failure, because only the
+ * operator knows which happened.
+ */
 export const leftBehindAdvice = `${drainedAdvice}. Do not delete the directory in any other case: it may have the last copy of some records. ${howToRejoin}`
 
-/** No other node has the state of a standalone broker, so its own files contradict each other. */
+/**
+ * Advice for a standalone broker. There is no cluster to refuse its directory, so the cause is that its own files
+ * contradict each other.
+ */
 export const standaloneAdvice =
   'Its identity file and its journal are from different times. Start with the newer directory, or restore a backup into another directory and keep this one; without either, start with --accept-data-loss to continue without the records and topics that this directory lacks'
 

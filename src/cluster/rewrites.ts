@@ -1,6 +1,7 @@
 /**
- * The command with which compaction and the merger replace segments in the object store (docs/internals/diskless.md).
- * The old segments' objects are condemned, like all objects that no record refers to any more.
+ * The command with which compaction, and the merging of small segments, replace segments in the object store
+ * (docs/internals/diskless.md). The old segments' objects are listed for deletion, like all objects that the metadata
+ * no longer refers to.
  */
 import type { SegmentId } from '../base/ids.ts'
 import { ackQuorumOf, isDiskless, isGivenUp, isUploaded, type Partition, type Segment } from '../chain/segment.ts'
@@ -16,7 +17,8 @@ type Rewrite = CommandOf<'rewriteSealed'>
 export function rewriteSealed(metadata: Metadata, partition: Partition, command: Rewrite): Changed | Refused {
   const { version, old, proposer, id, replicas, bytes, maxTimestamp, checksum, cleanedTo } = command
   if (version !== partition.version) return refused('STALE', `the partition is at version ${partition.version}`)
-  // The sweep may have deleted the objects that an earlier incarnation uploaded.
+  // Refuse if the proposing node has restarted, because the sweep of orphaned objects may have deleted what it uploaded
+  // before.
   if (metadata.nodes.get(proposer.nodeId)?.incarnation !== proposer.incarnation)
     return refused('STALE', `node ${proposer.nodeId} has started again`)
   const first = partition.chain.findIndex(segment => segment.id === old[0])
@@ -41,7 +43,8 @@ export function rewriteSealed(metadata: Metadata, partition: Partition, command:
     archive: [],
     createdAtMs: oldest.createdAtMs,
     sealReason: !isMerge ? 'compaction' : run.length === 1 ? newest.sealReason : 'merge',
-    // For a segment on local replicas, the seal file holds `cleanedTo`.
+    // `cleanedTo`, the offset below which the segment is compacted, is stored here only if no local replica has it in
+    // its seal file.
     ...(isMerge || replicas.length > 0 ? null : { cleanedTo }),
   }
   const segment = withUploadedRanges(whole, command.archive)
@@ -55,12 +58,13 @@ export function rewriteSealed(metadata: Metadata, partition: Partition, command:
 function whyNotRewritten(run: readonly Segment[], { replicas, bytes, cleanedTo }: Rewrite): Refused | null {
   const invalid = (why: string) => refused('INVALID', why)
   if (run.some(one => one.state !== 'sealed' || isGivenUp(one))) return invalid('only sealed segments are rewritten')
-  // Never merge across leader epochs, because the chain records at which offset each leader epoch began.
+  // Never merge across leader epochs, because the segment boundaries record at which offset each leader epoch began.
   if (new Set(run.map(one => one.leaderEpoch)).size > 1) return invalid('a segment has one leader epoch')
   if (new Set(run.map(isDiskless)).size > 1) return invalid('stored and replicated segments stay apart')
   if (new Set(replicas.map(({ nodeId }) => nodeId)).size < replicas.length) return invalid('a node has one copy')
   if (replicas.length > 0 && (cleanedTo < 0 || run.some(isDiskless))) return invalid('it stays in the object store')
-  // Segments that are still in a journal must keep their ids, because a takeover identifies them by id.
+  // Diskless segments that are not uploaded yet must keep their ids, because a node that takes over their journal
+  // identifies them by id.
   if (replicas.length === 0 && !run.every(isUploaded)) return invalid('a segment is not uploaded yet')
   if (cleanedTo >= 0) return null
   if (run.some(one => one.sealReason === 'compaction')) return invalid('only compaction rewrites a compacted segment')

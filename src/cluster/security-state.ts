@@ -116,7 +116,7 @@ export class SecurityState {
     for (const limits of quotas.values()) this.putQuotas(limits)
   }
 
-  /** For a restore, like `putAcl` and `putQuotas`. */
+  /** Adds a user when the metadata is restored. `putAcl` and `putQuotas` do the same for ACLs and quotas. */
   putUser(name: string, { isSuper, credentials }: User): void {
     const known = Object.entries(credentials).map(([mechanism, credential]) => [mechanism, copyOf(credential)])
     this.#setUser(name, { isSuper, credentials: Object.fromEntries(known) })

@@ -1,6 +1,7 @@
 /**
  * Groups a partition's sealed segments by the disks that hold them. When a node fails, the replicas of all partitions
- * are recounted while clients wait. Counting by groups makes that independent of the chains' lengths.
+ * are recounted for the ISR while clients wait. Counting by groups makes that time independent of the number of
+ * segments.
  */
 import { isDiskless, isGivenUp, isUploaded, type Partition, type Replica, type Segment } from '../chain/segment.ts'
 
@@ -19,9 +20,12 @@ export interface SegmentGroups {
   readonly sealedToMs: number
 }
 
-/** With more groups, searching for a segment's group costs more than it saves. */
+/**
+ * The limit on distinct replica sets per partition. With more, searching for a segment's group costs more than grouping
+ * saves.
+ */
 const groupsMax = 16
-/** For a shorter chain, caching the groups costs more than it saves. */
+/** With fewer segments than this, caching a partition's segment groups costs more than it saves. */
 const chainMin = 4
 
 const known = new WeakMap<Partition, SegmentGroups | null>()
@@ -29,7 +33,10 @@ const known = new WeakMap<Partition, SegmentGroups | null>()
 export const needsReplicas = (segment: Segment): boolean =>
   segment.state === 'sealed' && !isUploaded(segment) && !isGivenUp(segment) && !isDiskless(segment)
 
-/** Groups the segments that need replicas. Returns null if grouping does not pay off. */
+/**
+ * Groups a partition's sealed segments that need replicas by their replica sets. Returns null if there are too few
+ * segments or too many groups.
+ */
 export function groupsOf(record: Partition): SegmentGroups | null {
   if (record.chain.length < chainMin) return null
   let groups = known.get(record)

@@ -32,8 +32,8 @@ export interface SharedListener {
 }
 
 /**
- * A listener is shared if all brokers that have it, up or down, advertise one address, or if at least two live brokers
- * do. Returns null otherwise.
+ * Describes the listener if it is shared, and otherwise returns null. It is shared if all brokers that have it, up or
+ * down, advertise one address, or if at least two live brokers do.
  */
 export function sharedListener(listener: string, nodes: readonly Advertiser[]): SharedListener | null {
   const brokers = nodes.filter(node => hasBrokerRole(node) && node.addresses.length > 0)
@@ -59,11 +59,14 @@ export function sharedListeners(nodes: readonly Advertiser[]): SharedListener[] 
   return [...new Set(names)].flatMap(name => sharedListener(name, nodes) ?? [])
 }
 
-/** A node without named listeners uses its one Kafka listener for all clients. */
+/**
+ * The address that a node advertises for this listener. A node without the `listeners` config has one Kafka address,
+ * which serves for every listener name.
+ */
 export function addressFor(listener: string, addresses: readonly NodeAddress[]): NodeAddress | undefined {
   const wanted = addresses.some(isNamed) ? listener : firstListener
   return addresses.find(({ name }) => name === wanted)
 }
 
-/** Listener names from the `listeners` config are in upper case. */
+/** Whether the address comes from the `listeners` config, whose names are in upper case, unlike the built-in ones. */
 const isNamed = ({ name }: NodeAddress) => name === name.toUpperCase()

@@ -9,7 +9,10 @@ import { type Changed, openSegment, type RegisteredNode } from './chain-changes.
 import type { CommandOf } from './commands.ts'
 import { type Refused, refused } from './outcome.ts'
 
-/** A placement with one replica, on the writer. An unregistered writer occurs only in tests from that time. */
+/**
+ * Places a segment's only replica on its writer. The writer is unregistered only in tests from before tidelog had
+ * clusters.
+ */
 export function singleReplicaPlacement(writer: NodeId, nodes: ReadonlyMap<NodeId, RegisteredNode>): Placement {
   const { diskId, incarnation } = nodes.get(writer) ?? { diskId: noTopicId as string as DiskId, incarnation: 0 }
   return {
@@ -20,7 +23,10 @@ export function singleReplicaPlacement(writer: NodeId, nodes: ReadonlyMap<NodeId
   }
 }
 
-/** The legacy roll. The leader epoch rises only if the writer is another node, not if the same node restarted. */
+/**
+ * Applies the legacy command that seals a segment and opens the next. The leader epoch rises only if the writer is
+ * another node, not if the same node restarted.
+ */
 export function rollSingleReplica(
   partition: Partition,
   command: CommandOf<'rollOneCopy'>,

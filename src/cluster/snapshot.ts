@@ -1,7 +1,7 @@
 /**
- * The metadata snapshot: the whole state as one record (docs/formats/metadata.md). The leader sends it to a follower
- * that lags, and the file `metadata` stores it with its position in the Raft log. A restored state equals the saved
- * one, byte for byte.
+ * The metadata snapshot: the whole state in one encoded structure (docs/formats/metadata.md). The Raft leader sends it
+ * to a follower that lags, and the file `metadata` stores it with its position in the Raft log. A restored state equals
+ * the saved one, byte for byte.
  */
 
 import type { LogIndex, NodeId, SegmentId, Term, TopicId } from '../base/ids.ts'
@@ -68,7 +68,10 @@ import { singleReplicaPlacement } from './single-replica.ts'
 
 const segmentStates: readonly SegmentState[] = ['open', 'sealed', 'deleting', 'sealing']
 
-/** Version 0 is the format of standalone brokers from before clusters. It appears only within version 0 of the file. */
+/**
+ * The stored form of a segment's metadata. Version 0 is the format of standalone brokers from before clusters, and
+ * appears only within version 0 of the file `metadata`.
+ */
 const segmentTable = struct({
   id: segmentId,
   base: offset,
@@ -91,9 +94,12 @@ const segmentTable = struct({
   archive: since(1, array(uploadedRange), []),
   createdAtMs: int64,
   sealReason: since(1, sealReason, 'none'),
-  /** 0 if the segment is not diskless. */
+  /** The id of a diskless segment's journal in the object store. 0 if the segment is not diskless. */
   journal: tagged(0, 1, int64, 0),
-  /** `originId` is 0 and `cleanedTo` is -1 if the segment has none. */
+  /**
+   * Set only for a rewritten segment: the id under which its last records were written (else 0), and the offset below
+   * which it is compacted (else -1).
+   */
   originId: tagged(1, 1, segmentId, 0 as SegmentId),
   cleanedTo: tagged(2, 1, offset, -1 as Segment['base']),
 })
@@ -163,8 +169,8 @@ const stateHead = {
 }
 
 /**
- * The state alone, without Raft's fields. Version 2 is written only from the feature level at which every node can read
- * it.
+ * The metadata state without Raft's fields. A newer version of this format is written only from the feature level at
+ * which every node can read it.
  */
 export const metadataState = message({
   name: 'MetadataState',
@@ -216,8 +222,8 @@ export const metadataFile = message({
     /** The encoded `metadataState`, prefixed with its version. */
     state: since(1, bytes),
     /**
-     * Set if the snapshot came from another member. Journal entries up to this sequence number belong to the log that
-     * it replaces.
+     * Set if the snapshot came from the Raft leader. Raft entries in the journal up to this sequence number belong to
+     * the log that the snapshot replaces.
      */
     replacesThrough: tagged(0, 1, int64, -1),
   },
@@ -237,7 +243,7 @@ export interface SavedMetadata {
   readonly state: Buffer
 }
 
-/** Encodes the state as a two-byte version followed by the record. */
+/** Encodes the state as a two-byte version followed by a `metadataState` structure. */
 export function encodeMetadata(metadata: Metadata): Buffer {
   const { version, prefix } = formatOf(metadata)
   return Buffer.concat([prefix, encodeRecord(metadataState, draftOf(metadata), version)])
@@ -266,8 +272,8 @@ function formatOf({ featureLevel }: Metadata): { readonly version: number; reado
 
 export function decodeMetadata(encoded: Buffer): Metadata {
   const known = decodedOnce.get(encoded)
-  // Startup decodes the same buffer twice, so the first result is cached. The records that both results share are
-  // immutable.
+  // Startup decodes the same buffer twice, so the first result is cached. Both results can share the topic objects,
+  // because those are immutable.
   if (known !== undefined) {
     decodedOnce.delete(encoded)
     return restore(known)
@@ -361,8 +367,8 @@ export function fromFile(file: Body<typeof metadataFile>): SavedMetadata {
 }
 
 /**
- * Captures the state for encoding. The draft shares only immutable records with it, so later commands do not affect the
- * draft.
+ * Captures the metadata for encoding. The result shares only immutable objects with the live metadata, so later
+ * commands do not affect it.
  */
 function draftOf(metadata: Metadata): StateDraft {
   return {

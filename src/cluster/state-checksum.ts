@@ -18,21 +18,24 @@ interface Unsummed {
   readonly record: Partition | null
 }
 
-/** How many segments one call adds to the initial sum. That takes a few milliseconds. */
+/**
+ * How many segments one call of `ifQuick` adds while the first checksum is being computed. That takes a few
+ * milliseconds.
+ */
 const backlogSegmentsMax = 10_000
 
 export class StateChecksum {
   #sum = 0
   /**
-   * Changes of topics and partitions are tracked only after the first checksum. That one scans everything anyway, and a
-   * standalone broker never takes one.
+   * Whether a checksum was ever computed. Changes of topics and partitions are tracked only from then on, because the
+   * first computation scans everything anyway, and a standalone broker never computes one.
    */
   #wasTaken = false
   /** The topics that changed since the last checksum, with their old values. */
   readonly #topics = new Map<TopicId, Topic | null>()
   /**
-   * The partitions that changed since the last checksum, with their new values. `#backlog` has those that the initial
-   * sum has not reached yet.
+   * The partitions that changed since the last checksum, with their new metadata. `#backlog` has the partitions that
+   * the first computation has not reached yet.
    */
   readonly #partitions = new Map<PartitionKey, Unsummed>()
   readonly #backlog = new Map<PartitionKey, Unsummed>()
@@ -58,7 +61,7 @@ export class StateChecksum {
     this.#add(-digestOfOutcome(requestId, outcome))
   }
 
-  /** `sign` is 1 if the object is added to the condemned list, and -1 if it is removed. */
+  /** Updates the checksum for an object that is added to (1) or removed from (-1) the list of objects to delete. */
   condemned(key: string, applied: number, sign: 1 | -1): void {
     this.#add(sign * mix(mixText(5, key), applied))
   }
@@ -73,7 +76,10 @@ export class StateChecksum {
     this.#add(sign * mixText(8, entry))
   }
 
-  /** Returns null while the initial sum of a large state is incomplete. Each call advances it. */
+  /**
+   * Returns the checksum, or null while the first computation over a large state is incomplete. Each call advances that
+   * computation.
+   */
   ifQuick(metadata: Metadata): number | null {
     this.#update(metadata, backlogSegmentsMax)
     return this.#backlog.size === 0 ? this.of(metadata) : null
@@ -121,7 +127,10 @@ export class StateChecksum {
   }
 }
 
-/** Recomputed in full each time, which is cheap because there are few nodes. */
+/**
+ * The digest of the counters, nodes and other small parts of the metadata. Recomputed in full each time, which is cheap
+ * because there are few nodes.
+ */
 function digestOfCounters(metadata: Metadata): number {
   const { nextSegmentId, nextProducerId, featureLevel, applied } = metadata
   let digest = mixAll(1, [nextSegmentId, nextProducerId, featureLevel, applied])
@@ -141,7 +150,8 @@ function digestOfCounters(metadata: Metadata): number {
   for (const nodeId of metadata.departedNodes) digest = mix(digest, nodeId)
   for (const journal of metadata.journals.records.values()) digest = mix(digest, digestOfJournal(journal))
   const { version, scopes } = metadata.brokerConfigs
-  // Earlier releases compute the same checksum as long as no broker config was ever changed.
+  // Leave out version 0, so that earlier releases compute the same checksum as long as no broker config was ever
+  // changed.
   if (version > 0) digest = mix(digest, version)
   for (const [scope, configs] of scopes) {
     digest = mix(digest, scope)

@@ -9,7 +9,7 @@ import { done, type Outcome, type Refused, refused } from './outcome.ts'
 import { replicationOf } from './replication.ts'
 import { singleReplicaPlacement } from './single-replica.ts'
 
-/** The limit per topic: more than any cluster could serve, but few enough to create in one command. */
+/** The limit on partitions per topic: more than any cluster could serve, but few enough to create in one command. */
 const partitionsMax = 100_000
 
 export function createTopic(metadata: Metadata, command: CommandOf<'createTopic'>): Outcome {
@@ -34,7 +34,7 @@ export function createTopic(metadata: Metadata, command: CommandOf<'createTopic'
   return done()
 }
 
-/** Refused if the topic's version has changed, so a command that was applied before is not applied again. */
+/** Adds partitions to a topic. Refused if the topic's version has changed, so a retry does not add them twice. */
 export function createPartitions(metadata: Metadata, command: CommandOf<'createPartitions'>): Outcome {
   const topic = topicAt(metadata, command)
   if ('ok' in topic) return topic
@@ -71,7 +71,7 @@ export function configureTopic(metadata: Metadata, command: CommandOf<'configure
   const refusal = whyNotReplicated(replication) ?? whyNotStateless(metadata, replication)
   if (refusal !== null) return refusal
   const configs = new Map(command.configs.map(config => [config.name, config.value]))
-  // A new replication factor drops the assignments, and the cluster places the replicas.
+  // A change of the replication factor drops the explicit replica assignments, and the cluster then chooses the nodes.
   const isPlacedAnew = replication.replicas !== topic.replication.replicas
   metadata.setPartitions({ ...topic, configs, replication }, one => (isPlacedAnew ? unassigned(one) : { ...one }))
   return done()
@@ -97,7 +97,10 @@ export function assignReplicas(metadata: Metadata, command: CommandOf<'assignRep
   return done()
 }
 
-/** A reassignment in progress stops where it is. Each partition then uses the topic's replication factor. */
+/**
+ * Removes a topic's explicit replica assignments. A reassignment in progress stops where it is. Each partition then
+ * uses the topic's replication factor.
+ */
 export function unassignReplicas(metadata: Metadata, command: CommandOf<'unassignReplicas'>): Outcome {
   const topic = topicAt(metadata, command)
   if ('ok' in topic) return topic
@@ -107,7 +110,10 @@ export function unassignReplicas(metadata: Metadata, command: CommandOf<'unassig
 
 const unassigned = (partition: Partition): Partition => ({ ...partition, assignment: [], movedFrom: [] })
 
-/** Creates the partitions `[from, to)` of a topic. A partition without a placement gets its first segment later. */
+/**
+ * Creates the partitions `[from, to)` of a topic. A partition for which the command names no writer and replicas gets
+ * its first segment later.
+ */
 function openPlaced(
   metadata: Metadata,
   command: Pick<CommandOf<'createTopic'>, 'placements' | 'nowMs' | 'assignments'>,
@@ -177,7 +183,8 @@ function readAssignments(
 }
 
 export function changeContext({ nodes, nextSegmentId, journals }: Metadata, nowMs: number): ChangeContext {
-  // Track the journals that this command begins, because they have no record until the command is done.
+  // Track the diskless journals that this command begins, because they are added to the metadata only after the
+  // command.
   const begun = new Map<NodeId, number>()
   const journalOf = ({ writer, writerIncarnation }: Placement, fresh: SegmentId) => {
     const id = begun.get(writer) ?? journals.openOf(writer, writerIncarnation)?.id ?? fresh

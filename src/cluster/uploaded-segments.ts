@@ -1,7 +1,7 @@
 /**
- * Tiered storage in a segment's metadata record. The uploaded ranges are consecutive and start at the segment's base
- * offset. Once they cover the whole segment, its local replicas may be deleted. An object that no record refers to any
- * more is "condemned": the metadata lists it until it has been deleted.
+ * Tiered storage in a segment's metadata. The uploaded ranges are consecutive and start at the segment's base offset.
+ * Once they cover the whole segment, its local replicas may be deleted. An object that no segment refers to any more is
+ * "condemned": the metadata lists it until it has been deleted.
  */
 import type { Offset } from '../base/ids.ts'
 import {
@@ -17,8 +17,8 @@ import {
 import { type Refused, refused } from './outcome.ts'
 
 /**
- * Returns the segment with these uploaded ranges. The uploaded part may never shrink, because local replicas may have
- * been deleted in reliance on it. An open segment may be uploaded up to its commit offset, which only its writer knows.
+ * Returns the segment with these uploaded ranges. The uploaded part may never shrink, because its local replicas may
+ * already have been deleted. An open segment may be uploaded up to its high watermark, which only its writer knows.
  */
 export function withUploadedRanges(segment: Segment, archive: readonly UploadedRange[]): Segment | Refused {
   const { base, end, state } = segment
@@ -57,8 +57,8 @@ export function withoutUploadedRanges(segment: Segment, completeCopies: number):
 export const folderOfObjects = (id: PartitionId): string => `p/${partitionKey(id)}/`
 
 /**
- * The key prefix of a journal's shared objects. They are condemned together, once no segment has a range in any of
- * them.
+ * The key prefix of a diskless journal's shared objects, which hold records of many partitions. They are listed for
+ * deletion together, once no segment has a range in any of them.
  */
 export const folderOfShared = (journal: number): string => `b/${journal}/`
 
@@ -85,8 +85,8 @@ export function forgottenObjects(id: PartitionId, before: Partition, after: Part
 }
 
 /**
- * The parts in which two chains differ, without their common prefix and suffix. Most changes affect one segment, so the
- * others cost only an identity comparison.
+ * The segments in which two versions of a segment chain differ, without their common prefix and suffix. Most changes
+ * affect one segment, so the others cost only an identity comparison.
  */
 export function changedSegments(old: readonly Segment[], now: readonly Segment[]) {
   let [first, oldEnd, nowEnd] = [0, old.length, now.length]

@@ -11,8 +11,11 @@ export interface AccessSettings {
 }
 
 export interface QuotaSettings {
-  /** `quota.window.…` */
+  /** The sampling window of client quotas: `quota.window.num` and `quota.window.size.seconds`. */
   readonly rates: MeterSettings
-  /** `controller.quota.window.…` */
+  /**
+   * The sampling window of the controller mutation quota: `controller.quota.window.num` and
+   * `controller.quota.window.size.seconds`.
+   */
   readonly changes: MeterSettings
 }

@@ -4,9 +4,14 @@ export interface CompactionSettings {
   readonly isOn: boolean
   /** `log.cleaner.backoff.ms`: the pause before the next check when there was nothing to compact. */
   readonly idleMs: number
-  /** `log.cleaner.dedupe.buffer.size`: memory for the key map, allocated for a round and released after it. */
+  /**
+   * `log.cleaner.dedupe.buffer.size`: memory for the key map, allocated for each compaction pass and released after it.
+   */
   readonly mapBytesMax: number
-  /** For simulations: the transfer of a segment from another node is abandoned after this long without a message. */
+  /**
+   * Set only by simulations: a segment transfer from another node is abandoned if that node sends nothing for this
+   * long.
+   */
   readonly silentMsMax?: number
 }
 

@@ -79,7 +79,7 @@ export interface BrokerSettings {
   readonly transactionTimeoutMsMax: number
   readonly transactionalIdExpirationMs: number
   readonly transactionTopicPartitions: number
-  /** This and the next setting are capped at the number of nodes when they are used. */
+  /** Like the minimum ISR below, this is capped at the number of nodes when it is used. */
   readonly transactionTopicReplicationFactor: number
   readonly transactionTopicMinInsyncReplicas: number
   readonly transactionTopicSegmentBytes: number
@@ -143,7 +143,10 @@ const dayMs = 24 * 60 * minuteMs
 
 type Value = boolean | number | string
 
-/** More than most values need. Values are limited because a topic's configs are sent with every description of it. */
+/**
+ * The default limit on the length of a config value. There is a limit because a topic's configs are sent with every
+ * description of the topic.
+ */
 const valueCharsMax = 1_000
 
 const topicDefinitions: ReadonlyMap<string, TopicConfigDefinition> = new Map(
@@ -215,8 +218,8 @@ export function conflictIn(broker: BrokerConfigs, overrides: ReadonlyMap<string,
 }
 
 /**
- * Computes the settings of a topic with these overrides. Overrides were validated when they were stored. One that this
- * release does not know, because a newer release used the data directory, is ignored.
+ * Computes the settings of a topic with these overrides, which were validated when they were stored. An unknown
+ * override, stored by a newer release, is ignored.
  */
 export function topicSettings(broker: BrokerConfigs, overrides: ReadonlyMap<string, string>): TopicSettings {
   const text = (name: TopicConfigName) => overrides.get(name) ?? broker.topicDefaults.get(name)!.value
@@ -465,8 +468,8 @@ function listenerZonesIn(text: string): ReadonlyMap<string, string> {
 }
 
 /**
- * GSSAPI is not supported. It is Kafka's default, which the operator may never have chosen, so GSSAPI alone enables all
- * supported mechanisms.
+ * Parses `sasl.enabled.mechanisms`. GSSAPI is not supported. It is Kafka's default, which the operator may never have
+ * chosen, so a list with only GSSAPI enables all supported mechanisms.
  */
 function mechanismsIn(text: string): readonly SaslMechanism[] {
   const ours = listItems(text).filter(item => item !== 'GSSAPI')

@@ -1,6 +1,6 @@
 /**
- * The broker configs that can be changed while the broker runs: those that Apache Kafka 4.3 does not call read-only, except for
- * listeners, TLS, SASL and plug-ins, which cannot be changed here.
+ * The broker configs that can be changed while the broker runs. They are the dynamic configs of Apache Kafka 4.3,
+ * except those for listeners, TLS, SASL and plug-ins.
  */
 import { invariant } from '../base/invariant.ts'
 import { brokerDefinition } from './configs.ts'
@@ -12,8 +12,8 @@ export interface DynamicDefinition extends ConfigDefinition {
 }
 
 /**
- * Maps each topic config to the dynamic broker config that provides its default. The variants in hours and minutes are
- * read-only.
+ * Maps each topic config to the dynamic broker config that provides its default. Variants in hours and minutes, such as
+ * `log.retention.hours`, are read-only.
  */
 export const dynamicTopicDefaults: ReadonlyMap<string, string> = new Map(
   topicConfigTable.flatMap(({ name, synonyms: [finest] }) =>
@@ -27,7 +27,8 @@ const changeable: Readonly<Record<string, Partial<DynamicDefinition>>> = {
   // The controller writes these two into every topic's replication settings, so they must not differ between nodes.
   'min.insync.replicas': { onlyFor: 'cluster' },
   'unclean.leader.election.enable': { onlyFor: 'cluster' },
-  // At least 2, because the limit survives restarts and Kafka's admin client needs two connections to undo it.
+  // At least 2: a dynamic connection limit survives restarts, and Kafka's admin client needs two connections to raise
+  // it again.
   'max.connections': { min: 2 },
   'max.connections.per.ip': { min: 2 },
   'max.connection.creation.rate': {},
@@ -46,7 +47,7 @@ const changeable: Readonly<Record<string, Partial<DynamicDefinition>>> = {
 
 const rate = { type: 'long', default: longMax, min: 0 } as const
 
-/** These exist only as dynamic configs, as in Kafka. */
+/** The replication throttle rates. As in Kafka, they exist only as dynamic configs. */
 const throttles: readonly DynamicDefinition[] = [
   {
     ...rate,

@@ -97,7 +97,10 @@ export function whyNotDynamic(name: string, value: string, scope: 'cluster' | 'n
   return problem === null ? null : invalid(problem)
 }
 
-/** The message starts with Kafka's wording, which tools and users search for. */
+/**
+ * The error message for a config that cannot be changed at run time. It starts with Kafka's wording, which tools and
+ * users search for.
+ */
 function whyReadOnly(name: string): string {
   const unprefixed = name.replace(/^listener\.name\.[^.]*\./, '')
   if (brokerDefinition(unprefixed) === undefined) return unknownBrokerConfig(name)

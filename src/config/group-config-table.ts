@@ -4,7 +4,10 @@
  */
 import type { ConfigDefinition } from './topic-config-table.ts'
 
-/** The kinds of groups whose members are managed by heartbeats alone. */
+/**
+ * The group protocols in which members join and get assignments through heartbeats alone (KIP-848), unlike the classic
+ * protocol.
+ */
 export type HeartbeatProtocol = 'consumer' | 'share' | 'streams'
 
 type BrokerName = `group.${HeartbeatProtocol}.${string}` | `errors.deadletterqueue.${string}`
@@ -21,7 +24,7 @@ export interface GroupConfigDefinition extends ConfigDefinition {
 
 interface Inherited {
   readonly default: number
-  /** The absolute minimum, regardless of the broker's bounds. */
+  /** The absolute minimum of the config's value, whatever lower bound the broker is configured with. */
   readonly min: number
   readonly lowerBound?: number
   readonly upperBound?: number

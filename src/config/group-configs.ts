@@ -36,7 +36,10 @@ export interface ConsumerGroupConfig extends MembershipConfig {
   readonly assignors: readonly ConsumerAssignorName[]
   /** Whether `group.consumer.migration.policy` lets a classic group with members become a consumer group. */
   readonly allowsUpgrade: boolean
-  /** Whether the same config lets a classic member join a consumer group that has no classic members yet. */
+  /**
+   * Whether `group.consumer.migration.policy` lets a classic member join a consumer group that has no classic members
+   * yet.
+   */
   readonly allowsMixing: boolean
 }
 
@@ -51,8 +54,8 @@ export interface ShareGroupConfig extends MembershipConfig {
   readonly locksMax: number
   readonly offsetReset: ShareOffsetReset
   /**
-   * Null if the group has no value of its own. The isolation level then depends on which kind of client created the
-   * group.
+   * Whether `share.isolation.level` is `read_committed`. Null if the group does not set it; the level then depends on
+   * which kind of client created the group.
    */
   readonly readsCommitted: boolean | null
   readonly allowsRenewal: boolean
@@ -87,7 +90,10 @@ export type BrokerLayers = Pick<BrokerConfigs, 'given' | 'dynamic'>
 const definitions: ReadonlyMap<string, GroupConfigDefinition> = new Map(groupConfigTable.map(row => [row.name, row]))
 const protocols: readonly HeartbeatProtocol[] = ['consumer', 'share', 'streams']
 
-/** Overrides were validated when they were stored. One that this release does not know is ignored. */
+/**
+ * Computes a group's effective configs. The overrides were validated when they were stored, and one that this release
+ * does not know is ignored.
+ */
 export function groupConfig(broker: BrokerLayers, overrides: Overrides = new Map()): GroupConfig {
   const text = (name: GroupConfigName) => effectiveValue(broker, overrides, definitions.get(name)!)
   const number = (name: GroupConfigName) => toNumber(text(name))
@@ -96,8 +102,8 @@ export function groupConfig(broker: BrokerLayers, overrides: Overrides = new Map
     const intervalMs = number(`${protocol}.heartbeat.interval.ms`)
     return {
       sessionTimeoutMs,
-      // Correct an interval that is too long instead of refusing to start, because earlier releases accepted any
-      // combination of the two broker configs.
+      // Shorten a heartbeat interval that is not below the session timeout instead of refusing to start, because
+      // earlier releases accepted any combination of the two.
       heartbeatIntervalMs: intervalMs < sessionTimeoutMs ? intervalMs : Math.ceil(sessionTimeoutMs / 3),
       assignmentIntervalMs: number(`${protocol}.assignment.interval.ms`),
       sizeMax: toNumber(brokerValue(broker, `group.${protocol}.max.size`)),
@@ -207,7 +213,7 @@ function brokerValue({ dynamic, given }: BrokerLayers, name: string): string {
 
 const isTrue = (text: string) => text.toLowerCase() === 'true'
 
-/** Kafka also accepts the class names of its assignors. */
+/** Parses `group.consumer.assignors`. As in Kafka, an assignor may also be given by its class name. */
 function assignorsIn(text: string): readonly ConsumerAssignorName[] {
   const names = listItems(text).map(item =>
     item.replace(/^org\.apache\.kafka\.coordinator\.group\.assignor\.(\w+)Assignor$/, '$1').toLowerCase(),

@@ -18,8 +18,9 @@ export const minInsyncConfig = 'min.insync.replicas'
 type Setting = Pick<TopicSettings, 'minInsyncReplicas' | 'isMinInsyncSet'> & Partial<Pick<TopicSettings, 'flush'>>
 
 /**
- * `nodes` is the cluster's size, including nodes that are down. Without that cap, a cluster that was restored onto
- * fewer nodes than a topic has replicas could not open any segment.
+ * The default `min.insync.replicas`: a majority of the replicas, or 1 for fewer than three. The replica count is capped
+ * at `nodes`, including those that are down. Otherwise a cluster that was restored onto fewer nodes could not open any
+ * segment.
  */
 export function defaultMinInsync(replicas: number, nodes: number): number {
   const possible = Math.min(replicas, nodes)
@@ -31,10 +32,10 @@ export function minInsyncOf(setting: Setting, replicas: number, nodes: number): 
 }
 
 /**
- * The replication settings to store in the metadata. A broker-level `min.insync.replicas` above the majority is
- * enforced only by the request handlers, so it does not prevent a leader from being elected. The same holds for a
- * topic's own setting on a standalone broker, which can have topics with more replicas after a restore from a cluster's
- * object store.
+ * The replication settings to store in the metadata. A broker-level `min.insync.replicas` above the majority is not
+ * stored: only the request handlers enforce it, so it does not prevent a leader election. A standalone broker treats a
+ * topic's own setting the same way, because a restore from a cluster's object store can give it topics with several
+ * replicas.
  */
 export function replicationFor(
   topic: { readonly configs: ReadonlyMap<string, string>; readonly settings: Setting & Pick<TopicSettings, 'flush'> },
@@ -42,8 +43,8 @@ export function replicationFor(
   { nodes, isStandalone }: ClusterSize,
 ): ReplicationConfig {
   const own = replicationOf(replicas, topic.configs)
-  // Include the broker's default for `flush`: recovery must know that a replica may have acknowledged more than it
-  // synced.
+  // Store the effective `tidelog.flush`, even if it comes from the broker's default: recovery must know that a replica
+  // may have acknowledged more than it synced.
   const { flush } = topic.settings
   const replication: ReplicationConfig = flush === 'sync' ? own : { ...own, flush }
   if (isStandalone) return { ...replication, minInsync: 1 }
@@ -75,8 +76,9 @@ export function membersOf({ metadata: { nodes }, isStaying }: Pick<Node, 'metada
 
 /**
  * Returns the `min.insync.replicas` that the open segment fails to meet, so that acks=all must be refused, or null if
- * it is met. The default value refuses nothing while enough nodes are live for the next segment, because that roll is
- * then imminent. Raising the replication factor therefore refuses no write.
+ * it is met. If the config is not set explicitly, writes are accepted while enough nodes are live, because the
+ * partition is about to roll to a segment with more replicas. Raising the replication factor therefore refuses no
+ * write.
  */
 export function unmetMinInsync(
   setting: Setting,

@@ -1,5 +1,6 @@
 /**
- * Computes the monthly cost of a load in the object store, and its cost if it were replicated over three zones. Pure.
+ * Computes what a given traffic costs per month in the object store, and what it would cost if it were replicated over
+ * three zones. Pure.
  */
 import { type StorePrices, storageDollars } from './store-prices.ts'
 import { tieringSettings } from './tiering-settings.ts'
@@ -54,15 +55,15 @@ export function monthlyCost(load: Load, prices: StorePrices, replicationPrices: 
 export type MonthlyCost = ReturnType<typeof monthlyCost>
 
 /**
- * Estimates the load of diskless topics with the default configs and no journal volume. Assumes that producers never
- * pause and that consumers read from the cache.
+ * Estimates the object store requests and stored bytes of diskless topics, with the default configs and without
+ * `--journal-store`. Assumes that producers never pause and that consumers read from the cache.
  */
 export function assumedLoad(bytesPerSecond: number, retentionHours: number, nodes: number): Load {
   const { ackMs, journalObjectBytes, sharedMs, sharedBytes, objectBytes } = tieringSettings
   const putsOf = (everyMs: number, bytes: number) => Math.max((nodes * 1000) / everyMs, bytesPerSecond / bytes)
   const shared = putsOf(sharedMs, sharedBytes)
-  // Each uploaded object is read back once. Each upload, and the trim after each shared object, costs a PUT and a LIST
-  // for the metadata log.
+  // Each uploaded object is read back once. Each upload, and each merge of journal objects into a shared object, also
+  // adds a metadata command, which costs a PUT and a LIST.
   const uploads = bytesPerSecond / objectBytes
   const log = Math.min(shared + uploads, 4)
   return {

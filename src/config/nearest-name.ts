@@ -7,7 +7,7 @@ export function nearestName(
   candidates: Iterable<string>,
   distanceMax = Math.max(2, Math.floor(name.length / 3)),
 ): string | null {
-  // A name this long is not a typo, and the comparison's cost is the product of both lengths.
+  // Skip a very long name: it is not a typo, and the edit distance costs the product of both lengths.
   if (name.length > nameLengthMax) return null
   const wanted = name.toLowerCase()
   let nearest: string | null = null

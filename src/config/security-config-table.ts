@@ -4,7 +4,7 @@ import type { ConfigDefinition } from './topic-config-table.ts'
 const atStart = 'it is set at startup'
 const saslMechanisms = ['SCRAM-SHA-256', 'SCRAM-SHA-512', 'PLAIN', 'OAUTHBEARER']
 const kafkasAuthorizer = 'org.apache.kafka.metadata.authorizer.StandardAuthorizer'
-/** Kafka's authorizers for clusters with ZooKeeper enforce the same ACLs. */
+/** The class names of Kafka's ZooKeeper-era authorizers. They are accepted too, because they enforce the same ACLs. */
 const olderAuthorizers = ['kafka.security.authorizer.AclAuthorizer', 'kafka.security.auth.SimpleAclAuthorizer']
 const authorizerPattern = new RegExp(
   `^(?:${[kafkasAuthorizer, ...olderAuthorizers].join('|').replaceAll('.', '\\.')})?$`,

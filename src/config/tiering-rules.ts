@@ -14,7 +14,10 @@ export function tieringConflict(settings: TopicSettings): string | null {
   )
 }
 
-/** A negative limit means no limit. */
+/**
+ * Checks a local retention limit against the total one, and returns an error message or null. A negative limit means no
+ * limit.
+ */
 function localConflict(name: string, total: number, local: number, isCopyingOff: boolean): string | null {
   if (local === asRetention) return null
   const isMore = total >= 0 && (local < 0 || local > total)

@@ -1,6 +1,9 @@
 /** The settings of tiered storage and diskless topics, parsed from broker configs. */
 export interface TieringSettings {
-  /** The interval between two checks for work. */
+  /**
+   * `remote.log.manager.task.interval.ms`: how often the broker checks for segments to upload or to delete from local
+   * disk.
+   */
   readonly taskIntervalMs: number
   /** The rate limits for uploads and for reads from the object store. Infinite for no limit. */
   readonly copyBytesPerSecond: number
@@ -24,14 +27,17 @@ export interface TieringSettings {
    */
   readonly ackMs: number
   readonly journalObjectBytes: number
-  /** The journal is gathered into a shared object at this size or age. */
+  /** For diskless topics: a node merges its small journal objects into one larger object at this size or age. */
   readonly sharedBytes: number
   readonly sharedMs: number
-  /** Above this size, the cache copies of uploaded diskless segments are deleted. */
+  /**
+   * The local disk space for caching diskless segments. Above this size, segments that are uploaded are deleted from
+   * the cache.
+   */
   readonly cacheBytes: number
   /**
-   * Relayed records cross zones through the object store only in objects of at least this size. For less, a PUT costs
-   * more than the network traffic.
+   * Records that a broker forwards to a leader in another zone go through the object store only in objects of at least
+   * this size. For fewer bytes, a PUT costs more than the cross-zone traffic.
    */
   readonly relayObjectBytesMin: number
 }

@@ -10,7 +10,7 @@
 export interface ConfigDefinition {
   readonly name: string
   readonly type: ConfigType
-  /** The default as text, as tools show it. Null if another row's default applies. */
+  /** The default as text, as tools show it. Null if the config has no default, or if a synonym's default applies. */
   readonly default: string | null
   readonly min?: number
   readonly max?: number
@@ -58,7 +58,10 @@ export const mebibyte = 1024 * 1024
 
 export const withoutStore = 'tiered storage is not configured; start the broker with --store'
 const syncedAnyway = 'every record is synced before it is acknowledged'
-/** The length limit is as high as Kafka's, because a reassignment lists every replica that it moves. */
+/**
+ * The format of the `*.replication.throttled.replicas` configs. The length limit is as high as Kafka's, because a
+ * reassignment lists every replica that it moves.
+ */
 const replicaList = { items: { form: 'PARTITION:BROKER', pattern: /^\d+:\d+$/ }, charsMax: 32_767 }
 
 const same = (name: string, value: string): Synonym => ({ name, default: value, scale: 1 })

@@ -32,7 +32,10 @@ export function newTopicNameProblem(name: string): string | null {
   return topicNameProblem(name) ?? (reservedNames.has(name) ? `The topic name ${name} is reserved.` : null)
 }
 
-/** Names that differ only in dots and underscores are the same in metric names. Topics with the same key collide. */
+/**
+ * Returns a key that is equal for topic names that differ only in dots versus underscores. Such topics collide, because
+ * they have the same metric names.
+ */
 export function collisionKey(name: string): string {
   return name.replaceAll('.', '_')
 }

@@ -41,8 +41,8 @@ export interface TopicSettings {
   readonly allowsUncleanElection: boolean
   readonly fileDeleteDelayMs: number
   /**
-   * `tidelog.flush`: `relaxed` acknowledges when the journal group is written, before its fsync. `store` acknowledges
-   * when the object store has the records.
+   * `tidelog.flush`: `relaxed` acknowledges records once they are written to the journal, before the fsync. `store`
+   * acknowledges them when the object store has them.
    */
   readonly flush: 'sync' | 'relaxed' | 'store'
   /** `remote.storage.enable`: sealed segments go to the object store. */

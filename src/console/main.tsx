@@ -1,4 +1,4 @@
-/** The console's entry point: registers the subjects and draws the frame. */
+/** The console's entry point: registers the screens of each feature folder and renders the app. */
 import { render } from 'preact'
 import { access } from './access/index.tsx'
 import { cluster } from './cluster/index.tsx'

@@ -1,12 +1,12 @@
 /**
  * Combines single appends that are made in the same tick into one batch, for example when a program appends without
- * awaiting, or several writers resume together. A hundred writers that are acknowledged together also return together,
- * and the overhead of a batch equals the cost of a dozen records.
+ * awaiting, or several writers resume together. Writers that are acknowledged together also make their next appends
+ * together, and each batch has an overhead equal to a dozen records.
  *
  * Batching affects only speed. Offsets follow call order, and no record waits for a timer or the disk before it is
  * sent. A record that the log might refuse (for its size, its own timestamp, or a present or missing key) never shares
- * a batch with records that the log would accept. A batch holds no more records than a segment may, because segments
- * roll only between batches.
+ * a batch with records that the log would accept. A batch never exceeds a segment's record limit, because segments roll
+ * only between batches.
  */
 import { queueMicrotask } from '../base/fake-timers.ts'
 import { sizeOf } from '../broker/gateway/add-records.ts'
@@ -15,7 +15,10 @@ import type { Done } from '../broker/gateway/outcomes.ts'
 import type { TopicSettings } from '../config/topic-settings.ts'
 import { orThrow } from './failure.ts'
 
-/** A larger record is sent alone: it gains nothing from batching, and would have to be copied while it waits. */
+/**
+ * A record above this size is sent in a batch of its own: it gains nothing from batching, and would have to be copied
+ * while it waits.
+ */
 const waitingRecordBytesMax = 16 << 10
 const turnBytesMax = 256 << 10
 /** A generous estimate of a batch's size without its records. */
@@ -69,7 +72,7 @@ export class AppendBatcher {
           try {
             resolve(orThrow(done).baseOffset + i)
           } catch (error) {
-            // Each caller gets its own error object.
+            // `orThrow` runs once per record, so that each caller gets its own error object.
             reject(error)
           }
         }

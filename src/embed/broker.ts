@@ -156,7 +156,9 @@ export class EmbeddedBroker implements AsyncDisposable {
   readonly #removeStore: () => Promise<void>
   readonly #users: GivenUsers
   readonly #tls: EmbeddedTls | null
-  /** The cached gateway of the current broker instance, which a reset replaces. */
+  /**
+   * The cached in-process API (produce, fetch, admin) of the current broker instance. A reset replaces that instance.
+   */
   #gateway: { readonly of: BrokerCore; readonly gateway: Gateway } | null = null
   readonly #snapshots = new WeakSet<Snapshot>()
   /** Serializes the operations that replace the broker: snapshot, reset and wipe. */
@@ -222,7 +224,8 @@ export class EmbeddedBroker implements AsyncDisposable {
         clock: member?.clock ?? nodeClock,
         enterCluster: member?.enterCluster ?? enterCluster,
         peersUseSockets: false,
-        // No native add-ons: an embedded broker may be closed while clients read, and must not start a compiler.
+        // No native add-ons: an embedded broker may be closed while clients read, and must not run a C compiler to
+        // build them.
         usesAddOns: false,
         sizes,
         service: broker => {
@@ -256,7 +259,8 @@ export class EmbeddedBroker implements AsyncDisposable {
     })
     const { broker } = opened
     try {
-      // A cluster creates its users when all of its brokers run.
+      // Create the initial SASL users, unless this broker is part of an embedded cluster. The cluster creates them once
+      // all its brokers run.
       await fate.unlessMet(async () =>
         member === undefined ? createMissingUsers(server.engine.security, options.users) : null,
       )
@@ -371,7 +375,8 @@ export class EmbeddedBroker implements AsyncDisposable {
   }
 
   /**
-   * Reads a topic's records. By default it reads all current records, one partition after another:
+   * Reads a topic's records. By default it reads all current records. Each partition's records come in order, but
+   * partitions may be interleaved:
    *
    *     for await (const { value } of broker.read('orders')) console.log(String(value))
    *
@@ -405,8 +410,8 @@ export class EmbeddedBroker implements AsyncDisposable {
   }
 
   /**
-   * Saves the current state: topics, records and committed offsets. In memory this costs only a table of the files.
-   * With a data directory, requests wait while the directory is copied.
+   * Saves the current state: topics, records and committed offsets. With in-memory storage this is cheap, because file
+   * contents are shared rather than copied. With a data directory, requests wait while the directory is copied.
    */
   async snapshot(): Promise<Snapshot> {
     this.#assertOrdinary('snapshot')
@@ -525,8 +530,8 @@ export class EmbeddedBroker implements AsyncDisposable {
   }
 
   /**
-   * Runs `work` after all earlier operations that replace the broker. With `isShut`, requests from now on wait until it
-   * has finished.
+   * Runs `work`, an operation that replaces the broker's data (snapshot, reset or wipe), after all earlier ones. With
+   * `isShut`, new client requests wait until `work` has finished.
    */
   #exchange<T>(isShut: boolean, work: () => Promise<T>): Promise<T> {
     this.#assertOpen()

@@ -40,12 +40,15 @@ export interface ClusterStartOptions
   readonly text?: boolean
   /** Opens the port of the console, health, metrics and the JSON API of each broker. */
   readonly http?: boolean
-  /** Puts the brokers behind one address, as a load balancer does: on a free port, or on this one. Clients then see one broker. */
+  /**
+   * Puts the brokers behind one address, as a load balancer does. `true` picks a free port, and a number is the port to
+   * use. Clients then see one broker.
+   */
   readonly oneAddress?: boolean | number
 }
 
 const brokersDefault = 3
-/** Limited because all brokers share one event loop. */
+/** The maximum size of an embedded cluster. It is small because all brokers share one event loop. */
 export const brokersMax = 9
 
 const optionNames: ReadonlySet<string> = new Set([
@@ -136,7 +139,8 @@ export function settingsOf(
 ): Settings {
   const listenerOf = (listener: ListenerPort | null, port: number | null): ListenerPort | null =>
     listener === null || port === null ? listener : { ...listener, port }
-  // A placeholder on which nothing listens, because the other nodes are in this process.
+  // A placeholder address for inter-broker traffic. Nothing listens on it, because the other brokers are in this
+  // process.
   const address = { host: settings.host, port: 0 }
   return {
     ...settings,

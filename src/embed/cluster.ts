@@ -210,7 +210,7 @@ export class TestCluster implements AsyncDisposable {
         if (partitionOf(any.engine, topic, partition) === undefined)
           throw new TidelogError('NOT_FOUND', `There is no ${what}.`)
       }
-      // A replaced leader that has not learned of it yet has a lower epoch.
+      // Choose the highest leader epoch, because a deposed leader may not know yet that it was replaced.
       const writers = places.filter(({ at }) => at?.isReady === true)
       writers.sort((a, b) => (b.at?.leaderEpoch ?? 0) - (a.at?.leaderEpoch ?? 0))
       return writers[0]?.engine.nodeId ?? null
@@ -232,7 +232,8 @@ export class TestCluster implements AsyncDisposable {
     const joining = this.#options.settings.isStateless === true ? Promise.resolve({ nodeId: free }) : this.#join(disk)
     const { nodeId } = await joining.finally(() => this.#adding--)
     this.#assertOpen()
-    // The certificates are those of the cluster.
+    // Take only the broker configs and rack from the new options. The other settings, such as the TLS certificates,
+    // stay the cluster's.
     const own = { ...this.#options, settings: { ...this.#options.settings, broker: settings.broker }, racks }
     const deps = { nodeId, disk, links: this.#links, options: own, nodeIds: [nodeId], onFatal: this.#given.onFatal }
     const member = new ClusterMember(deps)
@@ -268,7 +269,7 @@ export class TestCluster implements AsyncDisposable {
         `broker ${id} is drained`,
         () => drains().find(one => one.nodeId === nodeId && one.isRemovable) ?? null,
       )
-      // Stop it first, or it would fail with an error when it learns of its removal.
+      // Stop the drained broker before removing it, or it would fail with an error when it learns of its removal.
       await withWorkingSockets(() => this.#awake.during(() => member.stop()))
     }
     this.#members.delete(id)
@@ -424,8 +425,8 @@ export class TestCluster implements AsyncDisposable {
   }
 
   /**
-   * The brokers that a load balancer with a readiness check would choose. Without a majority, clients go to any running
-   * broker and get its errors.
+   * The brokers to which the shared address (`oneAddress`) routes clients: the ready ones, as with a load balancer's
+   * health check. Without a majority, clients go to any running broker and get its errors.
    */
   get #balanced(): readonly ClusterMember[] {
     const takesClients = ({ broker }: ClusterMember) => broker !== null

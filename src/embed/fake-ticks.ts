@@ -1,7 +1,7 @@
 /**
- * Node's own sockets need `process.nextTick`. If a test has faked the real one (Vitest does on request; Jest fakes only
- * a copy), no port can be opened or closed, and this package cannot work around that. So it throws an error instead of
- * hanging.
+ * Detects a faked `process.nextTick`, which Node's own sockets need. If a test has faked the real function (Vitest does
+ * on request; Jest fakes only a copy), no port can be opened or closed. tidelog cannot work around that, so it throws
+ * an error instead of hanging.
  */
 import { PassThrough } from 'node:stream'
 import { isFake } from '../base/fake-timers.ts'

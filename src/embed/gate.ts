@@ -21,7 +21,8 @@ export class PausableRequestGate implements Service {
   #inside = 0
   #onEmpty: (() => void) | null = null
   /**
-   * Aborted when the gate is being emptied, so that requests in progress, such as fetches, stop waiting for new data.
+   * Aborted before the broker is replaced, so that requests in progress, such as long-polling fetches, stop waiting for
+   * new data.
    */
   #passing = new AbortController()
   #visits = new WeakMap<ConnectionContext, ConnectionContext>()
@@ -39,7 +40,9 @@ export class PausableRequestGate implements Service {
     return this.pass(() => this.#service.answer(frame, this.#visit(connection)))
   }
 
-  /** Aborts when the requests in progress must finish. */
+  /**
+   * A signal that aborts when the broker is about to be replaced, so that requests in progress stop waiting and finish.
+   */
   get passing(): AbortSignal {
     return this.#passing.signal
   }
@@ -56,8 +59,8 @@ export class PausableRequestGate implements Service {
   }
 
   /**
-   * Resolves when no request is in progress, or after `emptyMsMax`. `hurry` must complete the requests that wait for
-   * other clients.
+   * Drains the requests in progress. Resolves when none is left, or after `emptyMsMax`. The `hurry` callback must
+   * complete the requests that wait for other clients, such as JoinGroup.
    */
   async emptied(hurry: () => Promise<void>): Promise<void> {
     this.#passing.abort()
@@ -98,7 +101,10 @@ export class PausableRequestGate implements Service {
   }
 }
 
-/** A view of a connection whose signal also aborts when the gate is being emptied. */
+/**
+ * Wraps a client connection so that its abort signal also fires when requests are drained before the broker is
+ * replaced.
+ */
 function visitOf(connection: ConnectionContext, passing: AbortSignal): ConnectionContext {
   const { principal, alias, clientHost, listener, advertised } = connection
   let signal: AbortSignal | null = null

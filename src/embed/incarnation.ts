@@ -61,7 +61,7 @@ export class Incarnation {
       truncate: size => this.#do(() => file.truncate(size)),
       size: () => this.#do(() => file.size()),
       close: () => {
-        // Remove it first, or `end` would close it a second time.
+        // Remove the file from the set of open files first, or `end` would close it a second time.
         this.#files.delete(file)
         return this.#do(() => file.close())
       },

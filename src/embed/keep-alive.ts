@@ -1,6 +1,6 @@
 /**
- * Keeps the process alive while an operation is in progress. An engine's timers do not, and without an open socket
- * nothing else does, so the program would exit in the middle of an `await`.
+ * Keeps the process alive while an operation is in progress. The engine's timers do not keep Node's event loop running,
+ * so without an open socket the program would exit in the middle of an `await`.
  */
 import { keepAlive } from '../platform/real-time.ts'
 

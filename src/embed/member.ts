@@ -34,7 +34,7 @@ export interface MemberDeps {
 interface Running {
   readonly incarnation: Incarnation
   readonly ending: AbortController
-  /** Always settles once `ending` is aborted. */
+  /** The broker's startup. It always settles once `ending` is aborted. */
   readonly opening: Promise<EmbeddedBroker>
   broker: EmbeddedBroker | null
 }
@@ -147,7 +147,7 @@ export class ClusterMember {
     const onDiscard = (why: Discard) => {
       if (signal.aborted) return
       void this.kill()
-      // If the start fails, `trouble` reports why.
+      // Restart the broker. If that fails, the `trouble` getter reports the error.
       this.start(why).catch(() => {})
     }
     const member = { disk, clock: incarnation.clock, signal, enterCluster, reopening: { discard, onDiscard } }

@@ -37,7 +37,10 @@ export class MemoryDisk implements Disk {
   readonly #bytesMax: number
   readonly #files = new Map<string, File>()
   readonly #folders: Set<string>
-  /** Replaced at each snapshot, which makes all existing pages copy-on-write. */
+  /**
+   * The token that marks the pages which this disk may write in place. Each snapshot replaces it, which makes all
+   * existing pages copy-on-write.
+   */
   #owner = Symbol('disk')
   #usedBytes: number
 

@@ -89,12 +89,16 @@ const embeddedConfigs: Readonly<Record<string, string>> = {
   'tidelog.journal.bytes': String(64 * mib),
   'tidelog.log.cache.bytes': String(16 * mib),
   'tidelog.request.budget.bytes': String(32 * mib),
-  // A stopping client may first wait for its last fetch. kafkajs does, and its fetches wait up to five seconds.
+  // Cap the fetch wait so that consumers stop quickly. kafkajs waits for its last fetch before it disconnects, which
+  // would take up to five seconds.
   'tidelog.fetch.wait.max.ms': '250',
   // Each partition slows the start a little, and one program has few groups.
   'offsets.topic.num.partitions': '1',
 }
-/** Requests to a temporary folder cost nothing. */
+/**
+ * Config defaults for a stateless embedded broker. It uploads after only 5 ms, because its object store is a temporary
+ * folder and requests to it cost nothing.
+ */
 const statelessConfigs = { 'tidelog.flush': 'store', 'tidelog.store.ack.ms': '5' }
 const journalFileBytes = 4 * mib
 const memoryBytesDefault = 1024 * mib

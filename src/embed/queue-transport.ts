@@ -8,7 +8,7 @@ import { kindOfRefusal, type RefusalKind } from '../broker/gateway/refusal-kinds
 import type { TakenRecord } from '../broker/queues/api.ts'
 import { bufferOf, type Delivery, type OutgoingRecord, type Transport } from '../client/transport.ts'
 
-/** Runs `work` with the gateway of a broker that is currently serving. */
+/** Runs `work` with the in-process API (`Gateway`) of a broker that is currently serving. */
 export type WithGateway = <T>(work: (gateway: Gateway) => Promise<T>) => Promise<T>
 
 const codes: Readonly<Record<RefusalKind, ErrorCode>> = {

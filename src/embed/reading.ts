@@ -32,11 +32,11 @@ export interface ReadOptions {
   readonly signal?: AbortSignal
 }
 
-/** The broker's side of a read. */
+/** The access to the embedded broker that `readTopic` needs. */
 export interface ReadSource {
   /** Returns the gateway. Throws if the broker was closed or reset since the read began. */
   gateway(): Gateway
-  /** Runs `work` as a request in progress, which a reset waits for. */
+  /** Runs `work` like a client request, so that a reset of the broker waits for it to finish. */
   pass<T>(work: (passing: AbortSignal) => Promise<T>): Promise<T>
 }
 

@@ -97,7 +97,10 @@ async function removeOwn(dir: string): Promise<void> {
   for (const name of await namesIn(dir)) await fs.rm(join(dir, name), { recursive: true, force: true })
 }
 
-/** Syncs every copied file, because writes acknowledged later depend on it. */
+/**
+ * Copies tidelog's files from one directory to another. Fsyncs every copy, because writes that are acknowledged later
+ * depend on the copied data.
+ */
 async function copyOwn(from: string, to: string): Promise<void> {
   for (const name of await namesIn(from)) await copy(join(from, name), join(to, name))
   await syncFolder(to)

@@ -45,7 +45,10 @@ const yearMs = 365 * 24 * 60 * 60 * 1000
 const authorityName = 'tidelog inside a program'
 const optionNames: ReadonlySet<string> = new Set(['cert', 'key', 'ca', 'clientAuth'] satisfies (keyof TlsOptions)[])
 
-/** Throws `CONFIG`. */
+/**
+ * Validates the `tls` option and builds the TLS settings, generating certificates if none are given. Throws `CONFIG`
+ * for an invalid option.
+ */
 export function embeddedTls(given: boolean | TlsOptions | undefined, nowMs: number): EmbeddedTls | null {
   if (given === undefined || given === false) return null
   const options = given === true ? {} : given

@@ -32,7 +32,7 @@ export interface Rule extends NamedResources {
 /** Passwords by name. */
 export type GivenUsers = ReadonlyMap<string, string>
 
-/** Throws `CONFIG`. Error messages never contain a password. */
+/** Validates the `users` option. Throws `CONFIG` if it is invalid. Error messages never contain a password. */
 export function checkUsers(users: Readonly<Record<string, string>> = {}): GivenUsers {
   if (typeof users !== 'object' || users === null) throw wrongOption('users must be an object of names and passwords.')
   for (const [name, password] of Object.entries(users)) {

@@ -101,7 +101,9 @@ export class Engine implements Storage, AsyncDisposable {
   readonly #services: BackgroundServices
   /** Called when the node continues under a different incarnation than the one that it announced to its peers. */
   onRenamed: () => void = () => {}
-  /** Called when the metadata has changed, and once it belongs to the current cluster generation. */
+  /**
+   * Called when the metadata has changed, and once more when it is known to belong to the current cluster generation.
+   */
   onApplied: () => void = () => {}
   readonly #io: EngineIo
   readonly #settings: EngineSettings
@@ -275,8 +277,8 @@ export class Engine implements Storage, AsyncDisposable {
   }
 
   /**
-   * Waits, with a timeout, until the quorum has all its voters. At first only the founder of a new cluster votes, so
-   * the cluster would not survive its loss. Nodes that are down are not waited for.
+   * Waits, with a timeout, until the quorum has all its voters. At first only the founding node of a new cluster votes,
+   * so the cluster would not survive the loss of that node. Nodes that are down are not waited for.
    */
   async whenAllVote(): Promise<void> {
     await whenAllVote(this.#io.clock, this)
@@ -564,10 +566,10 @@ export class Engine implements Storage, AsyncDisposable {
     if (!this.#failed) await this.#replicas.close()
     await this.#disk?.settled()
     await this.#services.retention.ended()
-    // After a clean stop, records that relaxed flushing acknowledged before their sync are on disk too. `noteStop`
-    // records that.
+    // After a clean stop, records that `tidelog.flush=relaxed` acknowledged before their sync are on disk too.
+    // `noteStop` marks the stop as clean for the next start.
     const isRelaxed = this.topics().some(({ settings }) => settings.flush === 'relaxed')
-    // A run that ends before it has registered must not hide the crash of the run before it.
+    // A process that stops before it has registered must not hide that the previous process crashed.
     const isClean = !this.#failed && (this.node.isRegistered || this.identity.wasStopped)
     if (isRelaxed && isClean) await this.#disk?.noteStop()
   }
@@ -575,7 +577,7 @@ export class Engine implements Storage, AsyncDisposable {
   /**
    * Saves a metadata snapshot at shutdown, for two reasons. The next start then has little of the Raft log to replay.
    * And releases that predate tiered storage cannot read this release's registration entry, but can start from the
-   * snapshot while the feature level is still theirs. A full disk does not prevent the shutdown.
+   * snapshot as long as they support the feature level. A full disk does not prevent the shutdown.
    */
   async #leaveSnapshot(): Promise<void> {
     const { isRegistered, metadata } = this.node

@@ -1,6 +1,6 @@
 /**
  * Keeps the `min.insync.replicas` in each topic's replication metadata at its effective value (`config/min-insync.ts`).
- * It can differ for topics that an earlier release created or altered, after a reassignment to another number of
+ * The two can differ for topics that an earlier release created or altered, after a reassignment to another number of
  * replicas, and after the cluster has grown. The broker defaults for `unclean.leader.election.enable` and
  * `tidelog.flush` are applied in the same way.
  *
@@ -47,7 +47,7 @@ export class MinInsyncUpdater {
   start(): void {
     if (this.#checks.isStopped) return
     this.#unsubscribe ??= this.#deps.storage.onChange(() => {
-      // A standalone broker's own commands already carry the right values.
+      // A standalone broker's own topic commands already carry the effective config values.
       if (!this.#deps.node().isAlone) this.#checkSoon()
     })
     this.#check()
@@ -97,8 +97,8 @@ export class MinInsyncUpdater {
     const open = this.#deps.storage.topicById(id)
     if (open === undefined) return null
     const wanted = replicationFor(open, replication.replicas, cluster)
-    // Internal topics ignore the default for unclean elections, so that it cannot lose offsets or transactions. A
-    // standalone broker has no other leader to elect.
+    // Internal topics ignore the broker default for unclean elections, so that this default cannot cause a loss of
+    // offsets or transactions. A standalone broker has no other leader to elect.
     return open.internal || cluster.isStandalone
       ? wanted
       : { ...wanted, uncleanSeal: open.settings.allowsUncleanElection }

@@ -1,18 +1,21 @@
-/** The nodes as handlers see them. The list stays the same object until a node changes, so that callers can cache what they derive from it. */
+/**
+ * The cluster's nodes as request handlers see them. The list stays the same object until a node changes, so that
+ * callers can cache values derived from it.
+ */
 import type { NodeId } from '../base/ids.ts'
 import type { Node } from '../cluster/metadata.ts'
 import type { ClusterNode } from './api/storage.ts'
 
 export class NodeList {
   /**
-   * The node records behind `#list`. They can be compared by identity, because the metadata replaces a record when its
-   * node changes.
+   * The nodes' metadata objects from which `#list` was built. They can be compared by identity, because a node's object
+   * is replaced when the node changes.
    */
   #records: ReadonlyMap<NodeId, Node> = new Map()
   #list: readonly ClusterNode[] = []
   #leaving = ''
 
-  /** Whether a node has started or stopped being draining or lost since the last call. */
+  /** Whether any node has entered or left the draining or lost state since the last call. */
   haveStatesChanged(records: ReadonlyMap<NodeId, Node>): boolean {
     const before = this.#leaving
     this.#leaving = ''

@@ -1,4 +1,6 @@
-/** The topics that a node has open. They follow the metadata, on every node alike. */
+/**
+ * The topic and partition objects of this node. Every node creates, updates and closes them as the metadata changes.
+ */
 
 import type { TopicId } from '../base/ids.ts'
 import type { PartitionId } from '../chain/segment.ts'
@@ -21,11 +23,11 @@ export interface OpenTopicsDeps {
   readonly node: () => Node
   /** Returns null during crash recovery, before the `Node` exists. */
   readonly metadata: () => Metadata | null
-  /** A topic's settings from its overrides. */
+  /** Computes a topic's settings from its config overrides. */
   readonly settingsOf: (configs: Configs) => TopicSettings
   /** The dynamic broker configs. Returns a new object when they have changed. */
   readonly dynamic: () => DynamicConfigs
-  /** What all partitions of the node share. */
+  /** The dependencies that all partitions of the node share. */
   readonly partitionDeps: () => Omit<PartitionDeps, 'settings'>
 }
 
@@ -36,7 +38,10 @@ const noConfigs: Configs = new Map()
 export class OpenTopics {
   readonly #deps: OpenTopicsDeps
   readonly #topics = new Map<TopicId, OpenTopic>()
-  /** A cache, because startup requests the settings of thousands of partitions before their topics are open. */
+  /**
+   * Caches topic settings, because startup requests the settings of thousands of partitions before their topics are
+   * open.
+   */
   #known = { dynamic: noDynamicConfigs, defaults: noConfigs, settings: new WeakMap<Configs, TopicSettings>() }
   /** The dynamic broker configs from which the open topics have their defaults. */
   #followed = noDynamicConfigs
@@ -72,8 +77,8 @@ export class OpenTopics {
     const settings = this.#topics.get(id)?.settings ?? this.settingsOf(record?.configs)
     return {
       indexIntervalBytes: settings.indexIntervalBytes,
-      // After a crash the chain trusts a replica unless the metadata says `relaxed`, so the log keeps syncing until the
-      // metadata says so.
+      // After a crash, replication assumes that a replica has all acknowledged records unless the metadata says
+      // `relaxed`. So the log keeps syncing until the metadata has that setting.
       isRelaxed: settings.flush === 'relaxed' && record?.replication.flush === 'relaxed',
       hasCommits: record !== undefined && isInternalTopic(record.name),
       fileDeleteDelayMs: settings.fileDeleteDelayMs,
@@ -94,7 +99,7 @@ export class OpenTopics {
     return [...this.#topics.values()]
   }
 
-  /** The topic's metadata record, or undefined if the topic is unknown or being deleted. */
+  /** The topic's metadata, or undefined if the topic is unknown or being deleted. */
   recordOf(id: TopicId): TopicRecord | undefined {
     const record = this.#deps.node().metadata.topics.get(id)
     return record?.isDeleting === false ? record : undefined
@@ -174,8 +179,8 @@ function openTopic(
 }
 
 /**
- * Logs how much data a node deletes at startup because the cluster does not know the topics. No client's request to
- * this node would explain that deletion.
+ * Logs how much data a node deletes at startup because the cluster does not know the topics. Without this message the
+ * deletion would be unexplained, as no client requested it from this node.
  */
 export function reportUnknown(
   partitions: readonly PartitionId[],

@@ -1,6 +1,6 @@
 /**
- * Describes the metadata quorum as one node knows it, and waits until all nodes of a new cluster have their roles in
- * it.
+ * Describes the metadata quorum as one node knows it, and waits until all nodes of a new cluster have become voters or
+ * permanent learners.
  */
 import type { NodeId } from '../base/ids.ts'
 import { isSeated } from '../cluster/control/voters.ts'
@@ -9,13 +9,13 @@ import type { Node } from '../node/node.ts'
 import { within } from './api/deadline.ts'
 import type { Quorum, QuorumMember, Storage } from './api/storage.ts'
 
-/** Nodes that have just started normally become voters much sooner. */
+/** How long startup waits for nodes to become voters. Nodes that have just started normally need much less. */
 const votesMsMax = 10_000
 
 /**
  * Waits until every node is a voter, or a learner in a quorum with enough voters. A node that is down is not waited
- * for. Neither is a stateless node that has not registered: a restart from the store needs only a majority of the
- * founders, and its metadata does not know the others.
+ * for. Neither is a stateless node that has not registered: a restart from the object store needs only a majority of
+ * the founding nodes, and the metadata then does not list the others.
  */
 export async function whenAllVote(
   clock: Clock,

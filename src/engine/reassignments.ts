@@ -24,7 +24,10 @@ export interface ReplicaMovesDeps {
   readonly onChange: Storage['onChange']
 }
 
-/** A handover order without effect is repeated after this time, until `electionMsMax` has passed. */
+/**
+ * If the leadership has not moved, the order to hand it over is repeated after this time, until `electionMsMax` has
+ * passed.
+ */
 const orderAgainMs = 500
 const electionMsMax = 10_000
 
@@ -95,7 +98,10 @@ export async function electLeader(
   return { error: 'REQUEST_TIMED_OUT', message: null }
 }
 
-/** Orders the writer `from` to hand over. Returns false if `to` cannot write the next segment. */
+/**
+ * Orders the current leader `from` to hand the partition over to `to`. Returns false if `to` cannot write the next
+ * segment.
+ */
 function orderHandOver(node: Node, partition: PartitionId, from: NodeId, to: NodeId): boolean {
   const next = placeNextSegment(node, partition, 'rotation', [], to)
   if (next?.writer !== to) return false

@@ -74,8 +74,8 @@ export class RetentionScheduler {
     const { clock, settings } = this.#deps
     const nowMs = deletionTimeMs(clock)
     const runsForMs = clock.monotonicMs() - this.#openedAt.monotonicMs
-    // Crash recovery timestamps producers before the node has compared its clock with others. If its clock was behind
-    // then, the producers appear older than they are.
+    // Crash recovery sets the producers' last-seen times before the node has compared its clock with other nodes. If
+    // the clock was behind then, the producers appear idle for longer than they are.
     const wasBehind = clock.trust !== undefined && nowMs - runsForMs - this.#openedAt.nowMs > skewMsMax
     if (wasBehind && runsForMs < settings.producerIdExpirationMs) return Number.NEGATIVE_INFINITY
     return nowMs - settings.producerIdExpirationMs

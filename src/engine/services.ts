@@ -111,7 +111,10 @@ export class BackgroundServices {
     this.#replication = new MinInsyncUpdater({ clock, node, storage, whyNotStored: () => this.whyNotStored(), fail })
   }
 
-  /** Starts all but retention, which runs from the node's start. Tiered storage waits for `whenServing`, so that clients come first. */
+  /**
+   * Starts all services except retention, which runs from the node's start. Tiered storage waits until the partitions
+   * are ready (`whenServing`), so that clients come first.
+   */
   start(whenServing: () => Promise<void>): void {
     this.tiering?.start(whenServing(), this.#deps.io.storeTried).catch(this.#deps.fail)
     this.diskless?.start()
@@ -121,7 +124,7 @@ export class BackgroundServices {
     this.#replication.start()
   }
 
-  /** Why no topic can have `tidelog.flush=store`; null if topics can. */
+  /** Returns why diskless topics (`tidelog.flush=store`) are not possible in this cluster, or null if they are. */
   async whyNotStored(): Promise<string | null> {
     if (this.diskless === null) return 'this broker has no object store; start it with --store'
     const outdated = outdatedNodes(this.#deps.node().metadata, diskless)

@@ -32,8 +32,8 @@ export interface EngineIo {
   /** The store's URL as the operator wrote it, without secrets, because it is saved in the metadata. */
   readonly storeUrl?: string
   /**
-   * Resolves when the store has passed its startup test. Until then the engine neither uses the store nor records it in
-   * the metadata, because the start may still reject it.
+   * Resolves when the object store has passed its startup test. Until then the engine neither uses the store nor
+   * records it in the metadata, because the store may still fail that test.
    */
   readonly storeTried?: Promise<void>
   /** The volume given by `--journal-store`. */
@@ -104,11 +104,11 @@ export function nodeLogSettings(options: {
       fileBytes,
       firstFileBytes: Math.min(4 * mib, fileBytes),
       bytesMax: options.journalBytes,
-      // Spare journal files are kept because many are freed at once after an idle partition has held them, and under
-      // load the journal soon needs them again.
+      // Spare journal files are kept for reuse. An idle partition can pin many files that are then freed at once, and
+      // under load the journal soon needs them again.
       sparesMax: 8,
-      // Larger groups have left the CPU caches by the time they are written, which costs a fifth more CPU and more
-      // memory in flight.
+      // Larger commit groups have left the CPU caches by the time they are written, which costs a fifth more CPU and
+      // more memory in flight.
       groupBytesMax: 2 * mib,
       markDelayMs: 25,
       pace: commitPaceSettings(options.commitIntervalMs ?? 0),

@@ -1,4 +1,4 @@
-/** What the engine derives from its settings and its identity to start its `Node`. */
+/** Derives the options with which the engine starts its `Node`, from the engine's settings and the node's identity. */
 import type { NodeId } from '../base/ids.ts'
 import { type NodeIdentity, sameEra } from '../cluster/identity.ts'
 import { ClusterClock } from '../node/cluster-clock.ts'
@@ -18,7 +18,10 @@ export function standaloneConfig(identity: NodeIdentity): ClusterConfig {
   }
 }
 
-/** `others` returns the other nodes, or undefined until the node exists. The configured nodes are used until then. */
+/**
+ * Creates the cluster clock. `others` returns the other nodes, or undefined until this node's `Node` exists; the
+ * configured nodes are used until then.
+ */
 export function clusterClockOf(
   io: EngineIo,
   hooks: EngineHooks,
@@ -34,7 +37,7 @@ export function clusterClockOf(
   })
 }
 
-/** The cluster's settings, with the controller's settings that come from broker configs. */
+/** Returns the node's settings, with the controller settings overridden by broker configs. */
 export function nodeSettingsOf(
   cluster: ClusterConfig,
   engine: EngineSettings,
@@ -48,10 +51,13 @@ export function nodeSettingsOf(
   }
 }
 
-/** Tells how the previous incarnation ended. `storedMemberCount` is 0 for a standalone broker. */
+/**
+ * Reports how the previous process ended: cleanly, or with a restore from a backup. `storedMemberCount` is the size of
+ * the stored Raft membership, or 0 for a standalone broker.
+ */
 export function bootOf(identity: NodeIdentity, { nodeIds }: ClusterConfig, storedMemberCount: number) {
-  // Check the stored membership too, because the settings of a standalone node that others have joined name no other
-  // node.
+  // Check the stored Raft membership too: a node that began standalone and was then joined by others has no other node
+  // in its settings.
   const wasOneOfSeveral = storedMemberCount > 1
   const isRestored = identity.newLife === sameEra && (nodeIds().length > 0 || wasOneOfSeveral)
   // A restored backup counts as a clean stop. Every backup may lack acknowledged records; if that disqualified its

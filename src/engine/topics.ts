@@ -24,7 +24,9 @@ export interface TopicAdminDeps extends ReplicaMovesDeps {
   readonly whyNotStored: () => Promise<string | null>
 }
 
-/** Placement attempts for one new topic. After that the client gets a retriable error. */
+/**
+ * The maximum number of attempts to choose the replicas of a new topic. After that the client gets a retriable error.
+ */
 const placementsMax = 5
 
 export class TopicAdmin {

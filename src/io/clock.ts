@@ -22,8 +22,8 @@ export type ClockTrust = 'full' | 'timeouts' | 'none'
 export const mayDeleteByAge = (clock: Clock): boolean => (clock.trust?.() ?? 'full') === 'full'
 
 /**
- * The time by which to judge whether data is old enough to be deleted. Returns -Infinity while the clock is not fully
- * trusted, so that nothing expires.
+ * The current time for deciding whether data is old enough to be deleted. Returns -Infinity while the clock is not
+ * fully trusted, so that nothing expires.
  */
 export function deletionTimeMs(clock: Clock): number {
   const nowMs = clock.nowMs()

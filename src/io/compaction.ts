@@ -17,7 +17,10 @@ export type Remote<T> = {
 
 /** The inputs of one compaction round. */
 export interface RoundStart {
-  /** The number of records in the segments of the first pass, an upper bound on the number of keys. */
+  /**
+   * The number of records in the dirty segments, which the first pass reads. It is an upper bound on the number of
+   * keys.
+   */
   readonly records: number
   /** Memory limit of the key map. */
   readonly mapBytesMax: number
@@ -32,9 +35,9 @@ export interface RoundStart {
   /** Aborted transactions, sorted by first offset. */
   readonly aborted: readonly AbortedTransaction[]
   /**
-   * The aborted transactions that end at `dirtyFrom` or later. The first pass sees no markers before that offset. An
-   * earlier transaction would thus seem never to end, and the records that its producer committed afterwards would be
-   * left out of the key map.
+   * The aborted transactions that end at `dirtyFrom` or later. Earlier ones are left out because the first pass sees no
+   * markers before that offset. Such a transaction would seem never to end, and the records that its producer committed
+   * afterwards would be left out of the key map.
    */
   readonly abortedInDirty: readonly AbortedTransaction[]
   readonly producers: readonly LastOfProducer[]
@@ -89,7 +92,7 @@ export interface RemovedRecords {
   readonly bytes: number
 }
 
-/** The end of a new segment: everything that `clean` has not already returned. */
+/** The final output for a compacted segment: everything that `clean` has not already returned. */
 export interface NewSegmentEnd {
   readonly rest: Uint8Array
   /** The contents of the seal file. */
@@ -114,8 +117,8 @@ export interface RoundWork<Inherited> {
   startCleaning(mappedEnd: Offset): void
   startSegment(segment: NewSegmentStart): void
   /**
-   * Returns the next bytes of the new segment's file, possibly none. The returned buffer is reused for the output after
-   * next.
+   * Returns the next bytes of the compacted segment's file, possibly none. Two output buffers alternate, so the result
+   * stays valid until two more outputs have been returned.
    */
   clean(piece: FilePiece): Uint8Array
   /** `inherited` is the state that the new seal file takes over from the seal files of the old segments. */

@@ -1,6 +1,6 @@
 /**
- * Work too long for the event loop, as named jobs on plain data. A worker thread runs them in production; the simulator runs
- * them inline, so that a seed gives the same run.
+ * Runs CPU work that would block the event loop, as named jobs on plain data. In production a worker thread runs the
+ * jobs. The simulator runs them inline, so that a seed always gives the same result.
  */
 import { TidelogError } from '../base/errors.ts'
 import type { Rope } from '../base/rope.ts'
@@ -29,7 +29,7 @@ export interface Compute {
   compaction<Inherited>(start: RoundStart): Remote<RoundWork<Inherited>>
   /** Verifies a segment file, at the same low priority. */
   fileSum(): Remote<FileSum>
-  /** Selects records for the HTTP API, in a thread of its own. Left out where nothing serves that API. */
+  /** Selects records for the HTTP API, in a dedicated thread. Absent if the process does not serve that API. */
   scanRecords?(job: ScanJob): Promise<Scanned | ScanRefused>
   /**
    * Allocates page-aligned memory that the worker threads share. Returns null, or is absent, if no such memory is

@@ -23,7 +23,7 @@ export interface Disk {
    * removed.
    */
   isKept?(path: string): boolean
-  /** The journal's folder is in a directory of its own, usually on another file system. */
+  /** True if the journal has a separate directory, usually on another file system. */
   readonly hasJournalApart?: boolean
   /**
    * The path of the data directory and the capacity of its file system, for health checks and reports. With `path`,
@@ -39,7 +39,10 @@ export interface DiskSpace {
   readonly freeBytes: number
 }
 
-/** `read`: must exist. `write`: must exist, for reading and writing. `create`: made if missing, kept as it is if not. */
+/**
+ * How a file is opened. With `read` and `write` it must exist, and `write` also allows reading. `create` creates a
+ * missing file and leaves an existing one unchanged.
+ */
 export type OpenMode = 'read' | 'write' | 'create'
 
 export interface DiskFile {
@@ -64,7 +67,7 @@ export interface DiskFile {
   close(): Promise<void>
   /**
    * Returns a handle for sending file bytes to a socket without reading them (sendfile). Returns null, or is absent, if
-   * that is unsupported. Also returns null while too many handles are out.
+   * that is unsupported. Also returns null while too many such handles are in use.
    */
   lend?(): Promise<LentFile | null>
 }
@@ -73,9 +76,8 @@ export interface DiskFile {
 export interface LentFile {
   /**
    * Sends `head` and then `length` bytes from `position` to a socket, as far as the socket accepts them now. Resolves
-   * to the total number of bytes sent, and never rejects: a caller that continues with ordinary reads and writes meets
-   * the error there. `socket` is called before each step, and returns the descriptor, or null once the socket is
-   * closed.
+   * to the total number of bytes sent. Never rejects: the caller continues with ordinary reads and writes, which report
+   * any error. `socket` is called before each step, and returns the descriptor, or null once the socket is closed.
    */
   send(socket: () => number | null, head: Buffer, position: number, length: number): Promise<number>
   read(target: Buffer, position: number): Promise<number>

@@ -17,8 +17,8 @@ export interface Network<Message> {
 }
 
 /**
- * Requests to the broker of another node, in the form in which clients send them. Requests and responses are frames
- * without the length prefix.
+ * Sends Kafka requests to the broker of another node, encoded as a client would send them. Requests and responses are
+ * frames without the length prefix.
  */
 export interface Calls {
   /**
@@ -41,7 +41,10 @@ export const statelessPhases = ['empty', 'fenced', 'restoring', 'leaderless', 'l
 
 /** The status that a stateless node reports to other nodes. Only nodes of the same era connect. */
 export interface StatelessFacts {
-  /** The era of the node's data directory. Without one, the newest era that the node has seen in the store. */
+  /**
+   * The era of the node's data directory. If the node has no data directory, the newest era that it has seen in the
+   * object store.
+   */
   readonly era: number
   readonly phase: (typeof statelessPhases)[number]
   /** True if the node has been without a controller for longer than any election takes. */
@@ -52,13 +55,15 @@ export interface Neighbor {
   readonly nodeId: NodeId
   /** Null for an empty data directory. */
   readonly clusterId: TopicId | null
-  /** Null for an ordinary node. */
+  /** Null for a node that is not stateless. */
   readonly stateless: StatelessFacts | null
   /** Disks that the neighbor's cluster has declared lost. */
   readonly lostDisks: readonly DiskId[]
 }
 
-/** How a stateless node learns about other nodes, also without a cluster or a connection. */
+/**
+ * How a stateless node learns the status of other nodes, even before it belongs to a cluster or is connected to them.
+ */
 export interface Neighbors {
   /** The nodes of `--peers`; empty for a node that was started with `--join`. */
   readonly founders: readonly NodeId[]

@@ -2,9 +2,9 @@
  * The object store interface: bytes under a key, written whole and never changed. Implemented by S3, a local directory
  * and the simulator.
  *
- * A call times out if the store does not respond. It makes a single attempt, because the caller must know whether it
- * may have taken effect. It rejects with a `TidelogError` whose code begins with `STORE_` and whose message quotes the
- * store, without credentials.
+ * A call times out if the store does not respond. Calls are not retried, because the caller must know whether an
+ * attempt may have taken effect. A failed call rejects with a `TidelogError` whose code begins with `STORE_` and whose
+ * message quotes the store, without credentials.
  */
 import type { PooledBuffer } from '../base/buffer-pool.ts'
 import { TidelogError } from '../base/errors.ts'
@@ -47,15 +47,15 @@ export interface ObjectPage {
   readonly entries: readonly ObjectEntry[]
   /** True on the last page. */
   readonly isAll: boolean
-  /** Where the next page begins. Without it, that is after the last entry. */
+  /** Where the next page begins. If omitted, the next page begins after this page's last entry. */
   readonly next?: ListStart
   /** The time of the response, by the store's clock. */
   readonly storeTimeMs: number
 }
 
-/** What the responses so far have shown about the store. */
+/** Properties of the object store that its responses have revealed so far. */
 export interface StoreTraits {
-  /** Why the latest delete left objects behind, in the store's words; null if it left none. */
+  /** The store's error message if the latest delete left objects behind; otherwise null. */
   readonly deleteError: string | null
   /** The bucket has versioning: a delete frees no space. */
   readonly keepsVersions: boolean
@@ -71,8 +71,8 @@ export interface ObjectStore {
   readonly traits?: StoreTraits | undefined
   /**
    * With `onlyNew`, an existing key is left unchanged and the result is `exists`. Some stores do not support that: see
-   * `store check`. `signal` aborts the put. A store that can stop sending then rejects with `CLOSED`, but the object
-   * may still have been stored.
+   * `store check`. `signal` aborts the put: if the implementation can stop sending, it rejects with `CLOSED`, but the
+   * object may still have been stored.
    */
   put(key: string, body: Rope, crc32c: number, onlyNew: boolean, signal?: AbortSignal): Promise<'stored' | 'exists'>
   get(key: string, range: ObjectRange): Promise<ObjectBytes>
@@ -81,8 +81,9 @@ export interface ObjectStore {
   /** Deletes at most 1000 keys. A missing key counts as deleted. Resolves to the keys that were not deleted. */
   remove(keys: readonly string[]): Promise<readonly string[]>
   /**
-   * Creates the store's location if it does not exist yet. Absent if tidelog is not meant to create it. Call it only if
-   * the cluster has no data there, because a location that is temporarily unavailable must not be recreated.
+   * Creates the store's location if it does not exist yet. Absent if tidelog is not meant to create the location. Call
+   * this only if the cluster has no data there, because a location that is temporarily unavailable must not be
+   * recreated.
    */
   found?(): Promise<void>
   /** Closes the connections to the store. */

@@ -1,6 +1,7 @@
 /**
- * A scan of stored batches, as a job for a thread: it decompresses them, selects records and writes these as previews or as lines of an
- * export. Plain data without imports, because the console's screens use the types of the previews.
+ * A worker thread job that scans stored batches: it decompresses them, selects records, and outputs those as previews
+ * or as lines of an export. This file has only plain data types and no imports, because the browser console uses the
+ * preview types.
  */
 
 export interface ScanJob {
@@ -37,7 +38,10 @@ export interface Search {
 export const searchFields = ['key', 'value', 'headers'] as const
 export type SearchField = (typeof searchFields)[number]
 
-/** `unknown`: an earlier transaction is open, and the marker of this one is too far ahead to look for. */
+/**
+ * The state of a batch's transaction. `unknown` means that an earlier transaction is still open, and this transaction's
+ * marker is too far ahead to search for.
+ */
 export type TransactionState = 'committed' | 'aborted' | 'open' | 'unknown'
 
 export const exportFormats = ['jsonl', 'csv', 'csv-semicolon'] as const
@@ -51,7 +55,7 @@ export type ScanOutput =
   | { readonly as: ExportFormat; readonly topic: string; readonly partition: number }
 
 export interface Scanned {
-  /** In the order of the scan. Empty for an export. */
+  /** The record previews and unreadable batches, in scan order. Empty for an export. */
   readonly entries: readonly (RecordPreview | UnreadableBatch)[]
   /** The output, for all formats other than previews. */
   readonly bytes: Uint8Array
@@ -110,7 +114,7 @@ export interface SearchMatch {
  */
 export interface UnreadableBatch {
   readonly offset: number
-  /** Exclusive. */
+  /** The batch's end offset, exclusive. */
   readonly end: number
   readonly timestampMs: number
   readonly problem: string

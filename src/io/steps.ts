@@ -1,4 +1,7 @@
-/** Work that grows with the metadata is cut into steps, so that clients, heartbeats and leases are served in between. */
+/**
+ * Splits work that grows with the size of the metadata into steps, so that the event loop serves clients, heartbeats
+ * and leases in between.
+ */
 import { type Clock, sleep } from './clock.ts'
 
 /** A generator that yields wherever the event loop may run other work. */

@@ -21,8 +21,8 @@ export const restPerLightWork = 1
 /** Caps the pause, so that one disk stall does not also cause a long pause. */
 const restMsMax = 50
 /**
- * Caps the pause after CPU work, for a thread that was descheduled. Its work on a piece normally takes about a
- * millisecond.
+ * Caps the pause after CPU work, in case the worker thread was descheduled and so seemed slow. One piece normally takes
+ * about a millisecond.
  */
 const threadRestMsMax = 5
 
@@ -49,7 +49,7 @@ export class IngestRate {
     return this.#rate() > floodBytesPerMs
   }
 
-  /** Also true whenever `isFlood` is. */
+  /** Whether the ingest rate is above `steadyBytesPerMs`. Also true whenever `isFlood` is. */
   get isSteady(): boolean {
     return this.#rate() > steadyBytesPerMs
   }
@@ -114,9 +114,9 @@ export class BackgroundWriteThrottle {
 const busyMs = 100
 
 /**
- * Serializes the disk I/O of compaction, backups and replica copying for other nodes. They run one piece at a time, in
- * order of arrival, with a pause after each piece while clients are producing. Together they use no more of the disk
- * than one of them would, and none is starved.
+ * Serializes the disk I/O of compaction, backups and replica copying for other nodes. These jobs run one small read or
+ * write at a time, in order of arrival, with a pause after each while clients are producing. Together they use no more
+ * of the disk than one job would, and none is starved.
  */
 export class BackgroundIoQueue {
   readonly #clock: Clock
@@ -158,9 +158,9 @@ export class BackgroundIoQueue {
   }
 
   /**
-   * Runs a worker thread's work on one piece, and then pauses while clients are producing. This leaves the CPUs to
-   * producers, like the disk: with few cores, each record would otherwise wait for a core that the thread or its
-   * garbage collector occupies.
+   * Runs one piece of a worker thread's CPU work, and then pauses while clients are producing. The pause leaves CPU
+   * time to producers: with few cores, each record would otherwise wait for a core that the thread or its garbage
+   * collector occupies.
    */
   async think<T>(work: () => Promise<T>): Promise<T> {
     const beganMs = this.#clock.monotonicMs()

@@ -58,7 +58,7 @@ async function* walk(
   try {
     let { position, offset: from } = await start()
     // While the caller handles one batch, others may be flushed and evicted from memory. So each iteration decides
-    // again where to continue.
+    // again whether to continue in the file or in memory.
     for (;;) {
       if (from < replica.cachedFrom && position < replica.progress.flushedBytes) {
         const found: BatchInFile[] = []
@@ -76,7 +76,8 @@ async function* walk(
           const bytes = await readBatchAt(replica, log.store.descriptors, one)
           yield { header: one.header, bytes }
         }
-        // An invalid header ends the file walk early. Later batches can then be reached only in memory, if at all.
+        // An invalid batch header ends the scan of the file early. Later batches can then be reached only in memory, if
+        // at all.
         if (position === start) from = replica.cachedFrom
         continue
       }

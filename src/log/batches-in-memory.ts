@@ -14,7 +14,7 @@ import type { CachedBytes, Evictable } from './log-cache.ts'
 
 import type { SegmentReplica } from './segment-replica.ts'
 
-/** Is notified when a batch is written to the journal, and when it is synced. */
+/** Receives a notification when a batch is written to the journal, and another when it is synced. */
 export interface BatchOwner {
   /** True if batches are acknowledged before they are synced. */
   readonly isRelaxed: boolean
@@ -36,7 +36,7 @@ export class CachedBatch implements JournalEntry, Evictable {
   readonly cached: CachedBytes
   /** The journal file that must be kept until the segment file has the batch. */
   file: JournalFile | null = null
-  /** The chain core's write number for this batch; 0 if it has none. */
+  /** The sequence number that the replication core gave to this write; 0 if it has none. */
   write = 0
   /** True if the batch was discarded before it became durable. */
   isCut = false
@@ -149,7 +149,10 @@ export class BatchesInMemory {
     return this.#heldCount === 0 ? run : run.slice(this.#heldCount)
   }
 
-  /** Marks all batches below `end` as held: the file has them, synced, and a journal entry is to record that. */
+  /**
+   * Marks all batches below `end` as held: they are synced in the segment file, but may still be truncated. A journal
+   * entry will record that.
+   */
   noteHeld(end: Offset): void {
     let at = this.#firstLacking
     for (; at < this.#batches.length; at++) {
@@ -161,8 +164,8 @@ export class BatchesInMemory {
   }
 
   /**
-   * Returns unflushed batches below `end`, oldest first: at least one if there is any, and otherwise up to `bytesMax`
-   * in total.
+   * Returns the oldest unflushed batches below `end`, up to `bytesMax` in total. The first batch is included even if it
+   * exceeds that limit.
    */
   nextRun(bytesMax: number, end: Offset): CachedBatch[] {
     const run: CachedBatch[] = []
@@ -197,7 +200,7 @@ export class BatchesInMemory {
     return batch === undefined || batch.file === null ? null : batch
   }
 
-  /** How many batches the file lacks, durable or not. */
+  /** How many batches in memory are not in the segment file yet, durable or not. */
   get lackingCount(): number {
     return this.#batches.length - this.#firstLacking
   }

@@ -59,8 +59,8 @@ export class CheckpointJournalEntry implements JournalEntry {
   }
 
   /**
-   * Encoded when the entry is written rather than when it is queued, because its `durableEnd` must cover every journal
-   * group before its own. The body's length does not depend on that value.
+   * The body is encoded when the entry is written rather than when it is queued, because its `durableEnd` must cover
+   * every earlier commit group of the journal. The body's length does not depend on that value.
    */
   get body(): Rope {
     const { durableEnd } = this.#replica
@@ -98,8 +98,8 @@ export function checkpointRows(log: PartitionLog): CheckpointRow[] {
 
 /**
  * The checkpoint table's rows for the replicas that have no seal file. A replica is not recorded as sealed while some
- * of its batches, or a truncation, are not yet durable in the journal. Otherwise, after a power loss, the table would
- * call it complete although it lacks those batches or still has the truncated ones.
+ * of its batches, or a truncation, are not yet durable in the journal. Otherwise, after a power loss, the table could
+ * list a replica as complete that lacks those batches or still has the truncated ones.
  */
 export function replicaRows(log: PartitionLog): CheckpointReplica[] {
   const rows: CheckpointReplica[] = []

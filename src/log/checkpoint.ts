@@ -37,7 +37,7 @@ const progress = {
   /** CRC-32C over the first 21 bytes of each batch in order. */
   checksum: uint32,
   maxTimestamp: int64,
-  /** Base offset of the first batch with that timestamp. */
+  /** Base offset of the first batch with `maxTimestamp`. */
   maxTimestampBase: int64,
   records: int64,
   /**
@@ -52,9 +52,9 @@ const progress = {
 }
 
 /**
- * `heldEnd` and `heldBytes` give the offset and file length up to which the file is synced beyond `flushedEnd`. That
- * part may still be truncated. Both are -1 if there is no such part. Older releases do not know these fields, so a
- * graceful shutdown leaves no held batches (`PartitionLog.giveHeld`).
+ * `heldEnd` and `heldBytes` give the offset and file length up to which the segment file is synced beyond `flushedEnd`.
+ * These "held" batches may still be truncated. Both fields are -1 if there are none. Older releases do not know the
+ * fields, so a graceful shutdown leaves no held batches (`PartitionLog.giveHeld`).
  */
 const nothingHeld = { heldEnd: -1, heldBytes: -1 } as const
 
@@ -78,7 +78,10 @@ export const checkpointEntry = message({
   },
 })
 
-/** The table's row for one replica without a seal file, with all its producers and a thinned index. */
+/**
+ * The checkpoint table's row for one replica without a seal file, with all its producers and a subset of its index
+ * entries.
+ */
 const tableRow = struct({
   ...progress,
   producers: array(producerTable),
@@ -99,14 +102,14 @@ export const checkpointTable = message({
   body: {
     /** The oldest journal file that is still needed. */
     fromFileSeq: int64,
-    /** Groups up to this number were synced when the table was written. */
+    /** The journal's commit groups up to this number were synced when the checkpoint table was written. */
     durableThrough: int64,
     segments: array(tableRow),
     /** On a cluster node, the epochs, fences and seals of its replicas that have no seal file. */
     copies: tagged(0, 0, array(replicaRow), []),
     /**
-     * The incarnation of the node that wrote the table; 0 if not recorded. An identity file with a lower incarnation is
-     * from another point in time.
+     * The incarnation of the node that wrote the table; 0 if not recorded. If the identity file has a lower
+     * incarnation, it is older than this table.
      */
     boot: tagged(1, 0, int64, 0),
   },
@@ -156,8 +159,8 @@ export function heldRow({ held, progress }: { readonly held: Held; readonly prog
 }
 
 /**
- * Returns the higher of the row's held end and `known`, the value from earlier checkpoints. Only a truncation lowers
- * it.
+ * Returns the offset and position up to which the segment file is synced but may still be truncated: the higher of this
+ * checkpoint row's value and `known`, from earlier checkpoints. Only a truncation lowers that offset.
  */
 export function toHeld({ heldEnd, heldBytes }: HeldRow, known: Held | null): Held | null {
   if (heldEnd <= (known?.end ?? -1)) return known
@@ -182,13 +185,16 @@ export const fromAborted = (ranges: readonly AbortedRange[]): CheckpointRow['abo
 
 const prefix = 'checkpoint.'
 
-/** Loads the newest table and its number. A crash may leave an older table beside it, which the next save removes. */
+/**
+ * Loads the newest checkpoint table and its number. A crash may leave an older table beside it, which the next save
+ * removes.
+ */
 export async function loadCheckpointTable(disk: Disk): Promise<{ number: number; table: CheckpointTable | null }> {
   const number = Math.max(0, ...(await tableNumbers(disk)))
   return { number, table: number === 0 ? null : await loadWhole(disk, `${prefix}${number}`, checkpointTable) }
 }
 
-/** Saves a table. Once it is durable, removes older tables and their leftover temporary files. */
+/** Saves a checkpoint table. Once it is durable, removes older tables and their leftover temporary files. */
 export async function saveCheckpointTable(
   disk: Disk,
   number: number,

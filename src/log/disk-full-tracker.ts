@@ -5,8 +5,11 @@
  */
 
 /**
- * The components that need disk space. `journal`: writes of groups into existing files. `files`: creation of the next
- * journal file. `segments`: the flusher. `start`: a starting node.
+ * The components that need disk space:
+ * - `journal`: writes of commit groups into existing journal files.
+ * - `files`: creation of the next journal file.
+ * - `segments`: the flusher.
+ * - `start`: a starting node.
  */
 export type DiskWriter = 'journal' | 'files' | 'segments' | 'start'
 

@@ -1,6 +1,6 @@
 /**
  * Checks the disk's free space periodically, so that the operator is warned before the disk is full. The same check
- * notices a deleted directory, whose open files would otherwise take writes that no restart can find.
+ * detects a deleted data directory, in which writes to open files would still succeed but be lost at a restart.
  */
 import { systemCode } from '../base/errors.ts'
 import type { Clock, Timer } from '../io/clock.ts'
@@ -54,7 +54,8 @@ export class DiskSpaceMonitor {
 
   async #check(): Promise<void> {
     const isApart = this.#disk.hasJournalApart === true
-    // Ask for the journal's folder, because a mount point remains when its contents are deleted.
+    // Query the journal's folder, so that a deletion is detected: a data directory that is a mount point remains when
+    // its contents are deleted.
     const space = await this.#spaceOf(isApart ? '.' : journalFolder)
     const ofJournal = isApart ? await this.#spaceOf(journalFolder) : null
     if (this.#stopped) return

@@ -49,8 +49,9 @@ export class DropJournalEntry implements Pinned {
   }
 
   /**
-   * Offers this entry for forwarding to a new journal file. Returns null if the same segment has a replica here again,
-   * because a repeated drop entry would drop that one too. The old files are then deleted at once.
+   * Offers this drop entry for copying to a new journal file, so that the old journal file can be freed. Returns null
+   * if this node has a new replica of the same segment, because a repeated drop entry would drop that replica too. The
+   * dropped replica's files are then deleted at once.
    */
   runInJournal(): JournalRun | null {
     const { file: oldest, body } = this
@@ -69,7 +70,7 @@ export class DropJournalEntry implements Pinned {
         this.gone()
         store.flusher.kick()
       },
-      // On failure, the regular delayed deletion tries again.
+      // If the deletion of the replica's files fails, the regular delayed deletion tries again.
       () => {},
     )
   }

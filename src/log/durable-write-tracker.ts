@@ -1,6 +1,7 @@
 /**
- * Tracks the chain core's writes, which are numbered 1, 2, 3 … The journal makes them durable almost in order, but
- * urgent entries overtake batches. The core is notified of a write only when all earlier ones are durable too.
+ * Tracks which disk writes of the replication state machine (the core in `chain/`) are durable. The writes are numbered
+ * 1, 2, 3 … The journal syncs them almost in order, but urgent entries overtake batches. The core is notified of a
+ * write only when all earlier ones are durable too.
  */
 import type { CachedBatch } from './batches-in-memory.ts'
 
@@ -14,8 +15,8 @@ export class DurableWriteTracker {
   readonly #early = new Set<number>()
 
   /**
-   * `onWritten` is called when a batch of a relaxed topic has been written, or when a batch that need not wait for
-   * earlier writes has been synced.
+   * `onWritten` is called when a batch of a topic with `tidelog.flush=relaxed` has been written, or when a batch that
+   * need not wait for earlier writes has been synced.
    */
   constructor(
     onDurable: (write: number) => void,
@@ -37,7 +38,7 @@ export class DurableWriteTracker {
   /** Completes a write for which nothing had to be written to disk. */
   skip(write: number): void {
     this.done(write)
-    // Notify asynchronously, because the core is in the middle of a step.
+    // Notify asynchronously, because the calling state machine is still handling an event.
     void Promise.resolve().then(() => this.tell())
   }
 
@@ -54,7 +55,10 @@ export class DurableWriteTracker {
     if (batch.write > this.#through) this.#onWritten(batch, true)
   }
 
-  /** Notifies the core of the durable writes. Called once for each journal group. */
+  /**
+   * Reports to `onDurable` the number up to which all writes are durable. Called once for each group commit of the
+   * journal.
+   */
   tell(): void {
     if (this.#told === this.#through) return
     this.#told = this.#through

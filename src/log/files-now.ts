@@ -18,11 +18,11 @@ export interface FileNow {
   readonly bytes: number
 }
 
-/** The journal's files. Groups up to `at` are durable, and later ones are left out. */
+/** Lists the journal's files for a backup. Bytes before `at` are durable, and later ones are left out. */
 export function journalNow(live: readonly JournalFile[], at: Pick<JournalPosition, 'file' | 'position'>): FileNow[] {
   const current = at.file === null ? -1 : live.indexOf(at.file)
   return live.map((file, i) => {
-    // A file without a group does not have the header of its current generation yet.
+    // A file's header is written with its first group of entries, so before that the file has nothing to back up.
     const written = i === current && at.position > sectorBytes ? at.position : 0
     return { path: file.name, end: i < current ? file.bytes : written, bytes: file.bytes }
   })

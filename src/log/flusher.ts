@@ -21,13 +21,13 @@ import { BackgroundWriteThrottle, IngestRate, pieceBytes, restPerWork } from './
 import type { PartitionFlush } from './partition-flush.ts'
 
 export interface FlushSettings {
-  /** A run of this size is worth its own sync. */
+  /** A partition's unflushed batches are worth a sync of their own once they total this many bytes. */
   readonly runBytes: number
   /** The most bytes written before a sync. */
   readonly runBytesMax: number
-  /** Smaller runs are flushed only when memory or journal space is needed. */
+  /** A partition with fewer unflushed bytes is flushed only when memory or journal space is needed. */
   readonly thinBytes: number
-  /** How long a run of at least `thinBytes` may wait. */
+  /** How long a partition with at least `thinBytes` unflushed may wait for its flush. */
   readonly idleMs: number
 }
 
@@ -46,24 +46,25 @@ export interface FlushJournal {
 
 const retryMs = 250
 const tickMs = 500
-/** One scan of all partitions selects this fraction of those that are due. They are flushed before the next scan. */
+/** The fraction of the partitions due for a flush that one scan selects. They are flushed before the next scan. */
 const nextShare = 1 / 8
-/** When unflushed batches exceed this share of the log cache, all runs are flushed, the largest first. */
+/** When unflushed batches exceed this share of the log cache, all partitions are flushed, the largest backlog first. */
 const urgentPressure = 0.75
 /**
- * Under a flood of appends, full-size runs are flushed without pauses once unflushed batches exceed this share of the
- * log cache.
+ * Under very heavy ingest, partitions with `runBytes` to flush are flushed without pauses once unflushed batches exceed
+ * this share of the log cache.
  */
 const calmPressure = 1 / 16
 /**
- * Under a steady load, a run may wait this many times `idleMs`, as long as cache pressure is below `steadyPressure`.
+ * Under a steady load, a flush may be delayed this many times `idleMs`, as long as cache pressure is below
+ * `steadyPressure`.
  */
 const steadyIdleTimes = 5
 const steadyPressure = 1 / 4
 const steadyPieceBytes = 8 * pieceBytes
 /**
- * How long the flusher runs without pauses after a request for space. An append that still waits repeats its request
- * within this time.
+ * How long the flusher works without pauses after an append has requested memory or journal space. An append that still
+ * waits repeats its request within this time.
  */
 const hurryMs = 1500
 
@@ -79,15 +80,18 @@ export class Flusher {
   readonly #onBlocked: (error: unknown) => void
   /** Partitions with something to flush or seal, each with the time since when it has waited. */
   readonly #dirty = new Map<PartitionFlush, number>()
-  /** The partitions that the last scan selected, the most urgent last. */
+  /** The partitions that the last scan selected for flushing, the most urgent last. */
   #next: PartitionFlush[] = []
   #running: Promise<void> | null = null
   #timer: Timer | null = null
   #again = false
-  /** Set when an append has waited for memory. Runs of any size are then flushed until none is left. */
+  /**
+   * Set when an append has waited for memory. Every partition is then flushed, however small its backlog, until none is
+   * left.
+   */
   #isHurried = false
   #hurriedAtMs = Number.NEGATIVE_INFINITY
-  /** True if the last attempt failed with a transient error. */
+  /** True if the last flush failed with a transient error. */
   #blocked = false
   /** True while waiting for the retry timer; `kick` does nothing meanwhile. */
   #pausing = false
@@ -155,8 +159,8 @@ export class Flusher {
   }
 
   /**
-   * Called when the journal is waiting for a file. Flushes what pins the oldest file without pauses; flushing
-   * everything would take longer.
+   * Called when the journal is out of files. Flushes, without pauses, the batches that keep the oldest journal file
+   * from being reused; flushing everything would take longer.
    */
   freeJournal(): void {
     this.#next = []
@@ -165,7 +169,7 @@ export class Flusher {
     this.kick()
   }
 
-  /** Finishes the current run and stops. */
+  /** Finishes the flush in progress and stops. */
   async stop(): Promise<void> {
     this.#stopped = true
     this.#timer?.cancel()
@@ -207,23 +211,23 @@ export class Flusher {
     const { isSteady } = this.#inflow
     const calmBytes = isSteady ? steadyPieceBytes : pieceBytes
     const bytesMax = Math.min(isCalm ? calmBytes : Number.POSITIVE_INFINITY, this.#settings.runBytesMax)
-    // Remove the partition before flushing. If it makes no progress, it is picked again only after a change, and that
-    // change may arrive during the flush.
+    // Remove the partition from `#dirty` first. If the flush makes no progress, the partition is picked again only
+    // after a change, and that change may arrive during the flush.
     const since = this.#dirty.get(log) ?? beganMs
     this.#dirty.delete(log)
     const didSomething = await log.flushNext(bytesMax, isCalm && !isSteady ? this.#pace : null).catch(error => {
       this.#dirty.set(log, since)
       throw error
     })
-    // If the run was flushed only in part, the remainder is due at once.
+    // If the size limit left some batches unflushed, they are due at once.
     if (didSomething && log.needsFlush)
       this.#dirty.set(log, log.unflushedBytes >= bytesMax ? Number.NEGATIVE_INFINITY : this.#clock.monotonicMs())
     if (isCalm && didSomething) await this.#pace.rest(beganMs, restPerWork * this.#journal.flushSlack())
   }
 
   /**
-   * Whether to flush in pieces with pauses. The backlog of a burst can wait as long as no append is waiting for it,
-   * because single records need the disk more.
+   * Whether to flush in pieces with pauses. The backlog of a burst can wait unless appends need its memory or journal
+   * space, because low-latency produce requests need the disk more.
    */
   #mayRest(log: PartitionFlush, nowMs: number): boolean {
     const isWaitedFor = nowMs - this.#hurriedAtMs < hurryMs

@@ -35,13 +35,13 @@ export interface Pinned extends Pick<JournalEntry, 'kind' | 'segmentId' | 'base'
   readonly cached?: Pick<CachedBytes, 'slabs'>
 }
 
-/** The entries of one replica that exist only in the journal. */
+/** A run: the consecutive entries of one replica that exist only in the journal, and not in a segment file. */
 export interface JournalRun {
   readonly oldest: JournalFile
   readonly bytes: number
   /** An upper bound on its number of batches. */
   readonly count: number
-  /** True if the flusher cannot release it; only time or other nodes can. */
+  /** True if flushing cannot release these entries: they wait for other nodes, or for the delayed deletion of files. */
   readonly isStuck: boolean
   entries(): readonly Pinned[]
 }
@@ -50,18 +50,21 @@ export interface ForwardingDeps {
   readonly files: JournalFiles
   readonly partitions: ReadonlySet<PartitionLog>
   readonly dropped: ReadonlySet<DropJournalEntry>
-  /** Runs smaller than this are thin. */
+  /**
+   * A replica's unflushed batches count as thin, and so are copied forward instead of flushed, if they total fewer
+   * bytes.
+   */
   readonly thinBytes: number
   readonly journalBytesMax: number
   readonly fileBytes: number
   /** Bytes written to the journal since the start. */
   writtenBytes(): number
   /**
-   * The sequence number of the newest file that would exceed the journal's target size if the journal grew by
+   * The sequence number of the newest file that must be freed to keep the journal within its target size, if it grew by
    * `moreBytes`. 0 if there is none.
    */
   surplus(moreBytes: number): number
-  /** Called when all entries of a round are durable, so that files may now be freeable. */
+  /** Called when all entries that were copied forward are durable, so their old journal files may now be freed. */
   onDone(): void
 }
 
@@ -69,7 +72,7 @@ interface ChosenRun extends JournalRun {
   readonly chosen: readonly Pinned[]
 }
 
-/** The share of the journal's size limit that one round may forward. */
+/** The share of the journal's size limit that may be copied from old journal files to new ones in one round. */
 export const forwardedShare = 1 / 8
 /**
  * The share of a file that forwarded entries may fill. The rest is for headers, and for metadata entries written
@@ -78,11 +81,11 @@ export const forwardedShare = 1 / 8
 const filledShare = 7 / 8
 const lastSpareShare = 1 / 2
 /**
- * The most bytes of thin runs in one round. Appends wait while a round is written, for 0.1 to 0.2 s. The flusher
- * handles the remaining thin runs.
+ * The most bytes of thin runs (small unflushed backlogs) that one round copies forward. Appends wait while a round is
+ * written, for 0.1 to 0.2 s. The flusher handles the remaining thin runs.
  */
 const thinRoundBytesMax = 32 << 20
-/** The factor by which runs are expected to grow before the next round. */
+/** The factor by which the bytes to copy forward are expected to grow before the next round. */
 const growth = 1.5
 
 export class JournalForwarding {
@@ -97,21 +100,21 @@ export class JournalForwarding {
     this.#leftBytes = ground.journalBytesMax * forwardedShare
   }
 
-  /** Whether a round is in progress, which will soon unpin entries in the oldest files. */
+  /** Whether entries are being copied forward, which will soon unpin the oldest journal files. */
   get isUnderWay(): boolean {
     return this.#underWay > 0
   }
 
   /**
-   * Whether only forwarding can release the oldest pinned file. It may then use the last spare. Thin runs do not
-   * justify that, because the flusher can release them too.
+   * Whether the oldest needed journal file can be freed only by copying its entries forward, which may then use the
+   * last spare file. Entries that the flusher can release do not justify that.
    */
   get isDue(): boolean {
     const { oldestNeeded } = this.#ground.files
     return this.#choose(this.#candidates(false), lastSpareShare).some(({ oldest }) => oldest === oldestNeeded)
   }
 
-  /** Starts a round. Returns the entries to write first in the journal file that is being started. */
+  /** Starts a round of copying old entries forward. Returns the entries to write first in the new journal file. */
   begin(): JournalEntry[] {
     const { files, fileBytes } = this.#ground
     // With thousands of partitions a scan is costly, so one scan serves both this round and the preparation of the
@@ -130,8 +133,9 @@ export class JournalForwarding {
   }
 
   /**
-   * Chooses the runs to forward: those that start in surplus files, or in files that must be freed together with them.
-   * They must fit in `filesFree` files. A value below 1 means a part of the last spare, which only stuck runs may use.
+   * Chooses the runs (each replica's unflushed entries) to copy forward: those that start in files beyond the journal's
+   * target size, or in files that must be freed together with them. They must fit in `filesFree` files. A value below 1
+   * means a part of the last spare, which only runs with `isStuck` may use.
    */
   #choose(candidates: readonly JournalRun[], filesFree: number): ChosenRun[] {
     const { files } = this.#ground
@@ -159,8 +163,8 @@ export class JournalForwarding {
   }
 
   /**
-   * Requests the spares that the next round will need: the file that starts it, any further files, and the last spare,
-   * which stays in reserve.
+   * Requests the spare journal files that the next round of forwarding will need: its first file, any further files,
+   * and the last spare, which stays in reserve.
    */
   #prepareNext(candidates: readonly JournalRun[]): void {
     const { files, fileBytes, journalBytesMax } = this.#ground
@@ -192,16 +196,16 @@ export class JournalForwarding {
     this.#countedBytes = writtenBytes
   }
 
-  /** The runs that could be forwarded, oldest first. */
+  /** The entries that could be copied forward, as one run for each replica, oldest first. */
   #candidates(withThin: boolean): JournalRun[] {
     const { files, partitions, dropped, thinBytes } = this.#ground
-    // Thin runs wait until the files of the previous round are freed. Otherwise each round would tie more files
-    // together.
+    // Small runs that the flusher could also release wait until the files of the previous round are freed. Otherwise
+    // each round would add to the files that can only be freed together.
     const thinMax = !withThin || files.live.some(({ goesWith }) => goesWith > 0) ? 0 : thinBytes
     const found: JournalRun[] = [...dropped].flatMap(note => note.runInJournal() ?? [])
     for (const log of partitions)
       for (const run of log.flush.runsInJournal()) if (run.isStuck || run.bytes < thinMax) found.push(run)
-    // Within a file, stuck runs come first, because nothing else can release them.
+    // Within a file, runs that cannot be flushed yet come first, because only forwarding can release them.
     return found.sort((a, b) => a.oldest.seq - b.oldest.seq || Number(b.isStuck) - Number(a.isStuck))
   }
 
@@ -228,8 +232,8 @@ class ForwardedEntry implements JournalEntry {
   readonly #goesWith: number
   readonly #onDone: () => void
   /**
-   * Releases this entry's reference to the bytes, which it holds because the batch may be flushed and evicted
-   * meanwhile.
+   * Releases this entry's reference to the batch's cache memory. The reference is needed because the batch may be
+   * flushed and evicted while it is being rewritten.
    */
   readonly #giveBack: () => void
   #file: JournalFile | null = null

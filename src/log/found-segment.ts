@@ -18,7 +18,7 @@ export interface FoundBatch {
   readonly length: number
   readonly file: JournalFile
   readonly position: number
-  /** The batch's position in the `ReplayCache`. */
+  /** The batch's position in the `ReplayCache`, which keeps short batches in memory during recovery. */
   readonly keptAt: number
 }
 
@@ -31,18 +31,24 @@ export interface FoundSegment {
    * neither.
    */
   producersInTable: readonly ProducerState[] | null
-  /** The producers of the batches flushed since then, in order. */
+  /** The producer states that later checkpoint entries recorded on top of `producersInTable`, in order. */
   producersSince: ProducerState[]
   /** Transactions whose abort marker is in the file. */
   aborted: AbortedRange[]
   batches: FoundBatch[]
   /** Offsets of batches that are known to be lost, in order. */
   lost: { readonly base: Offset; readonly end: Offset }[]
-  /** The end of the batches beyond `progress` that the segment file holds in place of the journal. */
+  /**
+   * The end of the uncommitted batches beyond `progress` that bypassed the journal, so that only the segment file has
+   * them.
+   */
   held: Held | null
   /** The log was once durable up to this offset, so any missing lower offset is lost. */
   knownEnd: Offset
-  /** How many journal corruptions of unknown extent had been seen at this segment's latest entry. */
+  /**
+   * How many corrupt journal ranges of unknown contents recovery had found when it read this segment's latest entry. A
+   * later corruption may have destroyed the segment's tail.
+   */
   damageSeen: number
   /** The replica's state as recorded on disk. Null if only the metadata knows the replica. */
   facts: ReplicaFacts | null

@@ -15,7 +15,10 @@ import type { Clock } from '../io/clock.ts'
 export interface CommitPaceSettings {
   readonly intervalMs: number
   readonly periodMs: number
-  /** In a period with fewer records or fewer groups than these, waiting would save too little. */
+  /**
+   * The journal delays group commits only after a period with at least this many records and groups. With fewer, a
+   * delay would save too little.
+   */
   readonly recordsMin: number
   readonly groupsMin: number
   /** Once this many bytes are queued, the group is written without further waiting. */
@@ -26,21 +29,25 @@ export interface CommitPaceSettings {
 export function commitPaceSettings(intervalMs: number): CommitPaceSettings | undefined {
   if (intervalMs === 0) return undefined
   const periodMs = 100
-  // Wait even at half the group rate that the interval allows, because the node still saves messages and ticks.
+  // Delay commits even at half the commit rate that the interval allows, because the node still saves network messages
+  // and event loop ticks.
   const groupsMin = periodMs / intervalMs / 2
   return { intervalMs, periodMs, recordsMin: 150, groupsMin, bytesMax: 512 << 10 }
 }
 
-/** One period in this many has no waits, and serves as the baseline for the comparison. */
+/**
+ * In one period out of this many, group commits are not delayed. Its throughput is the baseline that shows whether
+ * delays slow producers.
+ */
 const periodsPerComparison = 20
 /**
- * After this many waits in a row with no new batch in their second half, assume that all producers are waiting for
- * their responses.
+ * After this many commit delays in a row with no new batch in their second half, assume that all producers are waiting
+ * for their responses.
  */
 const vainWaitsMax = 10
 /**
- * How many periods pass without waits after an attempt that slowed producers. The number doubles with each such attempt
- * in a row.
+ * For how many periods commit delays are suspended after they slowed producers. The number doubles each time that
+ * happens in a row.
  */
 const pausePeriodsMin = 2
 const pausePeriodsMax = 256
@@ -58,8 +65,8 @@ export class GroupCommitPolicy {
   #groups = 0
   #overlaps = 0
   /**
-   * The current attempt at waiting, or null while the journal does not wait. `before` is the batch count of the period
-   * before the attempt, and `batches` the total of the periods since.
+   * The current trial of delayed group commits, or null while commits are not delayed. `before` is the batch count of
+   * the period before the trial, and `batches` the total of the periods since.
    */
   #attempt: { readonly before: number; batches: number; periods: number } | null = null
   #vainWaits = 0
@@ -86,7 +93,7 @@ export class GroupCommitPolicy {
     return this.#isUrgent || this.#bytes >= this.#settings.bytesMax
   }
 
-  /** A batch that may wait was queued. */
+  /** Called when a batch is queued whose commit may be delayed. */
   noteBatch(records: number, bytes: number): void {
     this.#batches++
     this.#records += records
@@ -95,7 +102,7 @@ export class GroupCommitPolicy {
     if (this.#attempt !== null) this.#arrivedMs = this.#clock.monotonicMs()
   }
 
-  /** An entry that must not wait was queued. */
+  /** Called when an entry is queued whose commit must not be delayed. */
   noteUrgent(): void {
     this.#isUrgent = true
   }
@@ -110,7 +117,7 @@ export class GroupCommitPolicy {
     return Math.max(Math.round(leftMs), 0)
   }
 
-  /** Called when a wait has lasted its full time. */
+  /** Called when a group commit was delayed for the full interval. */
   noteWaited(): void {
     const wasVain = this.#arrivedMs < this.#beganMs + this.#settings.intervalMs / 2
     this.#vainWaits = wasVain ? this.#vainWaits + 1 : 0

@@ -22,9 +22,12 @@ import type { PartitionLog } from './partition-log.ts'
 import type { SegmentReplica } from './segment-replica.ts'
 
 export interface JournalBypassSettings {
-  /** A batch of this size starts a queue, and this many queued bytes are worth another run. */
+  /**
+   * A batch of this size starts a bypass of the journal for its replica. The bypass continues while this many bytes are
+   * queued.
+   */
   readonly bytesMin: number
-  /** The most bytes in one run. A single batch may be longer. */
+  /** The most bytes in one write to a segment file. A single batch may be longer. */
   readonly runBytesMax: number
   /**
    * The bypass starts only when this many bytes are waiting to become durable. With less, the journal is faster,
@@ -32,8 +35,8 @@ export interface JournalBypassSettings {
    */
   readonly waitingBytesMin: number
   /**
-   * Enables the bypass on cluster nodes; defaults to false. Recovery reads batches that a file already holds in either
-   * case.
+   * Enables the bypass on cluster nodes; defaults to false. Whatever the value, recovery reads batches that bypassed
+   * the journal earlier.
    */
   readonly inCluster?: boolean
 }
@@ -53,8 +56,8 @@ interface BypassQueue {
   readonly replica: SegmentReplica
   waiting: CachedBatch[]
   /**
-   * A journal entry about the replica that arrived during a write, and all entries and batches after it. They go to the
-   * journal when the queue ends.
+   * A journal entry about the replica that arrived during a segment file write, and all entries and batches after it.
+   * They go to the journal when this replica stops bypassing it.
    */
   rest: JournalEntry[] | null
   isWriting: boolean
@@ -63,8 +66,8 @@ interface BypassQueue {
 /** More concurrent file writes would leave no I/O thread for the journal. */
 const writesMax = 3
 /**
- * The first run also writes the earlier batches that the file lacks. If those exceed this many runs, the flusher must
- * write them first.
+ * The first direct write to a segment file includes the earlier batches that the file lacks. If those exceed this many
+ * times `runBytesMax`, the flusher must write them first.
  */
 const backlogRunsMax = 2
 
@@ -72,11 +75,11 @@ export class JournalBypass {
   readonly #settings: JournalBypassSettings | null
   readonly #ground: JournalBypassDeps
   /**
-   * The queue that has waited longest comes first. Keyed by segment, so a replica that replaces a dropped one queues
-   * behind it, and the journal keeps their order.
+   * The queues of batches that bypass the journal, the longest waiting first. Keyed by segment, so a replica that
+   * replaces a dropped one queues behind it, and the journal keeps their order.
    */
   readonly #lines = new Map<SegmentId, BypassQueue>()
-  /** Replicas that may be sealed before their newest batches. */
+  /** Replicas that may be sealed at an offset below their newest batches, and so must no longer bypass the journal. */
   readonly #ending = new WeakSet<SegmentReplica>()
   /** The size of all batches that are not durable yet, whether or not they bypass the journal. */
   #waitingBytes = 0
@@ -84,7 +87,7 @@ export class JournalBypass {
   #isClosed = false
   #hasFailed = false
   #onIdle: (() => void) | null = null
-  /** Bytes written past the journal since the start. */
+  /** Bytes that have bypassed the journal since the start. */
   bytes = 0
 
   constructor(settings: JournalBypassSettings | null, ground: JournalBypassDeps) {
@@ -101,8 +104,8 @@ export class JournalBypass {
   }
 
   /**
-   * Whether the segment has a queue. No other code may then write to this replica's file, or to that of its
-   * replacement.
+   * Whether batches of this segment are bypassing the journal. No other code may then write to this replica's file, or
+   * to that of its replacement.
    */
   has(replica: SegmentReplica): boolean {
     return this.#lines.has(replica.id)
@@ -155,8 +158,8 @@ export class JournalBypass {
   }
 
   /**
-   * Starts the writes that are ready. Called when a write has ended, or when the batches ahead of a queue have become
-   * durable.
+   * Starts the segment file writes that are ready. Called when a write has ended, or when a replica's earlier batches
+   * have become durable in the journal.
    */
   check(): void {
     for (const line of this.#lines.values()) {
@@ -180,14 +183,17 @@ export class JournalBypass {
   }
 
   /**
-   * Called when the journal is out of files. Ends the queues that wait for a batch in the journal's queue. The flusher
-   * skips replicas that have a queue, and they may be the ones that pin the journal's files.
+   * Called when the journal is out of files. Ends the bypass for replicas that wait for an earlier batch in the
+   * journal's queue. The flusher skips replicas in the bypass, and they may be the ones that pin the journal's files.
    */
   giveWay(): void {
     for (const line of [...this.#lines.values()]) if (!line.isWriting && !isNext(line)) this.#leave(line)
   }
 
-  /** Ends the queue of a dropped replica, which would never be written. The journal completes its queued batches. */
+  /**
+   * Ends the bypass for a dropped replica, whose file would never be written. Its queued batches go to the journal,
+   * which completes their writes.
+   */
   forget(replica: SegmentReplica): void {
     const line = this.#lines.get(replica.id)
     if (line !== undefined && !line.isWriting) this.#leave(line)
@@ -255,12 +261,13 @@ export class JournalBypass {
   }
 
   /**
-   * Ends a queue and hands its contents to the journal. The order is kept, because the journal already has the
-   * checkpoint of the last run.
+   * Ends the bypass for a replica and moves its queued entries to the journal. The order is kept, because the journal
+   * already has the checkpoint of the last direct write.
    */
   #leave({ log, replica, waiting, rest }: BypassQueue): void {
     this.#lines.delete(replica.id)
-    // At a graceful shutdown, the held batches must reach the journal before the batches that follow them.
+    // At a graceful shutdown, uncommitted batches that only the segment file has must reach the journal before the
+    // batches that follow them.
     if (this.#isClosed && replica.facts.isOnDisk && replica.held.end < replica.nextOffset) log.flush.giveHeld(replica)
     for (const batch of waiting) this.#ground.toJournal(batch)
     for (const entry of rest ?? []) this.#ground.toJournal(entry)

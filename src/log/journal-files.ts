@@ -41,9 +41,12 @@ export interface JournalSettings {
   /** How many freed files are kept for reuse. Further ones are deleted. */
   readonly sparesMax: number
   readonly groupBytesMax: number
-  /** How long the journal waits for another group before it writes a mark, which proves the last group durable. */
+  /**
+   * How long the journal waits for another group of entries before it writes an empty group (a mark), which proves the
+   * last group durable.
+   */
   readonly markDelayMs: number
-  /** Absent if groups never wait for more batches. */
+  /** The settings for delaying group commits to collect more batches. Absent if commits are never delayed. */
   readonly pace?: CommitPaceSettings | undefined
   /**
    * True on cluster nodes, which record their replicas in the journal. Files then have the format version that allows
@@ -93,15 +96,18 @@ export interface FoundFiles {
 
 const spareTarget = 2
 const zeros = Buffer.alloc(pieceBytes)
-/** Large enough to bypass the page cache. The journal's first writes would only have to drop those pages again. */
+/**
+ * The write size for filling a new file with zeros when it is urgent. Large enough to bypass the page cache: the
+ * journal's first writes would only have to drop those pages again.
+ */
 const hurriedPieceBytes = 8 * pieceBytes
 const retryMs = 250
 const checksPerAttempt = 20
 /** If a file fills up faster than this, the next one is created without pauses. */
 const slowFileMs = 2000
 /**
- * After this long without a request for a file, creation is throttled again. A waiting journal repeats its request more
- * often.
+ * After this long without a request for a file, file creation is throttled again. A journal that is waiting for a file
+ * repeats its request sooner than this.
  */
 const quietMs = 500
 
@@ -127,7 +133,10 @@ export class JournalFiles {
   #preparing: Promise<void> | null = null
   #retry: Timer | null = null
   #closed = false
-  /** An embedded broker's process survives the failure, and would otherwise keep creating files. */
+  /**
+   * True after a fatal disk error. The process of an embedded broker survives that error, and would otherwise keep
+   * creating files.
+   */
   #hasFailed = false
   #takenAtMs = Number.NEGATIVE_INFINITY
   /** When a file was last requested, successfully or not. */
@@ -184,7 +193,7 @@ export class JournalFiles {
     return this.#room.isRefused('files')
   }
 
-  /** Takes over what recovery found. */
+  /** Takes over the journal files that recovery found. */
   adopt({ live, spares, slots, nextSeq }: FoundFiles): void {
     invariant(this.#live.length === 0, 'files are adopted once')
     this.#live.push(...live)

@@ -32,7 +32,7 @@ const groupMagic = 0x5447_5250 // "TGRP"
 export const entryKinds = {
   /** A record batch as the producer sent it, except that its offsets are assigned. */
   batch: 1,
-  /** A segment file holds everything below `end`, synced. */
+  /** States that a segment file holds all offsets below `end`, and is synced. */
   checkpoint: 2,
   /** An entry of the metadata's Raft log. */
   raftEntry: 3,
@@ -55,7 +55,7 @@ export interface FileHeader {
   readonly diskId: Buffer
   readonly fileSeq: number
   readonly fileBytes: number
-  /** Random for each generation of a file. The checksum of its group headers starts from it. */
+  /** Chosen at random each time the file is reused. The checksums of its group headers start from this value. */
   readonly salt: number
 }
 
@@ -68,11 +68,14 @@ export interface GroupHeader {
   /** Header and entries, without the padding to the next sector. */
   readonly bytes: number
   readonly entries: number
-  /** Made by `addEntryChecksum` from each entry in order; `noEntriesChecksum` where the group states none. */
+  /**
+   * Computed by `addEntryChecksum` over the group's entries in order; `noEntriesChecksum` if the group has no such
+   * checksum.
+   */
   readonly entriesChecksum: number
 }
 
-/** The `entriesChecksum` of a mark, and of every group written by a release without this field. */
+/** The `entriesChecksum` of an empty group (a mark), and of every group written by a release without this field. */
 export const noEntriesChecksum = 0
 
 export interface EntryHeader {
@@ -150,8 +153,8 @@ export function decodeGroupHeader(source: Buffer, at: number, salt: number): Gro
 }
 
 /**
- * The file generation that a group header states, unverified. Used for a file whose own header, and with it the salt,
- * is lost.
+ * Returns the generation (`fileSeq`) that a group header states, without verifying its checksum. Used if the file's
+ * header, which holds the checksum's salt, is lost.
  */
 export function claimedFileSeq(source: Buffer): number | null {
   return source.readUInt32BE(0) === groupMagic ? readInt64(source, 8) : null

@@ -39,7 +39,7 @@ export class JournalQueue {
     for (const fifo of this.#ranks) fifo.clear()
   }
 
-  /** The next entry among the ranks up to `last`. */
+  /** Returns the next entry to write among the priority ranks up to `last`, or null if there is none. */
   first(last: Rank): JournalEntry | null {
     for (let rank = 0; rank <= last; rank++) {
       const { first } = this.#of(rank as Rank)
@@ -49,8 +49,9 @@ export class JournalQueue {
   }
 
   /**
-   * Takes as many whole entries of the ranks up to `last` as fit in a group of `bytesMax`. `first` is the entry for
-   * which space was reserved. It is always included, whatever has been queued since, because only it is known to fit.
+   * Dequeues as many whole entries of the priority ranks up to `last` as fit in a group of `bytesMax`. `first` is the
+   * entry for which file space was reserved. It is always included, whatever has been queued since, because no other
+   * entry is known to fit.
    */
   gather(first: JournalEntry | null, bytesMax: number, last: Rank): JournalEntry[] {
     const entries: JournalEntry[] = []

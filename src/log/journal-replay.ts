@@ -1,8 +1,8 @@
 /**
- * Replays the journal at startup. Only the exact next group at its exact position counts. If it is missing, one
- * question decides: does any later group exist? A group is written only after the previous one is synced. So if a later
- * group exists, the missing one was durable: that is corruption, which is reported and skipped. If none exists, the
- * missing group is a torn tail that was never acknowledged, and it is truncated.
+ * Replays the journal at startup, one group (the entries of one sync) at a time. Only the exact next group at its exact
+ * position is accepted. A group is written only after the previous one is synced. So if a group is missing and a later
+ * one exists, the missing one was durable: that is corruption, which is reported and skipped. If no later group exists,
+ * the missing group is a torn tail that was never acknowledged, and it is truncated.
  */
 import { isDiskFull, TidelogError } from '../base/errors.ts'
 import type { Disk, DiskFile } from '../io/disk.ts'
@@ -25,8 +25,8 @@ import { ReopenableFile } from './reopenable-file.ts'
 import { syncFile } from './whole-file.ts'
 
 /**
- * In a cluster, a backup cannot be restored beside running nodes, and an empty directory would lose the records that
- * only this node has.
+ * Advice to the operator when the journal is corrupt. In a cluster, a backup cannot be restored beside running nodes,
+ * and an empty directory would lose the records that only this node has.
  */
 export const withoutJournalAdvice =
   'restore a standalone broker from a backup into another directory; without one, and in a cluster, move the files in journal/ elsewhere and start with --accept-data-loss, which gives up the records and topics that only this journal has'
@@ -65,7 +65,7 @@ export async function findJournalFiles(disk: Disk, identity: Identity, fromSeq: 
   return { live, spares, slots, nextSeq: fromSeq + live.length }
 }
 
-/** Every generation from `fromSeq` on must be present. A gap means that a file was removed. */
+/** Throws unless the journal files are numbered consecutively from `fromSeq`. A gap means that a file was removed. */
 function newestRun(found: readonly JournalFile[], fromSeq: number): JournalFile[] {
   found.forEach((file, index) => {
     const expected = fromSeq + index
@@ -272,8 +272,9 @@ class JournalReplay {
   }
 
   /**
-   * Searches for proof that this group was durable: a later group, a later file (which was started only after this
-   * group's sync), or the checkpoint table. Returns the next group's number, or null if there is no proof.
+   * Searches for proof that this damaged group was once durable, and not a torn write: a later group, a later file
+   * (which was started only after this group's sync), or the checkpoint table. Returns the next group's number, or null
+   * if there is no proof.
    */
   async #laterGroup(index: number, { header, later }: GroupStep): Promise<number | null> {
     const after = later ?? (await this.#firstGroupAfter(index, header.groupSeq + 1))
@@ -310,7 +311,10 @@ class JournalReplay {
   }
 }
 
-/** Several of the largest ordinary groups, so that few groups cross the end of the window and are read twice. */
+/**
+ * The size of a read during replay. It holds several of the largest ordinary groups, so that few groups cross the end
+ * of a read and are read twice.
+ */
 const windowBytes = 16 << 20
 
 /** Reads the byte ranges that the journal parser asks for, until the parser has a result. */

@@ -1,8 +1,9 @@
 /**
- * Walks the groups of one journal file, for recovery and for `tidelog inspect`. Only the exact next group at its exact position counts.
- * Where that group is missing or damaged, the walk searches for a later one, which proves that it was durable.
+ * Parses one journal file into groups (the entries of one sync), for recovery and for `tidelog inspect`. Only the exact
+ * next group at its exact position is accepted. If that group is missing or damaged, the parser searches for a later
+ * group, which proves that the damaged one was durable.
  *
- * The walk does no I/O: it yields the ranges that it needs, and the caller reads them.
+ * The parser does no I/O: it yields the byte ranges that it needs, and the caller reads them.
  */
 import { ropeOf } from '../base/rope.ts'
 import { batchCrcMatches, batchHeaderBytes, readBatchHeader } from '../wire/record-batch.ts'
@@ -22,29 +23,37 @@ import {
 } from './journal-format.ts'
 
 export interface WalkedFile {
-  /** The number of this use of the file. Groups of earlier uses do not count. */
+  /**
+   * The file's generation, which rises each time the file is reused. Groups left from earlier generations are ignored.
+   */
   readonly seq: number
   readonly salt: number
   readonly bytes: number
 }
 
-/** The caller responds with exactly these bytes, or with null if the file ends before. It may overwrite them with the next read. */
+/**
+ * A parser that yields the byte ranges that it needs. The caller passes back exactly those bytes, or null if the file
+ * ends earlier. The next read may overwrite them.
+ */
 export type Reads<T> = Generator<{ readonly position: number; readonly length: number }, T, Buffer | null>
 
 export interface CheckedEntry {
   readonly header: EntryHeader
   /** The position within the group. */
   readonly at: number
-  /** Valid until the walk's next step. */
+  /** Valid until the parser's next step. */
   body: Buffer
   readonly isIntact: boolean
 }
 
 export interface CheckedGroup {
   readonly header: GroupHeader
-  /** Up to the first entry whose header is damaged or left from an earlier write. */
+  /** The group's entries, up to the first whose header is damaged or left from an earlier write. */
   readonly entries: readonly CheckedEntry[]
-  /** Each entry is intact, but some are left from an earlier write, and nothing says which. */
+  /**
+   * True if each entry is intact, but the group's checksum shows that some unknown entries are left from an earlier
+   * write.
+   */
   readonly isMixed: boolean
   readonly isIntact: boolean
 }
@@ -66,7 +75,7 @@ export const scanBytes = 4 << 20
 export class JournalWalk {
   readonly #file: WalkedFile
   #position = sectorBytes
-  /** The number of the next group. Null accepts any. */
+  /** The number that the next group must have. Null accepts any number. */
   #expected: number | null
 
   constructor(file: WalkedFile, expected: number | null) {
@@ -78,7 +87,7 @@ export class JournalWalk {
     const [position, expected] = [this.#position, this.#expected]
     const group = yield* this.#expectedGroup()
     if (group?.isIntact) return this.#pass(group, null)
-    // The search overwrites the bytes of the group.
+    // Copy the bodies, because the search for a later group overwrites the read buffer.
     for (const entry of group?.entries ?? []) entry.body = Buffer.from(entry.body)
     const later = yield* group === null
       ? findGroup(this.#file, position, expected ?? 0)
@@ -127,7 +136,10 @@ function groupAt(file: WalkedFile, bytes: Buffer, at: number, position: number):
   return group.bytes >= groupHeaderBytes && position + group.bytes <= file.bytes ? group : null
 }
 
-/** The entries of a group are numbered consecutively, so an entry with another number is left from an earlier write. */
+/**
+ * Decodes and verifies a group's entries. They are numbered consecutively, so an entry with another number is left from
+ * an earlier write.
+ */
 function checkGroup(group: GroupHeader, bytes: Buffer | null): CheckedGroup {
   if (bytes === null) return { header: group, entries: [], isMixed: false, isIntact: false }
   const entries: CheckedEntry[] = []

@@ -46,7 +46,7 @@ export interface JournalEntry {
   readonly isBehindBatches?: boolean
   /**
    * For batches: this one holds offset commits of consumer groups. It is written before other batches, and may use a
-   * share of the reserved file.
+   * share of the journal file that is reserved for a full disk.
    */
   readonly isCommit?: boolean
   /** For batches: a busy journal may wait for more batches before it writes this one (`group-commit-policy.ts`). */
@@ -65,7 +65,7 @@ export interface JournalEntry {
 
 /** Supplies the entries from older files that are rewritten at the start of a new file (`forwarding.ts`). */
 export interface EntryForwarder {
-  /** True if forwarding is urgent enough to use the last spare file. */
+  /** True if copying old entries forward is urgent enough to use the last spare journal file. */
   readonly isDue: boolean
   begin(): readonly JournalEntry[]
 }
@@ -117,7 +117,9 @@ export class Journal {
   readonly #pace: GroupCommitPolicy | null
   /** Ends the current wait for more batches. Null while the journal is not waiting. */
   #endGathering: (() => void) | null = null
-  /** Bytes of the reserve that offset commits have used since there last was a spare file. */
+  /**
+   * Bytes that offset commits have written to the last, reserved journal file since the journal ran out of spare files.
+   */
   #reserveUsed = 0
   /**
    * The file that this process has fully synced at least once, including any bytes that an earlier process left in it.
@@ -129,13 +131,13 @@ export class Journal {
   #sequence: number
   /** Every group below this one is synced. */
   #durableBefore: number
-  /** Every group below this number is proven durable by a later group or a mark. */
+  /** For every group below this number, a later group (which may be empty) on disk proves that it was synced. */
   #provenBefore: number
   #running: Promise<void> | null = null
   #markTimer: Timer | null = null
   #markWanted = false
   #stalled = false
-  /** How many times the journal has waited since it last got a file. */
+  /** How many times the journal has waited for a free file since it last got one. */
   #waits = 0
   #failed = false
   #closing = false
@@ -151,8 +153,8 @@ export class Journal {
     /** Called after `durable` has run for all entries of a group. */
     onCommitted?: () => void
     /**
-     * Called when there is no file for the next group. Old files must then be freed, and nothing else may trigger that.
-     * Repeated periodically while the shortage lasts.
+     * Called when there is no file for the next group. The callback must free old files, because no other event may do
+     * so. Repeated periodically while the shortage lasts.
      */
     onShort?: () => void
     forwarded?: EntryForwarder
@@ -200,7 +202,7 @@ export class Journal {
     return { file: this.#file, position: this.#position }
   }
 
-  /** The number that the next group gets: all that a checkpoint table needs to know about groups. */
+  /** The sequence number that the next group of entries gets. A checkpoint table needs no other group state. */
   get nextGroupSeq(): number {
     return this.#groupSeq
   }
@@ -211,8 +213,8 @@ export class Journal {
   }
 
   /**
-   * Gives all later entries sequence numbers above `sequence`. That number is recorded outside the journal, although a
-   * crash may have lost its entry.
+   * Gives all later entries sequence numbers above `sequence`. A metadata snapshot may refer to that number although a
+   * crash has lost the entry that had it.
    */
   numberBehind(sequence: number): void {
     this.#sequence = Math.max(this.#sequence, sequence + 1)
@@ -223,8 +225,8 @@ export class Journal {
   }
 
   /**
-   * Writes a mark at the position where writing continues. After a crash this must come first: it overwrites a torn
-   * group, which must not be found again after later groups have gone to another file.
+   * Writes an empty group (a mark) where writing continues. After a crash this must be the first write: it overwrites a
+   * torn group, which recovery must not find again after later groups have gone to another file.
    */
   async open(): Promise<void> {
     if (this.#file !== null && this.#position + sectorBytes > this.#file.bytes) return
@@ -235,7 +237,7 @@ export class Journal {
     if (this.#file !== null && this.#file.version < this.#files.version) this.#position = this.#file.bytes
   }
 
-  /** Queues an entry according to its rank (`journal-queue.ts`). */
+  /** Queues an entry according to its priority (`journal-queue.ts`). */
   append(entry: JournalEntry): void {
     // After a failure or during close, the entry is dropped without callbacks, so it is never acknowledged.
     if (this.#failed || this.#closing) return
@@ -249,7 +251,7 @@ export class Journal {
     this.#wake?.()
   }
 
-  /** Writes and syncs what is queued, proves it with a mark, and stops. */
+  /** Writes and syncs the queued entries, appends an empty group that proves them durable, and stops. */
   async close(): Promise<void> {
     if (this.#closing) return
     this.#closing = true
@@ -257,7 +259,7 @@ export class Journal {
     this.#wake?.()
     this.#endGathering?.()
     await this.#running
-    // Skip the mark on a full disk, because a descriptor that has reported a full disk is not used again.
+    // Skip the final empty group on a full disk, because a descriptor that has reported a full disk is not used again.
     if (!this.#failed && !this.#room.isRefused('journal') && this.#provenBefore < this.#durableBefore) {
       this.#markWanted = true
       await this.#run()
@@ -293,7 +295,7 @@ export class Journal {
     }
   }
 
-  /** Reports a queued entry to the commit pace. A checkpoint neither starts a wait nor ends one. */
+  /** Reports a queued entry to the group commit policy. A checkpoint neither starts a commit delay nor ends one. */
   #tellPace(pace: GroupCommitPolicy, entry: JournalEntry): void {
     if (entry.mayWait === true && entry.isEager !== true) pace.noteBatch(entry.end - entry.base, entry.body.length)
     else if (entry.kind !== entryKinds.checkpoint) pace.noteUrgent()
@@ -345,8 +347,8 @@ export class Journal {
   }
 
   /**
-   * The last rank that may be written now. Without a spare file, the rest of the last file is a reserve, and producers'
-   * batches wait.
+   * The lowest priority of entries that may be written now. Without a spare file, the rest of the last file is
+   * reserved, and producers' batches wait.
    */
   #lastRank(): Rank {
     if (this.#files.hasSpare) return ranks.batches
@@ -354,8 +356,8 @@ export class Journal {
   }
 
   /**
-   * Ensures that the current file has space for a group of `bytes`. Returns false if the caller must pick its first
-   * entry and try again.
+   * Ensures that the current file has space for a group of `bytes`. Returns false if the queue may have changed
+   * meanwhile; the caller must then pick the group's first entry again.
    */
   async #haveFile(bytes: number, critical: boolean): Promise<boolean> {
     if (this.#file !== null && this.#position + toSector(bytes) <= this.#file.bytes) return true
@@ -373,19 +375,24 @@ export class Journal {
     this.#file = next
     this.#waits = 0
     this.#position = sectorBytes
-    // Every live file must contain a group, so forward only into a full-size file, in which the first forwarded entry
-    // is sure to fit.
+    // Every live file must contain a group. So copy old entries forward only into a full-size file, in which the first
+    // of them is sure to fit.
     const forwarded = next.bytes === this.#settings.fileBytes ? this.#forwarded.begin() : []
     for (const entry of forwarded) this.#queue.push(entry)
     return forwarded.length === 0
   }
 
-  /** Checks only every few waits, because every batch that arrives during a stall leads here. */
+  /**
+   * Whether old entries may be copied forward into the last spare file. Checked only every few waits, because every
+   * batch that arrives during a stall leads here.
+   */
   #mayTakeLast(): boolean {
     return this.#waits % waitsPerAsk === 0 && this.#forwarded.isDue
   }
 
-  /** Waits until a file may be available, or until an entry arrives that may use the reserve. */
+  /**
+   * Waits until a file may be available, or until an entry arrives that may use the reserved space of the last file.
+   */
   async #wait(critical: boolean): Promise<void> {
     if (this.#closing) return this.#giveUp()
     this.#files.prepare()
@@ -409,7 +416,7 @@ export class Journal {
     this.#markWanted = false
   }
 
-  /** The group's bytes: headers and short bodies in the scratch buffer, long chunks by reference. */
+  /** Encodes a group. Headers and short bodies are copied into the scratch buffer, and long chunks are referenced. */
   #encode(file: JournalFile, entries: readonly JournalEntry[]): { chunks: Buffer[]; bytes: number } {
     let bytes = groupHeaderBytes
     let scratchBytes = groupHeaderBytes

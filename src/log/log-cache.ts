@@ -19,7 +19,10 @@ export interface Slab {
   batches: number
   /** How many reads may still be using its bytes. */
   readers: number
-  /** Recycles the slab. Set when it holds no batch but still has readers, and called when the last reader is done. */
+  /**
+   * A callback that recycles the slab. It is set when the slab holds no batch but still has readers, and called when
+   * the last reader is done.
+   */
   onUnread: (() => void) | null
 }
 
@@ -39,8 +42,8 @@ const slabBytesMax = 1 << 20
 const slabBytesMin = 4096
 const slabsMin = 64
 /**
- * Batches up to this size get separate slabs. They often belong to low-traffic partitions and stay longest, so they
- * would keep shared slabs alive.
+ * Batches up to this size are kept in other slabs than longer ones. They often belong to low-traffic partitions and
+ * stay longest, so they would keep shared slabs alive.
  */
 const shortBatchBytes = 16 * 1024
 /**
@@ -49,7 +52,8 @@ const shortBatchBytes = 16 * 1024
  */
 const batchOverheadBytes = 640
 /**
- * The share of the budget that this overhead may take. The garbage collector scans each of these objects repeatedly.
+ * The share of the cache's budget that the batches' bookkeeping objects may take. The garbage collector scans each of
+ * these objects repeatedly.
  */
 const overheadShareMax = 1 / 8
 /** Flushed batches are evicted above this fill level, so that new batches need not wait for an eviction. */
@@ -278,7 +282,8 @@ export class LogCache {
 }
 
 /**
- * Runs `use` once the slab has no readers. If a reader never releases the slab, it is left to the garbage collector.
+ * Runs `use` once the slab has no readers. If a reader never releases the slab, the slab is left to the garbage
+ * collector.
  */
 function whenUnread(slab: Slab, use: () => void): void {
   if (slab.readers === 0) use()

@@ -89,8 +89,8 @@ export interface LogStoreHooks {
   /** Saves the metadata so that the journal no longer needs the entries of its Raft log. */
   readonly saveMetadata: () => Promise<void>
   /**
-   * The node's current incarnation, once its identity file has it durably. 0 before that, or if incarnations are not
-   * counted.
+   * The node's current incarnation number, once that is durable in the identity file. 0 before that, or if incarnations
+   * are not counted.
    */
   readonly boot?: () => number
 }
@@ -119,15 +119,17 @@ export interface FoundRaft {
   readonly sequence: number
 }
 
-/** The journal's target size, as a share of its limit. Beyond it, the flusher works to free the oldest file. */
+/**
+ * The journal's target size, as a share of its size limit. Beyond that size, the flusher works to free the oldest file.
+ */
 const longJournalShare = 0.25
-/** At this share of the limit, the flusher stops pausing. */
+/** When the journal reaches this share of its size limit, the flusher stops pausing between writes. */
 const fullJournalShare = 0.75
 /** The share of the log cache that offset commits may use while other appends wait for memory. */
 const commitsShare = 1 / 16
 /** How long a starting node waits before it retries a write on a full disk. */
 const roomRetryMs = 250
-/** The minimum number of files to free at once, so that a checkpoint table is not written for each. */
+/** The minimum number of journal files to free at once, so that a checkpoint table is not written for each. */
 const trimFilesMin = 2
 /**
  * The limit on idle read buffers that are kept for reuse. With a small log cache, a share of the cache's size applies
@@ -163,7 +165,10 @@ export class LogStore {
   damage = 0
   /** True if recovery found no journal files: the data directory is new, or the journal was deleted. */
   #isJournalGone = false
-  /** True if Raft entries may be among the lost ones, and no later Raft entry exists that would reveal the gap. */
+  /**
+   * True if journal corruption may have destroyed Raft entries, and no later Raft entry exists that would reveal the
+   * gap.
+   */
   raftMayBeDamaged = false
   readonly #forwarding: JournalForwarding
   readonly spaceMonitor: DiskSpaceMonitor
@@ -261,9 +266,9 @@ export class LogStore {
   }
 
   /**
-   * Whether this cluster node has lost its whole journal. It then continues as a new disk or as a backup, so its open
-   * replicas guarantee nothing and simply end where their files end. With a hole at the end they would count as
-   * corrupt, and none of their records could be recovered.
+   * Whether this cluster node has lost its whole journal. The node then continues as if it had a new disk or a restored
+   * backup, so its open replicas guarantee nothing and end where their files end. If the missing tail were marked as
+   * lost, they would count as corrupt, and none of their records could be recovered.
    */
   get endsWithFiles(): boolean {
     return this.#isJournalGone && this.recordsReplicas
@@ -279,7 +284,7 @@ export class LogStore {
     return this.settings.journal.recordsReplicas === true
   }
 
-  /** The replicas without a seal file that recovery found on disk and that no partition has taken yet. */
+  /** The replicas without a seal file that recovery found on disk and that no partition's log has taken over yet. */
   foundReplicas(): FoundReplica[] {
     const replicas: FoundReplica[] = []
     for (const [id, { facts, base }] of this.#found) if (facts !== null) replicas.push({ ...facts, id, base })
@@ -358,7 +363,10 @@ export class LogStore {
     return { chunks: [bytes], length: bytes.length }
   }
 
-  /** Called when every partition has taken its part. Whatever is left belongs to deleted segments. */
+  /**
+   * Called when every partition has taken over its recovered segments. The remaining recovered state belongs to deleted
+   * segments.
+   */
   endRecovery(): void {
     for (const id of [...this.#found.keys()]) this.discardFound(id)
     this.#replayCache.forget()
@@ -380,7 +388,10 @@ export class LogStore {
     return this.#found.get(id)?.dropped != null
   }
 
-  /** Like `wasDropped`, but only if a new replica of the segment was opened after the drop. */
+  /**
+   * Whether the segment has a dropped replica whose files may still exist, and also a new replica that was opened after
+   * the drop.
+   */
   hasFormer(id: SegmentId): boolean {
     return this.wasDropped(id) && this.#found.get(id)?.facts !== null
   }
@@ -450,7 +461,8 @@ export class LogStore {
     }
     let end: ReplayEnd
     try {
-      // A killed process may have left a file name unsynced. It must be durable before new entries go into that file.
+      // A killed process may have left a journal file's directory entry unsynced. Sync it before new entries go into
+      // that file.
       await this.whenRoom(() => syncFolder(disk, journalFolder))
       end = await this.#replay(found.live, table?.durableThrough ?? 0)
       await settleLastGroup(end, full => this.#untilRoom(full))
@@ -583,7 +595,8 @@ export class LogStore {
         found.producersInTable = toProducers(entry.producers)
         found.producersSince = []
       }
-      // A newer entry with the same `flushedEnd` still counts: it may record an accepted loss or a truncated file.
+      // A newer checkpoint with the same `flushedEnd` is still applied: it may record an accepted loss or a truncated
+      // file.
       if (entry.flushedEnd < known || (entry.flushedEnd === known && !isNews)) return
       const progress = toProgress(entry)
       if (entry.flushedEnd > known) found.points = [...found.points, pointOf(progress)]
@@ -620,7 +633,7 @@ export class LogStore {
 
   /** Frees the oldest journal files, after saving a checkpoint table that makes them obsolete. */
   async #trim(): Promise<boolean> {
-    // A table written during recovery would omit the segments that partitions have not taken yet.
+    // A checkpoint table written during recovery would omit the segments of partitions that are not loaded yet.
     if (!this.#isRecovered) return false
     if (this.files.freeable() === 0 && this.#isJournalLong() && !this.#oldestIsHeldByBatches())
       await this.hooks.saveMetadata()
@@ -680,7 +693,7 @@ export class LogStore {
   }
 }
 
-/** Words the system's error for the operator. The system has no readable message for an exceeded quota. */
+/** Describes a disk-full error for the operator. The operating system has no readable message for an exceeded quota. */
 function whyFull(full: unknown): string {
   const said = full instanceof TidelogError ? full.cause : full
   if (systemCode(said) === 'EDQUOT') return 'its quota is used up'

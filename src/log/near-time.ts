@@ -12,7 +12,7 @@ import type { IndexPoint } from './segment-index.ts'
 import type { SegmentReplica } from './segment-replica.ts'
 
 const windowBytes = 64 * 1024
-/** After a batch of this size or more, only the next header is read instead of a whole window. */
+/** After a batch of this size or more, the scan reads only the next header instead of `windowBytes`. */
 const largeBatchBytes = 4 * 1024
 const pointBytes = 16 * 1024
 
@@ -27,7 +27,7 @@ export async function pointNearTime(
 ): Promise<IndexPoint> {
   const start = await replica.pointBeforeTime(timestampMs)
   const point = await walkGap(log, replica, start, timestampMs)
-  // A reader that goes backward from this point also needs points in the preceding gap.
+  // A reader that goes backward from here also needs index points before `start`, so index that range too.
   if (replica.index !== null && start.position > 0 && point.position - start.position < windowBytes) {
     await walkGap(log, replica, replica.index.atOffset((start.offset - 1) as Offset), Number.POSITIVE_INFINITY)
   }
@@ -54,7 +54,7 @@ async function walkGap(log: PartitionLog, replica: SegmentReplica, start: IndexP
         return
       }
       const position = (point.position + header.bytes) as Position
-      // Only committed batches: others may still be truncated.
+      // Index only committed batches, because others may still be truncated.
       const isInside = header.bytes >= batchHeaderBytes && position < end && endOf(header) < log.highWatermark
       const isLast = header.maxTimestamp >= timestampMs || !isInside
       if (point.position - noted >= (isLast ? 1 : pointBytes)) {

@@ -21,7 +21,9 @@ import type { IndexPoint } from './segment-index.ts'
 import type { SegmentReplica } from './segment-replica.ts'
 import { syncFile, syncFolder, syncFolderIfThere } from './whole-file.ts'
 
-/** Gaps in an index that are longer than this are filled before the replica's seal file is written. */
+/**
+ * Before a seal file is written, the index gets more points wherever two points are more than this many bytes apart.
+ */
 const sparseGapBytes = 64 * 1024
 
 export class PartitionFiles {
@@ -81,7 +83,8 @@ export class PartitionFiles {
     await this.#make(replica)
     if (replica.mayHaveRest) await this.#cutRest(replica)
     await this.#fillIndex(replica).catch(error => {
-      // A replica whose file is missing is repaired once it is sealed. A sparse index is enough until then.
+      // Ignore a missing segment file, because the replica is repaired once it is sealed. A sparse index is enough
+      // until then.
       if (systemCode(error) !== 'ENOENT') throw error
     })
     const summary = {
@@ -144,8 +147,8 @@ export class PartitionFiles {
   }
 
   /**
-   * Registers `work` on these paths. A new replica with one of these names creates its files only after the work has
-   * ended.
+   * Registers `work`, such as a removal, on these segment file paths. A new replica with one of these paths creates its
+   * files only after the work has ended.
    */
   beforeReplicas<T>(logPaths: readonly string[], work: Promise<T>): Promise<T> {
     const settled = Promise.allSettled([work, ...logPaths.map(path => this.#busy.get(path))])
@@ -181,8 +184,8 @@ export class PartitionFiles {
 }
 
 /**
- * Removes the seal files only after the removal of the segment files is durable. A start never removes a segment file
- * that has neither a seal file nor a record.
+ * Removes segment files, and their seal files only after that removal is durable. The order matters after a crash:
+ * startup never removes a segment file that has neither a seal file nor a replica entry.
  */
 export async function removeSegmentFiles(
   { disk, descriptors }: { readonly disk: Disk; readonly descriptors: FileDescriptorCache },
@@ -200,7 +203,10 @@ export async function removeSegmentFiles(
   }
 }
 
-/** Removes the cache copies of an earlier process, because nothing records what they hold. */
+/**
+ * Removes the cache copies (local segment files that are not replicas) of an earlier process, because nothing records
+ * what they hold.
+ */
 export async function removeCacheFiles(disk: Disk): Promise<void> {
   for (const name of await disk.list(cacheFolder)) if (isSegmentFile(name)) await disk.remove(`${cacheFolder}/${name}`)
 }

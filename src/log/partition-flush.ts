@@ -31,8 +31,8 @@ export class PartitionFlush {
     if (this.needsFlush) this.#log.store.flusher.add(this)
   }
 
-  // Called for thousands of partitions in a row, so it avoids an iterator, which would cost more than the rest of the
-  // work.
+  // The bytes that are in the journal but not yet in segment files. Called for thousands of partitions in a row, so it
+  // avoids an iterator, which would cost more than the rest of the work.
   get unflushedBytes(): number {
     let bytes = 0
     for (let i = this.#log.firstUndone(); i < this.#log.replicas.length; i++) {
@@ -82,9 +82,9 @@ export class PartitionFlush {
   }
 
   /**
-   * Flushes the next run in offset order, and writes the seal file of a complete replica. Resolves to whether there was
-   * anything to do, and rejects with the disk's error. A single batch may exceed `bytesMax`; with `pace`, it is written
-   * in pieces too.
+   * Flushes the next batches in offset order, and writes the seal file of a complete replica. Resolves to whether there
+   * was anything to do, and rejects with the disk's error. A single batch may exceed `bytesMax`; with `pace`, such a
+   * batch is written in pieces too.
    */
   async flushNext(bytesMax: number, pace: BackgroundWriteThrottle | null = null): Promise<boolean> {
     const replica = this.#nextToFlush()
@@ -114,8 +114,8 @@ export class PartitionFlush {
    */
   mayGoStraight(replica: SegmentReplica): boolean {
     if (this.#flushing === replica || replica.end !== null) return false
-    // Truncated batches are still valid until the truncation is durable in the journal. Also, a checkpoint would
-    // overtake entries about this replica that are still queued.
+    // Truncated batches in the file must not be overwritten until the truncation is durable in the journal. Also, a
+    // direct write's checkpoint would overtake queued journal entries about this replica.
     if (this.#log.store.recordsReplicas) {
       const isFree = !replica.mayHaveRest && !this.#log.notesBehindBatches.has(replica.id)
       return this.#log.store.straight.areInCluster && replica.facts.isOnDisk && isFree
@@ -151,23 +151,23 @@ export class PartitionFlush {
   }
 
   /**
-   * Records that the file has the run, which may still be truncated. The part that is committed by now counts as
-   * flushed and may be evicted.
+   * Records that the segment file has these batches, although they may still be truncated. Those that are committed by
+   * now count as flushed and may be evicted.
    */
   #noteHeld(replica: SegmentReplica, run: readonly CachedBatch[], durable: () => void): void {
     replica.batches.noteHeld(run.findLast(batch => !batch.isCut)?.end ?? replica.base)
     this.#noteRun(replica, this.#certainRun(replica), durable)
   }
 
-  /** The unflushed batches that the file already has and that are committed by now. */
+  /** The batches that bypassed the journal and have since been committed, but do not count as flushed yet. */
   #certainRun(replica: SegmentReplica): CachedBatch[] {
     return replica.nextRun(Number.POSITIVE_INFINITY, Math.min(replica.held.end, this.#committedEnd(replica)) as Offset)
   }
 
   /**
-   * Writes held batches (those in the file that may still be truncated) to the journal before a graceful shutdown,
-   * because older releases expect all such batches there. It is skipped if later batches are already in the journal: an
-   * older release would then consider the rewritten ones lost, and fetch the replica from other nodes.
+   * Before a graceful shutdown, copies to the journal the uncommitted batches that only the segment file has, because
+   * older releases expect them there. Skipped if later batches are already in the journal: an older release would then
+   * consider the copied ones lost, and fetch the replica from other nodes.
    */
   giveHeld(only: SegmentReplica | null = null): void {
     for (const replica of only === null ? this.#log.unflushed() : [only]) {
@@ -191,8 +191,8 @@ export class PartitionFlush {
   }
 
   /**
-   * While the chain core has not reported the committed end, assume that a standalone broker had committed everything
-   * durable, and a cluster node nothing.
+   * The offset below which the replica is committed. Until the core in `chain/` reports it, assume that a standalone
+   * broker had committed everything durable, and a cluster node nothing.
    */
   #committedEnd(replica: SegmentReplica): Offset {
     const known = this.#log.options.committedEnd(replica)
@@ -209,8 +209,8 @@ export class PartitionFlush {
   }
 
   /**
-   * Records that the file has a run that is final. The last `waiting` batches of the run become durable only with the
-   * checkpoint entry.
+   * Records that the segment file has these committed batches, and journals a checkpoint. The last `waiting` batches
+   * bypassed the journal, and become durable only with that checkpoint.
    */
   #noteRun(replica: SegmentReplica, run: readonly CachedBatch[], durable = nothing, waiting = 0): void {
     replica.noteFlushed(run)
@@ -224,8 +224,8 @@ export class PartitionFlush {
   }
 
   /**
-   * Applies a flushed run to the replica's producer state. Returns the producers that it changed and the transactions
-   * that it aborted.
+   * Applies flushed batches to the replica's producer state. Returns the producers that they changed and the
+   * transactions that they aborted.
    */
   #noteProducers(replica: SegmentReplica, run: readonly CachedBatch[]) {
     const touched: ProducerTable = new Map()
@@ -245,7 +245,7 @@ export class PartitionFlush {
       noteBatch(touched, header, base, end, nowMs, part)
     }
     replica.aborted.push(...aborted)
-    // Use the full state for transactional producers, because the run alone does not show where their transactions
+    // Use the full state for transactional producers, because these batches alone do not show where their transactions
     // began.
     for (const producerId of inTransactions) {
       const state = producers?.get(producerId)
@@ -256,8 +256,8 @@ export class PartitionFlush {
 }
 
 /**
- * A journal entry that writes a batch again. It acknowledges nothing, because the batch is durable already. It holds
- * the bytes, because the cache may release them meanwhile.
+ * Creates a journal entry for a batch that is already durable in its segment file, so the entry acknowledges nothing.
+ * The entry holds on to the batch's memory, which the cache may release meanwhile.
  */
 function againOf({ kind, segmentId, base, end, body, cached }: CachedBatch): JournalEntry {
   return { kind, segmentId, base, end, body, placed: nothing, written: nothing, durable: lend(cached.slabs) }

@@ -1,7 +1,7 @@
 /**
- * One partition's log on this disk: this node's replicas of the partition's segments. The chain core writes them
- * (`replicas.ts`) and reports how far they are committed. The metadata sets the log start offset. The layers above use
- * only this class and `LogStore`.
+ * One partition's log on this disk: this node's replicas of the partition's segments. The replication state machine in
+ * `chain/` writes them (`replicas.ts`) and reports how far they are committed. The metadata sets the log start offset.
+ * The layers above use only this class and `LogStore`.
  *
  * Lifecycle: created by `recover` (once, after the journal replay) or `empty`. Replicas are then opened, appended to,
  * sealed and dropped, and `partition-flush.ts` writes their files.
@@ -43,7 +43,7 @@ export interface PartitionLogOptions {
    * during startup.
    */
   readonly committedEnd: (replica: SegmentReplica) => Offset | null
-  /** Is notified when the core's writes are durable. */
+  /** Is notified when a write that the replication state machine requested is durable. */
   readonly writes: DurableWriteTracker
 }
 
@@ -51,7 +51,7 @@ export interface ReadRequest {
   readonly from: Offset
   readonly bytesMax: number
   readonly minOne: boolean
-  /** See `SegmentReadRequest`. */
+  /** True if the caller only forwards the records without reading them. See `SegmentReadRequest`. */
   readonly isUnseen?: boolean
 }
 
@@ -66,7 +66,10 @@ export class PartitionLog implements BatchOwner {
    * `LogStore.hasRoom`.
    */
   hasCommits = false
-  /** For each segment, how many journal entries about its replica are queued behind batches. */
+  /**
+   * For each segment, how many journal entries about its replica (such as a fence or truncation) wait behind batches in
+   * the journal's queue.
+   */
   readonly notesBehindBatches = new Map<SegmentId, number>()
   readonly flush = new PartitionFlush(this)
   #madeFiles: PartitionFiles | null = null
@@ -91,8 +94,8 @@ export class PartitionLog implements BatchOwner {
   }
 
   /**
-   * Rebuilds the log from the records of its replicas, the names of the files in its folder, and the contents of the
-   * journal.
+   * Rebuilds the log from the recorded state of its replicas, the names of the files in its folder, and the contents of
+   * the journal.
    */
   static async recover(
     options: PartitionLogOptions,
@@ -188,7 +191,7 @@ export class PartitionLog implements BatchOwner {
 
   /**
    * Reads from the replica's file into memory from `buffers`, for a caller that keeps the bytes for a long time.
-   * `border` is as in `readFile`.
+   * `border` is a known batch boundary at or before the requested offset, as in `readFile`.
    */
   async readFileOf(
     replica: SegmentReplica,
@@ -256,8 +259,8 @@ export class PartitionLog implements BatchOwner {
   }
 
   /**
-   * If only the files of the dropped replica `from` hold the producer state, checkpoints that state for the replica
-   * that follows it. `durable` may be called synchronously.
+   * Saves the producer state as a checkpoint of the next replica, if only the files of the dropped replica `from` hold
+   * that state. `durable` may be called synchronously.
    */
   inheritProducers(from: SegmentReplica, durable: () => void): void {
     const heir = this.firstUnflushed()
@@ -311,7 +314,10 @@ export class PartitionLog implements BatchOwner {
     return this.#leaving.size > 0
   }
 
-  /** Includes dropped replicas, because their files count until the journal has the drop entry. */
+  /**
+   * Lists the partition's files for a backup. Includes dropped replicas, because their files are needed until the
+   * journal has the drop entry.
+   */
   filesNow(): FileNow[] {
     return [...this.#replicas, ...this.#leaving.keys()].filter(replica => !replica.isCache).flatMap(replicaFilesNow)
   }
@@ -332,7 +338,7 @@ export class PartitionLog implements BatchOwner {
     this.flush.request()
   }
 
-  /** Summarizes a replica up to offset `end`. Returns null if it cannot be read. */
+  /** Returns the size, highest timestamp and checksum of a replica up to offset `end`, or null if it cannot be read. */
   async summaryOf(replica: SegmentReplica, end: Offset): Promise<SegmentSummary | null> {
     return replica.holding(async () => {
       if (replica.isFlushed) await replica.seal()

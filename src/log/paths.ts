@@ -2,7 +2,10 @@
 import type { SegmentId, TopicId } from '../base/ids.ts'
 
 export const topicsFolder = 'topics'
-/** The files of cache copies, of all partitions. Every start empties it. */
+/**
+ * The folder for all partitions' cache copies: segment files that a writer keeps without being a replica. Every start
+ * empties it.
+ */
 export const cacheFolder = 'cache'
 
 export function folderOfPartition(topicId: TopicId, index: number): string {

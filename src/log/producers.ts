@@ -22,7 +22,10 @@ export interface ProducerState {
   readonly epoch: number
   /** When this broker saw the producer's latest batch, by the broker's clock. Idle producers expire by this time. */
   readonly seenAtMs: number
-  /** At most the last five batches, oldest first. A loss marker may follow them (`withLoss`). */
+  /**
+   * At most the last five batches, oldest first. A placeholder entry may follow them, which means that later batches
+   * may have been lost (`withLoss`).
+   */
   readonly batches: readonly ProducerBatch[]
   /** The epoch of the coordinator that ended the producer's latest transaction; -1 if none has. */
   readonly coordinatorEpoch: number
@@ -73,9 +76,9 @@ export const newestBatch = ({ batches }: Pick<ProducerState, 'batches'>): Produc
   batches.findLast(batch => !isLost(batch))
 
 /**
- * Marks a producer whose batches up to `end` may have been lost, as in a restore. It may continue with any sequence
- * number after the last known one. A loss marker after its batches records this until the next batch arrives. The
- * marker displaces no batch, because all five may still be retried.
+ * Marks a producer whose batches up to `end` may have been lost, as in a restore. The producer may continue with any
+ * sequence number after the last known one. A placeholder entry after its batches records this until the next batch
+ * arrives. The placeholder displaces no batch, because all five may still be retried.
  */
 export function withLoss(state: ProducerState, end: Offset): ProducerState {
   const mark = { firstSequence: -1, lastSequence: -1, base: end, end }
@@ -99,7 +102,8 @@ export function checkBatch(table: ProducerTable, header: Sequenced, part: Transa
   if (header.producerId < 0) return append
   const state = table.get(header.producerId)
   // The producer is new, or was forgotten through expiry or retention. As in Kafka, any sequence number is accepted.
-  // A full table could not remember it, and would not recognize its retries. A marker needs no memory.
+  // But a table full of open transactions could not add the producer and would not recognize its retries, so its
+  // records are refused. A transaction marker needs no table entry.
   if (state === undefined) return (part === 'records' || part === null) && isFullOfTransactions(table) ? noRoom : append
   if (header.producerEpoch < state.epoch) {
     return refuse(
@@ -215,7 +219,7 @@ export function expireProducers(table: ProducerTable, beforeMs: number): void {
 
 function checkSequence(header: Sequenced, state: ProducerState): Verdict {
   const last = state.batches.at(-1)
-  // No batch in this epoch yet, because a transaction marker has just raised it.
+  // The producer has no batch in this epoch yet, because a transaction marker has just raised the epoch.
   if (last === undefined) return header.baseSequence === 0 ? append : notFromZero(header)
   const lastSequence = sequenceAfter(header.baseSequence, header.lastOffsetDelta)
   const original = state.batches.find(
@@ -226,8 +230,8 @@ function checkSequence(header: Sequenced, state: ProducerState): Verdict {
   if (known === undefined || (isLost(last) && isLaterSequence(header.baseSequence, known.lastSequence))) return append
   const expected = sequenceAfter(known.lastSequence, 1)
   if (header.baseSequence === expected) return append
-  // Older sequence numbers get this error too. Clients treat DUPLICATE_SEQUENCE_NUMBER as success, and it is unknown
-  // here whether the batch was stored.
+  // A sequence number below the expected one also gets this error, and not DUPLICATE_SEQUENCE_NUMBER. Clients treat
+  // that error as success, and it is unknown here whether the batch was stored.
   return refuse(
     'OUT_OF_ORDER_SEQUENCE_NUMBER',
     `producer ${header.producerId} sent sequence ${header.baseSequence}; expected was ${expected}`,
@@ -235,8 +239,8 @@ function checkSequence(header: Sequenced, state: ProducerState): Verdict {
 }
 
 /**
- * For a batch that is out of order: whether it is ahead of the log, which then lacks both this batch and an earlier one
- * of its epoch. Otherwise it may be a retry of an old batch.
+ * For an out-of-order batch: whether its sequence number is beyond the last one stored, so that the log lacks both this
+ * batch and an earlier one of its epoch. Otherwise the batch may be a retry of an old one.
  */
 export function isAheadOf(state: ProducerState, { producerEpoch, baseSequence }: Sequenced): boolean {
   const known = state.epoch === producerEpoch ? newestBatch(state) : undefined

@@ -30,13 +30,13 @@ export interface ReadAheadSettings {
 
 export const keepMs = 2_000
 export const bookmarksMax = 1024
-/** Kept low because the journal's writes need the same few threads. */
+/** The most read-aheads in flight. Kept low because the journal's writes need the same few I/O threads. */
 const atOnceMax = 2
 
 interface Bookmark {
   readonly replica: SegmentReplica
   readonly border: BatchBoundary
-  /** The request of the read that ended at this bookmark. */
+  /** The request of the consumer's previous read, which ended at this file position. */
   readonly request: SegmentReadRequest
   /** Null until the read-ahead has started. Resolves to null if it failed. */
   reading: Promise<Read | null> | null
@@ -76,7 +76,8 @@ export class ReadAhead {
     if (request.bytesMax < this.#settings.readBytesMin) return readFile(replica, this.#deps, request)
     const bookmark = this.#take(replica, request)
     const read = (await this.#readyAt(bookmark, request)) ?? (await this.#readNow(replica, request, bookmark))
-    // After a batch that exceeds the requested size, the next one would probably not fit either.
+    // Do not read ahead after a batch that exceeds the requested size, because the next one would probably not fit
+    // either.
     const fits = read.records.length <= Math.min(request.bytesMax, windowBytesFor(request.bytesMax))
     if (read.end !== null && fits) this.#leave(replica, read.end, request, bookmark !== null)
     return read
@@ -88,7 +89,10 @@ export class ReadAhead {
     for (const key of this.#bookmarks.keys()) this.#drop(key)
   }
 
-  /** Removes and returns the bookmark at which the request continues an earlier read. Returns null if there is none. */
+  /**
+   * Removes and returns the saved end position (bookmark) of the earlier read that this request continues. Returns null
+   * if there is none.
+   */
   #take(replica: SegmentReplica, { from, bytesMax }: SegmentReadRequest): Bookmark | null {
     const key = keyOf(replica, from)
     const bookmark = this.#bookmarks.get(key)
@@ -102,8 +106,8 @@ export class ReadAhead {
     if (bookmark?.reading == null) return null
     const read = await bookmark.reading
     this.#reservedBytes -= memoryOf(bookmark)
-    // This reader's limit may be lower than the previous one's, as with `read_committed`. Records that are known to be
-    // lost are never served.
+    // This read's offset limit may be lower than the one used for the read-ahead, as with `read_committed`. Records
+    // that are known to be lost are never served.
     if (read?.end != null && read.end.offset <= limit && bookmark.replica.holes.length === 0) {
       this.hits++
       return read
@@ -182,5 +186,5 @@ export class ReadAhead {
 
 const keyOf = (replica: SegmentReplica, offset: Offset) => `${replica.logPath}@${offset}`
 
-/** The pool's buffers have sizes that are powers of two. */
+/** The memory that a read-ahead takes. The buffer pool rounds sizes up to a power of two. */
 const memoryOf = ({ request }: Bookmark) => 2 ** Math.ceil(Math.log2(windowBytesFor(request.bytesMax)))

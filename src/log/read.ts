@@ -52,7 +52,7 @@ const nothing: SegmentRead = { error: 'NONE', records: emptyRope }
 const corrupt: SegmentRead = { error: 'CORRUPT_MESSAGE', records: emptyRope }
 const windowBytesMin = 64 * 1024
 const windowBytesMax = 4 << 20
-/** The distance between the batch boundaries that one read records. */
+/** The distance between the batch boundaries that a read reports to its caller, for use by later reads. */
 const borderBytes = 64 * 1024
 
 export function readSegment(
@@ -192,7 +192,7 @@ async function collect(
   sound: BatchContinuityCheck,
   borders: BatchBoundary[],
 ): Promise<FileRead> {
-  // A limit is always a batch boundary, so a batch that seems to cross it has a corrupt header.
+  // The offset limit is always a batch boundary, so a batch that seems to cross it has a corrupt header.
   if (endOf(first.header) > request.limit) return corrupt
   const bytesFirst = first.header.bytes
   if (bytesFirst > request.bytesMax && !request.minOne) return nothing
@@ -200,7 +200,7 @@ async function collect(
   const atHand = window.loadedFrom(first.position)
   const isEnough = atHand >= bytesFirst && atHand * 2 >= wanted
   const loaded = await window.load(first.position, isEnough ? Math.min(atHand, wanted) : wanted)
-  // A truncated file still has the batches before its end.
+  // If the file is shorter than expected, serve the batches that it still has.
   const bytes = loaded ?? (await window.load(first.position, window.loadedFrom(first.position)))
   if (bytes === null) return corrupt
   const checked = checkedPrefix(bytes, request.limit, sound, first.position, borders)
@@ -358,7 +358,10 @@ function isPlausible(header: BatchHeader, bytesLeft: number): boolean {
   )
 }
 
-/** The offset at which a read from `from` must stop: its limit or the next hole. Null if it starts inside a hole. */
+/**
+ * The offset at which a read must stop: its limit, or the next hole (a range of lost offsets). Null if the read starts
+ * inside a hole.
+ */
 function limitBeforeHoles(replica: SegmentReplica, request: SegmentReadRequest): Offset | null {
   let limit = request.limit
   for (const hole of replica.holes) {

@@ -32,7 +32,7 @@ export interface SealedFacts {
   readonly base: Offset
   readonly end: Offset
   readonly leaderEpoch: number
-  /** 0 where it is not known. */
+  /** The segment's checksum; 0 if unknown. */
   readonly checksum: number
 }
 
@@ -43,15 +43,15 @@ export interface RebuildOptions {
    * state at the segment's base.
    */
   readonly known: { readonly seal: SealBody } | { readonly producersAtBase: readonly ProducerState[] }
-  /** If false, the replica's own batches are not used. */
+  /** If false, all batches are fetched, and none is taken from the corrupt replica's own file. */
   readonly usesOwn: boolean
   /** Fetches batches from offset `from` on, from another replica or the object store. Rejects if no source has them. */
   readonly fetch: (from: Offset) => Promise<Buffer>
-  /** Awaited after each piece. Throws to cancel. */
+  /** Awaited after each piece of the new file is written. Throws to cancel the rebuild. */
   readonly afterPiece: (bytes: number) => Promise<void>
 }
 
-/** The old and the new file are on disk at the same time. This much space must remain free for the journal. */
+/** The disk space that a rebuild must leave free for the journal, while both the old and the new segment file exist. */
 const freeBytesMin = 64 << 20
 
 /**
@@ -99,7 +99,8 @@ export async function rebuildReplica(
     throw error
   }
   descriptors.reopen(replica.logPath)
-  // Make the rename durable first: a seal file without holes must never describe the old file.
+  // Make the rename durable first: the new seal file lists no lost offsets, so it must never describe the old, corrupt
+  // file.
   await syncFolder(io.disk, log.folder)
   const summary = { ...draft.summary(), segmentId: replica.id, bytes: sum.bytes, checksum: sum.checksum }
   await writeSealFile(io.disk, replica.sealPath, summary, draft.index.points)
@@ -113,7 +114,9 @@ function refuseDuringBackup({ store }: PartitionLog, { logPath, sealPath }: Segm
     throw new TidelogError('OVERLOADED', 'a backup is reading the segment')
 }
 
-/** Returns null if the replica's own file has no valid batch at the next offset. */
+/**
+ * Reads the next valid batches from the corrupt replica's own file. Returns null if there is none at the next offset.
+ */
 async function readOwn(
   log: PartitionLog,
   replica: SegmentReplica,

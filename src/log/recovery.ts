@@ -44,7 +44,7 @@ const flushBytes = 8 << 20
 /** How long recovery skips flushing after it has found the disk full. */
 const fullRetryMs = 250
 
-/** The progress of an empty file. */
+/** The flush progress of an empty segment file. */
 const emptyFile = {
   flushedBytes: 0 as Position,
   checksum: 0,
@@ -114,7 +114,8 @@ class PartitionRecovery {
     await this.#takeProducersOfSeal(this.#records.some(record => record.end === null && !record.facts.isOnDisk))
     for (const [i, record] of this.#records.entries())
       if (!isFlushed(record, i)) await this.#takeUnflushed(record, names)
-    // Mark suspect replicas before anything is flushed, because checkpoints written meanwhile must record it too.
+    // Mark the open replicas that may have lost their tail. Do so before anything is flushed, because new checkpoints
+    // must record that mark too.
     for (const replica of this.#replicas) if (replica.end === null) replica.suspect(this.#isSuspect(replica))
     return {
       replicas: this.#replicas.sort((a, b) => a.base - b.base || a.id - b.id),
@@ -145,8 +146,8 @@ class PartitionRecovery {
   }
 
   /**
-   * Loads the producer state at the end of the last sealed replica. With `areNeeded` (a standalone broker continues
-   * from that state), it is rebuilt from the records if necessary.
+   * Loads the producer state at the end of the last sealed replica from its seal file. If the file lacks it and
+   * `areNeeded` is set (a standalone broker continues from that state), the state is rebuilt from the records.
    */
   async #takeProducersOfSeal(areNeeded: boolean): Promise<void> {
     const last = this.#replicas.at(-1)
@@ -186,7 +187,8 @@ class PartitionRecovery {
       aborted: found.aborted,
       ...(found.progress === null ? {} : { progress: found.progress, points: found.points }),
     })
-    // A row other than the partition's first may have no producers of its own, so keep the state known so far.
+    // Only a partition's first row in the checkpoint table is sure to list its producers, so add to the state known so
+    // far instead of replacing it.
     if (!isOnDisk) for (const state of found.producersInTable ?? []) putProducer(this.#flushedProducers, state)
     const { producers } = replica
     if (producers !== null) for (const state of found.producersSince) mergeProducer(producers, state)
@@ -229,8 +231,8 @@ class PartitionRecovery {
   }
 
   /**
-   * Handles a segment being deleted whose file is already gone or never existed. Its batches in the journal matter only
-   * for the producer state.
+   * Handles a segment that is being deleted and has no file. Its batches in the journal are read only to update the
+   * producer state.
    */
   async #takeRemoved(replica: SegmentReplica, found: FoundSegment): Promise<void> {
     for (const batch of found.batches) {
@@ -292,8 +294,8 @@ class PartitionRecovery {
   }
 
   /**
-   * Builds a replica from the part of the file that was kept. Offsets that its checkpoint covers beyond that become a
-   * hole.
+   * Builds a replica from the valid part of a damaged file. Checkpointed offsets beyond that part are recorded as lost
+   * (a hole).
    */
   #salvage(replica: SegmentReplica, kept: Progress, hasFile: boolean): SegmentReplica {
     const { progress } = replica
@@ -404,7 +406,7 @@ class PartitionRecovery {
   }
 
   /**
-   * Loads the held batches: those beyond the flushed end that the file has in place of the journal. If one is corrupt,
+   * Loads the batches beyond the flushed end that bypassed the journal and are in the segment file. If one is corrupt,
    * the journal may still have it.
    */
   async #loadHeld(log: PartitionLog, replica: SegmentReplica, held: Held): Promise<void> {
@@ -443,7 +445,8 @@ class PartitionRecovery {
     if (batch.base > replica.nextOffset) this.#hole(replica, batch.base)
     const header = readBatchHeaderOfRope(bytes)
     invariant(header !== null && header.baseOffset === batch.base, 'the journal was checked when it was read')
-    // Without a checkpoint, the release that appended the batch is unknown, so its timestamps must be checked.
+    // Without a checkpoint, the tidelog release that appended the batch is unknown. Old releases did not verify the
+    // header's maximum timestamp, so check it here.
     if (this.#found.get(replica)?.progress === null && !areTimesSettled(header, bytes)) replica.doubtTimes()
     const cached = new CachedBatch(log, replica, header, batch.base, this.#store.cache.admit(bytes))
     // The replay has already pinned the journal file for this batch.
@@ -458,8 +461,8 @@ class PartitionRecovery {
   }
 
   /**
-   * Records a hole up to `to`: those offsets once existed, and later batches keep their offsets. Offsets beyond the
-   * replica's sealed end were not committed, so they are not lost.
+   * Records the missing offsets below `to` as lost (a hole): they once existed, and later batches keep their offsets.
+   * Offsets beyond the replica's sealed end were not committed, so they are not lost.
    */
   #lack(replica: SegmentReplica, to: Offset | null = null): void {
     const end = Math.min(to ?? 0, replica.end ?? Number.POSITIVE_INFINITY) as Offset
@@ -467,9 +470,9 @@ class PartitionRecovery {
   }
 
   /**
-   * Flushes to relieve the cache. On a full disk, the remaining batches are loaded anyway, which takes at most the
-   * journal's size. The node then starts and serves reads, but accepts no appends until the flusher has free space. It
-   * must start, because only a running node can delete old data.
+   * Flushes to free cache memory. On a full disk, the remaining batches are loaded anyway, which takes at most the
+   * journal's size in memory. The node then starts and serves reads, but accepts no appends until the flusher has free
+   * space. The node must start, because only a running node can delete old data.
    */
   async #makeRoom(log: PartitionLog): Promise<void> {
     const { cache, io } = this.#store
@@ -499,7 +502,10 @@ class PartitionRecovery {
     return active.progress.suspect || missedDamage
   }
 
-  /** Reports a suspect partition. An accepted loss is checkpointed, so the next start does not need the flag again. */
+  /**
+   * Reports a partition that may have lost its newest records. If the operator accepts the loss, that is checkpointed,
+   * so the next start does not need `--accept-data-loss` again.
+   */
   async #judge(log: PartitionLog, active: SegmentReplica): Promise<void> {
     if (!active.progress.suspect) return
     const accepted = this.#store.settings.acceptDataLoss
@@ -520,8 +526,8 @@ class PartitionRecovery {
 }
 
 /**
- * Reads the leader epoch from the file's first batch. Batches may arrive before the metadata of their segment, and
- * after a restart the metadata may be behind again.
+ * Reads the leader epoch from the file's first batch. The metadata may not have it: batches may arrive before the
+ * metadata of their segment, and after a restart the metadata may be behind again.
  */
 function epochOf(replica: SegmentReplica, descriptors: FileDescriptorCache): Promise<LeaderEpoch> {
   return descriptors.use(replica.logPath, 'read', async file => {

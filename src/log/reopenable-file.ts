@@ -27,7 +27,8 @@ export class ReopenableFile implements DiskFile {
   }
 
   /**
-   * Only the writer may call this, and only while no write is in flight. Reads in flight finish on the old descriptor.
+   * Replaces the descriptor with a new one. Only the file's writer may call this, and only while no write is in flight.
+   * Reads in flight finish on the old descriptor.
    */
   async renew(): Promise<void> {
     const file = await this.#disk.open(this.#path, 'write')

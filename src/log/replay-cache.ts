@@ -1,19 +1,22 @@
 /**
- * Supplies recovery with the batches found in the journal, without one read for each. Short batches of thousands of
- * partitions are interleaved there, while recovery takes them partition by partition. Reading each one again would take
- * a third of such a start.
+ * Supplies recovery with the batches found in the journal, without one disk read for each. Short batches of thousands
+ * of partitions are interleaved there, while recovery takes them partition by partition. Reading each one again would
+ * take a third of the startup time.
  *
- * The newest short batches stay in a ring buffer of `bytes`. Overwritten ones are read from the journal in windows,
- * which also serve neighboring batches. If the windows get too few hits, each batch is read alone.
+ * The newest short batches stay in a ring buffer of `bytes`. Overwritten ones are read from the journal in larger
+ * blocks (windows), which also serve neighboring batches. If the windows get too few hits, each batch is read alone.
  */
 import type { DiskFile } from '../io/disk.ts'
 
-/** Longer batches are worth a read of their own. */
+/** Longer batches are not cached, because each is worth a disk read of its own. */
 const shortBytesMax = 4 << 10
 const notKept = -1
 const windowBytes = 32 << 10
 const windowsMax = 32
-/** With this many more misses than hits, windows cost more than they save. */
+/**
+ * With this many more misses than hits, reading whole journal blocks costs more than it saves, so batches are read
+ * singly.
+ */
 const uselessMax = 256
 
 interface Window {
@@ -27,7 +30,7 @@ export class ReplayCache {
   #memory: Buffer | null = null
   /** The write position in the ring. It keeps growing when the ring wraps. */
   #end = 0
-  /** The most recently used comes last. */
+  /** Cached blocks of journal files. The most recently used comes last. */
   readonly #windows: Window[] = []
   #useless = 0
 

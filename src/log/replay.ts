@@ -14,14 +14,17 @@ import type { SegmentReplica } from './segment-replica.ts'
 import { TransactionScan } from './transaction-scan.ts'
 import { openAmong, type SegmentTransactions } from './transactions.ts'
 
-/** Rejects with CORRUPT if the marker of one of the segment's transactions may be lost. */
+/**
+ * Derives a segment's aborted and open transactions from its batches. Rejects with CORRUPT if the marker of one of them
+ * may be lost.
+ */
 export async function replayTransactions(
   replica: SegmentReplica,
   descriptors: FileDescriptorCache,
 ): Promise<SegmentTransactions> {
   const scan = new TransactionScan(replica.base)
-  // Capture these together with the file's length, before the first `await`, because the flusher moves batches from
-  // memory to the file.
+  // Capture the unflushed batches together with the file's length, before the first `await`, because the flusher moves
+  // batches from memory to the file.
   const inMemory = Array.from(replica.batches.unflushed(), ({ header, base, body }) => {
     return [header.producerId, base, transactionPart(header, body)] as const
   })
@@ -107,7 +110,10 @@ function replicaBefore(log: LocalLog, { base }: SegmentReplica): SegmentReplica 
 const producersAtStart = ({ logStartOffset }: LocalLog, { base }: SegmentReplica): Producers | null =>
   base <= logStartOffset ? [] : null
 
-/** Returns false if the file is lost, or if the marker of an open transaction may be. */
+/**
+ * Applies the replica's batches to the producer state in `table`. Returns false if the file is lost, or if the marker
+ * of an open transaction may be lost.
+ */
 async function replayProducers(log: LocalLog, replica: SegmentReplica, table: ProducerTable): Promise<boolean> {
   let isKnown = true
   try {
@@ -126,7 +132,7 @@ async function replayProducers(log: LocalLog, replica: SegmentReplica, table: Pr
 
 interface Visitor {
   readonly batch: (header: BatchHeader, part: TransactionPart) => void
-  /** Batches are missing or corrupt. */
+  /** Called where batches are missing or corrupt. */
   readonly gap: () => void
 }
 

@@ -1,6 +1,7 @@
 /**
- * Applies the chain core's changes to this node's segment replicas (`chain/events.ts`, ChainRecord) to a partition's
- * log. Each change takes effect in memory at once. In the journal it follows all earlier entries of the same partition.
+ * Applies the changes that the replication state machine requests (`ChainRecord` in `chain/events.ts`) to the segment
+ * replicas in a partition's log. Each change takes effect in memory at once. In the journal it follows all earlier
+ * entries of the same partition.
  */
 import type { LeaderEpoch, Offset, SegmentId } from '../base/ids.ts'
 import { invariant } from '../base/invariant.ts'
@@ -27,8 +28,8 @@ export interface NewReplica {
 }
 
 /**
- * Creates a replica. `write` is the core's write number, which is reported to the log's `DurableWriteTracker` once the change is
- * durable.
+ * Creates a replica. `write` is the number that the replication state machine gave this change. It is reported to the
+ * log's `DurableWriteTracker` once the change is durable.
  */
 export function openReplica(log: PartitionLog, begun: NewReplica, write: number): SegmentReplica {
   const { id, base, epoch, leaderEpoch, producers, isCache = false } = begun
@@ -86,7 +87,7 @@ export interface ReplicaBatch {
   /** The log takes ownership of these bytes. */
   readonly bytes: Rope
   readonly base: Offset
-  /** Same meaning as `JournalEntry.mayWait`. */
+  /** True if a busy journal may wait for more batches before it writes this one, as in `JournalEntry.mayWait`. */
   readonly mayWait?: boolean
 }
 
@@ -111,7 +112,7 @@ export function appendToReplica(
   if (replica.isCache) {
     replica.settle(batch)
     replica.noteReadable(batch)
-    // Nothing waits for this write, so the core need not be told.
+    // A cache copy is not a replica, so nothing waits for this write and no notification is needed.
     log.options.writes.done(write)
   } else if (!log.store.straight.take(log, replica, batch)) log.store.journal.append(batch)
   return batch
@@ -148,8 +149,8 @@ export function sealReplica(log: PartitionLog, replica: SegmentReplica, end: Off
 
 /**
  * Drops the replica. If the journal records replicas, it keeps the drop entry until the files are deleted. A standalone
- * broker relies on the metadata instead, which must not forget the segment before then. `isDurable` is called when the
- * files may be deleted.
+ * broker relies on the metadata instead, which must keep the segment until then. `isDurable` is called when the files
+ * may be deleted.
  */
 export function dropReplica(
   log: PartitionLog,

@@ -58,7 +58,7 @@ export const sealBody = message({
     holes: array(holeTable),
     /** Transactions whose abort marker is in the segment, in marker order. Used for `read_committed` fetches. */
     aborted: array(abortedTable),
-    /** First point of each index page. */
+    /** The first index point of each index page. */
     pages: array(struct({ offset: int64, position: int64, maxTimestampBefore: int64, points: int32, crc: uint32 })),
     timesSettled,
     /** For a replica: the producer state at the segment's base offset. Null if this node does not know it. */
@@ -66,8 +66,8 @@ export const sealBody = message({
     /** True if `producers` is complete. A replica may lack the producer state. */
     knowsProducers: tagged(2, 0, bool, true),
     /**
-     * For a compacted segment: below this offset, the segment has no record that a later record below this offset
-     * supersedes. -1 for other segments.
+     * For a compacted segment: the offset below which it is fully compacted, so that no record there is superseded by
+     * another record below that offset. -1 for other segments.
      */
     cleanedTo: tagged(3, 0, int64, -1),
   },
@@ -129,17 +129,17 @@ export class SealFile {
     return new SealFile(path, descriptors, body)
   }
 
-  /** The last point at or before an offset. */
+  /** The last index point at or before an offset. */
   atOffset(offset: Offset): Promise<IndexPoint> {
     return this.#lastWhere(point => point.offset <= offset)
   }
 
-  /** The last point before which every timestamp is lower than `timestampMs`. */
+  /** The last index point before which every timestamp is lower than `timestampMs`. */
   beforeTime(timestampMs: number): Promise<IndexPoint> {
     return this.#lastWhere(point => point.maxTimestampBefore < timestampMs)
   }
 
-  /** The first point after a file position. */
+  /** The first index point after a file position. */
   async behind(position: Position): Promise<IndexPoint | null> {
     const isBehind = (point: { position: number }) => point.position > position
     const index = this.body.pages.findLastIndex(page => !isBehind(page))

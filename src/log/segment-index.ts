@@ -72,7 +72,7 @@ export class SegmentIndex {
       .filter(gap => gap.to - gap.from.position > bytes)
   }
 
-  /** At most `count` evenly spaced points. A checkpoint keeps these of an open segment's index. */
+  /** At most `count` evenly spaced index points. A checkpoint stores this subset of an open segment's index. */
   thinned(count: number): IndexPoint[] {
     const step = Math.ceil(this.#points.length / count)
     return this.#points.filter((_, i) => i % step === 0)

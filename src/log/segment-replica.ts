@@ -52,12 +52,15 @@ export interface ReplicaRecord {
   readonly bytes: number
   readonly maxTimestamp: number
   readonly facts: ReplicaFacts
-  /** See `SegmentReplica.isCache`. Defaults to false. */
+  /**
+   * True for a writer's local cache copy, which is not one of the segment's replicas (`SegmentReplica.isCache`).
+   * Defaults to false.
+   */
   readonly isCache?: boolean
 }
 
 const none = -1 as Offset
-/** The interval of an index that is rebuilt because the seal file is lost. */
+/** The bytes between index points when an index is rebuilt because the seal file is lost. */
 const indexAnewIntervalBytes = 4096
 
 export class SegmentReplica {
@@ -215,9 +218,9 @@ export class SegmentReplica {
   }
 
   /**
-   * Whether this replica's journal entries have the rank of offset commits, ahead of producers' batches. A starting
-   * node may learn late that a log holds offset commits. The first result is kept, because no entry may overtake queued
-   * entries of the same replica.
+   * Whether this replica's journal entries have the priority of offset commits, ahead of producers' batches. A starting
+   * node may learn late that a log holds offset commits. The first result is kept, because a new entry must not
+   * overtake queued entries of the same replica.
    */
   goesWithCommits(hasCommits: boolean): boolean {
     this.#goesWithCommits ??= hasCommits
@@ -248,7 +251,7 @@ export class SegmentReplica {
     return this.progress.holes
   }
 
-  /** The files stay until `endRead`, even if the replica is dropped meanwhile. */
+  /** Registers a reader. The replica's files stay until `endRead`, even if the replica is dropped meanwhile. */
   beginRead(): void {
     this.#readers++
   }
@@ -257,7 +260,7 @@ export class SegmentReplica {
     if (--this.#readers === 0) this.#onUnread?.()
   }
 
-  /** Runs `task` between `beginRead` and `endRead`. */
+  /** Runs `task` as a registered reader, so that the replica's files are not removed meanwhile. */
   async holding<T>(task: () => Promise<T>): Promise<T> {
     this.beginRead()
     try {
@@ -342,14 +345,17 @@ export class SegmentReplica {
   }
 
   /**
-   * Returns durable, unflushed batches below `limit`, oldest first: at least one if there is any, and otherwise up to
-   * `bytesMax` in total.
+   * Returns durable, unflushed batches below `limit`, oldest first, up to `bytesMax` in total. The first batch is
+   * returned even if it is larger.
    */
   nextRun(bytesMax: number, limit = this.durableEnd): CachedBatch[] {
     return this.batches.nextRun(bytesMax, Math.min(limit, this.durableEnd) as Offset)
   }
 
-  /** Records that a run is in the file and synced. The caller notifies the cache and unpins the journal files. */
+  /**
+   * Records that these batches are in the segment file and synced. The caller notifies the cache and unpins the journal
+   * files.
+   */
   noteFlushed(run: readonly CachedBatch[]): void {
     let { checksum, maxTimestamp, maxTimestampBase, records, flushedBytes, flushedEnd } = this.progress
     for (const batch of run) {
@@ -431,14 +437,14 @@ export class SegmentReplica {
     invariant(hole.from >= this.base && hole.from < hole.to, 'a hole lies in its segment')
     const { holes } = this.progress
     const last = holes.at(-1)
-    // Merge adjacent holes, because a reader expects the next batch at the end of the hole that it meets.
+    // Merge adjacent holes (ranges of lost offsets), because a reader expects a batch right after each hole.
     const joined = last?.to === hole.from ? [...holes.slice(0, -1), { from: last.from, to: hole.to }] : [...holes, hole]
     this.progress = { ...this.progress, holes: joined }
     this.nextOffset = hole.to
     this.durableEnd = hole.to
   }
 
-  /** Advances the flushed end over a trailing hole, which has no bytes to flush. */
+  /** Advances the flushed end over lost offsets at the replica's end, which have no bytes to flush. */
   skipToDurable(): void {
     invariant(this.unflushedBytes === 0, 'only what has no bytes is skipped')
     this.progress = { ...this.progress, flushedEnd: this.durableEnd }

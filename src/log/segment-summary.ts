@@ -1,6 +1,6 @@
 /**
- * Summarizes a replica up to an offset. The segment chain records this summary when the segment is sealed, and replicas
- * are verified against it.
+ * Computes a replica's size, highest timestamp and checksum up to an offset. The metadata records this summary when the
+ * segment is sealed, and replicas are verified against it.
  */
 import { crc32c } from '../base/crc32c.ts'
 import type { Offset, Position } from '../base/ids.ts'

@@ -16,7 +16,9 @@ export class TransactionScan {
   readonly #open = new Map<number, Offset>()
   readonly #ended = new Set<number>()
   readonly #aborted: AbortedRange[] = []
-  /** The aborted transactions that have a record in the range, each starting at the first such record. */
+  /**
+   * The aborted transactions that have a record in the scanned part of the log, each starting at the first such record.
+   */
   readonly #seenAborted: AbortedRange[] = []
   #hasGap = false
   #isOutcomeLost = false
@@ -47,15 +49,18 @@ export class TransactionScan {
     this.#open.clear()
   }
 
-  /** Null if a gap may have contained the marker of a transaction with records in the range. */
+  /**
+   * The transactions found by the scan. Null if missing batches may have included the marker of a transaction whose
+   * records were scanned.
+   */
   get found(): SegmentTransactions | null {
     if (this.#isOutcomeLost) return null
     return { aborted: this.#aborted, open: this.#openRanges, ended: this.#ended, hasGap: this.#hasGap }
   }
 
   /**
-   * Whether `stated` lists every abort that the markers show and, if the range ends its segment, every transaction that
-   * is still open.
+   * Whether the recorded transactions (`stated`) include every abort that the scan found and, if the scan reached the
+   * segment's end, every transaction that is still open.
    */
   agreesWith(stated: SegmentTransactions, endsSegment: boolean): boolean {
     const firstByMarker = new Map(stated.aborted.map(range => [range.lastOffset, range.firstOffset]))

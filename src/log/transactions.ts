@@ -24,9 +24,9 @@ export interface SegmentTransactions {
   /** The transactions that are open at the segment's end, sorted by first offset. */
   readonly open: readonly OpenRange[]
   /**
-   * The producers with a marker in this segment. Set only if the lists were derived from the batches alone
-   * (`transaction-scan.ts`), and so lack the transactions that were open at the start. Any other producer that was in a
-   * transaction before is still in it.
+   * The producers with a marker in this segment. Set only if `aborted` and `open` were derived from the batches alone
+   * (`transaction-scan.ts`), and so lack the transactions that were open at the segment's start. Such a transaction is
+   * still open unless its producer is in this set.
    */
   readonly ended?: ReadonlySet<number>
   /**

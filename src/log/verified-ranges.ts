@@ -12,7 +12,9 @@ import type { Offset, Position } from '../base/ids.ts'
 import type { BatchBoundary } from './read.ts'
 import type { SegmentReplica } from './segment-replica.ts'
 
-/** The borders of one read are 64 KiB apart, and each takes 16 bytes. */
+/**
+ * The most batch boundaries remembered for one replica. Those from one read are 64 KiB apart, and each takes 16 bytes.
+ */
 export const bordersMax = 1 << 16
 export const allBordersMax = 1 << 20
 export const copiesMax = 4096
@@ -29,7 +31,7 @@ export class VerifiedRanges {
     this.#bytesMin = bytesMin
   }
 
-  /** Records that everything from the first to the last of `borders` was read and verified. */
+  /** Records that the file was read and verified from the first to the last of these batch boundaries. */
   note(replica: SegmentReplica, borders: readonly BatchBoundary[]): void {
     if (borders.length === 0 || replica.isDropped || replica.holes.length > 0) return
     const known = this.#ofReplicas.get(replica) ?? { stretches: [], count: 0 }
@@ -88,11 +90,11 @@ export class VerifiedRanges {
 interface ReplicaRanges {
   /** Sorted by position; no two touch or overlap. */
   readonly stretches: VerifiedRange[]
-  /** The number of borders in all stretches. */
+  /** The number of batch boundaries in all of the replica's verified ranges. */
   count: number
 }
 
-/** A verified range of a file, as one or more borders in ascending order. */
+/** A verified range of a file, as one or more batch boundaries in ascending order. */
 class VerifiedRange {
   readonly offsets: number[] = []
   readonly positions: number[] = []
@@ -109,7 +111,7 @@ class VerifiedRange {
     return this.positions.at(-1) as number
   }
 
-  /** Inserts a border in sorted order. Most borders are appended at the end. */
+  /** Inserts a batch boundary in sorted order. Most are appended at the end. */
   add(offset: number, position: number): void {
     const { offsets, positions } = this
     const place = positions.length === 0 || position > this.end ? positions.length : this.#placeOf(position)
@@ -124,7 +126,8 @@ class VerifiedRange {
 }
 
 /**
- * Merges `borders` and all stretches that they touch into one stretch. Returns by how much the number of borders grew.
+ * Merges the newly verified range `borders` with all known ranges that it touches. Returns by how much the number of
+ * batch boundaries grew.
  */
 function join(stretches: VerifiedRange[], borders: readonly BatchBoundary[]): number {
   const first = borders[0] as BatchBoundary

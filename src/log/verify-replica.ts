@@ -15,13 +15,13 @@ import { SealFile } from './seal-file.ts'
 import type { SegmentReplica } from './segment-replica.ts'
 
 export interface VerifyOptions {
-  /** Holds one piece of the file. */
+  /** The read buffer, which holds one piece of the file at a time. */
   readonly memory: Buffer
   /** True if `memory` is page-aligned, so that reads can bypass the page cache. */
   readonly isAligned: boolean
   /** The sealed segment's checksum according to the metadata; 0 if unknown. */
   readonly checksum: number
-  /** Awaited after each piece. Throws to cancel. */
+  /** Awaited after each piece of the file is read. Throws to cancel the verification. */
   readonly afterPiece: (bytes: number) => Promise<void>
 }
 
@@ -114,7 +114,7 @@ class StreamingBatchVerifier {
     this.#leaderEpoch = leaderEpoch
   }
 
-  /** False at the first batch that is not valid. */
+  /** Verifies the next piece of the file. Returns false at the first invalid batch. */
   take(piece: Buffer): boolean {
     for (let at = 0; at < piece.length; ) {
       if (this.#headerFilled < batchHeaderBytes) {

@@ -16,7 +16,9 @@ import { ProtocolError } from '../wire/protocol-error.ts'
 const magic = Buffer.from('TIDEFILE')
 const headerBytes = 32
 
-/** Decodes a record that is expected to be valid. Otherwise throws a `CORRUPT` error that names `what`. */
+/**
+ * Decodes a stored structure that is expected to be valid. If it is not, throws a `CORRUPT` error that names `what`.
+ */
 export function decodeOrThrowCorrupt<M extends Message>(
   table: M,
   bytes: Buffer,
@@ -55,7 +57,7 @@ export async function loadWhole<M extends Message>(disk: Disk, path: string, tab
   return bytes === null ? null : decodeWhole(bytes, path, table)
 }
 
-/** Reads what `encodeWhole` made; `path` is for the error's text. */
+/** Decodes the output of `encodeWhole`. `path` is used only in error messages. */
 export function decodeWhole<M extends Message>(bytes: Buffer, path: string, table: M): Body<M> {
   if (bytes.length < headerBytes || !bytes.subarray(0, 8).equals(magic)) {
     throw new TidelogError('CORRUPT', `${path} is not a file of tidelog`)

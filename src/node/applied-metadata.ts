@@ -33,15 +33,15 @@ export class AppliedMetadata {
     this.#snapshotIndex = snapshot?.index ?? 0
   }
 
-  /** Installing a snapshot replaces the returned object. */
+  /** The current metadata. Do not cache it, because installing a snapshot replaces the object. */
   get state(): Metadata {
     return this.#state
   }
 
   /**
-   * Disks that may never rejoin the cluster. The metadata does not list replaced disks, and only refuses them when they
-   * register. A frozen process on such a disk resumes without registering, so the nodes that saw the replacement
-   * remember it.
+   * Disks that may never rejoin the cluster. The metadata does not list replaced disks, and refuses them only when they
+   * register. A frozen process on such a disk resumes without registering, so each node remembers the replacements that
+   * it has seen.
    */
   get refusedDisks(): ReadonlySet<DiskId> {
     const { lostDisks, isStateless } = this.#state
@@ -75,7 +75,8 @@ export class AppliedMetadata {
     const before = this.#state
     this.#state = decodeMetadata(snapshot.data)
     this.#snapshotIndex = snapshot.index
-    // The snapshot may belong to another history, in which these disks were not replaced.
+    // The snapshot may come from a different metadata history, as after a restore, in which these disks were not
+    // replaced.
     for (const { diskId } of this.#state.nodes.values()) this.#replaced.delete(diskId)
     this.#ports.observer?.onRestore()
     return [...before.allPartitions()].filter(partition => this.#state.partition(partition) === null)

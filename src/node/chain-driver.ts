@@ -1,7 +1,7 @@
 /**
- * The driver of the chain core: feeds it one event at a time and performs its effects in order. Produce requests come
- * with a callback that receives their result. All other effects go to the disk, to peers, or to the metadata as
- * proposals.
+ * The driver of the partition replication state machine (the core in `chain/`): feeds it one event at a time and
+ * performs its effects in order. Produce requests come with a callback that receives their result. All other effects go
+ * to the disk, to peers, or to the metadata as proposals.
  */
 import type { NodeId, Offset, SegmentId, TopicId } from '../base/ids.ts'
 import { invariant, unreachable } from '../base/invariant.ts'
@@ -31,11 +31,11 @@ export interface ChainDriverOptions {
   readonly settings: ChainSettings
   readonly isRestored: boolean
   readonly ports: NodePorts
-  /** For the replication throttles. */
+  /** Returns the current metadata, which holds the configs of the replication throttles. */
   readonly metadata: () => Metadata
   /**
-   * Proposes a metadata command. A repeated `proposal` number is a retry of the same request. The outcome comes back as
-   * an event.
+   * Proposes a metadata command. A repeated `proposal` number is a retry of the same request. The outcome is fed back
+   * to the state machine as an event.
    */
   readonly propose: (proposal: number, command: ChainCommand) => void
   readonly place: (partition: PartitionId, reason: SealReason, avoid: readonly NodeId[]) => Placement | null
@@ -43,7 +43,7 @@ export interface ChainDriverOptions {
   readonly ticker: Pick<Ticker, 'isResting' | 'hurry'>
 }
 
-/** The token of a request without a callback (acks=0). Its result is discarded. */
+/** The request id of produce requests with acks=0, which have no callback. Their results are discarded. */
 const noToken = 0
 
 export class ChainDriver {
@@ -68,8 +68,8 @@ export class ChainDriver {
   }
 
   /**
-   * Null until the node is registered, because earlier messages would come from an incarnation that the cluster does
-   * not know.
+   * The replication state machine. Null until the node is registered, because earlier messages would come from an
+   * incarnation that the cluster does not know.
    */
   get chain(): Chain | null {
     return this.#chain
@@ -119,7 +119,10 @@ export class ChainDriver {
     this.#throttles?.follower.tick()
   }
 
-  /** A read without an epoch copies a sealed segment to another replica, so a replication throttle may delay it. */
+  /**
+   * Passes a peer's message to the state machine. A read request without an epoch copies a sealed segment to another
+   * replica, so a replication throttle may delay it.
+   */
   #receive(event: Extract<ChainEvent, { type: 'message' }>): void {
     const { from, message } = event
     const chain = this.#chain
@@ -173,10 +176,10 @@ export class ChainDriver {
   }
 
   /**
-   * Passes a lease to the core. At its first lease, this node has applied all metadata from before its start.
+   * Passes a lease to the state machine. At its first lease, this node has applied all metadata from before its start.
    * Partitions on disk whose topic the metadata lacks are dropped then, because no other event would report them.
    * Either the topic was deleted while the node was down, or the cluster was restored from backups and only this node's
-   * backup had it.
+   * backup had the topic.
    */
   lease(untilMs: number, isKnown: (topicId: TopicId) => boolean): void {
     const isFirst = this.#chain?.isCurrent === false
@@ -198,8 +201,9 @@ export class ChainDriver {
   }
 
   /**
-   * Feeds the core an extra tick if needed, because it knows only the time of its last tick. That time is too stale if
-   * the lease has expired since, or to start a timeout while ticks are far apart.
+   * Feeds the state machine an extra tick if needed, because it knows only the time of its last tick. That time is too
+   * stale in two cases: the lease has expired since, or the node is idle and ticks rarely, so that a new timeout would
+   * start too early.
    */
   #readClock(chain: Chain): void {
     if (chain.leaseUntilMs === Number.POSITIVE_INFINITY) return
@@ -246,8 +250,9 @@ export class ChainDriver {
   }
 
   /**
-   * Holds back `removeReplica` until the segment's files are deleted, because on a standalone broker only the metadata
-   * records that they exist. The core gets no outcome meanwhile, and retries.
+   * Proposes a metadata command. `removeReplica` is held back until the segment's files are deleted, because on a
+   * standalone broker only the metadata records that they exist. The state machine gets no outcome meanwhile, and
+   * retries.
    */
   #propose(proposal: number, command: ChainCommand): void {
     const hasFiles = command.do === 'removeReplica' && this.#ports.store.hasFiles(command.segment)
@@ -265,7 +270,7 @@ export class ChainDriver {
 
 /**
  * The offset up to which this node's replica of a segment is known to be committed, for when the metadata does not
- * state it. A closed replica that is no longer in the partition's record is kept whole.
+ * state it. A closed replica whose segment the metadata no longer lists counts as committed to its end.
  */
 export function localCommitOffset({ segments, writers }: Chain, id: SegmentId, isRecorded: boolean): Offset | null {
   const local = segments.get(id)

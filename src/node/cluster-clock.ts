@@ -14,13 +14,13 @@ export type ClockMessage = Extract<PeerMessage, { readonly type: 'askTime' | 'ti
 
 const askEveryMs = 1_000
 /**
- * How many nodes are measured per round, in rotation. A measurement stays valid until a clock is set, and that node
- * then measures all others at once.
+ * How many other nodes' clocks are measured per round, in rotation. A measurement stays valid until a node's clock is
+ * set, and that node then measures all others at once.
  */
 const askedMax = 4
-/** The longest round trip that counts as exact. A measurement's error is at most half of its round trip. */
+/** A clock measurement with a longer round trip counts as inexact. Its error is at most half of its round trip. */
 const roundTripMsMax = 2_000
-/** A smaller difference is noise of the measurement: it is not corrected, and does not mean that a clock was set. */
+/** A smaller clock difference is measurement noise: it is not corrected, and does not mean that a clock was set. */
 const noiseMs = 250
 
 export interface ClusterClockDeps {
@@ -57,12 +57,15 @@ interface Connected {
 }
 
 export class ClusterClock implements Clock {
-  /** Reads the wall clock of a node that does not know `askTime`. Resolves with null if it gives no response. */
+  /**
+   * Reads the wall clock of a node whose release lacks the `askTime` message. Resolves with null if that node does not
+   * respond.
+   */
   askOldRelease: (nodeId: NodeId) => Promise<number | null> = async () => null
   readonly #deps: ClusterClockDeps
   readonly #clock: Clock
   readonly #connected = new Map<NodeId, Connected>()
-  /** Like all times below, an offset from the monotonic clock. */
+  /** This node's wall clock. Like all times below, it is stored as an offset from the monotonic clock. */
   #ownWallMs: number
   #time: ClusterTime
   #former: { clusterMs: number; holds: boolean } | null = null
@@ -108,8 +111,8 @@ export class ClusterClock implements Clock {
   }
 
   /**
-   * The time request is sent before any other message, so a node knows another node's clock by the time it is
-   * registered.
+   * Called when a peer connects. Its clock is queried before any other message is sent, so the clock is known by the
+   * time that peer is registered.
    */
   gainPeer(nodeId: NodeId, version: number): void {
     const peer = { isOldRelease: version < 1, reading: null, askedMs: 0 }
@@ -148,8 +151,8 @@ export class ClusterClock implements Clock {
   }
 
   /**
-   * Called when the wall clock was set. The machine may instead have been suspended, which stops the monotonic clock;
-   * all earlier measurements are then too early.
+   * Called when the wall clock has jumped. It may have been set, or the machine may have been suspended, which stops
+   * the monotonic clock. After a suspend, all earlier measurements of other nodes' clocks are behind.
    */
   #wasSet(atMs: number, ownWallMs: number): void {
     this.#ownWallMs = ownWallMs

@@ -14,7 +14,7 @@ export class ConfirmedLeadership {
   /** Monotonic time. Meaningless while this node is not the leader. */
   atMs = Number.NEGATIVE_INFINITY
   readonly #clock: Pick<Clock, 'monotonicMs'>
-  /** The oldest first. */
+  /** The heartbeat rounds that a majority has not confirmed yet, oldest first. */
   #unconfirmed: { readonly round: number; readonly beganMs: number }[] = []
   #round = 0
   #campaignTerm = -1
@@ -23,7 +23,10 @@ export class ConfirmedLeadership {
     this.#clock = clock
   }
 
-  /** Must be called after each step of the core, before its messages are sent. */
+  /**
+   * Updates the confirmed time from Raft's state. Must be called after each step of the Raft core, before its messages
+   * are sent.
+   */
   follow({ role, term, leading: { round, roundConfirmed } }: Raft): void {
     if (role === 'candidate' && term !== this.#campaignTerm) {
       this.#campaignTerm = term

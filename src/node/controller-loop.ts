@@ -27,13 +27,16 @@ const changePauseMs = 50
 const transferPauseMs = 2000
 /** The check interval of an idle standalone broker. */
 const quietControlMs = 10_000
-/** How long the result of a drain check is cached, because the check scans all segments. */
+/**
+ * How long the result of checking whether a node is drained of replicas is cached, because that check scans all
+ * segments.
+ */
 const drainCheckMs = 1000
 const stuckMsMax = 5000
 
 export interface ControlPorts {
   readonly isLeaving: (nodeId: NodeId) => boolean
-  /** Delivers an order to this node's own chain core. */
+  /** Delivers a controller order to this node's own replication state machine. */
   readonly onOrder: (order: ChainOrder) => void
 }
 
@@ -90,8 +93,8 @@ export class ControllerLoop {
   }
 
   /**
-   * Transfers the leadership if this leader's disk is stuck. Followers commit without that disk, but the leader applies
-   * only entries that it has synced, and can decide nothing until then.
+   * Transfers the leadership if this leader's disk is stuck. Followers can commit Raft entries without that disk, but
+   * the leader applies only entries that it has synced itself, so the controller can make no decisions.
    */
   #leaveIfStuck(nowMs: number): void {
     const { applied, commit, membership } = this.#raft
@@ -138,7 +141,10 @@ export class ControllerLoop {
     return isDrained
   }
 
-  /** The session that a new leader grants to every node does not count as contact; only a renewal does. */
+  /**
+   * Whether the node has renewed its lease with this leader. The initial lease that a new leader grants to every node
+   * does not count as contact.
+   */
   #isInContact(nodeId: NodeId): boolean {
     if (nodeId === this.#node.peer.nodeId) return true
     const { grantor } = this.#leases
@@ -178,7 +184,8 @@ export class ControllerLoop {
     const orders = control(this.#controller, { metadata, grantor, nowMs, wallMs, ...ofNodes })
     if (orders.length > 0) this.#busyMs = nowMs
     for (const order of orders) {
-      // Do not purge a deleted topic while it still has files here, because only the metadata records them.
+      // Do not purge a deleted topic from the metadata while it still has files on this node, because only the metadata
+      // records that those files exist.
       if (order.do === 'propose' && order.command.do === 'purgeTopic' && ports.store.hasFilesOf(order.command.topicId))
         continue
       if (order.do === 'propose') this.#proposals.tell(order.command)

@@ -1,6 +1,7 @@
 /**
  * Decides which cluster a node with an empty data directory belongs to. The node must know before it writes anything,
- * because everything that it writes carries the cluster id. So it repeatedly queries all nodes in `--peers`, and
+ * because everything that it writes carries the cluster id. So it queries all nodes in `--peers` in repeated rounds,
+ * and
  *
  * - joins the cluster of the nodes that have one, or of a node that connects to it (the nodes of `--peers` may all be
  *   empty or gone);
@@ -10,11 +11,11 @@
  * A node whose disk was lost or not mounted therefore never founds a second cluster beside its own. Three rules
  * guarantee that:
  *
- * 1. Only one node may found the cluster: the nodes compare their lists of members, which must be equal.
- * 2. A founder reports its cluster once that is durable, and a joining node reports it at once. A node that is queried
- *    after either has forgotten nothing that others rely on.
- * 3. A round counts as a whole. If this node told the prospective founder in a round that it is empty, that round
- *    cannot end in joining: the statement must stay true for as long as the founder relies on it.
+ * - Only one node may found the cluster: the nodes compare their lists of members, which must be equal.
+ * - A founder reports its cluster id once that is durable, and a joining node reports it at once. So a later query
+ *   never finds a node that has forgotten a cluster on which others rely.
+ * - A node that has reported itself empty to the prospective founder does not join a cluster in the same round. Its
+ *   report must stay true for as long as the founder relies on it.
  */
 import { type NodeId, type TopicId, topicIdText } from '../base/ids.ts'
 
@@ -29,14 +30,16 @@ export interface FormationResponse {
 export type FormationOutcome =
   | { readonly do: 'found' }
   | { readonly do: 'join'; readonly clusterId: TopicId }
-  /** `until` explains to the operator what has to happen. */
+  /** `until` explains to the operator what the node is waiting for. */
   | { readonly do: 'wait'; readonly until: string }
 
 export class ClusterFormation {
   readonly #nodeId: NodeId
   readonly #members: readonly NodeId[]
   readonly #answers = new Map<NodeId, FormationResponse>()
-  /** Clusters whose nodes have connected to this one. Unlike responses, these count in all later rounds. */
+  /**
+   * Existing clusters whose nodes have connected to this node. Unlike query responses, these are kept across rounds.
+   */
   readonly #calls = new Map<TopicId, NodeId>()
   #hasToldFounder = false
 
@@ -57,17 +60,23 @@ export class ClusterFormation {
     this.#answers.set(from, answer)
   }
 
-  /** Records that a node of a cluster has connected to this one, addressed it by its id and proved the secret. */
+  /**
+   * Records that a member of an existing cluster has connected to this node, addressed this node by its id and proved
+   * the cluster secret.
+   */
   called(from: NodeId, clusterId: TopicId): void {
     this.#calls.set(clusterId, from)
   }
 
-  /** Records that this node has told another empty node that it is empty too. */
+  /** Records that this node has reported its empty data directory to `asker`, another empty node. */
   told(asker: NodeId): void {
     if (asker === this.#members[0]) this.#hasToldFounder = true
   }
 
-  /** Decides at the end of a round, when every node has responded or will not. */
+  /**
+   * Decides whether to found a cluster, join one or wait. Called when each query of the round has been answered or has
+   * failed.
+   */
   outcome(): FormationOutcome {
     const found = this.#clusters()
     const [first, second] = found

@@ -4,8 +4,8 @@
  * the Raft leadership. Clients thus lack a leader only for the duration of one roll, not for as long as it takes to
  * detect a dead node.
  *
- * A partition without another live replica is not moved, because that would only make it unreadable instead of
- * unwritable.
+ * A partition without another live replica is not moved. The move would only make its existing records unreadable,
+ * instead of making it unwritable.
  */
 import type { NodeId } from '../base/ids.ts'
 import type { Chain } from '../chain/core.ts'
@@ -32,15 +32,15 @@ export interface HandOverPorts {
 /** The interval between checks of what is left to hand over. */
 const checkMs = 20
 /**
- * After this long, the announcement is repeated in case it was lost, and the next successor is tried if the last one
- * has not become leader.
+ * After this long, the shutdown announcement is repeated in case it was lost, and the Raft leadership is offered to the
+ * next voter if the last one has not taken it.
  */
 const againMs = 200
 /** The most rolls in progress at once. Their partitions have no decided writer meanwhile. */
 const rollsMax = 256
 /**
- * After this share of the timeout, rolls no longer wait for in-flight batches. A partition that is left without a
- * writer would wait longer.
+ * After this share of the shutdown timeout, segment rolls no longer wait for in-flight batches. Running out of time
+ * would leave the partition without a leader, and clients would wait longer.
  */
 const patientShare = 0.7
 /**
@@ -99,7 +99,10 @@ export class ShutdownHandOver {
     for (const nodeId of this.#node.others) this.#node.tell(nodeId, { type: 'leaving', incarnation })
   }
 
-  /** Starts rolls to other writers. Returns whether segments are left that another node could write. */
+  /**
+   * Starts segment rolls that move this node's partitions to other leaders. Returns whether partitions are left that
+   * another node could lead.
+   */
   #rollAway(isUrgent: boolean): boolean {
     const chain = this.#ports.chain()
     const writers = chain === null ? [] : [...chain.writers.values()].filter(({ phase }) => phase !== 'stopped')
@@ -143,7 +146,7 @@ export class ShutdownHandOver {
     return able[turn % Math.max(1, able.length)] ?? null
   }
 
-  /** Filters for other nodes that are not leaving, and among those for the ones with free space, if any has some. */
+  /** Returns the other nodes that are not shutting down. If any of them have free disk space, returns only those. */
   #ableOf(nodeIds: readonly NodeId[]): readonly NodeId[] {
     const staying = nodeIds.filter(nodeId => nodeId !== this.#node.peer.nodeId && this.#ports.isStaying(nodeId))
     return withMostFreeSpace(staying, this.#ports.freeSpaceOf, 1)

@@ -12,7 +12,7 @@ import { payloadOf } from '../chain/payload.ts'
 import type { Clock } from '../io/clock.ts'
 
 const bytesMax = 512 << 10
-/** A larger batch is worth a write of its own. */
+/** A larger batch is sent at once, because it is worth a socket write of its own. */
 const batchBytesMax = 64 << 10
 const heldMsMax = 5
 

@@ -1,7 +1,7 @@
 /**
  * Both sides of the leases (`cluster/control/liveness.ts`): this node renews its own lease with the Raft leader, and
- * grants leases while it is the leader. The log index in a grant also covers everything that earlier leaders may have
- * acted on.
+ * grants leases while it is the leader. A grant names a Raft log index that the holder must apply first. That index
+ * also covers everything that earlier leaders may have acted on.
  *
  * A renewal reports whether the node's disk is full, and grants pass the list of full disks to all nodes. The same
  * applies to nodes that cannot reach the object store. Once a second, a renewal also carries the node's load.
@@ -34,12 +34,14 @@ const seldomFactor = 2.5
 const earlyShare = 0.75
 
 export interface LeasePorts {
-  /** Whether the node may renew less often: it is idle, or it is a learner, of which there may be many. */
+  /**
+   * Whether the node may renew its lease less often: it is idle, or it is a Raft learner, of which there may be many.
+   */
   readonly mayRenewSeldom: () => boolean
   /** On the leader: the time since a majority last confirmed its leadership. */
   readonly unconfirmedMs: () => number
   readonly onLease: (untilMs: number) => void
-  /** Called with the nodes whose disks are full, again with each grant. */
+  /** Called with each lease grant, with the nodes whose disks are full. */
   readonly onFull: (nodes: readonly NodeId[]) => void
   readonly meter: LoadMeter
   /** On the leader: receives a node's load report. */
@@ -88,7 +90,10 @@ export class NodeLeases {
     }
   }
 
-  /** Grants from the previous leader may be waiting for log entries that no node has any more. */
+  /**
+   * Resumes lease renewals that stopped because this node had not applied the Raft log index in the previous leader's
+   * grants. Those entries may no longer exist on any node.
+   */
   leaderChanged(): void {
     this.#holder.behindSinceMs = null
   }
@@ -98,13 +103,19 @@ export class NodeLeases {
     if (this.#node.isLeader) this.#grant({ type: 'tick', nowMs })
   }
 
-  /** Sends a renewal that is nearly due together with the response to a heartbeat, which saves the leader a wake-up. */
+  /**
+   * Called on a Raft heartbeat. Sends a lease renewal that is nearly due together with the heartbeat response, which
+   * saves the leader a wake-up.
+   */
   heartbeat(): void {
     const nowMs = this.#nowMs
     this.#hold({ type: 'tick', nowMs, renewMs: this.#renewMs(nowMs) * earlyShare })
   }
 
-  /** The longer interval applies only while most of the lease is left, so that a lost renewal is repeated quickly. */
+  /**
+   * The current lease renewal interval. The longer one applies only while most of the lease is left, so that a lost
+   * renewal is repeated quickly.
+   */
   #renewMs(nowMs: number): number {
     const { renewMs, sessionMs } = this.#node.settings.liveness
     const isSafe = this.#holder.untilMs - nowMs > (2 * sessionMs) / 3
@@ -144,8 +155,8 @@ export class NodeLeases {
     this.#withoutStore = withSender(this.#withoutStore, lacksStore)
     const knownThrough = Math.max(applied, this.#inheritedIndex)
     const balance = load === null ? null : this.#ports.onLoad(from.nodeId, load)
-    // Backdate the grant: a successor waits one session from its election, which may be just after this leader's last
-    // confirmation.
+    // Backdate the lease to the last time that a majority confirmed this leader. A successor may have been elected just
+    // after that, and waits only one lease duration from its election.
     const sinceMs = sentAtMs - this.#ports.unconfirmedMs()
     const ofNodes = { full: this.#full, wereFull: this.#wereFull, withoutStore: this.#withoutStore }
     const grant = { incarnation, sentAtMs: sinceMs, knownThrough, ...ofNodes, balance }

@@ -25,8 +25,8 @@ export class LinearizableReads {
   readonly #raft: RaftDriver
   readonly #reads = new Map<number, Read>()
   /**
-   * Starts at a random value, so that a response to the previous incarnation is not mistaken for a response to this
-   * one.
+   * The id of the last read. It starts at a random value, so that a response to the previous incarnation is not
+   * mistaken for a response to this one.
    */
   #token: number
 
@@ -55,7 +55,7 @@ export class LinearizableReads {
     this.#ask(read, nowMs)
   }
 
-  /** Responds to another node that takes this one for the leader. */
+  /** Responds with the commit index to another node that considers this node the Raft leader. */
   answer(to: NodeId, token: number): void {
     this.#raft.read(index => this.#node.tell(to, { type: 'commit', token, index }))
   }

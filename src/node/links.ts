@@ -61,13 +61,16 @@ export class InProcessLinks {
   readonly founders: readonly NodeId[]
   readonly #nodeIds: Set<NodeId>
   readonly #links = new Map<NodeId, InProcessLink>()
-  /** Whether one node knows the other's address. A connection opens when either does; `meet` checks again. */
+  /**
+   * Whether one node knows the other's address. A connection opens if either knows the other's. Call `meet` when the
+   * result changes.
+   */
   finds: (from: NodeId, to: NodeId) => boolean = () => true
   /** Called with the size of every message, call and response. */
   onBytes: (from: NodeId, to: NodeId, bytes: number) => void = () => {}
   /** The current network partition. Nodes on different sides cannot reach each other. */
   #sides: ReadonlyMap<NodeId, number> = new Map()
-  /** Two nodes that cannot reach each other either, until the next `part`. */
+  /** A pair of nodes that cannot reach each other, in addition to the network partition. The next `part` resets it. */
   #separated: readonly NodeId[] = []
 
   constructor(nodeIds: readonly NodeId[], carry: Carry, memory: BufferPool | null = null) {
@@ -82,7 +85,9 @@ export class InProcessLinks {
     return this.#nodeIds
   }
 
-  /** Creates the link for one incarnation of a node, which need not be a founder. */
+  /**
+   * Creates the in-process network endpoint for one incarnation of a node, which need not be one of the initial nodes.
+   */
   linkOf(nodeId: NodeId, clock: Clock): InProcessLink {
     const others = this.founders.filter(other => other !== nodeId)
     this.#nodeIds.add(nodeId)
@@ -123,17 +128,17 @@ export class InProcessLinks {
 }
 
 export class InProcessLink implements Network<PeerMessage>, Calls, Neighbors {
-  /** The other founders, with placeholder addresses that cannot be connected to. */
+  /** The cluster's other initial nodes, with placeholder addresses that cannot be connected to. */
   readonly addresses: readonly { readonly nodeId: NodeId; readonly host: string; readonly port: number }[]
-  /** Never resolves, because these nodes all know each other. */
+  /** Never resolves, because nodes in one process all know each other and never refuse a connection. */
   readonly whenRefused = new Promise<never>(() => {})
   readonly nodeId: NodeId
   readonly #links: InProcessLinks
   readonly #clock: Clock
   readonly #connections = new Map<NodeId, Connection>()
-  /** Null until it is opened, and once it is closed. */
+  /** This node's identity and handlers. Null until the link is opened, and once it is closed. */
   #self: Self | null = null
-  /** Null unless the node is stateless and running. */
+  /** What a running `--stateless` node reports about itself to other nodes. Null for any other node. */
   #stateless: StatelessFacts | null = null
   #clusterId: TopicId | null = null
   #lostDisks: readonly DiskId[] = []

@@ -13,9 +13,9 @@ import {
 } from '../cluster/control/load-reports.ts'
 import type { NodeView } from './view.ts'
 
-/** Traffic that is this old has about a third of the weight of the newest. */
+/** The time constant of the moving average: traffic that is this old has about a third of the weight of the newest. */
 const memoryMs = 10_000
-/** A status older than this is ignored: the controller is gone, or runs the previous release. */
+/** A balance status older than this is ignored: the controller is gone, or runs the previous release. */
 const statusLifetimeMs = 5000
 
 /** Exponentially decaying sums. Bytes divided by seconds is a valid rate from the first second on. */
@@ -30,8 +30,8 @@ interface Meter {
 }
 
 /**
- * A zone must send this share of a partition's bytes, for at least `mainSecondsMin`, before the partition should be
- * written there.
+ * The partition's leader should move to a zone only if producers there send this share of its bytes, measured over at
+ * least `mainSecondsMin`.
  */
 const mainShare = 0.6
 const mainSecondsMin = 5
@@ -74,7 +74,7 @@ export class LoadMeter {
     hooks.onBalance?.(status)
   }
 
-  /** Null unless a report is due. */
+  /** Returns this node's load report for the controller, or null if none is due. */
   report(nowMs: number): LoadReport | null {
     const before = this.#sampledMs
     if (this.#node.isAlone || (before !== null && nowMs >= before && nowMs - before < reportMs)) return null

@@ -1,7 +1,7 @@
 /**
- * The production store for a node's segment replicas. The chain core's writes go to the partitions' logs, and its
- * queries are served from them. Recent batches are in memory. For older ones a query returns `later`, and the files are
- * read meanwhile.
+ * The production store for a node's segment replicas. It passes the writes of the replication state machine (the core
+ * in `chain/`) to the partitions' logs, and serves the core's queries from them. Recent batches are in memory. For
+ * older ones a query returns `later`, and the files are read meanwhile.
  */
 
 import { BoundedMap } from '../base/bounded-map.ts'
@@ -54,8 +54,8 @@ export interface ReplicaSettings {
 }
 
 /**
- * Observes the core's writes to cache copies, synchronously within its step. The journal in the object store gets its
- * batches this way.
+ * Is notified synchronously of each write to a cache copy (a segment that this node writes without being a replica).
+ * The journal in the object store gets its batches this way.
  */
 export interface CacheWatcher {
   opened(partition: PartitionId, replica: SegmentReplica): void
@@ -65,7 +65,7 @@ export interface CacheWatcher {
 export interface LocalReplicasDeps {
   readonly store: LogStore
   readonly settingsOf: (topicId: TopicId) => ReplicaSettings
-  /** Available by the time the store is first used. */
+  /** Returns the node, which is created after this object but before its first use. */
   readonly node: () => Pick<Node, 'metadata' | 'partitions' | 'written' | 'writtenEarly' | 'loaded'>
   readonly fail: (error: unknown) => void
   /** The memory budget of requests that are waiting for their response. Absent if there is no limit. */
@@ -101,9 +101,8 @@ export class ProducedBatchPayload implements BatchPayload {
   }
 
   /**
-   * Holds on to the batch's memory when no request is waiting for the result, since the request's buffer is reused from
-   * now on. This protects a batch that the core has not written yet because a segment is rolling. A batch that is never
-   * written is left to the garbage collector.
+   * Pins the batch's memory for an acks=0 request, whose buffer is reused from now on. This protects a batch that is
+   * not in the log yet because a segment is rolling. A batch that is never written is left to the garbage collector.
    */
   keep(): void {
     if (!this.#isStored) this.#giveBack = holdMemory(this.bytes.chunks)
@@ -127,25 +126,26 @@ interface DroppedReplicaFiles {
   readonly log: PartitionLog
 }
 
-/** A result that was read from a file for the core, and is kept until the core repeats its query. */
+/** The result of a file read for the replication state machine, kept until the state machine repeats its query. */
 type Fetched =
   | { readonly kind: 'batches'; readonly from: Offset; readonly batches: readonly Batch[] }
   | { readonly kind: 'summary'; readonly end: Offset; readonly facts: SegmentFacts | null }
   | { readonly kind: 'producers'; readonly producers: readonly ProducerState[] | null }
 
 /**
- * The most results that wait for a repeated query. Beyond that the oldest is dropped, and is read again when needed.
+ * The most file read results that are kept for the state machine to pick up. Beyond that the oldest is dropped, and is
+ * read again when needed.
  */
 const fetchedMax = 64
 const removeRetryMs = 1000
 /**
- * The share of the log cache for this node's uncommitted batches, and the same again for those of each other writer.
- * That leaves space for partitions that are not waiting for other nodes.
+ * The share of the log cache that this node's uncommitted batches may take. Those replicated from each other writer may
+ * take the same share. That leaves space for partitions that are not waiting for other nodes.
  */
 const stuckCacheShare = 1 / 4
 /**
- * The share of the request budget for uncommitted batches. Up to twice this share is in flight to other nodes, and one
- * more share is queued behind it. The last quarter is for requests that need no other node.
+ * The share of the request memory budget for uncommitted batches. Up to twice this share is in flight to replicas, and
+ * one more share waits to be sent. The last quarter of the budget is for requests that need no other node.
  */
 const stuckRequestShare = 1 / 4
 
@@ -160,11 +160,14 @@ export class LocalReplicas implements SegmentStore {
   readonly #leaving = new Map<SegmentId, DroppedReplicaFiles>()
   /** The timers for the delayed deletion of dropped replicas' files. */
   readonly #removals = new Map<Timer, () => Promise<void>>()
-  /** Written by compaction, and not in the chain yet. */
+  /** Segments that compaction has written, and that the metadata does not list yet. */
   readonly staged: StagedReplicas
   #isClosed = false
   readonly #fetching = new Set<string>()
-  /** True while the core is being notified of a loaded result, and is handling the messages that waited for one. */
+  /**
+   * True while the state machine is being notified of a finished file read, and is handling the messages that waited
+   * for it.
+   */
   #isDelivering = false
   readonly #fetched = new BoundedMap<string, Fetched>(fetchedMax)
 
@@ -189,7 +192,7 @@ export class LocalReplicas implements SegmentStore {
       log = PartitionLog.empty(this.#optionsOf(partition))
       this.#logs.set(key, log)
     }
-    // Set on each call, because at startup the topics of the recovered replicas are not known yet.
+    // Set on each call, because at startup the metadata may not have the topics of the recovered replicas yet.
     log.hasCommits = this.#deps.settingsOf(partition.topicId).hasCommits
     return log
   }
@@ -216,7 +219,7 @@ export class LocalReplicas implements SegmentStore {
     for (const replica of log.replicas) this.#replicas.set(replica.id, { log, replica })
   }
 
-  /** Turns the staged segments that the record now lists into ordinary replicas. */
+  /** Turns the compacted segments that the partition's metadata now lists into ordinary replicas. */
   adopt(partition: PartitionId, record: Partition | null): RestoredSegment[] {
     return this.staged
       .take(record)
@@ -257,8 +260,8 @@ export class LocalReplicas implements SegmentStore {
   }
 
   /**
-   * The replicas with which the core starts. `isClean` is true if the previous incarnation persisted everything that it
-   * ever acknowledged.
+   * The replicas with which the replication state machine starts. `isClean` is true if the previous incarnation
+   * persisted everything that it ever acknowledged.
    */
   restored(isClean: boolean): RestoredSegment[] {
     return Array.from(this.#replicas.values(), ({ log, replica }) => this.#restored(log, replica, isClean))
@@ -284,7 +287,7 @@ export class LocalReplicas implements SegmentStore {
     }
   }
 
-  // ── what the core writes
+  // ── writes of the replication state machine
 
   write(write: number, record: ChainRecord): void {
     switch (record.kind) {
@@ -404,7 +407,7 @@ export class LocalReplicas implements SegmentStore {
     return stored
   }
 
-  // ── what the core reads
+  // ── reads of the replication state machine
 
   read(id: SegmentId, from: Offset, bytesMax: number): readonly Batch[] | Later {
     const stored = this.#replicas.get(id)
@@ -444,8 +447,9 @@ export class LocalReplicas implements SegmentStore {
   }
 
   /**
-   * The limit on uncommitted bytes. The journal keeps forwarding them while they are stuck, and each batch needs an
-   * entry header that may be as long as the batch, hence only half of the forwarding budget.
+   * The limit on uncommitted bytes while replicas do not respond. The journal must keep copying such batches to its
+   * newer files. Each needs an entry header that may be as long as the batch, so they get only half of the budget for
+   * that copying.
    */
   get stuckBytesMax(): number {
     const { store, requestBytesMax = Number.POSITIVE_INFINITY } = this.#deps
@@ -500,7 +504,9 @@ export class LocalReplicas implements SegmentStore {
     return this.#fetch(id, key, async () => ({ kind: 'producers', producers: await load() }))
   }
 
-  /** A loaded result is handed out only once, because the next query for it may come much later. */
+  /**
+   * Removes and returns the result of a file read. It is not kept, because the next query for it may come much later.
+   */
   #take(key: string): Fetched | undefined {
     const fetched = this.#fetched.get(key)
     this.#fetched.delete(key)
@@ -510,8 +516,9 @@ export class LocalReplicas implements SegmentStore {
   #fetch(id: SegmentId, key: string, task: () => Promise<Fetched>): Later {
     if (this.#fetching.has(key)) return later
     this.#fetching.add(key)
-    // Yield to the event loop first. Two messages that wait for a file may keep taking a result from each other. If
-    // that result comes from memory, they would starve the event loop, and the file would never be read.
+    // Yield to the event loop first. Two waiting messages may keep consuming each other's loaded result and requesting
+    // it again. If that result comes from memory, this would starve the event loop, and the file that they wait for
+    // would never be read.
     const fetching = this.#isDelivering ? sleep(this.#deps.store.io.clock, 0).then(task) : task()
     fetching.then(
       fetched => {
@@ -522,7 +529,7 @@ export class LocalReplicas implements SegmentStore {
         this.#isDelivering = false
       },
       error => {
-        // The core retries the query later. A file that was deleted meanwhile or is corrupt yields no result.
+        // The state machine retries the query later. A file that was deleted meanwhile or is corrupt yields no result.
         this.#fetching.delete(key)
         const isClosed = error instanceof TidelogError && error.code === 'CLOSED'
         if (!isClosed && !isTransient(error) && this.#replicas.has(id))
@@ -540,8 +547,8 @@ function localLogOf(log: PartitionLog): LocalLog {
 }
 
 /**
- * Returns cached batches. Within one step, the core may truncate them here and write or send them to another segment or
- * node, so their memory is held until the step is over.
+ * Returns cached batches. While it handles one event, the state machine may truncate them here and write or send them
+ * to another segment or node, so their memory is held until that event is handled.
  */
 function fromMemory(replica: SegmentReplica, from: Offset, bytesMax: number): Batch[] {
   const found: Batch[] = []
@@ -564,7 +571,7 @@ function chainBatch({ leaderEpoch }: SegmentReplica, { header, base, cached }: C
 
 async function fromFile({ log, replica }: LocalReplica, from: Offset, bytesMax: number): Promise<Batch[]> {
   const read = await log.readReplica(replica, { from, bytesMax, minOne: true }, replica.nextOffset)
-  // Copy the bytes, because it is unknown when the core and the sockets will be done with them.
+  // Copy the bytes, because it is unknown when the state machine and the sockets will be done with them.
   const bytes = Buffer.from(flattenRope(read.records))
   read.release?.()
   const found: Batch[] = []

@@ -20,7 +20,10 @@ export interface PlacementContext extends Pick<NodeView, 'metadata' | 'settings'
   readonly lacksStore?: ((nodeId: NodeId) => boolean) | undefined
 }
 
-/** Null when fewer nodes are alive than the topic needs in sync. `preferred` is the next writer, if possible. */
+/**
+ * Chooses the writer and replicas of the partition's next segment. Returns null if fewer nodes are alive than the topic
+ * needs in sync. `preferred` becomes the writer if possible.
+ */
 export function placeNextSegment(
   node: PlacementContext,
   partition: PartitionId,
@@ -48,9 +51,10 @@ function rotatesTo(node: PlacementContext, { topicId }: PartitionId, reason: Sea
 }
 
 /**
- * Returns the controller's order without the `unreachable` nodes, or null if nothing would change then. The controller
- * places replicas on the nodes that it can reach. A writer that is partitioned from one of them would drop that replica
- * at once, be ordered to add it again, and keep rolling segments for as long as the network partition lasts.
+ * Returns the controller's replica placement without the `unreachable` nodes, or null if nothing would change then. The
+ * controller uses the nodes that the controller can reach. A writer that is partitioned from one of them would drop
+ * that replica at once, be ordered to add it again, and keep rolling segments for as long as the network partition
+ * lasts.
  */
 export function withinReach(
   node: PlacementContext,
@@ -67,7 +71,10 @@ export function withinReach(
     : { ...order, next: reachable }
 }
 
-/** Whether the placement justifies a roll. Exchanging one substitute node for another does not. */
+/**
+ * Whether the new replica placement justifies rolling the segment. Replacing one stand-in for an unreachable node with
+ * another does not.
+ */
 function isChange(open: Segment, { replicas, ackQuorum }: Placement, ordered: Placement): boolean {
   if (replicas.length !== open.replicas.length || ackQuorum !== open.ackQuorum) return true
   const has = (placed: Pick<Placement, 'replicas'>, id: NodeId) => placed.replicas.some(({ nodeId }) => nodeId === id)

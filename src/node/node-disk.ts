@@ -1,6 +1,6 @@
 /**
- * The production implementation of a node's disk. It routes Raft's records, the identity and the segment replicas to
- * their stores.
+ * The production implementation of a node's disk. It routes Raft's state and entries, the node's identity and the
+ * segment replicas to their stores.
  */
 import { isTransient, systemCode } from '../base/errors.ts'
 import type { Offset, SegmentId, TopicId } from '../base/ids.ts'
@@ -21,7 +21,7 @@ export interface NodeDiskDeps {
   readonly raft: RaftStore
   readonly identity: NodeIdentity
   readonly wasClean: boolean
-  /** Available by the time anything is saved. */
+  /** Returns the node, which is created after this object but before anything is saved. */
   readonly node: () => Node
   readonly fail: (error: unknown) => void
 }
@@ -52,12 +52,12 @@ export class NodeDisk implements NodeStore {
     await saveIdentity(this.#deps.store.io.disk, { ...(await this.#identity), wasStopped: true })
   }
 
-  /** Records that this directory is stale: the object store has a later state of it. */
+  /** Records that this data directory is stale: the object store has a later state of its cluster. */
   noteOlder(): void {
     this.#note({ isOlder: true })
   }
 
-  /** Records that the cluster has begun the new generation that this directory was meant to begin. */
+  /** Records that the new cluster generation, which was pending after a restore or takeover, has begun. */
   noteBegun(): void {
     this.#note(inGeneration)
   }
@@ -68,7 +68,10 @@ export class NodeDisk implements NodeStore {
     await this.#identity
   }
 
-  /** Records that the cluster has accepted this disk, and has taken back the data that it wanted from it. */
+  /**
+   * Records that the cluster has accepted this disk after a refusal or rejoin, and has recovered the records that only
+   * this disk had.
+   */
   noteAccepted(): void {
     const { wasRefused, takesBack } = this.#deps.identity
     if (wasRefused || takesBack >= 0) this.#note({ wasRefused: false, takesBack: -1 })

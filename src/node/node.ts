@@ -1,6 +1,7 @@
 /**
- * One incarnation of a node: Raft and the metadata, leases, the controller while it is the Raft leader, and the chain
- * core. The clock, disk and network are injected, so production and the simulator run the same code.
+ * One incarnation of a node: Raft and the metadata, leases, the controller while it is the Raft leader, and the
+ * partition replication state machine (the chain core). The clock, disk and network are injected, so production and the
+ * simulator run the same code.
  *
  *     identity saved ──► registered with the cluster ──► chain core starts ──► … ──► stop: hand-over
  *           Raft runs from the very start
@@ -48,8 +49,8 @@ import { draw, type NodeView } from './view.ts'
 import { DiskRollbackDetector } from './witnesses.ts'
 
 /**
- * How long a lease may lapse before the node counts as partitioned: during a controller election, and (`slownessMsMax`)
- * in a cluster that is short of CPU time.
+ * How long after its lease has expired a node considers itself partitioned. `electionMsMax` allows for a controller
+ * election. `slownessMsMax` applies while all peers are connected, since the cluster may only be short of CPU time.
  */
 const electionMsMax = 2000
 const slownessMsMax = 10_000
@@ -152,8 +153,8 @@ export class Node implements NodeView {
       onRefused: (sentence, cause) => this.#halt(sentence, cause),
       onTakeBack: () => hooks.onTakeBack?.(),
     })
-    // A standalone broker treats every topic on its disk as known. No other node can confirm a deletion, and its disk
-    // may have lost the topic's metadata.
+    // A standalone broker never drops a topic on its disk just because the metadata lacks it. No other node can confirm
+    // a deletion, and the disk may have lost the topic's metadata.
     const isKnown = (topicId: TopicId) => this.isAlone || this.metadata.topics.has(topicId)
     this.#leases = new NodeLeases(this, this.#proposals, {
       mayRenewSeldom: () => this.#ticker.isResting || !isVoter(this.#raft.membership, this.peer),
@@ -207,7 +208,10 @@ export class Node implements NodeView {
     return this.#raft.isLeader
   }
 
-  /** Null until this incarnation is registered with the cluster and `onRegistered` has been called. */
+  /**
+   * The partition replication state machine. Null until this incarnation is registered with the cluster and
+   * `onRegistered` has been called.
+   */
   get chain(): Chain | null {
     return this.#chain.chain
   }
@@ -246,7 +250,7 @@ export class Node implements NodeView {
   }
 
   get others(): readonly NodeId[] {
-    // `--peers` may still name a founder that was removed.
+    // `--peers` may still name an initial member that has been removed from the cluster.
     const expected = this.#start.nodeIds().filter(nodeId => !hasLeft(this.metadata, nodeId))
     const known = new Set([...expected, ...this.metadata.nodes.keys(), ...this.#peers.connected])
     known.delete(this.peer.nodeId)
@@ -294,8 +298,9 @@ export class Node implements NodeView {
   }
 
   /**
-   * Hands over what other nodes can take, and then ends. Resolves when that is done or has timed out. The node keeps
-   * serving until then. Writes that are still in flight afterwards are left to the disk layer.
+   * Shuts down gracefully: moves partition and Raft leadership to other nodes, and then ends. Resolves when that is
+   * done or has timed out. The node keeps serving until then. Writes that are still in flight afterwards are left to
+   * the disk layer.
    */
   stop(timeoutMs = handOverMs): Promise<void> {
     this.#stopping ??= new Promise(resolve => this.leave(timeoutMs, resolve))
@@ -366,19 +371,19 @@ export class Node implements NodeView {
 
   // ── disk events
 
-  /** All of Raft's saves up to this write are durable. */
+  /** Called when Raft's writes up to this number are durable. */
   raftSaved(write: number): void {
     this.#enter(() => this.#raft.saved(write))
   }
 
-  /** All writes of the chain core up to this number are durable. */
+  /** Called when the replication state machine's writes up to this number are durable. */
   written(write: number): void {
     this.#enter(() => this.#chain.feed({ type: 'durable', write }))
   }
 
   /**
-   * A batch that ends at `end` is written, and perhaps synced, ahead of earlier writes. `written` is still called for
-   * it later.
+   * Called when a batch that ends at `end` is written, and perhaps synced, ahead of earlier writes. `written` is still
+   * called for that batch later.
    */
   writtenEarly(segment: SegmentId, end: Offset, isSynced: boolean): void {
     this.#enter(() => this.#chain.feed({ type: 'written', segment, end, isSynced }))
@@ -388,7 +393,7 @@ export class Node implements NodeView {
     this.#enter(() => this.#registration.saved(identity))
   }
 
-  /** Called when the store has loaded data for which it earlier returned `later`. */
+  /** Called when data of this segment has been read from disk, after a query for it returned `later`. */
   loaded(segment: SegmentId): void {
     this.#enter(() => this.#chain.feed({ type: 'loaded', segment }))
   }
@@ -404,7 +409,7 @@ export class Node implements NodeView {
   propose(command: Command, timeoutMs = proposeMs, id?: TopicId): Promise<Outcome> {
     const { clock } = this.ports
     const deadlineMs = clock.monotonicMs() + timeoutMs
-    // The command may remove the last diskless topic.
+    // Check this beforehand too, because the command may remove the last diskless topic.
     const wasInStore = isDurableInStore(this.metadata)
     return new Promise((resolve, reject) => {
       const onEnd: Request['onEnd'] = result => {
@@ -460,7 +465,8 @@ export class Node implements NodeView {
     const { metadata, applied } = this
     if (applied > this.#raft.snapshotIndex && !this.#isOver) {
       const data = await runSteps(this.ports.clock, encodeMetadataInSteps(metadata))
-      // Skip this if a snapshot from the leader has meanwhile replaced that state, and perhaps its history.
+      // Discard the encoded state if a snapshot from the leader has meanwhile replaced that state, perhaps with one of
+      // another history.
       if (metadata === this.metadata) this.#enter(() => this.#raft.keepSnapshot(applied, data))
     }
     return this.#raft.snapshotIndex as LogIndex
@@ -477,8 +483,8 @@ export class Node implements NodeView {
   }
 
   /**
-   * Used when the majority is permanently lost: this node commits its log and the command, and continues with these
-   * members.
+   * For disaster recovery, when the majority is permanently lost: this node commits its whole Raft log and `command`,
+   * and continues with these members.
    */
   takeOver(command: Buffer, membership: Membership): void {
     this.#enter(() => this.#raft.feed({ type: 'takeOver', command, membership }))
@@ -651,7 +657,8 @@ export class Node implements NodeView {
       this.#wasLeader = isLeader
       if (isLeader) {
         this.#leases.lead(this.#raft.last)
-        // Otherwise the previous leader, and any node that died with it, would get a full session before failover.
+        // Report the disconnected nodes as down now. Otherwise the previous leader, and any node that died with it,
+        // would get a full lease duration before failover.
         for (const nodeId of this.#peers.lost) this.#leases.peerDown(nodeId)
         this.#control.lead()
       } else {

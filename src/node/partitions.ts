@@ -1,6 +1,6 @@
 /**
- * The engine's interface to the partitions of one node. Appends and rolls go to the chain core, which also knows how
- * far each partition may be read.
+ * The engine's interface to the partitions of one node. Appends and rolls go to the replication state machine (the core
+ * in `chain/`), which also knows how far each partition may be read.
  */
 import type { Offset, SegmentId } from '../base/ids.ts'
 import type { Sized } from '../chain/backpressure.ts'
@@ -13,7 +13,7 @@ import { type ChainDriver, localCommitOffset, type OnResult } from './chain-driv
 import { type PlacementContext, placeNextSegment } from './next-segment.ts'
 import type { NodeView } from './view.ts'
 
-/** An error inside the chain core stops the node. */
+/** Stops the node if the replication state machine throws. */
 interface Guard {
   enter(task: () => void): void
   fail(error: unknown): void
@@ -63,14 +63,17 @@ export class NodePartitions {
   }
 
   /**
-   * Reports that the journal in the object store has a diskless segment up to `end`, so that every restore would find
-   * it there.
+   * Reports that the journal in the object store has this diskless segment's records up to `end`, so that every restore
+   * would find them.
    */
   journaled(segment: SegmentId, end: Offset): void {
     this.#guard.enter(() => this.#driver.feed({ type: 'journaled', segment, end }))
   }
 
-  /** Passes an order to the chain core, from the controller or from local code that acts in its place. */
+  /**
+   * Passes an order, such as a segment roll, to the replication state machine. It comes from the controller, or from
+   * local code that acts in its place.
+   */
   order(order: ChainOrder): void {
     this.#guard.enter(() => this.#driver.feed(order))
   }
@@ -96,7 +99,7 @@ export class NodePartitions {
     return chain === null ? 'none' : roleOf(chain, partition)
   }
 
-  /** The segment's record in this node's metadata. Null if the metadata does not have it yet, or no longer has it. */
+  /** The segment's entry in this node's metadata. Null if the metadata does not have it yet, or no longer has it. */
   segmentRecord(partition: PartitionId, id: SegmentId): Segment | null {
     return this.#node.metadata.partition(partition)?.chain.findLast(segment => segment.id === id) ?? null
   }
@@ -112,7 +115,7 @@ export class NodePartitions {
     return chain === null ? null : localCommitOffset(chain, id, record !== null)
   }
 
-  /** Passes the current metadata records of these partitions to the chain core. */
+  /** Passes the current metadata of these partitions to the replication state machine. */
   follow(partitions: readonly PartitionId[]): void {
     if (this.#driver.chain === null) return
     for (const partition of partitions) {

@@ -1,6 +1,7 @@
 /**
- * The wire encoding of all messages between nodes (docs/formats/peer.md): the cores' messages and the drivers' own.
- * Each kind has a unique number. Numbers below 16 belong to the connection itself (`wire/peer.ts`).
+ * The wire encoding of all messages between nodes (docs/formats/peer.md): those of Raft, of partition replication, and
+ * of the node itself, such as leases. Each kind has a unique number. Numbers below 16 belong to the connection itself
+ * (`wire/peer.ts`).
  */
 import type { LogIndex } from '../base/ids.ts'
 import { ropeOf } from '../base/rope.ts'
@@ -148,7 +149,7 @@ type OutcomeRow = Body<typeof proposed>['outcome']
 
 const ownCodec = new UnionCodec<OwnMessage>(kinds)
 
-/** The numbers of all kinds. A test checks that none is used twice. */
+/** The type codes of all messages between nodes. A test checks that none is used twice. */
 export const peerMessageCodes = [...raftCodec.codes, ...chainCodec.codes, ...ownCodec.codes]
 
 /** Whether a node that speaks `version` can read the message. If not, the sender drops it, as if it were lost. */

@@ -1,6 +1,6 @@
 /**
- * The messages that nodes send each other: those of the cores, and those that their drivers add. Any of them may be
- * lost without harm.
+ * The messages that nodes send each other: those of Raft, of partition replication, and of the node itself, such as
+ * leases. Any of them may be lost without harm.
  */
 import type { DiskId, LogIndex, NodeId, TopicId } from '../base/ids.ts'
 import type { ChainMessage, Peer } from '../chain/messages.ts'
@@ -21,8 +21,8 @@ export type PeerMessage =
       readonly hops: number
     }
   /**
-   * The leader has applied the command. This is for a node that does not have the log (yet); other nodes see the
-   * outcome in their own log.
+   * The leader's notice that it has applied a proposed command. It is meant for a proposer that does not have the Raft
+   * log (yet); other nodes see the outcome in their own log.
    */
   | {
       readonly type: 'proposed'
@@ -55,17 +55,20 @@ export type PeerMessage =
   | {
       readonly type: 'granted'
       readonly incarnation: number
-      /** The lease counts from here: the renewal's time, less the age of the leader's last confirmation by a majority. */
+      /**
+       * The time from which the lease counts: when the renewal was sent, minus the time since a majority last confirmed
+       * the leader.
+       */
       readonly sentAtMs: number
       readonly knownThrough: number
       readonly full: readonly NodeId[]
       readonly wereFull: readonly NodeId[]
       /** All nodes that report `lacksStore`. */
       readonly withoutStore: readonly NodeId[]
-      /** In response to a load report. */
+      /** The controller's balance status, in response to a load report; otherwise null. */
       readonly balance: BalanceStatus | null
     }
-  /** An order from the controller to a node's chain core. */
+  /** An order from the controller to a node: roll, recover or repair a segment. */
   | { readonly type: 'order'; readonly incarnation: number; readonly event: ChainOrder }
   /**
    * Asks the leader for the current commit index of the metadata log. The sender chooses `token`, which the response
@@ -76,13 +79,16 @@ export type PeerMessage =
   | { readonly type: 'commit'; readonly token: number; readonly index: LogIndex | null }
   /** Sent to all nodes: the sender is shutting down and handing over its work, so it must get no new work. */
   | { readonly type: 'leaving'; readonly incarnation: number }
-  /** To the leader: the sender waits until the object store has the metadata up to this value of `Metadata.applied`. */
+  /**
+   * To the leader: the sender is waiting for the object store to have the metadata up to this value of
+   * `Metadata.applied`.
+   */
   | { readonly type: 'askStored'; readonly applied: number }
-  /** The object store has that state of the metadata. */
+  /** From the leader: the object store has the metadata up to this value of `Metadata.applied`. */
   | { readonly type: 'stored'; readonly era: number; readonly applied: number; readonly nextProducerId: number }
   /**
-   * The journal of disk `diskId` was durable up to this group. The disk is either the sender's own, or the receiver's
-   * as the sender last heard of it.
+   * Reports how far the journal of disk `diskId` was durable, so that a disk rollback can be detected. The disk is
+   * either the sender's own, or the receiver's as the receiver last reported it.
    */
   | { readonly type: 'synced'; readonly diskId: DiskId; readonly incarnation: number; readonly group: number }
   /** `sentAtMs` is the sender's monotonic time, which the response repeats. */

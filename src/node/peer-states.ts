@@ -6,7 +6,10 @@ import type { NodeView } from './view.ts'
 
 interface Connection {
   readonly peer: Peer
-  /** True once the peer's incarnation is registered and the chain core has been notified that it is reachable. */
+  /**
+   * True once the peer's incarnation is registered and the replication state machine has been notified that the peer is
+   * reachable.
+   */
   isGreeted: boolean
 }
 

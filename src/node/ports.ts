@@ -26,7 +26,7 @@ import type { PeerMessage } from './peer-messages.ts'
 
 export interface NodePorts {
   readonly clock: Clock
-  /** The same object as `clock`, if that clock is compared with the other nodes' clocks. */
+  /** The same object as `clock`, if that clock follows the time of the cluster's majority. */
   readonly clusterClock?: ClusterClock | null
   readonly random: Random
   readonly network: Network<PeerMessage>
@@ -37,15 +37,15 @@ export interface NodePorts {
    * same object for a partition.
    */
   readonly trafficOf?: (partition: PartitionId) => TrafficCounters | undefined
-  /** Observes what the cores do. Not set in production. */
+  /** Lets the simulator observe the Raft and replication state machines. Not set in production. */
   readonly observer?: NodeObserver
 }
 
 export type RaftSave = Extract<RaftEffect, { do: 'persist' | 'saveSnapshot' }>
 
 /**
- * Identifies the disk and the node's incarnations that it knows of. `attempted` is saved before the cluster is asked to
- * register that incarnation, and `confirmed` afterwards.
+ * The node's and disk's ids, and the node's incarnation numbers as saved on disk. `attempted` is saved before the
+ * cluster is asked to register that incarnation, and `confirmed` afterwards.
  */
 export interface IncarnationIdentity {
   readonly nodeId: NodeId
@@ -67,16 +67,16 @@ export interface NodeStore extends SegmentStore {
    */
   saveRaft(save: RaftSave): void
   /**
-   * Persists a record of the chain core. Writes are numbered 1, 2, 3 …, and the queries of `SegmentStore` see them at
-   * once.
+   * Persists a change to a segment replica, such as an append or a fence. Writes are numbered 1, 2, 3 …, and the
+   * queries of `SegmentStore` see them at once.
    */
   write(write: number, record: ChainRecord): void
   saveIdentity(identity: IncarnationIdentity): void
   /** True while the disk is full. Other nodes then send this one no new work if they can avoid it. */
   readonly isFull: boolean
   /**
-   * The last synced group of the journal. It never decreases, even across restarts. Absent if the store has no such
-   * number.
+   * The sequence number of the journal's last synced group commit. It never decreases, even across restarts. Absent if
+   * the store has no such number.
    */
   readonly durableGroup?: number
   /** True while the journal commits at intervals. Defaults to false. */
@@ -87,7 +87,7 @@ export interface NodeStore extends SegmentStore {
   hasFiles(segment: SegmentId): boolean
   hasFilesOf(topicId: TopicId): boolean
   /**
-   * Returns the replicas that compaction wrote on this node and that the partition's record now lists. Absent if the
+   * Returns the replicas that compaction wrote on this node and that the partition's metadata now lists. Absent if the
    * store has no such replicas.
    */
   adopt?(partition: PartitionId, record: Partition | null): readonly RestoredSegment[]
@@ -96,14 +96,18 @@ export interface NodeStore extends SegmentStore {
 }
 
 /**
- * The node's notifications to the rest of the process. They are called between two steps of the cores, so a hook may
- * call any method of the node.
+ * The node's notifications to the rest of the process. They are never called in the middle of a state machine's step,
+ * so a hook may call any method of the node.
  */
 export interface NodeHooks {
-  /** This incarnation is registered with the cluster: `chain` exists, and the node takes part. */
+  /**
+   * Called when this incarnation is registered with the cluster. `chain` then exists, and the node takes part in
+   * replication.
+   */
   readonly onRegistered?: () => void
   /**
-   * Called only with `takesBack`, once the metadata is current. The chain core starts when `Node.tookBack` is called.
+   * Called on a rejoined disk (`takesBack`) once the metadata is current, so that the cluster can recover records that
+   * only this disk has. Replication starts when `Node.tookBack` is called.
    */
   readonly onTakeBack?: () => void
   /**
@@ -138,7 +142,7 @@ export interface NodeHooks {
   readonly onHalt: (sentence: string, cause?: unknown) => void
 }
 
-/** Hooks for the simulator's witness, called synchronously as things happen. They must not change anything. */
+/** Hooks for the simulator's invariant checks, called synchronously as things happen. They must not change anything. */
 export interface NodeObserver {
   readonly onRaftSend: (message: RaftMessage) => void
   readonly onRole: (role: Role, term: number) => void
@@ -157,7 +161,7 @@ export interface NodeSettings {
   readonly chain: ChainSettings
   readonly liveness: LivenessSettings
   readonly controller: ControllerSettings
-  /** The interval at which the cores get a tick while the cluster has other nodes. */
+  /** The tick interval of the node's state machines while the cluster has other nodes. */
   readonly tickMs: number
   readonly raftTickMs: number
   /** The interval between the controller's checks of the cluster. */

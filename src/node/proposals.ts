@@ -17,11 +17,11 @@ type Propose = Extract<PeerMessage, { type: 'propose' }>
 
 interface ChainRequest {
   readonly id: TopicId
-  /** How much of the log this node had applied when it first sent the request. */
+  /** How many metadata commands this node had applied when it first sent the request. */
   readonly seen: number
 }
 
-/** When this many requests of the chain core are remembered, the finished ones are removed. */
+/** When this many proposals of the replication state machine are remembered, the finished ones are removed. */
 const chainRequestsMax = 1000
 
 export class MetadataProposals {
@@ -58,12 +58,13 @@ export class MetadataProposals {
   }
 
   /**
-   * Proposes a command for the rest of the program. `onEnd` is called when the command is applied on this node, or when
-   * it times out.
+   * Proposes a metadata command for callers outside `node/`. `onEnd` is called when the command is applied on this
+   * node, or when it times out.
    *
-   * `onEnd` never gets the refusal "too old", which says nothing about the command. If this node has applied every
-   * entry since the request, it knows that the command was not among them and that all retries will be refused too, so
-   * it proposes under a new id. After a snapshot it cannot know that, and reports a timeout.
+   * `onEnd` never gets the refusal "too old", which means only that the request can no longer be deduplicated. If this
+   * node has applied every entry since the request, the command was not among them and all retries would be refused
+   * too, so it is proposed again under a new id. If a snapshot has replaced those entries, the outcome is unknown and a
+   * timeout is reported.
    */
   propose(command: Command, timeoutMs: number, onEnd: Request['onEnd'], id = this.newId()): void {
     const [deadlineMs, snapshots] = [this.#nowMs + timeoutMs, this.#snapshots]
@@ -101,8 +102,8 @@ export class MetadataProposals {
   }
 
   /**
-   * Proposes a command of the chain core. The same `proposal` number maps to the same request id for as long as the
-   * core may retry it.
+   * Proposes a command of the replication state machine. The same `proposal` number maps to the same request id for as
+   * long as the state machine may retry it.
    */
   forChain(chain: Chain, proposal: number, command: ChainCommand, onOutcome: (outcome: ProposalOutcome) => void): void {
     if (this.#ofChain.size >= this.#sweepAt) this.#forgetEnded(chain)

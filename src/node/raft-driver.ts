@@ -28,7 +28,10 @@ export interface RaftMachine {
   /** Called after a sequence of entries has been applied, or a snapshot restored. */
   readonly afterApply: () => void
   readonly restore: (snapshot: Snapshot) => void
-  /** Returns null if this state should not be compared between members. */
+  /**
+   * The checksum of the applied state, which members compare to detect divergence. Null if this state should not be
+   * compared.
+   */
   readonly checksum: () => number | null
   /** Encodes the whole state. */
   readonly encode: () => Buffer
@@ -51,11 +54,12 @@ export interface RaftDriverOptions extends Pick<RaftOptions, 'self' | 'settings'
   readonly drawElectionTicks: () => number
 }
 
-/** Members compare their states at every index that is a multiple of this. */
+/** Members compare checksums of their applied states at every log index that is a multiple of this. */
 const checksumEvery = 16
 /**
- * A standalone broker has no member to compare with, and the first checksum after a start takes time in proportion to
- * the number of segments. It still takes one now and then, because changes are kept in memory until the next checksum.
+ * The checksum interval of a standalone broker. It has no member to compare with, and the first checksum after a start
+ * takes time in proportion to the number of segments. It still computes one now and then, because metadata changes are
+ * kept in memory until the next checksum.
  */
 const checksumEveryAlone = 16 * 1024
 
@@ -145,8 +149,8 @@ export class RaftDriver {
   }
 
   receive(message: Message): void {
-    // A heartbeat never commits more than the follower has acknowledged. If it is ahead of the log, entries were lost,
-    // and the leader will never resend them.
+    // A heartbeat never commits more than the follower has acknowledged. So a commit index beyond this member's log
+    // means that the member has lost entries, which the leader will never resend.
     const isAhead = message.type === 'heartbeat' && message.term >= this.#raft.term && message.commit > this.last
     if (isAhead && isValidMessage(message) && this.#isSelf(message.to)) {
       this.#options.machine.onLostEntries()
@@ -159,7 +163,7 @@ export class RaftDriver {
     this.feed({ type: 'message', message })
   }
 
-  /** All writes up to this one are durable. */
+  /** Called when Raft's disk writes up to this number are durable. Sends the messages that waited for them. */
   saved(write: Write): void {
     if (write > this.#saved) this.#saved = write
     let count = 0

@@ -57,8 +57,8 @@ export class NodeRegistration {
     this.#proposals = proposals
     this.#start = start
     this.#hooks = hooks
-    // The metadata with which the cluster continues may be older or newer than this backup, so any recorded incarnation
-    // is acceptable.
+    // After a restore from a backup, the cluster's metadata may be older or newer than this disk, so accept any
+    // incarnation that the cluster has recorded.
     this.#before = start.isRestored === true ? { ...start.identity, confirmed: 0 } : start.identity
     this.#incarnation = Math.max(start.identity.confirmed, start.identity.attempted) + 1
     this.#request = proposals.newId()
@@ -90,7 +90,9 @@ export class NodeRegistration {
     else if (!this.isRegistered && identity.attempted === this.#incarnation) this.#ask()
   }
 
-  /** Records that the leader knows this incarnation of the node. A new registration must use a higher one. */
+  /**
+   * Records the incarnation of this node that the leader already has on file. A new registration must use a higher one.
+   */
   heardOf(recorded: number): void {
     this.#free = Math.max(this.#free, recorded + 1)
   }
@@ -108,14 +110,15 @@ export class NodeRegistration {
    */
   get #isRecorded(): boolean {
     const known = this.#node.metadata.nodes.get(this.#before.nodeId)
-    // A newer backup of another node may record an earlier incarnation with the same number.
+    // After a restore, another node's newer backup may record an earlier process of this node under the same
+    // incarnation number.
     const isOwn = this.#start.isRestored !== true || known?.registeredBy === this.#request
     return known?.incarnation === this.#incarnation && known.diskId === this.#before.diskId && isOwn
   }
 
   /**
-   * The disk's metadata may belong to a history that the cluster has abandoned, and the chain core must not start with
-   * that.
+   * Whether the node must catch up with the metadata before it starts replication. After a restore or rejoin, the
+   * disk's metadata may belong to a history that the cluster has abandoned.
    */
   get #needsCurrentMetadata(): boolean {
     return this.#start.isRestored === true || this.#takeBack === 'due'
@@ -137,8 +140,8 @@ export class NodeRegistration {
   }
 
   /**
-   * A node with a single role needs a feature level that the cluster may not have yet. A node that founds the cluster
-   * raises it too.
+   * Raises the cluster's feature level to the one that a node with a single role (`--roles`) needs. A node that founds
+   * the cluster does this too.
    */
   #raiseLevel(): void {
     this.#proposals.ask({
@@ -188,7 +191,7 @@ export class NodeRegistration {
       // One request id per incarnation number, so that a retry after a lost response gets the same outcome.
       id: this.#request,
       command,
-      // An unregistered node may have none of the log.
+      // -1, because an unregistered node may not have applied any of the metadata log.
       seen: -1,
       answeredBy: 'leader',
       timeoutMs: askMs,
@@ -232,7 +235,7 @@ export class NodeRegistration {
     if (!this.isRegistered && this.#needsCurrentMetadata && this.#isRecorded) this.#registered()
     if (!this.isRegistered) return
     const { nodeId, diskId, incarnation } = this.peer
-    // A configuration error, so that supervisors do not restart the node.
+    // Throw a configuration error, so that process supervisors do not restart the removed node.
     if (this.#node.metadata.lostDisks.has(diskId)) {
       throw new TidelogError('CONFIG', `node ${nodeId} was removed from the cluster and stops. ${drainedAdvice}`)
     }
@@ -245,8 +248,9 @@ export class NodeRegistration {
   }
 
   /**
-   * Restores the earlier identity, because a refused incarnation must not count. Otherwise each start of a stale
-   * directory would bring it closer to the recorded incarnation.
+   * Gives up after a refused registration, and saves the earlier identity again so that the attempt does not count.
+   * Otherwise each start of a stale directory would raise its incarnation number towards the one that the cluster has
+   * recorded.
    */
   #giveUp(refusal: string | RefusedDiskError): void {
     this.#refusal = refusal

@@ -1,6 +1,6 @@
 /**
- * Builds the record with which a partition's log opens a replica, either from what the disk records or from the
- * metadata.
+ * Builds the descriptor (`ReplicaRecord`) with which a partition's log opens a replica, either from the state on disk
+ * or from the metadata.
  */
 import type { LeaderEpoch, Offset, SegmentId } from '../base/ids.ts'
 import type { PartitionId, Segment } from '../chain/segment.ts'
@@ -57,8 +57,8 @@ function factsOfChain(
 }
 
 /**
- * The record of a replica that has a seal file here, but that this node's metadata does not yet, or no longer, list as
- * sealed.
+ * Builds the descriptor of a replica from its seal file, for a segment that this node's metadata does not yet, or no
+ * longer, list as sealed.
  */
 export function recordOfSeal(
   { topicId, index: partition }: PartitionId,

@@ -4,8 +4,8 @@
  * it joined a cluster, follow from the metadata, which was complete at that time.
  *
  * A segment that is in the object store never counts as missing here. Files of segments that local retention has
- * released are opened like any others. The chain core drops them once this incarnation is registered, because before
- * that the metadata may be older than the disk.
+ * released are opened like any others. The replication state machine drops them once this incarnation is registered,
+ * because before that the metadata may be older than the disk.
  */
 import type { DiskId, NodeId, Offset, SegmentId, TopicId } from '../base/ids.ts'
 import {
@@ -75,7 +75,7 @@ export async function recoverReplicas(replicas: LocalReplicas, found: RecoveryIn
     noteOf(id)
   }
   const { disk } = found.store.io
-  // Most of ten thousand partitions may have no file yet.
+  // List only the folders that exist, because most of ten thousand partitions may have no file yet.
   const filesOf = async (id: PartitionId) =>
     new Set(withFiles.has(partitionKey(id)) ? await disk.list(folderOfPartition(id.topicId, id.index)) : [])
   const recover = async ({ id, replicas: known }: KnownPartition) =>
@@ -121,8 +121,8 @@ async function recoverOne(
   }
   for (const name of names) if (isSegmentFile(name) && name.endsWith('.tmp')) await remove(`${folder}/${name}`)
   const hasFile = (segment: Segment) => names.has(`${segmentPath(folder, segment).slice(folder.length + 1)}.log`)
-  // A node drops replicas according to its Raft log. A replica that the log has removed is therefore not lost, even if
-  // the metadata snapshot still lists it.
+  // Whether the local Raft log shows that this node no longer needs the replica. Its missing files are then not a loss,
+  // even if the metadata snapshot still lists the replica.
   const wasGivenUp = (segment: Segment) => {
     const now = found
       .newest()
@@ -146,7 +146,8 @@ async function recoverOne(
     if (inChain?.end != null) records.set(segment, recordOfChain(id, inChain))
     else {
       const seal = await SealFile.open(path, found.store.descriptors).catch(() => null)
-      // Skip it for now. When the replica is needed, the metadata will show whether it should exist.
+      // Skip a replica whose seal file is unreadable. When the replica is needed, the metadata will show whether it
+      // should exist.
       if (seal === null) continue
       if (seal.body.cleanedTo >= 0) replicas.staged.addFormer({ partition: id, id: segment, base })
       else records.set(segment, recordOfSeal(id, { id: segment, base }, seal))
@@ -176,8 +177,9 @@ async function recoverOne(
  * Finds sealed replicas whose seal file is missing. They are opened like those with a corrupt seal file, so that their
  * batches stay readable until they are repaired; other replicas may lack those batches.
  *
- * The flusher may write committed batches before this node's journal records the replica. What a crash leaves of such a
- * file is not corruption: the replica never counted, and repair rebuilds it.
+ * A short file of a replica that was never complete is not corruption. The flusher may write committed batches before
+ * this node's journal records the replica, and a crash may interrupt it. That replica never counted, and repair
+ * rebuilds it.
  */
 async function withoutSeal(
   { store, newest, self }: RecoveryInput,

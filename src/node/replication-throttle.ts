@@ -3,9 +3,9 @@
  * these requests. The receiving node delays sending one (Kafka's follower rate), and the sending node delays serving
  * one (the leader rate). Appends to open segments and the reads of a recovery are never throttled.
  *
- * To the chain core, a delayed request is like a slow network. It retries after `resendMs`, and the new request
- * replaces the waiting one. A request that is not repeated by then is dropped, so at most one waits for each segment
- * being copied.
+ * To the replication state machine, a delayed request is like a slow network. The state machine retries after
+ * `resendMs`, and the new request replaces the waiting one. A request that is not repeated by then is dropped, so at
+ * most one waits for each segment being copied.
  */
 import type { NodeId, SegmentId } from '../base/ids.ts'
 import type { MessageOf } from '../chain/messages.ts'
@@ -38,16 +38,16 @@ export interface ReplicationRequest {
  * least one batch.
  */
 const pieceSeconds = 0.05
-/** Unused allowance is kept for this long. */
+/** Unused throttle quota accumulates for at most this many seconds. */
 const burstSeconds = 0.2
 
 export class ReplicationThrottle {
   readonly #deps: ReplicationThrottleDeps
-  /** In order of arrival. */
+  /** The delayed read requests, in order of arrival. */
   readonly #waiting = new Map<string, ReplicationRequest & { readonly sinceMs: number }>()
   /** Allowance reserved for requests whose responses are outstanding. */
   readonly #reserved = new Map<string, { readonly bytes: number; readonly sinceMs: number }>()
-  /** Negative while more has been copied than the rate allows so far. */
+  /** The bytes that may be copied now. Negative while more has been copied than the rate allows so far. */
   #allowanceBytes = 0
   #refilledMs: number
 
@@ -68,7 +68,7 @@ export class ReplicationThrottle {
     this.#release(false)
   }
 
-  /** Charges the response's actual size in place of the reservation. */
+  /** Charges the response's actual size to the throttle, in place of the bytes reserved for its request. */
   replied(follower: NodeId, partition: PartitionId, { segment, batches }: MessageOf<'readReply'>): void {
     this.#giveBack(keyOf(follower, segment))
     if (this.#rateOf(partition) === Number.POSITIVE_INFINITY) return
@@ -118,7 +118,10 @@ export class ReplicationThrottle {
     this.#reserved.delete(key)
   }
 
-  /** Refills at the current rate, so that raising the rate quickly pays off a debt from a lower one. */
+  /**
+   * Adds the bytes allowed since the last refill. It uses the current rate, so that raising the rate quickly clears a
+   * deficit from a lower one.
+   */
   #refill(): number {
     const { clock, metadata, side, nodeId } = this.#deps
     const nowMs = clock.monotonicMs()

@@ -27,7 +27,9 @@ export interface Request {
    */
   readonly answeredBy: 'log' | 'leader'
   readonly deadlineMs: number
-  /** Called once. With `isForLate`, a request that timed out is called a second time if its outcome arrives later. */
+  /**
+   * Called once with the result. With `isForLate`, it is called a second time if the outcome arrives after a timeout.
+   */
   readonly onEnd: (result: Outcome | RequestFailure) => void
   readonly isForLate?: boolean
 }
@@ -47,7 +49,7 @@ export class PendingMetadataRequests {
   readonly #repeatMs: number
   readonly #send: (request: Request, to: NodeId | null) => void
 
-  /** `send` gets a null `to` for the current leader, as far as it is known. */
+  /** `send` transmits a request. A null `to` means the current Raft leader, as far as it is known. */
   constructor(repeatMs: number, send: (request: Request, to: NodeId | null) => void) {
     this.#repeatMs = repeatMs
     this.#send = send
@@ -82,7 +84,7 @@ export class PendingMetadataRequests {
     }
   }
 
-  /** The node that received the request will not append it. */
+  /** Called when the node that received the request will not append it to the Raft log. */
   refused(id: TopicId, isOverloaded: boolean, nowMs: number): void {
     const waiting = this.#waiting.get(id)
     if (waiting === undefined || waiting.isOverdue) return

@@ -1,7 +1,7 @@
 /**
- * Staged replicas: complete segments that compaction has written beside their source segments, and that the chain does
- * not list yet. When the partition's record lists one, it becomes an ordinary replica, in the same step in which reads
- * stop using the old segments. Until then nothing depends on it, and it may be discarded.
+ * Staged replicas: complete segments that compaction has written beside their source segments, and that the metadata
+ * does not list yet. When the partition's metadata lists one, it becomes an ordinary replica, in the same step in which
+ * reads stop using the old segments. Until then nothing depends on it, and it may be discarded.
  *
  * A crash leaves the files. The next incarnation finds them, and discards those that the metadata does not list once
  * the metadata is current (at its first lease). By then, every proposal of the previous incarnation has been accepted
@@ -59,7 +59,7 @@ export class StagedReplicas {
     })
   }
 
-  /** Removes and returns the staged segments that the partition's record now lists. */
+  /** Removes and returns the staged segments that the partition's metadata now lists. */
   take(record: Partition | null): readonly Segment[] {
     if (this.#staged.size === 0 || record === null) return none
     const named = record.chain.filter(({ id }) => this.#staged.has(id))
@@ -67,7 +67,7 @@ export class StagedReplicas {
     return named
   }
 
-  /** Removes a staged replica's files, unless `take` has returned it. */
+  /** Removes a staged replica's files, unless `take` has already made it an ordinary replica. */
   async discard(staged: Staged): Promise<void> {
     if (!this.#staged.has(staged.id)) return
     this.#forget(staged.id)
@@ -75,8 +75,8 @@ export class StagedReplicas {
   }
 
   /**
-   * Discards what the previous incarnation left. Call it only when the metadata is current (`Chain.isCurrent`) and
-   * `take` has seen all records.
+   * Discards the staged replicas that the previous incarnation left. Call it only when the metadata is current
+   * (`Chain.isCurrent`) and `take` has seen the metadata of all partitions.
    */
   async discardFormer(): Promise<void> {
     for (const [id, staged] of [...this.#former]) {

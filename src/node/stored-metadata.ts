@@ -2,9 +2,9 @@
  * Tracks how much of the metadata the object store has. A command is *stored* when every restore from now on will
  * include it. Positions are values of `Metadata.applied`.
  *
- *     any node: when(applied) ── askStored ──► leader: copier uploads the commands, checks for a later era ── stored ──► all nodes
+ *     any node: when(applied) ── askStored ──► leader: uploads the commands, checks for a later era ── stored ──► all nodes
  *
- * This class only keeps count. The leader's copier (`engine/tiering/metadata-log.ts`) talks to the store.
+ * This class only tracks positions. The leader's uploader (`engine/tiering/metadata-log.ts`) talks to the store.
  */
 import { TidelogError } from '../base/errors.ts'
 import type { NodeId } from '../base/ids.ts'
@@ -16,7 +16,7 @@ import type { PeerMessage } from './peer-messages.ts'
 import { requestError } from './requests.ts'
 import type { NodeView } from './view.ts'
 
-/** A state of the metadata that the store has. */
+/** The position up to which the object store has the metadata. */
 export interface StoredMark {
   readonly applied: number
   readonly nextProducerId: number
@@ -26,7 +26,9 @@ export interface StoredMark {
 export interface MetadataUploader {
   /** Called when a command was applied for the first time and has advanced `Metadata.applied` to its current value. */
   onCommand(encoded: Buffer): void
-  /** Called when `wanted` has risen or the leader has changed. */
+  /**
+   * Called when there may be more to upload: a node waits for a later position (`wanted`), or the leader has changed.
+   */
   wake(): void
 }
 
@@ -46,10 +48,16 @@ interface Waiter {
   readonly onClosed?: () => void
 }
 
-/** A request or its response may be lost. */
+/**
+ * The interval at which a waiting node repeats its request to the leader, because a request or its response may be
+ * lost.
+ */
 const askAgainMs = 250
 
-/** A restore skips a million producer ids (`cluster/generations.ts`), so this many above the stored state are never given out twice. */
+/**
+ * How many producer ids may be allocated beyond the metadata in the object store. A restore skips a million ids
+ * (`cluster/generations.ts`), so none is given out twice.
+ */
 const unstoredProducerIdsMax = 500_000
 
 const clientChanges: ReadonlySet<Command['do']> = new Set([
@@ -79,12 +87,15 @@ export class StoredMetadata {
     this.#node = node
   }
 
-  /** The stored position as far as this node knows; 0 after a start. Never above this node's applied position. */
+  /**
+   * The metadata position that the object store has, as far as this node knows; 0 after a start. Never above this
+   * node's applied position.
+   */
   get through(): number {
     return this.#mark.applied
   }
 
-  /** The highest position that this node, or a node that asked it, has waited for. */
+  /** The highest metadata position whose upload this node, or a node that sent it `askStored`, has waited for. */
   get wanted(): number {
     return this.#wanted
   }
@@ -122,17 +133,20 @@ export class StoredMetadata {
   }
 
   /**
-   * Whether the command must be stored before a client may learn its outcome. That includes refusals, because a client
-   * relies on `EXISTS` too.
+   * Whether the object store must have the command before a client may learn its outcome. That includes refused
+   * commands, because a client relies on `EXISTS` too.
    */
   mustPrecede(command: Command, outcome: Outcome): boolean {
-    // If the removal of a founder were not stored, a restart from the store would wait for that node.
+    // If the object store lacked the removal of an initial node, a stateless restart would wait for that node.
     if (command.do === 'setNodeState') return command.state === 'removed' && this.#node.metadata.isStateless
     if (command.do !== 'allocateProducerIds') return clientChanges.has(command.do)
     return outcome.ok && outcome.value + command.count > this.#mark.nextProducerId + unstoredProducerIdsMax
   }
 
-  /** Called when the leader's copier has uploaded this state and found no later era afterwards. */
+  /**
+   * Called when the leader has uploaded the metadata up to this position, and found no later era in the store
+   * afterwards.
+   */
   advance(mark: StoredMark): void {
     if (this.#isClosed || mark.applied <= this.through) return
     this.#note(mark)
@@ -141,8 +155,8 @@ export class StoredMetadata {
 
   receive(from: NodeId, message: Extract<PeerMessage, { readonly type: 'askStored' | 'stored' }>): void {
     const { metadata, isLeader } = this.#node
-    // Cap at the applied position; a node that is behind asks again for the rest. So it never mistakes a command of
-    // another history for stored.
+    // Cap the position at what this node has applied, and request the rest later. A node that is behind thus never
+    // takes a command from another metadata history for uploaded.
     const applied = Math.min(message.applied, metadata.applied)
     if (message.type === 'stored') {
       if (message.era === metadata.era && applied > this.through) this.#note({ ...message, applied })

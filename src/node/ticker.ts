@@ -17,7 +17,7 @@ type TickerSettings = Pick<NodeSettings, 'tickMs' | 'raftTickMs'> & {
 
 export interface TickerPorts {
   tick(nowMs: number, raftTicks: number): void
-  /** The slowest pace that is sufficient now. */
+  /** The slowest tick rate that is sufficient now. */
   pace(): Pace
   /**
    * Whether the journal commits at intervals. Appends then carry the commit offsets that a tick would send. Defaults to
@@ -31,7 +31,7 @@ export class Ticker {
   readonly #settings: TickerSettings
   readonly #ports: TickerPorts
   #timer: Timer | null = null
-  /** The pace of the current timer. */
+  /** The tick rate for which the current timer was set. */
   #pace: Pace = 'busy'
   #stirredMs = 0
   #raftTickedMs = Number.NEGATIVE_INFINITY
@@ -91,8 +91,9 @@ export class Ticker {
   #tick(): void {
     const { raftTickMs, raft } = this.#settings
     const nowMs = this.#clock.monotonicMs()
-    // When resting, count a full interval, because the timer may fire slightly early. Never count more, because a node
-    // that stalled must not mistake that time for the leader's silence.
+    // Count the Raft ticks that have passed. An idle node counts a full heartbeat interval, because the timer may fire
+    // slightly early. Never count more, because a node that stalled must not mistake that time for the leader's
+    // silence.
     const passed = this.isResting ? raft.heartbeatTicks : Math.floor((nowMs - this.#raftTickedMs) / raftTickMs)
     const raftTicks = Math.min(passed, raft.heartbeatTicks)
     if (raftTicks !== 0) this.#raftTickedMs = nowMs

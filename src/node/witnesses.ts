@@ -20,9 +20,12 @@ const witnessesMax = 5
 
 export class DiskRollbackDetector {
   readonly #node: NodeView
-  /** The durable group at startup. Writes of this process must not hide the loss of an earlier process's writes. */
+  /**
+   * How far the journal was durable at startup. Writes of this process must not hide the loss of an earlier process's
+   * writes.
+   */
   readonly #groupAtStart: number
-  /** The last report of each other node. */
+  /** Each other node's last report of how far its journal is durable. */
   readonly #heard = new Map<NodeId, Synced>()
   #toldGroup = -1
   #toldMs = Number.NEGATIVE_INFINITY
@@ -51,7 +54,7 @@ export class DiskRollbackDetector {
     this.#toldGroup = -1
   }
 
-  /** False if the message proves that this node has lost writes. */
+  /** Handles a report of how far a journal is durable. Returns false if it proves that this node has lost writes. */
   take(from: Peer, message: Synced): boolean {
     const { diskId, incarnation } = this.#node.peer
     if (message.diskId === from.diskId) this.#heard.set(from.nodeId, message)

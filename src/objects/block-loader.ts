@@ -58,7 +58,7 @@ export class BlockLoader {
     this.#turns = new TimeSlicer(deps.clock)
   }
 
-  /** Whether the block is cached, being fetched, or known to be corrupt. */
+  /** Whether the block needs no new GET: it is cached, being fetched, or known to be corrupt. */
   isSettled(part: TieredPart, block: PlacedBlock): boolean {
     const name = blockName(part, block)
     return this.#cache.has(name) || this.#underWay.has(name) || this.#damaged.get(name) !== undefined

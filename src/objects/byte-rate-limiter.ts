@@ -1,6 +1,6 @@
 /**
- * A rate limiter in bytes per second, shared by all its callers. Each caller waits until the bytes taken before it are
- * paid off.
+ * A rate limiter in bytes per second, shared by all its callers. Each caller waits until the rate has allowed all bytes
+ * that were requested before its own.
  */
 import type { Clock } from '../io/clock.ts'
 

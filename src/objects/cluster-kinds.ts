@@ -12,7 +12,7 @@ type Reader = Pick<ObjectStore, 'list' | 'get'>
 
 export interface ClusterKind {
   readonly clusterId: ClusterId
-  /** Its newest valid metadata snapshot; null if it has none. */
+  /** The cluster's newest valid metadata snapshot; null if it has none. */
   readonly snapshot: { readonly key: string; readonly isStateless: boolean } | null
 }
 

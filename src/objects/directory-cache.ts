@@ -1,6 +1,6 @@
 /**
- * An LRU cache of object directories. Each is loaded with one GET of the object's tail, however many readers wait for
- * it.
+ * An LRU cache of object directories, the indexes at the end of tiered storage objects. Each is loaded with one GET of
+ * the object's tail, however many readers wait for it.
  */
 
 import { TidelogError } from '../base/errors.ts'
@@ -16,7 +16,7 @@ import { type TieredPart, tieredPart } from './object-part.ts'
 import { RecentStoreProblems } from './recent-problems.ts'
 import type { RetryingStoreGets } from './store-gets.ts'
 
-/** An object's parts, keyed by partition and base offset. */
+/** An object's index: the offset ranges (parts) that it holds, keyed by partition and base offset. */
 type Directory = ReadonlyMap<string, TieredPart>
 
 export interface RangeInStore {
@@ -31,7 +31,7 @@ interface Load {
   askedMs: number
 }
 
-/** Approximate memory cost of a part, a block and a transaction. */
+/** The approximate memory cost of each entry in an object's index: an offset range, a block and a transaction. */
 const partBytes = 400
 const blockBytes = 100
 const transactionBytes = 60
@@ -64,7 +64,10 @@ export class DirectoryCache {
     return this.#bytes
   }
 
-  /** Returns the part if its directory is cached. Otherwise loads the directory and waits up to `waitMs` for it. */
+  /**
+   * Returns the index entry for this offset range if the object's directory is cached. Otherwise loads the directory
+   * and waits up to `waitMs` for it.
+   */
   find(wanted: RangeInStore, waitMs: number): TieredPart | NoBlock | Promise<TieredPart | NoBlock> {
     const key = nameOf(wanted)
     const kept = this.#kept.get(key)
@@ -80,7 +83,7 @@ export class DirectoryCache {
     return this.#within(waitMs, load, wanted)
   }
 
-  /** Caches a directory. The uploader calls this after its read-back, which saves a GET. */
+  /** Caches an object's directory. The uploader calls this after reading the object back, which saves a GET. */
   note(key: string, parts: readonly ObjectPart[]): void {
     const directory: Map<string, TieredPart> = new Map()
     let bytes = 0
@@ -147,13 +150,17 @@ export class DirectoryCache {
   }
 }
 
-/** The cache key of a directory. In a shared object, each part has its own directory. */
+/**
+ * The cache key of an object's directory. An object that several partitions share has one directory for each of them.
+ */
 export const directoryName = (key: string, position: number | undefined): string =>
   parseJournalKey(key) === null ? key : `${key}@${position}`
 
 const nameOf = ({ key, range }: RangeInStore) => (isShared(range) ? directoryName(key, range.position) : key)
 
-/** A range that is missing from its own object's directory counts as corruption too. */
+/**
+ * Looks up an offset range in its object's directory. If the directory lacks the range, the object counts as corrupt.
+ */
 function partOf(directory: Directory, { partition, range }: RangeInStore): TieredPart | NoBlock {
   const part = directory.get(`${partition.topicId}-${partition.index}@${range.base}`)
   return part === undefined || part.end !== range.end ? 'damaged' : part

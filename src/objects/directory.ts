@@ -1,6 +1,6 @@
 /**
- * Loads an object's directory with one request for the object's tail, or two if the directory lists very many
- * producers.
+ * Loads the directory of a tiered storage object (the index of its blocks) with one request for the object's tail, or
+ * two if the directory lists very many producers.
  */
 
 import { crc32c } from '../base/crc32c.ts'
@@ -15,7 +15,7 @@ import { type ObjectPart, objectDirectory, objectTailBytes, readDirectory, readF
 export interface LoadedDirectory {
   /** The size of the whole object. */
   readonly size: number
-  /** In order of topic, partition and base. */
+  /** The offset ranges that the object holds, sorted by topic, partition and base offset. */
   readonly parts: readonly ObjectPart[]
 }
 
@@ -38,11 +38,14 @@ export async function loadEnd(store: Pick<ObjectStore, 'get'>, key: string) {
   return { footer, directory }
 }
 
-/** How many bytes after a part's blocks the first request for its directory reads, in a shared object. */
+/**
+ * In an object that several partitions share, each partition's index follows its blocks. The first request for that
+ * index reads this many bytes.
+ */
 export const sharedPartBytes = 8192
 const sharedPartHeadBytes = 8
 
-/** Encodes the directory of one part of a shared object, prefixed with its length and checksum. */
+/** Encodes the index of one partition's range in a shared object, prefixed with its length and checksum. */
 export function encodeSharedPart(part: ObjectPart): Buffer {
   const record = encodeRecord(objectDirectory, { parts: [part] })
   const head = Buffer.alloc(sharedPartHeadBytes)
@@ -51,7 +54,10 @@ export function encodeSharedPart(part: ObjectPart): Buffer {
   return Buffer.concat([head, record])
 }
 
-/** Loads the parts of the object that holds `range`. For a shared object, only that range's directory is fetched. */
+/**
+ * Loads the index entries (parts) of the object that holds `range`. For an object that several partitions share, only
+ * that range's entry is fetched.
+ */
 export async function loadParts(
   store: Pick<ObjectStore, 'get'>,
   key: string,

@@ -18,14 +18,17 @@ import { isLost } from './restore-io.ts'
 
 const heartbeat = message({ name: 'Heartbea', ...onDisk, versions: [0, 0], body: { nodeId: int32, atMs: int64 } })
 
-/** Some stores allow only one write per second to a key. */
+/** The heartbeat interval. Some stores allow only one write per second to a key. */
 export const beatMs = 3000
-/** This long without a heartbeat counts as silence. It outlasts one failed put, or the election of a new controller. */
+/**
+ * After this long without a heartbeat, the cluster counts as stopped. The time covers one failed put, or the election
+ * of a new controller.
+ */
 export const silentMs = 8000
 export const checkMs = 500
 /**
- * The most time credited between two polls. Any more was an outage of the store or a pause of this process, which
- * proves no silence.
+ * The most time between two polls that counts as time without a heartbeat. A longer gap was an outage of the store or a
+ * pause of this process, and does not show that the cluster has stopped.
  */
 const creditedMsMax = 1500
 
@@ -79,10 +82,10 @@ export class HeartbeatWatch {
   readonly #newestMs = new Map<number, number>()
   #checkedMs: number | null = null
   #quietMs: number
-  /** The time since the first poll, or since the latest silence ended. */
+  /** For how long heartbeats have been observed: since the first poll, or since they resumed after a silence. */
   #activeMs = 0
 
-  /** `wasSilent` is true if this process has just observed that era fall silent. */
+  /** `wasSilent` is true if this process has just observed that the heartbeats of this era have stopped. */
   constructor(store: Pick<ObjectStore, 'get'>, clock: Clock, { clusterId, era }: Era, wasSilent = false) {
     this.era = era
     this.#store = store

@@ -25,7 +25,7 @@ const waitMsMin = 1000
 const laterWaitMsMax = 8000
 /** Below this size a request takes as long as an empty one. */
 const smallBytes = 64 << 10
-/** The throughput that is assumed until a request of that size class has been timed. */
+/** The throughput that is assumed until a request of a similar size has been timed. */
 const assumedBytesPerMs = 10_000
 
 export function withSecondAttempts(store: ObjectStore, clock: Clock): ObjectStore {
@@ -77,7 +77,7 @@ class HedgedRequests {
       ask(own.signal).then(
         response => end(() => resolve(response)),
         error => {
-          // Ignore most errors of later attempts, because a store may refuse them on account of the first one.
+          // Ignore most errors of later attempts, because a store may refuse them while the first attempt is in flight.
           const isMissing = error instanceof TidelogError && error.code === 'STORE_MISSING'
           if (own === first || isMissing) end(() => reject(error))
         },

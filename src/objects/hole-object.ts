@@ -73,7 +73,10 @@ async function sidesOf(io: RestoreContext, id: PartitionId, { kept, lost, later,
   return { before, producers, behind: isAnyOpen ? await nextOf(later, objects, partsOf) : [] }
 }
 
-/** The parts of the first later segment that has records, up to its end or its first missing part. */
+/**
+ * Returns the index entries of the first segment after the lost one that has records, up to its end or its first
+ * missing object.
+ */
 async function nextOf(
   segments: Gap['later'],
   objects: FoundObjects,

@@ -6,9 +6,9 @@
  *     open before the hole ──► listed after the hole, as open or aborted: it continues
  *                          └─► not listed: committed if a coordinator's log says so, else aborted
  *
- * A commit after the hole is listed nowhere, and a commit marker there proves nothing. It may belong to the producer's
- * next transaction, which wrote nothing to the partition, or it may be a resent marker. A transaction that was aborted
- * in the hole would thus be indistinguishable.
+ * Directories do not list commits, and a commit marker after the hole is no evidence for this transaction. That marker
+ * may end the producer's next transaction, which wrote nothing to the partition, or it may have been resent. So it may
+ * also follow a transaction that was aborted in the hole.
  */
 import type { LeaderEpoch, Offset, SegmentId } from '../base/ids.ts'
 import type { PartitionId } from '../chain/segment.ts'
@@ -27,13 +27,16 @@ export interface Hole {
   readonly createdAtMs: number
 }
 
-/** What the store has before and after the hole. */
+/** What the object store has before and after a lost segment (a hole). */
 export interface Sides {
-  /** The part that ends where the hole begins. Null if there is none or it is corrupt. */
+  /**
+   * The index entry of the uploaded range that ends where the lost offsets begin. Null if there is none or it is
+   * corrupt.
+   */
   readonly before: ObjectPart | null
   /** The producer state at the start of the hole, as far as it is known. */
   readonly producers: readonly ProducerState[]
-  /** The intact parts of the next segment that has records. */
+  /** The index entries of the intact uploaded ranges of the next segment that has records. */
   readonly behind: readonly ObjectPart[]
 }
 
@@ -50,9 +53,9 @@ export interface EndedTransaction {
 
 /** The outcomes that the transaction coordinators have logged. */
 export interface TransactionOutcomes {
-  /** Takes whole batches from one coordinator log, in log order. */
+  /** Adds whole batches from one partition of `__transaction_state`, in log order. */
   note(log: number, batches: Buffer): void
-  /** Also returns false if the outcome is unknown. */
+  /** Whether the coordinator's log records a commit of this transaction. False if the outcome is unknown. */
   isCommitted(ended: EndedTransaction): boolean
 }
 
@@ -69,7 +72,7 @@ export interface KnownInHole {
   readonly aborted: number
 }
 
-/** Derives the transaction state of a hole. `outcomes` is called only if it is needed. */
+/** Derives the transaction state for a range of lost offsets. `outcomes` is called only if it is needed. */
 export async function knownInHole(
   hole: Hole,
   sides: Sides,
@@ -83,8 +86,8 @@ export async function knownInHole(
     const ended = [...inTransaction.values()].filter(({ producerId }) => !goOn.has(producerId))
     return ended.map(state => ({ ...state, batches: [], transactionStart: -1 as const, unsequencedEnd: hole.end }))
   }
-  // The hole is the rest of a partly uploaded segment. Its directory already lists the outcomes of transactions whose
-  // marker is lost, and which ones continue after it.
+  // The lost offsets are the rest of a partly uploaded segment. The directory of its last object already lists the
+  // outcomes of transactions whose marker is lost, and which ones continue after the segment.
   if (before.segmentId === hole.id) {
     const { aborted, open } = before
     return { transactions: { aborted, open }, producers: endedBut(open), committed: 0, aborted: 0 }

@@ -21,7 +21,10 @@ export interface ReferencedRange {
 
 const listsMax = 16
 
-/** `onRange` gets null for an object that is not listed. Later changes of `metadata` have no effect. */
+/**
+ * Calls `onRange` for each uploaded range in the metadata, with its object's listing entry, or null if the store does
+ * not list the object. Later changes of `metadata` have no effect.
+ */
 export async function takeInventory(
   store: Reader,
   clusterId: ClusterId,
@@ -72,7 +75,10 @@ export async function missingRanges(
   return missing.sort((a, b) => (a.key < b.key ? -1 : 1))
 }
 
-/** Returns the segment of the range if consumers may still fetch its records. A range without bytes is a hole. */
+/**
+ * Returns the segment of an uploaded range if consumers may still fetch its records. A range without bytes stands for
+ * lost offsets, and has none to fetch.
+ */
 export function segmentToRead(metadata: Metadata, { partition, range }: ReferencedRange): Segment | undefined {
   const { chain = [], logStartOffset = 0 } = metadata.partition(partition) ?? {}
   if (range.end <= logStartOffset || range.length === 0) return undefined

@@ -17,9 +17,9 @@ import { folderOfShared, isShared } from '../cluster/uploaded-segments.ts'
 export type ClusterId = string
 
 /**
- * In each incarnation, replacements for corrupt objects are numbered from here on. Any other object is recorded in the
- * metadata only at its partition's uploaded end, or never. So an unrecorded object below that end is known to be an
- * orphan even while its incarnation is still running (`orphans.ts`).
+ * In each incarnation, objects that replace corrupt ones are numbered from here on. The metadata accepts any other
+ * object only at the offset up to which its partition is uploaded. So an unreferenced object with a lower number below
+ * that offset is an orphan, even while its uploader is still running (`orphans.ts`).
  */
 export const firstRepairNumber = 1e12
 
@@ -31,7 +31,7 @@ export interface ObjectName {
 
 /**
  * How the metadata refers to an object: the letter of its kind and its name (`p1-42-7`). The rest of the key follows
- * from the segment's record.
+ * from the segment's metadata.
  */
 export type ObjectRef = string
 
@@ -119,7 +119,7 @@ export const journalObjectKey = (clusterId: ClusterId, journal: number, number: 
 export interface JournalKey {
   readonly clusterId: ClusterId
   readonly journal: number
-  /** Null for a shared object. */
+  /** The object's sequence number in the journal. Null for a shared object, which has none. */
   readonly number: number | null
 }
 
@@ -131,10 +131,15 @@ export function parseJournalKey(key: string): JournalKey | null {
   return { clusterId, journal: Number(ofNumbered ?? ofShared), number: number === undefined ? null : Number(number) }
 }
 
-/** A seal is a header and nothing else. */
+/**
+ * Whether a journal object of this size is a seal, the marker that ends a journal. A seal consists only of a header.
+ */
 export const isSealSize = (size: number): boolean => size === 64
 
-/** Seals are never deleted, because the writer that a seal has fenced may resume at any time. */
+/**
+ * Whether this object is the marker that ends a journal. Seals are never deleted, because the writer that a seal has
+ * fenced may resume at any time.
+ */
 export const isSeal = ({ key, size }: { readonly key: string; readonly size: number }): boolean =>
   isSealSize(size) && parseJournalKey(key)?.number != null
 
@@ -155,14 +160,14 @@ export function metadataSnapshotKey(clusterId: ClusterId, name: MetadataSnapshot
 }
 
 /**
- * The key of a claim, which names the disk that begins an era. It sorts after that era's snapshots and before those of
- * the next.
+ * The key of the object with which a disk claims an era, and so ownership of the store. It sorts after that era's
+ * snapshots and before those of the next.
  */
 export function claimKey(clusterId: ClusterId, era: number, diskId: DiskId): string {
   return `${metadataFolder(clusterId)}${digits(era, numberDigits)}-claim.${diskId}`
 }
 
-/** The only object that is overwritten (`heartbeat.ts`). */
+/** The key of a stateless cluster's heartbeat (`heartbeat.ts`), the only object that is overwritten. */
 export const heartbeatKey = (clusterId: ClusterId, era: number): string => `${clusterId}/h/${digits(era, numberDigits)}`
 
 /** Parses a key in a cluster's metadata folder. Returns null for a key that tidelog did not write. */

@@ -4,9 +4,9 @@ import { type ClusterId, metadataFolder } from './keys.ts'
 import { type ClaimKey, type MetadataListing, parseMetadataListing, type SnapshotKey } from './store-ownership.ts'
 
 /**
- * There are normally three snapshots, but any number if deletes fail. A restore needs the newest and pruning needs the
- * oldest, so a listing keeps this many at each end. That is more than one request deletes, so the oldest snapshot that
- * remains after pruning is still known.
+ * A listing keeps this many of the oldest and of the newest metadata snapshots. There are normally three, but any
+ * number if deletes fail. A restore needs the newest, and pruning the oldest. The limit exceeds what one request
+ * deletes, so the oldest snapshot that remains after pruning is still known.
  */
 const snapshotsPerEnd = 2000
 

@@ -59,7 +59,7 @@ export function parseLogKey(key: string, size: number): LogKey | null {
   return era === undefined ? null : { key, size, era: Number(era), first: Number(first), last: Number(last) }
 }
 
-/** A state of the metadata. */
+/** A position in the metadata log: the era, and the number of applied commands. */
 export interface LogPosition {
   readonly era: number
   readonly applied: number
@@ -68,7 +68,7 @@ export interface LogPosition {
 export const isAfter = ({ era, last }: LogKey, state: LogPosition): boolean =>
   era > state.era || (era === state.era && last > state.applied)
 
-/** The objects with commands that this state lacks. */
+/** Lists the objects of the metadata log that have commands after `state`. */
 export async function listLogAfter(
   store: Pick<ObjectStore, 'list'>,
   clusterId: ClusterId,
@@ -80,8 +80,8 @@ export async function listLogAfter(
 }
 
 /**
- * Returns no commands if the object is missing or corrupt. It is read twice before that, because only the response may
- * be corrupt.
+ * Reads the commands in one object of the metadata log. Returns none if the object is missing or corrupt in two
+ * attempts; after one, only the response may be corrupt.
  */
 export async function readCommands(
   store: Pick<ObjectStore, 'get'>,

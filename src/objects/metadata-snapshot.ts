@@ -19,7 +19,10 @@ const fields = {
   clusterId: uuid,
   /** The complete contents of the file `metadata`. */
   metadata: bytes,
-  /** For each topic that is not deleted, by partition. -1 if the node that took the snapshot did not know the value. */
+  /**
+   * The high watermarks of each topic that is not deleted, by partition. -1 if the node that took the snapshot did not
+   * know the value.
+   */
   highWatermarks: array(struct({ topicId: uuid, offsets: array(offset) })),
   /** The scrubber's next position, and the time at which it got there; -1 if it has not started. */
   scrubNext: tagged(0, 0, int64, -1),
@@ -28,7 +31,10 @@ const fields = {
 
 const head = { name: 'ClusterCopy', ...onDisk, versions: [0, 0] } as const
 export const clusterSnapshot = message({ ...head, body: fields })
-/** Encodes the same bytes without concatenating the chunks of the metadata file, which may have tens of megabytes. */
+/**
+ * Encodes the same bytes as `clusterSnapshot` without concatenating the chunks of the metadata file, which may have
+ * tens of megabytes.
+ */
 const clusterSnapshotInPieces = message({ ...head, body: { ...fields, metadata: records } })
 
 /** The scrubber's progress: `next` is the index of the next object to verify, among all objects in metadata order. */

@@ -62,36 +62,36 @@ const partTable = struct({
   base: offset,
   end: offset,
   records: int64,
-  /** -1 for none. */
+  /** The highest record timestamp; -1 if there is none. */
   maxTimestamp: int64,
   maxTimestampBase: offset,
   /** True if the batch headers state the real maximum timestamp of their records. */
   timesSettled: bool,
-  /** CRC-32C over the first 21 bytes of each batch of the part in order. */
+  /** CRC-32C over the first 21 bytes of each batch in this offset range, in order. */
   checksum: uint32,
   /** CRC-32C over the bytes of all its blocks. */
   crc: uint32,
-  /** Offsets that are lost. No block spans a hole. */
+  /** Ranges of lost offsets. No block spans one. */
   holes: array(stretch),
-  /** The aborted transactions that overlap the part, even if their marker comes after it. */
+  /** The aborted transactions that overlap this offset range, even if their marker comes after it. */
   aborted: array(struct({ producerId: int64, firstOffset: offset, lastOffset: offset, lastStableOffset: offset })),
   producers: array(producerTable),
   /**
    * True if `producers` is the partition's complete producer state at `end`. Otherwise it lists only the producers that
-   * wrote in this part.
+   * wrote in this offset range.
    */
   knowsProducers: bool,
   blocks: array(struct({ offset, position: int64, length: int32, maxTimestamp: int64, crc: uint32 })),
-  /** The transactions that are open at the segment's end and began before this part's end. */
+  /** The transactions that are open at the segment's end and began before the end of this offset range. */
   open: tagged(0, 0, array(struct({ producerId: int64, firstOffset: offset })), []),
   /**
-   * True if `aborted` and `open` were compared with the part's markers. Release c701309 did not do that
-   * (`part-scans.ts`).
+   * True if the uploader verified `aborted` and `open` against the transaction markers in this range. Release c701309
+   * did not (`part-scans.ts`).
    */
   isChecked: tagged(1, 0, bool, false),
   /**
-   * The producers with a marker in this part. Null unless `aborted` and `open` were derived from this part's batches
-   * alone.
+   * The producers with a transaction marker in this range. Null unless `aborted` and `open` were derived from this
+   * range's batches alone.
    */
   ended: tagged(2, 0, nullableArray(int64), null),
 })
@@ -103,7 +103,7 @@ export const objectDirectory = message({
   body: { parts: array(partTable) },
 })
 
-/** An offset range of one partition in an object. */
+/** A part: the directory entry that describes one partition's offset range in an object. */
 export type ObjectPart = Body<typeof objectDirectory>['parts'][number]
 export type ObjectBlock = ObjectPart['blocks'][number]
 type Mutable<T> = { -readonly [key in keyof T]: T[key] }
@@ -126,7 +126,7 @@ export interface WrittenObject {
   readonly part: ObjectPart
 }
 
-/** The producer state from a segment's seal file, for a part that reaches the segment's end. */
+/** The producer state from a segment's seal file, for the object that holds the end of that segment. */
 export interface KnownAtEnd {
   readonly producers: readonly ProducerState[]
   readonly isAll: boolean
@@ -159,7 +159,7 @@ export class PartitionObjectWriter {
   #records = 0
   #maxTimestamp = noTimestamp
   #maxTimestampBase: Offset
-  /** True at the start and after a hole, where the next batch must begin a new block. */
+  /** True at the start and after lost offsets, where the next batch must begin a new block. */
   #isCut = true
 
   constructor(clusterId: ClusterId, name: ObjectName, about: PartitionObjectWriter['about']) {
@@ -241,8 +241,8 @@ export class PartitionObjectWriter {
   }
 
   /**
-   * Appends the directory and footer. The transactions are either those of the whole segment, or those that `scan` has
-   * found.
+   * Appends the directory and footer. The transactions passed in are either those of the whole segment, or those that
+   * `scan` found in this object's batches.
    */
   finish(
     known: KnownAtEnd | null,
@@ -282,7 +282,10 @@ export class PartitionObjectWriter {
     return { body, crc32c: crc32c(footer, crc32c(directory, this.#crcOfAll)), part }
   }
 
-  /** Adds bytes to the last block. They are checksummed once, and the result is combined into all three checksums. */
+  /**
+   * Adds bytes to the last block. They are checksummed once, and the result is combined into the checksums of the
+   * block, of all blocks and of the whole object.
+   */
   #sum(bytes: Buffer): void {
     if (bytes.length > 0) this.#join(crc32c(bytes), bytes.length)
   }
@@ -297,7 +300,7 @@ export class PartitionObjectWriter {
   }
 }
 
-/** The entry that the metadata keeps for a part. */
+/** Builds the metadata's reference to an uploaded offset range. */
 export function rangeOf(object: ObjectRef, part: ObjectPart): UploadedRange {
   const length = part.blocks.reduce((sum, block) => sum + block.length, 0)
   const position = part.blocks[0]?.position ?? objectHeaderBytes
@@ -319,7 +322,8 @@ export function readFooter(tail: Buffer, size: number, what: string): ObjectFoot
 }
 
 /**
- * Decodes the parts, sorted by topic, partition and base offset. `bytes` is the directory that the footer points to.
+ * Decodes an object's directory into its offset ranges, sorted by topic, partition and base offset. `bytes` is the
+ * directory that the footer points to.
  */
 export function readDirectory(bytes: Buffer, { directory, size }: ObjectFooter, what: string): readonly ObjectPart[] {
   if (bytes.length !== directory.length || crc32c(bytes) !== directory.checksum)

@@ -1,4 +1,7 @@
-/** A reader's view of one part of a segment in the store: where its blocks are, and how to verify them. */
+/**
+ * A reader's view of one part of a segment, meaning the offset range that one object holds: where its blocks are, and
+ * how to verify them.
+ */
 import { crc32c } from '../base/crc32c.ts'
 import type { LeaderEpoch, Offset } from '../base/ids.ts'
 import type { PartitionId } from '../chain/segment.ts'
@@ -30,15 +33,18 @@ export interface TieredPart {
   /** The transactions that overlap this part. */
   readonly transactions: SegmentTransactions
   readonly hasHoles: boolean
-  /** True if its directory has the full producer state: the part ends its segment, and its uploader had that state. */
+  /**
+   * True if the object's directory has the full producer state: the object holds the segment's end, and its uploader
+   * had that state.
+   */
   readonly knowsProducers: boolean
   readonly doubt: Doubt
 }
 
 /**
- * Whether a directory that lists no transaction may have been written without producer state (`part-scans.ts`). Its
- * list of the producers that wrote in the part shows whether there are transactional batches. In a segment's last part,
- * however, an empty list proves nothing.
+ * Whether an object's directory, which lists no transaction, may be incomplete because an old release wrote it without
+ * producer state (`part-scans.ts`). The directory's list of producers shows whether the object has transactional
+ * batches. In a segment's last object, however, an empty list proves nothing.
  */
 type Doubt = 'none' | 'no transactional batches' | 'transactional batches' | 'no producers'
 
@@ -55,8 +61,8 @@ export function doubtOf({ isChecked, knowsProducers, blocks, aborted, open, prod
 
 export function transactionsOf(part: ObjectPart): SegmentTransactions {
   const { aborted, open, holes } = part
-  // For a part in doubt, transactions that were open before it are assumed to stay open, unless a scan finds their
-  // marker.
+  // If the directory's transaction lists may be incomplete, transactions that were open before this object are assumed
+  // to stay open, unless a scan finds their marker.
   const ended = doubtOf(part) === 'none' ? part.ended : []
   return ended === null ? { aborted, open } : { aborted, open, ended: new Set(ended), hasGap: holes.length > 0 }
 }
@@ -68,7 +74,7 @@ export function tieredPart(key: string, part: ObjectPart): TieredPart {
   const { leaderEpoch, base, end, timesSettled, holes } = part
   const blocks = part.blocks.map(({ offset, position, length, maxTimestamp, crc }, i) => {
     const next = part.blocks[i + 1]?.offset ?? end
-    // No block spans a hole.
+    // A block ends early where lost offsets (a hole) begin, because no block spans them.
     const hole = holes.find(({ from }) => from > offset && from <= next)
     return { offset, end: hole?.from ?? next, position, length, maxTimestamp, crc }
   })

@@ -26,8 +26,8 @@ import { RecentStoreProblems } from './recent-problems.ts'
 import { RetryingStoreGets } from './store-gets.ts'
 
 /**
- * Returns the current metadata record of the segment that contains an offset, or null if that segment should not be
- * read from the store.
+ * Returns the current metadata of the segment that contains an offset, or null if that segment should not be read from
+ * the store.
  */
 export type TieredSegments = (offset: Offset) => Pick<Segment, 'archive'> | null
 
@@ -62,7 +62,7 @@ export interface ObjectReaderOptions {
   readonly store: Pick<ObjectStore, 'get'>
   readonly clock: Clock
   readonly clusterId: ClusterId
-  /** `tidelog.block.cache.bytes`. Directories get an eighth of it. */
+  /** The memory budget, `tidelog.block.cache.bytes`. An eighth of it caches object directories, and the rest blocks. */
   readonly cacheBytes: number
   /** The rate limit for reads from the store. Absent for no limit. */
   readonly bytesPerSecondMax?: () => number
@@ -89,7 +89,7 @@ interface Place {
   readonly id: PartitionId
   readonly segments: TieredSegments
   readonly part: TieredPart
-  /** The index of the block within the part. */
+  /** The index of the current block in `part.blocks`. */
   readonly at: number
   readonly reader: Reader
 }
@@ -201,9 +201,9 @@ export class ObjectReader {
   }
 
   /**
-   * Returns the transactions that overlap the part containing `offset`, and that part's `end`. `known` is null if the
-   * part is corrupt; another source of the records must then supply them. Rejects with OVERLOADED if the store does not
-   * respond in time.
+   * Returns the transactions that overlap the uploaded range containing `offset`, and that range's `end`. `known` is
+   * null if the object is corrupt; a replica must then supply the transactions. Rejects with OVERLOADED if the store
+   * does not respond in time.
    */
   async transactionsAt(
     id: PartitionId,
@@ -221,8 +221,8 @@ export class ObjectReader {
     const { end } = part
     const archive = segments(offset)?.archive ?? []
     if (!needsScan(part, archive.at(-1)?.end === end)) return { known: part.transactions, end }
-    // The part's empty lists are correct if the same process uploaded the segment's last part and had the producer
-    // state.
+    // The object's empty transaction lists are correct if the same process uploaded the segment's last object and had
+    // the producer state.
     const last = archive.at(-1)
     if (
       last !== undefined &&
@@ -238,8 +238,8 @@ export class ObjectReader {
   }
 
   /**
-   * Finds the part that contains an offset. If its object is missing, the metadata is consulted again, because the
-   * object may have been replaced.
+   * Finds the directory entry of the uploaded range that contains an offset. If its object is missing, the metadata is
+   * consulted again, because the object may have been replaced.
    */
   async #partAt(
     id: PartitionId,

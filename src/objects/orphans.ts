@@ -1,8 +1,9 @@
 /**
- * Identifies orphaned objects: those that an incarnation uploaded but never recorded in the metadata, because it ended
- * first or the put came too late. An object counts only if it can never be referenced any more, which means that it
- * lies below its partition's contiguous uploaded end. No upload is recorded there, except a running incarnation's
- * replacement for a corrupt object. Objects beyond that end are kept, because a restore may still use them.
+ * Identifies orphaned objects: those that a node uploaded but never recorded in the metadata, because its process ended
+ * first or the put came too late. An object is an orphan only if it can never be referenced any more, which means that
+ * it lies below the offset up to which its partition is contiguously uploaded. The metadata accepts no upload below
+ * that offset, except a running node's replacement for a corrupt object. Objects beyond that offset are kept, because a
+ * restore may still use them.
  */
 import type { Offset } from '../base/ids.ts'
 import { isUploaded, type Partition, type PartitionId, partitionKey, uploadedEnd } from '../chain/segment.ts'
@@ -35,8 +36,8 @@ export class OrphanDetector {
   }
 
   /**
-   * Whether this is an object of a finished journal that was put after the journal's folders were deleted, or of a
-   * journal that a restore left out.
+   * Whether this journal object is an orphan: it was put after its finished journal's folders were deleted, or a
+   * restore left out its journal.
    */
   hasOfJournal({ journal }: JournalKey): boolean {
     const { journals, condemned, nextSegmentId } = this.#metadata
@@ -44,8 +45,8 @@ export class OrphanDetector {
   }
 
   /**
-   * Whether the uploader can no longer record this object below the uploaded end. False for an unknown node or
-   * incarnation, because a later metadata state may know it.
+   * Whether the uploader can no longer add this object to the metadata at offsets that are already uploaded. False for
+   * an unknown node or incarnation, because a later metadata state may know it.
    */
   #isOver({ nodeId, incarnation, number }: ObjectName): boolean {
     const { nodes, removedNodes } = this.#metadata

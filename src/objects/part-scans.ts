@@ -29,7 +29,10 @@ type Store = Pick<ObjectStore, 'get'>
 const pieceBytesMax = 2 << 20
 const scansMax = 64
 
-/** The scans of one reader. Each runs once however many fetches wait for it, and continues after they time out. */
+/**
+ * Scans objects for the transactions that their directories may lack. Each scan runs once however many fetches wait for
+ * it, and continues after they time out.
+ */
 export class ObjectPartScans {
   readonly #gets: RetryingStoreGets
   readonly #clock: Clock
@@ -62,7 +65,7 @@ export class ObjectPartScans {
     }
     try {
       const found = await scanPart({ get }, part)
-      // Do not cache this result, because only that one response may have been corrupt.
+      // Do not cache a result that shows corruption, because only that one response may have been corrupt.
       if (found === null || (found.hasGap === true && !part.hasHoles)) this.#scans.delete(part.key)
       return found
     } catch (error) {
@@ -74,8 +77,8 @@ export class ObjectPartScans {
 }
 
 /**
- * Returns the part with the producers and transactions that its directory may lack. `endedMs` is the time at which the
- * segment ended if this is its last part, and null otherwise.
+ * Completes an object's directory entry with the producers and transactions that an old release may have omitted.
+ * `endedMs` is the time at which the segment ended if this is its last object, and null otherwise.
  */
 export async function completePart(
   store: Store,
@@ -84,7 +87,7 @@ export async function completePart(
   endedMs: number | null,
 ): Promise<ObjectPart> {
   const placed = tieredPart(key, part)
-  // Only the last part lacks its producers.
+  // Only a segment's last object can lack its list of producers.
   if (endedMs === null || !needsScan(placed, true)) return part
   const table: ProducerTable = new Map()
   const found = await scanPart(store, placed, (header, transaction) =>

@@ -46,7 +46,7 @@ export interface PointInTimeIo {
 }
 
 export interface PointInTime {
-  /** By the store's clock. */
+  /** The moment that the copy represents, by the object store's clock. */
   readonly atMs: number
   /** The copied objects that belong to this point in time. */
   readonly keys: readonly string[]
@@ -73,8 +73,8 @@ export async function copyPointInTime(io: PointInTimeIo, clusterId: ClusterId): 
     await sleep(io.clock, 1.1 * secondMs)
     const found = await attempt(io.store, clusterId, copy).catch(falseIfGone)
     if (found === false) continue
-    // An object is deleted only after the metadata in the store has released it. So one that is missing in two attempts
-    // in a row is really lost.
+    // The cluster deletes an object only after the metadata in the store no longer references it. So an object that is
+    // missing in two attempts in a row is really lost.
     const known = new Set(goneBefore)
     if (found.missing.every(key => known.has(key))) return found
     goneBefore = found.missing
@@ -90,7 +90,10 @@ function falseIfGone(error: unknown): false {
   throw error
 }
 
-/** Returns false if the store no longer shows what it had at the chosen moment. */
+/**
+ * Copies the objects as of one moment. Returns false if the cluster has meanwhile deleted metadata or journal objects
+ * that the moment needs.
+ */
 async function attempt(
   store: PointInTimeIo['store'],
   clusterId: ClusterId,
@@ -115,7 +118,8 @@ async function attempt(
     forEachConcurrently(copiesMax, first, ([key, entry]) => take(key, entry)),
   ])
   await takeInventory(store, clusterId, metadata, ({ key }, entry) => take(key, entry))
-  // The first number that a listing lacks is the journal's end, unless a trim or a takeover has deleted that object.
+  // The first object number missing from a journal's listing is the journal's end, unless a trim or a takeover has
+  // deleted that object.
   const isWhole = listed.every(({ id, unlisted }) => {
     const journal = now?.metadata.journals.records.get(id)
     return unlisted === null || (journal !== undefined && journal.state !== 'taken in' && journal.from <= unlisted)

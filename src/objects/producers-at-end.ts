@@ -14,14 +14,14 @@ import { isOfObject } from './directory.ts'
 import type { ObjectPart } from './object-format.ts'
 
 /**
- * A segment of 1 GiB has sixteen objects. Objects beyond this limit are too old for a retry, and are read only for a
- * transaction that began there.
+ * The most objects that are read for producer state; a segment of 1 GiB has sixteen. Batches in older objects are too
+ * old for a retry, so those are read only for a transaction that began there.
  */
 const objectsMax = 32
 
 /**
- * `archive` is sorted newest first. `isComplete` means that nothing after it was lost, as in a diskless partition; no
- * producer may then leave a sequence gap.
+ * Returns the producer state at `end`. `archive` lists the uploaded ranges, newest first. `isComplete` means that no
+ * later records were lost, as in a diskless partition; no producer may then leave a sequence gap.
  */
 export async function producersAtEnd(
   archive: Iterable<UploadedRange>,
@@ -48,12 +48,14 @@ export async function producersAtEnd(
 }
 
 /**
- * An object in the middle of a segment knows a producer only from its own batches, so a transaction seems to begin at
- * the first of them. If the object has no marker of that producer, it is the transaction that was already open. The
- * earlier start is kept then, because an abort must cover the whole transaction.
+ * Carries a producer's open transaction over from one object to the next. An object in the middle of a segment knows a
+ * producer only from its own batches, so a transaction seems to begin at the first of them. If the object has no marker
+ * of that producer, the earlier transaction is still open. Its start is kept, because an abort must cover the whole
+ * transaction.
  */
 function goingOn(before: ProducerState | undefined, later: ProducerState): ProducerState {
-  // A marker may have no coordinator epoch. It then shows as an unsequenced batch before the transaction's start.
+  // A marker may have no coordinator epoch. It is then recognized as a batch without a sequence number before the
+  // transaction's start.
   const isBehindMarker = later.unsequencedEnd > 0 && later.unsequencedEnd <= later.transactionStart
   const hasNoMarker = later.coordinatorEpoch < 0 && !isBehindMarker
   const isSame = hasNoMarker && later.transactionStart >= 0 && before !== undefined && before.transactionStart >= 0

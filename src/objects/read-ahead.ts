@@ -23,7 +23,7 @@ const readersMax = 1000
 export class ReadAhead {
   readonly #clock: Clock
   readonly #sharedBytes: number
-  /** Keyed by the partition and offset at which each continues. The longest idle comes first. */
+  /** The sequential readers, keyed by the partition and offset of their next read. The longest idle comes first. */
   readonly #readers = new Map<string, { readonly reader: Reader; readonly movedMs: number }>()
 
   constructor(clock: Clock, cacheBytes: number) {
@@ -64,9 +64,9 @@ export class ReadAhead {
   }
 
   /**
-   * Whether the next GET is due, given `aheadBytes` cached or in flight. It is due when half a window is left. If the
-   * reader's share of the cache allows, it is due at one and a half windows, so that a reader that is faster than the
-   * store has two GETs in flight.
+   * Whether the next read-ahead GET is due, given `aheadBytes` cached or in flight. It is due when half of a GET's size
+   * is left. If the reader's share of the cache allows, it is due at one and a half times that size, so that a reader
+   * that is faster than the store has two GETs in flight.
    */
   isDue(reader: Reader, aheadBytes: number): boolean {
     const windowBytes = this.windowOf(reader)
@@ -79,7 +79,7 @@ export class ReadAhead {
     return this.#sharedBytes / Math.max(this.#readers.size, 1)
   }
 
-  /** Doubles the reader's window after a GET was started for it. */
+  /** Doubles the reader's read-ahead size after a GET was started for it. */
   grow(reader: Reader): void {
     reader.windowBytes = Math.min(Math.max(reader.windowBytes * 2, windowBytesMin), windowBytesMax)
   }

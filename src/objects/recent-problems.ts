@@ -1,6 +1,6 @@
 /**
- * Remembers the problems found in the store, by name, for a minute. After that the object is checked again. If there
- * are very many, the oldest are dropped first.
+ * Remembers for a minute which objects or blocks were found missing or corrupt. After that they are checked again. If
+ * there are very many, the oldest are dropped first.
  */
 import type { Clock } from '../io/clock.ts'
 

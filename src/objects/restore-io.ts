@@ -19,18 +19,18 @@ export interface RestoreIo {
   readonly random: Random
   readonly nowMs: number
   /**
-   * Is filled from the transaction coordinators' logs in the store, if needed. If absent, no transaction's outcome is
-   * known.
+   * Collects transaction outcomes from the coordinators' logs in the store, if the restore needs them. If absent, no
+   * transaction's outcome is known.
    */
   readonly outcomes?: TransactionOutcomes
   /** Continue even if a part of the metadata log is missing. */
   readonly acceptDataLoss?: boolean
   /**
-   * True if the data directory is for a node with `--stateless`. Otherwise an ordinary cluster is restored, whatever it
-   * was before.
+   * True if the data directory is for a node with `--stateless`. Otherwise the restored cluster is an ordinary one,
+   * even if it was stateless before.
    */
   readonly isStateless?: boolean
-  /** Called when the restore has claimed its era. */
+  /** Called when the restore has claimed a new era, and with it ownership of the object store. */
   readonly onClaimed?: (era: number) => void
   /** Warns the operator of data that could not be used. */
   readonly warn: (message: string) => void

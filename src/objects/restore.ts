@@ -28,11 +28,11 @@ import { type ObjectPart, rangeOf } from './object-format.ts'
 
 /** What the store has of a partition, from its oldest segment on. */
 export interface Kept {
-  /** All sealed. The last one ends where the uploaded records end. */
+  /** The restorable segments, all sealed. The last one ends where the uploaded records end. */
   readonly chain: readonly Segment[]
-  /** The next offset. */
+  /** The offset after the last restorable record. */
   readonly end: Offset
-  /** The segments that the metadata snapshot lists from `end` on. The store has no more of the first of them. */
+  /** The segments that the metadata snapshot lists from `end` on. The first of them is not uploaded beyond `end`. */
   readonly rest: readonly Segment[]
   readonly logStartOffset: Offset
 }
@@ -49,7 +49,7 @@ export function keptForTakeover({ chain, logStartOffset }: Partition): Kept {
   return { chain: kept, end: last.end ?? last.base, rest: [], logStartOffset }
 }
 
-/** Extends the kept range over the segments that the snapshot records as uploaded. */
+/** Extends a partition's restorable range over the segments that the metadata snapshot records as uploaded. */
 function goOn({ chain, end: from, rest, logStartOffset }: Kept): Kept {
   const kept = [...chain]
   let end = from
@@ -72,9 +72,10 @@ export interface Upload {
 }
 
 /**
- * Extends the kept range with an object that was uploaded after the snapshot. Returns null if the object does not
- * continue at the end, or belongs to a segment that had ended by then; an old node may have uploaded it after another
- * restore. Segments with an id of `firstNewId` or higher are newer than the snapshot.
+ * Extends a partition's restorable range with an object that was uploaded after the metadata snapshot. Returns null if
+ * the object does not begin at the range's end, or belongs to a segment that had ended by then; a node of the old
+ * cluster may have uploaded it after another restore. Segments with an id of `firstNewId` or higher are newer than the
+ * snapshot.
  */
 export function takeIn(kept: Kept, { object, part }: Upload, firstNewId: number, nowMs: number): Kept | null {
   const { chain, end, rest } = kept
@@ -109,12 +110,15 @@ function withoutCopies(segment: Segment): Segment {
 
 function cutAt(segment: Segment, end: Offset): Segment {
   const bytes = uploadedBytes(segment)
-  // Keep the reason `compaction`, because readers use it to skip the empty batches.
+  // Keep the seal reason `compaction`, because readers use it to skip the empty batches of a compacted segment.
   const sealReason = segment.sealReason === 'compaction' ? 'compaction' : 'recovery'
   return { ...withoutCopies(segment), state: 'sealed', end, bytes, checksum: 0, sealReason }
 }
 
-/** The checksum of a segment with several parts is left unknown. Only replicas on disks are compared with it. */
+/**
+ * Extends a segment by one uploaded object. A segment of several objects gets an unknown checksum (0), since the
+ * checksum is only used to verify replicas on disks.
+ */
 function grownBy(segment: Segment, part: ObjectPart, range: UploadedRange): Segment {
   return {
     ...segment,
@@ -195,8 +199,8 @@ export function restoredMetadata(snapshot: Metadata, options: RestoreOptions): R
   metadata.security.putAll(snapshot.security)
   metadata.brokerConfigs = snapshot.brokerConfigs
   for (const [groupId, record] of snapshot.groupConfigs.records) metadata.groupConfigs.put(groupId, record)
-  // No journal is open. The records of journals that were taken in keep the shared objects that segments refer to from
-  // being deleted.
+  // No journal is open. Keep the metadata of the journals that were taken over: it prevents the deletion of their
+  // shared objects, which segments still reference.
   for (const [id, journal] of snapshot.journals.records) metadata.journals.records.set(id, journal)
   for (const lost of snapshot.lostDisks) metadata.lostDisks.add(lost)
   metadata.retiredDisks = snapshot.retiredDisks
@@ -237,7 +241,10 @@ const unseen = {
   registeredBy: noTopicId,
 } as const
 
-/** The controller opens the next segment at the restored end, with a leader epoch that no client has seen. */
+/**
+ * Builds a restored partition's metadata. The controller then opens the next segment at the restored end, with a leader
+ * epoch that no client has seen.
+ */
 function restoredPartition(
   partition: Partition,
   { chain, logStartOffset }: Kept,
@@ -282,7 +289,7 @@ export function restoredEnd({ restoredFrom, topics }: Metadata, id: PartitionId)
   const partition = restoredFrom === 0 ? undefined : topics.get(id.topicId)?.partitions[id.index]
   if (partition === undefined) return null
   const younger = partition.chain.find(segment => writtenAs(segment) >= restoredFrom)
-  // A partition that waits for a takeover has lost nothing, wherever the takeover finds its end.
+  // A partition whose journal is still to be taken over has lost nothing, wherever that journal turns out to end.
   if (younger === undefined && partition.chain.at(-1)?.end === null) return Number.MAX_SAFE_INTEGER as Offset
   return younger?.base ?? (endOf(partition) as Offset)
 }

@@ -10,7 +10,7 @@ import { isStoreError, type ObjectStore } from '../io/object-store.ts'
 export const firstWaitMs = 100
 export const waitMsMax = 30_000
 
-/** The pause before the next attempt. It gives up by rejecting. */
+/** Waits before the next attempt, or rejects to stop the retries. */
 type Wait = (waitMs: number, error: TidelogError) => Promise<void>
 
 /** Retries `ask` until it succeeds. Errors that a retry cannot fix are thrown at once. */
@@ -44,7 +44,7 @@ export const needsOperator = ({ code }: TidelogError): boolean => code === 'STOR
 
 export type Sleep = (waitMs: number) => Promise<void>
 
-/** Google Cloud Storage and Cloudflare R2 allow only one write per second to a key. */
+/** The pause between writes to the same key. Google Cloud Storage and Cloudflare R2 allow only one per second. */
 export const keyPauseMs = 1100
 const patientAttemptsMax = 3
 

@@ -1,7 +1,8 @@
 /**
- * Decides from a cluster's `m/` folder whether a node may use the object store. Every restore, and every node that
- * continues from an older state of its disk, first claims a higher era. So among several instances of one cluster,
- * exactly one owns the store, and all others find out that they are fenced. This needs no clock and no atomic request.
+ * Decides from a cluster's metadata folder (`m/`) in the object store whether a node may use that store. Every restore,
+ * and every node that continues from an older state of its disk, first writes a claim on a higher era there. So among
+ * several instances of one cluster, exactly one owns the store, and all others find out that they are fenced. This
+ * needs no clock and no atomic request.
  */
 import type { DiskId, NodeId } from '../base/ids.ts'
 import type { ObjectEntry } from '../io/object-store.ts'
@@ -18,7 +19,7 @@ export interface ClaimKey {
   readonly diskId: DiskId
 }
 
-/** The contents of the `m/` folder, as a listing shows them. */
+/** The snapshots and era claims in a cluster's metadata folder (`m/`), as a listing shows them. */
 export interface MetadataListing {
   /** The metadata snapshots, oldest first. */
   readonly snapshots: readonly SnapshotKey[]
@@ -42,7 +43,9 @@ export function newestEra({ snapshots, claims }: MetadataListing): number {
   return [...snapshots, ...claims].reduce((most, { era }) => Math.max(most, era), 0)
 }
 
-/** Whether a foreign disk has claimed this era or a later one. This node must then give up its own claim. */
+/**
+ * Whether a disk outside this cluster has claimed this era or a later one. This node must then give up its own claim.
+ */
 export function isContested({ claims }: MetadataListing, era: number, isOurs: (diskId: DiskId) => boolean): boolean {
   return claims.some(claim => claim.era >= era && !isOurs(claim.diskId))
 }
@@ -68,7 +71,7 @@ export interface OwnState {
   readonly isFirst: boolean
   /** True if the metadata references any objects. */
   readonly hasObjects: boolean
-  /** True if the data directory holds nothing that an operator should keep. */
+  /** True for a `--stateless` node, whose data directory holds nothing that an operator should keep. */
   readonly isStateless?: boolean
 }
 
@@ -87,10 +90,13 @@ export interface Stopped {
   readonly isEmptied?: boolean
 }
 
-/** Any node that becomes the controller reaches the same verdict, and keeps it until it is restarted. */
+/**
+ * Advice to the operator. Every node needs the flag, because any node that becomes the controller also stops using the
+ * store until it is restarted.
+ */
 const onEveryNode = 'in a cluster, restart every node with that flag, one at a time'
 
-/** The verdict for a stale data directory, such as a backup. */
+/** The result of the ownership check for a stale data directory, such as a backup. */
 export const olderDirectory: Stopped = {
   kind: 'stopped',
   isOlder: true,

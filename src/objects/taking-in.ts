@@ -2,7 +2,8 @@
  * Determines, for a restore, what the store has of every partition: the objects that the metadata snapshot references,
  * and those uploaded after it.
  *
- * Uploads complete in any order. If a segment is missing before later ones, a hole replaces it (`hole-object.ts`).
+ * Uploads complete in any order. If a segment is missing before later ones, a placeholder object for its lost offsets
+ * replaces it (`hole-object.ts`).
  */
 
 import { forEachConcurrently } from '../base/concurrently.ts'
@@ -37,8 +38,8 @@ export async function takeInAll(
     return taking
   }
   let known: Promise<KnownOutcomes> | null = null
-  // This cannot deadlock: the coordinators' logs contain no transactions themselves, so none of them waits for the
-  // outcomes.
+  // This cannot deadlock: the partitions of `__transaction_state` contain no transactions themselves, so restoring them
+  // never waits for transaction outcomes.
   const knownOutcomes = () => {
     const logs = ids.filter(({ topicId }) => state.topics.get(topicId)?.name === transactionTopicName)
     known ??= readOutcomes(io, logs, take)
@@ -57,7 +58,10 @@ export async function takeInAll(
   return new Map(await Promise.all(Array.from(all, async ([key, taking]) => [key, await taking] as const)))
 }
 
-/** Whether a newer version wrote the object. A restore that skipped it would lose its records. */
+/**
+ * Whether the error means that a newer version wrote the object. A restore that skipped such an object would lose its
+ * records.
+ */
 const isUnknown = (error: unknown): error is TidelogError => error instanceof TidelogError && error.code === 'FORMAT'
 
 /**
@@ -75,8 +79,8 @@ const namedMax = 10
 
 /**
  * Restores one partition. Uploads complete in any order, so a segment may be missing although later ones exist, even
- * ones that the snapshot does not know. It is restored as a hole, for which readers get an error, so that the later
- * records are not lost with it.
+ * ones that the snapshot does not know. The missing segment is restored as a range of lost offsets, for which readers
+ * get an error, so that the later records are not lost with it.
  */
 async function takeInOne(io: RestoreContext, state: Metadata, id: PartitionId): Promise<Kept> {
   const partition = state.partition(id)
@@ -102,7 +106,10 @@ async function takeInOne(io: RestoreContext, state: Metadata, id: PartitionId): 
   }
 }
 
-/** Finds the first object beyond the restored end that would be accepted if all earlier ones existed. */
+/**
+ * Finds the first object beyond the restored offsets that would continue the partition if the offsets before it were
+ * not missing.
+ */
 async function firstYounger(
   io: RestoreContext,
   { nextSegmentId }: Metadata,
@@ -148,7 +155,10 @@ async function takeInYoungest(
   return best
 }
 
-/** The most base offsets that are tried. Further objects come from an old node, which may have left many. */
+/**
+ * The most base offsets that are tried when searching for records after a gap. Further objects come from a node of an
+ * earlier cluster generation, which may have left many.
+ */
 const beginningsMax = 100
 
 interface Run {
@@ -157,7 +167,8 @@ interface Run {
 }
 
 /**
- * Extends `from` with the objects that continue it without a gap. Also returns the keys of all objects from its end on.
+ * Extends the partition's restorable range `from` with the objects that continue it without a gap. Also returns the
+ * keys of all objects from the end of `from` on.
  */
 async function takeInRun(io: RestoreContext, state: Metadata, id: PartitionId, from: Kept): Promise<Run> {
   const folder = partitionFolder(io.clusterId, id)
@@ -189,8 +200,8 @@ async function takeInObject(
   try {
     const { parts } = await loadDirectory(store, key)
     const [part] = parts
-    // Ignore holes from an earlier restore, because the records may exist by now. A hole is created again if it is
-    // still needed.
+    // Ignore an earlier restore's placeholders for lost offsets, because the records may exist by now. A placeholder is
+    // created again if it is still needed.
     return part === undefined || part.blocks.length === 0 ? null : takeIn(kept, { object, part }, nextSegmentId, nowMs)
   } catch (error) {
     if (!isLost(error)) throw error

@@ -11,7 +11,10 @@ interface Owned {
   readonly mode: number
 }
 
-/** systemd gives a service a folder of its own. A relative `XDG_CACHE_HOME` is invalid, and its specification says to ignore it. */
+/**
+ * Returns systemd's cache folder for the service, or else the user's. A relative `XDG_CACHE_HOME` is ignored, as its
+ * specification requires.
+ */
 export function cacheFolder(): string {
   const { CACHE_DIRECTORY: ofService, XDG_CACHE_HOME: ofUser = '' } = process.env
   return ofService?.split(':')[0] || join(isAbsolute(ofUser) ? ofUser : join(homedir(), '.cache'), 'tidelog')

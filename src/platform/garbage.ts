@@ -13,7 +13,10 @@ import { runInNewContext } from 'node:vm'
 const crowdedShare = 5 / 8
 const garbageShare = 1 / 32
 
-/** Returns the check for this thread, which should be called often. It does nothing if `limitBytes` is 0 (no limit). */
+/**
+ * Returns a function that forces a garbage collection in this thread if needed; call it often. It does nothing if
+ * `limitBytes` is 0 (no limit).
+ */
 export function garbageCheck(limitBytes: number): () => void {
   let leastBytes = Number.POSITIVE_INFINITY
   let collect: (() => void) | null = null
@@ -24,7 +27,7 @@ export function garbageCheck(limitBytes: number): () => void {
     if (bytes - leastBytes < limitBytes * garbageShare || process.memoryUsage.rss() < limitBytes * crowdedShare) return
     collect ??= collector()
     collect()
-    // The buffers are freed in the background, and the next checks see that.
+    // Dead buffers are freed in the background, so later checks lower this baseline further.
     leastBytes = usedBytes()
   }
 }

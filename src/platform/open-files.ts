@@ -1,7 +1,10 @@
 /** How many files and sockets this process may have open. */
 import { readFileSync } from 'node:fs'
 
-/** Used if the system does not report the limit. macOS allows at least this many once Node has raised the limit. */
+/**
+ * The open file limit to assume if the system does not report one. macOS allows at least this many once Node has raised
+ * the limit.
+ */
 const openFilesDefault = 4096
 
 export function openFilesLimit(): number {

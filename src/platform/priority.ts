@@ -1,4 +1,4 @@
-/** Lowers the scheduling priority. This is only tuning, so it never throws. */
+/** Lowers the scheduling priority of the calling thread or process. This is only tuning, so failures are ignored. */
 import { constants, getPriority, setPriority } from 'node:os'
 
 /**

@@ -19,13 +19,13 @@ const hasIntervals = !isFake(setInterval, 'setInterval') && !isFake(clearInterva
 /** Node treats any longer delay as 1 ms. */
 export const timeoutMsMax = 2 ** 31 - 1
 
-/** If `Date` is fake, uses the real `Date` of a new VM context. */
+/** The real `Date.now`. If a test runner has faked `Date`, it is taken from a new VM context. */
 export const nowMs: () => number =
   isFake(Date, 'Date') || '_isMockFunction' in Date.now ? runInNewContext('Date.now') : Date.now
 
 /**
- * Fake timers shadow the prototype's `now` with a property on the object, so prefer the prototype's. Under Bun the real
- * method is on the object.
+ * The real `performance.now`. Fake timers shadow it with a property on the object, so the prototype's method is
+ * preferred. Under Bun the real method is on the object.
  */
 export const monotonicMs: () => number = (
   Object.getPrototypeOf(perfHooks.performance).now ?? perfHooks.performance.now
@@ -53,7 +53,7 @@ export function startTimeout(delayMs: number, task: () => void): Timer {
     const timeout = setTimeout(task, delayMs).unref()
     return { cancel: () => clearTimeout(timeout) }
   }
-  // The idle timeout of a socket is a real timer, even if the socket is never connected.
+  // `setTimeout` is fake, so use a socket's idle timeout. That is a real timer even if the socket never connects.
   const socket = new Socket().setTimeout(Math.max(delayMs, 1), task)
   return { cancel: () => void socket.off('timeout', task).setTimeout(0) }
 }

@@ -1,7 +1,7 @@
 /**
- * Stores the details of a queue's offsets: delivery counts, due times and dead-letter marks. Only an offset that has
- * details uses memory: a row of 12 bytes in the typed arrays of its page. A heap orders the pages by their earliest due
- * time.
+ * Stores the per-offset delivery state ("details") of a queue: delivery count, due time and dead-letter mark. Offsets
+ * are grouped in pages. Only an offset with non-default state uses memory: a row of 12 bytes in the typed arrays of its
+ * page. A heap orders the pages by their earliest due time.
  */
 import { lowerBound, none, pageOf, pageSize } from './offset-set.ts'
 import { type Timed, TimeHeap } from './time-heap.ts'
@@ -56,8 +56,8 @@ export class DeliveryStateTable {
   }
 
   /**
-   * Returns the longest range with equal details that starts at `from` and ends no later than `to`. It never crosses a
-   * page boundary.
+   * Returns the longest offset range with the same delivery state that starts at `from` and ends no later than `to`.
+   * The range never crosses a page boundary.
    */
   runAt(from: number, to: number): Assignment {
     const number = pageOf(from)
@@ -66,7 +66,10 @@ export class DeliveryStateTable {
     return this.#pages.get(number)?.runAt(from - base, end) ?? assignmentOf(from, base + end, 0, 0)
   }
 
-  /** Splits a range into runs of offsets with equal details. The caller may change the details during the iteration. */
+  /**
+   * Splits an offset range into subranges with the same delivery state. The caller may change the table during the
+   * iteration.
+   */
   *runs(from: number, to: number): Generator<Assignment> {
     for (let at = from; at < to; ) {
       const run = this.runAt(at, to)
@@ -75,12 +78,18 @@ export class DeliveryStateTable {
     }
   }
 
-  /** Visits the runs of a page that have details, in order. It allocates nothing for a run, unlike `runs`. */
+  /**
+   * Visits each offset range of a page that has non-default delivery state, in order. Unlike `runs`, it allocates no
+   * object per range.
+   */
   eachRun(number: number, visit: RunVisitor): void {
     this.#pages.get(number)?.eachRun(visit)
   }
 
-  /** Fills a page that has no details yet. `read` must add runs in ascending order, and about `rows` offsets in all. */
+  /**
+   * Loads the delivery state of a page that has none yet. `read` must add offset ranges in ascending order, about
+   * `rows` offsets in all.
+   */
   fill(number: number, rows: number, read: (add: RunVisitor) => void): void {
     const page = new DeliveryStatePage(number * pageSize, Math.min(Math.max(rows, 4), pageSize))
     let earliestMs = none
@@ -115,7 +124,7 @@ export class DeliveryStateTable {
   }
 
   clear(from: number, to: number): void {
-    // Iterate over the existing pages if the range spans more page numbers than that.
+    // If the range spans more page numbers than there are pages, iterate over the existing pages instead.
     if (pageOf(to - 1) - pageOf(from) >= this.#pages.size)
       for (const page of this.#pages.values()) this.#clear(page, from, to)
     else
@@ -134,7 +143,7 @@ export class DeliveryStateTable {
   }
 
   /**
-   * Counts the offsets of a page that are at or above `from` and due after `nowMs`, and all its offsets with a
+   * Counts a page's delayed offsets (at or above `from`, and due after `nowMs`) and all its offsets that have a
    * dead-letter mark.
    */
   countWaiting(number: number, from: number, nowMs: number): { delayed: number; dead: number } {
@@ -165,7 +174,10 @@ export class DeliveryStateTable {
   }
 }
 
-/** The rows of one page, ascending by index. A cleared row stays as zeros until `compact`, so clearing moves nothing. */
+/**
+ * The delivery state of one page of offsets: one row per offset, in ascending order. A cleared row stays as zeros until
+ * `compact`, so clearing moves no rows.
+ */
 class DeliveryStatePage implements Timed {
   readonly base: number
   /** A lower bound on the page's earliest due time. */

@@ -1,7 +1,7 @@
 /**
- * Encodes a queue's state for storage: either one change, or the whole state as a head and pages
- * (docs/formats/queue-state.md). A decoder throws FORMAT for an unknown version and CORRUPT for any other invalid
- * input.
+ * Encodes a queue's state for storage: either one incremental change, or a snapshot made of a head (header) and pages
+ * of unfinished offsets (docs/formats/queue-state.md). A decoder throws FORMAT for an unknown version and CORRUPT for
+ * any other invalid input.
  */
 import { crc32c } from '../base/crc32c.ts'
 import { TidelogError } from '../base/errors.ts'
@@ -52,18 +52,18 @@ export function decodeChange(bytes: Buffer): Change {
   })
 }
 
-/** The head, then the pages in ascending order. */
+/** Encodes a snapshot of the state: its header, then its pages of unfinished offsets in ascending order. */
 export function encodeState(state: QueueState): Buffer[] {
   return [encodeHead(state), ...state.pageNumbers().map(number => encodePage(state, number))]
 }
 
-/** Throws if a page is missing, because its offsets would otherwise count as finished. */
+/** Decodes a snapshot. Throws if a page is missing, because that page's offsets would otherwise count as finished. */
 export function decodeState(parts: readonly Buffer[]): QueueState {
   const steps = decodeStateInSteps(parts)
   for (let step = steps.next(); ; step = steps.next()) if (step.done === true) return step.value
 }
 
-/** Yields the size of each page that it has decoded, so that the caller can let other work run. */
+/** Decodes a snapshot page by page. Yields each page's size in bytes, so that the caller can let other work run. */
 export function* decodeStateInSteps(parts: readonly Buffer[]): Generator<number, QueueState> {
   const [head = Buffer.alloc(0), ...pages] = parts
   const { state, pageCount } = open('head', head, reader => {
@@ -132,7 +132,7 @@ function readPage(reader: WireReader, state: QueueState): void {
   )
 }
 
-/** Writes the smallest of the three forms. */
+/** Writes a page's offsets as a list of ranges, an array or a bitmap, whichever is smallest. */
 function writeOffsets(writer: WireWriter, runs: readonly Range[], base: number): void {
   const count = countOf(runs)
   const smallest = Math.min(2 + runs.length * 4, 2 + count * 2, bitmapBytes)
@@ -179,8 +179,8 @@ function readOffsets(reader: WireReader, base: number): Range[] {
 }
 
 /**
- * A page may have 16,384 assignments and a state millions, so neither this nor `readAssignments` allocates an object
- * per assignment.
+ * Returns a function that writes one offset range with its delivery state. A queue may have millions of ranges (16,384
+ * per page), so neither this nor `readAssignments` allocates an object per range.
  */
 function assignmentWriter(writer: WireWriter, start: number): RunVisitor {
   const last = { to: start, dueMs: 0 }

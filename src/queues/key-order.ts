@@ -24,13 +24,13 @@ interface Entry {
 }
 
 export class PerKeyOrdering {
-  /** Offsets that are not durably finished, and whose key is not known yet. */
+  /** Offsets that are not durably finished, and whose record key has not been read from the log yet. */
   readonly unread = new OffsetSet()
-  /** The offsets in all lists. */
+  /** Every offset that is in some key's list. */
   readonly listed = new OffsetSet()
-  /** Listed offsets that are not the first of their list. */
+  /** Offsets that wait behind an earlier record with the same key. */
   readonly blocked = new OffsetSet()
-  /** Listed offsets that are durably finished but not yet removed from their list. */
+  /** Offsets that are durably finished but not yet removed from their key's list. */
   readonly ended = new OffsetSet()
   readonly #byOffset = new Map<number, Entry>()
   readonly #lastByKey = new Map<number, Entry>()
@@ -51,7 +51,10 @@ export class PerKeyOrdering {
     this.blocked.add(offset, offset + 1)
   }
 
-  /** Removes an offset from its list. Returns the offset that becomes the first of that list, or null if none does. */
+  /**
+   * Removes an offset from its key's list. Returns the key's next offset if the removal unblocks it, and null
+   * otherwise.
+   */
   remove(offset: number): number | null {
     const { key, previous, next } = this.#byOffset.get(offset) as Entry
     this.#byOffset.delete(offset)

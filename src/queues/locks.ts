@@ -6,7 +6,7 @@ import { OffsetSet } from './offset-set.ts'
 import { type Timed, TimeHeap } from './time-heap.ts'
 import type { Range } from './types.ts'
 
-/** The fields that all locks of one `take` share. */
+/** The fields shared by all locks that a member acquires in one `take` call. */
 export interface Grant {
   readonly lockId: number
   readonly member: string
@@ -18,7 +18,7 @@ export interface Lock extends Timed {
   readonly from: number
   to: number
   readonly grant: Grant
-  /** Includes this delivery. */
+  /** How often the locked records have been delivered, including this delivery. */
   readonly deliveryCount: number
 }
 
@@ -26,7 +26,8 @@ export interface Lock extends Timed {
 export const abandonedMs = Number.NEGATIVE_INFINITY
 
 /**
- * No lock crosses a multiple of this offset count. That bounds both the search for a lock and the work to release it.
+ * Locks are indexed in buckets of this many offsets, and no lock spans two buckets. That bounds both the search for a
+ * lock and the work to release it.
  */
 const bucketSize = 1024
 const bucketOf = (offset: number): number => Math.floor(offset / bucketSize)

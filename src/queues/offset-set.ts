@@ -82,7 +82,7 @@ export class OffsetSet {
     }
   }
 
-  /** Copies whole pages where it can. */
+  /** Adds all offsets of `other`. Pages that this set lacks are cloned whole. */
   addAll(other: OffsetSet): void {
     for (const page of other.#pages) {
       const at = this.#indexOf(page.number)
@@ -144,7 +144,7 @@ export function lowerBound(values: ArrayLike<number>, length: number, value: num
 class OffsetPage {
   readonly number: number
   size = 0
-  /** The start and end of each run, ascending. Unused while there is a bitmap. */
+  /** The start and end of each range of consecutive offsets, ascending. Unused while the page is stored as a bitmap. */
   #edges: number[] = []
   #bitmap: Int32Array | null = null
 
@@ -165,7 +165,10 @@ class OffsetPage {
     return page
   }
 
-  /** Returns the first index at or after `from` whose membership equals `present`, capped at `to`. */
+  /**
+   * Returns the first index at or after `from` that is in the set (if `present`) or not in it (otherwise), capped at
+   * `to`.
+   */
   seek(from: number, to: number, present: boolean): number {
     const bitmap = this.#bitmap
     if (bitmap === null) {
@@ -185,7 +188,8 @@ class OffsetPage {
       if (this.#edges.length > edgesMax) this.#toBitmap()
     } else {
       this.size += assignBits(this.#bitmap, from, to, present)
-      // The threshold is well below `edgesMax`, so that a page does not flip back and forth between its two forms.
+      // The threshold is well below `edgesMax`, so that a page does not flip back and forth between bitmap and range
+      // list.
       if (Math.min(this.size, pageSize - this.size) <= edgesMax / 8) this.#toRuns()
     }
   }
@@ -197,8 +201,8 @@ class OffsetPage {
     for (let at = first - (first % 2); at < last; at += 2)
       this.size -= Math.min(edges[at + 1] as number, to) - Math.max(edges[at] as number, from)
     if (present) this.size += to - from
-    // An odd position in `edges` lies inside a run. Each end of the range needs an edge if the membership just outside
-    // it differs from `present`.
+    // An odd position in `edges` means inside a stored range. `from` and `to` each become an edge if the neighbouring
+    // offset outside `[from, to)` is not already in the state `present`.
     const added: number[] = []
     if ((first % 2 === 1) !== present) added.push(from)
     if ((last % 2 === 1) !== present) added.push(to)

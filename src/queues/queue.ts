@@ -38,12 +38,15 @@ import type {
 } from './types.ts'
 import { UnwrittenChanges } from './unwritten.ts'
 
-/** Limits on each kind of background work in one step: this many ranges, or the rows of `stepPages` pages. */
+/** Limits on each kind of background work in one `tick`: this many offset ranges, or `stepPages` pages of due times. */
 const stepRanges = 2048
 const stepPages = 2
-/** The most records by which one read advances the frontier. A batch header may claim two billion offsets. */
+/**
+ * The most offsets by which one read advances the frontier (the first unread offset). A batch header may claim two
+ * billion offsets.
+ */
 const admittedMax = 64 * pageSize
-/** The longest single wait for a due time. The wall clock may jump, so a longer wait is split up. */
+/** The longest timer for a delayed record's due time. The wall clock may jump, so a longer wait is split up. */
 const dueWaitMsMax = 10_000
 
 export class Queue {
@@ -54,11 +57,11 @@ export class Queue {
   readonly #unwritten: UnwrittenChanges
   readonly #locks = new AcquisitionLocks()
   /**
-   * Unfinished offsets that can be delivered: they have no lock, due time or dead-letter mark, and are not blocked by
-   * their key.
+   * Unfinished offsets that can be delivered: they have no lock, due time or dead-letter mark, and wait for no earlier
+   * record with the same key.
    */
   readonly #ready = new OffsetSet()
-  /** Offsets whose dead-letter mark is durable. */
+  /** Offsets that are ready to be written to the dead-letter topic, because their dead-letter mark is durable. */
   readonly #letters = new OffsetSet()
   #keys: PerKeyOrdering | null = null
   /** The queue reads and delivers nothing until this version of its state is durable. */
@@ -66,12 +69,18 @@ export class Queue {
   #lastLockId = 0
   #isMemoryFull = false
   #logStart = 0
-  /** How far the offsets below `#logStart` have been checked for expiry. */
+  /**
+   * Below this offset, the unfinished records that retention deleted have been processed. It catches up with
+   * `#logStart` in steps.
+   */
   #expiredTo = 0
-  /** Offsets whose readiness is yet to be checked: they were just loaded, or key ordering was turned off. */
+  /**
+   * Unfinished offsets not yet checked for whether they are deliverable, because they were just loaded or key ordering
+   * was turned off.
+   */
   readonly #unsorted = new OffsetSet()
 
-  /** `state` is what the coordinator has stored. The queue owns it from now on. */
+  /** `state` is the queue's state as loaded from the group coordinator. This object owns it from now on. */
   constructor(state: QueueState, config: QueueConfig, clock: Clock, prng: Prng) {
     this.#state = state
     this.#config = config
@@ -101,14 +110,14 @@ export class Queue {
     this.#keys.unread.addAll(this.#state.unfinished)
     this.#ready.delete(0, none)
     this.#unsorted.delete(0, none)
-    // Wait until earlier changes are durable. A record that is finished, but not durably, is in no key list, so it
-    // could not block later records with its key.
+    // Wait until earlier changes are durable. Key ordering does not track a record whose completion is not durable yet,
+    // so later records with its key could overtake it.
     this.#requiredVersion = this.version
   }
 
   /**
-   * While the node's queues use too much memory, the frontier does not advance. All other work continues, and frees
-   * memory.
+   * While the node's queues use too much memory, this queue admits no new records from the log. All other work
+   * continues, and frees memory.
    */
   setMemoryFull(isFull: boolean): void {
     this.#isMemoryFull = isFull
@@ -125,21 +134,22 @@ export class Queue {
   }
 
   /**
-   * The offset that the driver should read for a `take`. Null if a `take` would get nothing, whatever the partition
-   * holds.
+   * The log offset that the driver should read to serve a `take`. Null if a `take` would acquire nothing, whatever the
+   * partition holds.
    */
   nextRead(): number | null {
     return this.#lockRoom() > 0 ? (this.firstReady() ?? this.scanFrom()) : null
   }
 
   /**
-   * The next offset that the queue needs to read: one whose key is unknown, or else the frontier. Null while reading is
-   * paused.
+   * The next offset that the queue needs to read from the log: a record whose key is unknown, or else the first unread
+   * offset. Null while reading is paused.
    */
   scanFrom(): number | null {
     if (this.durableVersion < this.#requiredVersion || this.#unsorted.size > 0) return null
     if (this.#keys !== null && this.#keys.blocked.size >= blockedMax) return null
-    // Keys are read even when memory is full: otherwise none of the records that fill it could be finished.
+    // Read unknown keys even when memory is full. Otherwise the records that fill the memory could never be delivered
+    // and finished.
     const unread = this.#keys?.unread.next(this.#logStart) ?? none
     if (unread !== none) return unread
     return this.#isMemoryFull ? null : this.#state.frontier
@@ -150,7 +160,9 @@ export class Queue {
     return offset === none ? null : offset
   }
 
-  /** The first ready offsets, so that the driver can choose what to read. */
+  /**
+   * Returns the first `countMax` deliverable offsets as ranges, so that the driver can choose which batches to read.
+   */
   readyRanges(countMax: number): Range[] {
     const ranges: Range[] = []
     for (let left = countMax, from = this.#ready.next(0); left > 0 && from !== none; ) {
@@ -163,8 +175,8 @@ export class Queue {
   }
 
   /**
-   * Processes the result of any read of the partition, even a stale one. Finishes offsets that have no record, and
-   * admits new records.
+   * Processes the result of any read of the partition, even a stale one. Marks offsets without a record as finished,
+   * and adds new records to the queue.
    */
   read(read: Read): void {
     for (const gap of uncovered({ from: read.from, to: Math.min(read.to, this.#state.frontier) }, read.found))
@@ -188,8 +200,8 @@ export class Queue {
   }
 
   /**
-   * Finishes offsets that have no record, as after compaction. Skips offsets that are locked or have a dead letter
-   * pending, which finish by their usual path.
+   * Marks offsets without a record as finished, as after compaction. Skips locked offsets and pending dead letters,
+   * which finish through an acknowledgement or the dead-letter write.
    */
   #finishEmpty(gap: Range): void {
     this.#keys?.unread.delete(gap.from, gap.to)
@@ -243,7 +255,8 @@ export class Queue {
       for (at = this.#ready.next(Math.max(at, batch.from)); at < batch.to && count < limit; at = this.#ready.next(at)) {
         const run = this.#state.details.runAt(at, this.#ready.nextAbsent(at, Math.min(batch.to, at + limit - count)))
         const allowed = takeLimit(run.deliveryCount, this.#config.deliveryLimit, countMax)
-        // Stop before this often-failed record. It will be the first record of a later, smaller take.
+        // This record has failed often, so it may only be delivered with few others. Leave it to start a later, smaller
+        // `take`.
         if (allowed !== none && count >= Math.max(allowed, 1)) return { acquired, count, alone: false }
         limit = Math.min(limit, Math.max(allowed, 1))
         const to = Math.min(run.to, at + limit - count)
@@ -264,7 +277,8 @@ export class Queue {
   }
 
   /**
-   * Undoes a `take` whose response was never sent, by giving back the records of `acquired` that it still has locked.
+   * Undoes a `take` whose response was never sent. Its records that are still locked become deliverable again, and the
+   * delivery does not count.
    */
   undoTake({ lockId, acquired }: Pick<Taken, 'lockId' | 'acquired'>): void {
     for (const { from, to } of acquired)
@@ -292,8 +306,8 @@ export class Queue {
   }
 
   /**
-   * Whether the holder has locked the whole range. Stops at the first offset that it has not, so a huge range costs
-   * nothing extra.
+   * Whether the holder has locked every offset of the range. Stops at the first offset without such a lock, so a huge
+   * range costs nothing extra.
    */
   #holds(holder: Holder, { from, to }: Range): boolean {
     for (let at = from; at < to; ) {
@@ -364,8 +378,8 @@ export class Queue {
   }
 
   /**
-   * Makes finished offsets unfinished again with a delivery count of 0, and returns how many. Each goes to the end of
-   * its key's list.
+   * Requeues finished offsets with a delivery count of 0, and returns how many. With key ordering, each waits behind
+   * the queued records with the same key.
    */
   retry(offsets: Iterable<number>): number {
     const assigned = this.#state.retryChange(offsets).assigned.filter(({ from }) => from >= this.#logStart)
@@ -376,8 +390,8 @@ export class Queue {
       else this.#keys?.unread.add(from, to)
       this.#offer(from, to)
     }
-    // Keep the total from going negative. A dead letter is missing from the total if it predates a reset or was written
-    // twice.
+    // Keep the `dead` counter from going negative. It does not include a retried dead letter that predates an offset
+    // reset or is a duplicate.
     this.#count('dead', -Math.min(assigned.length, this.#state.totals.dead))
     return assigned.length
   }
@@ -405,7 +419,8 @@ export class Queue {
     this.#freeKeys()
     const { details } = this.#state
     const nowMs = this.#dueNowMs()
-    // This is not persisted. The stored due times are in the past, so they delay nothing after a reload.
+    // Make delayed records deliverable once due. This needs no write: their stored due times are in the past, and delay
+    // nothing after a reload.
     for (let pages = 0; pages < stepPages && details.earliestDueMs <= nowMs; pages++)
       for (const { from, to } of details.takeDue(nowMs)) this.#offer(from, to)
   }
@@ -487,7 +502,10 @@ export class Queue {
     return this.#unwritten.durableVersion
   }
 
-  /** The next change to persist. Returns null while one is in flight, until `written` or `writeFailed` is called. */
+  /**
+   * Returns the next state change to write to the coordinator. Null while a change is in flight, until `written` or
+   * `writeFailed` is called.
+   */
   nextChange(): Change | null {
     return this.#unwritten.next()
   }
@@ -510,7 +528,7 @@ export class Queue {
     this.#freeKeys()
   }
 
-  /** Nothing is undone: `nextChange` returns the same change again. */
+  /** Reports that writing the change failed. Nothing is undone, and `nextChange` returns the same change again. */
   writeFailed(): void {
     this.#unwritten.failed()
   }
@@ -537,8 +555,8 @@ export class Queue {
   }
 
   /**
-   * Makes offsets ready unless they are blocked by their key. They must be unfinished and have no lock, due time or
-   * dead-letter mark.
+   * Makes offsets deliverable, except those that key ordering holds back. The offsets must be unfinished and have no
+   * lock, due time or dead-letter mark.
    */
   #offer(start: number, to: number): void {
     const from = Math.max(start, this.#logStart)
@@ -570,8 +588,8 @@ export class Queue {
   }
 
   /**
-   * Marks offsets as finished. They keep blocking their keys until that is durable, so an unknown key still has to be
-   * read.
+   * Marks offsets as finished. They block later records with the same key until this is durable, so their keys must
+   * still be read if unknown.
    */
   #finish({ from, to }: Range, total?: 'dead' | 'expired'): void {
     this.#state.finish(from, to)

@@ -1,4 +1,4 @@
-/** Backoff and take sizes for records whose deliveries have failed. */
+/** Computes the redelivery backoff of failed records, and how many records may be delivered together with them. */
 import type { Prng } from '../base/prng.ts'
 import type { QueueConfig } from './types.ts'
 
@@ -13,9 +13,9 @@ export function backoffMs(deliveryCount: number, config: QueueConfig, prng: Prng
 }
 
 /**
- * The most records that a take may have if one of them has failed `failures` times. Returns 0 for a last attempt, which
- * is delivered alone. A record that crashes its consumer also fails the other records of its take. Smaller takes keep
- * those from reaching the delivery limit too.
+ * The most records that a consumer may acquire at once if one of them has failed `failures` times. Returns 0 for a last
+ * attempt, which is delivered alone. A record that crashes its consumer also fails the records acquired with it.
+ * Smaller deliveries keep those records from reaching the delivery limit too.
  */
 export function takeLimit(failures: number, deliveryLimit: number, countMax: number): number {
   if (failures > 0 && failures >= deliveryLimit - 1) return 0

@@ -1,31 +1,35 @@
 /**
  * The durable state of a queue: a frontier (the first offset not yet read), and the unfinished offsets below it with
- * their details. Every other offset below the frontier is finished. The group coordinator maintains this state by
- * applying changes. The partition leader has its own instance, which also includes the changes not yet written.
+ * their delivery state. Every other offset below the frontier is finished. The group coordinator maintains this state
+ * by applying the partition leader's changes. The leader has its own instance, which also includes the changes not yet
+ * written.
  */
 import { TidelogError } from '../base/errors.ts'
 import { DeliveryStateTable, plain } from './details.ts'
 import { none, OffsetSet, pageSize } from './offset-set.ts'
 import type { Change, Details, Range, Restart, Summary, Totals } from './types.ts'
 
-/** A change that adds more unfinished offsets than this cannot belong to this state. */
+/** A change that adds more unfinished offsets than this does not fit the stored state, and is rejected as corrupt. */
 const addedMax = 2 ** 32
 
 export class QueueState {
   frontier: number
   totals: Totals = { dead: 0, expired: 0 }
-  /** Oldest first. Applying a `Change` never alters this list. */
+  /** The queue's creation and offset resets, oldest first. Applying a `Change` never alters this list. */
   restarts: readonly Restart[] = []
   readonly unfinished = new OffsetSet()
-  /** Only unfinished offsets have details. */
+  /** Delivery counts, due times and dead-letter marks. Only unfinished offsets have them. */
   readonly details = new DeliveryStateTable()
 
-  /** A queue that begins at `frontier`. A reset replaces the state with such a new one. */
+  /**
+   * Creates an empty state that begins at offset `frontier`. An offset reset replaces the old state with such a new
+   * one.
+   */
   constructor(frontier = 0) {
     this.frontier = frontier
   }
 
-  /** The first unfinished offset, or the frontier. */
+  /** The first unfinished offset, or the first unread offset if none is unfinished. */
   get startOffset(): number {
     return Math.min(this.unfinished.next(0), this.frontier)
   }
@@ -64,8 +68,8 @@ export class QueueState {
   }
 
   /**
-   * Truncates the state to the partition's end offset, because after a restore new records reuse the offsets from there
-   * on. Returns whether the state changed.
+   * Truncates the state to the partition's end offset, because after a restore new records reuse the offsets beyond it.
+   * Returns whether the state changed.
    */
   cutBack(endOffset: number): boolean {
     if (this.frontier <= endOffset) return false
@@ -131,7 +135,10 @@ export class QueueState {
   }
 }
 
-/** Merges two totals. `dead` takes the later value instead of the maximum, because a retry lowers it. */
+/**
+ * Merges two versions of a queue's counters. `dead` takes the later value instead of the maximum, because retrying a
+ * dead letter lowers it.
+ */
 export function latest(earlier: Totals, later: Totals): Totals {
   return { dead: later.dead, expired: Math.max(earlier.expired, later.expired) }
 }

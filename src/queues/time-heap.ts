@@ -42,7 +42,7 @@ export class TimeHeap<T extends Timed> {
     item.heapIndex = at
   }
 
-  /** Returns the position that has become free. */
+  /** Moves an item to another heap position, and returns the vacated position. */
   #move(from: number, to: number): number {
     const item = this.#items[from] as T
     this.#items[to] = item

@@ -9,9 +9,9 @@ export interface Range {
 /** Why the queue gave up on a record: a consumer rejected it, or it reached the delivery limit. */
 export type DeadCause = 'rejected' | 'deliveryLimit'
 
-/** What is stored about an unfinished record. */
+/** The stored delivery state of an unfinished record. */
 export interface Details {
-  /** Deliveries that have ended without success. */
+  /** The number of deliveries that have failed. */
   readonly deliveryCount: number
   /** The record is not delivered before this time, in whole ms since 1970. 0 if it has no such time. */
   readonly dueMs: number
@@ -22,15 +22,17 @@ export interface Details {
 export type Assignment = Range & Details
 
 /**
- * Records that the queue was created or reset under this owner epoch. From then on it delivers every record from
- * `start` again.
+ * The creation or an offset reset of the queue, with the owner epoch at that time. From then on, the queue delivers
+ * every record from `start` again.
  */
 export interface Restart {
   readonly ownerEpoch: number
   readonly start: number
 }
 
-/** Counters since the queue began. They never decrease, except that a retry lowers `dead`. */
+/**
+ * Counters since the queue was created or reset. They never decrease, except that retrying a dead letter lowers `dead`.
+ */
 export interface Totals {
   /** Records that the queue gave up on, with or without a dead letter, and that were not retried since. */
   readonly dead: number
@@ -43,16 +45,18 @@ export interface Totals {
  * `frontier` and have no offset in common.
  */
 export interface Change {
-  /** The frontier rises to this offset. The offsets that it passes become unfinished, except those in `finished`. */
+  /**
+   * The new first unread offset. Offsets from the old frontier up to it become unfinished, except those in `finished`.
+   */
   readonly frontier: number
   readonly finished: readonly Range[]
-  /** These offsets are unfinished, with these details. */
+  /** Offset ranges that are unfinished, each with its new delivery state. */
   readonly assigned: readonly Assignment[]
   readonly totals: Totals
 }
 
 export interface QueueConfig {
-  /** From 1 to 1,000. */
+  /** The most delivery attempts for a record, from 1 to 1,000. */
   readonly deliveryLimit: number
   readonly lockMs: number
   /** How many records may be locked at once. */
@@ -69,9 +73,9 @@ export interface QueueConfig {
 
 /** Records that a read found: a whole batch if its records were not decoded, or else a single record. */
 export interface Found extends Range {
-  /** From the delay header, in ms since 1970. */
+  /** The record's due time from its delay header, in ms since 1970. */
   readonly dueMs?: number
-  /** From `keyHash`. Absent or null for a record without a key. */
+  /** The hash of the record's key (`keyHash`). Absent or null for a record without a key. */
   readonly key?: number | null
 }
 
@@ -80,9 +84,12 @@ export interface Found extends Range {
  * record (transaction markers, aborted or compacted records).
  */
 export interface Read extends Range {
-  /** In ascending order. May extend beyond the read's range at both ends. */
+  /** The batches or records found, in ascending order. They may extend beyond the read's range at both ends. */
   readonly found: readonly Found[]
-  /** Whether `found` has the records' due times and keys. Required while `Queue.opensBatches` is true. */
+  /**
+   * Whether the batches were decoded, so that `found` has each record's due time and key. Must be true while
+   * `Queue.opensBatches` is.
+   */
   readonly opened: boolean
 }
 
@@ -108,21 +115,23 @@ export interface Acquired extends Range {
 
 export interface Taken {
   /**
-   * Identifies this take in receipts. It is unique only within one `Queue` object, so a receipt also needs the owner
-   * epoch.
+   * Identifies this acquisition in a receipt, the token with which a client acknowledges a job. It is unique only
+   * within one `Queue` object, so a receipt also includes the owner epoch.
    */
   readonly lockId: number
   /** Ascending, without overlap. */
   readonly acquired: readonly Acquired[]
   readonly count: number
   /**
-   * True if the take is a record's last delivery attempt. The driver should then add no records of other partitions to
-   * the response.
+   * True if the one acquired record is on its last delivery attempt. The driver should then add no records of other
+   * partitions to the response.
    */
   readonly alone: boolean
 }
 
-/** The sender of an acknowledgement: a member of a share group, or the holder of a receipt. */
+/**
+ * The sender of an acknowledgement: a share group member, or a client that presents the lock id from a job's receipt.
+ */
 export type Holder = { readonly member: string } | { readonly lockId: number }
 
 /** `giveBack` is for a record that never reached its consumer: there is no backoff, and the delivery does not count. */
@@ -136,7 +145,10 @@ export interface Acknowledgement extends Range {
 
 /** `invalid` is Kafka's INVALID_REQUEST and `notLocked` its INVALID_RECORD_STATE. Neither changes anything. */
 export type Acknowledged =
-  /** Respond when `Queue.durableVersion` has reached `version`. It is 0 if there were only renewals. */
+  /**
+   * The driver responds once `Queue.durableVersion` has reached `version`, which is 0 if nothing must be written, as
+   * for renewals.
+   */
   { readonly outcome: 'ok'; readonly version: number } | { readonly outcome: 'invalid' | 'notLocked' }
 
 export interface DeadLetter {
@@ -147,7 +159,7 @@ export interface DeadLetter {
 
 /** Record counts. Each unfinished record is counted in exactly one of the first five fields. */
 export interface Summary extends Totals {
-  /** Includes the offsets from the frontier to the partition's end, which the queue has not read yet. */
+  /** Deliverable records, including those up to the partition's end that the queue has not read yet. */
   readonly ready: number
   readonly locked: number
   readonly delayed: number
@@ -156,7 +168,7 @@ export interface Summary extends Totals {
   readonly deadLettersPending: number
   /** The sum of the five counts above (KIP-1226). */
   readonly lag: number
-  /** The first unfinished offset, or the frontier: Kafka's share-partition start offset. */
+  /** Kafka's share-partition start offset: the first unfinished offset, or else the first unread one. */
   readonly startOffset: number
   readonly frontier: number
   /** The first offset that is ready or locked. Its record's timestamp gives the age of the oldest record. */

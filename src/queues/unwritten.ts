@@ -1,10 +1,11 @@
 /**
- * Tracks the queue state that the partition leader has not yet written to the coordinator, and builds the changes that
- * write it.
+ * Tracks the queue state that the partition leader has not yet written to the group coordinator, and builds the
+ * `Change`s to write.
  *
- * A *version* covers all updates up to the moment when its first change is built. It is written as one or more changes
- * of bounded size, in offset order. Each change reads the current state, so an offset that was updated many times is
- * written once. A change never moves the frontier past an offset without including that offset's details.
+ * Updates are grouped into numbered *versions*. A version covers all updates made before its write begins, and is
+ * written as one or more changes of bounded size, in offset order. Each change reads the current state, so an offset
+ * that was updated many times is written once. A change never moves the frontier (the first unread offset) past an
+ * offset without including that offset's delivery state.
  */
 import { invariant } from '../base/invariant.ts'
 import { isPlain } from './details.ts'
@@ -12,23 +13,29 @@ import { OffsetSet, pageSize } from './offset-set.ts'
 import type { QueueState } from './state.ts'
 import type { Assignment, Change, Range } from './types.ts'
 
-/** Bounds of one change: its size, and the work to make and apply it. */
+/**
+ * The most offset ranges, and offsets with delivery state, in one change. This bounds its size and the work to build
+ * and apply it.
+ */
 const rangesMax = 4096
 const rowsMax = 32_768
 
 export class UnwrittenChanges {
   readonly #state: QueueState
   /**
-   * Offsets that changed since the last version began. Offsets at or above `#frontier` need no entry, because the next
-   * version covers them when it advances the frontier.
+   * Offsets that changed since the latest version's write began. Offsets at or above `#frontier` need no entry, because
+   * the next version covers them when it advances the frontier.
    */
   #changed = new OffsetSet()
   #isChanged = false
-  /** The frontier of the last version that began. */
+  /** The queue's first unread offset at the time when the latest version's write began. */
   #frontier: number
   #begunVersion = 0
   #durableVersion = 0
-  /** What remains of the version that is being written: these offsets, then all from `#sentFrontier` to `#frontier`. */
+  /**
+   * The changed offsets still to be written for the current version. The offsets from `#sentFrontier` to `#frontier`
+   * follow them.
+   */
   #remaining = new OffsetSet()
   #sentFrontier: number
   #unconfirmed: Change | null = null
@@ -40,7 +47,7 @@ export class UnwrittenChanges {
     this.#sentFrontier = state.frontier
   }
 
-  /** The version that includes everything so far. */
+  /** The state version that includes all updates so far. */
   get version(): number {
     return this.#begunVersion + (this.#isChanged ? 1 : 0)
   }
@@ -70,7 +77,7 @@ export class UnwrittenChanges {
     return this.#unconfirmed
   }
 
-  /** Returns the change that is now durable. */
+  /** Marks the change in flight as durable, and returns it. */
   written(): Change {
     const change = this.#unconfirmed
     invariant(this.#isInFlight && change !== null, 'only a change in flight is written')
@@ -108,8 +115,8 @@ export class UnwrittenChanges {
   }
 
   /**
-   * Adds the state of a range to a change, until the change reaches its size limits. Returns the offset that it
-   * reached.
+   * Adds the state of an offset range to the change being built, up to the change's size limits. Returns the first
+   * offset not added.
    */
   #describe(deps: Deps, from: number, to: number, withPlain: boolean): number {
     const { unfinished, details } = this.#state

@@ -167,8 +167,8 @@ function tickLeader(context: StepContext) {
 }
 
 /**
- * Whether the leader has heard from a majority since the last check. If not, it may have been replaced and must step
- * down.
+ * Whether the leader has heard from a majority since the last check. If not, another leader may have been elected, and
+ * this one must step down.
  */
 function isQuorumActive(raft: Raft): boolean {
   const { followers } = raft.leading
@@ -185,8 +185,8 @@ function onPersisted(context: StepContext, write: number): void {
 }
 
 /**
- * Handles a broken connection. If it led to the leader, treats the minimum election timeout as elapsed: this member
- * then responds to vote requests, and soon campaigns itself.
+ * Handles a broken connection to a member. If that member is the leader, the minimum election timeout counts as
+ * elapsed: this member then responds to vote requests, and soon campaigns itself.
  */
 function onUnreachable(raft: Raft, nodeId: NodeId): void {
   const progress = raft.leading.followers.get(nodeId)

@@ -32,8 +32,8 @@ export function onApplied(context: StepContext, index: LogIndex, checksum: numbe
 }
 
 /**
- * Compares the leader's checksum, or keeps it until this member has applied its index. A newer checksum does not
- * replace one that is still waiting.
+ * Compares the leader's state checksum with the local one, or defers that until this member has applied the same index.
+ * A newer checksum does not replace a deferred one.
  */
 export function onLeadersChecksum(context: StepContext, theirs: AppliedChecksum): void {
   const { raft } = context

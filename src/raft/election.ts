@@ -23,8 +23,8 @@ const nothing = Buffer.alloc(0)
 /**
  * Only voters campaign. A new node, a learner and a removed member wait for a leader to contact them.
  *
- * A voter whose removal may not be committed yet also campaigns. Its log may be the only one with the removal entry, so
- * that no other member can win, and it must then replicate that entry. It does not count its own vote.
+ * A voter whose removal may not be committed yet also campaigns, without counting its own vote. If only its log has the
+ * removal entry, no other member may be able to win, so this voter must become leader and replicate the entry.
  */
 export function mayCampaign(raft: Raft): boolean {
   const { index, membership } = raft.memberships.at(-1)!
@@ -37,7 +37,7 @@ export function mayCampaign(raft: Raft): boolean {
 export function preCampaign(context: StepContext): void {
   const { raft } = context
   resetElectionTimer(raft)
-  // After the timeout the leader is unknown. This also applies to members that may not campaign.
+  // Forget the leader after the election timeout, even on a member that may not campaign.
   raft.leader = null
   if (!mayCampaign(raft)) return
   raft.role = 'preCandidate'
@@ -109,8 +109,8 @@ export function onVote(context: StepContext, message: Vote): void {
 }
 
 /**
- * A member casts one vote per term, for one node id and disk id. It does not check whether it is a voter itself. The
- * candidate decides that, because it may know a newer membership.
+ * Whether this member can still vote for the candidate. A member casts one vote per term, for one node id and disk id.
+ * It does not check that it is a voter; the candidate does, because the candidate may know a newer membership.
  */
 function isVoteFreeFor(raft: Raft, candidate: Member): boolean {
   if (raft.votedFor === null) return raft.leader === null

@@ -118,15 +118,15 @@ export type RaftEvent =
   /** The connection to a member broke. Messages in flight to it are probably lost. */
   | { readonly type: 'unreachable'; readonly nodeId: NodeId }
   /**
-   * The majority is permanently lost. This member appends the command and continues with the given membership
-   * (`generations.ts`).
+   * Disaster recovery after the majority is permanently lost. This member appends `command` to its log and continues
+   * with the given membership (`generations.ts`).
    */
   | { readonly type: 'takeOver'; readonly command: Buffer; readonly membership: Membership }
-  /** The disk was restored from a backup. Must come before any other event. */
+  /** The disk was restored from a backup. This event must precede all others. */
   | { readonly type: 'restored'; readonly unanimousTicks: number }
   /**
-   * Discards the log, which belongs to an abandoned history. `data` is the state before the first entry. The core
-   * responds with `restore`.
+   * Discards the log, because the cluster has continued with a different history after disaster recovery. `data` is the
+   * state machine's initial state. The core responds with `restore`.
    */
   | { readonly type: 'forget'; readonly data: Buffer }
 
@@ -134,7 +134,7 @@ export type Role = 'follower' | 'preCandidate' | 'candidate' | 'leader'
 
 /** Why a proposal, a membership change or a read was refused. The request had no effect and may be retried. */
 export type RefusalReason =
-  /** Retry at the leader, if the refusal names one. */
+  /** This member is not the leader. Retry at the leader, if the refusal names one. */
   | 'notLeader'
   /** The limit on uncommitted bytes or on waiting reads is reached. */
   | 'overloaded'
@@ -165,9 +165,9 @@ export type Effect =
       readonly entries: readonly RaftEntry[]
     }
   /**
-   * If `replacesLog` is true, the snapshot came from the leader and invalidates all durable entries, both below and
-   * above its index. Otherwise it was taken locally, and entries above it stay. `hardState` is the hard state as of
-   * this write, so that one file can replace all earlier writes.
+   * Persist a snapshot. If `replacesLog` is true, it came from the leader and invalidates all durable entries, both
+   * below and above its index. Otherwise it was taken locally, and entries above it stay. `hardState` is the term and
+   * vote as of this write, so that one file can replace all earlier writes.
    */
   | {
       readonly do: 'saveSnapshot'

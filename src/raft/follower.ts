@@ -14,9 +14,9 @@ import { appendEntry, type StepContext, sendAfterLog, sendAfterTerm, truncateLog
 import { entryTypes, type RaftEntry } from './storage.ts'
 
 /**
- * Accepts the sender of a leader's message as the current leader. Returns false for a stale leader, which is sent the
- * newer term. That reply also lets a member whose term ran ahead rejoin, since the others ignore its vote requests
- * while they hear from their leader.
+ * Accepts the sender of a leader's message as the current leader. Returns false for a stale leader, and sends it the
+ * newer term. That reply also lets this member rejoin if its term ran ahead: the others ignore its vote requests while
+ * they hear from their leader.
  *
  * The sender need not be in the local membership: a new learner knows no members, and a lagging log lacks the newest
  * ones.

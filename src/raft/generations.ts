@@ -23,8 +23,8 @@ import { appendEntry, type StepContext, saveSnapshot } from './step-context.ts'
 import { entryTypes } from './storage.ts'
 
 /**
- * More than the number of elections that any group will hold. Kafka's DescribeQuorum reports the term as an int32,
- * which allows 214 generations.
+ * The terms in one disaster recovery generation: more than the elections that any cluster will hold. Kafka's
+ * DescribeQuorum reports the term as an int32, which allows 214 generations.
  */
 const termsPerGeneration = 10_000_000
 
@@ -33,8 +33,9 @@ export const generationOf = (term: number): number => Math.floor(term / termsPer
 const firstTermAfter = (term: number) => ((generationOf(term) + 1) * termsPerGeneration) as Term
 
 /**
- * The command is appended before the membership. A crash may preserve only the first of the two entries, and the group
- * must not continue without the command.
+ * Continues the cluster from this member after the majority is lost. The recovery command is appended before the new
+ * membership: a crash may preserve only the first entry, and the new membership must not take effect without the
+ * command.
  */
 export function onTakeOver(
   context: StepContext,
@@ -51,8 +52,8 @@ export function onTakeOver(
 }
 
 /**
- * For the next `ticks` ticks, this member campaigns only if every voter grants its pre-vote. The newest backup
- * therefore wins if all members start within that time.
+ * Starts a new generation after a restore from backup. For `ticks` ticks, this member campaigns only if every voter
+ * grants its pre-vote. So the newest backup wins if all members start within that time.
  */
 export function onRestored(context: StepContext, ticks: number): void {
   const { raft } = context
@@ -60,7 +61,9 @@ export function onRestored(context: StepContext, ticks: number): void {
   raft.unanimousTicks = ticks
 }
 
-/** Discards the log and the membership, but keeps the term and the vote. `data` is the state before the first entry. */
+/**
+ * Discards the log and the membership, but keeps the term and the vote. `data` is the state machine's initial state.
+ */
 export function onForget(context: StepContext, data: Buffer): void {
   const { raft } = context
   const [index, term] = [0 as LogIndex, 0 as Term]
@@ -75,14 +78,16 @@ export function onForget(context: StepContext, data: Buffer): void {
 }
 
 /**
- * Whether the message is from an older generation. It then gets no response: the sender would learn the new term, and
- * could win an election with a higher one.
+ * Whether the message has a term from before the last disaster recovery. Such a message gets no response, because its
+ * sender would learn the new term and could win an election with a higher one.
  */
 export function isOfAbandonedHistory(raft: Raft, { term }: Message): boolean {
   return generationOf(term) < generationOf(lastTerm(raft.log))
 }
 
-/** Whether a leader of a later generation has a different entry at an index that this member has committed. */
+/**
+ * Whether a leader elected after a disaster recovery has a different entry at an index that this member has committed.
+ */
 export function contradictsCommitted(raft: Raft, message: Message): boolean {
   if (message.term < raft.term || (message.type !== 'append' && message.type !== 'snapshotChunk')) return false
   const { log, commit } = raft

@@ -107,9 +107,9 @@ export function entriesBetween(log: Log, after: LogIndex, through: LogIndex): Ra
 /**
  * Removes the entries from `from` on, which the leader does not have.
  *
- * Writes in flight now prove durability only for the remaining entries. Such a write may hold an entry that is
- * truncated and later appended again with the same index and term. That entry is not durable yet, because the next
- * write truncates it on disk.
+ * A write in flight now counts only for the remaining entries. It may hold an entry that is truncated here and later
+ * appended again with the same index and term. That write must not mark the entry durable, because the following write
+ * truncates the entry on disk.
  */
 export function truncate(log: Log, from: LogIndex): void {
   invariant(from > log.beforeIndex, 'what a snapshot stands for is never cut off')

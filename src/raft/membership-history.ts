@@ -33,7 +33,7 @@ export function membershipAfter(raft: Raft, index: LogIndex): Membership {
   return raft.memberships.findLast(at => at.index <= index)!.membership
 }
 
-/** Drops the memberships that were superseded by `index`, up to which the log has been compacted. */
+/** Drops the memberships that are no longer in effect at `index`, up to which the log has been compacted. */
 export function compactMemberships(raft: Raft, index: LogIndex): void {
   while (raft.memberships.length > 1 && raft.memberships[1]!.index <= index) raft.memberships.shift()
 }

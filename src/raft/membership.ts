@@ -54,8 +54,8 @@ export function majorityOf(membership: Membership): number {
 }
 
 /**
- * The highest value that a majority of the voters has reached, or 0 if there are no voters. Gives the commit index from
- * the voters' match indexes, and the confirmed heartbeat round from the rounds that they acknowledged.
+ * The highest value that a majority of the voters has reached, or 0 if there are no voters. The leader uses it to
+ * compute the commit index from match indexes, and the latest heartbeat round that a quorum has acknowledged.
  */
 export function reachedByMajority(membership: Membership, reachedBy: (voter: MemberWithRole) => number): number {
   const reached: number[] = []

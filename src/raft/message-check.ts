@@ -1,6 +1,6 @@
 /**
  * Validates a Raft message before the core handles it: counters are non-negative integers, entries are consecutive, and
- * memberships can be decoded. The core ignores any other message, so no message can make it throw.
+ * memberships can be decoded. The core ignores invalid messages, so that no message can cause an exception.
  */
 import { decodeMembership, isOrdered, type Member, type Membership } from './membership.ts'
 import type { Append, Message, SnapshotChunk } from './messages.ts'

@@ -1,6 +1,6 @@
 /**
  * The messages between the members of a Raft group, as a union in which each kind has exactly its own fields. The peer
- * handshake checks the cluster and the incarnation before a message reaches the core.
+ * handshake checks the sender's cluster and process incarnation before a message reaches the core.
  */
 import type { LogIndex, Term } from '../base/ids.ts'
 import type { Member, Membership } from './membership.ts'
@@ -38,7 +38,10 @@ export interface Vote extends Envelope {
   readonly type: 'vote'
   readonly lastIndex: LogIndex
   readonly lastTerm: Term
-  /** True if the leader requested this election. The receiver then votes even if it is in contact with a leader. */
+  /**
+   * True if the leader requested this election to transfer leadership. The receiver then votes even if it is in contact
+   * with a leader.
+   */
   readonly isTransfer: boolean
 }
 
@@ -79,8 +82,8 @@ export interface Heartbeat extends Envelope {
   readonly type: 'heartbeat'
   readonly commit: LogIndex
   /**
-   * The number of the leader's heartbeat round. An ack confirms that the sender was still leader when the round began,
-   * which linearizable reads rely on.
+   * The sequence number of this heartbeat broadcast ("round"). An ack confirms that the sender was still leader when
+   * the round began, which linearizable reads rely on.
    */
   readonly round: number
   readonly applied: AppliedChecksum | null

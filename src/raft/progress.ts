@@ -41,8 +41,8 @@ export interface Progress {
   inflightBytes: number
   transfer: Transfer | null
   /**
-   * The leader's heartbeat round when a reject last moved this follower from replicate to probe. -1 if that never
-   * happened.
+   * The leader's heartbeat round at the time when a rejected append last moved this follower from `replicate` to
+   * `probe`. -1 if that never happened.
    */
   wentBackInRound: number
   /** Whether the follower has responded since the leader's last quorum check. */
@@ -58,7 +58,7 @@ interface Inflight {
 
 export interface Transfer {
   /**
-   * Stays fixed during a transfer even if the leader takes newer snapshots. Otherwise a slow follower would never
+   * The snapshot being sent. It stays the same even if the leader takes newer ones, or a slow follower would never
    * finish.
    */
   readonly snapshot: Snapshot
@@ -70,8 +70,8 @@ export interface Transfer {
    */
   sentInRound: number
   /**
-   * True if the chunk was resent. The follower may then have restarted, so its request for an earlier position is
-   * accepted.
+   * True if the current chunk was resent. The follower may then have restarted, so the leader accepts its request for
+   * an earlier position.
    */
   isResent: boolean
 }
@@ -162,12 +162,12 @@ export function acknowledged(progress: Progress, index: LogIndex): boolean {
 
 /**
  * Handles a rejected append: the follower lacks the entry at `previous`. `agreed` is the highest index at which the
- * logs may still match. Returns false for a stale reject: one at or below `match`, or one for an earlier probe than the
- * latest.
+ * logs may still match. Returns false for a stale rejection: one at or below `match`, or one for an earlier probe than
+ * the latest.
  *
- * In the replicate state the leader falls back to probing once, and again only after the follower has acknowledged a
- * later heartbeat round. Reordered appends are each rejected. If every reject resent the window, those appends would be
- * reordered too, and the messages would multiply.
+ * The leader falls back from `replicate` to `probe` once, and again only after the follower has acknowledged a later
+ * heartbeat round. The follower rejects every append that arrives out of order. If each rejection made the leader
+ * resend all appends in flight, the messages would multiply.
  */
 export function rejected(progress: Progress, previous: LogIndex, agreed: LogIndex, round: number): boolean {
   if (previous <= progress.match) return false

@@ -1,7 +1,8 @@
 /**
- * Heartbeat rounds, and the linearizable reads that wait for them (Raft's ReadIndex). If a quorum acknowledges a round
- * that began after a read arrived, no other member was leader when it arrived. A committed entry of the leader's own
- * term proves that the leader knows all earlier commits. None of this depends on clocks.
+ * Linearizable reads (Raft's ReadIndex), and the numbered heartbeat broadcasts ("rounds") that they wait for. If a
+ * quorum acknowledges a round that began after a read arrived, no other member was leader when the read arrived. A
+ * committed entry of the leader's own term proves that the leader knows all earlier commits. None of this depends on
+ * clocks.
  */
 import type { LogIndex } from '../base/ids.ts'
 import { newestChecksum } from './divergence.ts'
@@ -64,8 +65,8 @@ export function startRound(context: StepContext): void {
 }
 
 /**
- * The number of rounds between heartbeats to a caught-up learner. No quorum depends on a learner. It only needs enough
- * heartbeats to keep its leader, even if one is late.
+ * The number of heartbeat rounds per heartbeat to a caught-up learner. No quorum depends on a learner, so it only needs
+ * enough heartbeats not to time out, even if one is late.
  */
 function learnerRounds({ sparesLearners, electionTicks, heartbeatTicks }: RaftSettings): number {
   return sparesLearners === true ? Math.max(1, Math.floor(electionTicks / (2 * heartbeatTicks))) : 1

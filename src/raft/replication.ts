@@ -35,8 +35,8 @@ export function onPropose(context: StepContext, token: Token, data: Buffer) {
 }
 
 /**
- * Allows one membership change at a time, and only once the leader has committed an entry of its term. Any two deciding
- * majorities then share a voter.
+ * Allows one membership change at a time, and only once the leader has committed an entry of its term. This ensures
+ * that old and new majorities always share a voter.
  */
 export function onChangeMembership(context: StepContext, token: Token, change: MembershipChange) {
   const { raft } = context
@@ -106,8 +106,8 @@ function sendAppend(context: StepContext, progress: Progress, entries: readonly 
 }
 
 /**
- * Sends pending entries, or else an empty append with the new commit index. A follower whose window is full learns the
- * commit index once the window opens.
+ * Sends pending entries, or else an empty append with the new commit index. A follower at its in-flight limit learns
+ * the commit index with a later append.
  */
 function tellCommit(context: StepContext, progress: Progress): void {
   if (sendAppends(context, progress) || isPaused(progress, context.raft.settings)) return
@@ -125,8 +125,8 @@ function sendOrAsk(context: StepContext, progress: Progress): void {
  */
 function sendEmptyAppend(context: StepContext, progress: Progress): void {
   if (progress.state === 'snapshot' || (progress.state === 'probe' && progress.isProbeSent)) return
-  // The window may be full of lost appends whose entries have been compacted since. No previous entry is left to check,
-  // so send a snapshot.
+  // The appends in flight may have been lost, and their entries compacted since. An append cannot refer to a compacted
+  // previous entry, so send a snapshot.
   if (progress.next <= context.raft.log.beforeIndex) startTransfer(context, progress)
   else sendAppend(context, progress, [])
 }

@@ -44,8 +44,8 @@ function take(raft: Raft, chunk: SnapshotChunk): IncomingSnapshot {
 }
 
 /**
- * A transfer can continue under a new leader. The same applied entries produce the same bytes, and the checksum of the
- * whole snapshot is verified at the end.
+ * Whether the chunk belongs to the snapshot being received, even if a new leader sent it. The same applied entries
+ * produce the same bytes, and the checksum of the whole snapshot is verified at the end.
  */
 function isSameSnapshot(incoming: IncomingSnapshot, chunk: SnapshotChunk): boolean {
   return (

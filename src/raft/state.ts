@@ -18,8 +18,9 @@ export interface Raft {
   term: Term
   votedFor: NodeId | null
   /**
-   * The disk id of the candidate that got the vote. Only the node id is persisted, so this is null after a restart.
-   * Even the same node then does not get the vote again in that term, since it may have a different disk.
+   * The disk id of the candidate that this member voted for. Only the node id is persisted, so this is null after a
+   * restart. The member then refuses a repeated vote in that term even to the same node, whose disk may have been
+   * replaced.
    */
   votedDisk: DiskId | null
   readonly log: Log
@@ -28,7 +29,7 @@ export interface Raft {
 
   /**
    * The commit index. Entries up to it are in every future leader's log. It never decreases while the process runs,
-   * except on `forget`.
+   * except when disaster recovery discards the log (`forget`).
    */
   commit: LogIndex
   /**
@@ -57,7 +58,10 @@ export interface Raft {
   electionTimeout: number
   /** The random election timeout that came with the last tick. */
   electionDraw: number
-  /** Ticks for which a campaign still needs the pre-votes of all voters (`generations.ts`). */
+  /**
+   * After a restore from backup: the remaining ticks during which this member needs the pre-votes of all voters to
+   * campaign (`generations.ts`).
+   */
   unanimousTicks: number
   /** For a pre-candidate or a candidate: the votes received so far. */
   readonly votes: Map<NodeId, boolean>
@@ -65,7 +69,7 @@ export interface Raft {
 
   /** Proposals accepted by this member whose entries have not been passed to the state machine yet. */
   readonly proposals: Map<LogIndex, Token>
-  /** A snapshot that arrives in chunks. */
+  /** The snapshot that is being received from the leader, chunk by chunk. */
   incoming: IncomingSnapshot | null
   /** Checksums of the newest applied states, oldest first. */
   readonly checksums: AppliedChecksum[]
@@ -105,8 +109,8 @@ export interface LeaderState {
 export interface WaitingRead {
   readonly token: Token
   /**
-   * The read is ready once a quorum has acknowledged this round. Null while the leader has not committed an entry of
-   * its own term.
+   * The heartbeat round that a quorum must acknowledge before the read is served. Null while the leader has not
+   * committed an entry of its own term.
    */
   round: number | null
   index: LogIndex

@@ -15,13 +15,15 @@ export interface StepContext {
   readonly raft: Raft
   readonly effects: Effect[]
   readonly held: HeldSend[]
-  /** Appended in this step. */
+  /** The log entries appended in this step. */
   readonly appended: RaftEntry[]
   truncateFrom: LogIndex | null
   saving: { readonly snapshot: Snapshot; readonly replacesLog: boolean } | null
 }
 
-/** A send whose `after` is filled in at the end of the step. */
+/**
+ * An outgoing message that waits for a disk write. The write's number (`after`) is filled in at the end of the step.
+ */
 interface HeldSend {
   readonly effect: { after: Write | null }
   readonly promises: 'term' | 'log'
@@ -41,7 +43,7 @@ export function sendAfterTerm(context: StepContext, message: Message): void {
   hold(context, message, 'term')
 }
 
-/** Sends a message that vouches for this member's log. It goes out once all writes so far are durable. */
+/** Sends a message that acknowledges log entries. It goes out once all writes so far are durable. */
 export function sendAfterLog(context: StepContext, message: Message): void {
   hold(context, message, 'log')
 }

@@ -1,7 +1,8 @@
 /**
- * Raft's durable records in the node's journal (docs/formats/raft.md): log entries, and the term with the vote. The
- * format is the same for one voter and for many. Snapshots are separate files, written by the owner of the state
- * machine. The journal is freed of old entries by a snapshot, not by copying them forward.
+ * Encodes Raft's durable state for the node's journal (docs/formats/raft.md): log entries, and the term with the vote.
+ * The format is the same for one voter and for many. Snapshots are separate files, written by the owner of the state
+ * machine. Old journal files are freed of Raft entries by taking a snapshot, not by copying the entries to a newer
+ * file.
  */
 import type { LogIndex, NodeId, Term } from '../base/ids.ts'
 import { bytes, int8, int32, int64, message } from '../wire/messages/schema.ts'

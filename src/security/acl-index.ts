@@ -16,14 +16,14 @@ export interface AuthorizationRequest extends Identity {
 /** `silent` means that no ACL exists for the resource, for any principal. */
 export type Verdict = 'allowed' | 'denied' | 'silent'
 
-/** Maps an operation to the operations that imply it. Only an allow implies, never a deny. */
+/** Maps an operation to the operations that imply it. This applies only to allow ACLs, never to deny ACLs. */
 const implying: ReadonlyMap<number, ReadonlySet<number>> = new Map<number, ReadonlySet<number>>([
   [operations.DESCRIBE, new Set([operations.READ, operations.WRITE, operations.DELETE, operations.ALTER])],
   [operations.DESCRIBE_CONFIGS, new Set([operations.ALTER_CONFIGS])],
 ])
 
 export class AclIndex {
-  /** Incremented on every change. */
+  /** Incremented whenever an ACL is added or removed. */
   version = 0
   readonly #all = new Map<string, Acl>()
   readonly #byResource = new Map<string, Acl[]>()

@@ -25,21 +25,23 @@ export interface AuthenticationThrottleOptions {
  * hashing the password.
  */
 const turnMsMax = 600
-/** An address counts as guessing once one of its attempts has been queued for this long. */
+/**
+ * An address is treated as guessing passwords once one of its authentication attempts has been queued for this long.
+ */
 const brakedMs = 300
 /**
- * The cap on an address's accumulated delay, which builds up from attempts that were already in progress when the first
- * one failed.
+ * The cap on an address's total failure delay. Delays add up when several attempts were already in progress as the
+ * first one failed.
  */
 const debtMsMax = 10_000
 /**
- * The queue limit for an address that is guessing. Beyond it, an attempt for the user name with the most failures is
- * rejected.
+ * The queue limit for an address that is guessing passwords. Beyond it, an attempt for the user name with the most
+ * failures is rejected.
  */
 const waitingBrakedMax = 50
 /**
- * The queue limit for any other address. A whole fleet of clients may connect at once, just after one mistyped
- * password.
+ * The queue limit for an address that is not guessing passwords. A whole fleet of clients may connect at once, just
+ * after one mistyped password.
  */
 const waitingMax = 1_000
 /**
@@ -52,7 +54,9 @@ const namesMax = 100
 const failureMsMax = 60_000
 /** After this many failures, a user's password is presumed to be under attack. */
 const oftenWrong = 5
-/** A shared instance, because capturing a stack trace costs more than the rest of a rejection. */
+/**
+ * One error object for all throttled attempts, because capturing a stack trace costs more than the rest of a rejection.
+ */
 const tooManyFailed = new AuthenticationBusy('Too many logins failed from this address; try again later')
 
 export interface Attempt {
@@ -99,11 +103,11 @@ export class AuthenticationThrottle {
   }
 
   /**
-   * Runs the check `login` when the attempt reaches the front of its address's queue. With `isAtOnce` the check runs
-   * immediately, and only a failure is queued.
+   * Runs the credential check `login` when the attempt reaches the front of its address's queue. With `isAtOnce` the
+   * check runs immediately, and only the response to a failure waits in the queue.
    *
-   * Rejects with `AuthenticationFailed` if the check fails, and with `AuthenticationBusy` if the attempt waits too long. `AuthenticationBusy`
-   * never counts as a failure, even if `login` throws it.
+   * Rejects with `AuthenticationFailed` if the check fails, and with `AuthenticationBusy` if the attempt waits too
+   * long. `AuthenticationBusy` never counts as a failure, even if `login` throws it.
    */
   async check<Result>({ address, user, isAtOnce }: Attempt, login: () => Promise<Result>): Promise<Result> {
     const beganMs = this.#clock.monotonicMs()
@@ -240,8 +244,7 @@ export class AuthenticationThrottle {
   }
 
   /**
-   * Rejects an attempt for the user name with the most failures. It picks the newest, so that the longest wait is not
-   * wasted.
+   * Rejects a queued attempt for the user name with the most failures. It picks the newest one, which has waited least.
    */
   #refuseWorst(line: AddressQueue): void {
     const failures = line.waiting.map(({ user }) => this.#failuresOf(line, user))

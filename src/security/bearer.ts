@@ -17,7 +17,7 @@ export function readBearer(message: Buffer): string {
   return token
 }
 
-/** The warning of a broker that accepts tokens and has no expected audience. */
+/** The warning that the broker logs if it accepts OAuth tokens but has no expected audience configured. */
 export const anyAudience = {
   code: 'ANY_AUDIENCE',
   message: 'tokens that were issued for other applications are accepted; set sasl.oauthbearer.expected.audience',

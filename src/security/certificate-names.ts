@@ -46,8 +46,8 @@ export function parseMappingRules(text: string): NameMapping | string {
 function identityOf(rules: readonly Rule[], subject: Subject): Identity | null {
   const java = firstMatch(rules, 'java', subject)
   const openssl = firstMatch(rules, 'openssl', subject)
-  // The spelling that matches the earlier rule gives the principal, and the other gives the alias. Earlier releases
-  // used the whole subject if no rule matched.
+  // Of the Java and OpenSSL forms of the subject, the one that matches the earlier mapping rule gives the principal,
+  // and the other gives the alias. Earlier releases used the whole subject if no rule matched.
   const [name, other] =
     java.index <= openssl.index ? [java.name, openssl.name ?? subject.openssl] : [openssl.name, java.name]
   if (name === null) return null
@@ -62,7 +62,10 @@ function firstMatch(rules: readonly Rule[], spelling: keyof Subject, subject: Su
   return { index: rules.length, name: null }
 }
 
-/** A pattern that is valid in only one of Java and JavaScript is used for both spellings of the subject. */
+/**
+ * Compiles one mapping rule. A pattern that is valid only as a Java or only as a JavaScript regex is applied that way
+ * to both forms of the subject.
+ */
 function ruleOf(pattern: string, replacement: string, letters: string): Rule | null {
   const translated = translateJavaPattern(pattern)
   const inJava = translated === null ? null : rewriteAsKafka(translated, replacement)

@@ -11,7 +11,7 @@ export interface JavaPattern {
    */
   readonly source: string
   readonly groupCount: number
-  /** The numbers of named groups. */
+  /** The group number of each named group. */
   readonly groupNumbers: ReadonlyMap<string, number>
 }
 
@@ -74,7 +74,7 @@ class JavaRegexTranslator {
     )
   }
 
-  /** Throws `SyntaxError`. */
+  /** Translates the whole pattern. Throws `SyntaxError` if it is invalid or has no translation. */
   translate(): JavaPattern {
     const source = this.#alternatives()
     if (this.#rest !== '') fail()
@@ -121,7 +121,7 @@ class JavaRegexTranslator {
     const [, anchor] = this.#take(/^\\([AzZbB])/) ?? []
     if (anchor !== undefined) return anchors[anchor] as string
     const [reference, number, name = ''] = this.#take(/^\\(?:([1-9])|k<(\w+)>)/) ?? []
-    // JavaScript can ignore case in a back reference only for the whole pattern.
+    // Reject a case-insensitive back reference, because JavaScript can ignore its case only for the whole pattern.
     if (reference !== undefined) return this.#has('i') ? fail() : `\\k<g${number ?? this.#groupNumbers.get(name)}>`
     const named = this.#namedClass()
     if (named !== null) return named

@@ -16,5 +16,8 @@ export function readPlain(message: Buffer): { readonly user: string; readonly pa
 /** The user name in a PLAIN message, even if the rest is malformed. */
 export const userInPlain = (message: Buffer) => message.toString('utf8').split('\0')[1] ?? ''
 
-/** Kafka's error message, also used for an unknown user. It is a shared instance, as with SCRAM. */
+/**
+ * Kafka's error for a wrong password, also used for an unknown user. It is created once, because capturing a stack
+ * trace is costly.
+ */
 export const wrongPassword = new AuthenticationFailed('Authentication failed: Invalid username or password')

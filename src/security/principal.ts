@@ -14,9 +14,12 @@ export const anonymous = principalOf('ANONYMOUS')
 /** In an ACL, matches every principal. */
 export const everyone = principalOf('*')
 
-/** The names of a client. */
+/** The principals by which ACLs and quotas identify a client. */
 export interface Identity {
   readonly principal: Principal
-  /** The second name of a certificate (`certificate-names.ts`). ACLs, super users and quotas that have either name apply. */
+  /**
+   * A second principal from the client's certificate, as another subject format gives it (`certificate-names.ts`).
+   * ACLs, super users and quotas for either principal apply.
+   */
   readonly alias?: Principal | undefined
 }

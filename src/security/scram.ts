@@ -21,7 +21,7 @@ export interface ScramCredential {
 /** The salt length and the iteration count for new passwords. */
 export const saltBytes = 24
 export const iterationsOfNew = 8_192
-/** Kafka's bounds. */
+/** The range of PBKDF2 iteration counts that Kafka allows. */
 export const iterationsMin = 4_096
 export const iterationsMax = 16_384
 
@@ -97,8 +97,9 @@ export class ScramServer {
     if (first === null || message === null) throw refusals[mechanism]
     this.#first = null
     const [, withoutProof = '', binding = '', nonce = '', proof = ''] = message
-    // The nonce binds the proof to this exchange. The echoed header shows that no attacker removed a mechanism from the
-    // list. librdkafka before 2.6.1 repeats its own part of the nonce. That is accepted, since the proof covers it too.
+    // The nonce binds the proof to this exchange, and the echoed GS2 header shows that no attacker downgraded the
+    // mechanism. librdkafka before 2.6.1 repeats its own part of the nonce, which is accepted because the proof covers
+    // it too.
     const isNonce = nonce === first.nonce || nonce === first.clientNonce + first.nonce
     const isThisExchange = isNonce && binding === Buffer.from(first.header).toString('base64')
     const { storedKey, serverKey } = first.credential
@@ -122,11 +123,11 @@ interface FirstRound {
 }
 
 /**
- * `n,,n=alice,r=…`, optionally followed by extensions. Channel binding (`p=`) is not offered, and a client that
- * requires it is rejected.
+ * Matches the client's first message: `n,,n=alice,r=…`, optionally followed by extensions. Channel binding (`p=`) is
+ * not offered, and a client that requires it is rejected.
  */
 const clientFirstPattern = /^([ny],(?:a=([^,]+))?,)(n=([^,]+),r=([\x21-\x2b\x2d-\x7e]+)(?:,[A-Za-z]=[^,]*)*)$/
-/** `c=biws,r=…,p=…` */
+/** Matches the client's final message: `c=biws,r=…,p=…` */
 const clientFinalPattern = /^(c=([A-Za-z0-9+/=]+),r=([\x21-\x2b\x2d-\x7e]+)(?:,[A-Za-z]=[^,]*)*),p=([A-Za-z0-9+/=]+)$/
 
 const textOf = (message: Buffer) => message.toString('utf8')
@@ -151,8 +152,8 @@ const refusalOf = (mechanism: ScramMechanism) =>
 const refusals = { 'SCRAM-SHA-256': refusalOf('SCRAM-SHA-256'), 'SCRAM-SHA-512': refusalOf('SCRAM-SHA-512') } as const
 
 /**
- * Passes the key as a `KeyObject`. Given raw bytes, Node detects their type through an internal error, which takes
- * longer than the whole HMAC.
+ * Computes an HMAC. The key is passed as a `KeyObject`, because for raw bytes Node detects the type by catching an
+ * internal error, which takes longer than the HMAC.
  */
 export const hmacOf = (digest: 'sha256' | 'sha512', key: Buffer, message: string): Buffer =>
   createHmac(digest, createSecretKey(key)).update(message).digest()
@@ -161,7 +162,10 @@ const hmac = (mechanism: ScramMechanism, key: Buffer, message: string) => hmacOf
 
 const hashOf = (mechanism: ScramMechanism, bytes: Buffer) => hash(hashes[mechanism], bytes, 'buffer')
 
-/** The result always has the key's length. A proof of the wrong length gives zeros, which match no stored key. */
+/**
+ * Recovers the client key by XORing the proof with the signature. A proof of the wrong length gives zeros, which match
+ * no stored key.
+ */
 function exclusiveOr(proof: Buffer, signature: Buffer): Buffer {
   const result = Buffer.alloc(signature.length)
   if (proof.length === signature.length) for (let i = 0; i < result.length; i++) result[i] = proof[i]! ^ signature[i]!

@@ -7,7 +7,7 @@ import type { Meter, MeterSettings } from './rate-meter.ts'
 
 export class TokenBucket implements Meter {
   readonly #savingMs: number
-  /** The balance at time `#thenMs`. It ranges from negative values up to the bucket's capacity. */
+  /** The token balance at time `#thenMs`. It may be negative, and never counts for more than the bucket's capacity. */
   #tokens = Number.POSITIVE_INFINITY
   #thenMs = 0
 

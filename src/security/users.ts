@@ -1,6 +1,6 @@
 /**
  * Authenticates users by password. An unknown user gets the same responses and timing as a known user with a wrong
- * password. Its salt is fake, but always the same.
+ * password. The unknown user's salt is fake, but the same on every attempt.
  */
 import { hash, timingSafeEqual } from 'node:crypto'
 import { BoundedMap } from '../base/bounded-map.ts'
@@ -69,8 +69,8 @@ const regularsMax = 10_000
  */
 const hashingMax = 200
 /**
- * The limit for one address, and a lower one for an address with a recent failure, so that a guessing client leaves
- * capacity for the others.
+ * The most passwords from one address that may wait to be hashed. The limit is lower after a recent failure, so that a
+ * guessing client leaves capacity for the others.
  */
 const hashingPerAddressMax = 100
 const hashingPerGuesserMax = 20
@@ -86,8 +86,8 @@ export class UserAuthenticator implements Authenticator {
     rememberedMax,
   )
   /**
-   * Pairs of user and address that have authenticated before. These skip the queue that other clients' failures cause
-   * at the same address.
+   * Pairs of user and address that have authenticated before. They skip the throttling queue that other clients'
+   * failures cause at the same address.
    */
   readonly #regulars = new BoundedMap<string, true>(regularsMax)
   /**
@@ -183,9 +183,9 @@ export class UserAuthenticator implements Authenticator {
   }
 
   /**
-   * Runs a password check through the throttle. A user who has authenticated from this address before skips the queue,
-   * unless the name has had many failures. A failure has the same message and timing either way. `user` is empty if the
-   * attempt names no user.
+   * Runs a password check through the authentication throttle. A user who has authenticated from this address before
+   * skips the throttle's queue, unless that user name has had many failures. A failure has the same message and timing
+   * either way. `user` is empty if the attempt names no user.
    */
   #braked<Result>(place: ClientOrigin, user: string, login: () => Promise<Result>): Promise<Result> {
     const { address } = place
@@ -195,7 +195,7 @@ export class UserAuthenticator implements Authenticator {
     return this.#told(place, this.#brakes.check({ address, user: mark, isAtOnce }, login))
   }
 
-  /** Runs an unthrottled check that cannot be a guess: SCRAM's first message, or a signed token. */
+  /** Runs an unthrottled check that cannot be a password guess: SCRAM's first message, or a signed token. */
   #free<Result>(place: ClientOrigin, login: () => Promise<Result>): Promise<Result> {
     return this.#told(place, this.#brakes.checkUnthrottled(login))
   }
@@ -258,8 +258,8 @@ export class UserAuthenticator implements Authenticator {
 
   async #hashInTurn({ address }: ClientOrigin, hash: () => Promise<Buffer>): Promise<Buffer> {
     const fromThere = this.#waiting.get(address) ?? 0
-    // Addresses with recent failures get only half of the queue, so that many guessing addresses leave capacity for the
-    // others.
+    // Addresses with recent failures may fill only half of the hashing queue, so that many guessing addresses leave
+    // capacity for the others.
     const hasFailed = this.#brakes.hasFailed(address)
     const waitingMax = hasFailed ? hashingMax / 2 : hashingMax
     if (this.#waitingCount >= waitingMax || fromThere >= (hasFailed ? hashingPerGuesserMax : hashingPerAddressMax))
@@ -279,8 +279,8 @@ export class UserAuthenticator implements Authenticator {
   }
 
   /**
-   * Builds a realistic fake credential for a user who has none. It is derived from another user's keys, which all nodes
-   * have and no outsider does. It is therefore stable over time and the same on every node.
+   * Builds a realistic fake credential for a user who has none. It is derived from another user's keys, which only the
+   * nodes know. It is therefore stable over time and the same on every node.
    */
   #madeUp(user: string, mechanism: ScramMechanism): ScramCredential {
     const example = this.#example()
@@ -302,15 +302,18 @@ export class UserAuthenticator implements Authenticator {
   }
 }
 
-/** A fault in one authentication fails that one, not the broker. Its message is left out: it may quote a password or a token. */
+/**
+ * Turns an unexpected error into a retriable failure of this one authentication, so that the broker keeps running. The
+ * error's message is omitted, because it may quote a password or a token.
+ */
 function uncheckable(cause: unknown): AuthenticationBusy {
   const { code, name } = (cause ?? {}) as NodeJS.ErrnoException
   return new AuthenticationBusy(`The credentials could not be checked (${code ?? name}); try again later`, { cause })
 }
 
 /**
- * The hash under which a name is cached. It is short, and does not retain the request: V8 keeps a whole string alive
- * for a slice of it.
+ * Hashes a user name into a cache key. The hash is short, and does not keep the request in memory, as a slice of the
+ * request's string would in V8.
  */
 const markOf = (name: string) => hash('sha256', name, 'base64')
 /** The key in `#regulars` for a user and an address. */

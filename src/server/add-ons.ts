@@ -19,18 +19,18 @@ import type { Logger } from './logging/log.ts'
 
 /**
  * Add-ons that the operator did not explicitly enable load after this delay. A short-lived broker, as in a test, then
- * starts no compiler, and the first clients after a start have the CPUs.
+ * never starts a compiler, and the first clients do not compete with one for CPU.
  */
 const unaskedAfterMs = 1_000
 
 type Settings = Pick<BrokerSettings, 'fetchSendsFiles' | 'sumsByAddOn' | 'ioRing' | 'asksForSlices'>
 
-/** In the order of the log line. */
+/** The add-ons, in the order in which the summary log line lists them. */
 const names = ['io_uring', 'time slices', 'checksums', 'sendfile'] as const
 type Name = (typeof names)[number]
 
 export class NativeAddOns {
-  /** The files for sendfile. Null if sendfile is disabled. */
+  /** Tracks the files that sendfile is using. Null if sendfile is disabled. */
   readonly lent: SendfileLeases | null
   readonly #settings: Settings
   readonly #lock: DataDirLock
@@ -59,7 +59,9 @@ export class NativeAddOns {
 
   readonly calls = (): FileCalls => this.#ring ?? threadCalls
 
-  /** The part that startup must await before it opens the data directory. */
+  /**
+   * Loads io_uring if the operator explicitly enabled it. Startup must await this before it opens the data directory.
+   */
   async prepare(signal: AbortSignal): Promise<void> {
     if (this.#settings.ioRing === 'on') await this.#openRing(signal)
   }
@@ -101,7 +103,7 @@ export class NativeAddOns {
 
   async #openRing(signal: AbortSignal): Promise<void> {
     const isAsked = this.#settings.ioRing === 'on'
-    // Also called later, if the kernel rejects a ring that has been working.
+    // Records why io_uring is not in use. Also called later, if the kernel starts to reject submissions.
     const tell = (why: string) => {
       this.#unused.set('io_uring', why)
       const line = `files are read and written by threads, without io_uring: ${why}`

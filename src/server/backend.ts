@@ -63,7 +63,7 @@ export class Backend implements AsyncDisposable {
     return new Backend(await openNode(options), options)
   }
 
-  /** `reopen` replaces the engine and the broker, so callers ask for them each time. */
+  /** `reopen` replaces the engine and the broker, so callers must not cache these getters' results. */
   get engine(): Engine {
     return this.#opened.node.engine
   }
@@ -95,8 +95,8 @@ export class Backend implements AsyncDisposable {
   }
 
   /**
-   * Starts recording activity for the console. A cluster node starts only once its metadata is current, so that
-   * replayed changes do not appear as new events.
+   * Starts recording rates and events for the web console. A cluster node does so only once its metadata is current, so
+   * that replayed changes do not appear as new events.
    */
   recordActivity(): void {
     this.broker.activity.start(this.engine, { version, memoryBytes: () => process.memoryUsage.rss() })
@@ -172,7 +172,7 @@ async function openNode(options: BackendOptions): Promise<OpenedNode> {
   return { node, faults }
 }
 
-/** Opens the engine, logs what it found, and names the data directory in errors. */
+/** Opens the engine with crash recovery, and logs the result. Errors name the data directory. */
 async function recover(forNode: NodeOptions, options: BackendOptions, log: Logger): Promise<Engine> {
   const { io, place, log: parent, cluster } = options
   const startedMs = io.clock.monotonicMs()
@@ -194,7 +194,10 @@ async function recover(forNode: NodeOptions, options: BackendOptions, log: Logge
   }
 }
 
-/** Before the node registers, its log still has the record of its previous start. */
+/**
+ * Warns if the node's roles or rack differ from its previous start. Until the node registers, its local metadata still
+ * has the previous values.
+ */
 function warnOfChangedOptions(
   log: Logger,
   { node, nodeId, recovery }: Engine,
@@ -205,7 +208,7 @@ function warnOfChangedOptions(
     log.warn({ component: 'cluster' }, warning)
 }
 
-/** Logged at every start, because these topics may lose acknowledged records. */
+/** Warns of topics with `tidelog.flush=relaxed` at every start, because they may lose acknowledged records. */
 function warnOfRelaxedTopics(log: Logger, engine: Engine): void {
   const topics = engine.topics().filter(({ settings }) => settings.flush === 'relaxed')
   if (topics.length === 0) return
@@ -216,7 +219,7 @@ function warnOfRelaxedTopics(log: Logger, engine: Engine): void {
   )
 }
 
-/** Logged at every start, because changing one of these configs with `--set` has no effect. */
+/** Logs the dynamic broker configs at every start, because they override any value given with `--set`. */
 function logDynamicConfigs(log: Logger, engine: Engine): void {
   const { node, cluster } = engine.brokerConfigs.of(engine.nodeId)
   const configs = Object.fromEntries([...cluster, ...node])

@@ -1,4 +1,7 @@
-/** A restart may change a node's roles and rack. Forgetting an option has the same effect, so the change is logged. */
+/**
+ * Warns when a restart changes a node's roles or rack. That is allowed, but also happens when an operator forgets an
+ * option.
+ */
 import type { NodeRole } from '../cluster/record-tables.ts'
 
 interface Placement {
@@ -8,7 +11,9 @@ interface Placement {
   readonly rack: string
 }
 
-/** `before`: the node's record in the metadata; undefined for a new node. */
+/**
+ * Returns a warning for each change. `before` is the node's registration in the metadata, and undefined for a new node.
+ */
 export function changedOptions(before: Placement | undefined, now: Placement): string[] {
   if (before === undefined) return []
   const warnings: string[] = []

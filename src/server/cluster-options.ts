@@ -13,7 +13,7 @@ import type { ClusterSettings } from './settings/cluster-settings.ts'
 
 export interface ClusterOptions {
   readonly settings: ClusterSettings
-  /** The transport to use instead of plaintext. */
+  /** The transport for connections between nodes. Undefined for plaintext. */
   readonly transport?: PeerTransport | undefined
   /** The data directory, which this process has already locked. */
   readonly disk: Disk
@@ -21,21 +21,24 @@ export interface ClusterOptions {
   readonly random: Random
   readonly log: Logger
   /**
-   * Called whenever the reason for waiting changes, with a description for the operator. Called with null when the wait
-   * is over.
+   * Called with a description for the operator whenever startup begins to wait for something else. Called with null
+   * when the wait is over.
    */
   readonly onWait: (until: string | null) => void
   /** Aborted when the process shuts down, which ends any wait for other nodes. */
   readonly signal: AbortSignal
-  /** Allows a data directory that has lost state to continue (`lost-state.ts`). */
+  /** Lets the node start although its data directory has lost data (`lost-state.ts`). */
   readonly acceptDataLoss?: boolean
-  /** With `--stateless`: decides what becomes of the data directory. */
+  /** Set with `--stateless`. Decides how the node enters its cluster, and what happens to the data directory. */
   readonly stateless?: StatelessEntry | undefined
-  /** Rejects if a new node must not join after all. Until the node registers, the cluster has only reserved its id. */
+  /**
+   * Called after the cluster has admitted a new node, which so far only reserves the node's id. Rejects if the node
+   * must not join.
+   */
   readonly checkAdmission?: (admitted: Admitted) => Promise<void>
 }
 
-/** `StatelessNode` implements it. */
+/** Determines how a `--stateless` node enters its cluster. `StatelessNode` implements it. */
 export interface StatelessEntry {
   enter(nodeId: NodeId, neighbors: Neighbors | null): Promise<Entry>
 }

@@ -1,7 +1,7 @@
 /**
- * Brings a node into its cluster. This runs before anything else is opened, because everything that the node writes
- * names its cluster. It opens the peer port and determines the node's identity. The returned connections then carry all
- * traffic between nodes.
+ * Brings a node into its cluster: opens the peer port and determines the node's identity. This runs before anything
+ * else is opened, because everything that the node writes includes its cluster id. The returned connections then carry
+ * all traffic between nodes.
  */
 
 import type { NodeId } from '../base/ids.ts'
@@ -37,15 +37,18 @@ export type PeerLinks = Pick<PeerNetwork, 'addresses' | 'open' | 'send' | 'call'
 
 export interface ClusterAttachment {
   readonly identity: NodeIdentity
-  /** Already responds to handshakes. Regular traffic starts with `open`. The caller must close it. */
+  /**
+   * The connections to the other nodes. They respond to handshakes at once, and carry regular traffic after `open`. The
+   * caller must close them.
+   */
   readonly peers: PeerLinks
-  /** For a stateless node. */
+  /** Lets a `--stateless` node discover the other nodes. Undefined for other nodes. */
   readonly neighbors?: Neighbors
   /** Overrides the production settings of the node. */
   readonly settings?: NodeSettings
   /**
-   * Lets other nodes join, and returns the `KnownNodes` that keeps the connections in line with the metadata. Undefined
-   * if the nodes have no addresses.
+   * Starts accepting join requests, and returns the `KnownNodes` that updates the peer connections as the metadata
+   * changes. Undefined if the nodes have no addresses.
    */
   readonly attach?: (engine: Engine, onFailure: (error: unknown) => void) => KnownNodes
 }
@@ -90,10 +93,13 @@ export async function enterCluster(
 
 const firstNodeId = 1 as NodeId
 
-/** A cluster that does not admit a stateless node in this time may have restarted in a later era. */
+/**
+ * The timeout for a stateless node's join. The node then starts over, because the cluster may have restarted in a later
+ * era.
+ */
 const statelessJoinMs = 15_000
 
-/** Rejects with the signal's reason if it aborts first. */
+/** Determines the identity of a `--stateless` node. Rejects with the signal's reason if the signal aborts first. */
 async function statelessIdentityOf(options: ClusterOptions, stateless: StatelessEntry): Promise<NodeIdentity> {
   const { settings, disk, random, clock, signal } = options
   const unknown = settings.nodeId === anyNode && settings.join === undefined ? firstNodeId : settings.nodeId
@@ -142,7 +148,10 @@ async function join(
   }
 }
 
-/** Passes `peers` the nodes that this node knew when it last ran. Returns false if `signal` aborts first. */
+/**
+ * Gives `peers` the node addresses saved by the last run, or else those that the `--join` contacts report. Returns
+ * false if `signal` aborts first.
+ */
 async function findOthers(
   peers: PeerNetwork,
   identity: NodeIdentity,
@@ -151,8 +160,8 @@ async function findOthers(
 ): Promise<boolean> {
   const { settings } = options
   if (saved !== null) peers.follow(saved, 'disk')
-  // A standalone node that is started with `--join` must check with the contacts. It must not keep serving its own
-  // cluster as if it had joined.
+  // A formerly standalone node that is started with `--join` must query the contact nodes. It must not keep serving its
+  // own one-node cluster as if it had joined.
   if (settings.join === undefined || (saved !== null && (identity.isGuest || saved.length > 0))) return true
   const found = await askContacts(settings.join, contact => askForCluster(peers, contact), options)
   if (found !== null) peers.follow(found.nodes, 'disk')
@@ -211,8 +220,8 @@ const statelessFactsOf = (era: number, phase: StatelessFacts['phase']) =>
   era === notStateless ? {} : { stateless: { era, phase, isOverdue: false } }
 
 /**
- * How long a new node listens for an existing cluster. A cluster tries to connect to a missing node every second, but a
- * connection attempt to another machine may first hang for three seconds.
+ * How long a new node waits for an existing cluster to connect to it before founding one. A cluster tries to connect to
+ * a missing node every second, but an attempt to another machine may first hang for three seconds.
  */
 const listenMs = { local: 1_500, remote: 5_000 }
 

@@ -14,7 +14,7 @@ import type { Settings } from './settings/types.ts'
 export interface Host {
   /** A disk to use instead of the configured data directory. Null to use that directory. */
   readonly disk: Disk | null
-  /** For the engine and the broker. Listeners always use the machine's clock. */
+  /** The clock for the engine and the broker. Listeners always use the machine's clock. */
   readonly clock: Clock
   readonly sizes: LogStoreSettings
   /** Whether the add-ons in C may be compiled and loaded. */
@@ -24,7 +24,10 @@ export interface Host {
    * the broker.
    */
   readonly service: (broker: () => Broker) => Service
-  /** Wraps each command of the text protocol, as `service` does for Kafka requests. */
+  /**
+   * Runs each command of the text protocol, so that an embedding program can intercept it, as `service` allows for
+   * Kafka requests.
+   */
   readonly pass: <T>(work: () => Promise<T>) => Promise<T>
   readonly enterCluster: EnterCluster
   /** False if the other nodes are in this process. */
@@ -38,7 +41,7 @@ export function processHost({ broker, acceptDataLoss }: Settings): Host {
     sizes: nodeLogSettings({
       journalBytes: broker.settings.journalBytesMax,
       cacheBytes: broker.settings.logCacheBytesMax,
-      // The other half is for sockets.
+      // Storage may use half of the file descriptors. The other half is for sockets.
       openFilesMax: Math.floor(openFilesLimit() / 2),
       acceptDataLoss,
       clusterWritesOnce: broker.settings.clusterWritesOnce,

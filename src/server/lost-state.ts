@@ -13,7 +13,10 @@ import type { PeerNetwork } from './peers/network.ts'
 
 const askMs = 200
 
-/** Returns the identity with which the node continues, or null if `signal` aborts first. */
+/**
+ * Decides whether a node that lost acknowledged data rejoins with a new disk id or continues as if restored from a
+ * backup. Returns its identity from now on, or null if `signal` aborts first.
+ */
 export async function settleLostState(
   peers: PeerNetwork,
   identity: NodeIdentity,

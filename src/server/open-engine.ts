@@ -63,7 +63,9 @@ export interface OpenedBackend {
   readonly backend: Backend
   readonly compute: ThreadedCompute
   readonly storeCheck: StoreCheck
-  /** See `Server.swap`. */
+  /**
+   * Closes the engine and the broker, runs `change`, and reopens them on the disk that it returns. See `Server.swap`.
+   */
   readonly swap: (change: () => Promise<Disk>) => Promise<void>
 }
 
@@ -112,7 +114,7 @@ export async function openBackend(startup: Startup, deps: EngineDeps): Promise<O
   return { backend, compute, storeCheck, swap }
 }
 
-/** Checks during a start that the object store works, and that it is the one which the metadata names. */
+/** Checks during startup that the object store works, and that it is the store recorded in the cluster metadata. */
 export class StoreCheck {
   /** Empty without an object store. */
   readonly storeUrl: string
@@ -121,8 +123,9 @@ export class StoreCheck {
   /** Tiered storage starts when this resolves. */
   readonly #storeChecked = Promise.withResolvers<void>()
   /**
-   * Whether the store is checked before registration. An existing cluster node must first learn which store its cluster
-   * uses. A new node may register only with a usable store.
+   * Whether the object store is checked before this node registers with the controller. A new node may register only
+   * with a usable store. An existing cluster node is checked afterwards, because it must first learn which store its
+   * cluster uses.
    */
   readonly #checksStoreEarly: boolean
   #storeCheck: StoreStartCheck | null = null
@@ -141,7 +144,10 @@ export class StoreCheck {
     return this.#storeChecked.promise
   }
 
-  /** Throws when the store cannot be used, or when there is none and the metadata needs one. */
+  /**
+   * Waits for the result of the object store check. Throws if the store cannot be used, or if none is configured
+   * although the cluster metadata needs one.
+   */
   async settle(engine: Engine, when: 'recovered' | 'registered'): Promise<void> {
     const { settings, log, signal } = this.#startup
     if (when === 'registered' && !this.#checksStoreEarly) this.#beginStoreCheck()
@@ -158,8 +164,9 @@ export class StoreCheck {
   }
 
   /**
-   * Only a node that founds an ordinary cluster can have forgotten `--stateless`. Any other node learns its mode from
-   * its directory or its peers.
+   * Warns if the object store holds a stateless cluster and the operator seems to have forgotten `--stateless`. Only a
+   * node that creates a new ordinary cluster can make that mistake. Any other node learns its mode from its data
+   * directory or its peers.
    */
   async #warnOfStatelessCluster(engine: Engine): Promise<void> {
     const { settings, log } = this.#startup

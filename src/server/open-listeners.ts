@@ -57,7 +57,7 @@ export interface Listeners extends HttpPorts {
 
 export interface ListenerDeps extends HttpPorts {
   readonly tls: NodeTls
-  /** Its engine and broker are asked for with each request, because `Server.swap` replaces them. */
+  /** The listeners look up the backend's engine and broker for each request, because `Server.swap` replaces them. */
   readonly backend: Backend
   readonly authenticator: Authenticator
   readonly sendsFiles: () => boolean
@@ -126,8 +126,8 @@ export async function openListeners(startup: Startup, deps: ListenerDeps): Promi
     onFatal,
   })
   deps.onKafka(kafka)
-  // Close both concurrently. Requests of group members that wait for a rebalance stay in flight until the closing
-  // broker responds to them.
+  // Close the listeners and the broker concurrently. Requests of group members that wait for a rebalance stay in flight
+  // until the closing broker responds to them.
   opened.defer(() => Promise.all([kafka.close(graceMs()), broker().close()]))
 
   const text = await openOptional(settings.textPort, log, port => openText(startup, deps, port, opensLater))
@@ -190,7 +190,10 @@ function openText(startup: Startup, deps: ListenerDeps, port: number, opensLater
   })
 }
 
-/** Opens a listener unless it is disabled. If its default port is taken, the node runs without it. */
+/**
+ * Opens a listener unless it is disabled. If it uses its default port and that port is taken, the node runs without
+ * this listener.
+ */
 async function openOptional<T>(
   listener: ListenerPort | null,
   log: Logger,

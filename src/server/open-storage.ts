@@ -22,8 +22,8 @@ import type { PeerTransport } from './peers/transport.ts'
 import type { Startup } from './startup.ts'
 
 /**
- * Checks and locks the data directory. Returns the add-ons, which stay open as long as the lock is held, or null if the
- * host uses none.
+ * Checks and locks the data directory. Returns the native add-ons, which stay open as long as the lock is held, or null
+ * if this server uses none.
  */
 export async function lockDataDir({ settings, host, log, opened }: Startup): Promise<NativeAddOns | null> {
   if (host.disk !== null) return null

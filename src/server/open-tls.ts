@@ -35,9 +35,9 @@ export async function openTls({ settings, log, opened }: Startup): Promise<NodeT
 }
 
 /**
- * The TLS transport between nodes, or undefined for plaintext. It needs a CA, without which no node could be identified
- * by its certificate. Shards use plaintext: they share a secret, and the names in the certificate are meant for
- * clients.
+ * Returns the TLS transport between nodes, or undefined for plaintext. TLS needs a CA here, because nodes identify each
+ * other by their certificates. The processes of `--shards` use plaintext: they share a secret, and the names in the
+ * certificate are meant for clients.
  */
 export async function peerTransport(
   { settings, host, log: parent }: Startup,

@@ -41,7 +41,7 @@ export interface ServerOptions extends Pick<BackendOptions, 'intercept'> {
   readonly onFatal: (error: Error) => void
   /** Cancels startup, including any wait for other nodes. */
   readonly signal?: AbortSignal
-  /** Defaults to a broker in its own process. */
+  /** The environment that the server runs in. Defaults to a process of its own. */
   readonly host?: Host
   /** Required with `--stateless`. */
   readonly reopening?: Reopening | undefined
@@ -70,7 +70,7 @@ export class Server implements AsyncDisposable {
     try {
       return new Server(await Server.#openComponents(options, opened), opened.move())
     } catch (error) {
-      // A disk that failed startup also fails the close. Report the first error, which is the cause.
+      // If a disk error caused the startup failure, closing fails too. Ignore that, and report the first error.
       await opened.disposeAsync().catch(() => {})
       throw error
     }
@@ -115,7 +115,8 @@ export class Server implements AsyncDisposable {
     stateless?.watch(backend.engine, cluster?.neighbors ?? null)
     opened.defer(() => stateless?.unwatch())
     const authenticator = openUsers(() => backend.engine.security, startup)
-    // Check this early, so that a start that fails here leaves the object store untouched.
+    // Check early that clients must authenticate, so that a start that fails this check leaves the object store
+    // untouched.
     if (cluster === null && !namesUsers(settings)) mustKnowClients(settings, authenticator)
     // Keep the process alive: both steps wait for timers, and possibly no listener is open yet.
     await whileAlive(async () => {
@@ -167,16 +168,16 @@ export class Server implements AsyncDisposable {
   }
 
   /**
-   * Replaces the broker's state behind the same listeners. It closes the engine and the broker, calls `change` for the
-   * new disk, and reopens them on it. The caller must hold back requests meanwhile.
+   * Replaces the broker's state while the listeners stay open. Closes the engine and the broker, calls `change` to get
+   * the new disk, and reopens both on that disk. The caller must hold back requests meanwhile.
    */
   swap(change: () => Promise<Disk>): Promise<void> {
     return this.#deps.swap(change)
   }
 
   /**
-   * For a standalone stateless node: empties its disk, and restarts from the object store behind the same listeners.
-   * See `swap`.
+   * For a standalone stateless node: empties its disk, and restarts from the object store while the listeners stay
+   * open. See `swap`.
    */
   async wipe(disk: Disk): Promise<void> {
     const { stateless } = this.#deps
@@ -251,8 +252,8 @@ async function register(startup: Startup, cluster: ClusterSettings, deps: Server
 }
 
 /**
- * Creates the users that the settings name. It must follow `StoreCheck.settle`: with diskless topics a change of users waits until the store has it,
- * and nothing is copied to a new store before that check.
+ * Creates the users that the settings name. Must run after `StoreCheck.settle`: with diskless topics, a change of users
+ * waits until it is in the object store, and nothing is written to a new store before that check.
  */
 async function settleUsers({ settings, log }: Startup, backend: Backend, authenticator: Authenticator): Promise<void> {
   await makeUsers(backend.engine.security, settings, log)
@@ -260,7 +261,8 @@ async function settleUsers({ settings, log }: Startup, backend: Backend, authent
 }
 
 /**
- * Throws unless clients on a non-loopback host must authenticate. This runs before Kafka and text clients are admitted.
+ * Throws if the node listens on a non-loopback address without requiring authentication, unless `--insecure-listen` is
+ * set. This runs before Kafka and text clients are admitted.
  */
 function mustKnowClients(settings: Settings, authenticator: Authenticator): void {
   if (!knowsClients(settings, authenticator))

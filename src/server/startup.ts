@@ -16,6 +16,6 @@ export interface Startup {
   readonly onFatal: (error: Error) => void
   /** Ends every wait for other nodes or for the object store. */
   readonly signal: AbortSignal
-  /** Each phase registers here what it opens; it is closed in reverse order. */
+  /** Each startup phase registers the resources that it opens here. They are closed in reverse order. */
   readonly opened: ResourceStack
 }

@@ -19,15 +19,15 @@ import { nodeRandom } from '../platform/random.ts'
 import type { Startup } from './startup.ts'
 
 /**
- * A stateless node can empty its directory only while it is closed. Its owner therefore closes it, and opens a new one
- * in its place.
+ * Lets a stateless node request its own restart. The node can empty its data directory only while it is closed, so the
+ * code that opened it closes it and opens a new instance.
  */
 export interface Reopening {
   /** The value that the previous instance passed to `onDiscard`, or null if there was none. */
   readonly discard: Discard | null
   /**
-   * Called when the node has discarded its state and stopped making decisions. This may happen before startup has
-   * finished.
+   * Called when the node has found its local state obsolete and stopped working, so that the caller restarts it. This
+   * may happen before startup has finished.
    */
   readonly onDiscard: (discard: Discard) => void
 }
@@ -35,7 +35,10 @@ export interface Reopening {
 const leaveMsMax = 1000
 
 export class StatelessNode {
-  /** True once the node has given up its directory. It then completes no more requests. */
+  /**
+   * True once the node has found its data directory obsolete and awaits its restart. It then completes no more
+   * requests.
+   */
   isDiscarded = false
   readonly #startup: Startup
   readonly #store: ObjectStore
@@ -65,7 +68,7 @@ export class StatelessNode {
     return new StatelessNode(startup, store, disk, reopening)
   }
 
-  /** For a node without `--peers` or `--join`. */
+  /** Runs the stateless startup for a standalone node, which has neither `--peers` nor `--join`. */
   async enterAlone(discard = this.#reopening.discard): Promise<void> {
     const known = await statelessIdentity(this.#disk)
     await this.enter(known?.nodeId ?? this.#startup.settings.nodeId?.nodeId ?? (1 as NodeId), null, discard)
@@ -75,8 +78,8 @@ export class StatelessNode {
     const { settings, host, health, signal } = this.#startup
     const log = this.#startup.log.child({ component: 'stateless' })
     const [store, disk] = [this.#store, this.#disk]
-    // Only a node that may found the cluster creates the store's folder. For any other node, a missing folder means an
-    // unmounted volume.
+    // Only a node that may create the cluster creates the folder of a directory-based object store. For any other node,
+    // a missing folder means an unmounted volume.
     if (settings.cluster?.join === undefined && (await statelessIdentity(disk)) === null)
       await asConfig(store.found?.())
     const entry = await whileAlive(() =>
@@ -86,8 +89,9 @@ export class StatelessNode {
         random: nodeRandom,
         named: typeof settings.restore === 'string' ? settings.restore : null,
         acceptDataLoss: settings.acceptDataLoss,
-        // An embedded broker has the store to itself, so it always takes over. `--take-over` applies only to the first
-        // start, not to reopenings, so that two clusters cannot keep taking the store from each other.
+        // An embedded broker is the object store's only user, so it always takes the store over. `--take-over` applies
+        // only to the first start, not to restarts within the process, so that two clusters cannot keep taking the
+        // store from each other.
         takesOver: host.disk !== null || (settings.takeOver && discard === null),
         outcomes: new StoredTransactionOutcomes(),
         info: message => log.info(message),
@@ -102,7 +106,10 @@ export class StatelessNode {
     return entry
   }
 
-  /** Call this before the engine connects to other nodes, and again for any engine that replaces it. */
+  /**
+   * Starts watching for signs that this node's data directory is obsolete. Call this before the engine connects to
+   * other nodes, and again for any engine that replaces it.
+   */
   watch(engine: WatchDeps['engine'], neighbors: Neighbors | null): void {
     const { host, log, onFatal } = this.#startup
     if (neighbors === null) this.#heartbeatKey = heartbeatKey(engine.identity.clusterId, engine.identity.statelessEra)
@@ -114,7 +121,7 @@ export class StatelessNode {
       fail: error => onFatal(error as Error),
       onDiscard: (discard, why) => {
         log.warn({ component: 'stateless' }, `${why}; this node closes its connections and starts again`)
-        // End at once, since there is no node to hand leadership over to.
+        // Stop at once, without a graceful shutdown, since there is no node to hand leadership over to.
         engine.node.end()
         this.isDiscarded = true
         this.#reopening.onDiscard(discard)
@@ -126,7 +133,10 @@ export class StatelessNode {
     this.#watch?.close()
   }
 
-  /** Deletes the heartbeat after the engine has closed. The next start then need not wait to see whether it changes. */
+  /**
+   * Deletes this node's heartbeat object from the object store after the engine has closed. The next start then need
+   * not wait to see whether another instance still updates the heartbeat.
+   */
   async #leave(): Promise<void> {
     if (this.#heartbeatKey === null || this.isDiscarded) return
     const removing = this.#store.remove([this.#heartbeatKey]).catch(() => [])

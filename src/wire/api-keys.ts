@@ -1,6 +1,7 @@
 /**
- * The APIs whose messages we can read and write, each with the version range of Apache Kafka 4.3.1. Told to clients by
- * ApiVersions, and answered, are those with a handler (`broker/handlers/index.ts`). What is not implemented is absent, not stubbed.
+ * The Kafka APIs whose messages tidelog can read and write, each with the version range of Apache Kafka 4.3.1. The
+ * broker serves, and lists in ApiVersions, only those that have a handler (`broker/handlers/index.ts`). Unimplemented
+ * APIs are left out, not stubbed.
  */
 
 import { addOffsetsToTxnRequest, addOffsetsToTxnResponse } from './messages/add-offsets-to-txn.ts'

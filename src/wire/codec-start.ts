@@ -76,8 +76,8 @@ const zstdWindowBytesMax = 2 ** 27
 
 function whyNotZstd(start: Buffer): string | null {
   const magic = start.length < 6 ? 0 : start.readUInt32LE(0)
-  // Accepts both: the frame after a skippable frame is beyond the inspected bytes, and Java clients can read
-  // pre-standard frames.
+  // Accept a skippable frame, because the frame after it is beyond the inspected bytes. Accept a pre-standard Zstandard
+  // frame too, because Java clients can read it.
   if (isSkippableFrame(magic) || (magic >= 0xfd2fb524 && magic < zstdMagic)) return null
   if (magic !== zstdMagic) return 'it is not a Zstandard frame'
   const descriptor = start[4] as number

@@ -48,8 +48,8 @@ export function readHead<M extends Message>(head: M, version: number, from: Wire
 }
 
 /**
- * Writes a body. Fields that the version lacks are omitted. Omitting an essential field with a non-default value
- * violates an invariant.
+ * Writes a body. Fields that the version lacks are omitted. If such a field is marked `essential` and has a non-default
+ * value, an invariant fails instead.
  */
 export function writeBody<M extends Message>(message: M, version: number, to: WireWriter, body: Draft<M>): void {
   codecOf(message, version).write(to, body)
@@ -159,7 +159,7 @@ class CodecSourceBuilder {
     return name
   }
 
-  /** Makes a value available to the generated code, and returns its name there. */
+  /** Makes a value available to the generated code, and returns the identifier by which that code refers to it. */
   outside(value: unknown): string {
     return `f${this.#outside.push(value) - 1}`
   }

@@ -12,8 +12,8 @@ import { type BatchHeader, batchHeaderBytes, controlBit, transactionalBit } from
 export interface EndMarker {
   readonly isCommit: boolean
   /**
-   * The epoch of the coordinator that ended the transaction. An older coordinator must not end a transaction that a
-   * newer one began.
+   * The epoch of the coordinator that ended the transaction. It fences old coordinators, which must not end a
+   * transaction that a newer coordinator began.
    */
   readonly coordinatorEpoch: number
 }
@@ -22,9 +22,9 @@ export interface EndMarker {
 export type TransactionPart = 'records' | (EndMarker & RaisedEpoch) | null
 
 /**
- * With `transaction.version` 2, a marker's epoch is higher than that of its records. A marker with the same epoch as
- * the open transaction is therefore a late one for the previous transaction. The flag is known, and needed, only while
- * the marker is being written.
+ * `isAboveRecords` is set under `transaction.version` 2, where a marker's producer epoch is higher than that of its
+ * transaction's records. A marker with the same epoch as the open transaction is then a late marker of the previous
+ * transaction. The flag is known, and needed, only while the marker is being written.
  */
 interface RaisedEpoch {
   readonly isAboveRecords?: boolean

@@ -14,8 +14,8 @@ import { WireWriter } from './writer.ts'
 export const frameLengthBytes = 4
 
 /**
- * The minimum size of a frame's next buffer, unless fewer bytes are missing. Above it, each new buffer doubles the
- * frame's memory.
+ * The minimum size of each buffer that is allocated for an arriving frame, unless fewer bytes are missing. Beyond this
+ * size, each new buffer doubles the frame's memory.
  */
 const partBytesMin = 1024
 const stepBytes = 64 * 1024
@@ -49,7 +49,7 @@ export class FrameReader {
   #chunks: Buffer[] = []
   #at = 0
   #ahead = 0
-  /** The pooled buffer that holds the first chunk, if `keep` copied it there. */
+  /** The pooled buffer into which `keep` copied the unconsumed bytes, or null. */
   #kept: PooledBuffer | null = null
   /** How many bytes of the length prefix have been read (`#lengthRead`), and their value (`#frameBytes`). */
   #lengthRead = 0
@@ -188,9 +188,9 @@ export class FrameReader {
   }
 
   /**
-   * Allocates the frame's next buffer: for the bytes that have arrived, or as large as the frame so far. A peer that
-   * sends little therefore costs little memory. For a large frame the sizes do not depend on how it arrives, so that
-   * frames of equal size reuse each other's pooled buffers.
+   * Allocates the next buffer for an arriving frame. Its size is that of the bytes waiting to be copied, or of the
+   * frame so far, so a peer that sends little costs little memory. For a large frame the sizes do not depend on the
+   * chunk sizes, so that frames of equal size reuse each other's pooled buffers.
    */
   #newPart(missing: number): Buffer {
     const step = Math.max(this.#filled, Math.min(this.#ahead, stepBytes), partBytesMin)

@@ -6,15 +6,18 @@
  * - Idle, after `idleAfterMs` without a message in either direction: a node sends `idle` at once, and again after each
  *   `idleMs` without a frame.
  *
- * A node applies the longer idle timeout only after the peer has sent `idle`, and only until it sends a message itself.
- * The peer receives that message after it was sent, so the peer sends `alive` for at least as long as the sender
- * expects it, however long either node stalls.
+ * A node applies the longer idle timeout only after the peer has sent `idle`. Sending a message restores the short
+ * timeout for `idleAfterMs`. The peer starts its own `idleAfterMs` later, when it receives the message. So the peer
+ * sends `alive` for at least as long as the sender expects it, however long either node stalls.
  */
 
 export interface KeepAliveTiming {
   readonly aliveMs: number
   readonly silentMsMax: number
-  /** Infinity for a peer whose protocol version lacks `idle`. */
+  /**
+   * The time without a message after which the connection is idle. Infinity if the peer's protocol version lacks the
+   * `idle` frame.
+   */
   readonly idleAfterMs: number
   readonly idleMs: number
 }
@@ -68,8 +71,8 @@ export class KeepAlive {
   /** Returns the keep-alive frame that the caller must send now, or null. Call it every `aliveMs`. */
   due({ heardAtMs, spokeAtMs, isPaused }: Traffic, nowMs: number): 'alive' | 'idle' | null {
     const { aliveMs, idleAfterMs, idleMs } = this.#timing
-    // Counts a paused read or a partly received frame as a message. The sender of a large frame expects keep-alives
-    // before its last byte arrives.
+    // Treat paused reading or a partly received frame like a received message, so that the connection does not go idle.
+    // The sender of a large frame expects keep-alives before its last byte arrives.
     if (isPaused) this.#receivedMs = nowMs
     else if (heardAtMs > this.#signMs) this.#receivedMs = Math.max(this.#receivedMs, heardAtMs)
     const isIdle = nowMs - Math.max(this.#sentMs, this.#receivedMs) >= idleAfterMs
@@ -79,7 +82,7 @@ export class KeepAlive {
     return isIdle ? 'idle' : 'alive'
   }
 
-  /** Whether the peer may soon switch to the idle interval, unless this node sends it a message. */
+  /** Whether the peer may soon slow its keep-alives to the idle interval, unless this node sends it a message. */
   needsWaking(nowMs: number): boolean {
     return nowMs - this.#sentMs >= this.#timing.idleAfterMs / 2
   }
@@ -98,7 +101,10 @@ export class KeepAlive {
   }
 }
 
-/** Clock comparisons are routine: every pair of nodes exchanges them as long as it is connected. */
+/**
+ * Whether a message leaves its connection idle. That is true of clock comparisons, which all connected nodes exchange
+ * constantly.
+ */
 export const isRoutine = ({ type }: { readonly type: string }): boolean => type === 'askTime' || type === 'time'
 
 export type PeerKeepAlive = Omit<KeepAliveTiming, 'idleAfterMs'>
@@ -106,12 +112,15 @@ export type PeerKeepAlive = Omit<KeepAliveTiming, 'idleAfterMs'>
 export const keepAliveTiming: PeerKeepAlive = { aliveMs: 250, silentMsMax: 1_500, idleMs: 5_000 }
 
 /**
- * The other connections send `idle` this many times less often than `control`. `control` shows that an idle peer is
- * alive; the others only need to stay in firewalls' connection tables.
+ * The data and call connections between two nodes send `idle` keep-alives this many times less often than the `control`
+ * connection. `control` shows that an idle peer is alive; the others only need to stay in firewalls' connection tables.
  */
 const otherChannelsFactor = 12
 
-/** `version` is the inter-node protocol version of the connection. Release c701309 speaks version 0. */
+/**
+ * Returns the keep-alive timing of one connection. `version` is its inter-node protocol version; version 0, which
+ * release c701309 speaks, has no idle mode.
+ */
 export function timingOf(
   { aliveMs, silentMsMax, idleMs }: PeerKeepAlive,
   channel: string,

@@ -31,16 +31,16 @@ export interface Kind<Fields> {
   readonly code: number
   readonly table: Message
   /**
-   * Converts a message to its schema's row. A message's batches are not in the row: they follow it in their stored
-   * format.
+   * Converts a message to the object that its schema encodes. Record batches are left out: on the wire they follow the
+   * encoded fields, in their stored format.
    */
   readonly toRow: (fields: Fields) => object
   readonly fromRow: (row: never, batches: readonly StoredBatch[]) => Fields
 }
 
-/** Defines a kind whose fields are exactly those of its schema. */
+/** Defines a message kind whose fields are exactly those of its schema. */
 export function kind<T extends Message>(code: number, table: T): Kind<Body<T>>
-/** Defines a kind whose fields need converting to and from its schema, or which has batches. */
+/** Defines a message kind whose fields need converting to and from its schema, or which carries record batches. */
 export function kind<T extends Message, Fields>(
   code: number,
   table: T,
@@ -68,7 +68,7 @@ export class UnionCodec<M extends Union> {
     this.#byCode = new Map(entries.map(entry => [entry[1].code, entry]))
   }
 
-  /** The numbers of all kinds, in the order of their definition. */
+  /** The numeric codes of all message kinds, in the order of their definition. */
   get codes(): readonly number[] {
     return [...this.#byType.values()].map(({ code }) => code)
   }
@@ -111,7 +111,7 @@ export class UnionCodec<M extends Union> {
   }
 }
 
-/** For a field that is one of a few words: its place in their list. */
+/** Encodes the value of an enum field as its index in the list of allowed values. */
 export function enumIndexOf<T>(words: readonly T[], word: T): number {
   return words.indexOf(word)
 }

@@ -1,6 +1,6 @@
 /**
- * Encodes and decodes records with very long arrays incrementally, in steps. The bytes are the same as those of
- * `encodeRecord`.
+ * Encodes and decodes schema-defined structures with very long arrays in steps, so that the event loop can run in
+ * between. The bytes are the same as those of `encodeRecord`.
  */
 import { flattenRope, ropeOf } from '../base/rope.ts'
 import { type Steps, WorkSliceCounter } from '../io/steps.ts'
@@ -10,8 +10,8 @@ import { WireReader } from './reader.ts'
 import { WireWriter } from './writer.ts'
 
 /**
- * Returns a stand-in for an array in a draft, whose elements are created only as they are written. A writer needs only
- * its length and an iterator.
+ * Returns a lazily mapped stand-in for an array that is to be encoded. Each element is created only as it is written.
+ * This works because the encoder needs only the length and an iterator.
  */
 export function lazily<T, Row>(items: readonly T[], toRow: (item: T) => Row): readonly Row[] {
   const rows = {
@@ -37,8 +37,8 @@ type RowWriter = (output: Output, row: Row) => Steps<void> | null
 
 /**
  * Returns an incremental encoder. `path` names an array in the body, then an array in that array's elements, and so on;
- * a step ends between such elements. The draft must not change during the encoding. The schema must be flexible
- * (compact), as all on-disk schemas are.
+ * the encoder may yield between such elements. The value must not change during the encoding. The schema must be
+ * flexible (compact), as all on-disk schemas are.
  */
 export function longRecordEncoder<M extends Message>(table: M, version: number, path: readonly string[]) {
   const write = rowWriter(table.body, version, path)

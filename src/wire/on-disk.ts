@@ -1,6 +1,6 @@
 /**
- * On-disk records are encoded from the same kind of schemas as wire messages, and are flexible (compact) from their
- * first version.
+ * Encodes the structures that tidelog stores on disk, which the code calls records although they are not Kafka
+ * messages. They use the same kind of schemas as wire messages, and are flexible (compact) from their first version.
  */
 import { flattenRope, ropeOf } from '../base/rope.ts'
 import { readBody, writeBody } from './compile.ts'
@@ -11,7 +11,7 @@ import { WireWriter } from './writer.ts'
 /** The properties shared by all on-disk schemas. */
 export const onDisk = { apiKey: -1, flexibleSince: 0 } as const
 
-/** Encodes a record, by default in the newest version that this build knows. */
+/** Encodes an on-disk structure, by default in the newest schema version that this build knows. */
 export function encodeRecord<M extends Message>(table: M, value: Draft<M>, version = table.versions[1]): Buffer {
   const writer = new WireWriter()
   writeBody(table, version, writer, value)

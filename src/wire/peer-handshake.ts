@@ -3,14 +3,13 @@
  *
  *     dialer                                   acceptor
  *       │ hello: identity, versions, a nonce ────► │
- *       │ ◄─────── welcome: the same, of acceptor  │   or a refusal
+ *       │ ◄─────── welcome: the acceptor's hello   │   or a refusal
  *       │ proof ─────────────────────────────────► │   or a refusal
  *       │ ◄──────────────────────── verdict: proof │   or a refusal
  *
- * A proof is a keyed hash of the hello and the welcome. Only a holder of the cluster's secret can compute it, and it
- * reveals nothing about the secret. The dialer proves first, because any host can open a connection. Hello and welcome
- * stay at version 0 forever and grow only by tagged fields, so that any two releases can tell each other that they are
- * incompatible.
+ * A proof is an HMAC of the hello and the welcome. Only a holder of the cluster's secret can compute it, and it reveals
+ * nothing about the secret. The dialer proves first, because any host can open a connection. Hello and welcome stay at
+ * version 0 forever and grow only by tagged fields, so that any two releases can detect that they are incompatible.
  *
  * This file is pure: the secret, the nonces and the decision on which nodes may connect are arguments.
  */
@@ -62,7 +61,7 @@ export const refusals = [
   'id in use',
   'no secret',
   'wrong secret',
-  /** The acceptor has no cluster yet. The dialer should retry. */
+  /** The acceptor cannot take the connection yet, for example because it has no cluster. The dialer should retry. */
   'not ready',
   /** The cluster has declared the disk of one of the two nodes lost. */
   'lost disk',
@@ -82,15 +81,15 @@ export interface NodeFacts {
   readonly incarnation: number
   /** The lowest and highest feature level of the metadata that this build supports. */
   readonly featureLevels: readonly [number, number]
-  /** All nodes that this node was told of, including itself, sorted by id. */
+  /** The ids of the nodes in this node's `--peers` list, including itself, sorted. */
   readonly members: readonly NodeId[]
-  /** The disks that its cluster most recently declared lost, at most `lostDisksMax`. */
+  /** The disks that the node's cluster most recently declared lost, at most `lostDisksMax`. */
   readonly lostDisks: readonly DiskId[]
   /** The node's inter-node address, from its own settings. Null if its release does not send one. */
   readonly address: { readonly host: string; readonly port: number } | null
   /**
-   * Whether its data directory has lost state, or was restored from a backup or was rejoining at this start. Defaults
-   * to false.
+   * Whether the node's data directory has lost acknowledged data, or the node was restored from a backup or rejoining
+   * the cluster when it started. Defaults to false.
    */
   readonly hasLostState?: boolean
   /** Omitted unless the node is stateless. */
@@ -110,13 +109,19 @@ export interface HandshakeOptions {
   readonly secret: Secret | null
   /** Random, and never used twice. */
   readonly nonce: Buffer
-  /** Returns the reason to refuse this peer, or null to accept it. It is called before the peer has proved anything. */
+  /**
+   * Returns the reason to refuse this peer, or null to accept it. It is called before the peer has proved that it has
+   * the cluster secret.
+   */
   readonly judge: (peer: NodeFacts, channel: PeerChannel) => Refusal | null
-  /** Returns the version of `self` to send to a particular dialer, after its hello. Defaults to `self`. */
+  /**
+   * Returns this node's identity as it is sent to one particular connecting node, so that `lostDisks` can name that
+   * node's disk. Defaults to `self`.
+   */
   readonly selfFor?: (peer: NodeFacts) => NodeFacts
   /**
-   * Whether `self` is still accurate. It is checked before the verdict, because the dialer may rely on `self` from then
-   * on.
+   * Whether `self` still describes this node. It is checked before the last handshake message is sent, because the
+   * connecting node may rely on `self` from then on.
    */
   readonly isCurrent: () => boolean
 }
@@ -141,7 +146,7 @@ export type HandshakeStep =
     }
 
 export const nonceBytes = 32
-/** The number of lost disks that fit into a hello or welcome. */
+/** The most ids of lost disks that a node lists in one handshake message, which has a size limit. */
 export const lostDisksMax = 64
 /** Limit on the size of a frame from a peer that is not yet authenticated. */
 export const handshakeBytesMax = 4096
@@ -150,8 +155,9 @@ export const hasGivenUp = ({ lostDisks }: NodeFacts, { diskId }: NodeFacts): boo
   diskId !== null && lostDisks.includes(diskId)
 
 /**
- * Makes sure that `self` names the peer's disk if it is among `all` lost disks. `self` lists only the most recent ones,
- * so an older lost disk of the peer replaces the oldest entry.
+ * Returns this node's handshake identity with the peer's disk in `lostDisks`, if the cluster has ever declared that
+ * disk lost (`all`). `lostDisks` holds only the most recent ones, so the peer's disk may have to replace the oldest
+ * entry.
  */
 export function namingLostDisk(self: NodeFacts, all: ReadonlySet<DiskId>, peer: NodeFacts | null): NodeFacts {
   if (peer?.diskId == null || !all.has(peer.diskId) || hasGivenUp(self, peer)) return self

@@ -37,7 +37,7 @@ export interface Admitted {
   readonly is: 'admitted'
   readonly clusterId: TopicId
   readonly nodeId: NodeId
-  /** The other nodes. */
+  /** The other nodes of the cluster, with their inter-node addresses. */
   readonly nodes: readonly PeerAddress[]
   /** The URL of the cluster's object store. Omitted or '' if there is none. */
   readonly storeUrl?: string

@@ -36,7 +36,9 @@ export const headFrom = frameLengthBytes + preambleBytes
 /** The wire values of the body types. */
 const bodies = { none: 0, bytes: 1, batches: 2 } as const
 
-/** The kinds of the frames that manage the connection itself. Messages have other numbers, from 16 on. */
+/**
+ * The kind codes of the frames that manage the connection itself. Messages between nodes use other codes, from 16 on.
+ */
 export const connectionKinds = {
   /** A keep-alive, sent when the sender has nothing else to send. */
   alive: 0,
@@ -46,9 +48,15 @@ export const connectionKinds = {
   welcome: 4,
   proof: 5,
   verdict: 6,
-  /** From version 1 on: a keep-alive that announces the long idle interval, which lasts until the next message. */
+  /**
+   * From protocol version 1 on: a keep-alive that announces that the sender switches to the long keep-alive interval
+   * until the next message.
+   */
   idle: 7,
-  /** From version 1 on: counts as a message, and so ends the idle state. */
+  /**
+   * From protocol version 1 on: ends the connection's idle state as a message would, so that the receiver sends
+   * frequent keep-alives again.
+   */
   wake: 8,
   joinResponse: 80,
   addresses: 81,
@@ -62,7 +70,7 @@ export interface PeerFrame extends Rope {
 
 export interface ReceivedFrame {
   readonly kind: number
-  /** A copy if the frame's memory will be reused, so it is always safe to keep. */
+  /** The encoded fields of the message. They are copied out of a pooled frame, so the buffer is always safe to keep. */
   readonly head: Buffer
   readonly batches: readonly StoredBatch[]
   /** The body of a frame without batches. */

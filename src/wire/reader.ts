@@ -1,6 +1,7 @@
 /**
- * Reads Kafka's primitive types from a rope, across chunk boundaries. The input is untrusted: every length is checked
- * against the remaining bytes before it is used, and any malformed input throws `ProtocolError`.
+ * Reads Kafka's primitive types from a rope (a list of buffers), across buffer boundaries. The input is untrusted:
+ * every length is checked against the remaining bytes before it is used, and any malformed input throws
+ * `ProtocolError`.
  *
  * Nearly all numbers lie within one chunk and are read in place. One that spans chunks is first copied into a single
  * buffer.
@@ -152,8 +153,8 @@ export class WireReader {
   }
 
   /**
-   * Charges `count` elements against the message's element limit. Throws if that is exceeded, or if they cannot fit
-   * into the remaining bytes at `elementBytesMin` each.
+   * Counts `count` array elements or tagged fields against the message's element limit. Throws if the limit is
+   * exceeded, or if the elements cannot fit into the remaining bytes at `elementBytesMin` each.
    */
   claimElements(count: number, elementBytesMin: number): void {
     if (count * elementBytesMin > this.remaining) {
@@ -203,8 +204,8 @@ export class WireReader {
   }
 
   /**
-   * Consumes the next byte and returns true if it is in the current chunk and is 0, as in an empty tagged fields
-   * section.
+   * The fast path for an empty tagged fields section. If the next byte is 0 and is in the current chunk, consumes it
+   * and returns true.
    */
   skipsZero(): boolean {
     const isZero = this.#at < this.#chunk.length && this.#chunk[this.#at] === 0

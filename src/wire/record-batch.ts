@@ -52,8 +52,9 @@ export interface StoredBatch {
   readonly header: BatchHeader
   readonly bytes: Rope
   /**
-   * Pins the memory of `bytes` until the returned function is called, once. A caller needs this to use the bytes after
-   * the event loop iteration in which it received the batch. Absent if the memory is garbage-collected.
+   * Pins the memory of `bytes` until the returned function is called, which must happen once. A caller must pin the
+   * bytes to use them after the event loop iteration in which it received the batch. Absent if the memory is
+   * garbage-collected.
    */
   readonly hold?: () => () => void
 }
@@ -107,7 +108,7 @@ export function stampCreateTime(batch: Rope, header: BatchHeader, maxTimestamp: 
   return stampTimes(batch, header, header.attributes & ~logAppendTimeBit, maxTimestamp)
 }
 
-/** The checksum covers these fields, so it is recomputed. */
+/** Writes the attributes and the maximum timestamp into a batch in place, and recomputes the CRC, which covers both. */
 function stampTimes(batch: Rope, header: BatchHeader, attributes: number, maxTimestamp: number): BatchHeader {
   const stamp = Buffer.allocUnsafe(8)
   stamp.writeInt16BE(attributes, 0)

@@ -67,13 +67,14 @@ export function timesOfRecords(stated: StatedRecords, bytes: Rope, from: number)
     if (timestamp < min && timestamp !== noTimestamp) min = timestamp
     else if (Number.isNaN(timestamp)) return null
   }
-  // An unterminated length varint makes `position` NaN, which the comparisons above let pass and this one rejects.
+  // An unterminated length varint makes `position` NaN. The bounds checks in the loop miss that, but this equality
+  // check rejects it.
   return position === end ? { min, max } : null
 }
 
 /**
- * Whether the header certainly has the records' highest timestamp. For compressed records with CreateTime that cannot
- * be checked here, so the result is false.
+ * Whether the batch header's `maxTimestamp` is known to be the highest timestamp of its records. False for a compressed
+ * batch with CreateTime, which cannot be checked here.
  */
 export function areTimesSettled(header: BatchHeader, batch: Rope): boolean {
   if (header.attributes & logAppendTimeBit) return true

@@ -1,6 +1,6 @@
 /**
  * Records that are sent to a client directly from their segment file (sendfile). Their bytes are never in memory: a
- * response holds only their length and their position among its chunks.
+ * response holds only their file range and where they belong among its in-memory buffers.
  */
 import type { Offset } from '../base/ids.ts'
 import { InvariantViolation } from '../base/invariant.ts'

@@ -37,8 +37,8 @@ const attributesBytes = 1
 export type RecordVisitor = (offset: Offset, timestampMs: number) => boolean
 
 /**
- * Walks the records of a batch. `records` is what follows the batch's header, decompressed. When the visitor does not stop
- * it, the count of records and the end of the bytes are checked as well.
+ * Calls `visit` with the offset and timestamp of each record in a batch. `records` holds the decompressed bytes after
+ * the batch header. Unless `visit` stops early, also checks that the record count matches the bytes.
  */
 export function walkRecords(header: BatchHeader, records: Rope, visit: RecordVisitor): void {
   const from = new WireReader(records)
@@ -89,8 +89,8 @@ export function readRecords(header: BatchHeader, records: Rope): KafkaRecord[] {
 }
 
 /**
- * Decodes the next record. `headersMax` limits one record's headers, for a reader whose element limit spans many
- * records.
+ * Decodes the next record. `headersMax` limits the headers of this one record, because the element limit of `from` may
+ * be shared by many records.
  */
 export function readRecord(from: WireReader, header: BatchHeader, headersMax = Number.POSITIVE_INFINITY): KafkaRecord {
   const end = readEnd(from)

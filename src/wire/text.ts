@@ -33,8 +33,8 @@ export const textFaults = {
 } as const
 
 /**
- * The maximum value of `text.max.frame.bytes`. Any four letters, read as a length, exceed it, which tells lines from
- * frames.
+ * The maximum value of `text.max.frame.bytes`. Any four letters, read as a frame length, exceed this limit, so a
+ * connection's first four bytes show whether it sends lines or frames.
  */
 export const textFrameBytesLimit = 128 * 1024 * 1024
 
@@ -42,8 +42,8 @@ export const textFrameBytesLimit = 128 * 1024 * 1024
 const drainBytesMax = 16 * 1024 * 1024
 
 /**
- * The timeout for an incomplete frame. Programs send a frame at once; a person who typed a wrong length gets the error
- * while still watching.
+ * The timeout for an incomplete frame. It is short because programs send a whole frame at once, and a person who typed
+ * a wrong length should see the error soon.
  */
 const frameStallMsMax = 5_000
 
@@ -105,7 +105,10 @@ export class TextReader {
     return isFrame ? frameStallMsMax : Number.POSITIVE_INFINITY
   }
 
-  /** Marks the end of the stream. An incomplete command is then returned as a fault that says what is missing. */
+  /**
+   * Marks the end of the stream. For an incomplete command, `next` then returns an error reply that says what is
+   * missing.
+   */
   end(): void {
     this.#hasEnded = true
   }
@@ -124,7 +127,7 @@ export class TextReader {
     }
   }
 
-  /** Returns the next command or fault, or null if more bytes must be pushed first. */
+  /** Returns the next command, or an error reply for invalid input. Returns null if more bytes must be pushed first. */
   next(): TextFrame | null {
     if (this.#drain !== null && !this.#dropOn()) return null
     if (this.#mode === null) {
@@ -139,8 +142,8 @@ export class TextReader {
   }
 
   /**
-   * Returns a fault for an incomplete command at the end of the stream. Returns null if only whitespace is left, such
-   * as the newline that `echo` adds to a frame.
+   * Returns an error reply for an incomplete command at the end of the stream. Returns null if only whitespace is left,
+   * such as the newline that `echo` adds to a frame.
    */
   #cutOff(): TextFrame | null {
     if (!this.#hasEnded || this.pendingBytes === 0 || this.#drain !== null) return null
@@ -293,7 +296,7 @@ function cutOffText(mode: TextMode, rest: Buffer): string {
 
 /**
  * Whether the line is an HTTP request line. A web page can make a browser send one to any port, followed by a body that
- * would run as commands. No valid topic name matches the target.
+ * would run as commands. No valid command is mistaken for one, because topic names cannot contain `/`, `*` or `:`.
  */
 function isHttp(line: string): boolean {
   const [, target = '', version = '', more] = line.split(' ', 4)

@@ -161,7 +161,8 @@ function settleTimes(records: Rope, header: BatchHeader, rules: BatchRules): Val
   const taken: ValidBatch = { error: 'NONE', header, bytes: records }
   if (rules.timestampType === 'LogAppendTime' || times === undefined) return taken
   for (const timestamp of [times.max, times.min]) {
-    // These values mean that no record has a timestamp, or that none is after 1969.
+    // Skip the range check for these two placeholders. They mean that no record has a timestamp, or that all timestamps
+    // are before 1970.
     if (timestamp === noTimestamp || timestamp === Number.POSITIVE_INFINITY) continue
     if (!isTimestampInRange(timestamp, rules)) return refuse('INVALID_TIMESTAMP', timestampRangeError(timestamp, rules))
   }

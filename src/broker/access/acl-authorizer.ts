@@ -107,7 +107,7 @@ export class AclAuthorizer {
     return this.explain({ ...who, operation, resourceType: typeNumbers[rule.resource], resourceName }).isAllowed
   }
 
-  /** Decides every authorization check. A preview passes its own `acls` instead of the cluster's. */
+  /** Decides an authorization request and returns the reason. A preview of an ACL change passes its own `acls`. */
   explain(question: AuthorizationRequest, acls: AclIndex = this.#store.state.acls): Decision {
     const { principal, alias } = question
     if (!this.isOn) return { isAllowed: true, by: 'not-enforced' }

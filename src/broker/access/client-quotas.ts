@@ -44,8 +44,8 @@ interface Limit {
 }
 
 /**
- * Size limit of both the quota lookup cache and the usage meters. At the limit the cache is cleared and idle meters are
- * dropped.
+ * Entry limit for both the cache of quota lookups and the map of usage meters. At the limit the cache is cleared, or
+ * the idle meters are dropped.
  */
 const rememberedMax = 10_000
 /** Maximum throttle time. A client that is throttled for longer would consider the connection dead. */
@@ -120,7 +120,7 @@ export class ClientQuotas {
     return Math.min(excessMs, this.#settings.rates.sampleMs)
   }
 
-  /** Like `charge`, for all quotas that apply to a request. */
+  /** Charges a request's usage to all quotas that apply to it. Returns the longest throttle time in ms. */
   chargeRequest(asker: Requester, { api, busyMs, requestBytes, answerBytes }: Usage): number {
     const client = clientOf(asker)
     const busy = this.charge('request_percentage', client, busyMs)
@@ -194,7 +194,10 @@ function addressesOf(address: string): Candidate[] {
   return [counts, new Map([['ip', null]]) as QuotaEntity].map(entity => ({ entity, counts }))
 }
 
-/** At each level of Kafka's quota precedence, the principal comes before its alias. */
+/**
+ * Returns the quota entities to try for a client. At each level of Kafka's quota precedence, the principal comes before
+ * its alias (the second name from its certificate).
+ */
 function candidatesOfNames({ principal, alias, clientId }: Client): Candidate[] {
   const of = (name: string) => candidatesOf(userOf(name) ?? name, clientId)
   if (alias === undefined) return of(principal)

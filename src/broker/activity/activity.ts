@@ -1,4 +1,4 @@
-/** Collects the measurements and observations of all nodes of the cluster, from any node. Callers apply the ACLs. */
+/** Lets any node collect the traffic rates, lag history and node events of all nodes. Callers apply the ACLs. */
 import type { NodeId, TopicId } from '../../base/ids.ts'
 import { queues } from '../../cluster/commands.ts'
 import type { GroupCoordinator } from '../../coordinator/groups/coordinator.ts'
@@ -62,7 +62,7 @@ export class ClusterActivity {
     this.#deps = deps
   }
 
-  /** Starts recording. No activity data exists before this call, or in a broker that never makes it. */
+  /** Starts recording this node's traffic, lag and events. No such data exists until this is called. */
   start(engine: Engine, facts: ProcessFacts): void {
     if (this.#isStopped || this.#running !== null) return
     const recorder = new ActivityRecorder({
@@ -97,12 +97,14 @@ export class ClusterActivity {
     return this.#running?.recorder.nodeEvents().events ?? []
   }
 
-  /** This node's recent requests to the object store; null before the start. */
+  /** This node's recent requests to the object store. Null before `start` is called. */
   get storeUse(): ReturnType<ActivityRecorder['storeUse']> | null {
     return this.#running?.recorder.storeUse() ?? null
   }
 
-  /** The other nodes that are up, connected, and newer than release c701309. */
+  /**
+   * Returns the other nodes that are up, connected, and new enough to serve activity requests (after release c701309).
+   */
   peers(): NodeId[] {
     const node = this.#running?.engine.node
     if (node === undefined) return []

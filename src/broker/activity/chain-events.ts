@@ -1,8 +1,8 @@
 /**
- * Derives roll and failover events from the segment chains in the metadata. For two consecutive segments, the first
- * gives the reason for the seal and the second its time. Every node therefore reports the same events, also after a
- * restart, for as long as retention keeps the segments. An empty segment is removed from the chain when it is sealed,
- * which also loses the time of the preceding seal.
+ * Derives roll and failover events from the segment chains in the metadata. Of two consecutive segments, the first
+ * stores why it was sealed, and the second's creation time says when. Every node therefore reports the same events,
+ * also after a restart, for as long as retention keeps the segments. An empty segment is removed from the chain when it
+ * is sealed, which also loses the time of the preceding seal.
  *
  * One failure seals thousands of segments, so seals of the same kind and time are merged into one event. Bound: at most
  * `segmentsMax` segments are scanned, the newest of each partition.
@@ -15,7 +15,7 @@ export const chainEventKinds = ['failover', 'recovery', 'handover', 'replicas', 
 
 export interface ChainEvent {
   readonly kind: (typeof chainEventKinds)[number]
-  /** Time of the event's first seal. */
+  /** When the first of this event's segments was sealed. */
   atMs: number
   /** The previous writer. Null for rolls and replica changes, which are counted across all writers. */
   readonly from: NodeId | null
@@ -34,7 +34,7 @@ export interface TopicChains {
 const segmentsMax = 100_000
 /** Seals of the same kind and writer that are at most this far apart are merged into one event. */
 const burstMs = 5_000
-/** Rolls can happen continuously, so they are grouped by minute instead. */
+/** Segment rolls can happen continuously, so all rolls in the same minute are merged into one event. */
 const rollsMs = 60_000
 
 /** Returns the events, oldest first. */
@@ -61,7 +61,8 @@ function count(
 ): void {
   const kind = kindOf(sealed.sealReason, sealed.writer !== writer)
   if (kind === null) return
-  // The epochs show whether that seal opened this segment. A writer that resumes after a restart also raises its epoch.
+  // The epochs show whether this segment directly followed `sealed`, or a removed segment lay between them. A writer
+  // that resumes after a restart also raises its epoch, so a roll by the same writer counts regardless.
   const isNext = writeEpoch === Math.max(sealed.writeEpoch, sealed.recoveryEpoch ?? 0) + 1
   if (!isNext && (kind !== 'roll' || sealed.writer !== writer)) return
   const from = kind === 'roll' || kind === 'replicas' ? null : sealed.writer
@@ -74,7 +75,7 @@ function count(
   event.topics.add(topic)
 }
 
-/** Returns null for a segment that was rewritten later, because its original seal reason is lost. */
+/** Maps a seal reason to an event kind. Returns null for a rewritten segment, whose original seal reason is lost. */
 function kindOf(reason: SealReason, hasNewWriter: boolean): ChainEvent['kind'] | null {
   switch (reason) {
     case 'recovery':

@@ -18,9 +18,12 @@ export interface HistoryQuery {
 }
 
 export interface ClusterHistory {
-  /** The start of the first slot. */
+  /** Start time of the first point. Each point covers one time slot of ten seconds. */
   readonly fromMs: number
-  /** A value is NaN if no node has data for the slot, or if a node that was running then could not measure it. */
+  /**
+   * One point per time slot. A value is NaN if no node has data for the slot, or if a running node could not measure
+   * it.
+   */
   readonly points: readonly Point[]
   /**
    * Time ranges whose sums may be too low: the named node may have served clients then, but its data is unavailable.
@@ -66,7 +69,7 @@ export async function clusterHistory(
   return { fromMs, points, missing, current: isComplete ? sumTraffic(histories.map(({ current }) => current)) : null }
 }
 
-/** Sums one slot over the nodes that had started by the end of that slot. */
+/** Sums the traffic and lag of one time slot over the nodes that had started by the end of that slot. */
 function sumAt(histories: readonly History[], index: number, fromMs: number): Point {
   const endMs = fromMs + (index + 1) * slotMs
   const points = histories.flatMap(({ startedAtMs, points }) => (startedAtMs < endMs ? (points[index] ?? []) : []))
@@ -75,15 +78,15 @@ function sumAt(histories: readonly History[], index: number, fromMs: number): Po
 }
 
 /**
- * Whether the node of `events` may have served clients in the slot that begins at `startMs`, before `untilMs`. False
- * only if the local node observed that it was down or had not joined yet.
+ * Whether the node that `events` describe may have served clients in the time slot from `startMs`, before `untilMs`.
+ * False only if the local node observed that the described node was down or had not joined yet.
  */
 function mayHaveServed(events: readonly NodeEvent[], startMs: number, untilMs: number): boolean {
   const changes = events.filter(({ kind }) => ['joined', 'started', 'returned', 'down'].includes(kind))
   const next = changes.find(({ atMs }) => atMs > startMs)
   const wasAbsent = next?.kind === 'joined' || changes.findLast(({ atMs }) => atMs <= startMs)?.kind === 'down'
-  // The start event of the process that responded is observed shortly before that process begins to record, so it does
-  // not count.
+  // Ignore an event within one slot of `untilMs`: it is the start of the node's current process, which is observed
+  // shortly before that process begins to record its history.
   return !wasAbsent || (next !== undefined && next.atMs < Math.min(startMs + slotMs, untilMs - slotMs))
 }
 

@@ -59,7 +59,7 @@ export function rangeHere(storage: Pick<Storage, 'nodeId'>, partition: Partition
 async function positionsOf({ storage, clock, groups }: LagDeps): Promise<Position[] | null> {
   const offsetsTopic = storage.topicByName(offsetsTopicName)
   if (offsetsTopic === undefined) return []
-  // No node reports the groups of a leaderless partition, so the lag would be incomplete.
+  // If an offsets topic partition has no leader, no node reports its groups, so the lag would be incomplete.
   if (offsetsTopic.partitions.some(({ leader }) => leader < 0)) return null
   const listed = await groups.list()
   if (listed.error !== 'NONE') return null

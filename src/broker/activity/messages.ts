@@ -1,6 +1,6 @@
 /**
- * The requests by which a node collects the other nodes' measurements and observations. Nodes of release c701309
- * support none of them.
+ * The internal requests by which a node collects the other nodes' traffic rates, lag history and node events. Nodes of
+ * release c701309 support none of them.
  */
 import { peerApi, peerTable } from '../../engine/api/peer-api.ts'
 import {
@@ -89,8 +89,8 @@ export const nodeEventsApi = api(
 )
 
 /**
- * Returns the object store request counts of the last `measuredMs`. For a node of release 001570d, that is the time
- * since it started.
+ * Returns the node's counts of object store requests in the last `measuredMs`. A node of release 001570d counts from
+ * its start instead.
  */
 export const storeUseApi = api(
   'StoreUse',

@@ -68,7 +68,8 @@ export class NodeEventLog {
       const before = this.#nodes.get(nodeId)
       if (before === undefined) note('joined', nodeId, incarnation)
       else if (incarnation !== before.incarnation) note('started', nodeId, incarnation)
-      // Skip this node: after a stall it learns only afterwards that it was marked down.
+      // Record down and returned events only for other nodes: a stalled node learns only afterwards that it was marked
+      // down.
       if (before !== undefined && nodeId !== this.#self) {
         if (!isUp && before.isUp) note('down', nodeId, incarnation)
         if (isUp && !before.isUp && incarnation === before.incarnation) note('returned', nodeId, incarnation)

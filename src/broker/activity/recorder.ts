@@ -1,6 +1,6 @@
 /**
- * Records one node's activity of the last hour, and responds to the requests in `messages.ts`. A timer fires once per
- * slot. While nothing is written or read, the recorder scans no partitions and sends no requests.
+ * Records one node's traffic and lag of the last hour, and responds to the requests in `messages.ts`. A timer fires
+ * once per ten-second slot. While nothing is written or read, the recorder scans no partitions and sends no requests.
  */
 
 import type { NodeId, TopicId } from '../../base/ids.ts'
@@ -39,9 +39,9 @@ export class ActivityRecorder {
   readonly #startedMs: number
   readonly #unsubscribe: () => void
   #timer: Timer | null = null
-  /** A sum of counters that changes with every append, read and metadata command on this node. */
+  /** Detects idle periods: a sum of counters that changes with every append, read and metadata command on this node. */
   #changes = -1
-  /** Number of consecutive slots without activity on this node, and in the whole cluster. */
+  /** Number of consecutive ten-second slots without activity on this node, and in the whole cluster. */
   readonly #quietSlots = { node: 0, cluster: 0 }
   #lag: LagSample | null = null
   #isMeasuringLag = false
@@ -135,8 +135,8 @@ export class ActivityRecorder {
   }
 
   /**
-   * Estimates the time of the last write. The newest record timestamp is exact unless the producer set a different
-   * time. The time at which this node observed the write may be one slot late.
+   * Estimates the time of the topic's last write from two sources. The newest record timestamp is exact unless the
+   * producer set a different time. The time at which this node observed the write may be up to ten seconds late.
    */
   #lastWriteMs(topic: Topic): number {
     const newestMs = this.#newestMs(topic)
@@ -163,8 +163,8 @@ export class ActivityRecorder {
   }
 
   /**
-   * Sets the timer for the end of the slot. `marginMs` keeps a timer that fired slightly early from ending the same
-   * slot twice.
+   * Sets the timer for the end of the current time slot. `marginMs` keeps a timer that fired slightly early from ending
+   * the same slot twice.
    */
   #schedule(marginMs: number): void {
     const { clock } = this.#deps
@@ -199,8 +199,8 @@ export class ActivityRecorder {
     const quiet = this.#quietSlots
     quiet.node = changes === this.#changes ? quiet.node + 1 : 0
     this.#changes = changes
-    // The controller's load report lists every node with traffic, and even one batch stays in that report for longer
-    // than a slot.
+    // An empty load report proves that the other nodes were idle: the controller's report lists every node with
+    // traffic, and even one batch keeps a node listed for longer than a time slot.
     const areOthersQuiet = engine.node.isAlone || engine.node.load.status?.loads.length === 0
     quiet.cluster = quiet.node > 0 && areOthersQuiet ? quiet.cluster + 1 : 0
   }

@@ -98,14 +98,14 @@ interface Slot {
 export class ActivityRingBuffer {
   readonly #slots = new Map<number, Slot>()
 
-  /** Returns the slot, whose lag is filled in later. */
+  /** Stores the traffic rates of time slot `number`. Returns the slot, so that the caller can fill in its lag later. */
   add(number: number, rates: RateSample): Pick<Slot, 'lag'> {
     const slot = { number, rates, lag: null }
     this.#slots.set(number % slotCount, slot)
     return slot
   }
 
-  /** Returns the points of the `slotCount` slots that start at slot `first`. */
+  /** Returns the rates and lag of each of the `slotCount` time slots that start at slot number `first`. */
   points(first: number, selection: Selection): Point[] {
     return Array.from({ length: slotCount }, (_, i) => {
       const slot = this.#slots.get((first + i) % slotCount)

@@ -7,7 +7,7 @@ import type { Topic, Traffic } from '../../engine/api/storage.ts'
 import type { Clock } from '../../io/clock.ts'
 import { noTraffic, sumTraffic, type TopicRates } from './ring.ts'
 
-/** The counters at the last sample, and at the one before it. */
+/** A topic's traffic counters at the last sample, and at the sample before that. */
 interface Meter {
   last: Traffic
   before: Traffic
@@ -48,21 +48,21 @@ export class TopicRateMeters {
     return rates
   }
 
-  /** Replaces `sample` when no counter has changed since the second-to-last sample. */
+  /** A cheap substitute for `sample`, valid when no counter has changed since the second-to-last sample. */
   skip(): void {
     this.#beforeMs = this.#lastMs
     this.#lastMs = this.#clock.monotonicMs()
   }
 
-  /** Returns the topic's rates over the last complete slot and the current one. */
+  /** Returns the topic's rates since the second-to-last sample, that is, over the last 10 to 20 seconds. */
   current(topic: Topic): Traffic {
     const before = this.#meters.get(topic.id)?.before ?? noTraffic
     return ratesOf(before, countersOf(topic), this.#clock.monotonicMs() - this.#beforeMs)
   }
 
   /**
-   * Returns the time of this node's last append to the topic, up to one slot late. Null if there was none since the
-   * node started.
+   * Returns the time of this node's last append to the topic, up to one sampling interval late. Null if there was no
+   * append since the node started.
    */
   writtenAtMs(topic: Topic): number | null {
     const counted = countersOf(topic)

@@ -16,7 +16,7 @@ const attemptsMax = 100
 export interface BrokerChange {
   readonly isClusterWide: boolean
   readonly validateOnly: boolean
-  /** Computes the scope's new configs from its current ones. */
+  /** Computes the new dynamic configs (of this node, or cluster-wide) from the current ones. */
   readonly apply: (before: Configs, rules: ConfigRules) => Configs | ConfigRefusal
   readonly onChanged: (before: Configs, after: Configs) => void
 }
@@ -31,15 +31,15 @@ export async function changeBrokerConfigs(
   const scope = change.isClusterWide ? clusterWide : storage.nodeId
   const deadlineMs = context.deadlineMs
   for (let attempt = 0; attempt < attemptsMax && context.deps.clock.monotonicMs() < deadlineMs; attempt++) {
-    // Catch up with the metadata first: a lagging node would treat the removal of a config that it has not seen yet as
-    // already done.
+    // Catch up with the metadata first. Otherwise a lagging node could be asked to delete a config that it has not seen
+    // yet, and would report success without deleting it.
     if (!(await storage.catchUp())) continue
     const { stored } = store
     const before = stored.scopes.get(scope) ?? new Map<string, string>()
     const after = change.apply(before, rulesOf(change, context))
     if ('error' in after) return after
-    // A change without effect must not raise the feature level: `kafka-reassign-partitions --verify` removes throttles
-    // whether or not they were set.
+    // Store nothing if nothing changes, because storing broker configs raises the feature level.
+    // `kafka-reassign-partitions --verify` removes throttles whether or not they were set.
     if (areEqual(before, after)) return null
     const refusal = whyNotYet(store.outdatedNodes) ?? newConflict(stored, withScope(stored, scope, after), context)
     if (refusal !== null || change.validateOnly) return refusal
@@ -84,8 +84,8 @@ function whyNotYet(outdated: readonly number[]): ConfigRefusal | null {
 
 /**
  * Returns a config conflict that the change would introduce on any node, either among the defaults or with a topic's
- * configs. Existing conflicts are ignored. This node does not know the other nodes' static configs, so it assumes that
- * they equal its own.
+ * configs. Existing conflicts are ignored. The other nodes' static configs are unknown here, and are assumed to equal
+ * this node's.
  */
 function newConflict(
   before: StoredBrokerConfigs,

@@ -215,14 +215,15 @@ async function changeTopic<A extends RequestedChange>(
       const message = `Tiered storage can be disabled for a topic only after all nodes are upgraded: ${tooEarly}.`
       return { refusal: { error: 'INVALID_CONFIG', message } }
     }
-    // Drop the remote-only records before the config changes. If the node is killed in between, the client retries, and
-    // no untiered topic is left with records that exist only in the object store. Compacted topics are exempt, because
-    // they would lose the newest value of old keys; compaction brings their records back to local disks instead.
+    // Delete the records that exist only in the object store before the config changes. If the node is killed in
+    // between, the client retries, and no untiered topic is left with such records. Compacted topics are exempt,
+    // because they would lose the newest value of old keys; compaction brings their records back to local disks
+    // instead.
     const drops = leavesStore && !settings.compacts
     if (drops) await dropFromStore(topic)
     const error = await storage.configureTopic(topic.id, topic.version, changed)
     if (error === 'NONE') {
-      // Also drop the segments whose local replicas were deleted in the meantime.
+      // Repeat the deletion for segments whose local replicas were deleted while the config was changing.
       if (drops) await dropFromStore(topic)
       logChange(context, { event: 'topic configured', topic: topic.name, configs: differences(topic.configs, changed) })
       return { refusal: null }
@@ -252,8 +253,8 @@ function topicRules(broker: BrokerConfigs): ConfigRules {
 const neededByBrokers = ['cleanup.policy', 'compression.type']
 
 /**
- * Refuses a change to `neededByBrokers`. After such a change, a restarted broker could not load state that it had
- * acknowledged.
+ * Refuses a change to an internal topic's fixed configs (`neededByBrokers`). After such a change, a restarted broker
+ * could not load state that it had acknowledged.
  */
 function brokersNeed(
   overrides: ReadonlyMap<string, string>,

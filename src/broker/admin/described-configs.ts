@@ -80,7 +80,7 @@ export function describeTopicConfigs(
 
 /**
  * Describes every config of a broker, sorted by name. Configs that only Apache Kafka uses appear only if they are set.
- * `facts` are values that the running node determines itself.
+ * `facts` are config values that the running node determines itself.
  */
 export function describeBrokerConfigs(broker: BrokerConfigs, facts: ReadonlyMap<string, string>): DescribedConfig[] {
   const layers = layersOf({ dynamic: broker.dynamic, given: new Map([...broker.given, ...facts]) })
@@ -169,7 +169,7 @@ function factsOf({ type, doc, unused }: ConfigDefinition) {
   return { typeCode: configTypes[type], doc: unused === undefined ? doc : `${doc} No effect here: ${unused}.` }
 }
 
-/** Lists the synonyms in lookup order: layer by layer and then the defaults, with the finer unit first in each. */
+/** Lists a config's synonyms in order of precedence: by source, with the defaults last, and finer units first. */
 function synonymsOf(layers: readonly Layer[], synonyms: readonly Defaulted[]): DescribedSynonym[] {
   const described: DescribedSynonym[] = []
   for (const { source, configs } of layers) {

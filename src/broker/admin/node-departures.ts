@@ -1,6 +1,6 @@
 /**
- * Shared by UnregisterBroker and the command line's request: checks the ACL, changes the node's state and logs the
- * change.
+ * Drains, undrains or removes a node, or declares it lost: checks the ACL, changes the node's state and logs the
+ * change. Shared by UnregisterBroker and the command line's own request.
  */
 import type { DepartureRequest, DepartureResult } from '../../engine/api/departures.ts'
 import { accessRules, clusterResource } from '../access/api-permissions.ts'

@@ -23,8 +23,8 @@ export interface RecordPlace {
 
 export interface AddedRecords {
   /**
-   * Each record's partition and offset, or null if it is not known to be written. Empty if the call was refused before
-   * any write.
+   * Each record's partition and offset, or null if the record is not known to be written. The list is empty if the call
+   * was refused before any write.
    */
   readonly places: readonly (RecordPlace | null)[]
   readonly refusal: Refused | null

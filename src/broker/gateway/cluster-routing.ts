@@ -1,6 +1,6 @@
 /**
- * Gateway routing in a cluster. It sends the leader or coordinator the same request that a Kafka client would, even if
- * that is this node. Only reads of a partition that this node leads are served directly.
+ * Routes the gateway's operations in a cluster. Each becomes the request that a Kafka client would send to the leader
+ * or coordinator, even if that is this node. Only reads of a partition that this node leads are served directly.
  */
 import type { NodeId, Offset } from '../../base/ids.ts'
 import { emptyRope } from '../../base/rope.ts'
@@ -77,8 +77,8 @@ export class ClusterRouting implements Routing {
   }
 
   /**
-   * Requires a ready partition and a lease: a node that has just started may still have the metadata of its previous
-   * run, and a node without a lease may have been replaced as leader.
+   * Whether this node is the partition's current leader. That requires a ready partition and a lease: a node that has
+   * just started may still have the metadata of its previous run, and a node without a lease may have been replaced.
    */
   leads(topic: Topic, index: number): boolean {
     const { isLeased, nodeId } = this.#deps.storage
@@ -113,8 +113,8 @@ export class ClusterRouting implements Routing {
   }
 
   /**
-   * An aborted read resolves immediately with no records. Its Fetch request still waits at the leader until it times
-   * out.
+   * Reads from the leader with a Fetch request. If the caller aborts, this resolves immediately with no records, but
+   * the Fetch request still waits at the leader until it times out.
    */
   async #readUntilAborted(topic: Topic, index: number, ask: RoutedRead): Promise<ReadResult> {
     const { promise: aborted, resolve } = Promise.withResolvers<ReadResult>()
@@ -183,8 +183,8 @@ export class ClusterRouting implements Routing {
   }
 
   /**
-   * Requests partition facts from the leaders, in the order of `asked`. An entry is null if this node leads the
-   * partition or its leader does not respond.
+   * Requests the partitions' offset ranges and sizes from their leaders, in the order of `asked`. An entry is null if
+   * this node leads the partition or its leader does not respond.
    */
   facts(asked: readonly FactsQuery[]): Promise<readonly (LeaderFacts | null)[]> {
     return askFacts({ storage: this.#deps.storage, forwarder: this.forwarder }, asked)

@@ -1,6 +1,7 @@
 /**
- * Takes records for `GET` and `SKIP` from the group's coordinator in a cluster, and afterwards reports whether each
- * reply reached the client. The report is retried for as long as the coordinator is up and still holds the record.
+ * Gets records for the text commands `GET` and `SKIP` from the group's coordinator in a cluster. Afterwards it sends
+ * the coordinator a delivery report: whether each reply reached the client. The report is retried for as long as the
+ * coordinator is up and still reserves the record.
  */
 import type { NodeId } from '../../base/ids.ts'
 import { within } from '../../engine/api/deadline.ts'
@@ -30,22 +31,29 @@ interface Settled {
 
 const waitMs = 30_000
 /**
- * How long a report is retried. After this time the coordinator no longer holds the record
+ * How long a delivery report is retried. After this time the coordinator no longer reserves the record for this node
  * (`broker/text/cursor-server.ts`).
  */
 const tellMsMax = 60_000
-/** Timeout of a report. The coordinator responds immediately, so a slower request is considered lost and is resent. */
+/**
+ * Timeout of a delivery report. The coordinator responds immediately, so a slower request is assumed lost and resent.
+ */
 const toldMs = 500
-/** How long `close` waits for the final reports. Unreported records are later released automatically. */
+/**
+ * How long `close` waits to send the last delivery reports. The coordinator later releases unreported records itself.
+ */
 const closeMsMax = 2_000
-/** Maximum number of reports per request. Beyond `waitingMax` queued reports for one node, new ones are dropped. */
+/**
+ * Maximum number of delivery reports per request. Beyond `waitingMax` queued reports for one node, new ones are
+ * dropped.
+ */
 const settledMax = 1_000
 const waitingMax = 100_000
 
 export class CursorClient {
   readonly #deps: CursorClientDeps
   #number = 0
-  /** Queued reports by coordinator node. An entry exists while `#tell` is running for that node. */
+  /** Unsent delivery reports by coordinator node. An entry exists while `#tell` is sending to that node. */
   readonly #settled = new Map<NodeId, Settled[]>()
   readonly #telling = new Set<Promise<void>>()
 
@@ -60,8 +68,8 @@ export class CursorClient {
     const answer = await forwarder.ask({
       api: takeApi,
       body: to => {
-        // The previous coordinator may have handed out a record in a response that was lost. Report it as not sent,
-        // because the next coordinator waits for that outcome.
+        // The previous coordinator may have handed out a record in a response that was lost. Report that record as not
+        // delivered, because the next coordinator waits for its outcome.
         if (asked !== null && asked !== to) {
           this.#settle(asked, number, false)
           number = ++this.#number
@@ -97,7 +105,7 @@ export class CursorClient {
     }
   }
 
-  /** Resolves when all pending reports have reached their coordinators, or after `closeMsMax`. */
+  /** Resolves when all pending delivery reports have reached their coordinators, or after `closeMsMax`. */
   async close(): Promise<void> {
     await within(this.#deps.clock, closeMsMax, Promise.all(this.#telling))
   }

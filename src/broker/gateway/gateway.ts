@@ -3,8 +3,8 @@
  * embedding programs. It shares its dependencies and ACL checks with the Kafka handlers, so every protocol has the same
  * visibility and permissions.
  *
- * Results are values: NONE, or a Kafka error name with a message. A rejected promise means an invariant violation or a
- * disk failure, and the process stops.
+ * Errors are returned, not thrown: each result has NONE, or a Kafka error name with a message. A rejected promise means
+ * an invariant violation or a disk failure, and the process stops.
  */
 import { TidelogError } from '../../base/errors.ts'
 import type { NodeId, Offset, TopicId } from '../../base/ids.ts'
@@ -106,7 +106,7 @@ export class Gateway {
     return this.#principal
   }
 
-  /** Queues, under this caller's ACLs and quotas. */
+  /** The queue operations, subject to this caller's ACLs and quotas. */
   get queues(): Queues {
     this.#queues ??= this.#deps.nodeQueues.serviceFor({
       refusal: (rule, name) => this.refusal(rule, name),
@@ -137,8 +137,8 @@ export class Gateway {
 
   /**
    * Returns the client's throttle time in ms, based on its usage over all protocols. Only the quotas in `charged`,
-   * which its request counts towards, are considered: other clients may share its name, and it need not wait for their
-   * use of other quotas.
+   * which the request counts towards, are considered. Other clients may share the principal, and their use of other
+   * quotas must not throttle this request.
    */
   owedMs(charged: readonly SharedQuota[]): number {
     const { quotas = null } = this.#deps
@@ -175,9 +175,9 @@ export class Gateway {
   }
 
   /**
-   * Creates a topic for the `REGISTER` command: one partition, with delays enabled. In a cluster its writer rotates
-   * among the nodes, and its segments are short enough for that. Static broker configs take precedence over these two
-   * settings.
+   * Creates a topic for the text command `REGISTER`: one partition, with delayed delivery enabled. In a cluster, the
+   * topic's leader rotates among the nodes, and its segments are short enough for that. Static broker configs take
+   * precedence over the rotation and the segment length.
    */
   registerTopic(name: string): Promise<Done<{ readonly topic: Topic }>> {
     const { storage, configs } = this.#deps
@@ -191,7 +191,10 @@ export class Gateway {
     return this.#attempt('setUpQueue', () => setUpQueue(this, this.#context(), { groupId, topic, settings }))
   }
 
-  /** Runs work that calls Kafka's handlers, under this caller's ACLs and quotas. A fault becomes a refusal. */
+  /**
+   * Runs `work` with a request context for Kafka's handlers, subject to this caller's ACLs and quotas. An exception
+   * becomes an error result.
+   */
   withContext<D extends { readonly error: KafkaErrorName }>(
     what: string,
     work: (context: RequestContext) => Promise<D>,
@@ -200,8 +203,8 @@ export class Gateway {
   }
 
   /**
-   * Refuses the id of an existing group that is not a share group, and fails if its type cannot be determined. The
-   * check is skipped if the caller may not describe the group.
+   * Checks that `groupId` can be used for a queue. Refuses an existing group that is not a share group, and fails if
+   * the group's type cannot be determined. The check is skipped if the caller may not describe the group.
    */
   checkQueueGroup(groupId: string): Promise<Done> {
     return this.#attempt<Done>('checkQueueGroup', async () => {
@@ -274,7 +277,7 @@ export class Gateway {
     })
   }
 
-  /** Appends records to the partitions that they belong to, with their delays; see `add-records.ts`. */
+  /** Appends records that may belong to several partitions and may have delivery delays; see `add-records.ts`. */
   async addRecords(topic: string, records: readonly AddedRecord[]): Promise<AddedRecords> {
     // Check the same permission for known and unknown topics, so that a refusal does not reveal whether a topic exists.
     const find = () => this.#topic(accessRules.produce, topic)
@@ -357,7 +360,8 @@ export class Gateway {
   ): Promise<FoundOffset> {
     if (typeof at !== 'object') return offsetAt(this.#authorizedContext(), topic, partition, at, isCommitted)
     const near = await this.#deps.routing.offsetNear(topic, partition, at.nearMs)
-    // Falls back to the exact lookup, which gives a valid result too and follows a leader change.
+    // If the approximate lookup is unavailable, use the exact one. Its result is valid too, and it follows a leader
+    // change.
     return near ?? offsetAt(this.#authorizedContext(), topic, partition, at.nearMs)
   }
 
@@ -425,8 +429,9 @@ export class Gateway {
   }
 
   /**
-   * Takes a group's next record from the node that holds its cursors. The caller reports through `settled` whether the
-   * reply was delivered. Returns null on a standalone broker, where the text service holds the cursors.
+   * Takes a group's next record for the text protocol from the group's coordinator, which holds the cursors. The caller
+   * reports through `settled` whether the reply was delivered. Returns null on a standalone broker, where the text
+   * service holds the cursors.
    */
   take(groupId: string, topic: Topic, wanted: TakeKind): Promise<Taken> | null {
     const { cursors } = this.#deps.routing
@@ -591,7 +596,10 @@ export class Gateway {
     }
   }
 
-  /** For a request that the gateway has authorized itself. No handler checks it again, whether on this node or on another. */
+  /**
+   * Builds a context that skips ACL checks, here and on other nodes, for a request that the gateway has already
+   * authorized.
+   */
   #authorizedContext(): RequestContext {
     this.#authorizedParts ??= { ...this.#deps, access: allowAll, forwarder: this.#deps.routing.forwarder }
     return this.#context(this.#authorizedParts)

@@ -3,9 +3,9 @@
  * flight. This node therefore acts as an idempotent producer on the clients' behalf: a batch that is resent, to the
  * same leader or the next, is written only once.
  *
- * Each partition has a lane with its own producer id and one batch in flight. Appends that arrive meanwhile are
- * combined into the next batch. After an unknown outcome the lane switches to a new producer id, and resends nothing
- * under the old one.
+ * Each partition has an append queue (`Lane`) with its own producer id and one batch in flight. Appends that arrive
+ * meanwhile are combined into the next batch. After an unknown outcome the queue switches to a new producer id, and
+ * resends nothing under the old one.
  */
 import type { NodeId, Offset, TopicId } from '../../base/ids.ts'
 import { withinBudget } from '../../base/memory-budget.ts'
@@ -87,7 +87,7 @@ const leaderless: AppendOutcome = {
 
 export class IdempotentAppender {
   readonly #deps: IdempotentAppenderDeps
-  /** Lanes by topic and partition, least recently used first. */
+  /** The append queue of each partition, least recently used first. */
   readonly #lanes = new Map<string, Lane>()
   #waitingBytes = 0
 
@@ -180,8 +180,8 @@ export class IdempotentAppender {
     if (error === 'NONE') lane.producer.sequence = (lane.producer.sequence + records.length) % sequenceCount
     else if (!faultsOfOne.has(error)) lane.producer = null
     if (!lostProducer.has(error)) return outcome
-    // A batch that was sent once and refused is not in the log, so it can be resent. After several attempts, the leader
-    // may have written it and then lost the producer state.
+    // A batch that was sent once and refused is not in the log, so it can be resent under a new producer id. After
+    // several attempts the outcome is unknown: the leader may have written the batch and then lost the producer state.
     return attempts === 1 && !isFresh ? this.#send(lane, records) : timedOutAppend
   }
 

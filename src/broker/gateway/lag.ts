@@ -1,8 +1,8 @@
 /** A consumer group's lag in one partition. */
 
 /**
- * Whether records count that were deleted before the group read them. Kafka's tools count them, although the group will never get
- * them. Both meanings are documented for users.
+ * Whether the lag includes records that were deleted before the group read them. Kafka's tools include them, although
+ * the group will never get them. The user documentation describes both definitions.
  */
 export type DeletedRecords = 'withDeleted' | 'withoutDeleted'
 

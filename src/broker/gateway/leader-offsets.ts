@@ -32,11 +32,17 @@ export interface LeaderFacts {
   /** Size of the open segment. `newestMs` is the timestamp of its newest record, or -1 if it is empty. */
   readonly openBytes: number
   readonly newestMs: number
-  /** Timestamp of the record requested by `timeOf`: -1 if it is unknown, `nothingToRead` if there is no such record. */
+  /**
+   * Timestamp of the record at the query's `timeOf` offset: -1 if it is unknown, `nothingToRead` if there is no such
+   * record.
+   */
   readonly writtenMs: number
 }
 
-/** Older releases take every negative time as unknown. */
+/**
+ * The `writtenMs` that means that no record is at or after the offset. Older releases read any negative value as
+ * unknown.
+ */
 export const nothingToRead = -2
 
 export interface FactsQuery {
@@ -100,8 +106,8 @@ export function factsHandler(storage: Storage, times: RecordTimestampCache): Han
 }
 
 /**
- * Requests partition facts from the leaders, in the order of `asked`. An entry is null if this node leads the partition
- * or its leader does not respond.
+ * Requests the partitions' offset ranges and sizes from their leaders, in the order of `asked`. An entry is null if
+ * this node leads the partition or its leader does not respond.
  */
 export async function askFacts(
   { storage, forwarder }: { readonly storage: Storage; readonly forwarder: RequestForwarder },

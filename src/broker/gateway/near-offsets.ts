@@ -1,4 +1,7 @@
-/** The request by which a node asks a partition's leader for `offsetNearTime`. Kafka's ListOffsets has only the exact lookup. */
+/**
+ * The internal request for an approximate offset lookup by time (`offsetNearTime`) at a partition's leader. Kafka's
+ * ListOffsets offers only the exact lookup.
+ */
 import { peerApi, peerTable } from '../../engine/api/peer-api.ts'
 import type { Storage } from '../../engine/api/storage.ts'
 import { kafkaErrors } from '../../wire/kafka-errors.ts'

@@ -1,4 +1,4 @@
-/** Looks up the offsets of partitions at their leaders, and reads and commits those of groups at their coordinators. */
+/** Looks up partition offsets at the leaders, and reads and commits group offsets at the coordinators. */
 import type { Offset } from '../../base/ids.ts'
 import type { PartitionStore, Topic } from '../../engine/api/storage.ts'
 import { apis } from '../../wire/api-keys.ts'
@@ -34,7 +34,10 @@ export async function offsetAt(
   return { error: errorOf(found), offset: offsetOrNull(found.offset) }
 }
 
-/** ListOffsets refuses a partition that is not ready. Only the forwarder would retry that, and a standalone broker has none. */
+/**
+ * Looks the offset up directly on a standalone broker. ListOffsets refuses a partition that is not ready, and only the
+ * request forwarder, which a standalone broker lacks, would retry that error.
+ */
 async function standaloneOffsetAt(
   partition: PartitionStore,
   at: ExactQuery,
@@ -82,7 +85,7 @@ export function listedOffsets(
   )
 }
 
-/** By partition; null where the group has committed nothing. */
+/** Returns the group's committed offset for each partition of the topic; null for a partition without one. */
 export async function committedOffsets(
   context: RequestContext,
   groupId: string,
@@ -101,7 +104,7 @@ export async function committedOffsets(
   return { error, offsets: partitionIndexes.map(index => offsetOrNull(offsets.get(index))) }
 }
 
-/** Commits as a client that is no member of the group. Null if the coordinator does not respond. */
+/** Commits offsets without being a member of the group. Returns null if the coordinator does not respond. */
 export async function commitOffsets(context: RequestContext, groupId: string, all: readonly TopicCommits[]) {
   const topics = all.map(({ topic, offsets }) => ({
     name: topic.name,
@@ -129,7 +132,8 @@ export async function commitOffset(
 ): Promise<KafkaErrorName> {
   const result = (await commitOffsets(context, groupId, [{ topic, offsets: [offset] }]))?.[0]
   const error = result === undefined ? 'COORDINATOR_NOT_AVAILABLE' : errorOf(result)
-  // OffsetCommit renames the coordinator's error for a topic that was deleted meanwhile. Callers on this node expect the original.
+  // For a topic that was deleted meanwhile, OffsetCommit turns the coordinator's UNKNOWN_TOPIC_OR_PARTITION into
+  // UNKNOWN_TOPIC_ID. Callers on a standalone broker expect the original error.
   return error === 'UNKNOWN_TOPIC_ID' && context.deps.forwarder === null ? 'UNKNOWN_TOPIC_OR_PARTITION' : error
 }
 

@@ -1,4 +1,4 @@
-/** The outcomes of the gateway's operations: NONE, or a Kafka error with a sentence for the client. */
+/** The outcomes of the gateway's operations: NONE, or a Kafka error with a message for the client. */
 import type { KafkaErrorName } from '../../wire/kafka-errors.ts'
 import type { AccessRule } from '../access/api-permissions.ts'
 

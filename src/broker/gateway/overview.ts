@@ -129,8 +129,8 @@ export class BrokerOverview {
   }
 
   /**
-   * Returns the queue problems of all nodes that respond. Returns none below the feature level of queues, because other
-   * nodes may not support the request.
+   * Returns the problems that the responding nodes report for their queues. Returns none while the cluster's feature
+   * level predates queues, because other nodes may not support the request.
    */
   async queueNotes(): Promise<readonly ClusterNote[]> {
     const { forwarder, storage, nodeQueues } = this.#deps
@@ -191,8 +191,8 @@ export class BrokerOverview {
   }
 
   /**
-   * Requests the facts of partitions that other nodes lead. Record timestamps that are already cached are not
-   * requested.
+   * Requests the offset ranges and record timestamps of partitions that other nodes lead. Timestamps that are already
+   * cached are not requested.
    */
   async #factsOf(placed: readonly Placed[], lookups: LookupBudget): Promise<readonly (LeaderFacts | null)[]> {
     const { cluster, storage } = this.#deps

@@ -1,4 +1,4 @@
-/** The counts of a queue, summed over the partitions of its topic. */
+/** A queue's job counts (ready, locked, dead and so on), summed over the partitions of its topic. */
 import type { Outcome, QueueCounts, QueueDescription } from '../queues/api.ts'
 import type { Gateway } from './gateway.ts'
 
@@ -27,7 +27,9 @@ const unknown: ShownCounts = {
   deadLetterProblem: null,
 }
 
-/** Fails if a partition does not respond: a sum without it would look like fewer jobs. */
+/**
+ * Sums a queue's job counts. Fails if a partition's leader does not respond, because a partial sum would be too low.
+ */
 export async function countQueue(gateway: Gateway, groupId: string, topic: string): Promise<Counted> {
   const described = await gateway.queues.describe(groupId, topic)
   if (described.error !== 'NONE' && described.error !== 'GROUP_ID_NOT_FOUND') return described
@@ -83,8 +85,8 @@ function totalsOf(all: readonly QueueCounts[]): QueueTotals {
 }
 
 /**
- * Counts every record as ready, for a cluster that has never used a queue. A query must not raise the cluster's feature
- * level.
+ * Counts every record as a ready job, for a cluster that has never used a queue. A read-only query must not raise the
+ * cluster's feature level to enable queues.
  */
 async function countRecords(gateway: Gateway, name: string): Promise<Counted> {
   const found = gateway.topic(name)

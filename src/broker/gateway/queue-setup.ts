@@ -1,6 +1,7 @@
 /**
- * Sets a queue up: its topic, its dead-letter topic and the configs of its group. Every program does this at every start, so only what
- * differs is changed, and only that needs an ACL. The settings are validated before anything is created.
+ * Sets up a queue: its topic, its dead-letter topic and the configs of its group. Every client program does this at
+ * every start, so only settings that differ are changed, and only those changes need an ACL. The settings are validated
+ * before anything is created.
  */
 import { groupConfig } from '../../config/group-configs.ts'
 import { newTopicNameProblem } from '../../config/topic-names.ts'
@@ -52,7 +53,8 @@ export async function setUpQueue(
   if (problem !== null) return { error: 'INVALID_CONFIG', message: problem }
   const changes = changesOfGroup(gateway, context, groupId, settings)
   const checked = await gateway.checkQueueGroup(groupId)
-  // A program that stores no configs can add jobs while the group has no coordinator.
+  // If no group config needs to change, ignore a failed check, so that a client can add jobs while the group has no
+  // coordinator.
   if (checked.error === 'GROUP_ID_NOT_FOUND' || (checked.error !== 'NONE' && changes.length > 0)) return checked
   const { partitions, deadLetters } = settings as { partitions?: number; deadLetters?: string }
   const refusal =
@@ -88,13 +90,14 @@ function changesOfGroup(gateway: Gateway, context: RequestContext, groupId: stri
     return value == null ? [] : [[name, String(value)] as const]
   })
   const copying = settings.deadLetters == null ? [] : [['errors.deadletterqueue.copy.record.enable', 'true'] as const]
-  // A client that may not describe the group does not learn here what its configs are.
+  // If the client may not describe the group, treat every config as changed, so that the result does not reveal the
+  // current values.
   const maySee = gateway.refusal(accessRules.describeGroups, groupId) === null
   const overrides = groupConfigsOf(context.deps.storage).overrides(groupId)
   return [...wanted, ...copying].filter(([name, value]) => !maySee || overrides.get(name) !== value)
 }
 
-/** Sets up the dead-letter topic. A worker needs no ACL for it if the group is already configured with that topic. */
+/** Sets up the dead-letter topic. A client needs no ACL for that topic if the group is already configured to use it. */
 async function setUpDeadLetters(gateway: Gateway, context: RequestContext, name: string, changes: Configs) {
   const refusal = await setUpTopic(gateway, context, name, undefined, deadLetterTopicConfig)
   const isKnown = changes.every(([config]) => config !== configNames.deadLetters)

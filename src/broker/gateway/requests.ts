@@ -1,6 +1,7 @@
 /**
- * Kafka's requests for callers that have no Kafka connection: handled here, or at the leader or coordinator that a client would
- * send them to. Another node trusts this one, so the caller's ACLs must be checked before a request is sent on.
+ * Runs Kafka requests for callers that have no Kafka connection. A request is handled on this node, or forwarded to the
+ * leader or coordinator. The receiving node trusts this one, so the caller's ACLs must be checked before a request is
+ * forwarded.
  */
 import { type NodeId, noTopicId, type TopicId, topicIdText } from '../../base/ids.ts'
 import type { RequestForwarder } from '../../engine/api/forward.ts'
@@ -35,7 +36,7 @@ type ForwardedRequest<A extends Api> = Omit<KafkaRequest<A>, 'handler'>
 type CoordinatorDeps = Pick<BrokerDeps, 'groups' | 'storage'>
 
 export interface Coded {
-  /** A handler may leave out NONE. */
+  /** Omitted means NONE. */
   readonly errorCode?: number | undefined
   readonly errorMessage?: string | null | undefined
 }
@@ -60,7 +61,9 @@ export function askCoordinator<A extends Api>(
   return forwardToCoordinator(forwarder, deps, groupId, request, outcomesIn)
 }
 
-/** As `askCoordinator`, for requests that only the nodes of a cluster send. */
+/**
+ * Like `askCoordinator`, for internal requests between the nodes of a cluster, which always go through the forwarder.
+ */
 export function forwardToCoordinator<A extends Api>(
   forwarder: RequestForwarder,
   deps: CoordinatorDeps,
@@ -94,7 +97,10 @@ export async function askLeaders<A extends Api, Result extends Coded & { readonl
   return new Map((await Promise.all(asking)).flat().map(result => [result.partitionIndex, result]))
 }
 
-/** Also if the leader or coordinator is this node: the forwarder repeats the request when it moves. */
+/**
+ * Sends the request through the forwarder, which retries it if the leader or coordinator moves. For that reason it is
+ * used even if the target is this node.
+ */
 async function forward<A extends Api>(
   forwarder: RequestForwarder,
   { api, body }: ForwardedRequest<A>,
@@ -111,12 +117,15 @@ async function forward<A extends Api>(
   return response as (Body<A['response']> & Draft<A['response']>) | null
 }
 
-/** -1 if the partition has no leader, or was deleted. */
+/** Returns the partition's leader, or -1 if the partition has no leader or was deleted. */
 export function leaderOf(storage: Storage, topicId: TopicId, index: number): NodeId {
   return storage.topicById(topicId)?.partitions[index]?.leader ?? (-1 as NodeId)
 }
 
-/** If the offsets topic does not exist yet, returns this node, whose handler then creates it. */
+/**
+ * Returns the group's coordinator. If the offsets topic does not exist yet, returns this node, whose handler creates
+ * it.
+ */
 export function coordinatorOf({ groups, storage }: CoordinatorDeps, groupId: string): NodeId {
   return groups.hasTopic ? groups.coordinatorOf(groupId) : storage.nodeId
 }

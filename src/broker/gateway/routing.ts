@@ -1,6 +1,7 @@
 /**
- * How the gateway reaches the leader of a partition and the coordinator of a group. The broker chooses once: `local-routing.ts` on a
- * standalone node, `cluster-routing.ts` in a cluster. The gateway has authorized the request and found its topic before.
+ * How the gateway reaches the leader of a partition and the coordinator of a group. The implementation is chosen at
+ * startup: `local-routing.ts` on a standalone node, `cluster-routing.ts` in a cluster. The gateway authorizes the
+ * request and looks up the topic before it calls these methods.
  */
 import type { Offset } from '../../base/ids.ts'
 import type { RequestForwarder } from '../../engine/api/forward.ts'
@@ -27,13 +28,19 @@ export interface Routing {
     nowMs: number,
   ): Promise<AppendOutcome>
   read(topic: Topic, partition: PartitionStore, request: RoutedRead): Promise<ReadResult>
-  /** `PartitionStore.offsetNearTime` at the leader; null if the leader cannot be asked for it. */
+  /**
+   * Looks up an approximate offset for a time at the leader (`PartitionStore.offsetNearTime`). Null if the leader is
+   * unreachable or cannot serve the lookup.
+   */
   offsetNear(topic: Topic, partition: PartitionStore, nearMs: number): Promise<FoundOffset | null>
   /** Returns the leaders' views of the partitions, in the given order. */
   views(partitions: readonly PartitionStore[]): Promise<readonly PartitionView[]>
   /** The metadata quorum as the controller knows it; null if the controller does not respond. */
   voters(): Promise<readonly Voter[] | null>
-  /** Sends requests about offsets and groups to their leader or coordinator. Null: this node handles them all (`requests.ts`). */
+  /**
+   * Sends requests about offsets and groups to their leader or coordinator. Null if this node handles them all
+   * (`requests.ts`).
+   */
   readonly forwarder: RequestForwarder | null
   /** Reaches the text protocol's cursors at a group's coordinator. Null on a standalone node, whose text service keeps them itself. */
   readonly cursors: Pick<CursorClient, 'take'> | null
@@ -48,7 +55,7 @@ export interface RoutedRead {
   readonly signal: AbortSignal
 }
 
-/** A number is a time in ms since 1970. `nearMs` asks for `PartitionStore.offsetNearTime`, which is cheaper. */
+/** A number is a time in ms since 1970. `nearMs` requests the cheaper, approximate lookup (`offsetNearTime`). */
 export type OffsetQuery = 'earliest' | 'latest' | number | { readonly nearMs: number }
 
 export interface FoundOffset {

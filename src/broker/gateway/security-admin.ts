@@ -1,4 +1,7 @@
-/** Users and ACLs for clients that do not use Kafka's protocol. Changes go through Kafka's handlers, with their checks. */
+/**
+ * Manages users and ACLs for clients that do not use Kafka's protocol. Changes go through Kafka's handlers and their
+ * checks.
+ */
 import { mechanismNumbers } from '../../cluster/security-state.ts'
 import type { Random } from '../../io/random.ts'
 import { type Acl, operations, resourceTypes } from '../../security/acl.ts'
@@ -58,7 +61,7 @@ export function setPassword(
 ): Promise<Done> {
   return asAdmin(gateway, accessRules.alterUserScramCredentials, async context => {
     const upsertions = []
-    // Hash sequentially, because hashing occupies a pool thread that disk syncs also need.
+    // Hash the password for one mechanism at a time, because hashing occupies a pool thread that disk syncs also need.
     for (const mechanism of scramMechanisms) {
       const how = { salt: random.bytes(saltBytes), iterations: iterationsOfNew }
       const saltedPassword = await saltPassword(mechanism, password, how)
@@ -147,7 +150,7 @@ export function explainAccess(
   }))
 }
 
-/** The operations on the cluster that `client` has now, and would not have after the change. */
+/** Returns the cluster operations that `client` may perform now, but would lose through the ACL change. */
 export function lostByChange(
   gateway: Gateway,
   client: Pick<AuthorizationRequest, 'principal' | 'alias' | 'host'>,

@@ -20,8 +20,8 @@ import {
 import type { Refused } from './outcomes.ts'
 
 /**
- * Identifies the requesting node and process. Together with `number` it identifies a take, so a retry gets the same
- * record.
+ * Identifies the requesting node and its process. With `number` it identifies one Take request, so that a retry gets
+ * the same record.
  */
 const taker = { nodeId: int32, boot: int64 }
 
@@ -29,8 +29,8 @@ const takeRequest = message({
   name: 'TakeRequest',
   ...peerTable('take'),
   /**
-   * `incarnation` lets the coordinator detect a restart of the requesting node, after which the reply's outcome will
-   * never be reported.
+   * `incarnation` lets the coordinator detect that the requesting node restarted, and so will never report whether the
+   * record reached the client.
    */
   body: { ...taker, incarnation: int64, number: int64, groupId: string, topicId: uuid, wanted: int8 },
 })
@@ -42,14 +42,14 @@ const takeResponse = message({
     errorCode: int16,
     /** Explains the error, or why the record is not text. */
     message: string,
-    /** The node that holds the record until the take is settled. */
+    /** The coordinator node, which reserves the record until a Settle request reports whether it was delivered. */
     nodeId: int32,
     outcome: int8,
     text: nullableBytes,
   },
 })
 
-/** Reports whether the replies for earlier takes were sent to the clients. */
+/** Reports whether the records from earlier Take requests were sent to the clients. */
 const settleRequest = message({
   name: 'SettleRequest',
   ...peerTable('settle'),
@@ -59,8 +59,9 @@ const settleRequest = message({
 const settleResponse = message({ name: 'SettleResponse', ...peerTable('settle'), body: { errorCode: int16 } })
 
 /**
- * A new coordinator requests the cursor positions of its predecessors. From then on they hand out no records for the
- * groups of that offsets partition. With `hasBegun`, the new coordinator confirms that it has taken the positions over.
+ * A group's new coordinator requests the cursor positions from the previous coordinators. Those then stop handing out
+ * records for the groups of that offsets topic partition. With `hasBegun`, the new coordinator confirms that it has
+ * taken the positions over.
  */
 const leaveRequest = message({
   name: 'LeaveRequest',
@@ -82,13 +83,13 @@ export const takeApi = peerApi('Take', takeRequest, takeResponse)
 export const settleApi = peerApi('Settle', settleRequest, settleResponse)
 export const leaveApi = peerApi('Leave', leaveRequest, leaveResponse)
 
-/** On the wire, a kind is encoded as its index in these lists. */
+/** On the wire, the Take request's `wanted` and the response's `outcome` are indexes into these lists. */
 export const wantedKinds = ['text', 'no text', 'nothing'] as const
 export const outcomeKinds = ['refused', 'text', 'passed', 'nothing', 'no text', 'good'] as const
 
 /**
- * `GET` wants a record that is text, and `SKIP` one that is not. A stopping node sends 'nothing' to make the next
- * coordinator take over.
+ * The kind of record to take: `GET` takes one that is valid text, and `SKIP` one that is not. A stopping node sends
+ * 'nothing' only to make the group's next coordinator take over the cursors.
  */
 export type TakeKind = 'text' | 'no text' | 'nothing'
 

@@ -31,7 +31,10 @@ export async function createTopic(context: RequestContext, asked: AskedTopic): P
   return outcome.error === 'NONE' ? { ...done, id: topicIdText(made?.topicId ?? noTopicId) } : outcome
 }
 
-/** A `Topic` is deleted by its id, so that a later topic of the same name is safe. Each caller words the errors for its own clients. */
+/**
+ * Deletes a topic. If given a `Topic`, deletes by id, so a recreated topic with the same name is not affected. Returns
+ * the handler's raw result, because each caller writes its own error messages.
+ */
 export async function deleteTopic(context: RequestContext, topic: Topic | string): Promise<Coded | undefined> {
   const asked = typeof topic === 'string' ? { name: topic, topicId: noTopicId } : { name: null, topicId: topic.id }
   const body = { topics: [asked], topicNames: [], timeoutMs }

@@ -15,7 +15,10 @@ import { sharedListenerOf } from '../request/nodes.ts'
 
 const softwareForm = /^[a-zA-Z0-9](?:[a-zA-Z0-9\-.]*[a-zA-Z0-9])?$/
 
-/** Share consumers need a connection to each leader, which a shared listener cannot offer. */
+/**
+ * APIs that a shared listener (one address for all brokers) does not advertise, because share consumers need a
+ * connection to each leader.
+ */
 const needLeaders: readonly Api[] = [apis.shareFetch, apis.shareAcknowledge]
 
 export const apiVersions = handler({

@@ -59,8 +59,8 @@ async function respond(
   return deps.groups.ask<ConsumerGroup, ConsumerGroupHeartbeatResponse>(consumerKind, {
     groupId,
     creates: joins && groupConfigs.hasLevel,
-    // Some clients repeat their subscription in every heartbeat. Small ones do not count as new memory, so those
-    // clients stay members when memory is short.
+    // Some clients repeat their subscription in every heartbeat. A small subscription is not charged to the
+    // coordinator's memory limit again, so those clients stay members when memory is short.
     bytes: joins || bytes > repeatedBytesMax ? bytes : 0,
     run: (group, step, pending) => heartbeat(group, step, pending, request, sender),
   })

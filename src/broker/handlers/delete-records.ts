@@ -71,7 +71,8 @@ function deleteFrom(
 /** Returns the error if DeleteRecords is not allowed on this topic, otherwise null. */
 export function whyNotTrimmed({ internal, settings }: Topic): KafkaErrorName | null {
   if (internal) return 'INVALID_TOPIC_EXCEPTION'
-  // A topic that is only compacted retains records by key, so its start cannot be deleted.
+  // Without `delete` in its cleanup policy, a compacted topic retains records by key, so they cannot be deleted by
+  // offset.
   return settings.compacts && !settings.deletesOld ? 'POLICY_VIOLATION' : null
 }
 

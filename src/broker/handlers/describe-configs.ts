@@ -98,7 +98,8 @@ function configsOf(
   context: RequestContext,
 ): readonly DescribedConfig<number>[] | ConfigRefusal {
   const { configs } = context.deps
-  // On a shared listener, the virtual broker id is also accepted, and the receiving node describes itself.
+  // On a shared listener (one address for all brokers), clients see one virtual broker id. Accept that id too, and
+  // describe the receiving node.
   const wrongName = () =>
     name === String(sharedBrokerOf(context)?.nodeId ?? '') ? null : brokerNameRefusal(context, name)
   if (type === resourceTypes.topic) {

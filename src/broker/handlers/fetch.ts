@@ -64,7 +64,8 @@ export const fetch = handler({
   api: apis.fetch,
 
   async handle(given: FetchRequest, context): Promise<FetchResponse> {
-    // Ignore the rack on a shared listener, because its clients cannot connect to a particular replica.
+    // Ignore the rack on a shared listener (one address for all brokers): its clients cannot connect to a particular
+    // replica.
     const request = given.rackId !== '' && sharedListenerOf(context) !== null ? { ...given, rackId: '' } : given
     const plan = planOf(request, context)
     if (typeof plan === 'string') return { errorCode: kafkaErrors[plan], responses: [] }
@@ -118,7 +119,10 @@ interface Plan {
   /** Returns all partitions in read order. It is lazy because most fetches of a session do not need the full list. */
   readonly all: () => readonly FetchPartition[]
   readonly session: FetchSession | null
-  /** The consumer's idle partitions, or null if the broker keeps no state for this consumer. */
+  /**
+   * The partitions in which nothing has changed since the consumer's last fetch. Null if the broker keeps no state for
+   * this consumer.
+   */
   readonly idle: IdlePartitions | null
   /** True for a full response, false for an incremental one with only the session's changes. */
   readonly full: boolean
@@ -139,8 +143,8 @@ function planOf(request: FetchRequest, context: RequestContext): Plan | KafkaErr
   if (sessionId !== 0 && (sessionEpoch === sessionEpochs.initial || sessionEpoch === sessionEpochs.final))
     fetchSessions.close(sessionId, principal)
   if (sessionEpoch === sessionEpochs.final) {
-    // Repeated fetches are tracked per connection. That cannot work for other nodes, which all share one connection
-    // object.
+    // Without a session, the broker remembers each connection's last fetch so that it can skip idle partitions. That
+    // cannot work for fetches from other nodes, which all share one connection object.
     const repeated =
       connection === peerConnection ? null : fetchSessions.repeated.follow(connection, request, byTopicId)
     return repeated === null ? fullPlan(askedPartitions(request)) : fullPlan(repeated.partitions, repeated.idle)
@@ -158,7 +162,8 @@ function planOf(request: FetchRequest, context: RequestContext): Plan | KafkaErr
   const all = () => [...session.partitions.values()].sort(byRank)
   const isEmpty = session.partitions.size === 0
   if (isEmpty) fetchSessions.close(session.id, principal)
-  // If the session ends here, send a full response without a session id, which tells the client that it has ended.
+  // The session ends if it is now empty or exceeds the limit on partitions. A full response without a session id tells
+  // the client so.
   return !fits || isEmpty ? fullPlan(all()) : { all, session, idle: session.idle, full: false }
 }
 
@@ -181,8 +186,8 @@ function forgottenKeys({ forgottenTopicsData }: FetchRequest): string[] {
 }
 
 /**
- * Whether idle partitions may be skipped. Not if the result depends on state whose changes no partition signals: the
- * lease, and whether a relay or a follower could serve the consumer.
+ * Whether the fetch may skip idle partitions. False if the result depends on state that can change while a partition
+ * stays idle: this node's lease, and whether a relay or a follower could serve the consumer.
  */
 function maySkip(idle: IdlePartitions, request: FetchRequest, context: RequestContext): boolean {
   const { storage, configs } = context.deps
@@ -233,8 +238,8 @@ async function readActive(
   const checking = confirm(read, request, context)
   if (checking === null) return read
   const found = await checking
-  // The partitions may get an error now, and the consumer must learn when it clears. So none may be skipped in the next
-  // fetch.
+  // The leadership check may have given the partitions an error, and the consumer must learn when that error clears. So
+  // the next fetch must not skip any of them.
   idle.activateAll()
   return { partitions: read.partitions, found }
 }
@@ -260,7 +265,10 @@ export const readHere: ReadHere = async (partitions, request, context) => {
   return confirm(read, request, context) ?? read.found
 }
 
-/** Confirms the leadership for results that need it. Returns null if all results can be returned as they are. */
+/**
+ * Confirms that this node is still the leader, for results that depend on it. Returns null if no result needs that
+ * check.
+ */
 function confirm(read: Read, request: FetchRequest, context: RequestContext): Promise<readonly ReadResult[]> | null {
   const { isLeased } = context.deps.storage
   if (!read.found.some(one => needsConfirmation(one, isLeased))) return null
@@ -304,21 +312,23 @@ async function find(
   const bytesMax = Math.max(0, Math.min(request.maxBytes, fetchBytesMax))
   const { answerMemory } = context.connection
   const signal = context.endOfWait ?? context.connection.signal
-  // If response memory has less free space than `minBytes`, do not wait for more data than fits.
+  // If the memory budget for responses has less free space than `minBytes`, do not wait for more data than fits.
   const isCut = answerMemory !== undefined && answerMemory.roomBytes < Math.min(request.minBytes, bytesMax)
   let found = wanted.length === 0 ? [] : await readInOrder(wanted, bytesMax, nothingChanged, answerMemory)
   const bytes = bytesOf(found)
   const bytesMissing = isCut && bytes > 0 ? 0 : Math.min(request.minBytes, bytesMax) - bytes
   const waitMs = waitMsWithin(context, Math.min(request.maxWaitMs, fetchWaitMsMax))
-  // Respond now if the object store is late: the read has already waited, and the next fetch finds the data. Also
-  // respond now for records sent from a file, whose range may end before the available data does.
+  // Respond now if an object store read is still pending: the fetch has already waited for it, and the next fetch finds
+  // the data. Also respond now for records sent directly from a file, whose range may end before the available data
+  // does.
   const isEnough =
     bytesMissing <= 0 ||
     wanted.some(({ referral }) => referral !== undefined) ||
     found.some(({ error, isLate, records }) => error !== 'NONE' || isLate === true || records instanceof RecordsInFile)
   const hasNoPartitions = wanted.length === 0 && (idle === null || idle.size + idle.woken.length === 0)
   if (isEnough || waitMs === 0 || hasNoPartitions) return checked(found)
-  // Drop the insufficient records and read them again later, so that a waiting fetch holds no record memory.
+  // The records are fewer than `minBytes`. Release them and read them again later, so that a waiting fetch holds no
+  // record memory.
   if (bytes > 0) found = found.map(withoutRecords)
   let changed = await context.deps.fetchWaits.until({ wanted, found, idle, bytesMissing, waitMs, signal })
   const wokenCount = idle?.woken.length ?? 0
@@ -332,8 +342,8 @@ async function find(
     changed = places
   }
   if (wokenCount > 0 || !wanted.every(isLedAsFound)) wanted = wantedOf(partitions, request, context)
-  // Try the referral again after the wait: at the end of a busy log, a follower may never be caught up at the moment a
-  // fetch arrives.
+  // After the wait, try again to refer the consumer to a follower in its rack. At the end of a busy log, a follower may
+  // never be caught up at the moment a fetch arrives.
   wanted = readReferrals.refer(wanted, rackId, context)
   if (rackId !== '') await whenStableKnown(wanted)
   return checked(await readInOrder(wanted, bytesMax, changed, answerMemory))
@@ -344,9 +354,9 @@ function withWoken(active: readonly FetchPartition[], idle: IdlePartitions | nul
 }
 
 /**
- * Fetches are too frequent for a Raft round each, so the lease normally guarantees that the returned offsets are
- * current. The lease is not enough for OFFSET_OUT_OF_RANGE: a consumer that has read further at a new leader would
- * reset its position.
+ * Whether a result requires confirming the leadership with the metadata quorum. Fetches are too frequent for a Raft
+ * round each, so this node's lease normally guarantees that the returned offsets are current. The lease is not enough
+ * for OFFSET_OUT_OF_RANGE: a consumer that has read further at a new leader would reset its position.
  */
 function needsConfirmation({ error, highWatermark }: ReadResult, isLeased: boolean): boolean {
   return error === 'OFFSET_OUT_OF_RANGE' || (!isLeased && highWatermark >= 0)
@@ -382,8 +392,8 @@ async function confirmed(
 }
 
 /**
- * Whether to catch up with the metadata before reading. A follower that gets a fetch beyond its log end may not have
- * seen a roll yet.
+ * Whether to catch up with the metadata before reading. That is needed for an unknown topic, and for a fetch beyond a
+ * follower's log end: the follower may not have seen a segment roll yet.
  */
 function needsNewerMetadata({ error, partition, from, isFollowed }: PartitionRead): boolean {
   if (partition !== null) return isFollowed && from > partition.logEndOffset

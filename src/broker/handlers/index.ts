@@ -134,5 +134,5 @@ export const handlers: readonly Handler[] = [
   shareAcknowledge,
 ]
 
-/** In order of their keys. */
+/** The APIs that the broker serves, sorted by API key. */
 export const served = handlers.map(({ api }) => api).sort((a, b) => a.key - b.key)

@@ -155,8 +155,8 @@ class TopicAutoCreation {
   }
 
   /**
-   * Has the coordinator create an internal topic with its own settings. Monitors such as Burrow request the topic
-   * before any group exists.
+   * Lets the group or transaction coordinator create its internal topic, with that coordinator's settings. Monitors
+   * such as Burrow request `__consumer_offsets` before any group exists.
    */
   async #makeInternal(name: string): Promise<TopicAnswer> {
     const { storage, groups, transactions, clock } = this.#context.deps

@@ -37,8 +37,8 @@ export const offsetFetch = handler({
   api: apis.offsetFetch,
 
   async handle(request: OffsetFetchRequest, context): Promise<OffsetFetchResponse> {
-    // Catch up first: a coordinator that was replaced without knowing it would return offsets older than those its
-    // successor has accepted.
+    // Catch up with the metadata first: a coordinator that was replaced without knowing it would return offsets older
+    // than those its successor has accepted.
     const isConfirmed = await context.deps.storage.catchUp()
     return fetchGroups(request, context, isConfirmed)
   },
@@ -51,8 +51,9 @@ export const offsetFetch = handler({
 })
 
 /**
- * For callers on the coordinator's own node, which need no round trip to a quorum: a standalone broker cannot be replaced, and the
- * cursors of the text protocol rely on the coordinator's lease.
+ * OffsetFetch without the quorum round trip that confirms that this node is still the coordinator. Callers on the
+ * coordinator's own node do not need it: a standalone broker cannot be replaced, and the text protocol's cursors rely
+ * on the coordinator's lease.
  */
 export const unconfirmedOffsetFetch: Handler = {
   ...offsetFetch,

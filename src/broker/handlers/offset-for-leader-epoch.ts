@@ -1,7 +1,7 @@
 /**
  * OffsetForLeaderEpoch: returns the end offset of a leader epoch. A client that has read beyond that offset in that
- * epoch has read records that were lost with their writer, and must seek back. For an epoch without records, the latest
- * earlier epoch is returned.
+ * epoch has read records that were lost when the leader failed, and must seek back. For an epoch without records, the
+ * latest earlier epoch is returned.
  *
  * Version 2+ checks the client's current leader epoch. Version 3+ has a replica id, which tidelog ignores.
  */

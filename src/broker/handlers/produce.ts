@@ -68,7 +68,8 @@ export const produce = handler({
   async handle(request: ProduceRequest, context): Promise<ProduceResponse | null> {
     rejectEmptyRequest(request, context)
     const { clock, produceOrders } = context.deps
-    // No ordering is needed with acks=0, which is never retried, or for requests from other nodes, which are unordered.
+    // Order after a refused batch need not be tracked with acks=0, which is never retried, or for requests from other
+    // nodes, which are unordered.
     const hasOrder = request.acks !== 0 && context.connection !== peerConnection
     const appends = new InFlightAppends(hasOrder ? produceOrders.of(context.connection) : null)
     const waitMs = waitMsWithin(context, Math.max(request.timeoutMs, waitMsMin))
@@ -115,9 +116,9 @@ export const produce = handler({
 
 /**
  * Closes the connection on a produce request without topics, to work around a kafkajs (2.2.4) bug. If a node dies while
- * kafkajs reads metadata, it can confuse two nodes from then on. It finds no partitions for the leader, sends it an
- * empty request, and treats the empty response as the acknowledgement of records that it never sent. A closed
- * connection makes it report an error instead. This cannot happen with a single node.
+ * kafkajs reads metadata, the client can confuse two nodes from then on. It then finds no partitions for the leader,
+ * sends an empty request, and treats the empty response as the acknowledgement of records that it never sent. A closed
+ * connection makes kafkajs report an error instead. The bug cannot occur with a single node.
  */
 function rejectEmptyRequest({ topicData, acks }: ProduceRequest, { deps }: RequestContext): void {
   if (topicData.length > 0 || acks === 0 || deps.storage.nodes().length === 1) return
@@ -191,7 +192,10 @@ function mayUseId({ transactionalId }: ProduceRequest, { deps, principal }: Requ
   return transactionalId === null || deps.access.check(principal, accessRules.endTxn, transactionalId)
 }
 
-/** Passes the batch to the relay. Returns null if this node must append or refuse it locally, as Kafka does. */
+/**
+ * Passes the batch to the relay, which forwards it to the partition's leader. Returns null if this node must append or
+ * refuse the batch locally, as Kafka does.
+ */
 function relayBatch(
   { topic, index, records }: { topic: Topic; index: number; records: Rope | null },
   place: ProduceOrderSlot | null,
@@ -214,7 +218,10 @@ function relayBatch(
   return relaying.append(batch, header, place, context)
 }
 
-/** With `tidelog.produce.forward=false`, only the clients of a zone or of a shared listener need the relay. */
+/**
+ * Whether this client's batches go through the relay, which forwards them to the leader. With
+ * `tidelog.produce.forward=false`, that applies only to clients with a known zone or on a shared listener.
+ */
 function usesRelay(context: RequestContext): boolean {
   const { deps, connection } = context
   if (deps.relaying == null || !isOfClient(connection)) return false
@@ -249,7 +256,7 @@ class InFlightAppends {
     return this.#order?.place(this.#number, topic, index) ?? null
   }
 
-  /** Finalizes the outcomes. Returns a promise if the response must wait. */
+  /** Settles each partition's final result for the response. Returns a promise if the response must be delayed. */
   end(topics: readonly TopicAppends[]): Promise<void> | null {
     this.#hasEnded = true
     this.#timer?.cancel()
@@ -262,8 +269,8 @@ class InFlightAppends {
   }
 
   /**
-   * Whether the log has stored all batches, so that the request's memory can be released. A batch that was refused or
-   * timed out may still be read.
+   * Whether the log has stored all batches, so that the request's memory can be released. The bytes of a batch that was
+   * refused or timed out may still be in use.
    */
   get areStored(): boolean {
     return this.#underway === 0 && this.#areTaken

@@ -99,7 +99,7 @@ function forgottenOf({ forgottenTopicsData }: ShareFetchRequest): QueuePartition
   return forgottenTopicsData.flatMap(({ topicId, partitions }) => partitions.map(partition => ({ topicId, partition })))
 }
 
-/** One result for each partition of the session. */
+/** Locks records for the member. Returns one result for each partition of the share session. */
 async function fetch(
   session: ShareSession,
   request: ShareFetchRequest,
@@ -139,7 +139,8 @@ async function fetch(
   }
   const elsewhere = fetched.flatMap(one => ledByOtherNode(one, context) ?? [])
   const view = elsewhere.length === 0 ? null : ClientZoneView.of(context)
-  // Relays do not forward ShareFetch, so this client's metadata must name the real leaders from now on.
+  // Metadata told this client that a relay node in its zone is the leader. Relays do not forward ShareFetch, so this
+  // client's metadata must name the real leaders from now on.
   if (view !== null && elsewhere.some(partition => view.relayOf(partition) !== null))
     context.deps.relaying?.noteRack(context, noRelays)
   if (bytes === 0 && elsewhere.length === 0)

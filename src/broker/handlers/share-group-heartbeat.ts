@@ -14,7 +14,7 @@ import { accessRules, topicRules } from '../access/api-permissions.ts'
 import type { RequestContext } from '../request/context.ts'
 import { handler } from '../request/handler.ts'
 
-/** Kafka's limit: the length of a UUID as text. */
+/** Kafka's limit on a member id: the length of a UUID as text. */
 const memberIdLengthMax = 36
 
 export const shareGroupHeartbeat = handler({

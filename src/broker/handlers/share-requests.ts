@@ -14,7 +14,7 @@ import type { RequestContext } from '../request/context.ts'
 import { findTopic } from '../request/find-partition.ts'
 import type { LeaderHints } from '../request/leader-hints.ts'
 
-/** A ShareFetch has all these fields too. */
+/** The fields that both requests have: ShareFetch includes all those of ShareAcknowledge. */
 type ShareRequest = ShareAcknowledgeRequest
 
 export interface NamedPartition extends QueuePartition {
@@ -25,7 +25,7 @@ export interface Acknowledged extends QueuePartition {
   readonly error: KafkaErrorName
 }
 
-/** Kafka's limit: the length of a UUID as text. */
+/** Kafka's limit on a member id: the length of a UUID as text. */
 const memberIdLengthMax = 36
 const renewType = 4
 /**
@@ -123,8 +123,8 @@ export function acknowledge(
 }
 
 /**
- * Returns the `currentLeader` field, or -1 values without a hint. The field is mandatory in these responses, and its
- * zero value would name node 0.
+ * Returns the response's `currentLeader` field, with -1 values if there is no leader hint. The field is mandatory in
+ * these responses, and its zero value would name node 0.
  */
 export function leaderOf(hints: LeaderHints, error: KafkaErrorName, { topicId, partition }: QueuePartition) {
   const leader = hints.of(error, '', topicId, partition)?.currentLeader ?? noLeader

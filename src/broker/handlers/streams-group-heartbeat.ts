@@ -100,7 +100,10 @@ function addedBytes({ topology, processId, rackId, userEndpoint, clientTags }: S
   return texts.reduce((sum, text) => sum + (text?.length ?? 0), topology === null ? 0 : topologyBytes(topology))
 }
 
-/** Returns each topic that could not be created, with the reason. The next heartbeat tries again. */
+/**
+ * Creates the topology's missing internal topics. Returns those that failed, with the reason; the next heartbeat
+ * retries them.
+ */
 async function create(missing: readonly InternalTopic[], context: RequestContext): Promise<string[]> {
   const topics = missing.map(({ name, partitions, replicationFactor, topicConfigs }) => ({
     name,

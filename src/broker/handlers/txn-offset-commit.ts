@@ -68,7 +68,7 @@ function inTermsOf(version: number, error: KafkaErrorName): KafkaErrorName {
     case 'NOT_ENOUGH_REPLICAS':
       return 'COORDINATOR_NOT_AVAILABLE'
     // The previous transaction has not finished, so the client must retry. Before version 5 it gets
-    // COORDINATOR_LOAD_IN_PROGRESS, except producers before Kafka 2.0, which treat that error as fatal.
+    // COORDINATOR_LOAD_IN_PROGRESS. Producers before Kafka 2.0 treat that as fatal, and get COORDINATOR_NOT_AVAILABLE.
     case 'CONCURRENT_TRANSACTIONS':
     case 'COORDINATOR_LOAD_IN_PROGRESS':
       if (version >= 5) return error

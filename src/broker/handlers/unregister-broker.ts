@@ -1,6 +1,6 @@
 /**
- * UnregisterBroker: the same as `tidelog cluster remove`. Unlike Apache Kafka it refuses a node that segments still need, and it succeeds
- * for a node that was removed before.
+ * UnregisterBroker: the same as `tidelog cluster remove`. Unlike in Apache Kafka, the request fails for a node whose
+ * replicas are still needed, and succeeds for a node that was already removed.
  */
 import type { NodeId } from '../../base/ids.ts'
 import { apis } from '../../wire/api-keys.ts'

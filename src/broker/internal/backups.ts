@@ -47,7 +47,10 @@ export const beginBackupApi = peerApi(
       nodes: int32,
       files: int32,
       hasDisklessTopics: tagged(0, 0, bool, false),
-      /** Set by a stateless node: the URL of the object store to copy instead. No backup has begun in that case. */
+      /**
+       * Set by a stateless node, whose data is all in the object store: the URL of that store, which the client copies
+       * instead. No backup has begun in that case.
+       */
       statelessStore: tagged(1, 0, string, ''),
     },
   }),
@@ -142,7 +145,7 @@ const handlers: readonly Handler[] = [
     return { ...done, pieces: pieces.map(piece => ({ ...piece, bytes: ropeOf(piece.bytes) })) }
   }),
   backupHandler(endBackupApi, async (backups, { backup }) => {
-    // The client has all the data, and need not wait until the kept files are deleted.
+    // Do not wait until the files kept for the backup are deleted: the client already has all the data.
     void backups.end(backup)
     return done
   }),

@@ -1,4 +1,7 @@
-/** The request behind `tidelog cluster drain`, `undrain` and `remove`. Any node responds, with the node's state afterwards. */
+/**
+ * The request behind `tidelog cluster drain`, `undrain` and `remove`. Any node serves it. The response has the target
+ * node's state after the change.
+ */
 import type { NodeId } from '../../base/ids.ts'
 import { departureActions } from '../../engine/api/departures.ts'
 import { peerApi, peerTable } from '../../engine/api/peer-api.ts'

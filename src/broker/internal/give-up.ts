@@ -1,7 +1,7 @@
 /**
- * The request behind `tidelog cluster give-up`. It lists records whose replicas are all lost or corrupt, and gives them
- * up if the operator accepts the loss. Any node serves it. Records are never given up automatically: until the operator
- * does so, reads of them fail and the cluster is unhealthy.
+ * The request behind `tidelog cluster give-up`. It lists records whose replicas are all lost or corrupt, and drops them
+ * from the log if the operator accepts the loss. Any node serves it. Such records are never dropped automatically:
+ * until the operator gives them up, reads of them fail and the cluster is unhealthy.
  */
 import { TidelogError } from '../../base/errors.ts'
 import type { Command } from '../../cluster/commands.ts'
@@ -135,7 +135,10 @@ function offsetsOf({ topic, partition, range: { base, end, bytes } }: Lost) {
   return { topic, partition: partition.index, start: base, end, bytes }
 }
 
-/** Gives up the sealed ranges. Returns null on success, or the reason for the first failure. */
+/**
+ * Drops the lost offset ranges that are in sealed segments. Returns null on success, or the reason for the first
+ * failure.
+ */
 async function giveUp(lost: readonly Lost[], context: RequestContext): Promise<string | null> {
   const { health } = context.deps.storage
   const sealed = lost.filter(({ range }) => range.end !== null)

@@ -1,6 +1,6 @@
 /**
- * The request behind `tidelog store sweep`. It returns the results of the object store's sweep for orphaned objects,
- * and with `goOn` resumes a sweep that has stopped. Only the controller sweeps, so only it has these results.
+ * The request behind `tidelog store sweep`. It returns the results of the sweep that deletes orphaned objects from the
+ * object store, and with `goOn` resumes a sweep that has stopped. Only the controller sweeps and has these results.
  */
 
 import { peerApi, peerTable } from '../../engine/api/peer-api.ts'

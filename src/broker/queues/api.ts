@@ -9,8 +9,9 @@ import type { KafkaRecord } from '../../wire/records.ts'
 
 export interface Queues {
   /**
-   * Locks records at one leader. Resolves as soon as a record is available, or with none after `waitMs`. Needs READ on
-   * the group and on the topic. Charges `consumer_byte_rate`; as after a read, the caller must apply the throttle time.
+   * Locks records at one partition leader and returns them. Resolves as soon as a record is available, or with none
+   * after `waitMs`. Needs READ on the group and on the topic. Charges `consumer_byte_rate`; as after a read, the caller
+   * must apply the throttle time.
    */
   take(request: TakeRequest): Promise<Outcome<Taken>>
   /**
@@ -23,11 +24,12 @@ export interface Queues {
     acknowledgements: readonly Acknowledgement[],
   ): Promise<Outcome<{ readonly results: readonly Outcome<Acknowledged>[] }>>
   /**
-   * Returns the counts of all partitions of `topic`. Without a topic, it covers every topic that the group has used and
-   * the caller may describe. Needs DESCRIBE on the group.
+   * Returns the queue's job counts for all partitions of `topic`. Without a topic, it covers every topic that the group
+   * has used and the caller may describe. Needs DESCRIBE on the group.
    *
-   * With `scrape` (for metrics), it waits at most `scrape.waitMs` for leaders, and a leader that is short of memory
-   * loads no queue for it. `hasBegun` is true if the group has stored state for one of the topics.
+   * With `scrape` (for metrics), the call waits at most `scrape.waitMs` for leaders, and a leader that is short of
+   * memory does not load the queue just to count it. `hasBegun` is true if the group has stored state for one of the
+   * topics.
    */
   describe(
     groupId: string,
@@ -63,7 +65,7 @@ export interface TakeRequest {
   readonly recordsMax?: number
   /** Approximate limit; at least one record is returned, however large. Default: 1 MiB. */
   readonly bytesMax?: number
-  /** Default: 0. */
+  /** How long to wait if no record is available. Default: 0. */
   readonly waitMs?: number
   /**
    * Ends the wait. Records that were already locked for the caller are released, which does not count as a failed
@@ -86,14 +88,20 @@ export interface TakenRecord extends KafkaRecord {
   /** 1 for the first delivery. */
   readonly deliveryCount: number
   readonly lockMs: number
-  /** Letters, digits and hyphens. Valid at any node and on any connection while the lock lasts; a renewal does not change it. */
+  /**
+   * Token for acknowledging this delivery, made of letters, digits and hyphens. Valid at any node and on any connection
+   * while the lock lasts; a renewal does not change it.
+   */
   readonly receipt: string
 }
 
 export const acknowledgementTypes = ['accept', 'release', 'reject', 'renew'] as const
 export type AcknowledgementType = (typeof acknowledgementTypes)[number]
 
-/** Fails with INVALID_RECORD_STATE if the lock is lost, and with INVALID_REQUEST if the receipt is malformed. */
+/**
+ * The acknowledgement of one record. It fails with INVALID_RECORD_STATE if the record's lock is lost, and with
+ * INVALID_REQUEST if the receipt is malformed.
+ */
 export interface Acknowledgement {
   readonly receipt: string
   /**
@@ -101,7 +109,7 @@ export interface Acknowledgement {
    * a failed delivery.
    */
   readonly type: AcknowledgementType | 'giveBack'
-  /** With `release`: replaces the group's backoff. */
+  /** With `release`: the delay before redelivery, instead of the group's backoff. */
   readonly delayMs?: number
 }
 
@@ -119,11 +127,11 @@ export interface QueueDescription {
 }
 
 export interface QueueCounts {
-  /** The lowest unfinished offset. */
+  /** The lowest offset that the queue has not finished processing. */
   readonly startOffset: Offset
   /**
-   * Includes the offsets that the queue has not read yet. Some of them may turn out to be delayed or blocked, or to
-   * hold no record.
+   * Records that are available for delivery. Includes offsets that the queue has not read yet, which may turn out to be
+   * delayed or blocked, or to hold no record.
    */
   readonly ready: number
   readonly locked: number
@@ -132,7 +140,7 @@ export interface QueueCounts {
   readonly blocked: number
   /** Records that were rejected or reached the delivery limit, and were not retried since. */
   readonly dead: number
-  /** Records that retention deleted before they were finished. */
+  /** Records that retention deleted before the queue had finished processing them. */
   readonly expired: number
   /** Age of the first record that is unfinished and not delayed; 0 if there is none, null if its time is unknown. */
   readonly oldestAgeMs: number | null

@@ -1,7 +1,7 @@
 /**
  * Reads partitions for queues and caches the batches for a few seconds. Workers take a batch's records one by one, and
- * should not each read and decompress the whole batch. All groups share the cache. Committed batches change only if a
- * partition loses its tail, so entries from an earlier leader epoch are not used.
+ * should not each read and decompress the whole batch. All groups share the cache. Committed batches change only if the
+ * end of a partition's log is lost, so entries from an earlier leader epoch are not used.
  */
 import type { Offset } from '../../base/ids.ts'
 import { withinBudget } from '../../base/memory-budget.ts'

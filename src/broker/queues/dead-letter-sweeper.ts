@@ -31,7 +31,7 @@ export class DeadLetterSweeper {
     this.arm()
   }
 
-  /** Starts the timer if the cluster has the feature level of queues. Call it after every metadata change. */
+  /** Starts the sweep timer if the cluster's feature level supports queues. Call it after every metadata change. */
   arm(): void {
     const { storage, clock, fail } = this.#deps
     if (this.#timer !== null || this.#isClosed || !groupConfigsOf(storage).hasLevel) return

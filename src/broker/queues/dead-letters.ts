@@ -1,7 +1,7 @@
 /**
- * Writes dead letters (KIP-1191). The core first marks a record as dead durably, then the dead letter is appended, and
- * then the record is finished. A crash may therefore duplicate a dead letter but never loses one. If the append fails,
- * the dead letter stays pending and the problem is reported.
+ * Writes failed records to the dead-letter topic (KIP-1191). The queue first marks a record as dead durably, then the
+ * dead letter is appended, and then the record is marked as finished. A crash may therefore duplicate a dead letter but
+ * never loses one. If the append fails, the dead letter stays pending and the problem is reported.
  *
  * As in Kafka, the broker writes dead letters without a principal. To keep that safe, a group's config can only name a
  * topic that has the required prefix and whose own config allows dead letters.
@@ -50,15 +50,15 @@ export interface LetterAddress {
   readonly topic: string
   readonly partition: number
   readonly offset: number
-  /** Null for a letter that Kafka wrote. */
+  /** Parsed from the `tidelog-origin` header. Null for a dead letter that Apache Kafka wrote. */
   readonly origin: { readonly topicId: string; readonly leaderEpoch: number; readonly ownerEpoch: number } | null
 }
 
 const headerPrefix = '__dlq.errors.'
 /**
- * tidelog's own header, with the topic id, leader epoch and owner epoch. Kafka's headers cannot distinguish a record
- * from a later one at the same offset, in a topic that was recreated or has lost its tail. Nor do they show whether the
- * queue was reset since.
+ * tidelog's own header, with the topic id, leader epoch and the queue's owner epoch. Kafka's headers cannot distinguish
+ * a record from a later one at the same offset, after the topic was recreated or the end of its log was lost. Nor do
+ * they show whether the queue was reset since.
  */
 const originHeader = 'tidelog-origin'
 const enableConfig = 'errors.deadletterqueue.group.enable'
@@ -76,9 +76,9 @@ const retryMs = 1_000
 const lateAttemptsMax = 200
 const lateAgainMs = 50
 
-/** Writes the letters of one queue, one batch at a time. */
+/** Writes the dead letters of one queue partition to the dead-letter topic, one batch at a time. */
 export class DeadLetterWriter {
-  /** Why the last attempt failed. */
+  /** Why the last attempt to write dead letters failed, or null. */
   problem: string | null = null
   readonly #deps: DeadLetterDeps
   readonly #source: Source
@@ -92,7 +92,10 @@ export class DeadLetterWriter {
     this.#topicName = topicName
   }
 
-  /** The queue calls this after every step, and at least once a second. */
+  /**
+   * Starts writing if dead letters are pending. The queue calls this after every state change, and at least once a
+   * second.
+   */
   start(): void {
     if (this.#isWriting) return
     if (this.#source.core.deadLetters(1).length === 0) this.problem = null
@@ -201,7 +204,7 @@ export function addressOf({ headers }: KafkaRecord): LetterAddress | null {
   const [groupId, topic, partition, offset] = [text('group'), text('topic'), text('partition'), text('offset')]
   if (!/^\d{1,9}$/.test(partition) || !/^\d{1,15}$/.test(offset)) return null
   const originText = headers.findLast(({ key }) => key === originHeader)?.value?.toString() ?? ''
-  // A letter without an owner epoch counts as newer than every reset.
+  // A dead letter whose header has no owner epoch counts as newer than every reset of the queue.
   const [, topicId, leaderEpoch, ownerEpoch = Number.POSITIVE_INFINITY] =
     /^([0-9a-f]{32}):(\d{1,10})(?::(\d{1,16}))?$/.exec(originText) ?? []
   const origin =
@@ -210,8 +213,9 @@ export function addressOf({ headers }: KafkaRecord): LetterAddress | null {
 }
 
 /**
- * Returns a predicate for outdated dead letters. One is outdated if its record is gone, so that another may have its
- * offset, or if a reset has made the record deliverable again. `queues` are the summaries of the group's queues.
+ * Returns a predicate for dead letters that must not be retried. A dead letter is outdated if its original record is
+ * gone, so that another record may have that offset, or if an offset reset has made the record deliverable again.
+ * `queues` are the summaries of the group's queues.
  */
 export function outdatedAmong(queues: readonly StoredSummary[]): (topic: Topic, letter: LetterAddress) => boolean {
   const restarts = new Map(queues.map(queue => [`${queue.topicId} ${queue.partition}`, queue.restarts]))

@@ -42,8 +42,8 @@ export interface AcquireRequest extends Member {
   /** Size limit of the result. The first batch is returned even if it is larger. */
   readonly bytesMax: number
   /**
-   * Response memory. Its free space at the time of locking also limits the result's size. The caller charges the bytes
-   * to it.
+   * The memory budget for responses. Its free space when the records are locked also limits the result's size. The
+   * caller charges the result's bytes to this budget.
    */
   readonly memory?: { readonly roomBytes: number } | undefined
   readonly waitMs: number
@@ -54,7 +54,7 @@ export interface Acquired {
   readonly error: KafkaErrorName
   /** Batches that contain every acquired offset, and possibly others. The caller need not release their memory. */
   readonly records: Rope
-  /** Ascending and disjoint. */
+  /** The offset ranges that were locked for the member, ascending and disjoint. */
   readonly ranges: readonly AcquiredRange[]
 }
 

@@ -26,7 +26,7 @@ const none = -1 as NodeId
 export const leaderSilent = failure('LEADER_NOT_AVAILABLE', "The partition's leader does not respond; try again.")
 
 /**
- * Each call goes to the leader of the first partition that it names, and resolves to null if that leader does not
+ * Each method calls the leader of the first partition in its request, and resolves to null if that leader does not
  * respond.
  */
 export class QueueLeaderRouter {
@@ -70,8 +70,8 @@ export class QueueLeaderRouter {
   }
 
   /**
-   * Returns a lookup of the remote leader, or null if this node handles the call. That includes a partition without a
-   * leader, for which this node returns the error.
+   * Returns a function that looks up the partition's leader on another node. Returns null if this node handles the
+   * call: it is the leader, or the partition has no leader and this node returns the error.
    */
   #remote(topicId: TopicId, index = 0): (() => NodeId) | null {
     const { storage, forwarder } = this.#deps

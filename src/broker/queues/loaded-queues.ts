@@ -1,6 +1,7 @@
 /**
- * The queues that this node has in memory. A queue is loaded when a request first needs it, and dropped when this node no longer leads
- * its partition, when the coordinator has reset or deleted it, or when it is idle. One timer serves all of them.
+ * The queues (one per share group and partition) that this node has in memory. A queue is loaded when a request first
+ * needs it. It is unloaded when this node no longer leads its partition, when the coordinator has reset or deleted it,
+ * or when it is idle. One timer serves all queues.
  */
 
 import { bytesText } from '../../base/bytes-text.ts'
@@ -43,7 +44,7 @@ export type Beginning = 'earliest' | 'latest' | null
 interface Group {
   readonly queues: Map<PartitionStore, QueueDriver>
   readonly activity: QueueCounters
-  /** When the owner epochs are next compared with the coordinator's. */
+  /** When to next ask the coordinator whether it has reset or fenced any of the group's queues. */
   checkAtMs: number
 }
 
@@ -136,7 +137,8 @@ export class LoadedQueues {
 
   configOf(groupId: string): ShareGroupConfig {
     const { share } = groupConfigOf(this.#deps, groupId)
-    // A retry group has no delivery limit, so that a dead letter whose retry fails stays available for the next retry.
+    // The internal group that retries dead letters has no delivery limit, so that a dead letter whose retry fails stays
+    // available for the next retry.
     return groupId.startsWith(retryGroupPrefix) ? { ...share, deliveryCountLimit: Number.MAX_SAFE_INTEGER } : share
   }
 
@@ -164,7 +166,7 @@ export class LoadedQueues {
 
   /**
    * Returns a queue that may deliver records, synchronously if it is already loaded. Fails with OFFSET_NOT_AVAILABLE if
-   * the queue has no state and `beginning` is null.
+   * the queue has no stored state and `beginning`, its default start position, is null.
    */
   open(groupId: string, id: QueueId, beginning: Beginning): QueueDriver | Failure | Promise<QueueDriver | Failure> {
     const partition = this.led(id)
@@ -175,8 +177,8 @@ export class LoadedQueues {
     const queue = this.find(groupId, partition)
     if (queue === undefined) return this.#loadOnce(groupId, partition, beginning)
     if (queue.starter === 'nobody' && beginning !== null) {
-      // The queue was loaded only for its counts, so it has no locks. Reload it, which stores the kind of client that
-      // started the group.
+      // The queue was loaded only to count its jobs, so it has no locks. Reload it, so that the coordinator stores
+      // whether a Kafka client or a tidelog client started the group.
       queue.retire()
       return this.#loadOnce(groupId, partition, beginning)
     }
@@ -185,8 +187,8 @@ export class LoadedQueues {
   }
 
   /**
-   * Like `open`, for metrics. Once the node is at half of its limits, this neither loads a queue nor keeps an idle one
-   * loaded.
+   * Like `open`, for metrics. Once half of the node's limit on queue memory or queue count is used, this call neither
+   * loads a queue nor keeps an idle one loaded.
    */
   observe(groupId: string, id: QueueId): ReturnType<LoadedQueues['open']> {
     const hasRoom = this.memoryBytes <= this.memoryBytesMax / 2 && this.#count + this.#loading.size < queuesMax / 2
@@ -241,12 +243,13 @@ export class LoadedQueues {
     const starter = beginning === null ? 'nobody' : starterOf[beginning]
     const load = (start: Offset | null) =>
       store.load(groupId, { topicId, partition: index, leaderEpoch, start, starter })
-    // Wait until the former leader's lease has expired. A take writes nothing and so cannot be fenced; otherwise the
-    // former leader could deliver records that this node's workers have already accepted.
+    // Wait until the former leader's lease has expired. Locking a record writes nothing and so cannot be fenced: until
+    // then the former leader could deliver records that this node's consumers have already accepted.
     if (partition.mayHaveRival) return notLeader
-    // The group's configs may just have been set through another node, and they decide where a new queue begins.
+    // Catch up with the metadata: the group's configs decide where a new queue begins, and may just have been set
+    // through another node.
     if (!(await storage.catchUp())) return notLeader
-    // A search by time may need the object store, so it is made only for a queue that is new.
+    // Finding a start offset by time may need the object store, so first check whether the queue has stored state.
     const mayBeStored = beginning === null || this.#resetOf(groupId, beginning).to === 'duration'
     let loaded = mayBeStored ? await load(null) : null
     if (beginning !== null && (loaded === null || loaded.error === 'OFFSET_NOT_AVAILABLE')) {
@@ -273,8 +276,8 @@ export class LoadedQueues {
     if (this.#count++ === 0) this.#upkeepAtMs = clock.monotonicMs() + upkeepMs
     this.#arm(this.#upkeepAtMs)
     queue.settle()
-    // The core indexes a large state over several steps. Wait for that, because until then it does not know which
-    // records are ready.
+    // The queue's state machine indexes a large stored state over several steps, and does not know which records are
+    // ready until it is done. Wait for that.
     const untilMs = clock.monotonicMs() + searchMsMax
     while (!queue.isRetired && queue.core.nextTickInMs() === 0 && clock.monotonicMs() < untilMs) await sleep(clock, 1)
     return queue
@@ -304,8 +307,8 @@ export class LoadedQueues {
   }
 
   /**
-   * Compares the group's owner epochs with the coordinator's. The notification of a reset can be lost, and a queue that
-   * writes nothing would otherwise never learn of it.
+   * Unloads the group's queues that the coordinator has reset or fenced, as shown by a higher owner epoch. The
+   * coordinator's notification can be lost, and a queue that writes nothing would otherwise never notice.
    */
   async #checkOwnership(groupId: string, group: Group): Promise<void> {
     const asked = [...group.queues.values()]
@@ -353,7 +356,8 @@ export class LoadedQueues {
     this.#timerMs = Number.NEGATIVE_INFINITY
     for (const { queues } of this.#groups.values()) {
       for (const queue of queues.values()) {
-        // The upkeep ticks every queue, to detect changed configs, retention, freed memory and jumps of the wall clock.
+        // The periodic upkeep ticks every queue, due or not, to detect changed configs, retention, freed memory and
+        // jumps of the wall clock.
         if (isUpkeep || queue.tickAtMs <= nowMs) queue.tick()
         nextMs = Math.min(nextMs, queue.tickAtMs)
       }

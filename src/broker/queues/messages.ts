@@ -35,7 +35,7 @@ export const outcome = { errorCode: int16, message: string }
 export const ok = { errorCode: kafkaErrors.NONE, message: '' }
 export const coded = ({ error, message }: Failure) => ({ errorCode: kafkaErrors[error], message })
 
-/** The counts of a queue's partition. An `oldestAgeMs` of -1 means unknown. */
+/** The job counts of one queue partition. An `oldestAgeMs` of -1 means unknown. */
 export const countFields = {
   ready: int64,
   locked: int64,
@@ -49,7 +49,10 @@ export const countFields = {
   badDelayHeaders: int64,
 }
 
-/** Locks records for several takes, without waiting for new records. The partitions are tried in the given order. */
+/**
+ * Locks records for several clients' `take` calls, without waiting for new records. The partitions are tried in the
+ * given order.
+ */
 export const lockApi = peerApi(
   'LockQueueRecords',
   message({
@@ -65,7 +68,10 @@ export const lockApi = peerApi(
       ...outcome,
       /** True if no partition has a deliverable record left. */
       isDrained: bool,
-      /** Results for a prefix of the request's takes, each with at least one record. */
+      /**
+       * The locked records for the first entries of the request's `takes`, in order. Each result has at least one
+       * record.
+       */
       takes: array(
         struct({
           records: array(
@@ -88,7 +94,10 @@ export const lockApi = peerApi(
   }),
 )
 
-/** Responds when one of the partitions has records, or after the wait. It locks nothing. */
+/**
+ * A long poll that locks nothing: the leader responds when one of the partitions has deliverable records, or after
+ * `waitMs`.
+ */
 export const watchApi = peerApi(
   'WatchQueues',
   message({
@@ -124,7 +133,9 @@ export const acknowledgeApi = peerApi(
   }),
 )
 
-/** Returns the counts of queues. A queue without stored state is described as its first take would find it. */
+/**
+ * Returns the job counts of queues. A queue without stored state is counted from where its first consumer would start.
+ */
 export const describeApi = peerApi(
   'DescribeQueues',
   message({
@@ -149,7 +160,7 @@ export const describeApi = peerApi(
   }),
 )
 
-/** Makes finished offsets unfinished again, durably. */
+/** Durably requeues records that the queue had already finished, to retry dead letters. */
 export const retryApi = peerApi(
   'RetryQueueRecords',
   message({

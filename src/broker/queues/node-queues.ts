@@ -26,7 +26,7 @@ export interface NodeQueuesDeps extends Omit<LoadedQueuesDeps, 'fail'> {
 }
 
 const waitingTakesMax = 100_000
-/** Up to this many idle pools are kept, because a pool remembers which leaders it is watching. */
+/** Up to this many idle `QueueLongPolls` objects are kept, because each remembers which leaders it is watching. */
 const poolsKept = 1_000
 
 const stopping = failure('BROKER_NOT_AVAILABLE', 'The broker is stopping.')
@@ -37,7 +37,10 @@ export class NodeQueues {
   /** Serves ShareFetch and ShareAcknowledge. */
   readonly share: LeaderQueues
   readonly shareSessions: ShareSessions
-  /** Serves receipt-based requests, from this node's service and from other nodes. */
+  /**
+   * Serves the queue requests of non-Kafka clients, which identify locks by receipts. They come from this node or from
+   * others.
+   */
   readonly receipts: ReceiptDelivery
   readonly #deps: NodeQueuesDeps
   readonly #service: QueueServiceDeps
@@ -96,7 +99,7 @@ export class NodeQueues {
     return this.loaded.handOver()
   }
 
-  /** Fails the waiting takes and flushes pending acknowledgements. */
+  /** Fails the `take` calls that are waiting for records, and flushes pending acknowledgements. */
   async close(): Promise<void> {
     this.#isClosed = true
     this.#unsubscribe()

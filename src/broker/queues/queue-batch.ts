@@ -1,6 +1,6 @@
 /**
- * A record batch as a queue uses it. It is not parsed until its records are needed. Opening it indexes the position of
- * each record, so that one record can be decoded or sent without the others.
+ * A record batch as a queue uses it. The batch is not parsed until its records are needed. Parsing then indexes the
+ * position of each record, so that one record can be decoded or sent without the others.
  */
 import { advance, type Offset } from '../../base/ids.ts'
 import { ropeOf } from '../../base/rope.ts'
@@ -40,12 +40,12 @@ export class QueueBatch {
     return codecOfBatch(this.header) !== 'none'
   }
 
-  /** Compaction has removed some of its records. */
+  /** Whether compaction has removed some of the batch's records. */
   get isSparse(): boolean {
     return this.header.recordCount < this.end - this.first
   }
 
-  /** Whether its records can be used without waiting for the compute worker. */
+  /** Whether the batch's records can be used without waiting for a worker thread to decompress them. */
   get isAtHand(): boolean {
     return this.#opened !== null || !this.isCompressed
   }
@@ -93,7 +93,7 @@ export class QueueBatch {
   }
 
   /**
-   * Returns the exclusive end of the offsets from `from` whose records fit in `bytesMax`. At least one record is
+   * Returns the exclusive end offset of the records from `from` that fit in `bytesMax`. At least one record is
    * included.
    */
   endWithin(from: number, bytesMax: number): number {

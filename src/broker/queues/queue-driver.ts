@@ -1,7 +1,7 @@
 /**
- * The driver of one queue: one share group on one partition that this node leads, under one owner epoch. It feeds the
- * core with reads, time and configs. After every step it carries out the core's effects: it writes state, sets a timer,
- * writes dead letters or wakes a waiting consumer.
+ * Runs one queue: one share group on one partition that this node leads, under one owner epoch (the coordinator's
+ * fencing token). It feeds the core, the queue's state machine, with reads, time and configs. After every step it
+ * carries out the core's effects: it writes state, sets a timer, writes dead letters or wakes a waiting consumer.
  */
 import { nextBackoffMs } from '../../base/backoff.ts'
 import type { Prng } from '../../base/prng.ts'
@@ -30,13 +30,13 @@ export interface QueueHost extends DeadLetterDeps {
   configOf(groupId: string): ShareGroupConfig
   /** Schedules a call of `tick` no later than `atMs`, in monotonic time. */
   tickBy(atMs: number): void
-  /** Unloads a retired queue. The next request loads a new one. */
+  /** Removes a retired queue from the node's loaded queues. The next request loads it again from the coordinator. */
   forget(queue: QueueDriver): void
 }
 
 export interface Locked {
   readonly taken: Taken
-  /** The batch pieces that contain every acquired offset. */
+  /** The batches that contain the locked records, each with its range of offsets. */
   readonly pieces: readonly Piece[]
 }
 
@@ -78,9 +78,12 @@ export class QueueDriver implements ChangeSource {
   readonly reader: QueueReader
   readonly letters: DeadLetterWriter
   readonly activity: QueueCounters
-  /** Callbacks that are all notified when records are available. Watchers lock no records. */
+  /** Callbacks of WatchQueues long polls, which lock no records. All are notified when records are available. */
   readonly watchers = new Set<() => void>()
-  /** Waiting consumers. Only the first is notified when records are available; after its take, the next one is. */
+  /**
+   * Waiting share consumers. Only the first is notified when records are available; once it has locked its records, the
+   * next one is.
+   */
   readonly consumers = new Set<() => void>()
   /** Time of the last use, in monotonic time. */
   usedAtMs: number
@@ -89,9 +92,9 @@ export class QueueDriver implements ChangeSource {
   readonly #unsubscribe: () => void
   #config: ShareGroupConfig
   #settings: TopicSettings
-  /** Callers that wait for a version to become durable, in version order. */
+  /** Callers that wait for a version of the queue's state to become durable, in version order. */
   #waiting: Durability[] = []
-  /** Serializes reads and takes, so that two consumers never read the same records. */
+  /** Serializes reading and locking, so that two consumers never read the same records. */
   #line: Promise<unknown> = Promise.resolve()
   #inLine = 0
   /** The backoff after a failed read, or null. */
@@ -134,13 +137,13 @@ export class QueueDriver implements ChangeSource {
     return this.#isRetired
   }
 
-  /** Whether `lock` might return records. */
+  /** Whether the queue may have deliverable records, so that a call of `lock` is worthwhile. */
   get hasRecords(): boolean {
     if (this.#isRetired || this.#isPaused) return false
     return (this.core.nextRead() ?? never) < this.reader.end
   }
 
-  /** The error of a failed read during its backoff, otherwise NONE. */
+  /** The error of the last failed partition read while its backoff lasts, otherwise NONE. */
   get readError(): KafkaErrorName {
     return this.#isPaused ? (this.#pause?.error ?? 'NONE') : 'NONE'
   }
@@ -157,7 +160,9 @@ export class QueueDriver implements ChangeSource {
     return this.#inTurn(() => this.#lock(member, wanted))
   }
 
-  /** Scans ahead for a short time if readiness depends on the records' content (delays or key order). */
+  /**
+   * Reads ahead for a short time to find out which records are ready, if that depends on their delay headers or keys.
+   */
   async readAhead(): Promise<void> {
     const untilMs = this.#host.clock.monotonicMs() + searchMsMax / 4
     const isBehind = () => this.core.opensBatches && (this.core.scanFrom() ?? never) < this.reader.end
@@ -188,7 +193,9 @@ export class QueueDriver implements ChangeSource {
     return done.promise
   }
 
-  /** Brings the core up to date. Call it before a request uses the core. */
+  /**
+   * Marks the queue as used, and applies config changes, retention and expired locks. Call it before serving a request.
+   */
   use(): void {
     this.usedAtMs = this.#host.clock.monotonicMs()
     this.#refresh()
@@ -203,7 +210,9 @@ export class QueueDriver implements ChangeSource {
     this.settle()
   }
 
-  /** Carries out the core's pending effects. Call it after every step of the core. */
+  /**
+   * Carries out the pending effects of the queue's state machine (`core`). Call it after every step of that machine.
+   */
   settle(): void {
     const { core } = this
     const { rounds, memory, clock } = this.#host
@@ -226,8 +235,8 @@ export class QueueDriver implements ChangeSource {
   }
 
   /**
-   * Unloads the queue and invalidates its locks. Acknowledgements that it has already applied are still sent to the
-   * coordinator; they take effect unless the next owner loads the queue first.
+   * Unloads the queue and invalidates its locks. Acknowledgements that were already applied are still sent to the
+   * coordinator; they take effect unless this node or the next leader loads the queue again first.
    */
   retire(): void {
     if (this.#isRetired) return
@@ -294,8 +303,8 @@ export class QueueDriver implements ChangeSource {
         if (taken !== null) return { taken, pieces }
       }
       const miss = typeof pieces === 'string' ? pieces : scanMiss
-      // Wait for the object store only for gateway callers, which would take an empty result for an empty queue.
-      // Kafka's share consumers simply fetch again.
+      // Wait for a pending object store read only for gateway callers, which would mistake an empty result for an empty
+      // queue. Kafka's share consumers simply fetch again.
       const mustWait = miss === 'late' && wanted.as === 'records'
       if (mustWait && clock.monotonicMs() + 2 * lateAgainMs < untilMs) await sleep(clock, lateAgainMs)
       else if (miss !== null) this.#pauseAfter(mustWait ? 'KAFKA_STORAGE_ERROR' : miss)

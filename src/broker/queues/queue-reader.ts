@@ -1,7 +1,7 @@
 /**
- * Reads a partition for one queue. It reports to the core which records exist, and finds the batches of the records
- * that the core can deliver. A record is read when a consumer requests records, and again for a redelivery, but never
- * while it is just waiting.
+ * Reads a partition for one queue. It tells the queue's state machine (the core) which records exist, and finds the
+ * batches of the records that are deliverable. A record is read when a consumer requests records, and again for a
+ * redelivery, but never while it merely waits in the queue.
  */
 import { isWorthARetry } from '../../engine/api/faults.ts'
 import type { PartitionStore } from '../../engine/api/storage.ts'
@@ -22,8 +22,8 @@ export interface TakeLimits {
   /** If true, the first batch or record is returned even if it exceeds `bytesMax`. */
   readonly minOne: boolean
   /**
-   * `records`: the broker decodes the records. `batches`: the last batch is locked to its end. `cut batches`: locking
-   * may stop inside a batch.
+   * How the records are delivered. `records`: decoded by the broker. `batches`: as batches, with the last one locked to
+   * its end. `cut batches`: as batches, but locking may stop inside a batch.
    */
   readonly as: 'records' | 'batches' | 'cut batches'
 }
@@ -68,7 +68,10 @@ export class QueueReader {
     return this.isCommitted ? (partition.lastStableOffset ?? partition.logStartOffset) : partition.highWatermark
   }
 
-  /** Reads ahead until `recordsWanted` records are ready, the end is reached, or one step's work limit is used up. */
+  /**
+   * Reads ahead until `recordsWanted` records are deliverable, the log end is reached, or `recordsPerStep` were
+   * scanned.
+   */
   async scan(recordsWanted: number): Promise<ReadMiss | null> {
     const { core, clock } = this.#deps
     let work = 0
@@ -91,8 +94,8 @@ export class QueueReader {
   }
 
   /**
-   * Returns the batch pieces of the first ready records, up to the given limits. Returns a miss only if no piece was
-   * found before it.
+   * Returns the first deliverable records as offset ranges within their batches, up to the given limits. Returns a read
+   * error only if the read failed before any record was found.
    */
   async pieces({ recordsMax, bytesMax, minOne, as }: TakeLimits): Promise<readonly Piece[] | ReadMiss> {
     const pieces: Piece[] = []
@@ -108,7 +111,8 @@ export class QueueReader {
         const batch = batchFrom(range, from)
         const isInGap = batch === undefined || batch.first > from
         if (isInGap || batch.isSparse) {
-          // Compaction may have removed the record since the core learned of it, so update the core.
+          // Compaction may have removed the record since the queue first read it, so report this range to the queue
+          // again.
           const told = await this.#tell(range, from, 1)
           if (typeof told === 'string') return or(told)
         }
@@ -130,7 +134,7 @@ export class QueueReader {
     return pieces
   }
 
-  /** Null if the record is deleted, or does not decode. */
+  /** Reads the record at `offset`. Returns null if the record is deleted or does not decode. */
   async record(offset: number): Promise<KafkaRecord | null | ReadMiss> {
     if (offset < this.#deps.partition.logStartOffset) return null
     const range = this.#cached(offset) ?? (await this.#read(offset, 1))
@@ -163,7 +167,8 @@ export class QueueReader {
       if (offsets === null) found.push({ from: batch.first, to: batch.end })
       else for (const offset of offsets) if (offset >= from) found.push(this.#found(offset, opened ? batch : null))
     }
-    // If delays or key order were enabled during a decompression, discard the result; the caller reads again.
+    // If delays or key order were enabled during a decompression, the result lacks due times and keys. Discard it; the
+    // caller reads again.
     if (opened || !core.opensBatches) core.read({ from, to, found, opened })
     return Math.max(count, 1)
   }

@@ -1,6 +1,7 @@
 /**
- * The leader's side of the `Queues` service: delivers decoded records with receipts. Each method handles one request of
- * `messages.ts`. The sending node, which may be this one, has already authorized the client.
+ * The partition leader's side of the `Queues` API for non-Kafka clients: delivers decoded records, each with a receipt
+ * for acknowledging it. Each method handles one request of `messages.ts`. The sending node, which may be this one, has
+ * already authorized the client.
  */
 import type { Offset } from '../../base/ids.ts'
 import { canWait } from '../../engine/api/faults.ts'
@@ -34,13 +35,14 @@ type Described = Response<typeof describeApi>['partitions'][number]
 
 /** The member id under which receipt-based locks are held. No real member of a share group has this id. */
 const receiptHolder = ''
-/** Size limit of a response. The take that exceeds it is the last one served. */
+/** Size limit of a response. The entry of `takes` that exceeds the limit is the last one served. */
 const responseBytesMax = 8 << 20
 const failedAgainMs = 250
 const undecodedPerStep = 50
 const letterAgainMs = 20
 /**
- * Maximum number of record timestamp lookups per scrape, since each may read from disk. Later scrapes look up the rest.
+ * Maximum number of record timestamp lookups per metrics scrape, since each may read from disk. Later scrapes look up
+ * the rest.
  */
 const scrapeLookupsMax = 200
 
@@ -59,7 +61,7 @@ export class ReceiptDelivery {
     const untilMs = this.#clock.monotonicMs() + searchMsMax
     const served: TakenRecord[][] = []
     const filled = { records: 0, bytes: 0 }
-    // Round-robin: each take starts at a different partition, and fills up from the following ones.
+    // Round-robin: each entry of `takes` starts at a different partition, and fills up from the following ones.
     const turn = queues.filter(queue => queue.hasRecords)
     for (const take of takes) {
       if (filled.bytes >= responseBytesMax || (served.length > 0 && filled.records + take.recordsMax > itemsMax)) break
@@ -76,7 +78,7 @@ export class ReceiptDelivery {
   async watch({ waitMs, ...asked }: Request<typeof watchApi>): Promise<Response<typeof watchApi>> {
     const { queues, failed } = await this.#open(asked)
     if (queues.some(queue => queue.hasRecords || queue.isRetired)) return ok
-    // No event signals that a failed partition is usable again, so end the watch early and let the requesting node
+    // No event signals that a failed partition is usable again, so end the long poll early and let the requesting node
     // retry.
     const lists = queues.map(({ watchers }) => watchers)
     await untilCalled(lists, this.#clock, failed === null ? waitMs : Math.min(waitMs, failedAgainMs))
@@ -145,8 +147,8 @@ export class ReceiptDelivery {
     const queue = await this.#queues.open(groupId, id, null)
     if (!(queue instanceof QueueDriver))
       return { ...(queue.error === 'OFFSET_NOT_AVAILABLE' ? ok : coded(queue)), retried: 0 }
-    // A dead letter is visible shortly before its record is finished, and for longer after a crash. Wait, because such
-    // a record cannot be retried yet.
+    // A dead letter is visible in its topic shortly before the queue marks the original record as finished, and for
+    // longer after a crash. Wait for that mark, because the record cannot be requeued before it.
     const named = new Set(offsets)
     for (
       let waitedMs = 0;
@@ -170,8 +172,8 @@ export class ReceiptDelivery {
   }
 
   /**
-   * Locks records for one take from the queues in `turn`. Rotates `turn`, and removes the queues that have no records
-   * left.
+   * Locks records for one client's `take` call from the queues in the round-robin list `turn`. Rotates the list, and
+   * removes the queues that have no records left.
    */
   async #fill(turn: QueueDriver[], take: Take, filled: { records: number; bytes: number }, untilMs: number) {
     const records: TakenRecord[] = []

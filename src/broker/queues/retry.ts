@@ -1,11 +1,10 @@
 /**
- * Retries dead letters by marking their original offsets as unfinished again. No record is copied, so other groups see
- * no duplicates.
+ * Retries dead letters by requeuing their original offsets. No record is copied, so other groups see no duplicates.
  *
- * An internal group consumes the dead-letter topic as a queue. This records durably which dead letters were retried,
- * and lets two retries run concurrently. A dead letter is accepted only after its record is requeued, so a crash in
- * between repeats its retry. A retry succeeds only when no earlier dead letter remains; a previous, failed retry may
- * still hold locks on some.
+ * An internal group consumes the dead-letter topic as a queue. That group's state shows durably which dead letters were
+ * retried, and lets two retries run concurrently. A dead letter is acknowledged only after its record is requeued, so a
+ * crash in between repeats its retry. A retry succeeds only when no earlier dead letter remains; a previous, failed
+ * retry may still hold locks on some.
  */
 import { retryGroupPrefix } from '../../coordinator/groups/model/internal-groups.ts'
 import type { QueueStore } from '../../coordinator/groups/share/queue-store.ts'
@@ -139,7 +138,8 @@ class DeadLetterRetry {
   async #revive(letters: readonly TakenRecord[], handled: Set<TakenRecord>): Promise<Failure | null> {
     const { storage, store, leaders, refuseSource } = this.#deps
     if (letters.length === 0) return null
-    // Catch up first, because a dead letter whose topic is unknown to this node is skipped permanently.
+    // Catch up with the metadata first, because a dead letter whose source topic is unknown to this node is skipped
+    // permanently.
     if (!(await storage.catchUp())) return leaderSilent
     const { error, queues } = await store.summaries(this.#groupId)
     if (error !== 'NONE' && error !== 'GROUP_ID_NOT_FOUND')

@@ -1,6 +1,7 @@
 /**
- * Stores the changes of a group's queues at its coordinator. Each group has one numbered round in flight, which carries
- * the changes of all its partitions. Acknowledgements that arrive meanwhile share the next round.
+ * Stores the state changes of a group's queues at its coordinator. Each group has one numbered write request (a round)
+ * in flight, which carries the changes of all its partitions. Acknowledgements that arrive meanwhile share the next
+ * round.
  */
 import type { QueueStore, QueueWrite } from '../../coordinator/groups/share/queue-store.ts'
 import { type Clock, sleep } from '../../io/clock.ts'
@@ -21,14 +22,15 @@ export interface QueueWriteRoundsDeps {
   readonly fail: (error: unknown) => void
 }
 
-/** Size limit of a round. Further changes wait for the next one. */
+/** Size limit of one write request to the coordinator. Further changes wait for the next request. */
 const roundBytesMax = 512 << 10
 const retryMs = 50
 
 export class QueueStateBatcher {
   readonly #deps: QueueWriteRoundsDeps
   /**
-   * The queues with unsent changes, by group. An entry exists while the group has a round in flight or about to begin.
+   * The queues with unsent changes, by group. An entry exists while the group's write request is in flight or about to
+   * be sent.
    */
   readonly #changing = new Map<string, Set<ChangeSource>>()
   readonly #running = new Set<Promise<void>>()
@@ -67,21 +69,21 @@ export class QueueStateBatcher {
   async #run(groupId: string, queues: Set<ChangeSource>): Promise<void> {
     let writes = new Map<ChangeSource, QueueWrite>()
     try {
-      // Yield once, so that the remaining changes of the same request join this round.
+      // Yield once, so that the remaining changes of the same client request join this write.
       await null
       while (queues.size > 0) {
         writes = collect(queues)
         await this.#send(groupId, ++this.#round, writes)
       }
     } finally {
-      // `writes` is non-empty only after an exception. Refuse those queues, because a queue whose change has no outcome
+      // `writes` is non-empty only after an exception. Unload those queues, because a queue whose change has no outcome
       // would never write again.
       for (const queue of writes.keys()) queue.refused()
       this.#changing.delete(groupId)
     }
   }
 
-  /** Removes each change from `writes` when it has an outcome. */
+  /** Sends the changes to the coordinator, with retries, and removes each from `writes` once it has an outcome. */
   async #send(groupId: string, round: number, writes: Map<ChangeSource, QueueWrite>): Promise<void> {
     const { store, clock } = this.#deps
     while (writes.size > 0) {

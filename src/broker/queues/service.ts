@@ -1,4 +1,7 @@
-/** `Queues` for one caller: checks its ACLs and its input, and sends the work to the partitions' leaders. */
+/**
+ * Implements the `Queues` API for one client: checks the client's ACLs and input, and sends the work to the partition
+ * leaders.
+ */
 
 import type { Offset, TopicId } from '../../base/ids.ts'
 import type { ShareGroupConfig } from '../../config/group-configs.ts'
@@ -204,7 +207,7 @@ export class QueueService implements Queues {
   async #retry(groupId: string): Promise<Outcome<Retried>> {
     const refusal = this.#refuseGroup(accessRules.offsetCommit, groupId)
     if (refusal !== null) return refusal
-    // The config may just have been set through another node.
+    // Catch up with the metadata: the group's dead-letter topic may just have been configured through another node.
     await this.#deps.storage.catchUp()
     const name = this.#deps.configOf(groupId).deadLetters?.topic
     if (name === undefined)
@@ -228,8 +231,8 @@ export class QueueService implements Queues {
   }
 
   /**
-   * Catches up and checks the feature level of queues. Below it no queues exist, and other nodes may not support these
-   * requests.
+   * Catches up with the metadata, and returns whether the cluster's feature level supports queues. Below that level no
+   * queues exist, and other nodes may not support queue requests.
    */
   async #hasLevelByNow(): Promise<boolean> {
     await this.#deps.storage.catchUp()

@@ -1,4 +1,7 @@
-/** The leader's side of ShareFetch and ShareAcknowledge: whole batches for members of a share group, and their acknowledgements. */
+/**
+ * The partition leader's side of ShareFetch and ShareAcknowledge: delivers record batches to the members of a share
+ * group, and applies their acknowledgements.
+ */
 import type { Offset } from '../../base/ids.ts'
 import { emptyRope, ropeFrom } from '../../base/rope.ts'
 import type { Clock } from '../../io/clock.ts'
@@ -11,7 +14,7 @@ import type { LoadedQueues } from './loaded-queues.ts'
 import { type Locked, QueueDriver } from './queue-driver.ts'
 import { untilCalled } from './waits.ts'
 
-/** Indexed by their wire codes. */
+/** The acknowledgement types, indexed by their wire codes. */
 const acknowledgeTypes: readonly AcknowledgeType[] = ['gap', 'accept', 'release', 'reject', 'renew']
 
 export class ShareFetchDelivery implements LeaderQueues {

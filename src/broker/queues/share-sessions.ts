@@ -9,7 +9,7 @@ import type { Member, QueuePartition } from './leader-api.ts'
 export const shareEpochs = { initial: 0, final: -1 } as const
 
 export interface ShareSession extends Member {
-  /** By `partitionKey`, in the order in which the next fetch tries them. */
+  /** The session's partitions by `partitionKey`, in the order in which the next fetch tries them. */
   readonly partitions: ReadonlyMap<string, QueuePartition>
   /** Aborts when the session ends or is replaced. */
   readonly signal: AbortSignal
@@ -60,7 +60,10 @@ export class ShareSessions {
     return this.#sessions.size
   }
 
-  /** Replaces the member's former session, if it has one. The member keeps its locks, and can acknowledge them in the new session. */
+  /**
+   * Opens a session, replacing the member's previous one if there is one. The member keeps its locked records, and can
+   * acknowledge them in the new session.
+   */
   open({ groupId, memberId }: Member, update: SessionUpdate): ShareSession | KafkaErrorName {
     if (update.connection.aborted) return 'SHARE_SESSION_NOT_FOUND'
     const key = memberKey({ groupId, memberId })

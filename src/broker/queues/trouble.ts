@@ -1,10 +1,13 @@
-/** Turns problems of the queues that a node leads into health notes. Only the leader knows these problems. */
+/**
+ * Turns problems of the queues that a node leads (full memory, unwritable dead letters) into notes in the cluster's
+ * health report. Only the partition leader knows these problems.
+ */
 import type { NodeId } from '../../base/ids.ts'
 import { type ClusterNote, nodesText } from '../../engine/api/cluster-findings.ts'
 import { peerApi, peerTable } from '../../engine/api/peer-api.ts'
 import { array, type Body, bool, int16, int32, int64, message, string, struct } from '../../wire/messages/schema.ts'
 
-/** Maximum number of stuck queues that one node lists. */
+/** Maximum number of queues with unwritable dead letters that one node lists. */
 export const namedMax = 100
 
 export const queueTroubleApi = peerApi(
@@ -34,8 +37,8 @@ export const memoryFullText =
   'queues deliver no new records there. Let workers finish the delayed and retried records, reset or delete a large queue, or spread the partitions over more nodes'
 
 /**
- * Builds the health notes. `mayName` checks whether the caller may see a queue's group and topic. It also guards the
- * cause, which can name topics.
+ * Builds the health report's notes on queues. `mayName` checks whether the caller may see a queue's group and topic. If
+ * not, the cause of that queue's problem is hidden too, because it can name topics.
  */
 export function troubleNotes(
   byNode: ReadonlyMap<NodeId, QueueTrouble>,

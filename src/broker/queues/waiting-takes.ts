@@ -1,7 +1,7 @@
 /**
- * The takes that wait at this node for one group and topic. They share requests: each leader has at most one lock
- * request in flight, which carries all waiting takes, and a take is sent to one leader at a time. A leader that had no
- * records is watched instead of polled.
+ * The takes (clients' long polls for queue records) that wait at this node for one group and topic. They share
+ * requests: each leader has at most one lock request in flight, which carries all waiting takes, and a take is sent to
+ * one leader at a time. A leader that had no records gets a WatchQueues long poll instead of repeated lock requests.
  */
 import type { NodeId, TopicId } from '../../base/ids.ts'
 import type { Storage } from '../../engine/api/storage.ts'
@@ -14,7 +14,7 @@ export interface WaitingTakesDeps {
   readonly storage: Storage
   readonly clock: Clock
   readonly leaders: QueueLeaderRouter
-  /** Frees the locks of records whose take has ended. */
+  /** Releases the locks of records that arrived after the client's `take` call had ended. */
   giveBack(groupId: string, topicId: TopicId, records: readonly TakenRecord[]): void
   /** Converts an exception to the failure to report. */
   failed(error: unknown): Failure
@@ -30,18 +30,18 @@ export interface PooledTake {
 interface Waiter extends Pick<PooledTake, 'recordsMax' | 'bytesMax'> {
   /** Sequence number, in order of arrival. */
   number: number
-  /** Until this monotonic time, the take keeps waiting for a leaderless partition even if its own wait has expired. */
+  /** Until this monotonic time, the `take` call keeps waiting for a leaderless partition even after its own timeout. */
   readonly graceUntilMs: number
   timer: Timer | null
   isAtLeader: boolean
   end(result: readonly TakenRecord[] | Failure): void
 }
 
-/** The partitions of one leader. */
+/** One leader: its partitions of the topic, and the state of this node's requests to it. */
 interface Source {
   readonly partitions: number[]
   mayHaveRecords: boolean
-  /** The leader had no records for the takes up to this sequence number. */
+  /** The leader had no records for the waiting `take` calls up to this sequence number. */
   drainedThrough: number
   failure: Failure | null
   isLocking: boolean
@@ -52,7 +52,7 @@ const takesPerRequestMax = 1_000
 const watchMs = 30_000
 const watchAgainMs = 100
 const leaderlessMsMax = 1_900
-/** Permanent errors, which end all waiting takes immediately. After other errors the takes keep waiting. */
+/** Permanent errors, which fail all waiting `take` calls immediately. After other errors the calls keep waiting. */
 const lasting: ReadonlySet<KafkaErrorName> = new Set(['GROUP_ID_NOT_FOUND', 'INVALID_GROUP_ID', 'UNSUPPORTED_VERSION'])
 const topicGone = failure('UNKNOWN_TOPIC_OR_PARTITION', 'The topic was deleted.')
 
@@ -60,18 +60,18 @@ export class QueueLongPolls {
   readonly #deps: WaitingTakesDeps
   readonly #groupId: string
   readonly #topicId: TopicId
-  /** In order of arrival. */
+  /** The waiting `take` calls, in order of arrival. */
   readonly #waiters = new Set<Waiter>()
   /**
-   * Takes whose wait has expired. Each ends without records once every leader has reported none since the take arrived.
+   * `take` calls that have timed out. Each ends empty once every leader has reported no records since the call arrived.
    */
   readonly #overdue = new Set<Waiter>()
-  /** The leader of each partition when `#sources` were made, and the source of each. */
+  /** Each partition's leader when `#sources` was last built. `#sourceOf` maps each partition to its leader's entry. */
   #leaders: readonly NodeId[] = []
   #sourceOf: readonly Source[] = []
   #sources: readonly Source[] = []
   #arrivals = 0
-  /** The partition at which the next request begins. */
+  /** Round-robin position: the partition at which the next lock request begins. */
   #turn = 0
   #isScheduled = false
 
@@ -105,7 +105,7 @@ export class QueueLongPolls {
         isAtLeader: false,
         end,
       }
-      // A leader that was not watched while the pool was empty may have new records.
+      // A leader that was not watched while no client was waiting may have received new records.
       if (this.#waiters.size === 0)
         for (const source of this.#sources) source.mayHaveRecords ||= !source.isWatched && source.failure === null
       this.#waiters.add(waiter)
@@ -120,7 +120,10 @@ export class QueueLongPolls {
     for (const waiter of this.#waiters) waiter.end(result)
   }
 
-  /** Schedules a step, which takes from the same event loop iteration share. Also call it after a metadata change. */
+  /**
+   * Schedules sending the waiting `take` calls to the leaders, once for all calls of the same event loop iteration.
+   * Also call it after a metadata change.
+   */
   schedule(): void {
     if (this.#isScheduled || this.#waiters.size === 0) return
     this.#isScheduled = true
@@ -156,14 +159,17 @@ export class QueueLongPolls {
       if (!source.mayHaveRecords && !source.isWatched && !source.isLocking) this.#guard(this.#watch(source))
   }
 
-  /** Returns the oldest takes that are not in a request to a leader. */
+  /** Returns the oldest waiting `take` calls that are not part of a lock request in flight. */
   #free(): Waiter[] {
     const free: Waiter[] = []
     for (const waiter of this.#waiters) if (!waiter.isAtLeader && free.push(waiter) === takesPerRequestMax) break
     return free
   }
 
-  /** Returns the next partition, in round-robin order, whose leader is worth a lock request. */
+  /**
+   * Returns the next partition, in round-robin order, whose leader has no lock request in flight and passes
+   * `isWorthAsking`.
+   */
   #next(isWorthAsking: (source: Source) => boolean): number | null {
     const count = this.#sourceOf.length
     for (let i = 0; i < count; i++) {
@@ -174,7 +180,9 @@ export class QueueLongPolls {
     return null
   }
 
-  /** Ends a take that got no records. The result is empty only if no leader failed; otherwise it is that failure. */
+  /**
+   * Ends a `take` call that got no records. The result is empty only if no leader failed; otherwise it is that failure.
+   */
   #endEmpty(waiter: Waiter): void {
     const failure = this.#sources.find(source => source.failure !== null)?.failure ?? null
     const mayPass = failure?.error === 'NOT_LEADER_OR_FOLLOWER' && this.#deps.clock.monotonicMs() < waiter.graceUntilMs
@@ -186,7 +194,7 @@ export class QueueLongPolls {
     this.#overdue.delete(waiter)
     waiter.timer = this.#deps.clock.setTimer(waitMs, () => {
       this.#overdue.add(waiter)
-      // An earlier failure may be outdated, so renumber the take to make it query every leader again.
+      // A leader's recorded failure may be outdated. A new sequence number makes this call query every leader again.
       if (this.#sources.some(source => source.failure !== null)) waiter.number = ++this.#arrivals
       this.schedule()
     })
@@ -197,7 +205,7 @@ export class QueueLongPolls {
     const partitions = [...source.partitions.slice(at), ...source.partitions.slice(0, at)]
     const arrivals = this.#arrivals
     source.isLocking = true
-    // A watch that completes during the request sets this to true again.
+    // A WatchQueues long poll that completes during the lock request sets this to true again.
     source.mayHaveRecords = false
     for (const waiter of waiters) waiter.isAtLeader = true
     if (waiters.length === takesPerRequestMax) this.schedule()
@@ -212,8 +220,8 @@ export class QueueLongPolls {
       }
       source.failure = failureIn(result)
       source.mayHaveRecords ||= result?.isDrained === false
-      // Also treat a fruitless search as drained, for example among records that do not decode. Otherwise the leader
-      // could hold a take beyond its timeout.
+      // Also treat the leader as empty if it searched without finding a record, for example among records that do not
+      // decode. Otherwise the leader could keep a `take` call waiting beyond its timeout.
       if (result?.isDrained !== false || takes.length === 0) source.drainedThrough = arrivals
       if (source.failure !== null && lasting.has(source.failure.error)) this.endAll(source.failure)
     } finally {
@@ -234,7 +242,8 @@ export class QueueLongPolls {
         partitions,
         waitMs: watchMs,
       })
-      // Send no takes to an unresponsive leader, because they would wait for it while other leaders have records.
+      // Send no lock requests to an unresponsive leader, because clients would wait for it while other leaders have
+      // records.
       if (failureIn(response) === null) source.mayHaveRecords = true
       else await sleep(clock, watchAgainMs)
     } finally {
@@ -244,8 +253,8 @@ export class QueueLongPolls {
   }
 
   /**
-   * Rebuilds the sources after a leader change. Returns false if the topic was deleted. Requests to former leaders run
-   * to completion, and still serve their takes.
+   * Regroups the partitions by leader after a leader change. Returns false if the topic was deleted. Lock requests to
+   * former leaders run to completion, and their records are still delivered.
    */
   #followLeaders(): boolean {
     const partitions = this.#deps.storage.topicById(this.#topicId)?.partitions

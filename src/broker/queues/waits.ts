@@ -1,4 +1,4 @@
-/** Waiting for records at a leader. */
+/** Lets a request at a partition leader wait until a queue has records. */
 import type { Clock } from '../../io/clock.ts'
 
 /**

@@ -30,7 +30,10 @@ import type { TransactionalAppends, TransactionalBatch } from './transactional-a
 
 export type RefusedAppend = Exclude<AppendOutcome, { readonly error: 'NONE' }>
 
-/** A batch's position in the order of its client's connection, which may be to this node or to a relay. */
+/**
+ * A batch's position among the batches of its client's connection. The client may be connected to this node, or to a
+ * node that forwards the batch.
+ */
 export interface OrderedPlace extends BatchOrder {
   readonly order: {
     readonly id: number
@@ -93,7 +96,7 @@ export function appendProduced(
   return appendBatch(topic, partition, records, acks, rules, { untilMs, place, inTransaction })
 }
 
-/** The caller has checked that the client may use the transactional id. */
+/** Appends a transactional batch. The caller has checked that the client may use the transactional id. */
 export function appendInTransaction(
   appends: TransactionalAppends,
   asked: Omit<TransactionalBatch, 'adds' | 'transactionalId'> & { readonly transactionalId: string | null },

@@ -15,8 +15,8 @@ export interface WaitRequest {
   /** The results of the read that preceded the wait. */
   readonly found: readonly ReadResult[]
   /**
-   * The fetch's idle partitions. When one changes, it is watched like those in `wanted`, and gets the next index after
-   * them.
+   * The partitions that the fetch skipped as idle. One that changes is watched like those in `wanted`, and gets the
+   * next index after them.
    */
   readonly idle?: IdlePartitions | null
   /** How many more bytes are needed to end the wait. */
@@ -27,7 +27,7 @@ export interface WaitRequest {
 
 /** Limit on the partitions watched for all waiting fetches. Each takes about 300 bytes. */
 const watchedMaxDefault = 500_000
-/** Above that limit a fetch watches no partitions, and waits at most this long. */
+/** While the limit on watched partitions is exceeded, a new fetch watches none, and waits at most this long. */
 const unwatchedWaitMs = 500
 
 export class DelayedFetches {
@@ -141,7 +141,7 @@ class DelayedFetch {
       for (let watch = this.#queue.pop(); watch !== undefined; watch = this.#queue.pop()) {
         watch.queued = false
         if (!this.#isPlainlyEnough(watch) && !(await this.#isEnough(watch))) continue
-        // `#counting` stays set, so that no further counting starts.
+        // `#counting` stays set, so that later partition changes do not start counting bytes for this finished wait.
         return this.end()
       }
     } catch (error) {

@@ -17,7 +17,7 @@ export interface PartitionRead {
   readonly bytesMax: number
   /** True for `read_committed`, which reads only up to the last stable offset. */
   readonly isCommitted: boolean
-  /** See `ReadRequest.isUnseen`. */
+  /** True if the broker only sends the records on, so they may stay in their file. See `ReadRequest.isUnseen`. */
   readonly isUnseen: boolean
   /** The partition's leader at the time of the lookup. If the leader changes, the partition must be looked up again. */
   readonly leader: NodeId
@@ -85,7 +85,7 @@ export interface ReadResult {
   readonly logStartOffset: number
   /** The node that the consumer should fetch from instead. */
   readonly readReplica?: NodeId
-  /** See `ReadOutcome`. */
+  /** True if the result is empty because an object store read is still pending. See `ReadOutcome`. */
   readonly isLate?: boolean
   /** Releases the records' memory. See `ReadOutcome`. */
   readonly release?: (() => void) | undefined

@@ -21,10 +21,10 @@ export interface FetchSession {
    * Whether the session identifies topics by id. A client that switches between ids and names must start a new session.
    */
   readonly byTopicId: boolean
-  /** By `partitionKey`. */
+  /** The session's partitions, by `partitionKey`. */
   readonly partitions: Map<string, FetchPartition>
   readonly idle: IdlePartitions
-  /** The highest `rank` assigned to a partition so far. */
+  /** The highest `rank` (position in the read order) assigned to a partition so far. */
   lastRank: number
   /** The epoch that the next request must have. */
   epoch: number

@@ -10,13 +10,16 @@ const promptMs = 10
 const overlapMs = 1000
 
 export class GroupCommitEligibility {
-  /** Whether the newest request's batches may wait. */
+  /** Whether the batches of the connection's newest request may wait for a group commit. */
   mayWait = false
-  /** Null before the first response. */
+  /** Time of the last response on the connection, or null before the first. */
   #respondedMs: number | null = null
   #overlappedMs = Number.NEGATIVE_INFINITY
 
-  /** `overlaps` is true if an earlier request has no response yet. */
+  /**
+   * Notes a produce request's arrival and updates `mayWait`. `overlaps` is true if an earlier request has no response
+   * yet.
+   */
   noteRequest(nowMs: number, overlaps: boolean): void {
     if (overlaps) this.#overlappedMs = nowMs
     const isUnhurried = this.#respondedMs !== null && nowMs - this.#respondedMs >= promptMs

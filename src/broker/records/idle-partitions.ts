@@ -91,8 +91,8 @@ export class IdlePartitions {
    */
   begin(conditions: readonly unknown[], nowMs: number): FetchPartition[] {
     const isSame = conditions.every((condition, i) => condition === this.#conditions[i])
-    // Check one sample partition: a node that the controller declares down loses all its partitions at once, and none
-    // of them signals it.
+    // When the controller declares this node down, it loses the leadership of all its partitions at once, and no
+    // partition signals that change. Checking one sample partition detects it.
     const [sample] = this.#idle
     if (!isSame || nowMs - this.#scannedMs >= fullScanMs || (sample !== undefined && !isLedAsFound(sample.wanted))) {
       this.activateAll()

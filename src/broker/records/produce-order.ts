@@ -41,10 +41,13 @@ const checkMs = 5
 /** Maximum time that a response is held while waiting for a pause. */
 const holdMsMax = 100
 /**
- * Maximum time that a fence lasts after the response, for a client that neither pauses nor sends a recognizable retry.
+ * Maximum time that later batches stay fenced after the error was sent, if the client neither pauses nor sends a
+ * recognizable retry.
  */
 const reportedMsMax = 2000
-/** How long a fence waits for an idempotent producer's retry. */
+/**
+ * How long an idempotent producer's later batches stay fenced while the broker waits for the retry of the refused one.
+ */
 const sequenceMsMax = 30_000
 /** Maximum number of fences of each kind per connection. Beyond it, order is no longer protected for every refusal. */
 const fencesMax = 50_000
@@ -56,7 +59,7 @@ const gapForGood: Refused = {
   message: 'An earlier batch of this producer never arrived; continue with a new epoch.',
 }
 
-/** A fence fails the batches whose numbers are greater than `first` and at most `last`. */
+/** Fails the batches that follow a refused one: those with arrival numbers greater than `first` and at most `last`. */
 interface Fence {
   refusal: Refused
   first: number
@@ -68,11 +71,11 @@ interface PlainFence extends Fence {
   /** The number of the newest batch that was refused. */
   newest: number
   /**
-   * Timestamp of the first refused record, which identifies a retry. Null if later batches have the same timestamp,
-   * making it ambiguous.
+   * Timestamp of the first refused record, by which the broker recognizes the client's retry. Null if a later batch has
+   * the same timestamp.
    */
   timestamp: number | null
-  /** When the error was sent although the client had not paused; otherwise null. */
+  /** The time at which the error was sent to a client that had not paused sending. Null in any other case. */
   reportedMs: number | null
 }
 
@@ -91,7 +94,7 @@ export interface QueuedInput {
   readonly input?: 'idle' | 'busy' | 'blocked' | undefined
 }
 
-/** A batch's position in the order of its connection. */
+/** A batch's position among the batches that arrived on its connection. */
 export class ProduceOrderSlot implements BatchOrder {
   readonly order: ProduceOrder
   readonly request: number
@@ -195,8 +198,8 @@ export class ProduceOrder {
       fence.last = place.number - 1
       return null
     }
-    // Another leader may have accepted the retry. If the partition knows the producer, it detects a gap itself, and
-    // `outcomeOf` translates that error.
+    // The retry may have gone to another leader. If the partition has state for this producer, its own sequence check
+    // detects a gap, and `outcomeOf` translates that error.
     const isKnown = partition?.producers().some(({ producerId }) => producerId === header.producerId) ?? false
     return isKnown ? null : fence.refusal
   }
@@ -294,7 +297,10 @@ export class ProduceOrder {
     return null
   }
 
-  /** Whether this response, or the finished ones queued behind it, would send the error of an active fence. */
+  /**
+   * Whether responding to this request would send the client an error that still fences later batches. Finished
+   * responses queued behind this one count too.
+   */
   #releasesRefusal(request: number): boolean {
     const [oldest, next = Number.POSITIVE_INFINITY] = this.#unanswered
     if (oldest !== request) return false
@@ -339,7 +345,10 @@ export class ProduceOrder {
     if (!this.#isWatching) void this.#watch()
   }
 
-  /** Lifts the fences whose errors were sent before the client paused, once it pauses or `reportedMsMax` has passed. */
+  /**
+   * Stops fencing a client that was sent its error while it was still sending, once it pauses or `reportedMsMax` has
+   * passed.
+   */
   async #watch(): Promise<void> {
     this.#isWatching = true
     const reported = () => [...this.#plain.values()].filter(fence => stands(fence) && fence.reportedMs !== null)

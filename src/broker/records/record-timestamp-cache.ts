@@ -1,9 +1,9 @@
 /**
- * Caches the timestamp of the first record at or after an offset. Every metrics scrape computes lag, and a lookup may
- * read from disk.
+ * Caches the timestamp of the first record at or after an offset. Every metrics scrape needs it to compute time lag,
+ * and a lookup may read from disk.
  *
- * Bounds: at most `rememberedMax` entries, with the oldest evicted first. Lookups are limited by the caller's `LookupBudget`
- * budget.
+ * Bounds: at most `rememberedMax` entries, with the oldest evicted first. The caller's `LookupBudget` limits the
+ * lookups.
  */
 
 import { BoundedMap } from '../../base/bounded-map.ts'
@@ -64,8 +64,8 @@ export class RecordTimestampCache {
 }
 
 /**
- * Whether a cached entry is still valid. A partition that grew may now have a next record. One that shrank may have
- * lost the record, for example to compaction.
+ * Whether a cached timestamp is still valid. A partition that grew may now have a record where none was found. A
+ * partition that shrank may have lost the record, for example to compaction.
  */
 function isCurrent({ time, end, storedBytes }: Entry, now: Extent): boolean {
   return time === noNextRecord ? now.highWatermark <= end : now.storedBytes >= storedBytes

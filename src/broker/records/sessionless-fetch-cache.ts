@@ -23,7 +23,7 @@ export interface RepeatedFetch {
   readonly idle: IdlePartitions
 }
 
-/** The same object for all requests of a connection. */
+/** Identifies a client connection. All its requests carry the same object. */
 interface Connection {
   /** Aborts when the connection closes. */
   readonly signal: AbortSignal
@@ -88,8 +88,8 @@ export class SessionlessFetchCache {
 }
 
 /**
- * Applies a request to the remembered state, and returns its partitions. Returns null if it lists a partition twice or
- * a topic that cannot exist; such a request is not worth remembering.
+ * Updates a connection's remembered fetch with a new request, and returns the request's partitions. Returns null if the
+ * request lists a partition twice or a topic that cannot exist; it is then not worth remembering.
  */
 function update(last: Remembered, topics: FetchRequest['topics']): FetchPartition[] | null {
   const { idle, byTopicId } = last

@@ -35,7 +35,7 @@ interface Waiting extends TransactionalBatch {
   readonly resolve: (outcome: AppendOutcome | Promise<AppendOutcome>) => void
 }
 
-/** By producer id, the batches that wait for the verification of the first one. */
+/** By producer id, the batches that wait until the coordinator has verified the transaction's first batch. */
 type Queues = Map<number, Waiting[]>
 
 /**
@@ -113,9 +113,9 @@ export class TransactionalAppends {
   }
 
   /**
-   * Whether the producer's open transaction was restored from the object store without its marker, which is still to be
-   * written (`coordinator/transactions/dangling-transactions.ts`). A batch that joined it would share its outcome with
-   * the restored records, which may have been aborted.
+   * Whether the producer's open transaction was restored from the object store and still lacks its marker
+   * (`coordinator/transactions/dangling-transactions.ts`). A new batch must not join that transaction: it would be
+   * committed or aborted together with the restored records, which may have been aborted.
    */
   #isLeftOpen({ topic, partition, batch }: TransactionalBatch): boolean {
     const { storage } = this.#deps

@@ -3,9 +3,10 @@
  *
  *     add ──► round at the leader ──refusal, or another leader──► wait for the round's outcomes ──► next round
  *
- * A round goes to one leader, which appends nothing after the round's first retriable refusal. Only one round has
- * batches in flight, so no batch overtakes another. A batch moves to the next round only if it is certainly not in the
- * log. After any other retriable outcome the client itself retries, so the batches behind that one get the same error.
+ * A round is a series of batches sent to one leader, which appends none of them after the first retriable refusal. Only
+ * one round has batches in flight, so no batch overtakes another. A batch is resent in the next round only if it is
+ * certainly not in the log. After any other retriable error the client retries, so the batches behind the failed one
+ * get the same error.
  */
 import { nextBackoffMs } from '../../base/backoff.ts'
 import type { NodeId } from '../../base/ids.ts'
@@ -19,7 +20,7 @@ export interface QueuedBatch {
   readonly place: ProduceOrderSlot | null
   /** Deadline for the response to its request, in monotonic time. */
   readonly untilMs: number
-  /** Appends the batch at the round's leader. */
+  /** Tries to append the batch at the leader, locally or by forwarding. */
   attempt(place: ForwardedBatchSlot): AppendOutcome | Promise<AppendOutcome>
   /** Reverts the changes that a refused attempt made to the batch's bytes. */
   restore(): void
@@ -27,7 +28,7 @@ export interface QueuedBatch {
 
 export interface QueueDeps {
   readonly clock: Clock
-  /** Returns a round id that is unique across the processes of all nodes. */
+  /** Returns an id for a round (a series of batches to one leader), unique across the processes of all nodes. */
   readonly nextRoundId: () => number
   /** False if clients should try another node instead of waiting here. */
   readonly mayWait: () => boolean
@@ -47,7 +48,7 @@ const marginMs = 250
 export class ForwardedBatchGroup {
   readonly id: number
   readonly leader: NodeId
-  /** The number of the round's newest batch. Numbers start at 1. */
+  /** The number of the newest batch in this round (the series of batches sent to `leader`). Numbers start at 1. */
   last = 0
   /** The batches up to this number have their outcomes. */
   settled = 0
@@ -61,7 +62,7 @@ export class ForwardedBatchGroup {
   }
 }
 
-/** A batch's position in its round. */
+/** A batch's position in its round, the series of batches sent to one leader. */
 export class ForwardedBatchSlot implements OrderedPlace {
   readonly round: ForwardedBatchGroup
   readonly number: number
@@ -87,8 +88,8 @@ export class ForwardedBatchSlot implements OrderedPlace {
 const refusalOf = (place: OrderedPlace) => place.refusal
 
 /**
- * Whether an error ends the round. A sequence gap counts, because it may be caused by an earlier batch that will be
- * resent.
+ * Whether the batches sent after one with this error must be refused too. That includes a sequence gap, which may be
+ * caused by an earlier batch that will be resent.
  */
 const affectsOrder = (error: Refused['error']) => retriable.has(error) || error === 'OUT_OF_ORDER_SEQUENCE_NUMBER'
 
@@ -107,7 +108,8 @@ export class AppendQueue {
   readonly #deps: QueueDeps
   #round: ForwardedBatchGroup | null = null
   /**
-   * Batches that wait for the next round. Each belongs to a request in flight, so the request budget bounds this list.
+   * Batches that wait to be sent or resent. Each belongs to a request in flight, so the memory budget for requests
+   * bounds this list.
    */
   #waiting: Entry[] = []
   #count = 0
@@ -209,8 +211,8 @@ export class AppendQueue {
       this.#refuseFinal()
       this.#resend()
     } else if (this.#waiting.some(entry => this.#isLate(entry))) {
-      // The round may never finish, so abandon it. The waiting batches fail now, and its later refusals go straight to
-      // the client.
+      // The batches in flight may never get a response, so abandon their round. The waiting batches fail now, and later
+      // refusals of that round go straight to the client.
       this.#round = null
       this.#resetBackoff()
       for (const entry of this.#takeWaiting()) refuse(entry, entry.refusal ?? timedOutAppend)
@@ -260,7 +262,10 @@ export class AppendQueue {
   }
 }
 
-/** The error for a batch that is given up unwritten. It must be retriable, so that the batches behind it inherit it. */
+/**
+ * The error for an unwritten batch that will not be resent. The error must be retriable, so that later batches inherit
+ * it.
+ */
 const lastRefusal = ({ refusal }: Entry): Refused => (refusal?.mayResend === true ? refusal : timedOutAppend)
 
 /** Fails a batch. The connection then refuses the batches behind it until the client has seen the error. */

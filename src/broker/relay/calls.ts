@@ -1,7 +1,7 @@
 /**
- * Sends a relay's calls to other nodes, and serves their calls. Each call and each response travels as one frame of a
- * delivery (`outbox.ts`). A call is executed at most once; without a response, the caller cannot know whether it was
- * executed.
+ * Sends this node's forwarded requests (calls) to other nodes, and serves theirs. Each call and each response travels
+ * as one frame in a Deliver request (`outbox.ts`). A call is executed at most once; without a response, the caller
+ * cannot know whether it was executed.
  */
 import type { NodeId } from '../../base/ids.ts'
 import { withinBudget } from '../../base/memory-budget.ts'
@@ -40,7 +40,7 @@ export interface RelayCallsDeps extends RelayOutboxDeps {
 interface CallOptions {
   readonly timeoutMs: number
   readonly kind: 'call' | 'ordered' | 'direct'
-  /** If true, a stopping node waits for the response, because clients handle its loss badly. */
+  /** If true, a graceful shutdown of this node waits for the response, because clients handle a lost response badly. */
   readonly delaysStop?: boolean
 }
 
@@ -49,7 +49,7 @@ interface Waiting {
   readonly incarnation: number | undefined
   readonly resolve: (response: Rope | typeof unsent | null) => void
   readonly timer: Timer
-  /** The call's promise if it delays a stop, otherwise null. */
+  /** The call's promise if a graceful shutdown must wait for the response, otherwise null. */
   readonly awaited: Promise<unknown> | null
 }
 
@@ -60,7 +60,9 @@ const callBytes = 2048
 const getTriesMax = 3
 const getMsMax = 1500
 const retryMs = 50
-/** Smaller responses carry hardly any records, so they are sent at once instead of being collected into an object. */
+/**
+ * Smaller responses carry hardly any records, so they go over the network at once and never through the object store.
+ */
 const bulkBytesMin = 256
 /** A node that could not be reached counts as unreachable for this long after the latest attempt. */
 const failureMemoryMs = 1000
@@ -93,8 +95,9 @@ export class RelayCalls {
   }
 
   /**
-   * Sends a call. Returns null if there is no response, or `unsent` if it was certainly not executed. Ordered calls to
-   * a node start there in the order in which they were made, and so do direct calls, but some may be lost.
+   * Sends a call. Returns null if there is no response, or `unsent` if the call was certainly not executed. The target
+   * node starts `ordered` calls in the order in which they were made, and likewise `direct` calls, but some may be
+   * lost.
    */
   async call<A extends Api>(
     to: NodeId,
@@ -145,7 +148,7 @@ export class RelayCalls {
     if (isOrdered) this.#begun.set(from, begun)
   }
 
-  /** Waits for the responses to the calls that delay a stop. */
+  /** Waits for the responses that a graceful shutdown must not lose (`delaysStop`). */
   async finish(waitMs: number): Promise<void> {
     const awaited = [...this.#waiting.values()].flatMap(one => one.awaited ?? [])
     if (awaited.length > 0) await within(this.#deps.clock, waitMs, Promise.all(awaited))
@@ -159,8 +162,8 @@ export class RelayCalls {
   }
 
   /**
-   * Reads a delivery's bytes from the object store. Returns null if the store does not return the right bytes after a
-   * few tries.
+   * Reads the frames that another node has sent through the object store. Returns null if the store does not return the
+   * right bytes after a few tries.
    */
   async #load({ object, position, crc32c, frames }: Delivery): Promise<Rope | null> {
     const { clock, objects } = this.#deps

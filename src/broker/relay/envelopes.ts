@@ -1,6 +1,7 @@
 /**
  * Forwards a client's request in an envelope to the node that serves it, usually a coordinator. The envelope carries
- * the client's identity, so that node runs the normal handler with ACL checks. Only the first node charges quotas.
+ * the client's identity, so the serving node runs the normal handler with ACL checks. Only the forwarding node charges
+ * quotas.
  */
 
 import { BoundedMap } from '../../base/bounded-map.ts'

@@ -43,7 +43,8 @@ export class ForwardedAppends {
   }
 
   append(given: ProducedBatch, header: BatchHeader, place: ProduceOrderSlot | null, context: RequestContext) {
-    // Upgrade acks=0 to acks=1. Otherwise a leader could silently drop a batch that it holds during a leader change.
+    // Upgrade acks=0 to acks=1. Otherwise a batch that waits at the old leader during a leader change could be dropped
+    // silently.
     const batch = given.acks === 0 ? { ...given, acks: 1 as const } : given
     const { partition, records, untilMs } = batch
     return this.#queueOf(context.connection, partition).add({
@@ -111,7 +112,7 @@ export class ForwardedAppends {
 function restore(records: Rope, sent: BatchHeader): void {
   // A worker thread may still be validating the refused batch, so its memory must not be reused for another request.
   holdMemory(records.chunks)
-  // Undo a LogAppendTime stamp from the former leader, because a leader refuses a batch that arrives with one.
+  // Undo a LogAppendTime stamp from the former leader, because a leader refuses a batch that arrives already stamped.
   const header = readBatchHeaderOfRope(records) as BatchHeader
   if ((header.attributes & ~sent.attributes & logAppendTimeBit) !== 0)
     stampCreateTime(records, header, sent.maxTimestamp)

@@ -1,4 +1,4 @@
-/** The messages between relays and the nodes that serve them (docs/formats/relay.md). */
+/** The messages by which one node forwards clients' requests to another (docs/formats/relay.md). */
 import { peerApi, peerTable } from '../../engine/api/peer-api.ts'
 import {
   array,
@@ -31,7 +31,7 @@ export const frameKinds = {
   response: 2,
   /** Sent instead of a response if the call failed. */
   failure: 3,
-  /** An ordered call over the network only. This kind and the next two need feature level 13. */
+  /** Like `ordered`, but never through the object store. This kind and the next two need feature level 13. */
   direct: 4,
   directResponse: 5,
   /** Reports that a direct call was not executed. */
@@ -55,7 +55,7 @@ export const deliverApi = peerApi(
       /** True if the sender currently cannot use the object store, and asks the receiver to avoid it too. */
       avoidsStore: bool,
       frames: array(struct({ id: int64, kind: int8, length: int32 })),
-      /** The concatenated frames, or null if they are in the object. */
+      /** The concatenated frames, or null if they are in the object store, under the key `object`. */
       bytes: records,
       object: string,
       position: int64,
@@ -72,11 +72,11 @@ export const relayedAppendApi = peerApi(
     name: 'RelayedAppendRequest',
     ...peerTable('relayedAppend'),
     body: {
-      /** The round id. It groups the batches of one client connection that must keep their order at this leader. */
+      /** Identifies a series of batches of one client connection that must keep their order at this leader. */
       stream: int64,
       /** The batch's number in the stream, consecutive from 1. */
       number: int64,
-      /** When the relay accepted this batch, it knew the outcomes of all batches up to this number. */
+      /** When the forwarding node accepted this batch, it knew the outcomes of all batches up to this number. */
       settled: int64,
       zone: string,
       produceVersion: int16,

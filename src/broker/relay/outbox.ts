@@ -1,8 +1,8 @@
 /**
- * Sends a relay's frames to other nodes. Under load it collects bulk frames for other zones into one object in the
- * object store, and sends each node the position of its part. This saves money, because cross-zone network traffic is
- * billed by the byte and store traffic is not. All other frames go over the network immediately, and so do bulk frames
- * while the store is failing.
+ * Sends forwarded requests and their responses (frames) to other nodes. Under load, bulk frames for other zones, which
+ * carry records, are collected into one object in the object store, and each node is sent the position of its part.
+ * This saves money, because cross-zone network traffic is billed by the byte and store traffic is not. All other frames
+ * go over the network immediately, and so do bulk frames while the store is failing.
  */
 import { holdMemory } from '../../base/buffer-pool.ts'
 import { queueMicrotask } from '../../base/fake-timers.ts'
@@ -41,7 +41,10 @@ interface Route {
   readonly recent: DecayingByteCount
   /** Resolves when all bulk frames so far have been sent. */
   tail: Promise<void>
-  /** Until this time, frames for that node avoid the object store, because it cannot read from it. */
+  /**
+   * Until this time, frames for this destination go over the network, because that node cannot read from the object
+   * store.
+   */
   avoidsUntilMs: number
   /**
    * Frames that will go over the network together. Calls are kept apart from responses, because only responses may be
@@ -57,7 +60,7 @@ const deliveryMsMax = 10_000
 const responseTriesMax = 10
 const retryMs = 300
 const heldBytesMax = 256 << 20
-/** Frames share a delivery up to this size. */
+/** Frames are combined into one Deliver request up to this size. */
 const deliveryBytesMax = 4 << 20
 const inline: Place = { object: '', position: 0, crc32c: 0 }
 
@@ -83,8 +86,8 @@ export class RelayOutbox {
   }
 
   /**
-   * Sends a frame over the network, in order and ahead of bulk frames. The batches of one request share a delivery, and
-   * so do their responses.
+   * Sends a frame over the network, in order and without waiting for frames that go through the object store. The
+   * batches of one Produce request share a Deliver request, and so do their responses.
    */
   sendNow(to: NodeId, frame: Frame): void {
     const { due } = this.#routeTo(to)

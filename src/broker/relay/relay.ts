@@ -1,7 +1,7 @@
 /**
  * Forwards clients' requests to other nodes, and serves the requests that other nodes forward
- * (docs/internals/relay.md). It has three uses: batches for a partition whose leader has moved, all requests of a
- * shared listener, and clients in a different zone from a diskless partition's writer.
+ * (docs/internals/relay.md). It has three uses: batches for a partition whose leader has moved, all requests on a
+ * shared listener (one address for all brokers), and clients in a different zone from a diskless partition's writer.
  */
 
 import { BoundedMap } from '../../base/bounded-map.ts'
@@ -51,8 +51,8 @@ const tellAgainMs = 10_000
  */
 const unreachableMsMax = 5000
 /**
- * How long a partitioned node still serves a connection's local requests, so that the command line can ask it what is
- * wrong.
+ * How long a node that is partitioned from the cluster still serves requests that need no forwarding on a connection,
+ * so that the command line can diagnose the problem.
  */
 const cutOffGraceMs = 5000
 /** How long a stopping node waits for the outcomes of the producer requests that it has forwarded. */
@@ -110,7 +110,10 @@ export class Relay implements Relaying {
     return this.#appends.forwardedCount
   }
 
-  /** Wraps a handler so that client requests are forwarded according to the API's route. */
+  /**
+   * Wraps a handler so that a client's request is forwarded if another node must serve it. `routes` has the rule for
+   * each API.
+   */
   withRelay(given: Handler): Handler {
     const route = routes.get(given.api) as Route
     const plain = lookupApis.includes(given.api) ? relayedLookup(given, this.#deps.forwarder) : given
@@ -178,8 +181,8 @@ export class Relay implements Relaying {
   }
 
   /**
-   * Whether the client may be kafkajs with other brokers to talk to. kafkajs drops the records of a failed request if
-   * the other brokers respond. It is recognized by not naming its software in ApiVersions, which current clients do.
+   * Whether the client may be kafkajs and connected to several brokers. kafkajs drops the records of a failed request
+   * if the other brokers respond. Unlike other current clients, kafkajs does not name its software in ApiVersions.
    */
   mayDropRecords(asker: Pick<RequestContext, 'deps' | 'connection'>): boolean {
     return !this.#withSoftware.has(asker.connection) && sharedListenerOf(asker) === null
@@ -216,8 +219,8 @@ export class Relay implements Relaying {
 }
 
 /**
- * Identifies a client by host and client id. A collision is harmless: one of the clients sees an extra replica that it
- * does not use.
+ * Identifies a client by host and client id, to remember its rack. A collision is harmless: one of the clients sees an
+ * extra replica in Metadata and does not use it.
  */
 const nameOf = ({ connection, clientId }: ZonedRequester) =>
   `${connection.clientHost} ${clientId}`.slice(0, clientCharsMax)

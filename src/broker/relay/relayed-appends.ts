@@ -1,7 +1,7 @@
 /**
- * The leader's side of forwarded batches. A relay numbers the batches of a stream. After a gap or a retriable refusal,
- * the leader refuses all later batches that the relay sent before it learned of the problem. The earlier batch can then
- * be resent without being overtaken.
+ * The leader's side of forwarded batches. The forwarding node numbers the batches of a stream (one client connection's
+ * batches to this leader). After a gap or a retriable refusal, the leader refuses all later batches that the forwarding
+ * node sent before learning of the problem. The earlier batch can then be resent without being overtaken.
  */
 
 import { BoundedMap } from '../../base/bounded-map.ts'
@@ -19,16 +19,19 @@ import { relayedAppendApi } from './messages.ts'
 type Request = Body<typeof relayedAppendApi.request>
 type Response = Body<typeof relayedAppendApi.response>
 
-/** The leader's state for one stream. */
+/** The leader's state for one numbered stream of forwarded batches. */
 interface StreamState {
-  /** The stream's order id. It is negative, to differ from the ids of this node's own connections. */
+  /**
+   * Takes the place of a connection id when batches are ordered. Negative, to differ from the ids of this node's own
+   * connections.
+   */
   readonly id: number
   last: number
   /** The highest batch number that never arrived. */
   lost: number
   /**
-   * By partition, the number of the refused batch that blocks later ones until the relay has learned of it. Null before
-   * any refusal.
+   * By partition, the number of the refused batch that blocks later batches until the forwarding node has learned of
+   * the refusal. Null before any refusal.
    */
   refused: Map<string, number> | null
 }
@@ -81,7 +84,7 @@ function placeOf(arrivals: StreamState, { number, settled, topicId, index, mayWa
 
 /**
  * Appends locally, or refuses the batch if this node is not the leader. A forwarded batch is never forwarded again; the
- * relay resends it once both nodes agree on the leader.
+ * forwarding node resends it once both nodes agree on the leader.
  */
 function appendHere(
   { topicId, index, records, acks, timeoutMs, produceVersion, transactionalId, zone }: Request,

@@ -1,7 +1,7 @@
 /**
- * Relays the small requests that clients send to a partition's leader, such as ListOffsets. The normal handler runs
- * first, which checks the ACLs. For each relayed partition that gets a not-leader error, the request goes to the
- * writer, whose result replaces that error.
+ * Forwards the small requests that clients send to a partition's leader, such as ListOffsets. The normal handler runs
+ * first and checks the ACLs. If it returns a not-leader error for a partition that this node serves on the leader's
+ * behalf, the request goes to the leader, whose result replaces that error.
  */
 import type { NodeId } from '../../base/ids.ts'
 import type { RequestForwarder } from '../../engine/api/forward.ts'
@@ -14,7 +14,7 @@ import type { Handler, HandlerResponse } from '../request/handler.ts'
 import { hasRemoteLeader, sharedListenerOf } from '../request/nodes.ts'
 import { waitMsWithin } from '../request/timeouts.ts'
 
-/** The four APIs differ only in the names of these fields. */
+/** A partition in a forwarded request or response. The four forwarded APIs differ only in the names of these fields. */
 interface PartitionItem {
   readonly partitionIndex?: number
   readonly partition?: number

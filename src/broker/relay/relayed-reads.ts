@@ -1,10 +1,10 @@
 /**
- * Fetches at a relay. The relay holds the client's fetch session, and keeps a long poll in flight at the leader of each
- * relayed partition.
+ * Serves fetches for partitions that another node leads. The relay (the node that the client is connected to) holds the
+ * client's fetch session, and keeps a long poll in flight at the leader of each such partition.
  *
- * A fetch returns as soon as one writer, or this node itself, has a result. The other polls continue, and the
- * connection's next fetch takes their results. If they were cancelled instead, partitions with low latency would starve
- * those whose records travel through the object store.
+ * A fetch returns as soon as one leader, or this node itself, has a result. The other polls continue, and the
+ * connection's next fetch takes their results. If the polls were cancelled instead, partitions with low latency would
+ * starve those whose records travel through the object store.
  */
 import type { NodeId } from '../../base/ids.ts'
 import { withinBudget } from '../../base/memory-budget.ts'
@@ -26,28 +26,30 @@ import { waitMsWithin } from '../request/timeouts.ts'
 import { type RelayCalls, unsent } from './calls.ts'
 import { relayedReadApi } from './messages.ts'
 
-/** Maximum wait of one poll, so that an abandoned poll ends soon. */
+/** Maximum wait of one long poll at a leader, so that a poll that the client has abandoned ends soon. */
 const pollMsMax = 5000
 /** Time allowed for a response to travel through the object store, in addition to the poll's own wait. */
 const travelMsMax = 8000
-/** A fetch without results waits this much longer than its `maxWaitMs`, for responses that are in flight. */
+/**
+ * A fetch without results waits this much longer than its `maxWaitMs`, for leaders' responses that are still in flight.
+ */
 const graceMs = 2000
 /** How long a poll's records are kept for the next fetch. */
 const keptMs = 10_000
 /**
- * Memory budget on each side: for the results that a relay keeps for later fetches, and for the records that a writer
- * has read but not yet sent.
+ * Memory budget on each side: for the results that the forwarding node keeps for later fetches, and for the records
+ * that a leader has read but not yet sent.
  */
 const memoryBytes = () => withinBudget('gateway', 128 << 20)
 const pollBytesMax = 16 << 20
 const topicIdsSince = 13
 
-/** One partition's share of a poll. */
+/** One partition's part of a long poll at its leader. */
 interface Read {
   readonly writer: NodeId
   /** The request parameters that the result depends on: offset, leader epoch and isolation level. */
   readonly question: string
-  /** Null while the poll is in flight. Afterwards it has records or an error. */
+  /** The leader's result, with records or an error. Null while the long poll is in flight. */
   found: ReadResult | null
   onEnd: (() => void) | null
 }
@@ -55,7 +57,7 @@ interface Read {
 /** A connection's read state for one partition. */
 interface Reading {
   read: Read | null
-  /** The offsets of the latest response, without its records. */
+  /** The high watermark, last stable offset and log start offset from the leader's latest response, without records. */
   ends: ReadResult
 }
 
@@ -67,7 +69,7 @@ interface Relayed {
   readonly isAcrossZones: boolean
 }
 
-/** The relay's side of relayed fetches. */
+/** Serves a client's fetch by long-polling the leaders of the partitions that this node does not lead. */
 export class FetchRelay {
   readonly #calls: RelayCalls
   readonly #clock: Clock
@@ -137,7 +139,8 @@ export class FetchRelay {
       if (own.length > 0) here = await this.#readHere(own, request, { ...context, endOfWait: ended.signal })
       if (here.some(isNews)) end()
       await polling
-      // An aborted wait returns no records even if some have arrived, so read once more without waiting.
+      // The local read returns no records if its wait was aborted, even if some have arrived, so read again without
+      // waiting.
       if (own.length > 0 && !here.some(isNews)) here = await this.#readHere(own, { ...request, maxWaitMs: 0 }, context)
     } finally {
       end()
@@ -145,8 +148,8 @@ export class FetchRelay {
     }
     const bytesMax = Math.max(0, Math.min(request.maxBytes, fetchBytesMax))
     const taken = this.#take(relayed, request, bytesMax, context.connection.answerMemory)
-    // Relayed records get the byte budget first, because they are expensive to read again and are not available for
-    // every fetch.
+    // Records from other nodes get the response's byte budget first, because they are expensive to read again and are
+    // not available for every fetch.
     let left = bytesMax - bytesOf([...taken.values()])
     const isAlone = left === bytesMax
     const fitting = here.map(found => {
@@ -158,7 +161,10 @@ export class FetchRelay {
     return partitions.map((_, place) => taken.get(place) ?? (fitting[next++] as ReadResult))
   }
 
-  /** Keeps polls in flight. Returns true as soon as one has a result, or false when the wait ends without one. */
+  /**
+   * Keeps long polls in flight at the leaders. Returns true as soon as one has a result, or false when the wait ends
+   * without one.
+   */
   async #poll(
     relayed: readonly Relayed[],
     request: FetchRequest,
@@ -189,7 +195,8 @@ export class FetchRelay {
         if (reads.length === 0 || isOver || ended.aborted) return false
         for (const read of reads) read.onEnd = onEnd
         await new Promise<void>(resolve => (wake = resolve))
-        // Another fetch on the connection has taken over the polls, which means that the client has abandoned this one.
+        // Another fetch on the connection now waits for these polls, which means that the client has abandoned this
+        // fetch.
         if (reads.some(read => read.onEnd !== onEnd)) return false
       }
     } finally {
@@ -287,7 +294,7 @@ const isNews = ({ error, records, readReplica }: ReadResult) =>
 const questionOf = ({ fetchOffset, currentLeaderEpoch }: FetchPartition, { isolationLevel }: FetchRequest) =>
   `${fetchOffset} ${currentLeaderEpoch} ${isolationLevel}`
 
-/** Returns the partition's poll if it matches this fetch, otherwise null. */
+/** Returns the partition's long poll at the leader if its parameters match this fetch, otherwise null. */
 function readOf({ asked, partition, reading: { read } }: Relayed, request: FetchRequest): Read | null {
   if (read?.question !== questionOf(asked, request)) return null
   return read.found !== null || read.writer === partition.leader ? read : null
@@ -304,7 +311,7 @@ const asConsumer = {
   rackId: '',
 }
 
-/** The writer's side of relayed fetches. Each poll is served as a fetch without a session. */
+/** The leader's side of forwarded fetches. Each long poll is served as a fetch without a session. */
 export function relayedReadHandler(readHere: ReadHere): Handler {
   let heldBytes = 0
   const answerMemory: ResponseMemory = {
@@ -322,7 +329,8 @@ export function relayedReadHandler(readHere: ReadHere): Handler {
     api: relayedReadApi,
     async handle({ partitions, ...limits }, context) {
       const asked = partitions.map(one => ({ ...one, topic: '', toldHighWatermark: -1, toldLogStart: -1 }))
-      // Use a separate signal, because many concurrent polls would exceed the listener limit of a shared one.
+      // Give each poll its own abort signal, because many concurrent polls would exceed the event listener limit of a
+      // shared one.
       const connection = { ...peerConnection, answerMemory, signal: new AbortController().signal }
       const found = await readHere(
         asked,
@@ -331,7 +339,7 @@ export function relayedReadHandler(readHere: ReadHere): Handler {
       )
       return {
         partitions: found.map(({ error, aborted = null, ...rest }) => {
-          // The relay knows the topic, so this node's metadata is stale. Return a retriable error.
+          // The forwarding node knows the topic, so this node's metadata is stale. Return a retriable error.
           const told = error === 'UNKNOWN_TOPIC_ID' ? 'NOT_LEADER_OR_FOLLOWER' : error
           if (rest.release !== undefined) context.releases.push(rest.release)
           return { ...rest, errorCode: kafkaErrors[told], aborted }

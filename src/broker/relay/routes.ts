@@ -1,6 +1,6 @@
 /**
- * Defines which node serves each API for the clients of a shared listener. These clients see a single broker and send
- * every request to it.
+ * Defines which node serves each API for the clients of a shared listener (one address for all brokers). These clients
+ * see a single broker and send every request to it.
  */
 import type { NodeId } from '../../base/ids.ts'
 import { transactionTopicName } from '../../cluster/commands.ts'
@@ -18,7 +18,7 @@ import type { BrokerDeps, RequestContext } from '../request/context.ts'
  */
 export type Route = 'here' | 'leaders' | 'nowhere' | Enveloped
 
-/** The request, or parts of it, go to other nodes in envelopes. */
+/** A route that forwards the request, or parts of it, to other nodes in Envelope requests. */
 export interface Enveloped<A extends Api = Api> {
   /**
    * Splits the request by target node. The node id is -1 if there currently is no target, as for a leaderless
@@ -30,8 +30,8 @@ export interface Enveloped<A extends Api = Api> {
   /** The error for a part whose node does not respond. Default: NOT_COORDINATOR. */
   readonly unreachable?: KafkaErrorName
   /**
-   * Whether the response means that the coordinator is moving, so that the request is retried. Requests that define
-   * this follow the coordinator on every listener.
+   * Whether the response means that the coordinator is moving, so that the request is retried. If a route defines this
+   * method, its requests are forwarded to the coordinator on every listener, shared or not.
    */
   hasMoved?(response: Draft<A['response']>): boolean
   /** Adapts a node's response for the client. `response` is null if the node did not respond. */
@@ -42,7 +42,8 @@ type Request<A extends Api> = Body<A['request']>
 type Coordinator = (key: string, deps: BrokerDeps) => NodeId
 
 /**
- * If there is no coordinator, this node handles the request: it returns an error or creates the coordinators' topic.
+ * If there is no coordinator, this node handles the request: it returns an error or creates the coordinator's internal
+ * topic.
  */
 const orHere = (nodeId: NodeId, { storage }: BrokerDeps) => (nodeId < 0 ? storage.nodeId : nodeId)
 const ofGroup: Coordinator = (groupId, deps) => orHere(deps.groups.coordinatorOf(groupId), deps)
@@ -92,8 +93,8 @@ function split<A extends Api>(
 }
 
 /**
- * Route to every leader of the coordinators' topic. If one does not respond, the client gets an error instead of a
- * silently incomplete list.
+ * Route to every node that leads a partition of the offsets or transaction topic. If one does not respond, the client
+ * gets an error instead of a silently incomplete list.
  */
 function toAllCoordinators<A extends Api>(api: A, list: keyof Body<A['response']> & string, topic: string) {
   return route(api, {

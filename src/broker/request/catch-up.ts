@@ -16,7 +16,7 @@ export interface NamedTopic {
 
 export class MetadataCatchUp {
   readonly #storage: Storage
-  /** By connection, a promise that resolves when its last waiting request has proceeded. */
+  /** By connection, a promise that resolves when its last request that waits for metadata has proceeded. */
   readonly #lines = new WeakMap<ConnectionContext, Promise<void>>()
 
   constructor(storage: Storage) {

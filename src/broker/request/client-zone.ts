@@ -9,8 +9,8 @@ import type { ZonedRequester } from './context.ts'
 import { nodesSeenBy, sharedListenerOf } from './nodes.ts'
 
 /**
- * Recorded instead of a rack for a share consumer. Relays do not forward ShareFetch, so such a consumer must see the
- * real leaders.
+ * Recorded instead of a rack for a share consumer. Nodes do not forward ShareFetch, so Metadata must show such a
+ * consumer the real leaders.
  */
 export const noRelays = ''
 
@@ -18,8 +18,8 @@ const zoneKey = 'tidelog_zone='
 const zoneInClientId = /(?:^|[^A-Za-z0-9])tidelog_zone=([^,;\s]+)/
 
 /**
- * Returns the client's zone, taken from its listener or else from its client id. Null if neither gives one, without an
- * object store, and on a shared listener.
+ * Returns the client's zone, taken from its listener or else from its client id. Returns null if neither names a zone,
+ * if there is no object store, or if the listener is shared.
  */
 export function zoneOf({ deps, connection, clientId }: ZonedRequester): string | null {
   if (deps.relaying?.hasZones !== true || sharedListenerOf({ deps, connection }) !== null) return null
@@ -68,8 +68,8 @@ export class ClientZoneView {
   }
 
   /**
-   * Whether this node relays the partition. Every node of the zone does, not only the chosen one, so a change of relay
-   * needs no new leader epoch.
+   * Whether this node forwards the partition's requests to a writer in another zone. Every node of the client's zone
+   * does, not only the one that `relayOf` picks, so a change of that pick needs no new leader epoch.
    */
   isRelayedHere(partition: PartitionStore): boolean {
     return this.#isWrittenOutside(partition) && this.#members.includes(this.#asker.deps.storage.nodeId)

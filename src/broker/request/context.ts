@@ -43,8 +43,8 @@ export interface ConnectionContext extends QueuedInput {
   /** The address at which this client reaches this node, as advertised in Metadata. */
   readonly advertised: { readonly host: string; readonly port: number }
   /**
-   * Aborts when responses can no longer be delivered, because the connection closed or the node is stopping. Only code
-   * that waits should read it, so that it can be created lazily.
+   * Aborts when responses can no longer be delivered, because the connection closed or the node is stopping. The signal
+   * is created lazily, so read this field only when about to wait.
    */
   readonly signal: AbortSignal
   /** Whether records may be sent to the client directly from their segment files (`wire/records-in-file.ts`). */
@@ -86,14 +86,14 @@ export interface BrokerDeps {
   readonly produceOrders: ProduceOrders
   readonly fetchSessions: FetchSessions
   readonly fetchWaits: DelayedFetches
-  /** Refers consumers to the replicas in their racks: see `nearest-replica.ts`. */
+  /** Redirects consumers to the replicas in their racks: see `nearest-replica.ts`. */
   readonly readReferrals: { refer(wanted: PartitionRead[], rack: string, context: RequestContext): PartitionRead[] }
-  /** Null or left out on a standalone node. */
+  /** Forwards clients' requests to other nodes. Null or left out on a standalone node. */
   readonly relaying?: Relaying | null
   readonly topicMaker: TopicCreator
   readonly groups: GroupCoordinator
   readonly queueStore: RoutedQueueStore
-  /** Null on a standalone node. */
+  /** Sends requests to other nodes. Null on a standalone node. */
   readonly forwarder: RequestForwarder | null
   /** The queues of the partitions that this node leads. */
   readonly queues: LeaderQueues
@@ -107,7 +107,7 @@ export interface BrokerDeps {
   readonly onEvent?: (event: BrokerEvent) => void
 }
 
-/** Whether a Kafka client is at the other end. */
+/** Whether the connection comes from a Kafka client, and not from another node or the gateway. */
 export const isOfClient = ({ listener }: ConnectionContext): boolean => listener !== ''
 
 /** The connection context for requests from other nodes. The sending node has already authorized its client. */
@@ -126,7 +126,7 @@ export type ZonedRequester = Pick<RequestContext, 'deps' | 'connection' | 'clien
  * nodes.
  */
 export interface Relaying {
-  /** Whether zones are available. They need an object store. */
+  /** Whether clients can be served by a node in their own availability zone. That needs an object store. */
   readonly hasZones: boolean
   /** Appends at the partition's leader. Batches of one connection and partition keep the order of the calls. */
   append(
@@ -135,15 +135,15 @@ export interface Relaying {
     place: ProduceOrderSlot | null,
     context: RequestContext,
   ): Promise<AppendOutcome>
-  /** Serves a fetch that includes relayed partitions. Returns null if none of them is relayed. */
+  /** Serves a fetch with partitions that must be read from other nodes. Returns null if it has no such partition. */
   read(
     partitions: readonly FetchPartition[],
     request: FetchRequest,
     context: RequestContext,
   ): Promise<ReadResult[]> | null
   /**
-   * Records that a consumer is redirected to a relay because of its `client.rack`. With `noRelays`, records that it
-   * must use the writers directly.
+   * Records a consumer's `client.rack` when it is redirected to a forwarding node in that rack. The value `noRelays`
+   * records that the consumer must use the real leaders.
    */
   noteRack(asker: ZonedRequester, rack: string): void
   /** Returns the rack that any node recorded for this client with `noteRack`, or null. */

@@ -21,8 +21,8 @@ export function findTopic(
 ): Topic | KafkaErrorName {
   const { storage, access } = context.deps
   const topic = byId ? storage.topicById(id) : storage.topicByName(name)
-  // An unauthorized client gets the same error whether or not the name exists. An unknown id needs no such protection,
-  // because ids cannot be guessed.
+  // An unauthorized client gets the same error whether or not the topic name exists. An unknown topic id needs no such
+  // protection, because ids cannot be guessed.
   const known = topic?.name ?? (byId ? null : name)
   if (known !== null && !access.check(context.principal, rule, known)) return rule.refusal
   return topic ?? (byId ? 'UNKNOWN_TOPIC_ID' : 'UNKNOWN_TOPIC_OR_PARTITION')
@@ -109,8 +109,8 @@ export function partitionDescriber(asker: ZonedRequester) {
     const plain = describe(partition)
     const relay = view.relayOf(partition)
     if (relay === null) return plain
-    // If the zone is known only from the `client.rack` of fetches, keep the real leader. It redirects the consumer to
-    // the relay as if that were a follower.
+    // If the client's zone is known only from the `client.rack` of its fetches, keep the real leader. That leader
+    // redirects the consumer to the forwarding node in its zone, which is listed here as a follower.
     const nodes = ownZone === null ? [partition.leader, relay] : [relay]
     return { ...plain, leaderId: nodes[0] as number, replicaNodes: nodes, isrNodes: nodes, offlineReplicas: [] }
   }

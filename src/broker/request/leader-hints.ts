@@ -25,8 +25,8 @@ export class LeaderHints {
     const partition = (storage.topicByName(name) ?? storage.topicById(id))?.partitions[index]
     if (partition === undefined) return null
     const { leader, leaderEpoch } = partition
-    // Name the client's relay if it has one. A client that was sent to the writer would stay there and cause cross-zone
-    // traffic.
+    // Name the node that forwards for the client in its zone, if there is one. A client that was sent to the real
+    // leader would stay there and cause cross-zone traffic.
     const leaderId = ClientZoneView.shownTo(this.#context)?.relayOf(partition) ?? leader
     const node = nodeSeenBy(this.#context, leaderId)
     if (node !== null) this.#nodes.set(leaderId, node)

@@ -1,6 +1,6 @@
 /**
- * Fetching from the nearest replica (KIP-392). The leader redirects a consumer to a follower in the consumer's rack,
- * and the follower redirects it back if it cannot serve it.
+ * Fetching from the nearest replica (KIP-392). The leader redirects a consumer to a follower in the consumer's rack. A
+ * follower that cannot serve the fetch redirects the consumer back.
  *
  * Both directions use `PreferredReadReplica`. An error would also bring the Java client and librdkafka back to the
  * leader, but franz-go stays with the follower as long as the leader is unchanged.
@@ -19,8 +19,8 @@ import { nodesSeenBy } from './nodes.ts'
  */
 const returnMsMax = 30_000
 /**
- * How long the leader then serves that consumer itself. Otherwise the two nodes could redirect it back and forth
- * forever.
+ * How long the leader itself serves a consumer that came back unserved from a follower. Otherwise the two nodes could
+ * redirect the consumer back and forth forever.
  */
 const stayMs = 5_000
 
@@ -79,8 +79,8 @@ export class ReadReplicaSelector {
 }
 
 /**
- * A diskless partition has no followers, so a relay takes their place. A zone from the listener or the client id takes
- * precedence over the rack.
+ * A diskless partition has no followers, so this returns a node in the consumer's rack that forwards its fetches. Null
+ * if the listener or the client id names a zone, which takes precedence over the rack.
  */
 function relayFor(partition: PartitionStore, rack: string, context: RequestContext): NodeId | null {
   const isByRack = context.deps.relaying != null && zoneOf(context) === null
@@ -109,8 +109,8 @@ export function followedPartition(
   if (currentLeaderEpoch < 0 || currentLeaderEpoch === partition.leaderEpoch) {
     return partition.isReadReplica ? partition : backToLeader(partition, context)
   }
-  // Without a lease, return NOT_LEADER_OR_FOLLOWER. The Java client retries UNKNOWN_LEADER_EPOCH at the same node, and
-  // a partitioned node will never learn the epoch.
+  // If this node has lost its lease, return NOT_LEADER_OR_FOLLOWER. The Java client retries UNKNOWN_LEADER_EPOCH at the
+  // same node, and a node that is partitioned from the cluster will never learn the epoch.
   return nothingFound(storage.isLeased ? refusal : 'NOT_LEADER_OR_FOLLOWER')
 }
 
@@ -122,8 +122,8 @@ export function whenStableKnown(wanted: readonly PartitionRead[]): Promise<unkno
 }
 
 /**
- * Redirects the consumer to the leader if the follower's read failed, or its log still does not reach the offset after
- * the wait.
+ * Redirects the consumer to the leader if the follower's read failed, or if the follower's log still does not reach the
+ * fetch offset after the fetch's wait.
  */
 export function orBackToLeader(want: PartitionRead, found: ReadResult, context: RequestContext): ReadResult {
   const { partition } = want

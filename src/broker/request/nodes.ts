@@ -41,8 +41,8 @@ export function sharedBrokerOf(asker: Asker): NodeEndpoint | null {
   const shared = sharedListenerOf(asker)
   if (shared === null) return null
   const { storage } = asker.deps
-  // While a cluster is switched to one address, a broker that does not advertise it yet names its old address, so that
-  // its clients stay connected to it.
+  // While a cluster is being switched to one shared address, a broker that does not advertise that address yet reports
+  // its old one, so that its clients stay connected.
   const own = shared.others.includes(storage.nodeId) ? storage.nodes().find(one => one.nodeId === storage.nodeId) : null
   const address = addressFor(shared.listener, own?.addresses ?? []) ?? { ...shared, name: shared.listener }
   const host = hostSeen(address, asker.connection.advertised.host)

@@ -44,8 +44,8 @@ export function factorProblem(storage: Storage, factor: number): string | null {
 }
 
 /**
- * Returns an error message if the brokers require more replicas for this internal topic. Null if the factor is
- * sufficient, and for other topics.
+ * Returns an error message if the replication factor is below the one configured for this internal topic. Null if the
+ * factor is sufficient, and for other topics.
  */
 export function fewReplicasProblem(storage: Storage, name: string, replicationFactor: number): string | null {
   const due = storage.health.replicasDue({ name, replicationFactor })

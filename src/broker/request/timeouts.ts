@@ -8,8 +8,8 @@ export function waitMsWithin(context: RequestContext, timeoutMs: number): number
 }
 
 /**
- * Minimum timeout for an admin change, even if the client sets less. The change is made anyway and takes a sync or two,
- * and a client that gets a timeout would send it again. Some clients send 0 to mean "immediately".
+ * Minimum timeout for an admin change, even if the client sets less. The change is made anyway and takes an fsync or
+ * two, and a client that gets a timeout would repeat the request. Some clients send 0 to mean "immediately".
  */
 const changeMsMin = 5_000
 

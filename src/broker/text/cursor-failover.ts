@@ -1,10 +1,10 @@
 /**
- * Takes over a text cursor at the start of a coordinator's term. The new coordinator collects the positions of earlier
- * terms from all nodes, and commits the records that were sent but not yet committed. It hands out no record before
- * that. After a failure, the next `GET` tries again.
+ * Takes over a text cursor (the position that `GET` clients of a group share) when this node becomes the group's
+ * coordinator. The new coordinator collects the positions of earlier coordinators from all nodes, and commits past the
+ * records that were already sent. It hands out no record before that. After a failure, the next `GET` tries again.
  *
- * An inherited position is valid only if the group's committed offset is still one that the earlier term committed.
- * Otherwise another client has moved the group since.
+ * An inherited position is valid only if the group's committed offset is still one that the earlier coordinator
+ * committed. Otherwise another client has changed the group's offset since.
  */
 import type { NodeId, Offset } from '../../base/ids.ts'
 import type { Topic } from '../../engine/api/storage.ts'
@@ -18,13 +18,13 @@ import type { CursorTakeover, UncommittedPosition } from './partition-cursor.ts'
 import type { UncommittedPositions } from './uncommitted-positions.ts'
 
 /**
- * How long to wait for a live node's positions. After that, the records that it had not committed are delivered again.
- * The node may be partitioned from only this one, and waiting forever would block all clients.
+ * How long to wait for a live node's cursor positions. After that, the records that it sent but did not commit are
+ * delivered again. That node may be unreachable from this node alone, and waiting forever would block all clients.
  */
 const answersMsMax = 3_000
 /** Timeout of one request to a live node. It is retried, because a response can be lost or the connection can break. */
 const answerMs = 1_000
-/** Timeout for a node that is marked down. It may be shutting down and still able to respond. */
+/** Timeout of the request to a node that is marked down. That node may be shutting down and still able to respond. */
 const goneMs = 300
 const againMs = 20
 /** Commit errors after which there is no position to keep: the group has members, or the topic was deleted. */
@@ -65,8 +65,8 @@ export class CursorFailover implements CursorTakeover {
   }
 
   /**
-   * Tells the nodes to discard the inherited positions. They are no longer needed, and would become valid again if the
-   * group were reset to an old offset.
+   * Tells the other nodes to discard the positions that this coordinator has taken over. Those would become valid again
+   * if the group were reset to an old offset.
    */
   begun(): void {
     const { forwarder } = this.#deps
@@ -75,8 +75,8 @@ export class CursorFailover implements CursorTakeover {
   }
 
   /**
-   * Requests a node's positions, with retries. They are also stored locally, because that node may be gone when the
-   * next term asks.
+   * Requests a node's uncommitted cursor positions, with retries. They are also stored locally, because that node may
+   * be gone when the next coordinator needs them.
    */
   async #ask(nodeId: NodeId): Promise<void> {
     const { storage, clock, forwarder } = this.#deps

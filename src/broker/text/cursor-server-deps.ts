@@ -1,4 +1,4 @@
-/** What the cursors at a group's coordinator, and their failover, need of the broker. */
+/** The broker components that the text cursors at a group's coordinator, and their failover, depend on. */
 import type { GroupCoordinator } from '../../coordinator/groups/coordinator.ts'
 import type { RequestForwarder } from '../../engine/api/forward.ts'
 import type { Storage } from '../../engine/api/storage.ts'

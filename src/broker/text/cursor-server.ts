@@ -1,11 +1,12 @@
 /**
- * Holds the text cursors of the groups that this node coordinates, and serves the text listeners of all nodes. Only one
- * node at a time has a group's cursors, so clients at different nodes never get the same record.
+ * Holds the text cursors (positions that `GET` clients share) of the groups that this node coordinates, and serves the
+ * text listeners of all nodes. Only one node at a time has a group's cursors, so clients at different nodes never get
+ * the same record.
  *
- * A record that was handed out is held until the requesting node reports whether its reply was sent. If that node is
- * gone or silent for too long, the reply counts as not sent, and the record goes to another client.
+ * A record that was handed out is held until the requesting node reports whether it sent the reply to its client. If
+ * that node is gone or silent for too long, the reply counts as not sent, and the record goes to another client.
  *
- * A cursor belongs to one coordinator term. The next term continues from the previous term's positions
+ * A cursor belongs to one coordinator term. The next coordinator continues from the previous one's positions
  * (`cursor-failover.ts`), so sent records are not delivered again. Duplicates occur only for the uncommitted positions
  * of a node that died.
  */
@@ -30,17 +31,20 @@ interface Take {
   readonly asked: Asked
   readonly beganMs: number
   answer: Promise<Answer> | null
-  /** The cursor's callback for the reply's outcome. Null until a record has been handed out. */
+  /** Reports to the cursor whether the record reached the client. Null until a record has been handed out. */
   settled: ((isSent: boolean) => void) | null
   /** Whether the reply was sent to the client; null until that is known. */
   isSent: boolean | null
 }
 
-/** Maximum number of open takes; more are refused. There is at most one per text connection in the cluster. */
+/**
+ * Maximum number of unfinished requests for a record; more are refused. Each text connection in the cluster has at most
+ * one.
+ */
 const takesMax = 100_000
 /**
- * How long a record is held without a report. It exceeds the time that a client may take to read a reply before its
- * connection is closed.
+ * How long a record stays reserved while the requesting node has not reported whether it was sent. This exceeds the
+ * time that a client may take to read a reply before its connection is closed.
  */
 const heldMsMax = 60_000
 const sweepMs = 1_000
@@ -52,11 +56,11 @@ export class CursorServer {
   readonly #cursors: TextCursors
   readonly #takes = new Map<string, Take>()
   /**
-   * By partition of the offsets topic, the term of the newest coordinator that has requested this node's positions.
-   * This node serves no earlier term.
+   * By partition of the offsets topic, the term of the newest coordinator that has requested this node's cursor
+   * positions. This node hands out no more records under an earlier term.
    */
   readonly #left = new Map<number, number>()
-  /** Nodes that were not up at the last sweep. */
+  /** Nodes that were down at the last periodic check of the reserved records. */
   #gone: ReadonlySet<NodeId> = new Set()
   #sweeper: Timer | null = null
   #closing: Promise<void> | null = null
@@ -117,7 +121,7 @@ export class CursorServer {
     return this.#cursors.left.waiting()
   }
 
-  /** Handles a take. It is idempotent: a repeated request gets the same response. */
+  /** Handles a node's request for a group's next record. A repeated request gets the same response. */
   #take(asked: Asked): Promise<Answer> {
     const key = keyOf(asked)
     const known = this.#takes.get(key)?.answer
@@ -198,8 +202,8 @@ export class CursorServer {
   #sweepLater(): Timer {
     const { clock, storage } = this.#deps
     return clock.setTimer(sweepMs, () => {
-      // A node counts as down only after two sweeps, because one that shuts down gracefully may still send its final
-      // reports.
+      // A node counts as down only after two checks, because a node that shuts down gracefully may still report which
+      // records it has sent.
       const before = this.#gone
       const nodes = storage.nodes()
       this.#gone = new Set(nodes.flatMap(({ nodeId, isUp }) => (isUp ? [] : [nodeId])))

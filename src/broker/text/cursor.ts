@@ -20,7 +20,7 @@ export class TopicCursor {
   #mayHaveMembers: boolean
   #before: Promise<unknown> = Promise.resolve()
   #waiting = 0
-  /** The positions inherited from earlier terms, or null until the takeover is complete. */
+  /** The positions inherited from the group's earlier coordinators, or null until they have been taken over. */
   #begun: readonly UncommittedPosition[] | null
   #isOver = false
 
@@ -40,7 +40,10 @@ export class TopicCursor {
     return this.#waiting === 0 && this.#partitions.every(({ isIdle, isStuck }) => isIdle || isStuck)
   }
 
-  /** Takes the next record. `GET` gets its value if that is text, and `SKIP` skips it if it is not. */
+  /**
+   * Takes the next record. `GET` gets the record only if its value is text, and `SKIP` skips the record only if its
+   * value is not text.
+   */
   take(topic: Topic, wanted: TakeKind): Promise<Taken> {
     return this.#inTurn(() => this.#take(topic, wanted))
   }
@@ -57,7 +60,10 @@ export class TopicCursor {
     await Promise.all(this.#partitions.map(partition => partition.close()))
   }
 
-  /** Ends the cursor and returns its positions, which the next term commits. A take in progress gets no record. */
+  /**
+   * Ends the cursor and returns its positions, for the group's next coordinator to commit. A `take` in progress gets no
+   * record.
+   */
   async leave(waitMsMax: number): Promise<readonly UncommittedPosition[]> {
     await this.#settle(waitMsMax)
     const places = await Promise.all(this.#partitions.map(partition => partition.leave(waitMsMax)))

@@ -18,7 +18,10 @@ const boundsDefault: CursorBounds = { cursorsMax: 10_000, readAheadBytesMax: 16 
 
 /** Maximum number of cursors scanned for one to evict. */
 const checksMax = 100
-/** When a new term begins, replies in flight have this long to complete. After that they count as not sent. */
+/**
+ * When the group gets a new coordinator, replies in flight have this long to complete. After that they count as not
+ * sent.
+ */
 const leaveMsMax = 1_000
 /** Timeout of the final commits at shutdown. */
 const closeMsMax = 2_000
@@ -35,7 +38,7 @@ export class TextCursors {
   readonly #clock: Clock
   readonly #bounds: CursorBounds
   readonly #readAhead: ReadAheadBudget
-  /** The positions left by terms that have ended. */
+  /** The uncommitted positions of cursors whose coordinator term has ended. */
   readonly left: UncommittedPositions
   /** The cursors, least recently used first. */
   readonly #cursors = new Map<string, Held>()
@@ -53,8 +56,8 @@ export class TextCursors {
   }
 
   /**
-   * Returns the cursor of a group and topic. In a cluster, a cursor belongs to one coordinator term; a new term gets a
-   * new cursor, which starts with the takeover from `begin`.
+   * Returns the cursor of a group and topic. In a cluster, a cursor belongs to one coordinator term. A new term gets a
+   * new cursor, which first takes over the earlier terms' positions through `begin`.
    */
   of(groupId: string, { name, id }: Topic, term = 0, begin?: () => CursorTakeover): TopicCursor {
     const key = keyOf(groupId, id)
@@ -70,8 +73,8 @@ export class TextCursors {
   }
 
   /**
-   * Ends the cursor if it belongs to a term before `term`, and returns all positions left by earlier terms. A repeated
-   * call returns them again.
+   * Ends the cursor if it belongs to a coordinator term before `term`, and returns the uncommitted positions of all
+   * earlier terms. A repeated call returns them again.
    */
   leave(groupId: string, topicId: TopicId, term: number): Promise<readonly UncommittedPosition[]> {
     const key = keyOf(groupId, topicId)

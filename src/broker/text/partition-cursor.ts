@@ -32,8 +32,8 @@ export interface CursorDeps {
   readonly topic: string
   readonly topicId: TopicId
   /**
-   * The takeover that runs before the first record is handed out. Set if an earlier coordinator may have had this
-   * cursor.
+   * Takes over the positions of the group's earlier coordinators before the first record is handed out. Set if an
+   * earlier coordinator may have had this cursor.
    */
   readonly beginning?: CursorTakeover | undefined
 }
@@ -64,9 +64,11 @@ export interface UncommittedPosition {
 }
 
 export interface CursorTakeover {
-  /** Performs the takeover, and returns the positions to start from. */
+  /**
+   * Collects and commits the positions of the group's earlier coordinators, and returns the positions to start from.
+   */
   readonly begin: () => Promise<readonly UncommittedPosition[] | Refused>
-  /** Called once the cursor has adopted those positions. */
+  /** Called once the cursor has adopted the positions that `begin` returned. */
   readonly begun: () => void
 }
 
@@ -88,7 +90,10 @@ const checksMax = 100
 export class PartitionCursor implements AheadHolder {
   readonly #deps: CursorDeps
   readonly #partition: number
-  /** Called when a commit is refused for good, so that the cursor may no longer move the group's offsets. */
+  /**
+   * Called when an offset commit fails with a non-retriable error, after which the cursor may no longer move the
+   * group's offsets.
+   */
   readonly #onRefused: () => void
   #isPlaced = false
   /**
@@ -106,7 +111,7 @@ export class PartitionCursor implements AheadHolder {
   readonly #returned: Entry[] = []
   /** Offsets that were sent but not committed, possibly by the previous coordinator. The cursor skips them. */
   #sent = new Set<Offset>()
-  /** The position inherited from the previous term, or null once the cursor is positioned. */
+  /** The position inherited from the group's previous coordinator, or null once the cursor is positioned. */
   #heritage: UncommittedPosition | null
   /**
    * The log start offset and high watermark from the last read, if another node leads the partition. They apply to the
@@ -117,8 +122,8 @@ export class PartitionCursor implements AheadHolder {
   /** The group's committed offset, as far as this cursor knows. */
   #committed = 0 as Offset
   /**
-   * The committed offsets that a check may find and that this cursor itself found or wrote. Any other value comes from
-   * another client.
+   * The committed offsets that this cursor itself found or wrote, and that the group may still have. Any other
+   * committed offset was set by another client.
    */
   #ours = new Set<Offset | null>()
   #isChecking = false
@@ -162,7 +167,7 @@ export class PartitionCursor implements AheadHolder {
     this.#isChecking = false
   }
 
-  /** Discards the position, so that the next check takes it from the committed offset. */
+  /** Discards the position, so that the next read restarts from the group's committed offset. */
   #lose(): void {
     this.#isPlaced = false
     this.#forget()
@@ -196,7 +201,7 @@ export class PartitionCursor implements AheadHolder {
       const here = this.#deps.gateway.marksHere(of, store)
       const marks = here ?? this.#marksRead
       const known = marks === null ? null : this.#knownHead(marks)
-      // Only the leader can be sure that there are no more records, so otherwise read again.
+      // Only the leader can be sure that there are no more records. On any other node, read again.
       if (known !== null && (here !== null || known !== 'nothing')) return known
       const from = this.#position
       const { topic, readAhead } = this.#deps
@@ -222,8 +227,8 @@ export class PartitionCursor implements AheadHolder {
         return { offset: from, next: read.next, value: null, damage: read.message }
       }
       if (read.error !== 'NONE') return read
-      // This `read_committed` end stops at an open transaction. Keep a position beyond it, which another client may
-      // have committed.
+      // In a `read_committed` read, the reported end stops at an open transaction. Do not move back to it: another
+      // client may have committed a later offset.
       const highWatermark = Math.max(read.highWatermark, from) as Offset
       this.#marksRead = here === null ? { logStartOffset: read.logStartOffset, highWatermark } : null
       if (read.records.length === 0) {
@@ -388,7 +393,7 @@ export class PartitionCursor implements AheadHolder {
     if (!this.#isPlaced) return this.#heritage
     const offset = this.#target()
     const sent = [...this.#sent].filter(each => each >= offset)
-    // Include `offset` in `ours`, because the next coordinator may commit it and then fail too.
+    // Include `offset` in `ours`, because the next coordinator may commit that offset and then be replaced too.
     return { partition: this.#partition, ours: [...this.#ours, offset], offset, sent }
   }
 

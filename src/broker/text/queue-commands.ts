@@ -29,8 +29,8 @@ export async function take(gateway: Gateway, command: CommandOf<'take'>, signal:
   if (value !== null && isUtf8(value)) {
     return { text: `OK ${receipt} ${deliveryCount} ${value}`, settled: isSent => isSent || taken.giveBack() }
   }
-  // Release the record as a failed delivery. Another client may be able to read it; otherwise it eventually becomes
-  // dead.
+  // The value is not text, so release the record as a failed delivery. Another client may be able to read it; otherwise
+  // it eventually becomes a dead letter.
   await gateway.queues.acknowledge(groupId, topic, [{ receipt, type: 'release' }])
   return { text: 'ERR value is not text' }
 }

@@ -21,7 +21,9 @@ export class ReadAheadBudget {
     return this.#bytes
   }
 
-  /** Accounts for a holder's new buffer and evicts older ones. The new buffer is kept however large it is. */
+  /**
+   * Accounts for a cursor's new read-ahead buffer and evicts older ones. The new buffer is kept however large it is.
+   */
   hold(holder: AheadHolder, bytes: number): void {
     this.release(holder)
     this.#held.set(holder, bytes)

@@ -1,6 +1,6 @@
 /**
- * Builds the replies of `STATE` and `METRICS`. The keys of Walrus, whose text protocol tidelog implements, come first
- * with their original meaning, followed by tidelog's own keys. A value that is not known is null.
+ * Builds the JSON replies of `STATE` and `METRICS`. tidelog implements the text protocol of the Walrus log, so Walrus's
+ * JSON keys come first with their original meaning, followed by tidelog's own. A value that is not known is null.
  */
 import type { LogIndex, NodeId } from '../../base/ids.ts'
 import type { RaftStatus } from '../../cluster/raft-status.ts'
@@ -28,7 +28,7 @@ export interface NodeFacts {
   readonly addressOf: (nodeId: NodeId) => string | null
 }
 
-/** Returns the segments that the text protocol numbers, from 1, starting with the oldest readable one. */
+/** Returns the readable segments, oldest first. The text protocol numbers them from 1. */
 export function chainOf(partition: PartitionView): readonly SegmentFacts[] {
   return partition.segments().filter(({ state }) => state !== 'deleting')
 }

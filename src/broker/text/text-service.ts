@@ -138,7 +138,8 @@ export class TextService {
   async #register(gateway: Gateway, name: string): Promise<TextReply> {
     if (newTopicNameProblem(name) !== null) return noName
     if (gateway.topic(name).error === 'NONE') return ok
-    // Share a creation in progress only within one principal, because other principals may have different permissions.
+    // Concurrent requests share a topic creation only if they have the same principal, because other principals may
+    // have different permissions.
     const key = `${name} ${gateway.principal()}`
     const making = this.#registering.get(key) ?? this.#makeTopic(gateway, name)
     this.#registering.set(key, making)

@@ -1,13 +1,13 @@
 /**
- * Keeps the cursors' uncommitted positions after their coordinator's term has ended. They are kept until a later term
- * confirms that it has taken them over, because terms may change faster than a takeover completes, and a response may
- * be lost.
+ * Keeps the text cursors' uncommitted positions after this node has stopped coordinating their group. They are kept
+ * until a later coordinator confirms that it has taken them over, because coordinators may change faster than a
+ * takeover completes, and a response may be lost.
  */
 import type { TopicId } from '../../base/ids.ts'
 import type { Clock } from '../../io/clock.ts'
 import type { UncommittedPosition } from './partition-cursor.ts'
 
-/** The positions that one term's cursor left behind. */
+/** The uncommitted positions that a cursor had when its coordinator's term ended. */
 export interface EndedCursor {
   readonly groupId: string
   readonly topicId: TopicId
@@ -16,11 +16,14 @@ export interface EndedCursor {
   readonly places: Promise<readonly UncommittedPosition[]>
 }
 
-/** How long positions are kept. Older ones are useless: the group has been moved since, or no client reads with it. */
+/**
+ * How long positions are kept. Older ones are useless: the group's offsets have changed since, or no client reads with
+ * that group.
+ */
 const keptMsMax = 60_000
 /**
- * Limits on the number of cursors, and of terms per cursor. Beyond them the oldest are dropped, and their uncommitted
- * records are delivered again.
+ * Limits on the number of cursors, and of coordinator terms per cursor. Beyond them the oldest are dropped, and their
+ * uncommitted records are delivered again.
  */
 const cursorsMax = 10_000
 const termsMax = 20
@@ -49,12 +52,12 @@ export class UncommittedPositions {
     return (await Promise.all(this.#of(keyOf(groupId, topicId)).map(({ places }) => places))).flat()
   }
 
-  /** Returns the latest entry of each cursor that no later term has taken over. */
+  /** Returns the latest positions of each cursor that no later coordinator has taken over. */
   waiting(): readonly EndedCursor[] {
     return [...this.#left.keys()].flatMap(key => this.#of(key).slice(-1))
   }
 
-  /** Records that `term` has taken over, and drops the positions of all earlier terms. */
+  /** Records that the coordinator of `term` has taken over the cursor, and drops the positions of all earlier terms. */
   begun(groupId: string, topicId: TopicId, term: number): void {
     const key = keyOf(groupId, topicId)
     const later = this.#of(key).filter(left => left.term >= term)

@@ -13,7 +13,10 @@ import type { BrokerConnection } from '../client/broker-connection.ts'
 import { CliError } from '../terminal/failure.ts'
 import type { StoredFile } from './folder.ts'
 
-/** The broker no longer has the files of this point in time. The command can start a new backup at a later one. */
+/**
+ * The broker no longer has the files for this backup's point in time. The command can start again at a later point in
+ * time.
+ */
 export class SnapshotLostError extends Error {
   override readonly name = 'SnapshotLostError'
 }
@@ -30,8 +33,8 @@ export interface Fetched {
   position: number
   checksum: number
   /**
-   * True once the broker has confirmed that its file starts with those bytes, which the request for the first piece
-   * checks.
+   * True once the broker has confirmed, by checksum, that its file starts with the bytes already present locally. The
+   * request for the first piece checks that.
    */
   isProven: boolean
 }
@@ -107,8 +110,8 @@ async function openTarget(path: string): Promise<fs.FileHandle> {
 }
 
 /**
- * Writes and syncs piece by piece. One sync of a whole file would stall a broker on the same disk. The broker also
- * paces its responses by how long this takes.
+ * Writes and syncs piece by piece, because one sync of a whole file would stall a broker on the same disk. The broker
+ * also paces the download by how long these syncs take.
  */
 async function writeSynced(file: fs.FileHandle, bytes: Buffer, position: number): Promise<void> {
   for (let at = 0; at < bytes.length; ) {

@@ -102,8 +102,8 @@ function tell({ path, manifest }: Stored, field: 'dataDir' | 'store', target: st
 }
 
 /**
- * Marks the directory as an older state, so that the next start begins a new cluster generation. Clients may have seen
- * data written after the backup, so ids and epochs of that time must not be reused.
+ * Marks the data directory as restored to an older state, so that the next start begins a new cluster generation.
+ * Clients may have seen data written after the backup, so the ids and epochs allocated since must not be reused.
  */
 async function markNewGeneration(target: string): Promise<void> {
   const disk = nodeDisk(target)

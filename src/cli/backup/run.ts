@@ -47,12 +47,13 @@ import { backUpStore, volumesNote } from './store-backup.ts'
 /** Timeout of a request. The broker may have to read a large file before it responds. */
 const answerMsMax = 120_000
 /**
- * Maximum number of attempts, each at a new point in time, if the broker cannot keep the files. Downloaded files are
- * reused.
+ * Maximum number of backup attempts, each at a new point in time, if the broker cannot retain the files until they are
+ * downloaded. Files that were already downloaded are reused.
  */
 const momentsMax = 5
 /**
- * Length of the tail of a seal file that is compared. It includes a checksum over the contents of the segment's files.
+ * How many bytes at the end of a seal file are compared to decide whether a segment is unchanged. They include a
+ * checksum over the contents of the segment's files.
  */
 const sealEndBytes = 32
 const tailsMax = 500
@@ -81,7 +82,7 @@ export async function backup(
       flags.store === undefined
         ? await whileMomentsLast(folder, await brokerOf(flags), signal)
         : await backUpStore(folder, flags.store, flags.cluster ?? null, signal)
-    // An earlier backup may have the only copy of an object that the store has lost.
+    // Delete no older backups if the store has lost objects, because an older backup may have the only copy.
     const lacksObjects = made.manifest.store !== undefined && made.damaged.length > 0
     const removed = flags.keep === undefined || lacksObjects ? [] : await keepNewest(folder, flags.keep)
     await tell(made, removed, flags)
@@ -145,8 +146,8 @@ async function backUp(
   if (errorCode === clusterAuthorizationFailed) throw new CliError(exitCodes.denied, refusal ?? 'not allowed')
   if (errorCode !== 0) throw new CliError(exitCodes.runtime, refusal ?? 'the broker rejected the request')
   if (begun.statelessStore !== '') return begun
-  // Lower the priority, because the broker may run on this machine and its clients come first. A backup of an object
-  // store does not, because it must keep up with the cluster.
+  // Lower this process's priority, because the broker may run on this machine and its clients come first. A backup of
+  // an object store keeps its priority, because it must keep up with the cluster's writes.
   lowerPriority(19)
   try {
     const unfinished = await BackupInProgress.open(folder)
@@ -190,7 +191,7 @@ async function backUp(
   }
 }
 
-/** Begins a backup, with retries: the broker may not have ended one that was interrupted a moment ago. */
+/** Begins a backup, with retries: the broker may not yet have ended a backup that was just interrupted. */
 async function begin(broker: BrokerConnection) {
   for (let attempts = 1; ; attempts++) {
     const begun = await broker.ask(beginBackupApi, 0, { canCopyStore: true }).catch(() => {
@@ -229,8 +230,8 @@ interface KnownDeps {
 }
 
 /**
- * Reuses files from the previous backup or attempt, and returns the files to download. Immutable ones come first,
- * because an interrupted attempt keeps them.
+ * Reuses files from the previous backup or attempt, and returns the files to download. Immutable files come first,
+ * because only those are kept if this attempt is interrupted.
  */
 async function takeKnown(deps: KnownDeps, files: StoredFile[]): Promise<Fetched[]> {
   const { listed, unfinished, before } = deps
@@ -242,7 +243,7 @@ async function takeKnown(deps: KnownDeps, files: StoredFile[]): Promise<Fetched[
   let askedMs = performance.now()
   for (const [file, { path, end, bytes }] of listed.entries()) {
     if (performance.now() - askedMs > awakeMs) {
-      // Send a keep-alive, because the broker abandons a backup without requests.
+      // Send a keep-alive, because the broker abandons a backup that gets no requests for a while.
       await deps.broker.ask(readBackupApi, 0, { backup: deps.id, wanted: [] })
       askedMs = performance.now()
     }
@@ -266,8 +267,9 @@ async function takeKnown(deps: KnownDeps, files: StoredFile[]): Promise<Fetched[
 }
 
 /**
- * Returns the paths, without extensions, of the segments that are identical to the local versions. It compares the
- * tails of the seal files. Names are not enough, because a node that was restored from an older backup reuses some.
+ * Returns the paths, without extensions, of the broker's segments that are identical to the backed-up versions. It
+ * compares the ends of the seal files. File names are not enough, because a node that was restored from an older backup
+ * reuses some names.
  */
 async function sameSegments(
   { broker, id, listed }: KnownDeps,

@@ -120,9 +120,9 @@ async function download(store: ObjectStore, entry: ObjectEntry, path: string, to
 }
 
 /**
- * Restores a backup into an empty object store. The claim is written first and the metadata snapshot last, so that no
- * node starts on a half-filled store or founds a new cluster there. The claim also makes nodes discard the data
- * directories that they still have.
+ * Restores a backup into an empty object store. The claim object, which marks the store as this cluster's, is written
+ * first and the metadata snapshot last. So no node starts on a half-filled store or founds a new cluster there. The
+ * claim also makes nodes discard the data directories that they still have.
  */
 export function restoreStore({ path, manifest }: Stored, url: string): Promise<void> {
   return withStore(url, false, new AbortController().signal, async store => {

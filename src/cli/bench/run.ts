@@ -1,11 +1,11 @@
 /**
- * `tidelog bench`: runs each part in sequence. Without `--topic` it uses a temporary topic, which is deleted at the end
- * even after a failure.
+ * `tidelog bench`: runs the producer, consumer and latency tests in sequence. Without `--topic` it uses a temporary
+ * topic, which is deleted at the end even after a failure.
  *
  *     producer: keeps --in-flight requests in flight, and times each from its send to its acknowledgement
  *     consumer: reads the topic from beginning to end, as fast as possible
  *     latency:  schedules a record every 1/rate seconds, and times it from its scheduled time even if it is sent late,
- *               so that a stalled broker is not measured by fewer records (coordinated omission)
+ *               so that a broker stall is not hidden by fewer samples (coordinated omission)
  */
 import { randomBytes } from 'node:crypto'
 import { setTimeout as sleep } from 'node:timers/promises'
@@ -163,7 +163,7 @@ async function measureProducer(bench: Bench): Promise<Result> {
     }
   }
   try {
-    // Send a warm-up record, so that connection setup and first-request loading are not measured.
+    // Send a warm-up record, so that the connection setup and the code that is loaded on first use are not measured.
     await producer.send({ messages: [{ topic: topic.name, partition: 0, key: warmUpKey, value: value() }] })
     const startedMs = performance.now()
     await Promise.all(Array.from({ length: inFlight }, work))

@@ -37,7 +37,7 @@ export async function withBroker<T>(
 ): Promise<T> {
   const socket = await socketTo(address)
   socket.setTimeout(waitMsMax, () => socket.destroy(new Error('no answer')))
-  // A failure between two requests is reported by the second.
+  // Ignore socket errors between requests. The next request reports them.
   socket.on('error', () => undefined)
   try {
     return await task({

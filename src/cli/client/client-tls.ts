@@ -1,4 +1,7 @@
-/** The `ssl.*` settings of a client file. Certificates and keys are PEM, inline or in files; other formats are refused with the command that converts them. */
+/**
+ * The `ssl.*` settings of a Kafka client properties file. Certificates and keys are PEM, inline or in files. Other
+ * formats are refused with an error that shows the command to convert them.
+ */
 import { createPrivateKey } from 'node:crypto'
 import { existsSync, readFileSync } from 'node:fs'
 import { dirname, resolve } from 'node:path'
@@ -58,8 +61,8 @@ function pemIn(file: ClientFile, part: Part): string | undefined {
 }
 
 /**
- * Reads a PEM file. A relative path is resolved against the client file's directory. If no file is there, it is
- * resolved against the working directory, as in Kafka's tools.
+ * Reads a PEM file. A relative path is resolved against the directory of the properties file. If no file is there, it
+ * is resolved against the working directory, as in Kafka's tools.
  */
 function pemAt(file: ClientFile, name: string, location: string, part: Part): string {
   const beside = resolve(dirname(file.path), location)

@@ -1,7 +1,7 @@
 /**
  * Finds a broker's HTTP address. One machine may run several brokers, so the broker is asked for the config that holds
- * its HTTP address. The default port is tried if the broker does not report one: it is an older release, or is starting
- * and has opened no other listener yet.
+ * its HTTP address. The default port is tried if the broker does not report one, because it is an older release, or is
+ * still starting and listens only on HTTP.
  */
 import { connect } from 'node:net'
 import { exitCodes } from '../../base/errors.ts'

@@ -97,8 +97,8 @@ export async function requireSameBroker(
   const { kafka } = isObject(doors) ? doors : {}
   const said = typeof kafka === 'string' ? parseAddress(kafka) : null
   if (said === null || parseBrokers(brokers).some(({ port }) => port === said.port)) return
-  // A broker that has just become ready reports only its first listener here. If its Kafka port was silent, the error
-  // is retriable: on the next try the broker reports its HTTP port itself.
+  // If no Kafka listener responded, the broker may have been starting, and its HTTP API reports only its first
+  // listener. The error is then retriable: on the next try the broker reports its HTTP port itself.
   throw new CliError(
     isBrokerSilent === true ? exitCodes.unreachable : exitCodes.runtime,
     `${urlOf(address)} belongs to another broker (${addressText(said)}); give this broker’s HTTP address with --http HOST:PORT`,

@@ -38,9 +38,9 @@ export async function isOneAddress(address: Address): Promise<boolean> {
 }
 
 /**
- * Detects two faults that no broker can notice: a load balancer that also leads to another cluster, and an advertised
- * address that leads to another node. An address that does not respond proves nothing, because it may be meant for
- * another network.
+ * Detects two misconfigurations that no broker can notice: a load balancer that also routes to another cluster, and a
+ * node's advertised address that reaches a different node. An address that does not respond proves nothing, because it
+ * may be meant for another network.
  */
 export async function checkAddresses(address: Address): Promise<void> {
   const tryAt = <T>(at: Address, task: (broker: BrokerConnection) => Promise<T>) =>
@@ -73,8 +73,8 @@ export async function checkAddresses(address: Address): Promise<void> {
 }
 
 /**
- * Reconnects to a shared listener until a wanted node responds, and runs `task` on that connection. Returns null if no
- * wanted node was reached.
+ * Reconnects through the load balancer until it reaches a node that `isWanted` accepts, and runs `task` on that
+ * connection. Returns null if no such node was reached.
  */
 export async function withWantedNode<T>(
   address: Address,

@@ -6,8 +6,8 @@ import { CliError } from '../terminal/failure.ts'
 const againMs = 200
 
 /**
- * Returns the first good response, or the last response when the time is up. An unreachable or unhealthy broker is
- * retried until then, and its last error is thrown.
+ * Returns the first response that `isGood` accepts, or the last response when the time is up. An unreachable or
+ * unhealthy broker is retried until then, and its last error is thrown.
  */
 export async function pollUntil<T>(waitMs: number, ask: () => Promise<T>, isGood: (answer: T) => boolean): Promise<T> {
   const endMs = performance.now() + waitMs

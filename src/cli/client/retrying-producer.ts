@@ -35,7 +35,10 @@ type Operation<Result> = (callback: Callback<Result>, attempt: number) => void
 
 export class RetryingProducer extends Producer {
   readonly #policy: RetryPolicy
-  /** The library uses this count to pick the broker for metadata requests, so a hung broker is not asked every time. */
+  /**
+   * The number of failed attempts. The client library picks the broker for metadata requests by it, so a hung broker is
+   * not tried every time.
+   */
   #failures = 0
 
   constructor(options: ProducerOptions<Buffer, Buffer, Buffer, Buffer>, policy: RetryPolicy) {

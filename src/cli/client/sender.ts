@@ -78,7 +78,9 @@ export class BatchSender implements AsyncDisposable {
     return this.#acknowledged
   }
 
-  /** Resolves when all records are acknowledged. After a rejection, `summary()` reports which records were. */
+  /**
+   * Resolves when all records are acknowledged. After a rejection, `summary()` reports which records were acknowledged.
+   */
   async send(records: readonly OutgoingRecord[]): Promise<void> {
     this.#deadlineMs = performance.now() + this.#deliveryMsMax
     const batches = [...Map.groupBy(records, ({ partition }) => partition)]

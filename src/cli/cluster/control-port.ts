@@ -1,7 +1,7 @@
 /**
  * The channel from `cluster add` to the `cluster start` process of a data directory: one line of JSON each way, on a
  * loopback port. The port and a token are in a file that only its owner can read, so other users of the machine cannot
- * make it start processes.
+ * add nodes.
  */
 import { randomUUID } from 'node:crypto'
 import { once } from 'node:events'

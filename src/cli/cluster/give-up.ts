@@ -16,7 +16,7 @@ interface Flags extends BrokerFlags, OutputFlags {
   readonly acceptDataLoss?: boolean
 }
 
-/** Long, because thousands of partitions may each need a metadata command. */
+/** The response timeout. It is long, because thousands of partitions may each need a metadata command. */
 const answerMsMax = 300_000
 
 const exitCodeOf: Readonly<Record<string, number>> = {

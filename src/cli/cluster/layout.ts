@@ -90,8 +90,8 @@ export function startArgs(node: LocalNode, founders: readonly LocalNode[], more:
 /** The command-line arguments for a node that was added to the cluster later. */
 export function joinArgs(node: LocalNode, all: readonly LocalNode[], more: readonly string[]): string[] {
   const others = all.filter(({ nodeId }) => nodeId !== node.nodeId)
-  // The last remaining node has no peer to contact, so it names itself: only `--join` gives it an inter-node port
-  // without a secret.
+  // If all other nodes were removed, the node names itself in `--join`. Only that flag opens an inter-node port without
+  // requiring a secret.
   const join = (others.length > 0 ? others : [node]).map(({ peer }) => `localhost:${peer}`).join(',')
   return [...wordsOf(node, { join, 'peer-port': node.peer }), ...more]
 }

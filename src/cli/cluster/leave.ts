@@ -75,7 +75,7 @@ const mayPass = (error: unknown) =>
   (error instanceof CliError && (error.exitCode === exitCodes.unreachable || error.exitCode === exitCodes.unhealthy))
 
 async function ask({ brokers }: Flags, nodeId: number, action: DepartureRequest['action'], acceptsDataLoss = false) {
-  // Send a removal to another node, because the removed node stops before it can respond.
+  // Do not send the request for a removal to the node being removed, because that node stops before it can respond.
   const asking = { brokers, waitMs: responseMsMax, ...(action.startsWith('remove') ? { avoid: nodeId } : {}) }
   const { errorCode, errorMessage, ...status } = await sendToAnyBroker(asking, changeNodeApi, {
     nodeId,

@@ -36,7 +36,10 @@ const removalText = /the cluster continued without this data directory|was remov
 export class LocalClusterMembers {
   readonly #options: LocalClusterMembersOptions
   #roster: Roster
-  /** For each node, its last output line that is either a fatal log entry or not a log entry at all. */
+  /**
+   * For each node, the last output line that may explain its exit: a fatal log entry, or a line that is not a log
+   * entry.
+   */
   readonly #lastWords = new Map<number, string>()
   /**
    * Added nodes that have not been ready yet. The callback gets null when the node is ready, or the reason why it
@@ -57,8 +60,8 @@ export class LocalClusterMembers {
   }
 
   /**
-   * The load balancer's targets: the ready brokers. If none is ready, all brokers, because one may still serve `cluster
-   * recover`.
+   * The load balancer's targets: the ready brokers. If none is ready, all brokers are targets, because an unready one
+   * may still serve `cluster recover`.
    */
   get balanced(): readonly LocalNode[] {
     const brokers = this.nodes.filter(node => this.#isBroker(node))

@@ -7,7 +7,7 @@ import { nodesText } from '../../engine/api/cluster-findings.ts'
 
 export interface ProblemLine {
   readonly line: string
-  /** The short form, for the error message that follows the report. */
+  /** The problem without its details, for the error message with which the command ends. */
   readonly summary: string
 }
 

@@ -1,4 +1,7 @@
-/** `cluster recover`: shows what a surviving node plans to do after a loss, and has it carried out with `--accept-data-loss`. */
+/**
+ * `cluster recover`: shows a surviving node's plan for recovering from the permanent loss of disks. With
+ * `--accept-data-loss`, the node carries out the plan.
+ */
 import { exitCodes } from '../../base/errors.ts'
 import { isInternalTopic } from '../../config/topic-names.ts'
 import { type RecoverRequest, type RecoverResponse, recoverClusterApi } from '../../engine/api/recovery-requests.ts'
@@ -20,7 +23,7 @@ interface RecoverFlags extends BrokerFlags, OutputFlags {
 
 type Loss = RecoverResponse['losses'][number]
 
-/** Long, because the node waits for the other surviving nodes and for its disk. */
+/** The response timeout. It is long, because the node waits for the other surviving nodes and for its disk. */
 const responseMsMax = 90_000
 
 export async function recoverCluster(flags: RecoverFlags): Promise<void> {
@@ -37,8 +40,8 @@ export async function recoverCluster(flags: RecoverFlags): Promise<void> {
       table: () => planText(response, topic === null),
     })
   }
-  // Table output shows the plan before it is carried out. The other formats print a single document, which says whether
-  // it was carried out.
+  // Table output shows the recovery plan before it is carried out. The other formats print a single document, which
+  // says whether the plan was carried out.
   const isForPeople = flags.output === 'table'
   if (!acceptDataLoss || isForPeople) await shown(plan, false)
   if (!acceptDataLoss) return note('nothing was changed; add --accept-data-loss to carry out this plan')
@@ -57,7 +60,7 @@ export async function recoverCluster(flags: RecoverFlags): Promise<void> {
   note(`done; ${next} tidelog cluster health --wait 10m`)
 }
 
-/** Gets the plan from the first node that can provide one. The address list may include lost nodes. */
+/** Gets the recovery plan from the first node that can provide one. The address list may include lost nodes. */
 async function askForPlan(addresses: readonly Address[], request: RecoverRequest) {
   const failures: string[] = []
   let refusal: CliError | null = null

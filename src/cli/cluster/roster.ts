@@ -7,7 +7,7 @@ import { join } from 'node:path'
 import { exitCodes, systemCode } from '../../base/errors.ts'
 import { CliError } from '../terminal/failure.ts'
 
-/** More nodes would help neither a Raft group nor a laptop. */
+/** The maximum size of a local cluster. More nodes would only burden the Raft group and the machine. */
 export const nodesMax = 9
 
 export interface NewNodeOptions {

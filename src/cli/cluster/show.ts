@@ -192,8 +192,8 @@ function nodeTable(nodes: readonly ShownNode[]): string {
 const rowsOfOneCauseMax = 10
 
 /**
- * Limits the table if the cause is a missing volume. That affects many partitions in the same way, and their rows would
- * push the cause off the screen.
+ * Limits the table of affected partitions if the cause is a missing journal volume. That affects many partitions in the
+ * same way, and their rows would push the cause off the screen.
  */
 export function affectedText({ affected, problems }: Pick<ClusterFacts, 'affected' | 'problems'>): string {
   if (affected.length <= rowsOfOneCauseMax || problems[0]?.code !== 'VOLUME_NEEDED') return affectedTable(affected)

@@ -51,7 +51,7 @@ export async function startCluster(flags: ClusterStartFlags, program = ownProgra
   const changed = await changedRoster(flags)
   const roster = changed ?? foundingRoster(flags.nodes)
   const ports = { textPort: flags.textPort ?? null, httpPort: flags.httpPort ?? null, peerPort: flags.peerPort ?? null }
-  // Bind the balancer's port before the nodes' ports are checked, so that the check detects a clash with it.
+  // Bind the load balancer's port before the nodes' ports are checked, so that the check detects a clash with it.
   await using balancer = await openBalancer(flags)
   const oneAddress = addressOf(balancer?.port ?? null)
   const layout = await findRoom({ ...flags, ...ports }, roster)
@@ -146,8 +146,8 @@ async function findRoom(options: LayoutOptions, roster: Roster): Promise<LayoutO
 }
 
 /**
- * Returns the saved roster, or null if no node was ever added or removed. Also returns null if the data of all nodes
- * was deleted and they are not stateless: the cluster then starts anew.
+ * Returns the membership saved in `cluster.json`, or null if no node was ever added or removed. Also returns null if
+ * the data of all nodes was deleted and they are not stateless: the cluster then starts anew.
  */
 async function changedRoster({ dataDir, nodes, stateless }: ClusterStartFlags): Promise<Roster | null> {
   const roster = loadRoster(dataDir)
@@ -161,7 +161,7 @@ async function changedRoster({ dataDir, nodes, stateless }: ClusterStartFlags): 
 }
 
 /**
- * Creates the nodes' data directories before any node starts. Without a roster file, the number of directories records
+ * Creates the nodes' data directories before any node starts. Without `cluster.json`, the number of directories records
  * the cluster's size.
  */
 async function takeFolders(dataDir: string, roster: Roster, isUnchanged: boolean, isStateless: boolean): Promise<void> {

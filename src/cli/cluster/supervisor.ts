@@ -16,7 +16,7 @@ export type Phase = 'starting' | 'ready' | 'resting' | 'given up'
 
 interface Supervised {
   phase: Phase
-  /** The number of consecutive exits before becoming ready. */
+  /** How many times in a row the node's process has exited without becoming ready. */
   failures: number
   /** The node was added to the running cluster and has not been ready yet. */
   isNew?: boolean
@@ -68,7 +68,9 @@ export const restMsMax = 30_000
 /** The stop timeout. Longer than a node needs to finish its in-flight requests. */
 export const stopMsMax = 15_000
 
-/** Exit codes that a restart would repeat: an invalid setting, a damaged data directory, a broken disk. */
+/**
+ * Exit codes of errors that would recur after a restart: an invalid setting, a damaged data directory, a broken disk.
+ */
 const lasting: ReadonlySet<number | null> = new Set([exitCodes.usage, exitCodes.storage, exitCodes.config])
 
 export function newSupervisor(nodes: readonly number[], restarts: boolean, mayLack = 0): Supervisor {

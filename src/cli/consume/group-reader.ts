@@ -42,8 +42,8 @@ interface Printed {
 }
 
 /**
- * The client library gives up when a broker dies. The command then rejoins the group and resumes after the records it
- * has printed.
+ * Consumes as a group member. The client library gives up when a broker dies, so this function then rejoins the group
+ * and resumes after the records that it has printed.
  */
 export async function readAsMember(
   cluster: ClusterConnection,
@@ -239,7 +239,7 @@ class GroupConsumer {
       const position = next.get(`${this.#topic.name}:${partition}`)
       return position !== undefined && Number(position) >= end
     })
-    // The stream may still buffer fetched records.
+    // Fetched records may still be in the stream's buffer, so check that too.
     return hasAll && this.#stream.readableLength === 0 && this.#pending.length === 0
   }
 

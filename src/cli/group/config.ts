@@ -12,7 +12,7 @@ interface ConfigFlags extends BrokerFlags, OutputFlags {
   readonly deleteConfig?: readonly string[]
 }
 
-/** `group config -o json` is a list of these. */
+/** One element of the list that `group config -o json` prints. */
 interface ShownConfig {
   readonly name: string
   readonly value: string | null

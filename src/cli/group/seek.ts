@@ -113,7 +113,7 @@ async function movesOf(
   target: Target,
   { topic: asked }: SeekFlags,
 ): Promise<Move[]> {
-  // A queue covers whole topics, including partitions that no worker has reached yet.
+  // For a share group, reset all partitions of its topics, including those that no consumer has reached yet.
   const used = () =>
     isShare ? cluster.topics([...new Set(committed.map(({ topic }) => topic))]) : committedTopics(cluster, committed)
   const topics = await (asked === undefined ? used() : askedTopics(cluster, asked))

@@ -1,7 +1,7 @@
 /**
  * Reads segment files (docs/formats/segment.md) and Kafka's own log files, which are both a sequence of record batches.
- * In a tidelog segment each batch starts at the offset where the previous one ended, unless a hole is recorded. In a
- * Kafka log, offsets may have gaps but never decrease.
+ * In a tidelog segment each batch starts at the offset where the previous one ended, unless the offsets between are
+ * recorded as lost. In a Kafka log, offsets may have gaps but never decrease.
  */
 
 import { TidelogError } from '../../base/errors.ts'
@@ -114,7 +114,7 @@ class BatchScanner {
     yield* this.#atEnd()
   }
 
-  /** Returns the finding that ends the scan at this position, or null if a readable batch starts here. */
+  /** Returns the problem or note that ends the scan at this position, or null if a readable batch starts here. */
   #endOf(head: Buffer): Finding | null {
     const left = this.#source.bytes - this.#position
     if (head.length < batchPrefixBytes) return this.#cutShort(left, null)

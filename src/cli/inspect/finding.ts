@@ -1,6 +1,7 @@
 /**
- * The findings that a format's reader yields in order: first the file's header, then its contents, with each problem at
- * the place where it occurs. Findings are plain data, and `report.ts` prints them.
+ * What `tidelog inspect` finds in a file. The reader of each file format yields findings in order: first the file's
+ * header, then its contents, with each problem at the place where it occurs. Findings are plain data, and `report.ts`
+ * prints them.
  */
 import type { Json } from '../terminal/output.ts'
 
@@ -11,7 +12,7 @@ export type Finding =
   | { readonly is: 'header'; readonly values: Values }
   /** A line of the listing. */
   | { readonly is: 'entry'; readonly values: Values }
-  /** The whole body of a file that consists of a single record. */
+  /** The whole content of a file that holds a single structure, such as a metadata snapshot. */
   | { readonly is: 'document'; readonly value: Json }
   /** Corruption, and the file position where it starts. */
   | { readonly is: 'problem'; readonly position: number; readonly message: string }
@@ -36,7 +37,9 @@ export interface FormatColumn {
   readonly right?: boolean
 }
 
-/** Converts a decoded record to JSON. Short buffers become hex strings, and long ones are replaced by their length. */
+/**
+ * Converts a decoded structure to JSON. Short buffers become hex strings, and long ones are replaced by their length.
+ */
 export function plain(value: unknown): Json {
   if (value === null || typeof value === 'number' || typeof value === 'string' || typeof value === 'boolean')
     return value

@@ -1,4 +1,7 @@
-/** Lists the entries of a journal file (docs/formats/journal.md), and its damage. It walks the file as recovery does. */
+/**
+ * Lists the entries of a journal file (docs/formats/journal.md), and any corruption in it. It uses the same parser as
+ * crash recovery.
+ */
 import { decodeCommand } from '../../cluster/commands.ts'
 import { checkpointEntry } from '../../log/checkpoint.ts'
 import {

@@ -1,6 +1,6 @@
 /**
- * Prints a reader's findings in the requested output format as they are found, because a file may be larger than
- * memory. Problems go to standard error as well as into the listing.
+ * Prints what `tidelog inspect` finds in a file, in the requested output format. The output is streamed, because a file
+ * may be larger than memory. Problems go to standard error as well as into the listing.
  */
 import { type Json, note, type OutputFormat, paint, printable, write, yamlOf } from '../terminal/output.ts'
 import { say } from '../terminal/say.ts'

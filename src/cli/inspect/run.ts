@@ -38,7 +38,7 @@ async function showAll(paths: readonly string[], { records = false, output, coun
   return damaged
 }
 
-/** `inspect --check -o json` is a list of these. */
+/** The result of checking one file. `inspect --check -o json` prints a list of these. */
 interface Verdict {
   readonly file: string
   readonly format: string

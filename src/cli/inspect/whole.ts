@@ -1,6 +1,6 @@
 /**
- * Reads the files that consist of one record (docs/formats/whole-file.md): `metadata`, `checkpoint.<n>`, and each of
- * the two slots in `identity`.
+ * Reads the files that hold a single checksummed structure (docs/formats/whole-file.md): `metadata`, `checkpoint.<n>`,
+ * and each of the two slots in `identity`.
  */
 import { TidelogError } from '../../base/errors.ts'
 import { identityTable } from '../../cluster/identity.ts'

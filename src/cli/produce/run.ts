@@ -38,7 +38,10 @@ interface ProduceFlags extends BrokerFlags, SendSettings {
 type RecordChunks = AsyncIterable<readonly Unplaced[]> | Iterable<readonly Unplaced[]>
 type Unplaced = Omit<OutgoingRecord, 'partition'>
 
-/** Below the brokers' default maximum batch size, because all of these records may go to one partition as one batch. */
+/**
+ * The size limit of a batch. It is below the brokers' default maximum, because all of its records may go to one
+ * partition.
+ */
 const batchBytesMax = 512 << 10
 const batchRecordsMax = 10_000
 

@@ -6,7 +6,7 @@
 import { failureOf, kafkaErrorName } from '../terminal/failure.ts'
 import type { BrokerFlags } from '../terminal/options.ts'
 
-/** The delay before the notice. Longer than a failover takes. */
+/** How long a send may stall before the user is notified. Longer than a failover takes. */
 const heldUpMs = 5_000
 
 export class ProducerStallWarning {
@@ -56,7 +56,7 @@ export class ProducerStallWarning {
     const { status, problems } = await askCluster(this.#flags).catch(() => ({ status: '', problems: [] }))
     const [worst] = problems
     if (status !== 'failing' || worst === undefined) return null
-    // Drop the part after the colon, which only describes the consequences.
+    // Drop the part of the message after the colon, which only describes the problem's consequences.
     return `${worst.message.split(': ')[0]}; 'tidelog cluster health' says more`
   }
 }

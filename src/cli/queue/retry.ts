@@ -17,7 +17,8 @@ export async function retryQueue(id: string, flags: BrokerFlags & OutputFlags): 
   await withCluster(flags.brokers, async cluster => {
     const { coordinator } = await requireQueue(cluster, id)
     const doing = `retry the dead letters of queue ${id}`
-    // Sent to one node only: a second request would also retry the records that have failed again meanwhile.
+    // Send the request to one node only, without a fallback. A second request would also retry the records that have
+    // failed again meanwhile.
     const response = await sendDirectRequest([coordinator], {
       doing,
       api: retryDeadLettersApi,

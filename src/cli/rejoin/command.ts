@@ -1,4 +1,6 @@
-/** `tidelog rejoin`: lets a data directory that the cluster refuses join again as a new disk. */
+/**
+ * `tidelog rejoin`: lets a node join again, as if with a new disk, after the cluster has refused its data directory.
+ */
 import type { Command } from 'commander'
 import { verb } from '../terminal/options.ts'
 import { wholeNumber } from '../terminal/values.ts'

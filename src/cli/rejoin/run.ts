@@ -1,6 +1,6 @@
 /**
- * Changes the identity of a data directory that the cluster refused, and of its refused shards. Running the command
- * again changes nothing.
+ * Gives a new disk identity to a data directory that the cluster refused, and to its refused shards, so that they can
+ * join again. Running the command again changes nothing.
  */
 import { resolve } from 'node:path'
 import { exitCodes, TidelogError } from '../../base/errors.ts'
@@ -34,8 +34,8 @@ export async function rejoinDirectory(flags: Flags): Promise<void> {
   } catch (error) {
     throw error instanceof TidelogError ? new CliError(error.exitCode, error.message) : error
   }
-  // Intact directories are left unchanged on purpose: run on a majority of intact nodes, the command would leave no
-  // voter.
+  // Directories that the cluster has not refused are left unchanged on purpose. A rejoining node loses its vote, so
+  // running the command on intact nodes could leave the cluster without voters.
   if (said.length === 0)
     throw new CliError(
       exitCodes.config,

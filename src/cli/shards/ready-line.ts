@@ -1,6 +1,6 @@
 /**
- * Merges the shards' ready lines into one for the machine. Each listener appears once, with the addresses of all
- * shards.
+ * Merges the `tidelog ready` lines that the shard processes print into one for the machine. Each listener appears once,
+ * with the addresses of all shards.
  */
 export function readyLineOf(lines: readonly string[], dataDir: string): string {
   const listeners = new Map<string, string[]>()

@@ -53,7 +53,8 @@ export async function startShards(settings: Settings, warnings: readonly string[
     {
       commands: new Map([...byNode.keys()].map(node => [node, words])),
       restarts: true,
-      // After the first start, some disks may have failed. Shards that form their own cluster still need a majority.
+      // Once the disks have been used, tolerate shards that cannot start, because their disks may have failed since.
+      // Shards that form their own cluster still need a majority.
       mayLack: labels.some(label => label !== null) ? spare : 0,
       environmentOf: node => ({ ...process.env, ...environmentOfShard(byNode.get(node) as ShardAssignment) }),
       onLine: null,
@@ -82,8 +83,8 @@ export async function startShards(settings: Settings, warnings: readonly string[
 }
 
 /**
- * Validates the machine and returns each shard's placement. Throws on any problem that would keep a shard from
- * starting.
+ * Checks the disks, files and ports of this machine, and returns each shard's index, node id and peer ports. Throws on
+ * any problem that would keep a shard from starting.
  */
 async function settleMachine(
   settings: Settings,
@@ -94,13 +95,13 @@ async function settleMachine(
   checkJournalStore(settings)
   for (const [index, label] of labels.entries())
     if (label !== null) await checkDisk(disks![index]!, { index, count: shards })
-  // Use any disk's label, because the first disk may be the one that has failed.
+  // Read the node id from the label file of any disk, because the first disk may be the one that has failed.
   const known = labels.find(label => label !== null)
   if (settings.cluster === null && (known?.nodeId ?? 0) < 0)
     throw new TidelogError('CONFIG', 'these data directories have joined a cluster; start with --join.')
   const options = { acceptDataLoss, restore: restore !== false, shards, journalDir, warn: () => undefined }
-  // Take the lock so that a process that is using the directory is not disturbed. It is released again for the first
-  // shard.
+  // Lock the data directory during these checks, so that they do not disturb a process that is using it. The lock is
+  // released before the shards start.
   const lock = await (known === undefined
     ? takeDataDir(dataDir, { ...options, disk: disks ? { index: 0, count: shards } : null })
     : lockDataDir(disks![known.index]!))

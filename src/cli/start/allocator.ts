@@ -6,8 +6,8 @@
 import { accessSync, constants } from 'node:fs'
 
 /**
- * With a memory limit above this, the retained space is affordable, and reusing memory is faster than mapping new
- * pages.
+ * The allocator is tuned only up to this memory limit. Above it, the space that glibc retains is affordable, and
+ * reusing memory is faster than mapping new pages.
  */
 const limitBytesMax = 2 ** 30
 const settings = { MALLOC_MMAP_THRESHOLD_: '131072', MALLOC_ARENA_MAX: '2' }

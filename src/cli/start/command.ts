@@ -114,8 +114,8 @@ function listenersText(listeners: ListenerEndpoints): string {
 
 function consoleUrl({ http, kafka }: ListenerEndpoints, settings: Settings): string | null {
   if (http === null || settings.console === 'off') return null
-  // A browser cannot open a wildcard address. With TLS it needs a host name that is in the certificate, as Kafka
-  // clients do.
+  // A browser cannot open a wildcard address, and with TLS it needs a host name that the certificate lists. In both
+  // cases, use the host that is advertised to Kafka clients.
   const isEverywhere = ['0.0.0.0', '::'].includes(http.host)
   const isAsKafka = isEverywhere || (settings.tls !== null && http.host === kafka.host)
   const host = (isAsKafka ? settings.advertise?.host : undefined) ?? (isEverywhere ? 'localhost' : http.host)
@@ -144,14 +144,17 @@ async function refuse(error: unknown): Promise<number> {
   return exitCodeOf(error)
 }
 
-/** No client was served yet, and the next start recovers the data directory as it does after a crash. */
+/**
+ * Exits without finishing startup. That is safe: no client was served yet, and the next start recovers the data
+ * directory as after a crash.
+ */
 function giveUpStart(log: Logger): never {
   log.info({ component: 'server' }, 'stopped before it was ready')
   process.exit(exitCodes.ok)
 }
 
 function failFast(log: Logger, thrown: unknown): never {
-  // A full disk is not a bug, whichever step of the start meets it.
+  // Report a full disk as an operational error, not as a bug, whichever step of startup ran into it.
   const isUnexplainedFull = isDiskFull(thrown) && !(thrown instanceof TidelogError)
   const error = isUnexplainedFull
     ? new TidelogError('DISK_FULL', 'the disk is full; free some space, then start again', thrown)
@@ -182,7 +185,8 @@ function sentenceOf(error: unknown): string {
 const tryAgainExitCode = 75
 
 function exitCodeOf(error: unknown): number {
-  // The last writes of a killed broker keep its directory locked for as long as the disk takes, so a supervisor must not give up.
+  // A killed broker keeps its data directory locked until its last disk writes finish, so ask the supervisor to retry
+  // the start.
   const isLocked = error instanceof TidelogError && error.code === 'DATA_DIR_IN_USE'
   if (isLocked && isSupervised(process.env)) return tryAgainExitCode
   return error instanceof TidelogError ? error.exitCode : exitCodes.runtime

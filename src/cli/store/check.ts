@@ -6,7 +6,7 @@ import { CliError } from '../terminal/failure.ts'
 import type { OutputFlags } from '../terminal/options.ts'
 import { show, tableOf } from '../terminal/output.ts'
 
-/** For each test, the feature that does not work if the test fails. */
+/** For each test of the object store, the tidelog feature that does not work if the test fails. */
 const neededBy: Readonly<Record<StoreCheckName, string>> = {
   'reads back': 'everything',
   'checks sums': 'nothing',

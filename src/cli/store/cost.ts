@@ -94,7 +94,10 @@ async function countsOfCluster(flags: CostFlags): Promise<{ all: Counts[]; missi
   return { all: [own], missing: [`all but ${urlOf(endpoint.address)}`] }
 }
 
-/** A shared listener leads to no particular node, so each broker is queried at its own HTTP address. */
+/**
+ * Collects all brokers' metrics when they share one advertised address. That address leads to an arbitrary node, so
+ * each broker is queried at its own HTTP address.
+ */
 async function countsBehind({ brokers }: BrokerFlags, endpoint: HttpEndpoint, own: Counts) {
   const nodes = (await allNodes(parseBrokers(brokers)))?.nodes.filter(({ role }) => role !== 'storage')
   if (nodes === undefined) return { all: [own], missing: [`all but ${urlOf(endpoint.address)}`] }
@@ -116,7 +119,10 @@ async function brokersOf({ brokers }: BrokerFlags) {
   return []
 }
 
-/** The rows for requests that belong to no single topic. One journal object holds records of many diskless topics. */
+/**
+ * The cost table's rows for requests that belong to no single topic, such as writes of journal objects, which hold
+ * records of many diskless topics.
+ */
 export function sharedRows(
   others: { readonly requestsPerDay: number; readonly dollarsPerDay: number },
   requests: readonly { readonly purpose: string; readonly perDay: number; readonly dollarsPerDay: number }[],
@@ -141,8 +147,8 @@ const recentOf = {
 }
 
 /**
- * Extrapolates one broker's recent rate of a counter to a day. Release 001570d has no recent gauges, so its totals
- * since startup are used.
+ * Extrapolates one broker's recent rate of a counter to a day. Release 001570d lacks the gauges in `recentOf`, so for
+ * such a broker the totals since startup are used.
  */
 export function perDayAt(
   { text, uptimeSeconds }: Pick<Counts, 'text' | 'uptimeSeconds'>,

@@ -53,14 +53,14 @@ export function resolveAliases(words: readonly string[]): string[] {
   if (first === undefined) return []
   if (first === 'help' && second !== undefined) return [first, ours(verbs, second), ...rest]
   const verb = ours(verbs, first)
-  // `kafka-console-consumer --bootstrap-server H --topic tides`.
+  // Handles Kafka's form: `kafka-console-consumer --bootstrap-server H --topic tides`.
   if ((verb === 'produce' || verb === 'consume') && second?.startsWith('--')) {
     return [verb, ...withNameFirst('topic', words.slice(1))]
   }
   if (verb !== 'topic' && verb !== 'group' && verb !== 'queue') return [verb, ...words.slice(1)]
-  // `kaf topics` lists the topics.
+  // As in `kaf topics`, a plural without a subcommand means `ls`.
   if (second === undefined) return first.endsWith('s') ? [verb, 'ls'] : [verb]
-  // `rpk topic produce tides`.
+  // Handles rpk's form: `rpk topic produce tides`.
   if (verb === 'topic' && (second === 'produce' || second === 'consume')) return [second, ...rest]
   if (second.startsWith('--') && verb !== 'queue') return [verb, ...withActionFirst(verb, words.slice(1))]
   return [verb, ours(subcommands[verb], second), ...rest]
@@ -127,8 +127,8 @@ export function addOptionAliases(command: Command): void {
 }
 
 /**
- * `--from-beginning` is an alias of `--offset beginning`. That is already the default without a group, and for a new
- * group.
+ * Defines `--from-beginning` as an alias of `--offset beginning`, which is already the default for a consumer without a
+ * group or in a new group.
  */
 function fromBeginning(offset: Option): Option {
   const flag = new Option('--from-beginning').hideHelp().preset('beginning')

@@ -26,8 +26,8 @@ export class OutputClosed extends Error {
 export const interruptedExitCode = 130
 
 /**
- * Converts any thrown value to a `CliError`. If it holds the errors of several attempts, the last is used. `doing`
- * names the failed action, such as `create topic tides`.
+ * Converts any thrown value to a `CliError`. If the value holds the errors of several attempts, the last error is used.
+ * `doing` names the failed action, such as `create topic tides`.
  */
 export function failureOf(error: unknown, doing = ''): CliError {
   if (error instanceof CliError) return error
@@ -52,7 +52,7 @@ export function failureOf(error: unknown, doing = ''): CliError {
   return new CliError(exitCodes.runtime, `${before}${last === undefined ? String(error) : last.message}`)
 }
 
-/** Like `failureOf`, for a Kafka error in a response. */
+/** Converts a Kafka error from a response to a `CliError`. `doing` names the failed action. */
 export function refusalOf(doing: string, name: string, message: string): CliError {
   return new CliError(exitCodeOf(name), `${doing}: ${sentenceOf({ apiId: name, message })}`)
 }

@@ -22,7 +22,7 @@ export interface Line {
 
 export interface LineOptions {
   readonly signal: AbortSignal
-  /** Take every byte up to the next newline as it is, without decoding or removing a CR. */
+  /** Return each line's bytes unchanged: do not convert the text encoding or remove a trailing CR. */
   readonly raw: boolean
 }
 
@@ -123,8 +123,8 @@ export class LineSplitter {
   }
 
   /**
-   * The input may be one record that contains carriage returns, or many lines with classic Mac line endings. Only the
-   * user knows which.
+   * The error for input with carriage returns but no newline. It may be one record, or many lines with classic Mac line
+   * endings, and only the user knows which.
    */
   #endsInReturns(): CliError {
     return new CliError(

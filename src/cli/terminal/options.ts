@@ -22,7 +22,8 @@ export function brokersOption(): Option {
     new Option('-b, --brokers <HOST:PORT>', 'bootstrap brokers, separated by commas')
       .env('TIDELOG_BROKERS')
       .default(defaultBrokers)
-      // An empty variable counts as unset: that is how compose files and shells leave one out.
+      // An empty TIDELOG_BROKERS counts as unset, because compose files and shells often pass an unset variable as
+      // empty.
       .argParser(text => (text === '' ? defaultBrokers : text))
   )
 }

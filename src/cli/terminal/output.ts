@@ -15,10 +15,10 @@ export type Json = string | number | boolean | null | readonly Json[] | { readon
 
 /** A command's result in each output format. */
 export interface Shown {
-  /** For `json` and `yaml`: the documented structure. */
+  /** The result for the formats `json` and `yaml`, in the documented structure. */
   readonly data: Json
   readonly table: () => string
-  /** For `name`: the names, printed one per line. */
+  /** The result for the format `name`: only the names, which are printed one per line. */
   readonly names: () => readonly string[]
 }
 
@@ -157,7 +157,7 @@ export function timeText(timestampMs: number | null): string | null {
   return new Date(timestampMs).toISOString()
 }
 
-/** `1 record`, `2 records`. */
+/** Formats a count with its noun: `1 record`, `2 records`. */
 export function counted(count: number, noun: string): string {
   return `${count} ${noun}${count === 1 ? '' : 's'}`
 }

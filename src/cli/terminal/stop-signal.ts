@@ -16,8 +16,8 @@ const sameKeystrokeMsMax = 1_000
 /**
  * Resolves with the first stop signal. A second signal exits at once, with the code that shells use for that signal.
  *
- * A node that a parent tidelog process started ignores further signals: if all processes of a service are signalled, it
- * receives the same stop twice. The parent kills a node that takes too long.
+ * A node that a parent tidelog process started ignores further signals. When a supervisor signals all processes, the
+ * node gets one stop from the supervisor and another from its parent. The parent kills a node that takes too long.
  */
 export function stopSignal(environment: NodeJS.ProcessEnv = process.env): Promise<StopSignal> {
   const hasParent = environment['TIDELOG_STOPS_WITH_PARENT'] === '1' && process.connected
@@ -67,9 +67,9 @@ export function onStopSignals(
 }
 
 /**
- * Whether the process was started to survive the closing of its terminal, as with `nohup`. `nohup` sets SIGHUP to be
- * ignored, but Node resets that before it runs any code. So `bin/tidelog` checks it before Node starts and sets
- * TIDELOG_IGNORES_HANGUP. Shells also leave the name of the command that they started in `_`.
+ * Whether the process was started to survive the closing of its terminal, as with `nohup`. `nohup` ignores SIGHUP, but
+ * Node resets that before it runs any code. So `bin/tidelog` sets TIDELOG_IGNORES_HANGUP if SIGHUP is ignored before
+ * Node starts. The variable `_`, in which shells put the command that they started, also reveals `nohup`.
  */
 export function outlivesTerminal(environment: NodeJS.ProcessEnv): boolean {
   const { TIDELOG_IGNORES_HANGUP: ignored, _: command = '' } = environment

@@ -23,7 +23,8 @@ const timedOutMsMin = 5000
 export async function createTopic(name: string, flags: CreateFlags): Promise<void> {
   const { partitions = -1, replicationFactor = -1, config = [], ifNotExists = false } = flags
   await withCluster(flags.brokers, async cluster => {
-    // A user may be allowed to create a topic and not to describe it.
+    // Check whether the topic is new. A failure is ignored, because ACLs may allow the user to create the topic but not
+    // to describe it.
     const wasMissing = await cluster.topics([name]).then(
       ({ length }) => length === 0,
       () => false,
@@ -172,7 +173,9 @@ export async function removeTopics(
   })
 }
 
-/** Describes the topics. Unless `mayBeMissing`, throws if any is missing, so that none of them is deleted. */
+/**
+ * Describes the topics to be deleted. Unless `mayBeMissing`, throws if any is missing, so that none of them is deleted.
+ */
 async function foundTopics(
   cluster: ClusterConnection,
   names: readonly string[],

@@ -18,7 +18,7 @@ interface ConfigFlags extends BrokerFlags, OutputFlags {
   readonly unassign?: boolean
 }
 
-/** `topic config -o json` is a list of these. */
+/** One entry in the output of `topic config -o json`. */
 interface ShownConfig {
   readonly name: string
   readonly value: string | null

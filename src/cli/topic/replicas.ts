@@ -14,7 +14,7 @@ const acceptMsMax = 30_000
 type Placed = Pick<TopicFacts['partitions'][number], 'partition' | 'replicas'>
 
 interface ReplicaChange {
-  /** Null keeps the replication factor. */
+  /** The new replication factor, or null to keep the current one. */
   readonly count: number | null
   readonly unassigns: boolean
 }
@@ -35,7 +35,7 @@ export async function replicateTopic(
   const all = known?.nodes
   const storing = all?.filter(({ role }) => role !== 'broker').map(({ nodeId }) => nodeId)
   const nodes = storing ?? (await attempt('list the brokers', () => cluster.nodeIds()))
-  // On a shared listener, Metadata does not reveal how many nodes there are.
+  // If all brokers share one advertised address, Metadata lists a single broker, so the number of nodes is unknown.
   const isShared = known === null && nodes.includes(sharedBrokerId)
   if (count !== null && count > nodes.length && !isShared) {
     const there = nodes.length === 1 ? 'there is one node' : `there are ${nodes.length} nodes`
@@ -44,7 +44,8 @@ export async function replicateTopic(
       `topic ${name} cannot have ${count} replicas: ${there}${nodes.length < (all?.length ?? 0) ? ' with the storage role' : ''}`,
     )
   }
-  // A broker that did not list its nodes either does not support this request or has denied this user, so skip it.
+  // Skip tidelog's own request if the broker did not list its nodes: that broker lacks tidelog's APIs or has denied
+  // this user.
   const response = known === null && !unassigns && !isShared ? null : await ask(cluster, name, change)
   const error = response === null ? 'UNSUPPORTED_VERSION' : kafkaErrorName(response.errorCode)
   if (
@@ -70,7 +71,10 @@ export async function replicateTopic(
   } else note(`topic ${name}: the assignments of ${some} remain; --unassign lets the cluster balance them`)
 }
 
-/** Returns null if no broker responds. The request is idempotent, so it may be sent to several addresses. */
+/**
+ * Sends the replica change to the first broker that responds, or returns null if none does. The request is idempotent,
+ * so trying several addresses is safe.
+ */
 async function ask({ addresses }: ClusterConnection, name: string, { count, unassigns }: ReplicaChange) {
   const request = { name, replicationFactor: count ?? keepsFactor, unassigns }
   for (const address of addresses) {

@@ -1,13 +1,14 @@
 /**
- * `topic segments`: draws each partition's chain, with one cell per segment. The brackets show the state: `[sealed]`,
- * `[open>` (still being written), `[sealing|` and `(deleting)`. A cell's width grows with the segment's size.
+ * `topic segments`: draws each partition's segment chain, with one cell per segment. The brackets show the state:
+ * `[sealed]`, `[open>` (still being written), `[sealing|` and `(deleting)`. A cell's width grows with the segment's
+ * size.
  *
  *     partition 0   3 segments, 1.2 MiB
  *     [1@1 0..1000 512 KiB][1@2 1000..1999 498 KiB][1@3 1999.. 231 KiB>
  *
- * After the size, `store` marks a segment that is only in the object store, and `both` one that is also on disks. The
- * newest segment's replicas are listed once for the partition. A segment with different replicas lists them in its
- * cell.
+ * A cell reads `writer@epoch base..end size`. After the size, `store` marks a segment that is only in the object store,
+ * and `both` one that is also on disks. The newest segment's replicas are listed once for the partition. A segment with
+ * different replicas lists them in its cell.
  */
 import { exitCodes } from '../../base/errors.ts'
 import { findHttpEndpoint } from '../client/http-address.ts'
@@ -30,7 +31,7 @@ export interface Segment {
   readonly place?: string
   /** The nodes with a replica. Older brokers leave it out. */
   readonly copies?: readonly number[]
-  /** `compaction` means that compaction produced the segment from older ones. */
+  /** Why the segment was sealed. The value `compaction` means that compaction produced the segment from older ones. */
   readonly sealReason?: string | null
 }
 

@@ -8,7 +8,7 @@ import { attempt } from '../terminal/failure.ts'
 import type { BrokerFlags, OutputFlags } from '../terminal/options.ts'
 import { counted, paint, show, tableOf } from '../terminal/output.ts'
 
-/** `topic ls -o json` is a list of these. */
+/** One entry in the output of `topic ls -o json`. */
 interface ListedTopic {
   readonly name: string
   readonly partitions: number
@@ -95,7 +95,8 @@ export async function describeTopic(name: string, flags: BrokerFlags & OutputFla
 async function shownPartitions(cluster: ClusterConnection, topic: TopicFacts): Promise<ShownPartition[]> {
   const led = { ...topic, partitions: topic.partitions.filter(({ leader }) => leader >= 0) }
   const ranges = await cluster.ranges(led)
-  // A shared listener reports one broker as the leader of all partitions, so ask for the real leaders.
+  // If all brokers share one advertised address, Metadata names a single broker as every leader, so request the real
+  // leaders.
   const isShared = led.partitions.some(({ leader }) => leader === sharedBrokerId)
   const leaders = isShared ? await leadersAt((await cluster.nodes())[0] as Address, topic.name) : []
   return topic.partitions.map(({ partition, leader: seen, ...facts }) => {

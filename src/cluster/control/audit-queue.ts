@@ -1,21 +1,25 @@
 /**
- * Decides which sealed segments the auditor (`repair.ts`) checks in a round: those of partitions that have changed, and
- * all of them after a node has changed. Metadata records are immutable, so a change shows in their identity. A round
- * does a bounded amount of work, and the next round continues from there, even in the middle of a long chain.
+ * Decides which sealed segments the controller checks for missing or surplus replicas (`repair.ts`) in a round: those
+ * of partitions that have changed, and all of them after a node has changed. Metadata objects are immutable, so a
+ * change shows in their identity. A round does a bounded amount of work, and the next round continues from there, even
+ * in the middle of a long segment chain.
  */
 import type { TopicId } from '../../base/ids.ts'
 import { type Partition, type PartitionId, type PartitionKey, partitionKey } from '../../chain/segment.ts'
 import type { Metadata, Topic } from '../metadata.ts'
 
-/** The work that is still allowed in this round. */
+/**
+ * The remaining budget of the replica audit in the controller's current round: a number of partitions, and work units
+ * for their segments.
+ */
 export interface Budget {
   partitions: number
   work: number
 }
 
 /**
- * Audits a chain from index `from` while the budget lasts. `isWaiting` means that some work could not be done now and
- * should be retried later.
+ * Audits the replicas of a partition's segments, from index `from` until the round's budget is used up. `isWaiting`
+ * means that some repair could not be ordered now and should be retried later.
  */
 export type Visit = (id: PartitionId, record: Partition, from: number) => { next: number; isWaiting: boolean }
 
@@ -23,8 +27,8 @@ export class SegmentAuditQueue {
   readonly #due = new Map<PartitionKey, PartitionId>()
   readonly #waiting = new Map<PartitionKey, PartitionId>()
   /**
-   * The partition whose audit is half done. If its record changes meanwhile it becomes due again, so segments whose
-   * index shifts are not missed.
+   * The partition whose audit is half done. If its metadata changes meanwhile, the partition is queued again, so
+   * segments whose index shifts are not missed.
    */
   #begun: { readonly id: PartitionId; readonly from: number } | null = null
   #seen = new Map<TopicId, Topic>()
@@ -37,8 +41,8 @@ export class SegmentAuditQueue {
   }
 
   /**
-   * Queues the partitions that have changed. `facts` summarizes all inputs of an audit other than the partition's
-   * record; if it changes, all partitions are queued.
+   * Queues the partitions whose metadata has changed for an audit. `facts` is a fingerprint of all other inputs of an
+   * audit; if it changes, all partitions are queued.
    */
   noteChanges(metadata: Metadata, facts: string): void {
     if (facts !== this.#facts) this.#seen.clear()

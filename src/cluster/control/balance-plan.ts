@@ -33,8 +33,8 @@ export interface WriterMove {
 const offShare = 0.1
 const offBytesMin = 1_000_000
 /**
- * The largest fraction of the load gap between two nodes that a moved partition may carry, for the first move and for
- * further ones. Moving the whole gap would only swap the nodes' loads.
+ * A moved partition's byte rate may be at most this fraction of the difference between the two nodes' rates: `begin`
+ * for a plan's first move, `continue` for later ones. Moving the whole difference would only swap the nodes' loads.
  */
 const gapShares = { begin: 0.6, continue: 0.8 }
 /** How many partitions are searched for one that already has a replica on its new writer. */
@@ -56,14 +56,14 @@ interface Writer {
   readonly nodeId: NodeId
   bytes: number
   count: number
-  /** Sorted by bytes, largest first. Equal partitions keep their input order. */
+  /** The node's movable partitions, highest byte rate first. Partitions with equal rates keep their input order. */
   readonly movable: WrittenPartition[]
   movableBytes: number
 }
 
 /**
- * Plans moves among `nodes`. `byBytes` means that the byte rates have been uneven for long enough. `byCount` means that
- * the partition counts have changed since the last plan. No partition moves twice.
+ * Plans which partitions change their writer among `nodes`. `byBytes` means that the byte rates have been uneven for
+ * long enough. `byCount` means that the partition counts have changed since the last plan. No partition moves twice.
  */
 export function planWriters(
   nodes: readonly NodeId[],
@@ -105,8 +105,8 @@ interface Pick {
 }
 
 /**
- * Plans one move between the two nodes whose loads differ most and that have a helpful move. Returns whether it found
- * one.
+ * Plans one move between the two nodes whose loads differ most, among the pairs that a move would improve. Returns
+ * whether a move was found.
  */
 function moveOne(writers: Writer[], { by, isApart, choose }: Pick, moves: WriterMove[]): boolean {
   writers.sort((a, b) => a[by] - b[by] || a.nodeId - b.nodeId)
@@ -133,7 +133,8 @@ function byBytesOf(gapMin: number, gapShare: number): Pick {
   const choose = (from: Writer, to: Writer) => {
     const gap = from.bytes - to.bytes
     const first = firstWithin(from, gap * gapShare)
-    // If one hot partition causes the gap, moving all the quiet ones away does not help.
+    // If one hot partition causes the imbalance, moving all the quiet ones away does not help, so sum up only the quiet
+    // ones' traffic.
     let helpful = from.movableBytes
     for (let at = 0; at < first; at++) helpful -= (from.movable[at] as WrittenPartition).bytes
     if (first === from.movable.length || helpful < gapMin / 2) return -1
@@ -145,8 +146,8 @@ function byBytesOf(gapMin: number, gapShare: number): Pick {
 }
 
 /**
- * Evens out partition counts, but never at the expense of the byte balance. The moved partition must also narrow the
- * byte gap, leave it small, or have almost no traffic.
+ * The strategy that evens out partition counts, but never at the expense of the byte rates. The moved partition must
+ * also reduce the difference between the two nodes' rates, leave it small, or have almost no traffic.
  */
 function byCountOf(tolerance: number, meanCount: number): Pick {
   const negligible = tolerance / 8 / meanCount
@@ -162,15 +163,18 @@ function byCountOf(tolerance: number, meanCount: number): Pick {
 
 const bytesAt = ({ movable }: Writer, at: number) => movable[at]?.bytes ?? 0
 
-/** Returns the index of the first movable partition with at most `bytesMax`, or the list's length if all are larger. */
+/**
+ * Returns the index of the first movable partition whose byte rate is at most `bytesMax`, or the list's length if there
+ * is none.
+ */
 function firstWithin({ movable }: Writer, bytesMax: number): number {
   const at = movable.findIndex(({ bytes }) => bytes <= bytesMax)
   return at < 0 ? movable.length : at
 }
 
 /**
- * Among the partitions about as large as the one at `first`, prefers one with a replica on the new writer, which can
- * then serve the newest records from its own disk.
+ * Among the partitions about as busy as the one at index `first`, prefers one with a replica on the new writer, which
+ * can then serve the newest records from its own disk.
  */
 function withReplica(from: Writer, to: Writer, first: number): number {
   const end = Math.min(first + searchedMax, from.movable.length)

@@ -26,21 +26,21 @@ import type { ControllerSettings, Round } from './round.ts'
 import { planZones } from './zone-moves.ts'
 
 /**
- * The limit on concurrent moves. The metadata remembers only 1,024 command outcomes, and other commands need their
- * share.
+ * The limit on concurrent partition moves. Each needs a metadata command, and the metadata keeps only the last 1,024
+ * outcomes to deduplicate retries, including those of other commands.
  */
 export const movesMax = 256
 /** How many queued moves are examined in one round. */
 const examinedMax = 1024
-/** A roll that has not happened within this time is abandoned. */
+/** A partition move is abandoned if the writer has not rolled the segment within this time. */
 const moveMsMax = 5000
-/** A partition moves at most once in this time, unless nodes join or leave. */
+/** A partition's leadership, or its replica set, moves at most once in this time, unless nodes join or leave. */
 export const coolDownMs = 300_000
 /**
  * A node's byte rate must deviate from the mean in the same direction for this long, so that a burst causes no moves.
  */
 const steadyMs = 20_000
-/** The delay before planning for a new node, so that nodes started together get their shares in one plan. */
+/** The delay before rebalancing onto a new node, so that one plan covers all nodes that were started together. */
 const newNodeMs = 500
 /**
  * How long a load report stays valid, and how long a missing one is waited for. Nodes of the previous release send
@@ -60,7 +60,7 @@ interface Move {
 interface Queued {
   readonly partition: PartitionId
   readonly from: NodeId
-  /** The same as `from` if only the replicas may move. */
+  /** The new writer. The same as `from` if the writer stays and only the replicas may move. */
   readonly to: NodeId
 }
 
@@ -74,15 +74,15 @@ export interface Balancer {
   /** The nodes that take part in balancing, and when that set last changed. */
   nodes: readonly NodeId[]
   changedMs: number
-  /** The balancing step that is still due after that change or after the last plan. */
+  /** What must be balanced next: writers after the set of nodes has changed, replicas after a plan for writers. */
   due: 'writers' | 'replicas' | null
-  /** No plan is made before this time. */
+  /** No new balancing plan is made before this time. */
   planMs: number
   /** Since when a node's byte rate has been above (1) or below (-1) the mean. */
   readonly off: Map<NodeId, { readonly sign: number; readonly sinceMs: number }>
   /**
-   * Fingerprints that avoid repeated work: the counts at the last plan, and the `facts` under which nothing more could
-   * be moved off draining nodes.
+   * Fingerprints that avoid repeated work. `counts`: the nodes' partition counts at the last plan. `drains`: the
+   * cluster state (`BalanceView.facts`) in which nothing more could be moved off draining nodes.
    */
   readonly settled: { counts: string; drains: string }
 }
@@ -108,7 +108,10 @@ export interface BalanceView {
   readonly facts: string
   /** The nodes that are healthy enough to be the target of a move. */
   readonly welcome: readonly NodeId[]
-  /** Whether writers are changing for other reasons, which makes counts and load reports misleading. */
+  /**
+   * Whether writers are changing for other reasons, such as a failover, which makes partition counts and load reports
+   * misleading.
+   */
   readonly isDisturbed: boolean
   /** Whether the topic's writer rotates with each segment. */
   readonly takesTurns: (topic: Topic) => boolean
@@ -156,8 +159,8 @@ export function takeReport(balancer: Balancer, nodeId: NodeId, report: LoadRepor
 // ── rolls
 
 /**
- * Forgets finished moves, resends orders that may have been lost, and counts the moves in progress as done in the
- * round's loads.
+ * Forgets finished partition moves and resends roll orders that may have been lost. Adjusts the nodes' loads in `round`
+ * as if the moves in progress were done.
  */
 function followMoves({ underWay, settled }: Balancer, { repeatMs }: Settings, round: Round): void {
   for (const [key, move] of underWay) {
@@ -195,7 +198,10 @@ function countMove({ loads }: Round, { segment, next }: Move): void {
   for (const { nodeId } of next.replicas) addLoad(loads, nodeId, 0, 1)
 }
 
-/** Places the next segment. Without `preferred`, the node that writes the fewest partitions takes over. */
+/**
+ * Chooses the writer and replicas of the next segment. Without `preferred`, the node that writes the fewest partitions
+ * becomes the writer.
+ */
 function place(round: Round, partition: PartitionId, preferred?: NodeId): Placement | null {
   const wish = { ...round, isLive: round.isStaying, partition, avoid: [], reason: 'rotation' } as const
   return placeNext(preferred === undefined ? wish : { ...wish, preferred })
@@ -245,7 +251,8 @@ function drain(balancer: Balancer, round: Round, { facts }: BalanceView): void {
 // ── when to plan
 
 /**
- * Schedules a plan when the set of nodes changes. A returning node may be flapping, so it waits longer than a new one.
+ * Schedules a rebalance when the set of nodes changes. The delay is longer for a returning node than for a new one,
+ * because it may be flapping.
  */
 function noteNodes(balancer: Balancer, { rotationPauseMs }: Settings, round: Round, { welcome }: BalanceView): void {
   const { nodes, moved } = balancer
@@ -290,7 +297,8 @@ function plan(balancer: Balancer, { rotationPauseMs }: Settings, round: Round, v
     const { sign = 0, sinceMs = nowMs } = off.get(nodeId) ?? {}
     return sign !== 0 && nowMs - sinceMs >= steadyMs
   }
-  // A change of a topic, such as the removal of its assignments, may free partitions that the last plan could not move.
+  // Include the topics' versions: a change such as removing replica assignments may free partitions that the last plan
+  // could not move.
   const versions = [...round.metadata.topics.values()].reduce((sum, { version }) => sum + version, 0)
   const ofNodes = nodes.map(nodeId => `${nodeId} ${loadOf(loads, nodeId).writers} ${loadOf(loads, nodeId).copies}`)
   const counts = [versions, ...ofNodes].join()
@@ -314,8 +322,8 @@ function plan(balancer: Balancer, { rotationPauseMs }: Settings, round: Round, v
 }
 
 /**
- * Lists the partitions with their loads. A partition that is not among its node's busiest gets an equal share of the
- * node's remaining bytes.
+ * Lists the partitions with their byte rates. Nodes report only their busiest partitions, so each other partition is
+ * assumed to have an equal share of its node's remaining traffic.
  */
 function writtenPartitions(balancer: Balancer, round: Round, view: BalanceView, isMeasured: boolean) {
   const known = new Map<PartitionKey, BusyPartition>()
@@ -371,8 +379,8 @@ function startQueued(balancer: Balancer, round: Round, view: BalanceView, { part
 }
 
 /**
- * Whether the move improves the balance: the nodes that gain a replica end up with fewer than the nodes that lose one
- * had.
+ * Whether the move evens out the replica counts: on average, the gaining nodes end up with fewer replicas than the
+ * losing nodes have now.
  */
 function evensReplicas({ loads }: Round, segment: Segment, next: Placement): boolean {
   const only = (own: Pick<Placement, 'replicas'>, other: Pick<Placement, 'replicas'>) =>

@@ -77,14 +77,17 @@ interface Recovery {
 export interface Controller {
   readonly settings: ControllerSettings
   readonly recoveries: Map<PartitionKey, Recovery>
-  /** When each order or proposal was last issued, keyed by a description of it. */
+  /**
+   * When the controller last issued each order or metadata command, keyed by a description. Limits how often they are
+   * repeated.
+   */
   readonly asked: Map<string, number>
   rotatedMs: number
   readonly repairs: Repairs
   readonly balancer: Balancer
   /**
-   * Fingerprints of the cluster state at which no partition needed attention (`all`) and no writer had to move back
-   * (`writers`). Those scans are skipped while the state is unchanged.
+   * Fingerprints of the cluster state in which no partition needed attention (`all`), and in which no partition had to
+   * return to its preferred leader (`writers`). Those scans are skipped while the state is unchanged.
    */
   readonly settled: { all: string; writers: string }
 }
@@ -101,7 +104,7 @@ export function createController(settings: ControllerSettings): Controller {
   }
 }
 
-/** The Raft leader's inputs at the start of a round. */
+/** The inputs of one round of the controller's periodic checks. */
 export interface ControlInput extends Spaces {
   readonly metadata: Metadata
   readonly grantor: Grantor
@@ -120,8 +123,8 @@ const none = () => false
 const everywhere = () => 'lasting' as const
 
 /**
- * Whether it is worth rolling a segment to include this node. A node that is short of disk space or cannot reach the
- * object store would soon drop out again.
+ * Whether it is worth rolling a segment to make this node its writer or a replica. A node that is short of disk space
+ * or cannot reach the object store would soon drop out again.
  */
 const isWelcome = ({ metadata, isStaying, freeSpaceOf, lacksStore = none }: Round, nodeId: NodeId) =>
   isStaying(nodeId) &&
@@ -129,12 +132,15 @@ const isWelcome = ({ metadata, isStaying, freeSpaceOf, lacksStore = none }: Roun
   freeSpaceOf(nodeId) === 'lasting' &&
   metadata.nodes.get(nodeId)?.state === 'active'
 
-/** Places the next segment, using only nodes that are live and not shutting down. */
+/** Chooses the writer and replicas of the next segment among the nodes that are live and not shutting down. */
 function place(round: Round, wish: Pick<PlacementRequest, 'partition' | 'reason' | 'preferred'>): Placement | null {
   return placeNext({ ...round, isLive: round.isStaying, avoid: [], ...wish })
 }
 
-/** Runs one round. Call it periodically while this node is the Raft leader, with the grantor of its leases. */
+/**
+ * Runs one round of the controller's checks, and returns the orders to carry out. Call it periodically while this node
+ * is the Raft leader. `input.grantor` holds the state of the nodes' leases.
+ */
 export function control(controller: Controller, input: ControlInput): Order[] {
   const { metadata, grantor, nowMs, wallMs, isLeaving = none, freeSpaceOf = everywhere, lacksStore = none } = input
   for (const [nodeId, { incarnation }] of metadata.nodes) watch(grantor, nodeId, incarnation, nowMs)
@@ -163,8 +169,8 @@ export function control(controller: Controller, input: ControlInput): Order[] {
 }
 
 /**
- * Checks all partitions. Returns true if nothing can be done, which stays so until the metadata or the nodes' liveness
- * changes.
+ * Checks every partition for a needed recovery or replica change. Returns true if nothing can be done, which stays so
+ * until the metadata or the nodes' liveness changes.
  */
 function checkAll(controller: Controller, round: Round): boolean {
   let isCalm = true
@@ -184,8 +190,8 @@ function checkAll(controller: Controller, round: Round): boolean {
 }
 
 /**
- * Proposes `setNodeUp` where the metadata disagrees with a node's lease, because the grantor's own proposal may have
- * been lost.
+ * Proposes `setNodeUp` for each node whose up or down state in the metadata disagrees with its lease. The command that
+ * was proposed when the lease changed may have been lost.
  */
 function tellLeases(controller: Controller, round: Round, grantor: Grantor): void {
   for (const [nodeId, { incarnation, isUp }] of round.metadata.nodes) {
@@ -212,8 +218,8 @@ function purge(controller: Controller, round: Round, topicId: TopicId): void {
 // ── one partition
 
 /**
- * Handles one partition. Returns true if an order was issued or will be after a pause, and false if the available nodes
- * allow no improvement.
+ * Orders the first segment, recovery or replica change that a partition needs. Returns true if an order was issued or
+ * will be after a pause, and false if the available nodes allow no improvement.
  */
 function check(controller: Controller, round: Round, id: PartitionId, record: Partition): boolean {
   const segment = unsealed(record)
@@ -224,8 +230,8 @@ function check(controller: Controller, round: Round, id: PartitionId, record: Pa
 }
 
 /**
- * A diskless segment is not recovered. Instead its journal is closed, and the nodes take that journal over without an
- * order.
+ * Checks whether a diskless segment needs a new writer. If its writer has failed, the controller only closes that
+ * writer's journal in the object store, and the nodes take the journal over on their own.
  */
 function checkStored(
   controller: Controller,
@@ -259,12 +265,16 @@ function mustMove({ metadata, freeSpaceOf }: Round, { assignment }: Partition, {
   return isUnassigned || freeSpaceOf(writer) === 'none' || !mayWrite(metadata.nodes.get(writer))
 }
 
-/** A cheap filter. Most partitions need nothing, and a round runs only this check on them. */
+/**
+ * Whether the partition may need a first segment, a recovery or other replicas. Most partitions do not, so this filter
+ * must be cheap.
+ */
 function needsAttention(round: Round, record: Partition): boolean {
   const segment = unsealed(record)
   if (segment !== null && isDiskless(segment))
     return needsRecovery(round, record, segment) || mustMove(round, record, segment)
-  // The topic has become diskless. Its writer rolls to a diskless segment without an order.
+  // The topic has been switched to diskless. Its writer rolls to a diskless segment on its own, so only a failure needs
+  // the controller.
   if (segment !== null && record.config.flush === 'store') return needsRecovery(round, record, segment)
   return segment === null || !isAsWanted(round, segment, record) || needsRecovery(round, record, segment)
 }
@@ -290,9 +300,9 @@ const mayGetRoom = ({ freeSpaceOf, withRoom }: Round, { writer }: Segment, { min
 const hasReplica = ({ replicas }: Segment, id: NodeId) => replicas.some(({ nodeId }) => nodeId === id)
 
 /**
- * An open segment stays with its writer while that node is live, is the incarnation that opened the segment, and has
- * enough replica disks left to commit. Without those disks the writer can neither append nor seal, whereas a recovery
- * can copy the segment to other nodes.
+ * Whether the unsealed segment needs a failover. It needs none while its writer is live, has not restarted since
+ * opening the segment, and has enough replica disks left to commit. Without those disks the writer can neither append
+ * nor seal, whereas a recovery can copy the segment to other nodes.
  */
 function needsRecovery({ metadata, isLive }: Round, record: Partition, segment: Segment): boolean {
   if (segment.state === 'sealing' || !isLive(segment.writer)) return true
@@ -321,9 +331,9 @@ function openFirst(controller: Controller, round: Round, id: PartitionId, { vers
 }
 
 /**
- * Orders a recovery. The recoverer becomes the next writer, because it ends up with the whole segment. A live recoverer
- * keeps the job for `recoveryMs`. The order is resent meanwhile, because it may have been lost and its list of nodes
- * becomes stale.
+ * Orders a node to recover a failed writer's segment. That node becomes the next writer, because it ends up with the
+ * whole segment. While it is live, it is not replaced for `recoveryMs`. The order is resent meanwhile, because it may
+ * have been lost and its list of nodes becomes stale.
  */
 function recover(controller: Controller, round: Round, id: PartitionId, record: Partition, segment: Segment): boolean {
   const key = partitionKey(id)
@@ -359,8 +369,8 @@ function isSameIncarnation({ metadata, isLive }: Round, { recoverer, incarnation
 }
 
 /**
- * Chooses among the live replicas. Avoids `tried`, the recoverer that made no progress, and prefers the node that
- * writes the fewest partitions.
+ * Chooses the node that recovers the segment, among the live replicas. Avoids `tried`, whose recovery made no progress,
+ * and prefers the node that writes the fewest partitions.
  */
 function chooseRecoverer(
   round: Round,
@@ -371,7 +381,8 @@ function chooseRecoverer(
   const { metadata, isLive, loads } = round
   const isThere = ({ nodeId, diskId }: Replica) => isLive(nodeId) && metadata.nodes.get(nodeId)?.diskId === diskId
   let able = segment.replicas.filter(isThere).map(replica => replica.nodeId)
-  // Without a fence quorum the segment's end cannot be determined, so the recovery waits for its replicas to return.
+  // The segment's end is known only after enough replicas have been fenced, so the recovery waits until that many are
+  // live.
   if (able.length < fenceQuorumOf(segment)) {
     if (!config.uncleanSeal || segment.replicas.length !== 1) return null
     able = [...metadata.nodes.keys()].filter(isLive)
@@ -383,7 +394,10 @@ function chooseRecoverer(
   return others.reduce((best, nodeId) => (writersOf(nodeId) < writersOf(best) ? nodeId : best), first)
 }
 
-/** Spare nodes that may replace lost replicas: first the next segment's replicas, then the least loaded nodes. */
+/**
+ * The nodes to which a recovery may copy the segment to replace lost replicas: first the next segment's replicas, then
+ * the least loaded nodes.
+ */
 function sparesOf({ metadata, isLive, loads }: Round, segment: Segment, next: Placement): Replica[] {
   const isReplicaNode = (nodeId: NodeId, diskId: string) =>
     segment.replicas.some(replica => replica.nodeId === nodeId && replica.diskId === diskId)

@@ -1,6 +1,6 @@
 /**
- * Tracks the copying of sealed segments that the auditor (`repair.ts`) has ordered: chooses the target node, limits
- * concurrency, and times copies out.
+ * Tracks the copies of sealed segments to other nodes that the controller's replica audit (`repair.ts`) has ordered:
+ * chooses the target node, limits concurrency, and times copies out.
  */
 import type { NodeId, Offset, SegmentId } from '../../base/ids.ts'
 import { hasChecksum, isReplica, type PartitionId, type Segment } from '../../chain/segment.ts'
@@ -13,11 +13,14 @@ import { FullDiskRelief } from './disk-relief.ts'
 import type { ControllerSettings, Round } from './round.ts'
 
 /**
- * The slowest rate that a copy may have before it times out. Large segments take long, especially many at once, and
+ * A segment copy times out only if it is slower than this. Large segments take long, especially many at once, and
  * starting over on another node would not be faster.
  */
 const slowestBytesPerMs = 4096
-/** After the repair of a missing replica had to wait for a slot, copies for other reasons pause for this long. */
+/**
+ * If the concurrency limit has delayed the repair of an under-replicated segment, less urgent segment copies pause for
+ * this long.
+ */
 const yieldMs = 2000
 
 /**
@@ -46,8 +49,8 @@ export interface Copying {
   readonly reason: Need['reason']
   sources: readonly NodeId[]
   /**
-   * When the copy started. It is moved forward by the time that the copy may have waited for a throttle, which is
-   * accounted up to `excusedMs`.
+   * The time from which the copy's timeout counts. It starts as the time of the order, and is advanced by the delay
+   * that a replication throttle may have caused up to the time `excusedMs`.
    */
   sinceMs: number
   excusedMs: number
@@ -64,8 +67,8 @@ interface Lane {
 
 export interface CopyOrders {
   /**
-   * Recounted in each round. Throttled copies have their own lane, because they may take days and must not hold up the
-   * repair of other topics.
+   * The counts of segment copies in progress, recomputed in each round. Throttled copies have separate concurrency
+   * limits, because they may take days and must not hold up the repair of other topics.
    */
   lanes: { readonly free: Lane; readonly throttled: Lane }
   /** The copies in progress, at most one per segment. */
@@ -135,14 +138,17 @@ export function sendOrder(round: Round, segment: SegmentId, copying: Copying): v
   round.orders.push({ do: 'order', to: target, event: { type: 'repair', partition, segment, sources } })
 }
 
-/** Orders the copy if one of the nodes in `able` (from `eligibleTargets`) has a free slot. */
+/**
+ * Orders one of the nodes in `able` (from `eligibleTargets`) to copy the segment, unless all of them are at their
+ * concurrency limit.
+ */
 export function copy(orders: CopyOrders, settings: ControllerSettings, round: Round, need: Need, able: NodeId[]): void {
   const { id, segment, sources, reason, from } = need
   const { nowMs, metadata } = round
   if (from !== undefined && !orders.relief.sheds(from)) return
   if (reason !== 'missing' && nowMs - orders.crowdedOutMs < yieldMs) return
-  // A new replica is verified against the checksum in the metadata. If that is missing, first order a node with a
-  // replica to report it.
+  // A new replica is verified against the checksum in the metadata. If the segment has none yet, first order a node
+  // that has a replica to report the checksum.
   const target = hasChecksum(segment) ? chooseTarget(orders, settings, round, need, able) : sources[0]
   if (target === undefined || (!hasChecksum(segment) && !mayUse(round, namedReplicas))) return
   if (from !== undefined && hasChecksum(segment)) orders.relief.move(from, target, segment.bytes, nowMs)
@@ -174,7 +180,7 @@ export function receiversOf({ metadata, isLive, freeSpaceOf }: Round): NodeId[] 
     .map(([nodeId]) => nodeId)
 }
 
-/** The receivers that would satisfy the need, regardless of how busy they are. */
+/** The nodes among `receivers` that are suitable for the segment's new replica, regardless of how busy they are. */
 export function eligibleTargets(
   { relief }: CopyOrders,
   round: Round,
@@ -196,14 +202,15 @@ export function eligibleTargets(
     if (from === undefined) return others.filter(nodeId => addsRack(nodeId) && !relief.isCrowded(nodeId))
     return others.filter(nodeId => (addsRack(nodeId) || !addsRack(from)) && relief.fits(nodeId, segment.bytes))
   }
-  // After a roll one replica often lacks the last batches. Any other node would have to copy the whole segment.
+  // Prefer a node with an incomplete replica. After a roll, one replica often lacks only the last batches, whereas any
+  // other node would have to copy the whole segment.
   const behind = others.filter(nodeId => isReplica(segment, { nodeId, diskId: (nodes.get(nodeId) as Node).diskId }))
   return behind.length > 0 ? behind : others
 }
 
 /**
- * Chooses a target with a free slot. In order of priority, prefers a node with an incomplete replica, a new rack, free
- * disk space, another machine, and the fewest replicas.
+ * Chooses the node for a new replica among those below their concurrency limit. In order of priority, prefers a node
+ * with an incomplete replica, a new rack, free disk space, another machine, and the fewest replicas.
  */
 function chooseTarget(
   orders: CopyOrders,
@@ -233,7 +240,8 @@ function chooseTarget(
   const machine = (node: Node) => machineOf(node, metadata.nodes.values())
   const machines = new Set(staying.map(machine))
   const addsRack = (nodeId: NodeId) => !racks.has(nodeOf(nodeId).rack)
-  // Wait for a node in a new rack. A drain is not urgent, and the replica would otherwise be moved to that rack later.
+  // Wait until a node in a rack without a replica is idle. A drain is not urgent, and the replica would otherwise be
+  // moved to that rack later.
   if (reason === 'drain' && able.some(addsRack) && !idle.some(addsRack)) return undefined
   const isReplicaNode = (nodeId: NodeId) => isReplica(segment, { nodeId, diskId: nodeOf(nodeId).diskId })
   const [target] = idle.sort(

@@ -1,8 +1,8 @@
 /**
- * Decides how many bytes of sealed segments move off a disk that is filling up, and where they may go. A disk above 85
- * % is brought down to 80 %, and no target is filled above 75 %, so a moved segment has no reason to move again.
- * Reports of free space lag behind the moves. Moved bytes are therefore counted against a plan, and the next plan waits
- * until the reports show the result.
+ * Decides how many bytes of sealed segments move off a disk that is filling up, and where they may go. A disk above 85%
+ * is brought down to 80%, and no target is filled above 75%, so a moved segment has no reason to move again. The nodes'
+ * reports of free space lag behind the moves. So each node gets a budget of bytes to shed or receive, and new budgets
+ * are computed only when the reports show the result.
  */
 import type { NodeId } from '../../base/ids.ts'
 
@@ -17,12 +17,15 @@ export interface Spaces {
 }
 
 const shares = { begins: 0.85, ends: 0.8, receives: 0.75 }
-/** The wait after the last move before the next plan. Removed replicas are deleted from disk only after a minute. */
+/**
+ * The wait after the last segment move before the free space reports are trusted again. Removed replicas are deleted
+ * from disk only after a minute.
+ */
 const settlesMs = 120_000
 const planMs = 1000
 
 export class FullDiskRelief {
-  /** A fingerprint that changes when different moves may have become possible. */
+  /** A fingerprint of the disks' usage. When it changes, the controller checks again which segments can move. */
   facts = ''
   #shares = new Map<NodeId, number>()
   readonly #excess = new Map<NodeId, number>()
@@ -30,7 +33,10 @@ export class FullDiskRelief {
   #checkedMs = Number.NEGATIVE_INFINITY
   #movedMs = Number.NEGATIVE_INFINITY
 
-  /** `spaceOf` returns null for a node that has not reported or stores no replicas. */
+  /**
+   * Reads the nodes' disk usage, and computes how many bytes each should shed or may receive. `spaceOf` returns null
+   * for a node that has not reported or stores no replicas.
+   */
   update(nodeIds: Iterable<NodeId>, spaceOf: (nodeId: NodeId) => Space | null, nowMs: number): void {
     if (nowMs - this.#checkedMs < planMs) return
     this.#checkedMs = nowMs
@@ -56,8 +62,8 @@ export class FullDiskRelief {
   }
 
   /**
-   * Whether the disk is too full to receive moves. Such a node is the first to lose a surplus replica and the last to
-   * get a missing one.
+   * Whether the node's disk is too full to receive segments from other full disks. Such a node is the first to lose a
+   * surplus replica and the last to get a missing one.
    */
   isCrowded(nodeId: NodeId): boolean {
     return (this.#shares.get(nodeId) ?? 0) > shares.receives

@@ -7,8 +7,8 @@
 export type FreeSpace = 'lasting' | 'passing' | 'none'
 
 /**
- * Returns the nodes with the best class of free space if there are `enough` of them, and otherwise also those of the
- * next classes.
+ * Returns the nodes with `lasting` free space if there are `enough` of them. Otherwise adds those with `passing` space
+ * and, if that is still too few, those with full disks.
  */
 export function withMostFreeSpace<Node>(
   nodes: readonly Node[],

@@ -6,26 +6,30 @@
  *     grantor  counts from when it was RECEIVED, and waits longer by the most that two clocks within the drift bound can differ
  *
  * So a holder knows that its lease has expired before the grantor acts on the expiry. Safety mostly does not rest on
- * this: fencing keeps a replaced writer out. Only acknowledgements that a single node vouches for depend on the lease.
+ * this: fencing keeps a replaced writer out. Only writes that a single node acknowledges without other replicas depend
+ * on the lease.
  *
- * A lease also assures its holder that no other node has taken over its partitions, as far as its metadata shows. So a
- * grant carries the leader's position in the metadata log, and counts only once the holder has applied that far.
- * Otherwise a node that was unreachable, and whose segments were recovered meanwhile, would resume them as soon as it
+ * A lease also assures its holder that it still leads the partitions that its metadata shows. So a grant carries the
+ * Raft leader's position in the metadata log, and takes effect only once the holder has applied that far. Otherwise a
+ * node that was unreachable, and whose partitions have failed over meanwhile, would serve them again as soon as it
  * reconnects.
  *
- * A new leader first grants every node a full session. Its predecessor may still be granting, so every grant is
- * shortened by the time since a majority last confirmed its leader. A leader that stalled does not count the time in
- * which it could not have received a renewal.
+ * A new Raft leader first grants every node a full session. A deposed leader may still be granting leases, so every
+ * grant is shortened by the time since a majority last confirmed the leader that grants it. A leader that stalled does
+ * not count the time in which it could not have received a renewal.
  */
 import type { NodeId } from '../../base/ids.ts'
 
 export interface LivenessSettings {
   readonly renewMs: number
-  /** How long the holder may rely on a renewal. */
+  /** How long a node's lease is valid after the node has sent a renewal that is granted. */
   readonly sessionMs: number
   /** The fraction by which a clock may run fast or slow: 0.05 is 5 %. */
   readonly driftMax: number
-  /** A longer gap between two ticks of the grantor counts as a stall. */
+  /**
+   * A longer gap between two lease checks means that the Raft leader itself has stalled. The gap does not count against
+   * the nodes' leases.
+   */
   readonly stallMs: number
 }
 
@@ -45,11 +49,11 @@ export interface Holder {
   untilMs: number
   /** The last index of the metadata log that this node has applied. */
   applied: number
-  /** Grants that count only once this node has applied more of the metadata log, oldest first. */
+  /** Granted lease renewals that take effect only once this node has applied more of the metadata log, oldest first. */
   waiting: readonly Grant[]
   /**
-   * Since when the node has been behind: the send time of the first renewal whose grant had to wait, if no grant has
-   * counted since. Null if no grant is waiting.
+   * Since when this node has lagged too far behind the metadata log for its lease renewals to take effect: the send
+   * time of the first such renewal. Null once a renewal takes effect.
    */
   behindSinceMs: number | null
 }
@@ -60,12 +64,15 @@ interface Grant {
   readonly knownThrough: number
 }
 
-/** About one session's worth of grants. Older ones would have expired before they could count. */
+/**
+ * The limit on granted renewals that wait for the node to catch up with the metadata log. It covers about one session,
+ * and older ones would have expired anyway.
+ */
 const waitingGrantsMax = 16
 /**
- * A node that cannot keep up with the metadata log has no lease and serves nothing. After this many sessions it stops
- * renewing, so that the controller moves its partitions. It resumes once it has applied the entries that one of its
- * grants waits for.
+ * A node that cannot keep up with the metadata log has no lease and serves nothing. After this many session timeouts it
+ * stops sending renewals, so that the controller moves its partitions. It resumes once it has caught up far enough for
+ * an earlier grant to take effect.
  */
 const behindSessionsMax = 3
 
@@ -136,9 +143,15 @@ function applied(holder: Holder, index: number): HolderEffect[] {
 // ── the grantor
 
 interface Granted {
-  /** Null until the node renews with this leader. Until then, a lease from the previous leader may still be valid. */
+  /**
+   * The incarnation of the node that last renewed its lease with this Raft leader. Null if none has yet; a lease from
+   * the previous leader may then still be valid.
+   */
   incarnation: number | null
-  /** The newest registered incarnation that this leader knows of. A newer one starts a session of its own. */
+  /**
+   * The node's newest registered incarnation that this Raft leader knows of. When the node registers a newer one, it
+   * gets a fresh lease.
+   */
   registered: number
   untilMs: number
   /** The node's connection broke, and it has not renewed since. */
@@ -195,7 +208,10 @@ export function isLive(grantor: Grantor, nodeId: NodeId): boolean {
   return node !== undefined && !node.isSuspect && !node.isExpired
 }
 
-/** Treats a registration like a renewal: an incarnation that the leader has not seen before gets a session. */
+/**
+ * Treats a node's registration like a lease renewal: an incarnation that the Raft leader has not seen before gets a
+ * full lease.
+ */
 export function watch(grantor: Grantor, nodeId: NodeId, incarnation: number, nowMs: number): void {
   if (!grantor.isLeading) return
   const known = grantor.nodes.get(nodeId)
@@ -209,8 +225,8 @@ export function watch(grantor: Grantor, nodeId: NodeId, incarnation: number, now
 }
 
 /**
- * How long the grantor waits. Long enough that the holder's session has ended even if the holder's clock is slow and
- * the grantor's is fast.
+ * How long after a renewal the Raft leader declares the lease expired. Long enough that the node has already seen its
+ * lease end, even if the node's clock is slow and the leader's is fast.
  */
 export function grantedMs({ sessionMs, driftMax }: LivenessSettings): number {
   return (sessionMs * (1 + driftMax)) / (1 - driftMax)
@@ -238,8 +254,8 @@ function renewal(grantor: Grantor, event: Extract<GrantorEvent, { readonly type:
 }
 
 /**
- * A suspect node gets no new work and its segments are recovered. Its lease keeps running, because it may have lost
- * only this connection.
+ * Marks a node as suspect because its connection broke. The node gets no new work and its segments are recovered. Its
+ * lease keeps running, because it may have lost only this connection.
  */
 function suspect(grantor: Grantor, nodeId: NodeId): GrantorEffect[] {
   const node = grantor.nodes.get(nodeId)
@@ -250,7 +266,8 @@ function suspect(grantor: Grantor, nodeId: NodeId): GrantorEffect[] {
 function expire(grantor: Grantor, nowMs: number): GrantorEffect[] {
   const gapMs = nowMs - grantor.tickMs
   grantor.tickMs = nowMs
-  // After a stall, renewals that arrived meanwhile are still unread, so the leases are extended by the gap.
+  // If this Raft leader has stalled, renewals that arrived meanwhile are still unread, so all leases are extended by
+  // the stall's length.
   const isStall = gapMs > grantor.settings.stallMs
   const effects: GrantorEffect[] = []
   for (const [nodeId, node] of grantor.nodes) {

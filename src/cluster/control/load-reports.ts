@@ -33,10 +33,10 @@ export const reportMs = 1000
 export const busiestMax = 64
 
 export interface BalanceStatus {
-  /** Nodes without traffic are left out. */
+  /** The throughput of each node. Nodes without traffic are left out. */
   readonly loads: readonly (Throughput & { readonly nodeId: NodeId })[]
   /** The rolls in progress, with the old and the new writer. These are the same node if only replicas move. */
   readonly moves: readonly { readonly partition: PartitionId; readonly from: NodeId; readonly to: NodeId }[]
-  /** The balancer has taken the receiving node into account, and has nothing left to do. */
+  /** Whether the balancer has taken the node that receives this status into account, and has nothing left to move. */
   readonly isSettled: boolean
 }

@@ -41,7 +41,7 @@ interface Candidate extends Replica, NodeLoad {
   readonly isCurrent: boolean
   /** The node's position in the partition's assignment. For a node that is not assigned, the assignment's length. */
   readonly rank: number
-  /** A hash that breaks ties, differently for each partition. */
+  /** A hash of the partition and the node id, which breaks ties between nodes differently for each partition. */
   readonly lot: number
 }
 
@@ -53,7 +53,10 @@ export interface PlacementView {
   readonly freeSpaceOf?: (nodeId: NodeId) => FreeSpace
   /** Whether a node cannot reach the object store. If absent, all nodes can. */
   readonly lacksStore?: ((nodeId: NodeId) => boolean) | undefined
-  /** Overrides the metadata's loads, to include placements that were just made and are not committed yet. */
+  /**
+   * Each node's count of led partitions and replicas. Overrides the metadata's counts, to include placements that are
+   * not committed yet.
+   */
   readonly loads?: ReadonlyMap<NodeId, NodeLoad>
 }
 
@@ -65,7 +68,10 @@ export interface PlacementRequest extends PlacementView {
   readonly preferred?: NodeId
 }
 
-/** Returns null if fewer eligible nodes are live than `min.insync.replicas`. */
+/**
+ * Chooses the writer and replicas of the partition's next segment. Returns null if fewer eligible nodes are live than
+ * `min.insync.replicas`.
+ */
 export function placeNext(wish: PlacementRequest): Placement | null {
   const record = wish.metadata.partition(wish.partition)
   if (record === null) return null
@@ -115,8 +121,8 @@ function place(wish: PlacementRequest, { config, assignment }: Wanted, current: 
   const replicaCount = Math.min(config.replicas, candidates.length)
   if (replicaCount < config.minInsync || replicaCount === 0 || writers.length === 0) return null
   const writer = chooseWriter(writers, wish, assignment, current)
-  // If only storage nodes are assigned, the writer gets no replica. Otherwise it would permanently displace an assigned
-  // node.
+  // If only storage nodes are assigned, the writer is a broker outside the assignment. It gets no replica, because it
+  // would permanently displace an assigned node.
   const isForStorageNodes = assignment.length > 0 && assignment.every(id => isStorageOnly(wish.metadata, id))
   const isAssignedEnough = isForStorageNodes && candidates.some(({ rank }) => rank < assignment.length)
   const mayCache = !writer.mayStore || isAssignedEnough
@@ -150,7 +156,10 @@ function ableOf({ freeSpaceOf }: PlacementView, live: Candidate[], needed: numbe
   return withMostFreeSpace(live, ({ nodeId }) => freeSpaceOf?.(nodeId) ?? 'lasting', Math.max(1, needed))
 }
 
-/** A node with both roles may be the writer only if it could also hold a replica. */
+/**
+ * The nodes that may become the writer. A node with both the broker and the storage role qualifies only if it could
+ * also hold a replica.
+ */
 function writersOf(view: PlacementView, live: Candidate[], storing: readonly Candidate[]): readonly Candidate[] {
   const all = live.filter(one => one.mayWrite)
   const brokers = ableOf(view, all, 1).filter(one => !one.mayStore)
@@ -170,7 +179,7 @@ function candidatesOf(wish: PlacementRequest, assignment: readonly NodeId[], cur
     if (!isLive(nodeId) || avoid.includes(nodeId)) continue
     const isCurrent = current?.replicas.some(replica => replica.nodeId === nodeId) ?? false
     const { writers, copies: replicaCount } = loadOf(loads, nodeId)
-    // Subtract the partition's own load, which moves with it.
+    // Leave this partition's open segment out of the node's load, because the new placement replaces it.
     const isOpen = current?.end === null
     const at = assignment.indexOf(nodeId)
     found.push({
@@ -202,8 +211,8 @@ function chooseWriter(
   const able = assigned.length > 0 ? assigned : candidates
   const wanted = candidates.find(({ nodeId }) => nodeId === preferred)
   if (wanted !== undefined) {
-    // With rotating writers, the rotation stays among the assigned nodes. For any other reason, the caller's preference
-    // is followed.
+    // A roll by size or age prefers a node only if the topic rotates its writers, and that rotation must stay among the
+    // assigned nodes. For any other reason, use the preferred node.
     const isTurn = reason === 'size' || reason === 'age'
     return isTurn && !able.includes(wanted) ? nextInTurn(able, wanted) : wanted
   }
@@ -241,7 +250,7 @@ function least(candidates: readonly Candidate[], order: Order): Candidate {
   return candidates.reduce((best, candidate) => (order(candidate, best) < 0 ? candidate : best))
 }
 
-/** FNV-1a. */
+/** Hashes the text with FNV-1a. */
 function seedOf(text: string): number {
   let hash = 0x811c9dc5
   for (let i = 0; i < text.length; i++) hash = Math.imul(hash ^ text.charCodeAt(i), 0x01000193)

@@ -44,24 +44,30 @@ import type { ControllerSettings, Round } from './round.ts'
 /** The limit on surplus replicas removed from one partition in one round. */
 const removalsMax = 32
 /**
- * The work budget of one round, which takes a few milliseconds. A healthy segment costs 1, and any other costs
- * `workOfOthers` more.
+ * The work budget of one audit round, chosen so that the round takes a few milliseconds. Checking a healthy segment
+ * costs 1, and any other segment costs `workOfOthers` more.
  */
 const workMax = 20_000
 const workOfOthers = 20
-/** A segment that is down to one replica waits for an absent node no longer than a restart of its process takes. */
+/**
+ * If a segment is down to one replica, re-replication waits for a down node only this long, about the time of a process
+ * restart.
+ */
 const lastReplicaWaitsMs = 10_000
 const drainWaitsMs = 500
 
 export interface Repairs extends CopyOrders {
   readonly queue: SegmentAuditQueue
-  /** For each segment, when the removal or salvage of a replica was last requested. */
+  /**
+   * For each segment, when the controller last proposed to remove a replica, or ordered its incomplete replicas to
+   * verify themselves.
+   */
   readonly removals: Map<SegmentId, number>
   /** Since when each absent node has been down. */
   readonly absences: Map<NodeId, number>
   /** Since when this controller has seen each node draining. */
   readonly drains: Map<NodeId, number>
-  /** When the partitions with postponed work were last queued again. */
+  /** When the partitions whose repairs had to wait were last queued for another audit. */
   retriedMs: number
   hasCopyEnded: boolean
 }
@@ -72,11 +78,14 @@ interface Audit {
   readonly settings: ControllerSettings
   readonly round: Round
   readonly receivers: readonly NodeId[]
-  /** The nodes on which a replica may stay: live storing nodes whose disks are not being relieved. */
+  /**
+   * The nodes on which a replica may stay: live, active storage nodes whose disks are not so full that segments move
+   * off them.
+   */
   readonly settled: ReadonlyMap<NodeId, { readonly diskId: DiskId; readonly rack: string }>
   /**
-   * How many racks can take a replica. It is 0 until every node has a rack, because racks are configured one by one in
-   * a rolling restart.
+   * How many racks have a node that can take a replica. It is 0 until every storage node has a rack, because racks are
+   * configured one by one in a rolling restart.
    */
   readonly racks: number
   readonly needs: { readonly need: Need; readonly able: NodeId[] }[]
@@ -122,8 +131,8 @@ export function repair(repairs: Repairs, settings: ControllerSettings, round: Ro
 }
 
 /**
- * Copies for a new drain wait briefly. A draining controller hands over at once, and its successor would order the same
- * copies again on other nodes.
+ * Whether a drain has only just begun, in which case its segment copies wait briefly. If the controller's own node is
+ * draining, it resigns at once, and the next controller would order the same copies again on other nodes.
  */
 const isDrainNew = ({ drains }: Repairs, nowMs: number) =>
   [...drains.values()].some(sinceMs => nowMs - sinceMs < drainWaitsMs)
@@ -144,7 +153,10 @@ function noteAbsences({ absences }: Repairs, { metadata, isLive, nowMs }: Round)
   for (const nodeId of metadata.nodes.keys()) if (!isLive(nodeId) && !absences.has(nodeId)) absences.set(nodeId, nowMs)
 }
 
-/** A fingerprint of all inputs of an audit other than the partition's record. */
+/**
+ * A fingerprint of the nodes' states and the audit's other cluster-wide inputs. When it changes, all partitions are
+ * audited again.
+ */
 function factsOf({ absences, relief }: Repairs, { absenceMs }: ControllerSettings, round: Round): string {
   let facts = `${round.metadata.featureLevel} ${relief.facts}`
   for (const [nodeId, node] of round.metadata.nodes) {
@@ -167,8 +179,8 @@ function beginAudit(repairs: Repairs, settings: ControllerSettings, round: Round
 }
 
 /**
- * Forgets copies that are complete or no longer needed, and resends the orders for the others, which may have been
- * lost.
+ * Forgets segment copies that are complete or no longer needed. Resends the orders for the other copies, because an
+ * order may have been lost.
  */
 function followCopies(audit: Audit): void {
   const { repairs, settings, round } = audit
@@ -184,8 +196,8 @@ function followCopies(audit: Audit): void {
     const sources = sourcesOf(round, segment)
     const isOver = hasChecksum(segment) && (sources.includes(target) || !mayStore(round.metadata.nodes.get(target)))
     const isDue = round.nowMs - copying.orderedMs >= settings.repeatMs
-    // A move off a full disk is not re-evaluated, because its bytes were already counted against the plan when it
-    // began.
+    // Do not re-evaluate a move off a full disk: its bytes were deducted from the disk's excess when it began, so it
+    // might no longer seem needed.
     const isNeeded = () => (reason === 'disk' ? sources.length > 0 : needOf(audit, partition, record, segment) !== null)
     if (isOver || (isDue && !isNeeded())) repairs.underWay.delete(id)
     else if (isDue) sendOrder(round, id, Object.assign(copying, { sources }))
@@ -205,8 +217,8 @@ function segmentFrom({ chain }: Partition, base: Offset): Segment | undefined {
 function auditChain(audit: Audit, id: PartitionId, record: Partition, from: number) {
   const { repairs, round, budget } = audit
   const wanted = record.config.replicas
-  // Each removal is proposed for the version that the previous one produces. If another command intervenes, the later
-  // removals are refused.
+  // Each removal of a surplus replica is proposed for the partition version that the previous removal produces. If
+  // another command intervenes, the later removals are refused.
   let removals = 0
   let isWaiting = false
   let next = from
@@ -237,7 +249,10 @@ function auditChain(audit: Audit, id: PartitionId, record: Partition, from: numb
   return { next, isWaiting }
 }
 
-/** Returns false if no node can take the replica. That stays so until a node changes. */
+/**
+ * Queues a segment copy for this round. Returns false if no node can take the new replica, which stays so until a node
+ * changes.
+ */
 function queueCopy({ repairs, round, receivers, needs }: Audit, need: Need): boolean {
   const able = eligibleTargets(repairs, round, receivers, need)
   if (able.length === 0 && (hasChecksum(need.segment) || need.from !== undefined)) return false
@@ -246,8 +261,8 @@ function queueCopy({ repairs, round, receivers, needs }: Audit, need: Need): boo
 }
 
 /**
- * Whether the segment has exactly the wanted replicas, all complete and well placed. This holds for nearly all
- * segments, so it allocates nothing.
+ * Whether the segment has exactly the wanted replicas, all complete and well placed. This is true of nearly all
+ * segments, so the check avoids allocations.
  */
 function isWhole({ settled, racks }: Audit, { replicas, complete }: Segment, record: Partition): boolean {
   const { config, assignment } = record
@@ -264,7 +279,10 @@ function isWhole({ settled, racks }: Audit, { replicas, complete }: Segment, rec
   return assignment.length > 0 || distinct >= Math.min(racks, replicas.length)
 }
 
-/** Returns null if the segment needs no new replica, or if no live node has a complete one to copy from. */
+/**
+ * Returns why and where the segment must be copied. Null if it needs no new replica, or if no live node has a complete
+ * replica to copy from.
+ */
 function needOf(audit: Audit, id: PartitionId, record: Partition, segment: Segment): Need | null {
   const { round } = audit
   const { nodes } = round.metadata
@@ -293,8 +311,8 @@ function needOf(audit: Audit, id: PartitionId, record: Partition, segment: Segme
 }
 
 /**
- * Whether this node compacts the partition. Moving its replica away is pointless, because it would fetch the segment
- * again.
+ * Whether this node compacts the partition. Moving its replica away is pointless, because the node would fetch the
+ * segment again for compaction.
  */
 function compactsOn({ metadata }: Round, { topicId }: PartitionId, record: Partition, nodeId: NodeId): boolean {
   const { chain } = record
@@ -316,7 +334,10 @@ function sourcesOf(round: Round, segment: Segment): NodeId[] {
   return segment.replicas.filter(one => isComplete(segment, one) && isThere(round, one)).map(({ nodeId }) => nodeId)
 }
 
-/** Whether the replica's node is live, or has been down so briefly that it is still waited for. */
+/**
+ * Whether the replica's node is live, or has been down so briefly that the replica is not recreated on another node
+ * yet.
+ */
 function mayReturn({ repairs, settings: { absenceMs }, round }: Audit, replica: Replica, isLast: boolean): boolean {
   const sinceMs = repairs.absences.get(replica.nodeId)
   const waitMs = isLast ? Math.min(absenceMs, lastReplicaWaitsMs) : absenceMs
@@ -343,8 +364,8 @@ function removeSurplus({ repairs, round }: Audit, id: PartitionId, record: Parti
   const crowding = ({ nodeId }: Replica) =>
     relief.isCrowded(nodeId) && !compactsOn(round, id, record, nodeId) ? relief.shareOf(nodeId) : 0
   const surplus = segment.replicas.filter(replica => !isAssigned(replica))
-  // Prefer to keep the compacting node's replica: a leader serves reads from it, and any other compactor has fetched it
-  // on purpose.
+  // Prefer to keep the replica of the node that compacts the partition. That node is either the leader, which serves
+  // reads from the replica, or has fetched the replica for compaction.
   const keeper = compactingNode(round.metadata, record)
   const isLeader = ({ nodeId }: Replica) => nodeId === keeper
   const [least] = surplus.sort(
@@ -373,8 +394,8 @@ function removeSurplus({ repairs, round }: Audit, id: PartitionId, record: Parti
 
 /**
  * Handles a segment whose complete replicas were all lost with their disks. If the segment is uploaded, the lost
- * replicas are removed. Otherwise a replica recorded as incomplete may still have everything, if it was only the last
- * to acknowledge. Each such replica is ordered to verify itself and report.
+ * replicas are removed from the metadata. Otherwise a replica listed as incomplete may still have all records, and
+ * merely have been too slow to acknowledge them. Each such replica is ordered to verify itself and report.
  */
 function salvage(repairs: Repairs, round: Round, id: PartitionId, segment: Segment): void {
   if (isUploaded(segment)) removeLost(repairs, round, id, segment)

@@ -1,4 +1,7 @@
-/** What the controller's jobs share in one round: its settings, its view of the cluster, and the orders that result. */
+/**
+ * The types that the controller's periodic checks share: its settings, its view of the cluster in one round, and the
+ * orders that result.
+ */
 import type { NodeId } from '../../base/ids.ts'
 import type { ChainEvent } from '../../chain/events.ts'
 import type { Command } from '../commands.ts'
@@ -10,7 +13,10 @@ import type { FreeSpace } from './free-space.ts'
 export interface ControllerSettings {
   /** An order or proposal that has had no effect is repeated after this time. */
   readonly repeatMs: number
-  /** A live recoverer gets this long to finish. Then the recovery is given to another node. */
+  /**
+   * How long a live node gets to recover a failed writer's segment. After that, the controller gives the recovery to
+   * another node.
+   */
   readonly recoveryMs: number
   /** The pause between two attempts to give an open segment more replicas. */
   readonly growPauseMs: number
@@ -48,18 +54,20 @@ export interface Round extends Spaces {
   readonly nowMs: number
   readonly wallMs: number
   readonly isLive: (nodeId: NodeId) => boolean
-  /** Whether the node is live and not shutting down, so that it may be given new work. */
+  /** Whether the node is live and not shutting down, so that it may be given new segments. */
   readonly isStaying: (nodeId: NodeId) => boolean
   readonly freeSpaceOf: (nodeId: NodeId) => FreeSpace
   readonly lacksStore?: (nodeId: NodeId) => boolean
   /** The number of storing nodes that are live, are not shutting down, and have free disk space. */
   readonly withRoom: number
-  /** The node loads from the metadata, plus the effect of this round's orders. */
+  /** Each node's count of led partitions and replicas, from the metadata plus the effect of this round's orders. */
   readonly loads: LoadByNode
   readonly orders: Order[]
 }
 
-/** An event that the controller sends to a node's chain core. */
+/**
+ * An order that the controller sends to a node's replication state machine (`chain/`): roll, recover or copy a segment.
+ */
 export type ChainOrder = Extract<ChainEvent, { readonly type: 'placement' | 'recover' | 'repair' }>
 
 export type Order =

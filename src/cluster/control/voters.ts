@@ -29,14 +29,17 @@ export interface QuorumView {
   readonly leader: NodeId
   /** Whether the node is in contact with the leader now. */
   readonly isLive: (nodeId: NodeId) => boolean
-  /** Whether the node has been down for so long that it is no longer waited for. */
+  /** Whether the node has been down for so long that another node should take its vote. */
   readonly isAbsent: (nodeId: NodeId) => boolean
   /** Whether no segment needs this draining node any more. Expensive to compute. */
   readonly isDrained: (nodeId: NodeId) => boolean
 }
 
 export type QuorumStep =
-  /** The driver makes the first of these changes that Raft accepts. An empty list means that there is nothing to do. */
+  /**
+   * The Raft leader applies the first of these membership changes that Raft accepts. An empty list means that there is
+   * nothing to do.
+   */
   | { readonly do: 'change'; readonly choices: readonly MembershipChange[] }
   /** The leader is draining or must lose its vote, so it first transfers the leadership to one of these voters. */
   | { readonly do: 'transfer'; readonly successors: readonly NodeId[] }
@@ -49,7 +52,8 @@ export function nextQuorumStep(view: QuorumView): QuorumStep {
   if (others.length > 0) return change('remove', others)
   if (gone.length > 0 && successorsOf(view).length > 0) return { do: 'transfer', successors: successorsOf(view) }
   const seated = new Set(membership.map(({ nodeId }) => nodeId))
-  // Add new nodes even if they seem down: a non-member does not know the leader, and so cannot get a lease.
+  // Add new nodes as learners even if they seem down: a node outside the Raft group does not know the leader, so it
+  // cannot get the lease that would show it as live.
   const newcomers = [...metadata.nodes].filter(([nodeId, { diskId }]) => !seated.has(nodeId) && diskId !== noDisk)
   if (newcomers.length > 0) {
     const members = newcomers.map(([nodeId, { diskId }]) => ({ nodeId, diskId }))
@@ -84,7 +88,7 @@ interface Candidate extends MemberWithRole {
   readonly cost: number
 }
 
-/** Each cost outweighs any number of the smaller ones. */
+/** The penalties for choosing a node as a voter. Each outweighs any sum of the smaller ones. */
 const costs = { absent: 1e8, draining: 1e6, notPreferred: 1e4, sameRack: 1e2, sameMachine: 1 }
 
 function chooseVoters(view: QuorumView): QuorumStep {
@@ -94,8 +98,8 @@ function chooseVoters(view: QuorumView): QuorumStep {
   const preferred = preferredOf(metadata, able)
   const candidates = membership.map(seat => candidateOf(view, seat, preferred))
   const voters = candidates.filter(({ role }) => role === 'voter')
-  // A node is removed only after it has lost its vote. If too few other nodes stay, it keeps the vote until it is
-  // drained.
+  // A node must lose its vote before it is removed. If fewer than three nodes remain without the draining ones, a
+  // draining node keeps its vote until it is drained.
   const areTooFew = present.filter(([, node]) => mayVote(node)).length < 3
   const counted = areTooFew ? present.filter(([nodeId, node]) => mayVote(node) || !view.isDrained(nodeId)) : present
   const wanted = votersWanted(metadata, counted.length, preferred)
@@ -117,8 +121,9 @@ function chooseVoters(view: QuorumView): QuorumStep {
 }
 
 /**
- * Five voters are used only if five nodes are suitable, and if five would survive the loss of a rack or machine
- * whenever three would. Two nodes have one voter, because with two voters the loss of either would stop both.
+ * Returns the number of voters: 1, 3 or 5. Five are used only if five nodes are suitable, and if five would survive the
+ * loss of a rack or machine whenever three would. A cluster of two nodes has one voter, because with two voters the
+ * loss of either node would stop the cluster.
  */
 function votersWanted(metadata: Records, nodes: number, preferred: readonly Node[]): number {
   const spreadsFive = (domainOf: DomainOf) => {
@@ -135,13 +140,14 @@ const failureDomains = ({ nodes }: Records): DomainOf[] => [({ rack }) => rack, 
 
 /** The subset of `able` from which voters should be chosen. */
 function preferredOf(metadata: Records, able: readonly Node[]): Node[] {
-  // A node that stores no records may be discarded with its disk at any time.
+  // Prefer storage nodes, because a node that stores no records may be discarded with its disk at any time.
   const storing = able.filter(mayStore)
-  // A node without a rack may be in any rack.
+  // Prefer nodes with a configured rack, because any other node might share a rack with a voter.
   const named = storing.filter(({ rack }) => rack !== '')
   if (new Set(named.map(({ rack }) => rack)).size >= 3) return named
   if (storing.length === able.length) return storing
-  // With two racks or machines, one of them holds the majority, unless a broker in a third is added as a tie-breaker.
+  // If the storage nodes are in only two racks or machines, one of those holds a majority of voters. So add a broker
+  // from a third as a tie-breaker.
   for (const domainOf of failureDomains(metadata)) {
     const domains = new Set(storing.map(domainOf))
     const third = domains.size === 2 && able.find(node => domainOf(node) !== '' && !domains.has(domainOf(node)))
@@ -164,8 +170,8 @@ function candidateOf(
 }
 
 /**
- * A candidate's own cost plus the cost of sharing racks and machines with the other voters, ignoring the voter that it
- * would replace.
+ * How unsuitable a node is as a voter: its own penalty, plus those for sharing a rack or machine with voters other than
+ * `replaced`.
  */
 function costAmong(voters: readonly Candidate[], candidate: Candidate, replaced?: Candidate): number {
   let { cost } = candidate
@@ -206,7 +212,8 @@ export function isSeated(metadata: Records, membership: Membership, nodeId: Node
   const areEnoughFor = (nodes: Node[]) =>
     voters.length >= votersWanted(metadata, nodes.length, preferredOf(metadata, nodes))
   const active = [...metadata.nodes.values()].filter(mayVote)
-  // Accept either count, because the controller keeps counting a node that is down until it is considered absent.
+  // Accept the number of voters that suits either the live nodes or all active nodes, because the controller keeps
+  // counting a down node until `voterAbsenceMs` has passed.
   return voters.length >= 5 || areEnoughFor(active.filter(({ isUp }) => isUp)) || areEnoughFor(active)
 }
 

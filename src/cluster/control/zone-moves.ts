@@ -1,7 +1,7 @@
 /**
- * Moves each diskless partition to the zone from which most of its records are produced, which spares those records a
- * detour through the object store. Load balance takes priority: a partition moves, or swaps with another, only if both
- * nodes stay near the mean or get closer to it.
+ * Moves the leader of each diskless partition to the zone from which most of its records are produced, so that those
+ * records need not be relayed across zones through the object store. Load balance takes priority: a partition moves, or
+ * swaps with another, only if both nodes' byte rates stay near the mean or get closer to it.
  */
 import type { NodeId } from '../../base/ids.ts'
 import { bytesTolerance, meanOf, type WriterMove, type WrittenPartition } from './balance-plan.ts'
@@ -10,8 +10,8 @@ import { bytesTolerance, meanOf, type WriterMove, type WrittenPartition } from '
 const searchedMax = 64
 
 /**
- * `racks` gives the rack of each node that may give and take partitions. No partition moves twice, and none leaves the
- * zone of its producers.
+ * Plans leader moves towards the producers' zones. `racks` has the rack of each node that takes part. No partition
+ * moves twice, and none leaves the zone of its producers.
  */
 export function planZones(racks: ReadonlyMap<NodeId, string>, partitions: readonly WrittenPartition[]): WriterMove[] {
   const byWriter = Map.groupBy(partitions, ({ writer }) => writer)
@@ -22,7 +22,8 @@ export function planZones(racks: ReadonlyMap<NodeId, string>, partitions: readon
     return { nodeId, rack, bytes, count: own.length, free: free.sort((a, b) => b.bytes - a.bytes) }
   })
   const mean = meanOf(nodes.map(({ bytes }) => bytes))
-  // Half the tolerance that would start a plan by bytes, so that the two kinds of plan do not undo each other.
+  // Allow only half the imbalance at which `planWriters` would rebalance by byte rate, so that the two planners do not
+  // undo each other's moves.
   const limit = bytesTolerance(mean) / 2
   const mayGain = ({ bytes }: { bytes: number }, gain: number) =>
     Math.abs(bytes + gain - mean) <= Math.max(limit, Math.abs(bytes - mean))

@@ -59,7 +59,7 @@ function Entrance({ title, children }: { readonly title: string; readonly childr
   )
 }
 
-/** The logo's segmented waves, across the foot of the page. */
+/** The login page's decoration: the logo's segmented waves, across the foot of the page. */
 function Waves() {
   const wave = (y: number) => `M-100 ${y}q100-44 200 0${'t200 0'.repeat(12)}`
   return (

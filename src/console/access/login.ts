@@ -17,7 +17,8 @@ export async function loadSession(signal: AbortSignal): Promise<SessionInfo> {
     setSessionToken(null)
     hasExpired.set(true)
   }
-  // Without the old session, a certificate may identify the browser.
+  // If the session token has changed or expired meanwhile, load again: without a token, a client certificate may
+  // identify the user.
   if (sessionToken() !== sent) return loadSession(signal)
   setSession({ user: info.user, readOnlyReason: info.changes.reason })
   sessionInfo.set(info)
@@ -30,7 +31,7 @@ export function logInByPassword(user: string, password: string): Promise<void> {
 
 export function logInByToken(pasted: string): Promise<void> {
   const token = pasted.replace(/^\s*bearer\s/i, '').replace(/\s/g, '')
-  // An HTTP header cannot carry other characters, and no valid token has them.
+  // Accept only printable ASCII: an HTTP header cannot carry other characters, and no valid token has them.
   if (!/^[!-~]+$/.test(token)) throw new Error('this is not a token')
   return logIn(`Bearer ${token}`)
 }
@@ -41,7 +42,7 @@ async function logIn(authorization: string): Promise<void> {
   hasExpired.set(false)
 }
 
-/** The browser forgets the session even if the node does not respond. */
+/** Logs the user out. The browser forgets the session even if the node does not respond. */
 export async function logOut(): Promise<void> {
   const ending = post('session', {}, { method: 'DELETE', timeoutMs: 3_000 })
   setSessionToken(null)

@@ -1,5 +1,6 @@
 /**
- * Shows segment chains, as a screen and as a tab of a topic: the writers, the picture or its table, and the timeline.
+ * Shows the partitions' segment chains, as a screen and as a tab of a topic: each node's share of leaderships, the
+ * segments as a diagram or table, and the timeline.
  */
 import { useState } from 'preact/hooks'
 import type { Chain, ChainNode, ChainPartition, ChainSegment } from '../../server/http/cluster/types.ts'
@@ -109,7 +110,7 @@ function Writers({ nodes, total }: Chain) {
   )
 }
 
-/** Renders nothing for a node that is up and active. */
+/** Shows a badge for a node that is down, draining or lost. Renders nothing for a node that is up and active. */
 export function NodeBadge({ up, state }: Pick<ChainNode, 'up' | 'state'>) {
   if (state === 'lost') return <Badge tone="bad">Lost</Badge>
   return (

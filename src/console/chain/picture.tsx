@@ -1,6 +1,6 @@
 /**
- * Draws each partition as a row of segments, with width by size and colour by writer. Each topic has its own scale. The
- * picture is a single tab stop, and the arrow keys move within it.
+ * Draws each partition as a row of segments, with width by size and colour by writer. Each topic has its own scale. For
+ * keyboard users the diagram is a single tab stop, and the arrow keys move between segments.
  */
 import { useId, useLayoutEffect, useRef, useState } from 'preact/hooks'
 import type { ChainPartition, ChainSegment } from '../../server/http/cluster/types.ts'
@@ -18,7 +18,10 @@ export interface PictureProps {
   readonly namesTopics: boolean
 }
 
-/** Segment ids are unique only within a partition. */
+/**
+ * A unique key for a segment's element. It includes the partition, because segment ids are unique only within a
+ * partition.
+ */
 const keyOf = ({ topic, partition }: ChainPartition, { id }: ChainSegment) => `${topic}-${partition}-${id}`
 
 const shownBytes = ({ segments }: ChainPartition) => segments.reduce((sum, one) => sum + (one.bytes ?? 0), 0)

@@ -1,4 +1,4 @@
-/** Text descriptions of segments and events, for the chain picture's popup, its table and the timeline. */
+/** Text descriptions of segments and events, for the segment diagram's popup, the segment table and the timeline. */
 import type { ChainPartition, ChainSegment, TimelineEvent } from '../../server/http/cluster/types.ts'
 import { bytes, count, plural } from '../core/format.ts'
 

@@ -1,4 +1,4 @@
-/** Registers the overview, cluster and chain screens. */
+/** Registers the screens for the overview, the cluster and the segment chains. */
 import { ChainScreen, TopicChain } from '../chain/chain.tsx'
 import type { Subject } from '../core/subjects.ts'
 import { OverviewScreen } from '../overview/overview.tsx'

@@ -15,7 +15,10 @@ import { toast } from '../ui/toast.tsx'
 
 export interface NodeCardProps {
   readonly node: ClusterNode
-  /** Null if the node has not reported them. Undefined while they are loading. */
+  /**
+   * The node's own statistics, such as rates, disk and memory. Null if the node has not reported them, and undefined
+   * while they are loading.
+   */
   readonly facts: NodeFacts | null | undefined
   readonly drain: Drain | undefined
   readonly isAlone: boolean
@@ -187,8 +190,8 @@ export function AddNodeDialog({ isAlone, onClose }: { readonly isAlone: boolean;
 function DrainProgress({ drain }: { readonly drain: Drain }) {
   const { node, state, leads, openSegments, segmentsToCopy, bytesToCopy, obstacles, removable } = drain
   const { run, isBusy, problem } = useAction()
-  // The cluster reports only the remaining work, so progress is measured against the highest value that this page has
-  // seen.
+  // The cluster reports only the drain's remaining segments, so progress is measured against the highest count that
+  // this page has seen.
   const most = useRef(0)
   const left = openSegments + segmentsToCopy
   most.current = Math.max(most.current, left)

@@ -36,9 +36,9 @@ export interface RequestOptions {
 /** While the node is unreachable, the time of its last response. Null while it responds. */
 export const unreachableSinceMs = new ObservableStore<number | null>(null)
 let lastResponseMs: number | null = null
-/** Counts the LOGIN_REQUIRED responses. */
+/** Counts the LOGIN_REQUIRED responses, so that subscribers can check the session after each. */
 export const loginsRequired = new ObservableStore(0)
-/** Counts the calls of `refresh`. */
+/** Counts the calls of `refresh`, so that subscribers can reload their data after each. */
 export const refreshes = new ObservableStore(0)
 
 /** Makes every `useApi` on the screen load again. */
@@ -50,8 +50,8 @@ export function apiPath(segments: readonly (string | number)[], query: Query = {
 }
 
 /**
- * A browser resolves the path segments `.` and `..` however they are encoded, so the API has its own escape for these
- * names.
+ * Encodes a name for a URL path. A browser resolves `.` and `..` however they are encoded, so the API has its own
+ * escape for these two names.
  */
 const encodeSegment = (name: string | number) => encodeURIComponent(name).replace(/^\.\.?$/, '%FF$&')
 
@@ -59,7 +59,8 @@ const encodeSegment = (name: string | number) => encodeURIComponent(name).replac
 const apiUrl = (path: string): string => `api/v1/${path}`
 
 export async function get<T>(path: string, signal?: AbortSignal): Promise<T> {
-  // Limit the whole response, because a node that hangs in the middle of one would otherwise stop the polling.
+  // Apply a timeout to the body too, because a node that hangs in the middle of a response would otherwise stop the
+  // polling.
   const limited = AbortSignal.any([AbortSignal.timeout(60_000), ...(signal ? [signal] : [])])
   return jsonOf<T>(await request(path, { signal: limited }), signal)
 }
@@ -72,7 +73,10 @@ export async function post<T>(path: string, body: unknown = {}, options: Request
 /** The address of another node's console. It assumes that the node uses TLS if this one does. */
 export const consoleAt = (address: string): string => `${location.protocol}//${address}/${location.hash}`
 
-/** Returns a successful response whose body is still unread. */
+/**
+ * Sends an API request, and returns the response with its body still unread. Throws an `ApiProblem` if the request
+ * fails.
+ */
 export async function request(path: string, options: RequestOptions = {}): Promise<Response> {
   const { method = 'GET', body, signal, timeoutMs = 15_000 } = options
   const late = new AbortController()
@@ -112,8 +116,8 @@ const probeMs = 4_000
 let isProbing = false
 
 /**
- * Called when a request is slow, which may only mean that it waits for other nodes. A trivial request shows whether
- * this node itself hangs.
+ * Checks with a trivial request whether this node hangs. Called when another request is slow, which may only mean that
+ * the node waits for other nodes.
  */
 async function probe(): Promise<void> {
   if (isProbing || document.hidden || unreachableSinceMs.value !== null) return

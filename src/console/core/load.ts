@@ -1,6 +1,6 @@
 /**
- * Hooks that load data and run changes. Loading stops when the component unmounts, and pauses while the browser tab is
- * hidden.
+ * UI hooks that load data from the API and submit changes to it. Loading stops when the component unmounts, and pauses
+ * while the browser tab is hidden.
  */
 import { useEffect, useRef, useState } from 'preact/hooks'
 import { type ApiProblem, apiPath, get, problemOf, refresh, refreshes } from './api.ts'
@@ -17,7 +17,7 @@ export interface Loading<T> {
 export interface LoadOptions {
   /** Polls: loads again this long after each response. */
   readonly everyMs?: number | undefined
-  /** Keeps showing the previous result while the result for a new key loads, as when a filter or page changes. */
+  /** Keeps showing the previous result while a different path or query loads, as when a filter or page changes. */
   readonly keep?: boolean
 }
 
@@ -29,8 +29,8 @@ export function useApi<T>(path: string | null, options: LoadOptions = {}): Loadi
 }
 
 /**
- * GETs a path below `summaries/`. Polls accept recently cached group figures. The first load, and the load after a
- * change, get fresh ones.
+ * GETs a path below `summaries/`. Periodic polls accept the node's recently cached consumer group figures, such as lag.
+ * The first request, and the one after a change, ask for fresh figures.
  */
 export function useSummary<T>(segments: readonly string[], query: Query, options: LoadOptions): Loading<T> {
   const path = (recent: boolean) => apiPath(['summaries', ...segments], { ...query, recent })
@@ -109,7 +109,10 @@ export function useLoad<T>(
 const isPassing = ({ code, status }: ApiProblem) => code === 'UNREACHABLE' || status === 429 || status === 503
 
 export interface Action {
-  /** Resolves to whether the work succeeded, and never rejects. After a success, the screen's data is loaded again. */
+  /**
+   * Runs a user's action. Resolves to whether it succeeded, and never rejects. After a success, the screen's data is
+   * loaded again.
+   */
   readonly run: (work: () => unknown) => Promise<boolean>
   readonly isBusy: boolean
   readonly problem: ApiProblem | null

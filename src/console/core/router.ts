@@ -28,13 +28,16 @@ export function navigate(target: string, { replace = false } = {}): void {
   try {
     history[replace ? 'replaceState' : 'pushState'](null, '', target)
   } catch {
-    // Safari limits how often the URL may change, and a held-down key exceeds that. The next navigation updates the
-    // URL.
+    // Safari throws if the URL changes too often, as when the user holds down a key. Ignore that: the next navigation
+    // updates the URL.
   }
   place.set(parse(target))
 }
 
-/** Changes some query parameters and keeps the others. The Back button undoes the change only with `push`. */
+/**
+ * Changes some query parameters and keeps the others. With `push`, adds a history entry, so that the Back button undoes
+ * the change.
+ */
 export function setQuery(changes: Query, { push = false } = {}): void {
   const { segments, query } = place.value
   navigate(href(segments, { ...Object.fromEntries(query), ...changes }), { replace: !push })

@@ -16,7 +16,7 @@ export const useSession = (): Session => useStore(session)
 export const useMaySee = (): string => (useSession().user === null ? '' : ' that you may see')
 
 const tokenKey = 'tidelog.session'
-/** Holds the token if the browser blocks `localStorage`. */
+/** Holds the session token if the browser blocks `localStorage`. */
 let unstoredToken: string | null = null
 
 /** The session token that every request sends. Null if the user is not logged in. */

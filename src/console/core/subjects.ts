@@ -14,10 +14,10 @@ export interface Screen {
 
 export interface NavItem {
   readonly label: string
-  /** The first path segment of the item's screens. Empty for the overview. */
+  /** The first URL path segment of the screens that this navigation item leads to. Empty for the overview. */
   readonly segment: string
   readonly icon: IconName
-  /** The keyboard shortcut, pressed after `g`. */
+  /** The key that opens this item's screen when it is pressed after `g`. */
   readonly key: string
   readonly order: number
 }
@@ -36,7 +36,7 @@ export interface Subject {
   readonly topicTabs?: readonly TopicTab[]
   /** Wraps the whole console, and may show a login page instead. */
   readonly Gate?: ComponentType<{ readonly children: ComponentChildren }>
-  /** Shown at the foot of the navigation. */
+  /** The logged-in user's name and logout button, shown at the foot of the navigation. */
   readonly Account?: ComponentType
 }
 

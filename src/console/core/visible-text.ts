@@ -8,8 +8,8 @@ export type Piece = string | { readonly mark: string; readonly codePoint: string
 /** Control characters, format characters (including direction marks), line separators and unpaired surrogates. */
 const hidden = /[\p{Cc}\p{Cf}\p{Zl}\p{Zp}\p{Cs}]/gu
 /**
- * Emoji and several scripts need zero-width joiners, so these are kept. Next to ASCII characters they would only hide a
- * difference.
+ * Matches a zero-width joiner between two non-ASCII characters. Emoji and several scripts need those, so they are not
+ * marked. Next to an ASCII character, a joiner would only make different names look equal.
  */
 const neededJoiner = /^\P{ASCII}[\u200c\u200d]\P{ASCII}$/u
 
@@ -36,7 +36,10 @@ const names: Readonly<Record<string, string>> = {
   '\ufeff': 'BOM',
 }
 
-/** With `multiline`, line feeds and tabs stay as they are. */
+/**
+ * Splits text into plain pieces and marks for invisible characters. With `multiline`, line feeds and tabs stay as they
+ * are.
+ */
 export function piecesOf(text: string, multiline = false): Piece[] {
   const pieces: Piece[] = []
   let from = 0

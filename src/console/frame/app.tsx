@@ -35,7 +35,7 @@ function Frame() {
   const [showsHelp, setShowsHelp] = useState(false)
   useShortcuts(() => setShowsHelp(true))
   const main = useRef<HTMLElement>(null)
-  // The first two path segments identify the screen. A third only selects one of its tabs.
+  // The first two segments of the URL path identify the screen. A third only selects one of the screen's tabs.
   const shown = href(segments.slice(0, 2))
   const first = useRef<string | null>(shown)
   useLayoutEffect(() => {

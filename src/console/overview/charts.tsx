@@ -19,7 +19,7 @@ const stepsMin = 12
 
 export function Charts({ history }: { readonly history: History }) {
   const { fromMs, stepMs, missing, current, recordsIn } = history
-  // The step that has just ended may not be recorded on every node yet.
+  // Leave out the newest sample if it is null, because not every node may have recorded that interval yet.
   const end = recordsIn.length - (recordsIn.at(-1) === null || history.lag.at(-1) === null ? 1 : 0)
   const known = recordsIn.findIndex(value => value !== null)
   const first = Math.min(known < 0 ? end : known, end - stepsMin)

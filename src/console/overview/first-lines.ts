@@ -40,7 +40,7 @@ export function firstLines(tool: Tool, { listener, pageHost, user, command }: Cl
   if (tls || mechanism) settings.push(`security.protocol=${mechanism ? 'SASL_' : ''}${tls ? 'SSL' : 'PLAINTEXT'}`)
   if (mechanism) {
     settings.push(`sasl.mechanism=${mechanism}`)
-    // A user name with other characters would need quoting, which differs for each tool.
+    // Write the user name into the command only if it needs no quoting, because quoting differs for each tool.
     if (user !== null && /^[\w.@-]+$/.test(user)) settings.push(`sasl.username=${user}`)
     else fromVariable('sasl.username', 'KAFKA_USER', 'your user name')
     fromVariable('sasl.password', 'KAFKA_PASSWORD', 'your password')

@@ -15,7 +15,7 @@ import { LaggingGroups } from './lagging.tsx'
 
 export function OverviewScreen() {
   const health = useApi<Health>('health', { everyMs: 3_000 })
-  // Keep showing the first-record steps after the first of them has created a topic.
+  // Keep showing the getting-started commands after the first command has created a topic.
   const wasEmpty = useRef(false)
   wasEmpty.current ||= health.data?.topics === 0
   return (

@@ -7,7 +7,7 @@ import { Checkbox, Input, SearchBox, Select } from '../ui/form.tsx'
 
 const typingMs = 350
 
-/** Debounces a field: the typed text reaches the URL after a pause, or at once on submit. */
+/** Debounces an input field: passes the typed text to `onCommit` after a pause, or at once on submit. */
 function useTyped(value: string, onCommit: (text: string) => void) {
   const [text, setText] = useState(value)
   const timer = useRef<ReturnType<typeof setTimeout>>(undefined)
@@ -25,7 +25,7 @@ function useTyped(value: string, onCommit: (text: string) => void) {
   return { value: text, onChange, onSubmit: () => commit(text) }
 }
 
-/** A change of the filter closes the open record. */
+/** Changes the record filter in the URL, and collapses the record whose details are expanded. */
 export const setFilter: typeof setQuery = changes => setQuery({ record: null, ...changes })
 
 export function SearchControls({ label }: { readonly label: string }) {

@@ -9,13 +9,13 @@ import { ObservableStore } from '../core/store.ts'
 import { type Direction, type Filter, orderOf } from './filter.ts'
 
 const pageRecords = 50
-/** Above this many rows, the window drops pages at the end that is not growing. */
+/** Above this many records on the screen, pages are dropped from the end opposite to the one that is loading. */
 const rowsMax = 300
 const liveEveryMs = 1_000
 const liveRecordsMax = 100
 
 interface Chunk {
-  /** Newest first. */
+  /** The records of one fetched page, newest first. */
   readonly records: readonly PageRecord[]
   readonly unreadable: readonly PageGap[]
   readonly older: PageSide
@@ -23,7 +23,7 @@ interface Chunk {
 }
 
 export interface FeedState {
-  /** Newest first. Empty until the first response. */
+  /** The fetched pages of records, newest first. Empty until the first response. */
   readonly chunks: readonly Chunk[]
   readonly loading: Direction | null
   readonly isCancelled: boolean
@@ -106,8 +106,8 @@ export class RecordFeed {
   }
 
   /**
-   * Fetches new records for the live view. A search checks every new record. Without a search only the newest matter,
-   * and a backlog that does not fit is skipped.
+   * Fetches new records for the live view. With a search, every new record is checked. Without one, a backlog larger
+   * than one page is skipped, and only the newest records are shown.
    */
   async #follow(signal: AbortSignal): Promise<void> {
     for (;;) {
@@ -133,7 +133,7 @@ export class RecordFeed {
   #add(direction: Direction, page: RecordsPage, isFirst: boolean): void {
     const isOlder = direction === 'older'
     const { scanned, chunks: before } = this.state.value
-    // Order the chunks so that the growing end comes last.
+    // Order the loaded pages so that the new page is appended at the end.
     const chunks = isFirst ? [] : isOlder ? [...before] : before.toReversed()
     const edge = chunks.at(-1)
     const records = isOlder ? page.records : page.records.toReversed()
@@ -158,7 +158,10 @@ const isPassing = ({ code, status }: ApiProblem) => code === 'UNREACHABLE' || st
 
 const quotaWaitMs = 2_000
 
-/** Fetches a page, and retries while the user is over a quota, which a search of a large topic is likely to exhaust. */
+/**
+ * Fetches a page of records, and retries while the user is throttled. A search of a large topic is likely to exceed the
+ * user's quota.
+ */
 export async function getPage(topic: string, query: Filter['selection'], signal: AbortSignal): Promise<RecordsPage> {
   for (;;) {
     try {

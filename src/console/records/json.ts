@@ -13,7 +13,7 @@ export interface JsonMember {
   readonly node: JsonNode
 }
 
-/** The depth is limited because the tree is rendered recursively. */
+/** The limit on the nesting depth of JSON, because the tree is rendered recursively. */
 const depthMax = 200
 
 /** Returns null unless the text is a JSON object or array. */

@@ -59,7 +59,8 @@ function useOneRecord(topic: string, partition: number | undefined, partitionInp
     }
     const { records } = await send(topic, [record]).catch(error => {
       const { code, message, hint, status } = problemOf(error)
-      // Drop hints that point to the docs: the route also serves queues, and those hints refer to the page on queues.
+      // Drop error hints that point to the docs. The produce endpoint also serves queues, and those hints are about
+      // queues.
       throw new ApiProblem(code, message, hint.includes('docs/') ? '' : hint, status)
     })
     const [place] = records
@@ -119,7 +120,7 @@ function useOneRecord(topic: string, partition: number | undefined, partitionInp
   return { fields, action: 'Produce', onSubmit }
 }
 
-/** Limited because the page holds several copies of the file in memory. */
+/** The size limit for an uploaded file, because the page holds several copies of it in memory. */
 const fileBytesMax = 64 << 20
 const formats = [
   ['lines', 'Each line is a value'],
@@ -249,7 +250,7 @@ function shown(value: JsonBytes): string {
 
 /** The API's limit on a request body. */
 const bodyBytesMax = 8 << 20
-/** Far below the API's limits for records and JSON values. */
+/** The limits on one produce request, in JSON characters and in records. Both are far below the API's limits. */
 const requestCharsMax = 500_000
 const requestRecordsMax = 5_000
 
@@ -272,8 +273,8 @@ function requestsOf(records: readonly FileRecord[]): FileRecord[][] {
 }
 
 /**
- * Adds the records that the failed request did write to `written`, and returns an error that says how much of the file
- * was produced.
+ * Handles a failed produce request: adds those of its records that were written to `written`, and returns an error that
+ * says how much of the file was produced.
  */
 function failure(problem: ApiProblem, sent: readonly FileRecord[], written: Set<FileRecord>, total: number) {
   const places = (problem.body as Partial<Produced> | null)?.records ?? []

@@ -31,7 +31,9 @@ class RecordFileError extends Error {}
 /** How many lines are used to detect the format. Enough for a first record that a tool has pretty-printed. */
 const headLines = 12
 
-/** If no format is chosen, the first lines decide between `lines` and `records`. */
+/**
+ * Parses a file into records. If the user has chosen no format, the first lines decide between `lines` and `records`.
+ */
 export function readRecordFile(bytes: Uint8Array, chosen: FileFormat | null): RecordFile {
   let format = chosen ?? 'lines'
   try {
@@ -132,8 +134,8 @@ const fieldNames = [
 ]
 
 /**
- * Detects an export from its text without parsing it. An export that was edited or wrapped in an array thus gets an
- * error, and is not produced as plain values.
+ * Whether the text looks like the console's JSON export. It is not parsed, so an export that was edited or wrapped in
+ * an array is still detected, and gets an error instead of being produced as plain values.
  */
 const isExported = (line: string) =>
   ['topic', 'partition', 'offset'].every(name => line.includes(`"${name}"`)) &&

@@ -8,7 +8,7 @@ import { toast } from '../ui/toast.tsx'
 
 const dayMs = 86_400_000
 
-/** The value of each choice is the config lines that it sets. */
+/** The dropdown's choices as [value, label]. Each value holds the topic config lines that the choice sets. */
 const cleanups = [
   ['', "The broker's default"],
   [`cleanup.policy=delete\nretention.ms=${dayMs}`, 'Keep records for 1 day'],

@@ -1,4 +1,7 @@
-/** The dialogs that reset and delete a group. A reset sends the offsets of its preview, so what is applied is what was shown. */
+/**
+ * The dialogs that reset a group's offsets and delete a group. A reset applies exactly the offsets that its preview
+ * showed.
+ */
 import { useState } from 'preact/hooks'
 import type { GroupDetails, ResetPreview } from '../../broker/gateway/admin/types.ts'
 import { apiPath, get, post } from '../core/api.ts'
@@ -34,9 +37,10 @@ export function ResetDialog({ group, onClose }: GroupDialogProps) {
   const [topic, setTopic] = useState(topics.length === 1 ? (topics[0]?.topic ?? '') : '')
   const { query, choice, fields } = useTarget('Where to', resetTargets, topic !== '')
   const path = query && apiPath(['groups', id, 'reset'], { ...query, topic })
-  // Active members keep committing, so the preview is reloaded once they have all left.
+  // Active members keep committing offsets, so the reset preview is reloaded once all members have left the group.
   const preview = useLoad(path && `${members.length > 0} ${path}`, signal => get<ResetPreview>(path as string, signal))
-  // For a queue, a reset to the same start offset is a change too: it forgets which later jobs were finished.
+  // For a queue (share group), a reset to the current start offset is a change too: the queue forgets which later jobs
+  // were finished.
   const moves = preview.data?.moves.filter(({ from, to }) => type === 'share' || from !== to) ?? []
   const reset = async () => {
     await post(apiPath(['groups', id, 'reset']), { moves }).catch(error => {

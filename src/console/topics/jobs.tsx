@@ -191,7 +191,7 @@ function JobDetails({ job, letters }: { readonly job: DeadJob; readonly letters:
   )
 }
 
-/** Retrying millions of dead letters takes minutes. */
+/** The timeout of the retry request. Retrying millions of dead letters takes minutes. */
 const retryMsMax = 3_600_000
 
 function RetryDialog({ id, onClose }: { readonly id: string; readonly onClose: () => void }) {

@@ -23,7 +23,7 @@ export function Figure(props: {
   return <span class={value === 0 ? 'muted' : tone && `toned tone-${tone}`}>{as(value)}</span>
 }
 
-/** Shows "none", because a dash would mean that the value is unknown. */
+/** Shows the word "none" for a value that is known to be absent. The console uses a dash for unknown values. */
 export const None = () => <span class="muted">none</span>
 
 export const LagRecords = ({ of }: { readonly of: Lag }) => <Figure value={of.lag} tone={lagTone(of)} />

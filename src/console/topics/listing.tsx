@@ -1,4 +1,7 @@
-/** Lists that the node filters, sorts and pages. The filter, sort order and page are kept in the URL. */
+/**
+ * Helpers for the topic and group lists, which the broker filters, sorts and pages. The filter, sort order and page are
+ * kept in the URL.
+ */
 import { count } from '../core/format.ts'
 import { type Loading, useSummary } from '../core/load.ts'
 import { type Query, setQuery, usePlace } from '../core/router.ts'
@@ -8,7 +11,10 @@ import { type Column, Pager } from '../ui/table.tsx'
 export const everyMs = 5_000
 const pageSize = 50
 
-/** A `sortBy` that makes a column sortable but keeps the rows in the order in which the node returned them. */
+/**
+ * A `sortBy` for a column that the broker sorts. The column becomes sortable, but the browser keeps the rows in the
+ * broker's order.
+ */
 export const sortedByNode = () => 0
 
 export function usePage(): { readonly skip: number; readonly limit: number } {

@@ -1,4 +1,7 @@
-/** The form fields that choose a position in each partition's log, for a trim or an offset reset. */
+/**
+ * The form fields that choose an offset in each partition's log, for deleting records (a trim) or resetting a group's
+ * offsets.
+ */
 import { useState } from 'preact/hooks'
 import type { Target } from '../../broker/gateway/admin/types.ts'
 import type { Query } from '../core/router.ts'
@@ -6,7 +9,10 @@ import { Input, Segmented } from '../ui/form.tsx'
 
 type Kind = Target['to']
 
-/** `query` is null while the input is incomplete. */
+/**
+ * Returns the form fields, and the API query parameters for the chosen offsets. `query` is null while the input is
+ * incomplete.
+ */
 export function useTarget(label: string, options: readonly (readonly [Kind, string])[], takesPartitions: boolean) {
   const [to, setTo] = useState(options[0]?.[0] as Kind)
   const [time, setTime] = useState('')

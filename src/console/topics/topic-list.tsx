@@ -18,8 +18,8 @@ import { Filter, Pages, sortedByNode, useListing } from './listing.tsx'
 export const isUnwritten = ({ lastWriteMs, records }: TopicSummary) => lastWriteMs === null && records === 0
 
 /**
- * Shows a compacted topic's count as an upper bound: the node counts offsets, and after compaction most of them have no
- * record.
+ * Formats a topic's record count. For a compacted topic it is an upper bound, because the broker counts offsets and
+ * compaction leaves most offsets without a record.
  */
 export const recordCount = ({ records, compacted }: TopicSize, as: (value: number | null) => string) =>
   `${compacted && records ? '≤ ' : ''}${as(records)}`
@@ -170,7 +170,7 @@ function Name({ topic }: { readonly topic: TopicSummary }) {
   )
 }
 
-/** The group with the most lag, and how many others there are. */
+/** Shows the topic's consumer group with the most lag, and the number of its other groups. */
 function Readers({ topic: { name, groups, groupCount } }: { readonly topic: TopicSummary }) {
   const [first] = groups
   if (first === undefined) return <None />

@@ -1,4 +1,4 @@
-/** The page of a topic: its statistics, its action buttons, and its tabs, some of which other subjects add. */
+/** The page of a topic: its statistics, action buttons and tabs. Other sections of the console add some of the tabs. */
 import type { ComponentType } from 'preact'
 import { useState } from 'preact/hooks'
 import type { TopicDetails } from '../../broker/gateway/admin/types.ts'

@@ -13,7 +13,10 @@ export interface ButtonProps {
   /** The accessible name of an icon-only button, or a fuller name than the button's text. */
   readonly label?: string
   readonly small?: boolean
-  /** Marks a button that leads to a change. In a read-only console it is disabled, and its tooltip gives the reason. */
+  /**
+   * True if the button changes something in the cluster. In a read-only console it is disabled, and its tooltip gives
+   * the reason.
+   */
   readonly changes?: boolean
   readonly disabled?: boolean
   readonly busy?: boolean

@@ -130,7 +130,10 @@ function optionsOf(
   }
 }
 
-/** Finds values between two gaps. They have no line, so they are drawn as points. */
+/**
+ * Returns the indexes of values that have a gap on both sides. No line reaches these values, so they are drawn as
+ * points.
+ */
 function isolated({ data }: uPlot, series: number): number[] | null {
   const values = [...(data[series] ?? [])]
   const found = values.flatMap((value, i) => (value != null && values[i - 1] == null && values[i + 1] == null ? i : []))

@@ -27,7 +27,10 @@ export function Dialog({ children, ...props }: DialogProps) {
 export interface FormDialogProps extends DialogProps {
   /** The text of the submit button, such as "Create topic". */
   readonly action: string
-  /** An error that this throws is shown in the dialog. Otherwise the dialog closes, unless this returns false. */
+  /**
+   * Called on submit. If it throws, the dialog shows the error. Otherwise the dialog closes, unless the callback
+   * returns false.
+   */
   readonly onSubmit: () => unknown
   readonly danger?: boolean
   readonly disabled?: boolean
@@ -73,7 +76,8 @@ export interface ConfirmDialogProps extends Omit<FormDialogProps, 'danger'> {
 /** Asks for confirmation of a destructive change. The children describe what will be lost. */
 export function ConfirmDialog({ typed, disabled = false, children, ...props }: ConfirmDialogProps) {
   const [text, setText] = useState('')
-  // A name with control characters may also be entered as it is displayed, with their visible marks.
+  // If the name to confirm has control characters, the user may also type its displayed form, in which they are visible
+  // symbols.
   const isConfirmed = typed === undefined || [typed, visible(typed)].some(name => name.trim() === text.trim())
   return (
     <FormDialog {...props} danger disabled={disabled || !isConfirmed}>

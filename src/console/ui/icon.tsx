@@ -9,7 +9,7 @@ export function Icon({ name }: { readonly name: IconName }) {
   )
 }
 
-/** Three waves, each cut into segments as a partition is. */
+/** The logo: three waves, each divided into segments like a partition. */
 export function Logo() {
   const wave = (y: number) => `M4 ${y}c4-4 8-4 12 0s8 4 12 0`
   return (

@@ -102,7 +102,7 @@ export function Card({ title, subtitle, actions, flush = false, children }: Card
   )
 }
 
-/** A row of `Stat`. */
+/** Lays out `Stat` components (a label with a number) in a row. */
 export function Stats({ children }: { readonly children: ComponentChildren }) {
   return <dl class="stats">{children}</dl>
 }

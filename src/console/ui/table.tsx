@@ -38,7 +38,10 @@ export interface TableProps<Row> {
   readonly urlPrefix?: string
   /** Shown instead of the table if there are no rows. */
   readonly empty?: ComponentChildren
-  /** Works only with a mouse, so a cell must also have a link or a button that does the same. */
+  /**
+   * Called when a row is clicked. It works only with a mouse, so a cell must also offer the same action as a link or
+   * button.
+   */
   readonly onRowClick?: (row: Row) => void
   /** Renders content below a row, across all columns, unless it returns null. */
   readonly detail?: (row: Row) => ComponentChildren
@@ -115,7 +118,7 @@ export interface PagerProps {
   readonly children?: ComponentChildren
 }
 
-/** The previous and next buttons. Also used on its own for lists that the node pages. */
+/** The buttons for the previous and next page. Also used outside `Table`, for lists that the broker pages. */
 export function Pager({ onPrevious, onNext, children }: PagerProps) {
   return (
     <div class="pager">

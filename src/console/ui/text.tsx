@@ -15,7 +15,10 @@ export interface TextProps {
   readonly highlight?: string | undefined
 }
 
-/** Control and direction characters become visible marks, and right-to-left text cannot reorder the text around it. */
+/**
+ * Renders user-supplied text safely. Control and direction characters become visible symbols, and right-to-left text
+ * cannot reorder the text around it.
+ */
 export function Text({ value, multiline = false, mono = false, clip = false, max = 10_000, highlight }: TextProps) {
   // Truncate without splitting a surrogate pair.
   const shown = value.length > max ? value.slice(0, max).replace(/[\ud800-\udbff]$/, '') : value

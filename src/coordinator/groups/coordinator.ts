@@ -74,22 +74,31 @@ export interface CoordinatorDeps {
 }
 
 export interface CoordinatorBounds {
-  /** A partition of `__consumer_offsets` is never rewritten while its log is smaller than this. */
+  /**
+   * A partition of `__consumer_offsets` is shortened by rewriting its live records, but never while its log is smaller
+   * than this.
+   */
   readonly rewriteBytesMin: number
-  /** A rewrite uses batches of about this size, so that other writes can go between them. */
+  /**
+   * When a partition of `__consumer_offsets` is rewritten to shorten it, batches have about this size, so that other
+   * writes can go between them.
+   */
   readonly rewriteBatchBytes: number
-  /** How long a request waits for its partition to be loaded. */
+  /** How long a request waits for its group's partition of `__consumer_offsets` to be loaded. */
   readonly loadWaitMs: number
   /**
    * The maximum number of requests that wait for a partition to load or for their response. Further requests are
    * refused.
    */
   readonly waitingMax: number
-  /** The maximum number of groups without any durable record. At this limit no new group is created. */
+  /**
+   * The maximum number of groups that exist only in memory, with no record in `__consumer_offsets`. At this limit no
+   * new group is created.
+   */
   readonly fleetingMax: number
   /** The memory limit for the members of all groups. A join that would exceed it is refused. */
   readonly memberBytesMax: number
-  /** The topic's `segment.bytes`. Null to use `offsets.topic.segment.bytes`. */
+  /** The `segment.bytes` of `__consumer_offsets`. Null to use `offsets.topic.segment.bytes`. */
   readonly segmentBytes: number | null
 }
 
@@ -112,7 +121,7 @@ export class GroupCoordinator implements AsyncDisposable {
   readonly #bounds: CoordinatorBounds
   readonly #requests: PendingRequests<GroupResponse>
   readonly #topicManager: StateTopicManager<GroupShard>
-  /** The topics at the last check, kept to detect deletions. */
+  /** The cluster's topics at the last check for deleted topics. The next check compares against this list. */
   #topics: readonly Topic[]
   #forgetTimer: Timer | null = null
   readonly #unsubscribe: () => void
@@ -161,8 +170,9 @@ export class GroupCoordinator implements AsyncDisposable {
   }
 
   /**
-   * Writes a transaction marker to one partition of `__consumer_offsets`. When this resolves with NONE, the offsets
-   * that the transaction staged there are committed or dropped. Errors are partition errors, not coordinator errors.
+   * Writes a transaction marker to one partition of `__consumer_offsets`. When this resolves with NONE, the
+   * transaction's offsets in that partition are committed or dropped. Errors are those of a partition leader, such as
+   * NOT_LEADER_OR_FOLLOWER, not NOT_COORDINATOR.
    */
   async appendMarker(partition: number, marker: TransactionMarker): Promise<KafkaErrorName> {
     this.#requests.assertSound()
@@ -303,9 +313,10 @@ export class GroupCoordinator implements AsyncDisposable {
   }
 
   /**
-   * Stages offsets in the transaction of `request.producer`; they take effect when that transaction commits. If the
-   * group's partition has no record of the transaction yet, `verify` first checks with the transaction coordinator that
-   * the partition belongs to it. Otherwise a late request would stage offsets that no marker ever ends.
+   * Handles TxnOffsetCommit: the offsets take effect when the transaction of `request.producer` commits. If the group's
+   * `__consumer_offsets` partition has no record of the transaction yet, `verify` first checks with the transaction
+   * coordinator that the partition is part of the transaction. Otherwise a late request would write offsets that no
+   * marker ever resolves.
    */
   async stage(
     request: StageRequest,
@@ -323,13 +334,13 @@ export class GroupCoordinator implements AsyncDisposable {
     )
   }
 
-  /** Delivers the commit to the group before the first `await`. */
+  /** Commits offsets. The request reaches the group's state machine synchronously, before the first `await`. */
   async #commit(shard: GroupShard | null | Refusal, request: CommitRequest): Promise<OffsetCommitResult> {
     const { groupId } = request
     if (typeof shard === 'string') return refusedCommit(request, shard)
     if (this.#isCrowded(shard, groupId)) return refusedCommit(request, 'COORDINATOR_NOT_AVAILABLE')
-    // If a topic was deleted while this request waited for its partition, the group has already handled the deletion.
-    // An offset committed for that topic now would never be removed.
+    // Skip topics that were deleted while this request waited for the `__consumer_offsets` partition. The group has
+    // already handled their deletion, so an offset committed now would never be removed.
     const isThere = request.offsets.map(({ topic, topicId }) => !this.#isTopicGone(topic, topicId))
     const commit = { ...request, offsets: request.offsets.filter((_, i) => isThere[i]) }
     const ask = (number: number): UntimedGroupEvent => ({ do: 'commit', request: number, commit })
@@ -349,7 +360,10 @@ export class GroupCoordinator implements AsyncDisposable {
     return fetchOffsets(group, partitions, (...topic) => this.#isTopicGone(...topic), requireStable)
   }
 
-  /** The group's first `max` durable offsets of the wanted topics, for display. */
+  /**
+   * Returns up to `max` of the group's committed offsets for the topics that `isWanted` accepts, sorted by topic and
+   * partition, for display.
+   */
   async firstOffsets(
     groupId: string,
     isWanted: (topic: string) => boolean,
@@ -427,7 +441,10 @@ export class GroupCoordinator implements AsyncDisposable {
     this.#requests.close()
   }
 
-  /** The loaded shard that holds the group. Null if `__consumer_offsets` does not exist and `makesTopic` is false. */
+  /**
+   * Returns the loaded state of the `__consumer_offsets` partition that holds the group. Null if that topic does not
+   * exist and `makesTopic` is false.
+   */
   async #shard(groupId: string, makesTopic: boolean): Promise<GroupShard | null | Refusal> {
     this.#requests.assertSound()
     if (this.#closing !== null || this.#requests.size >= this.#bounds.waitingMax) return 'COORDINATOR_NOT_AVAILABLE'
@@ -436,16 +453,19 @@ export class GroupCoordinator implements AsyncDisposable {
     return shard
   }
 
-  /** In a cluster, topics can also be deleted through other nodes, so a metadata change schedules a check. */
+  /**
+   * Schedules a check for deleted topics after a metadata change, because in a cluster a topic can be deleted through
+   * another node.
+   */
   #watchTopics(): void {
     if (this.#closing !== null || this.#deps.storage.nodes().length === 1) return
     this.#forgetTimer ??= this.#deps.clock.setTimer(forgetTopicsMs, () => this.#forgetTopics())
   }
 
   /**
-   * Finds the topics that were deleted through another node. Their offsets have been hidden from clients since the
-   * deletion, so this only removes them from the log. If a topic was created and deleted between two checks, the next
-   * load removes its offsets.
+   * Removes the committed offsets of topics that were deleted through another node. Clients have not seen those offsets
+   * since the deletion, so this only cleans up the log. If a topic was created and deleted between two checks, its
+   * offsets are removed when a coordinator next loads the log.
    */
   #forgetTopics(): void {
     this.#forgetTimer = null
@@ -530,7 +550,10 @@ export class GroupCoordinator implements AsyncDisposable {
     return this.#topicManager.all().reduce((sum, shard) => sum + shard.memberBytes, 0)
   }
 
-  /** If `shard` is null, no group exists at all, and the request is run against an empty placeholder group. */
+  /**
+   * Sends a request to the group's state machine and returns its response. If `shard` is null, `__consumer_offsets`
+   * does not exist yet, and an empty placeholder group responds.
+   */
   #ask(shard: GroupShard | null, groupId: string, ask: (request: number) => UntimedGroupEvent): Promise<GroupResponse> {
     return this.#requests.ask(request => {
       if (shard === null) this.#dispatchUnrequested(groupId, ask(request))
@@ -580,7 +603,10 @@ function groupSettings({ settings }: BrokerConfigs): GroupSettings {
   }
 }
 
-/** Extracts the response to a classic request, which a group of another kind may have produced. */
+/**
+ * Returns the response to a classic-protocol request. A non-classic group wraps its response in an object, which is
+ * removed here.
+ */
 function unwrap<A extends object>(answer: GroupResponse, refused: (error: KafkaErrorName) => A): A {
   const response = ('response' in answer ? answer.response : answer) as A | Refused
   return isRefused(response) ? refused(response.error) : response

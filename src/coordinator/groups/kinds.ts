@@ -8,7 +8,7 @@ import { shareKind } from './share/share-group.ts'
 import { streamsKind } from './streams/kind.ts'
 
 const groupKinds: readonly GroupKind[] = [
-  // One line for each kind.
+  // To add a group type, add one line here.
   consumerKind,
   shareKind,
   streamsKind,

@@ -10,8 +10,9 @@ import { kindOfRecord } from './kinds.ts'
 import type { GroupRecord } from './model/group-record.ts'
 
 /**
- * Returns a function that adjusts the records of `own`, a partition of `__consumer_offsets`. `at` is a record's offset
- * in that partition.
+ * Returns a function that lowers a stored committed offset to its partition's end offset after the restore. The
+ * function takes a record of `own`, a partition of `__consumer_offsets`, and the record's offset `at` in that
+ * partition.
  */
 export function restoredOffsetAdjuster(
   storage: Pick<Storage, 'history' | 'topicByName'>,

@@ -31,7 +31,10 @@ export interface GroupShardDeps {
   readonly clock: Clock
   readonly settings: GroupSettings
   readonly kindDeps: KindDeps
-  /** Creates the state log. `live` and `staged` supply the groups' current records for a rewrite. */
+  /**
+   * Creates the log for this partition of `__consumer_offsets`. When the log is rewritten to shorten it, `live`
+   * supplies the groups' current records, and `staged` the offsets of open transactions.
+   */
   readonly log: (
     live: () => Iterable<Live<GroupRecord>>,
     staged: () => Iterable<LiveStaged<GroupRecord>>,
@@ -97,7 +100,10 @@ export class GroupShard {
     )
   }
 
-  /** True once this shard has given up its groups, whether or not another shard has taken them over. */
+  /**
+   * True once this node has stopped coordinating this partition's groups, whether or not a new coordinator has taken
+   * them over.
+   */
   get isClosed(): boolean {
     return this.#closed
   }
@@ -297,8 +303,8 @@ export class GroupShard {
   }
 
   /**
-   * Yields the records of the groups that exist now, for a rewrite. Groups created later write their records after the
-   * start of the rewrite.
+   * Yields a function for each existing group that returns the group's current records, for a log rewrite. Groups
+   * created later need none, because their records follow the start of the rewrite.
    */
   *#live(): Generator<Live<GroupRecord>> {
     for (const groupId of [...this.#kept.keys()]) {

@@ -29,8 +29,8 @@ export class CoordinatedQueues {
   }
 
   /**
-   * Raises the feature level before a share group is created. A request that would be refused anyway does not raise it,
-   * because a higher level prevents a downgrade.
+   * Raises the cluster's feature level to the one that share groups need, before a share group is created. A request
+   * that would be refused anyway does not raise it, because a higher level prevents a downgrade.
    */
   async requireLevel(groupId: string): Promise<Refused | null> {
     const configs = groupConfigsOf(this.#storage)
@@ -62,7 +62,8 @@ export class CoordinatedQueues {
 
   async portion(groupId: string, id: QueueId, ownerEpoch: number, fromPage: number): Promise<Portion | Refused> {
     const found = await this.#groups.read(shareKind, groupId, ({ queues }) => queues.portion(id, ownerEpoch, fromPage))
-    // The group was deleted during the load, and the next attempt creates it.
+    // The group was deleted while the partition leader was reading the queue's state. Return a retriable error: the
+    // leader's next attempt recreates the group.
     return isRefused(found) && found.error === 'GROUP_ID_NOT_FOUND' ? refusal('COORDINATOR_LOAD_IN_PROGRESS') : found
   }
 
@@ -82,7 +83,10 @@ export class CoordinatedQueues {
     return isRefused(found) ? { error: found.error, queues: [] } : { error: 'NONE', queues: found }
   }
 
-  /** The queues of this node's groups that have dead letters to write. */
+  /**
+   * Returns the queues, in the share groups that this node coordinates, that have dead records not yet written to the
+   * dead-letter topic.
+   */
   async withPendingLetters(): Promise<(QueueId & { readonly groupId: string })[]> {
     const pending = []
     for (const { groupId, type } of (await this.#groups.list()).groups) {

@@ -17,7 +17,10 @@ import {
 
 const queueId = { topicId: uuid, partition: int32 } as const
 
-/** `nextPage` is -1 in the last chunk of a state. */
+/**
+ * The response fields for one chunk of a queue's encoded state. `nextPage` is where the next chunk begins, or -1 in the
+ * last chunk.
+ */
 const portion = {
   errorCode: int16,
   errorMessage: nullableString,
@@ -27,7 +30,10 @@ const portion = {
   nextPage: int64,
 } as const
 
-/** If `start` is -1, a missing queue is not created. */
+/**
+ * A partition leader takes ownership of a queue at the coordinator. If the queue has no state yet, it is created at
+ * offset `start`, unless `start` is -1.
+ */
 export const claimQueueApi = peerApi(
   'ClaimQueue',
   message({
@@ -85,7 +91,10 @@ export const summarizeQueuesApi = peerApi(
   }),
 )
 
-/** From the coordinator to a partition leader. */
+/**
+ * The coordinator notifies a partition leader that these queues were reset or deleted, so the leader no longer owns
+ * them.
+ */
 export const fenceQueuesApi = peerApi(
   'FenceQueues',
   message({

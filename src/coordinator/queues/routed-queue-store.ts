@@ -42,7 +42,7 @@ type Listener = (groupId: string, queues: readonly FencedQueue[]) => void
 
 const waitMs = 10_000
 const fenceWaitMs = 1_000
-/** The amount of state decoded before yielding to the event loop: about 30,000 due times. */
+/** The bytes of queue state that are decoded before yielding to the event loop: about 30,000 delayed records. */
 const decodedBytesPerStep = 256 << 10
 const unavailable = 'COORDINATOR_NOT_AVAILABLE'
 
@@ -58,7 +58,8 @@ export class RoutedQueueStore implements QueueStore {
   }
 
   async load(groupId: string, request: LoadRequest): Promise<LoadedQueue | Refused> {
-    // A coordinator of an earlier release would not understand the request.
+    // Require the feature level for share groups first, because a coordinator of an earlier release would not
+    // understand the request.
     const refused = invalidGroupId(groupId) ?? (await groupConfigsOf(this.#deps.storage).requireLevel())
     if (refused !== null) return refused
     const parts: Buffer[] = []
@@ -113,7 +114,10 @@ export class RoutedQueueStore implements QueueStore {
     return outcome
   }
 
-  /** Resolves when the leaders have dropped the queues, or have not responded in time. */
+  /**
+   * Notifies the partition leaders that their queues were reset or deleted. Resolves when each leader has dropped its
+   * queues or has not responded in time.
+   */
   async tellLeaders(groupId: string, queues: readonly FencedQueue[]): Promise<void> {
     const { storage, forwarder } = this.#deps
     const leaderOf = ({ topicId, partition }: FencedQueue) =>

@@ -1,4 +1,7 @@
-/** The timers of a coordinator's cores. Each core reports its next deadline and is called when that deadline passes. */
+/**
+ * The timers of a coordinator's state machines (groups or transactions). Each reports its next deadline and is called
+ * when that deadline passes.
+ */
 import type { Clock, Timer } from '../../io/clock.ts'
 
 export interface Timed {

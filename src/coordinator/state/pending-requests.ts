@@ -21,8 +21,8 @@ export class PendingRequests<Answer> {
   }
 
   /**
-   * Registers a request and passes its number to `tell`. Resolves when `answer` is called with that number, now or
-   * later.
+   * Registers a request and passes its number to `tell`, which starts handling it. The promise resolves when `answer`
+   * is called with that number, now or later.
    */
   ask(tell: (request: number) => void): Promise<Answer> {
     const request = ++this.#last

@@ -12,8 +12,8 @@
  * Markers are appended in order of arrival, after all earlier writes.
  *
  * The log's size is bounded without compaction. When the log is several times larger than its live state, that state is
- * appended again piece by piece, interleaved with other writes. When the last piece is durable, the log start offset
- * moves to the first piece.
+ * appended again one piece (a group or a transaction) at a time, interleaved with other writes. When the last piece is
+ * durable, the log start offset moves to the first piece.
  *
  * A piece's records are captured while no append is in flight, and reach the log before any later change to that piece.
  * So a replay from any offset at or before the first piece gives the same state. Staged records are rewritten first, so
@@ -66,7 +66,7 @@ export interface CoordinatorStateLogDeps<R> {
    * The topic's `max.message.bytes`. A write is refused if one of its records does not fit into a batch of this size.
    */
   readonly batchBytesMax: () => number
-  /** The log is never rewritten while it is smaller than this. */
+  /** The log is shortened by rewriting its live state, but never while it is smaller than this. */
   readonly rewriteBytesMin: number
   /** A rewrite uses batches of about this size, so that other writes do not wait long. */
   readonly rewriteBatchBytes: number
@@ -78,11 +78,11 @@ export interface CoordinatorStateLogDeps<R> {
    * current records.
    */
   readonly live: () => Iterable<Live<R>>
-  /** Like `live`, for staged records. Omitted if the log never has any. */
+  /** Like `live`, for the records of open transactions. Omitted if the log never has any. */
   readonly staged?: () => Iterable<LiveStaged<R>>
   /**
-   * Adjusts the replayed record at offset `at` for a restore that happened after it was written. If omitted, records
-   * are not adjusted.
+   * Adjusts the replayed record at offset `at` if the cluster was restored after it was written, for example by
+   * lowering a committed offset. If omitted, records are not adjusted.
    */
   readonly setBack?: (record: R, at: Offset) => R
   /**
@@ -91,8 +91,9 @@ export interface CoordinatorStateLogDeps<R> {
    */
   readonly lossMeans: string
   /**
-   * Resolves with true once a restore would find the rewrite, so the log start offset may move. False if this node
-   * stops or loses the leadership first. If omitted, the offset moves immediately.
+   * Resolves with true once the rewritten state is in the object store, where a restore would find it, so that older
+   * records may be deleted. False if this node stops or loses the leadership first. If omitted, they are deleted
+   * immediately.
    */
   readonly whenStored?: () => Promise<boolean>
   /** Reports lost or unexpected data to the operator. */
@@ -101,7 +102,7 @@ export interface CoordinatorStateLogDeps<R> {
   readonly fail: (error: unknown) => void
 }
 
-/** Returns the current durable records of one piece of state. */
+/** Returns the current durable records of one group or transactional id, for a rewrite of the log. */
 export type Live<R> = () => readonly R[]
 export type LiveStaged<R> = () => readonly Staged<R>[]
 
@@ -155,7 +156,10 @@ interface Mark {
   readonly done: WriteCallback
 }
 
-/** Records that may share a batch. */
+/**
+ * Records that may share a batch: those of one transactional producer, or those outside any transaction (`producer` is
+ * null).
+ */
 interface Unit {
   readonly producer: ProducerIdentity | null
   readonly records: KeyAndValue[]
@@ -170,7 +174,7 @@ interface Rewrite {
   bytes: number
 }
 
-/** When the queue reaches either limit, further writes are refused immediately. */
+/** Limits on the writes that wait to be appended. At either limit, further writes are refused immediately. */
 const queuedBytesMax = 4 << 20
 const queuedWritesMax = 20_000
 /** The log is rewritten when it is this many times larger than its live state. */
@@ -200,7 +204,10 @@ export class CoordinatorStateLog<R> {
   readonly #deps: CoordinatorStateLogDeps<R>
   #queue: (Write | Mark)[] = []
   #queuedBytes = 0
-  /** Records of unknown types by key, in log order. */
+  /**
+   * The newest record of each key whose type this release does not know, in log order. A rewrite of the log preserves
+   * them.
+   */
   readonly #unknown = new Map<string, KeyAndValue>()
   /** The size of the log from its start offset. */
   #bytes = 0
@@ -247,7 +254,8 @@ export class CoordinatorStateLog<R> {
         continue
       }
       if (outcome.isLate === true) {
-        // The object store did not return the records in time, or it is already closed and this log is about to be.
+        // The read from the object store timed out, so retry. The store may also be closed already, in which case this
+        // log is closed shortly too.
         await sleep(this.#deps.clock, retryLateMs)
         continue
       }
@@ -332,7 +340,7 @@ export class CoordinatorStateLog<R> {
 
   async #pump(): Promise<void> {
     try {
-      // Yield once, so that writes made in the same tick share a round.
+      // Yield once, so that writes made in the same tick are appended together.
       await null
       while (!this.#closed && (this.#queue.length > 0 || this.#rewrite !== null)) {
         if (this.#queue.length > 0) await this.#appendRound(this.#takeWrites(), this.#takeMarks())
@@ -386,7 +394,10 @@ export class CoordinatorStateLog<R> {
     return taken
   }
 
-  /** Offsets are assigned in call order, so the markers follow all writes of the round. */
+  /**
+   * Appends a set of writes, then a set of transaction markers. Offsets are assigned in call order, so the markers
+   * follow all these writes in the log.
+   */
   async #appendRound(writes: readonly Write[], marks: readonly Mark[]): Promise<void> {
     const units = unitsOf(writes)
     const written = [...units.values()].map(unit => this.#appendUnit(unit))
@@ -395,7 +406,8 @@ export class CoordinatorStateLog<R> {
     const outcomes = await Promise.allSettled(written)
     const ends = await Promise.allSettled(marked)
     const errors = new Map([...units.keys()].map((key, i) => [key, errorOf(outcomes[i]!)]))
-    // Run the callbacks before anything else, so that the next capture of the live state includes these writes.
+    // Run the callbacks first. They apply the writes to the coordinator's state, which the next step of a log rewrite
+    // must include.
     for (const { producer, done } of writes) done(errors.get(keyOf(producer)) ?? 'COORDINATOR_NOT_AVAILABLE')
     for (const [i, { done }] of marks.entries()) done(errorOf(ends[i]!))
     for (const each of [...outcomes, ...ends]) if (each.status === 'rejected') throw each.reason
@@ -457,7 +469,10 @@ export class CoordinatorStateLog<R> {
     for (const record of this.#unknown.values()) yield () => [{ producer: null, records: [record] }]
   }
 
-  /** Rewrites the next pieces, in one batch or, for a large piece, in several. */
+  /**
+   * Continues a log rewrite: appends the current records of the next groups or transactions, in one batch or, for a
+   * large one, in several.
+   */
   async #rewriteSome(rewrite: Rewrite): Promise<'more' | 'done' | 'refused'> {
     const { rewriteBatchBytes } = this.#deps
     const pieces: Unit[] = []
@@ -481,14 +496,16 @@ export class CoordinatorStateLog<R> {
     return isDone ? 'done' : 'more'
   }
 
-  /** Delays the next attempt, because every rewrite that does not complete only makes the log larger. */
+  /**
+   * Delays the next attempt to rewrite the log, because every rewrite that does not complete only makes the log larger.
+   */
   #rewriteLater(): void {
     this.#rewriteNotBeforeMs = this.#deps.clock.monotonicMs() + rewriteRetryMs
   }
 
   /**
-   * Moves the log start offset to a rewrite that is fully durable, since older records are no longer needed. If there
-   * is no live state, the log starts at its end.
+   * Advances the log start offset to the first batch of a completed rewrite, which makes all older records obsolete. If
+   * there is no live state, the log start offset moves to the end of the log.
    */
   async #moveStart({ from, bytesBefore, bytes }: Rewrite): Promise<void> {
     const { store } = this.#deps

@@ -58,7 +58,10 @@ export class StateTopic<P extends StateShard> {
     return this.#led.length
   }
 
-  /** Call when partition leaders may have changed. */
+  /**
+   * Loads the partitions that this node has begun to lead, and closes those it no longer leads. Call when leaders may
+   * have changed.
+   */
   follow(): void {
     for (let index = 0; index < this.#led.length; index++) this.led(index)
   }

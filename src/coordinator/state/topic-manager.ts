@@ -101,8 +101,8 @@ export class StateTopicManager<P extends LoadableShard> {
   }
 
   /**
-   * Checks a result of `find` again at the moment of use, because leadership may have ended since. A shard that passes
-   * has the latest state.
+   * Revalidates a shard (one partition's coordinator state) that `find` returned, because this node may have lost the
+   * leadership since. Returns the shard only if its state is still the latest, and otherwise an error.
    */
   current(found: P | null | Refusal): P | null | Refusal {
     if (typeof found === 'string') return found
@@ -210,9 +210,9 @@ export class StateTopicManager<P extends LoadableShard> {
   }
 
   /**
-   * Takes one step towards no more replicas than the nodes that remain after a drain. Returns false if no step is
-   * needed. Only a drain lowers the replication factor: after a node loss or a restore, the missing nodes are expected
-   * to return.
+   * While nodes are being drained, takes one step towards a replica count that the remaining nodes can hold. Returns
+   * false if no step is needed. Only a drain lowers the topic's replication factor: after a node loss or a restore, the
+   * missing nodes are expected to return.
    */
   async #shrink({ id, version, configs, settings, replicationFactor, partitions }: Topic): Promise<boolean> {
     const { storage, minInsyncReplicas } = this.#deps

@@ -1,7 +1,7 @@
 /**
- * Records which transactions of each producer were committed, according to one partition of `__transaction_state`. It
- * is queried after a restore, for partitions that came back without their markers. The producer may have run later
- * transactions, so all commits are kept, not only the newest.
+ * Tracks which transactions of each producer were committed, according to one partition of `__transaction_state`. It is
+ * queried after a restore, for data partitions that were restored without their transaction markers. The producer may
+ * have run later transactions, so all commits are kept, not only the newest.
  */
 import type { EndedTransaction } from '../../objects/holes.ts'
 import { epochMax } from './state.ts'
@@ -12,16 +12,19 @@ interface Commit {
   readonly producerEpoch: number
   readonly version: number
   readonly startMs: number
-  /** When all partitions had their markers. Null until a later record of the producer is seen. */
+  /**
+   * The time by which all the transaction's partitions had their markers, taken from the producer's next record in
+   * `__transaction_state`. Null until that record is read.
+   */
   untilMs: number | null
 }
 
 export class TransactionCommitHistory {
   readonly #commits = new Map<number, Commit[]>()
-  /** The time up to which the log is complete. The outcome of anything later is unknown. */
+  /** The newest timestamp read from `__transaction_state`. The outcome of any later transaction is unknown. */
   #latestMs = 0
 
-  /** Must be called in log order. */
+  /** Takes in one record of `__transaction_state`. Must be called in log order. */
   note(stored: StoredTransaction): void {
     this.#latestMs = Math.max(this.#latestMs, stored.updatedMs)
     this.#note(stored.producerId, stored)

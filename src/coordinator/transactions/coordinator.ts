@@ -70,7 +70,10 @@ export interface TransactionCoordinatorDeps {
 }
 
 export interface TransactionBounds {
-  /** A partition of `__transaction_state` is never rewritten while its log is smaller than this. */
+  /**
+   * A partition of `__transaction_state` is shortened by rewriting its live records, but never while its log is smaller
+   * than this.
+   */
   readonly rewriteBytesMin: number
   readonly rewriteBatchBytes: number
   /** How long a request waits for its partition to be loaded. */
@@ -217,8 +220,8 @@ export class TransactionCoordinator implements AsyncDisposable {
   }
 
   /**
-   * For each transaction that a restore left open, whether a log that this node leads records its commit. Null if this
-   * node cannot tell yet.
+   * For each transaction that a restore left open, returns whether a `__transaction_state` partition that this node
+   * leads records its commit. Null if this node cannot determine that yet.
    */
   async areCommitted(logs: readonly LedLog[], left: readonly EndedTransaction[]): Promise<readonly boolean[] | null> {
     await this.#topicManager.untilLoaded()
@@ -232,8 +235,9 @@ export class TransactionCoordinator implements AsyncDisposable {
   }
 
   /**
-   * Returns this node's shards, or null unless it coordinates all of `logs` in these epochs or later ones. A former
-   * coordinator must not report a transaction as unknown.
+   * Returns the state of the `__transaction_state` partitions that this node leads. Null unless all are loaded, and
+   * include each partition in `logs` at the given leader epoch or a later one. A former coordinator must not report a
+   * transaction as unknown.
    */
   #shardsWith(logs: readonly LedLog[]): readonly TransactionShard[] | null {
     const shards = this.#topicManager.all()

@@ -78,7 +78,10 @@ export class DanglingTransactions {
     this.#timer?.cancel()
   }
 
-  /** Schedules a scan if the cluster was restored. Other clusters need none. */
+  /**
+   * Schedules a scan for transactions left without a marker. Only a cluster that was restored from the object store
+   * needs one.
+   */
   #follow(): void {
     const { history, topics } = this.#deps.storage
     if (this.#isClosed || this.#timer !== null || this.#isChecking) return

@@ -66,8 +66,8 @@ function isDecidedState({ state }: StoredTransaction): boolean {
 }
 
 /**
- * Whether the request is for the transaction that follows a decided one. This happens because the producer learns its
- * next id and epoch before the markers are written.
+ * Whether the EndTxn is for the producer's next transaction while the previous one is still in PrepareCommit or
+ * PrepareAbort. This happens because the producer learns its next id and epoch before the markers are written.
  */
 function followsDecided(stored: StoredTransaction, { producerId, producerEpoch }: ProducerIdentity): boolean {
   if (!isDecidedState(stored) || producerEpoch === epochMax) return false

@@ -32,7 +32,7 @@ import type { StoredTransaction } from './transaction-record.ts'
 
 export type { Moment }
 
-/** The driver's id for a request. The core only passes it back. */
+/** The id that the driver gives a client request. The transaction's state machine only echoes it in the response. */
 export type RequestNumber = number
 
 export type TransactionEvent = { readonly at: Moment } & (
@@ -47,8 +47,9 @@ export type TransactionEvent = { readonly at: Moment } & (
   | { readonly do: 'written'; readonly error: KafkaErrorName }
   | { readonly do: 'marked'; readonly partition: TopicPartition }
   /**
-   * The whole log has been applied. A prepared transaction is now completed, and the timeout of an ongoing one resumes.
-   * If `isTorn`, records of the ongoing transaction may have been lost with a disk, so it is aborted.
+   * The coordinator has replayed the whole `__transaction_state` partition. A prepared transaction is now completed,
+   * and the timeout of an ongoing one resumes. If `isTorn`, a disk loss may have destroyed records of the ongoing
+   * transaction, so it is aborted.
    */
   | { readonly do: 'loaded'; readonly isTorn: boolean }
   | { readonly do: 'time' }

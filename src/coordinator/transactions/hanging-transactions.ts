@@ -63,7 +63,10 @@ export class HangingTransactions {
   #watched = new Map<string, Watched>()
   readonly #unsubscribe: () => void
   #timer: Timer | null = null
-  /** Whether a scan could find something new. Without it the timer stops, so an idle node does no work. */
+  /**
+   * Whether a scan could find a hanging transaction. While this is false the scan timer stops, so an idle node does no
+   * work.
+   */
   #isScanDue = false
   #isClosed = false
 
@@ -116,7 +119,8 @@ export class HangingTransactions {
     const before = this.#watched
     this.#isScanDue = false
     this.#watched = this.#openNow(before)
-    // Most transactions end between two scans, and cost no request.
+    // Query the coordinators only about transactions that were already open at the previous scan. Most end sooner, and
+    // so cost no request.
     const lasting = [...this.#watched].flatMap(([key, one]) => (before.has(key) ? [one] : []))
     for (let from = 0; from < lasting.length; from += askedMax) {
       const some = lasting.slice(from, from + askedMax)
@@ -156,7 +160,10 @@ export class HangingTransactions {
     return found
   }
 
-  /** Asks every node that leads a partition of `__transaction_state`. A node's response is null if it cannot tell. */
+  /**
+   * Requests the status of these open transactions from every node that leads a partition of `__transaction_state`. A
+   * node's entry is null if it did not respond or cannot determine the status.
+   */
   #ask(watched: readonly Watched[]): Promise<(readonly TransactionStatus[] | null)[]> {
     const { storage, transactions, forwarder } = this.#deps
     const open = watched.map(({ topic, partition, producer }): OpenInPartition => {
@@ -166,7 +173,7 @@ export class HangingTransactions {
     const levelOf = (nodeId: NodeId) => storage.nodes().find(node => node.nodeId === nodeId)?.featureLevel ?? 0
     const responses = logsByNode(storage).map(async ([nodeId, logs]) => {
       if (nodeId === storage.nodeId) return transactions.fatesOf(logs, open)
-      // An earlier release does not know the request.
+      // A node on an earlier release does not support the TransactionFates request, so its response counts as unknown.
       if (levelOf(nodeId) < forwarding) return null
       const response = await forwarder?.askNode(nodeId, fatesApi, { logs, open }, responseMsMax)
       return response?.errorCode === 0 ? response.fates : null

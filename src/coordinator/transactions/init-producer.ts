@@ -22,8 +22,8 @@ export function init(context: StepContext, request: RequestNumber, asked: InitRe
   } else if (stored !== null && present !== null && !isKnown(stored, transaction.formerEpoch, present)) {
     respondWithIdentity(context, request, 'PRODUCER_FENCED')
   } else if (stored?.state === 'Ongoing') {
-    // A producer that had missed a response could not have begun a transaction since. So an older epoch marks a stale
-    // request from a producer that has moved on.
+    // A request with an older epoch is stale here, not a retry: a producer that had missed the response with its new
+    // epoch could not have begun the ongoing transaction.
     if (present !== null && present.producerEpoch !== stored.producerEpoch) {
       respondWithIdentity(context, request, 'PRODUCER_FENCED')
     } else {
@@ -53,8 +53,8 @@ function begin(
   freshId: number | null,
 ): void {
   const { transaction, at } = context
-  // The maximum epoch is never given to a producer. In that case a producer that missed a response gets a new id
-  // instead.
+  // A producer that missed the response with its new epoch gets that epoch again. The exception is the maximum epoch,
+  // which is never given to a producer: it then gets a new producer id.
   const missedAnswer =
     present !== null &&
     stored !== null &&
@@ -62,7 +62,8 @@ function begin(
     present.producerEpoch !== stored.producerEpoch
   const isNewId = !missedAnswer && (stored === null || isExhausted(stored.producerEpoch))
   if (isNewId && freshId === null) {
-    // The state has changed since the driver checked whether a new id is needed.
+    // A new producer id is needed but none was allocated, because the state changed after the caller checked. The
+    // request is retried.
     respondWithIdentity(context, request, 'CONCURRENT_TRANSACTIONS')
     return
   }

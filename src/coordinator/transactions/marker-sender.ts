@@ -29,7 +29,7 @@ export interface MarkerSenderDeps {
 export interface Marking {
   readonly marker: TransactionMarker
   readonly partitions: Partitions
-  /** Whether the markers are no longer wanted, because the shard that sent them has closed. */
+  /** Whether to stop sending the markers, because this node no longer coordinates the transaction. */
   readonly isOver: () => boolean
   readonly onMarked: (partition: TopicPartition) => void
 }
@@ -49,7 +49,10 @@ const batchMax = 1_000
 const requestsMax = 32
 const answerMsMax = 10_000
 const checkMs = 20
-/** Retry entries scanned per millisecond of interval, so that a long retry list is scanned less often. */
+/**
+ * The list of markers to retry is scanned at an interval of 1 ms for every this many entries, so that a long list is
+ * scanned less often.
+ */
 const checkedPerMs = 500
 const retryMsMax = 1_000
 
@@ -93,7 +96,8 @@ export class MarkerSender {
     if (this.#isClosed || errand.of.isOver()) return
     const store = this.#storeOf(errand)
     if (store === undefined) {
-      // This node knew the topic when it was added to the transaction, so the topic has been deleted since.
+      // The topic has been deleted, so no marker is needed. This node's metadata cannot be lagging: it had the topic
+      // when the partition was added to the transaction.
       queueMicrotask(() => this.#finish(errand))
       return
     }

@@ -27,7 +27,10 @@ export class MarkerWriter {
     this.#deps = deps
   }
 
-  /** The pending verifications of a data partition. The group coordinator keeps those of `__consumer_offsets`. */
+  /**
+   * Returns a data partition's pending checks that it belongs to a producer's transaction (KIP-890). The group
+   * coordinator tracks those of `__consumer_offsets`.
+   */
   verificationsOf(store: PartitionStore): TransactionVerifications {
     const known = this.#verifications.get(store)
     if (known !== undefined) return known
@@ -38,8 +41,8 @@ export class MarkerWriter {
 
   /**
    * Resolves with NONE when the marker is committed, or with an error. `isOfRestore` is set for a marker that ends a
-   * transaction left open by a restore. No other marker may end such a transaction, because it belongs to a later one
-   * whose outcome may differ.
+   * transaction left open by a restore. Other markers of that producer are refused until then, because they belong to a
+   * later transaction whose outcome may differ.
    */
   write(place: TopicPartition, marker: TransactionMarker, isOfRestore = false): Promise<KafkaErrorName> {
     if (!isOfRestore && this.#isLeftOpen(place, marker)) return Promise.resolve('NOT_ENOUGH_REPLICAS')
@@ -60,7 +63,8 @@ export class MarkerWriter {
     const store = found?.partitions[partition]
     const end = found && store && history.restoredEnd({ topicId: found.id, index: partition })
     if (end == null || store === undefined) return false
-    // A leader that has no producer state yet reports no last stable offset.
+    // A new leader reports no last stable offset until it has loaded its producer state. Until then, assume that the
+    // restore left a transaction open.
     return store.lastStableOffset === null || (store.openTransaction(producerId)?.firstOffset ?? end) < end
   }
 

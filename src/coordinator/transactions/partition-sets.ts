@@ -38,7 +38,7 @@ export function* eachPartition(partitions: Partitions): Generator<TopicPartition
   for (const [topic, indexes] of partitions) for (const partition of indexes) yield { topic, partition }
 }
 
-/** An upper bound on the size of the partitions in a record. */
+/** An upper bound on the encoded size of a transaction's partition list in its `__transaction_state` record. */
 export function partitionsBytes(partitions: Partitions): number {
   let bytes = 0
   for (const [topic, indexes] of partitions) bytes += topicBytes + Buffer.byteLength(topic) + indexBytes * indexes.size

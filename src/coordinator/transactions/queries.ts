@@ -54,7 +54,7 @@ export interface LedLog {
   readonly leaderEpoch: number
 }
 
-/** A transaction as the leader of one of its partitions knows it. */
+/** An open transaction, as the leader of one of its partitions describes it to the coordinators. */
 export type OpenInPartition = EndedTransaction & TopicPartition
 
 export interface TransactionStatus {
@@ -63,7 +63,10 @@ export interface TransactionStatus {
   readonly isCommitted: boolean
 }
 
-/** Returns one result for each entry of `open`, in order. */
+/**
+ * Returns the coordinator's view of each transaction that a partition leader reports in `open`, in order: whether the
+ * coordinator will still end it, and whether it was committed.
+ */
 export function statusesOf(transactions: Iterable<Transaction>, open: readonly OpenInPartition[]): TransactionStatus[] {
   const wanted = new Map<number, StoredTransaction | null>(open.map(({ producerId }) => [producerId, null]))
   for (const { stored } of transactions) {

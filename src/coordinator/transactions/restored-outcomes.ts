@@ -17,7 +17,9 @@ export class RestoredTransactionOutcomes {
     this.#restoredEnd = restoredEnd
   }
 
-  /** Must be called in log order. */
+  /**
+   * Takes in the `__transaction_state` record at offset `at`, if it predates the restore. Must be called in log order.
+   */
   note({ value }: TransactionRecord, at: Offset): void {
     if (value === null || at >= (this.#restoredEnd() ?? 0)) return
     this.#newest.set(value.producerId, value)
@@ -33,8 +35,8 @@ export class RestoredTransactionOutcomes {
   }
 
   /**
-   * True only if the log records this commit. The producer may have begun a later transaction that the log does not
-   * know.
+   * True only if the restored `__transaction_state` log records the commit of this very transaction. The producer may
+   * have begun a later transaction that is missing from that log.
    */
   isCommitted(left: EndedTransaction): boolean {
     return this.#commits.has(left)

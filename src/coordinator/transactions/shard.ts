@@ -26,7 +26,10 @@ import { expiryMs } from './writes.ts'
 export interface TransactionShardDeps {
   readonly clock: Clock
   readonly settings: TransactionSettings
-  /** Creates the state log. `live` supplies the transactions' current records for a rewrite. */
+  /**
+   * Creates the log for this partition of `__transaction_state`. When the log is rewritten to shorten it, `live`
+   * supplies the transactions' current records.
+   */
   readonly log: (live: () => Iterable<Live<TransactionRecord>>) => CoordinatorStateLog<TransactionRecord>
   readonly markers: Pick<MarkerSender, 'send'>
   /** The shard's partition of `__transaction_state`. The epoch is -1 once another node leads that partition. */
@@ -73,7 +76,10 @@ export class TransactionShard implements StateShard {
     this.#log = deps.log(() => this.#live())
   }
 
-  /** True once this shard has given up its transactions, whether or not another shard has taken them over. */
+  /**
+   * True once this node has stopped coordinating this partition's transactions, whether or not a new coordinator has
+   * taken them over.
+   */
   get isClosed(): boolean {
     return this.#closed
   }
@@ -124,7 +130,8 @@ export class TransactionShard implements StateShard {
   }
 
   /**
-   * Resolves when the transaction has no write or markers in flight, when this shard gives it up, or after `waitMs`.
+   * Resolves when the transaction has no write or markers in flight, when this node stops coordinating it, or after
+   * `waitMs`.
    */
   async untilAtRest(transactionalId: string, waitMs: number): Promise<void> {
     const kept = this.#kept.get(transactionalId)
@@ -221,8 +228,8 @@ export class TransactionShard implements StateShard {
   }
 
   /**
-   * Yields the records of the transactions that exist now, for a rewrite. Later ones write their records after the
-   * start of the rewrite.
+   * Yields a function for each existing transactional id that returns its current record, for a log rewrite. Ids
+   * created later need none, because their records follow the start of the rewrite.
    */
   *#live(): Generator<Live<TransactionRecord>> {
     for (const transactionalId of [...this.#kept.keys()]) {

@@ -35,8 +35,9 @@ export interface Transaction {
   readonly settings: TransactionSettings
   stored: StoredTransaction | null
   /**
-   * The previous epoch, if the same producer had it. A request with this epoch means that the producer missed a
-   * response. -1 after a new producer has taken over, and after a reload unless `formerEpochOf` can derive it.
+   * The producer's epoch before the last bump. A request with this epoch is a retry by a producer that missed a
+   * response. -1 after a new producer has taken over the id, and after a coordinator change unless `formerEpochOf` can
+   * derive it.
    */
   formerEpoch: number
   /** The write in flight. No other change starts until it completes. */

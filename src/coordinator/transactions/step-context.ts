@@ -31,7 +31,10 @@ export function respondWithIdentity(
 
 export const none: ProducerIdentity = { producerId: -1, producerEpoch: -1 }
 
-/** Starts a write. `formerEpoch` becomes the transaction's `formerEpoch` once `value` is durable. */
+/**
+ * Starts writing `value` to `__transaction_state`. Once it is durable, `formerEpoch` is kept as the producer's previous
+ * epoch, by which retries are recognized.
+ */
 export function write(
   { transaction, effects }: StepContext,
   value: StoredTransaction | null,

@@ -1,7 +1,8 @@
 /**
- * Tracks one partition's pending transaction verifications and the markers that arrive meanwhile. A marker invalidates
- * a verification that started before it. A batch appended on the strength of that verification would open a transaction
- * that no coordinator ends, or would become part of the next transaction.
+ * Tracks one partition's pending transaction verifications (checks with the coordinator that the partition is part of a
+ * transaction, KIP-890) and the markers that arrive meanwhile. A marker invalidates a verification that started before
+ * it. A batch appended after such a stale verification would open a transaction that no coordinator ends, or would
+ * become part of the next transaction.
  */
 
 import type { TransactionMarker } from '../../engine/api/storage.ts'
@@ -50,7 +51,10 @@ export class TransactionVerifications {
     return this.#ending.has(producerId)
   }
 
-  /** Call before appending a marker. Call the returned function when the append has succeeded or failed. */
+  /**
+   * Invalidates the producer's pending verifications. Call before appending a marker, and call the returned function
+   * when the append has succeeded or failed.
+   */
   markerComes({ producerId, producerEpoch, transactionVersion = 1 }: TransactionMarker): () => void {
     for (const question of this.#underWay.get(producerId) ?? []) {
       // With transaction version 2 a marker ends only lower epochs, so a delayed marker does not affect the next

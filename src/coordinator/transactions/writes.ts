@@ -158,8 +158,8 @@ export function loaded(context: StepContext, isTorn: boolean): void {
 }
 
 /**
- * Derives `formerEpoch` after a load. If the last transaction ended with an epoch bump, the producer had the previous
- * epoch. After a later InitProducerId the log does not show it.
+ * Derives the producer's previous epoch from the stored state, so that a new coordinator recognizes retries. It is
+ * known only if the last transaction ended with an epoch bump and no InitProducerId followed. Otherwise returns -1.
  */
 function formerEpochOf(stored: StoredTransaction | null): number {
   if (stored === null || stored.version < 2 || stored.state === 'Empty' || stored.state === 'Ongoing') return -1

@@ -1,4 +1,7 @@
-/** Dynamic broker configs, as handlers read and change them. They are metadata, so every node has those of all nodes. */
+/**
+ * Reads and changes dynamic broker configs for request handlers. The configs are part of the cluster metadata, so every
+ * node has the configs of all nodes.
+ */
 import type { NodeId } from '../../base/ids.ts'
 import { clusterWide, noBrokerConfigs, type StoredBrokerConfigs } from '../../cluster/broker-configs.ts'
 import { type Command, dynamicConfigs } from '../../cluster/commands.ts'
@@ -44,8 +47,8 @@ export class BrokerConfigStore {
   }
 
   /**
-   * Replaces the configs of a scope if `stored` is still at `version`. When this resolves, they are durable and applied
-   * on this node.
+   * Replaces the dynamic configs of a scope (one node, or the cluster-wide default), if the stored configs are still at
+   * `version`. When this resolves, the new configs are durable and applied on this node.
    */
   change(scope: number, version: number, configs: ReadonlyMap<string, string>): Promise<Outcome> {
     const list = [...configs].map(([name, value]) => ({ name, value }))

@@ -47,13 +47,14 @@ export interface ClusterProblem {
  * topics.
  */
 export interface NodeProblem extends ClusterProblem {
-  /** The first few of the `total` affected places. */
+  /** The first few of the `total` affected locations, such as partitions, each with its topic and a description. */
   readonly places: readonly { readonly topic: string; readonly text: string }[]
   readonly total: number
 }
 
 /**
- * Appends to the message those affected places that are in `topics`. A code from a later release counts as degraded.
+ * Appends the problem's affected locations to its message, but only those in `topics`, the topics that the user may
+ * see. A problem code from a later release counts as degraded.
  */
 export function withPlaces(problem: ClusterProblem | NodeProblem, topics: readonly { name: string }[]): ClusterProblem {
   if (!('places' in problem)) return problem
@@ -85,7 +86,10 @@ export interface ClusterNote {
 export interface Findings {
   readonly problems: readonly ClusterProblem[]
   readonly notes: readonly ClusterNote[]
-  /** By `partitionKey`: partitions that wait for the takeover of a journal on a volume. */
+  /**
+   * The partitions, by `partitionKey`, that wait for another node to take over the journal that their former leader
+   * wrote to a volume.
+   */
   readonly waitingForVolume?: ReadonlySet<string>
 }
 

@@ -1,4 +1,4 @@
-/** Waits with a timeout, and the two clocks that deadlines use. */
+/** A helper that awaits a promise with a timeout, and a time type that holds both the monotonic and the wall clock. */
 
 import type { Clock } from '../../io/clock.ts'
 

@@ -49,7 +49,7 @@ export interface DepartureService {
   drains(): readonly Drain[]
   /** Returns `unknown` for a node that was never in the cluster. */
   stateOf(nodeId: NodeId): 'active' | 'draining' | 'lost' | 'removed' | 'unknown'
-  /** Every request is idempotent. */
+  /** Drains, undrains, removes or describes a node. Every request is idempotent. */
   change(request: DepartureRequest): Promise<DepartureResult>
 }
 

@@ -5,14 +5,17 @@
 import { isTransient, systemCode, TidelogError } from '../../base/errors.ts'
 import { InvariantViolation } from '../../base/invariant.ts'
 
-/** After a broken invariant or a failed sync, any further response could be wrong. */
+/**
+ * Whether the error must stop the process. After a broken invariant or a failed fsync, any further response could be
+ * wrong.
+ */
 export function isFatal(error: unknown): boolean {
   return error instanceof InvariantViolation || (error instanceof TidelogError && error.code === 'DISK_FAILED')
 }
 
 /**
- * Whether the error is a transient failure of the disk or a worker thread. Clients get KAFKA_STORAGE_ERROR, which they
- * retry.
+ * Whether the error is a transient failure of the disk or a worker thread. Clients then get the retriable
+ * KAFKA_STORAGE_ERROR.
  */
 export function isWorthARetry(error: unknown): boolean {
   return (error instanceof TidelogError && error.code === 'OVERLOADED') || isTransient(error)
@@ -24,7 +27,7 @@ export function isUndecided(error: unknown): error is TidelogError {
 }
 
 /**
- * Whether background work should give up for now and retry later, because of the state of the disk, other nodes or the
+ * Whether a background task should retry later after this error: it comes from the disk, another node or the stored
  * records. False for a shutdown, a fatal error or a bug.
  */
 export function canWait(error: unknown): boolean {

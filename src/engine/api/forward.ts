@@ -56,7 +56,10 @@ export class RequestForwarder {
   async ask<A extends Api>(request: Forwarded<A>): Promise<Body<A['response']> | null> {
     const { clock } = this.#deps
     const endMs = clock.monotonicMs() + request.waitMs
-    /** Since when there has been no leader other than `silent`, the node that last failed to serve the request. */
+    /**
+     * The time since which no leader has responded. It is reset when a node other than `silent`, the one that last
+     * failed, becomes the leader.
+     */
     let leaderlessMs: number | null = null
     let silent: NodeId | null = null
     for (;;) {
@@ -153,7 +156,7 @@ export class RequestForwarder {
     const frame = frameOf(api, version, body)
     let answer: Rope
     try {
-      // The timeout may already have expired.
+      // Clamp the timeout to 0, because the caller's deadline may already have passed.
       answer = await this.#deps.calls.call(to, frame, Math.max(timeoutMs, 0))
     } catch {
       return null

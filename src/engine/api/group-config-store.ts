@@ -1,7 +1,7 @@
 /**
  * Reads and changes group configs for handlers, coordinators and partition leaders. Also raises the feature level that
- * consumer, share and streams groups need before they store anything. Configs are metadata, so every node has those of
- * all groups.
+ * consumer, share and streams groups need before they store anything. The configs are part of the cluster metadata, so
+ * every node has the configs of all groups.
  */
 import { type Command, queues } from '../../cluster/commands.ts'
 import { StoredGroupConfigs } from '../../cluster/group-configs.ts'
@@ -12,12 +12,18 @@ import { outdatedNodes } from './propose-at-level.ts'
 
 type Configs = ReadonlyMap<string, string>
 
-/** Limited because every node keeps group configs in memory, and every metadata snapshot contains them. */
+/**
+ * The maximum number of groups with config overrides. Every node keeps these configs in memory, and every metadata
+ * snapshot contains them.
+ */
 export const configuredGroupsMax = 10_000
 const groupIdCharsMax = 1000
 /** The maximum number of attempts for a change that conflicts with concurrent changes. */
 const attemptsMax = 100
-/** Each failed catch-up takes a second, so this many outlast an election. */
+/**
+ * A config change gives up after this many failed attempts to catch up with the cluster metadata. Each takes a second,
+ * so together they outlast a controller election.
+ */
 const catchUpMissesMax = 10
 
 export interface LevelRefusal {
@@ -76,7 +82,7 @@ export class GroupConfigStore {
     return () => this.#listeners.delete(listener)
   }
 
-  /** Call after the metadata has changed. */
+  /** Notifies the listeners if any group's configs have changed. Call after each metadata change. */
   follow(): void {
     const stored = this.#stored
     if (stored === this.#followed.stored && stored.changes === this.#followed.changes) return
@@ -84,7 +90,9 @@ export class GroupConfigStore {
     for (const listener of [...this.#listeners]) listener()
   }
 
-  /** Whether the cluster is at the feature level of consumer, share and streams groups. It never goes back. */
+  /**
+   * Whether the cluster has the feature level that consumer, share and streams groups need. The level is never lowered.
+   */
   get hasLevel(): boolean {
     return (this.#deps.metadata()?.featureLevel ?? 0) >= queues
   }
@@ -112,7 +120,8 @@ export class GroupConfigStore {
   ): Promise<Refusal | GroupConfigRefusal | null> {
     if (groupId === '') return { error: 'INVALID_REQUEST', message: 'The group id is empty.' }
     for (let attempt = 0, misses = 0; attempt < attemptsMax; attempt++) {
-      // Catch up first, or a lagging node would treat the removal of a config that it has not seen yet as already done.
+      // Catch up with the cluster metadata first. Otherwise a lagging node that has not seen a config yet would treat
+      // its removal as already done.
       if (!(await this.#deps.catchUp())) {
         if (++misses === catchUpMissesMax) return undecided
         continue
@@ -143,8 +152,8 @@ export class GroupConfigStore {
   }
 
   async #raiseLevel(): Promise<LevelRefusal | null> {
-    // Catch up first, because the last node may just have been upgraded. Checking before proposing also keeps retrying
-    // clients from filling the metadata log.
+    // Catch up with the cluster metadata first, because the last outdated node may just have been upgraded. Checking
+    // the nodes' releases before proposing the new level also keeps retrying clients from filling the metadata log.
     if (this.#deps.metadata() === null || !(await this.#deps.catchUp())) return noController
     if (this.hasLevel) return null
     const outdated = this.#whyOutdated()
@@ -183,7 +192,10 @@ export class GroupConfigStore {
   }
 }
 
-/** Avoids UNSUPPORTED_VERSION, because kafka-configs would replace its message with one about the API version. */
+/**
+ * Converts a feature level error to the error of a config change. Avoids UNSUPPORTED_VERSION, because kafka-configs
+ * would replace its message with one about the API version.
+ */
 function asConfigRefusal(refusal: LevelRefusal | null): GroupConfigRefusal | null {
   if (refusal === null) return null
   return refusal.error === 'UNSUPPORTED_VERSION' ? { error: 'INVALID_REQUEST', message: refusal.message } : undecided

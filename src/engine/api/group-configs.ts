@@ -32,7 +32,10 @@ interface Parsed {
 /** A cache of parsed group configs, keyed by the configs that a broker was started with. */
 const parsed = new WeakMap<object, Parsed>()
 
-/** Cheap enough for every request. The result is the same object until the group's or the broker's configs change. */
+/**
+ * Returns a group's effective configs. Cheap enough for every request: the result is the same object until the group's
+ * or the broker's configs change.
+ */
 export function groupConfigOf({ storage, configs: { given } }: GroupConfigDeps, groupId: string): GroupConfig {
   const dynamic = storage.brokerConfigs.of(storage.nodeId)
   if (parsed.get(given)?.dynamic !== dynamic) parsed.set(given, { dynamic, byOverrides: new WeakMap() })

@@ -33,8 +33,8 @@ export function outdatedNodes({ nodes, featureLevel }: Metadata, level: number):
  */
 export async function raiseLevelPastDownNodes(node: Proposer, level: number): Promise<Refused | null> {
   const passedOver = outdatedNodes(node.metadata, level)
-  // Force only if all outdated nodes are down. A running one would stop at the forced command, whereas it refuses the
-  // plain one like every other node.
+  // Force the feature level only if all outdated nodes are down. A running outdated node would stop when it applies
+  // `forceFeatureLevel`, whereas it refuses `setFeatureLevel` like every other node.
   const mayForce = passedOver.length > 0 && passedOver.every(nodeId => node.metadata.nodes.get(nodeId)?.isUp === false)
   const outcome = mayForce
     ? await node.propose({ do: 'forceFeatureLevel', level, passedOver })

@@ -1,6 +1,6 @@
 /**
- * The requests of `tidelog cluster recover`: the one that the command line sends, and the one with which a node surveys
- * the other surviving nodes.
+ * The requests of `tidelog cluster recover`: the one that the command line sends, and the survey with which a node asks
+ * the other surviving nodes for their replicas and the end of their metadata log.
  */
 import { diskId, nodeId, offset, segmentId } from '../../cluster/record-tables.ts'
 import {
@@ -26,9 +26,12 @@ const request = message({
     topic: nullableString,
     /** -1 for every partition of the topic that needs recovery. */
     partition: int32,
-    /** If false, only the plan is returned. */
+    /** Whether the operator has accepted the recovery plan. If false, the plan is only returned, not carried out. */
     isAccepted: bool,
-    /** The missing nodes in the plan that the operator accepted. Nothing is done if the set has changed since. */
+    /**
+     * The missing nodes in the recovery plan that the operator accepted. Recovery is refused if the set has changed
+     * since.
+     */
     missingNodes: array(nodeId),
   },
 })
@@ -38,7 +41,7 @@ const response = message({
   ...peerTable('recoverCluster'),
   body: {
     errorCode: int16,
-    /** Why there is no plan, or why it was not carried out. */
+    /** Why there is no recovery plan, or why the plan was not carried out. */
     refusal: nullableString,
     /** The node whose metadata the cluster continues with. */
     source: nodeId,
@@ -47,7 +50,7 @@ const response = message({
     /** Missing nodes of an earlier release, which must be upgraded before they return. */
     outdatedNodes: array(nodeId),
     losses: array(struct({ topic: string, partition: int32, kind: string, from: int64, to: int64 })),
-    /** The number of further losses that are not listed. */
+    /** The number of further lost offset ranges that `losses` does not list. */
     leftOut: int32,
   },
 })
@@ -59,7 +62,9 @@ export type RecoverResponse = Body<typeof response>
 const surveyRequest = message({
   name: 'SurveySurvivorRequest',
   ...peerTable('surveySurvivor'),
-  /** The response lists the replicas of these segments, and of all from `unknownFrom` on. */
+  /**
+   * The response lists the node's replicas of `segments`, and of all segments with an id of `unknownFrom` or higher.
+   */
   body: { segments: array(segmentId), unknownFrom: int64 },
 })
 

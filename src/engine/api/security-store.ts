@@ -13,10 +13,7 @@ export class SecurityStore {
     this.#propose = propose
   }
 
-  /**
-   * The state according to this node's metadata. It is a new object after the metadata has been restored from a
-   * snapshot.
-   */
+  /** The users, ACLs and quotas in this node's metadata. Restoring the metadata from a snapshot replaces the object. */
   get state(): SecurityState {
     return this.#state()
   }

@@ -7,7 +7,7 @@ export const behindGap: Refused = {
 }
 
 /**
- * Compares the message, which is all that distinguishes this error from others with the same code when it comes from
- * another node.
+ * Whether an append error is `behindGap`. Compares the message text, because in another node's response nothing else
+ * distinguishes it from other errors with the same code.
  */
 export const isBehindGap = ({ message }: Refused): boolean => message === behindGap.message

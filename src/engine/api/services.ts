@@ -21,11 +21,13 @@ export interface Sweeping {
  */
 export interface RelayStore {
   readonly limits: {
-    /** The interval between two objects, unless one reaches its maximum size sooner. */
+    /**
+     * The interval between two uploads of a relay object. An object that reaches its maximum size is uploaded sooner.
+     */
     readonly intervalMs: number
     readonly objectBytesMin: number
     readonly objectBytesMax: number
-    /** The minimum size of the part of an object that is meant for one node. */
+    /** A relay object carries data for a node only if that node's part has at least this many bytes. */
     readonly partBytesMin: number
   }
   /** Resolves to the key of the new object. */
@@ -102,7 +104,10 @@ export interface UploadService {
 /** Receives the files of a segment that another node has compacted. */
 export interface ReplicaReceiver {
   take(staged: Staged, piece: Piece): Promise<KafkaErrorName>
-  /** Confirms that this node has a complete replica, by returning its disk id and incarnation. Null if it has none. */
+  /**
+   * Confirms that this node has received the whole compacted segment, by returning the node's disk id and incarnation.
+   * Null if the node does not have the whole segment.
+   */
   vouch(staged: Staged, said: ReplicaConfirmation): Promise<{ diskId: DiskId; incarnation: number } | null>
 }
 

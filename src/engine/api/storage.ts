@@ -47,7 +47,10 @@ export interface Storage {
    * on a standalone broker.
    */
   readonly isLeased: boolean
-  /** Whether this node has had no lease for longer than an election or a short overload explains. */
+  /**
+   * Whether this node seems partitioned from the cluster: its lease expired longer ago than an election or a short
+   * overload explains.
+   */
   readonly isCutOff: boolean
   /** The cluster's agreed time, and which nodes' clocks are wrong. A standalone broker has none. */
   readonly clusterClock: ClusterClock | null
@@ -57,8 +60,8 @@ export interface Storage {
    * Brings this node's metadata up to the Raft leader's state at the time of the call. Returns false after a bounded
    * wait without a quorum. Always true on a standalone broker.
    *
-   * True proves that no other node had taken over the partitions that this node leads. A lease does not prove that,
-   * because the controller replaces a leader whose connection broke before its lease expires.
+   * True proves that no other node had taken over the partitions that this node leads. A lease does not prove this,
+   * because the controller replaces a disconnected leader without waiting for its lease to expire.
    */
   catchUp(): Promise<boolean>
   /**
@@ -85,7 +88,10 @@ export interface Storage {
    * in the background, and so does leadership if the leader is not a new replica.
    */
   reassign(id: TopicId, moves: readonly Move[]): Promise<readonly ChangeOutcome[]>
-  /** Removes all assignments of a topic. `UNSUPPORTED_VERSION` while a node runs an earlier release. */
+  /**
+   * Removes a topic's explicit replica assignments. Fails with `UNSUPPORTED_VERSION` while a node runs an earlier
+   * release.
+   */
   unassign(id: TopicId): Promise<ChangeOutcome>
   /**
    * Sets a topic's replication factor. The cluster chooses where and when replicas are added or removed. Changing the
@@ -103,11 +109,11 @@ export interface Storage {
    */
   configureTopic(id: TopicId, version: number, configs: ReadonlyMap<string, string>): Promise<KafkaErrorName | 'STALE'>
   /**
-   * Call before disabling tiered storage for a topic. Raises the feature level for that, and returns null on success or
-   * else the reason.
+   * Call before disabling tiered storage for a topic. Raises the cluster's feature level as needed. Returns null on
+   * success, or else why tiered storage cannot be disabled.
    */
   whyNoTopicLeavesStore(): Promise<string | null>
-  /** Why no topic can have `tidelog.flush=store`; null if topics can. */
+  /** Returns why diskless topics (`tidelog.flush=store`) are not possible in this cluster, or null if they are. */
   whyNotStored(): Promise<string | null>
   /** Allocates a block of producer ids that is never given out again. */
   allocateProducerIds(): Promise<{ readonly first: number; readonly count: number }>
@@ -123,7 +129,7 @@ export interface Storage {
   readRemotely(others: RemoteReplicas): void
   /** Receives the segments that other nodes have compacted. */
   readonly compactor: { readonly received: ReplicaReceiver }
-  /** What other nodes need from this one to repair a corrupt replica. */
+  /** Serves the requests of other nodes that are repairing a corrupt replica. */
   readonly integrity: RepairService
   /** Tiered storage, including the uploader that takes the controller's upload orders. Null without an object store. */
   readonly tiering: {
@@ -152,23 +158,23 @@ export interface Health {
   expectReplicas(topicName: string, replicas: number): void
   /** The replication factor that a topic is about to be given; 0 if no change is due. */
   replicasDue(topic: Pick<Topic, 'name' | 'replicationFactor'>): number
-  /** Problems and notes about the cluster's nodes. */
+  /** The health report's problems and warnings (notes) about the cluster's nodes. */
   findings(): Findings
-  /** Adds a source of `ownProblems`. */
+  /** Registers a function whose results `ownProblems` includes. */
   addProblems(source: () => readonly NodeProblem[]): void
   /** Problems that only this node knows of. */
   ownProblems(): readonly NodeProblem[]
-  /** Adds a source of `ownNotes`. */
+  /** Registers a function whose results `ownNotes` includes. */
   addNotes(source: () => readonly ClusterNote[]): void
-  /** The notes that only this node knows of. */
+  /** Warnings that leave the cluster healthy, and that only this node knows of. */
   ownNotes(): readonly ClusterNote[]
   /** The corrupt replicas of this node. */
   ownCorruption(): CorruptionReport
-  /** This node started from a backup, and has not yet corrected what the metadata says of its replicas. */
+  /** True if this node started from a backup and the metadata may still list replicas that the backup lacks. */
   readonly isRestoring: boolean
   /** Whether producers of diskless topics have waited a long time for the object store on this node. */
   readonly waitsForStore: boolean
-  /** A sentence for each worker thread or background task of this node that does not work. */
+  /** One error message for each failing worker thread or background task of this node. */
   readonly serviceFailures: readonly string[]
   /** Asks all nodes that are up for their corrupt replicas, and for other problems that only they know of. */
   askNodes(): Promise<{
@@ -176,11 +182,17 @@ export interface Health {
     readonly nodeProblems: readonly ClusterProblem[]
     readonly nodeNotes: readonly ClusterNote[]
   }>
-  /** Proposes a command of feature level 10. A node of an earlier release that is down does not block it. */
+  /**
+   * Proposes an operator's repair command, which needs feature level 10. A node of an earlier release that is down does
+   * not block the command.
+   */
   proposeRepair(command: Command): Promise<Outcome>
 }
 
-/** Tells what a restore from the object store brought back, and what a future restore would. */
+/**
+ * Reports how much of a partition the last restore from the object store recovered, and waits until a future restore
+ * would recover newer records.
+ */
 export interface History {
   /**
    * The partition's end offset at the cluster's last restore, or a later offset if that part of the log has since been
@@ -188,22 +200,22 @@ export interface History {
    */
   restoredEnd(id: PartitionId): Offset | null
   /**
-   * Seals the open segment and waits, without a timeout, until a restore from the object store would bring back the
-   * partition up to there. Returns true then, or immediately without an object store. Returns false if this node stops
-   * or loses the leadership.
+   * Seals the open segment and waits, without a timeout, until a restore from the object store would recover the
+   * partition up to that segment's end. Returns true then, or immediately without an object store. Returns false if
+   * this node stops or loses the leadership.
    */
   whenStored(id: PartitionId): Promise<boolean>
 }
 
 /** Reads segment replicas on other nodes. Each method returns null if none of `holders` supplied a result in time. */
 export interface RemoteReplicas {
-  /** Omitted if nothing is compacted or uploaded. */
+  /** Sends a request to another node. Omitted if no segments are compacted or uploaded. */
   readonly ask?: AskNode
   /** The transactions of the whole segment that contains the offset `within`. */
   transactions(id: PartitionId, holders: readonly NodeId[], within: Offset): Promise<SegmentTransactions | null>
   /**
-   * Pass `onRefusal` if a batch is known to exist at the offset. It receives the error of each holder that responds
-   * without that batch.
+   * Pass `onRefusal` if a batch is known to exist at the offset. The callback receives the error of each node in
+   * `holders` that responds without that batch.
    */
   read(
     id: PartitionId,
@@ -308,7 +320,7 @@ export interface QuorumMember {
 export interface Topic {
   readonly id: TopicId
   readonly name: string
-  /** Rises with every change of its configs and of its number of partitions. */
+  /** Rises with every change of the topic's configs or number of partitions. */
   readonly version: number
   /**
    * Whether this is one of Kafka's internal topics (`config/topic-names.ts`), which clients can neither write nor
@@ -331,7 +343,8 @@ export interface PartitionStore {
   /** Rises with every leader change, and when the same node leads again after being down. */
   readonly leaderEpoch: LeaderEpoch
   /**
-   * The nodes that have or will get replicas. Those that are to stay come first, starting with the preferred leader.
+   * The nodes that have or will get replicas. The preferred leader comes first, and nodes that a reassignment is
+   * removing come last.
    */
   readonly replicas: readonly NodeId[]
   /**
@@ -339,7 +352,7 @@ export interface PartitionStore {
    * from other nodes.
    */
   readonly inSyncReplicas: readonly NodeId[]
-  /** The replicas that actually exist, over all retained segments. */
+  /** Which replicas of the retained segments actually exist, and which are missing. */
   readonly redundancy: Redundancy
   /** The nodes that the partition was explicitly assigned to, preferred leader first. Empty if the cluster chooses. */
   readonly assignment: readonly NodeId[]
@@ -424,8 +437,8 @@ export interface PartitionStore {
    */
   transactionsIn(within: Offset): Promise<SegmentTransactions | null>
   /**
-   * False if certainly no aborted transaction has records in the segment at `from`. The caller can then skip
-   * `abortedIn`.
+   * Returns false if no aborted transaction can have records in the segment that contains `from`. The caller can then
+   * skip `abortedIn`.
    */
   mayHaveAborted(from: Offset): boolean
   /** Aborted transactions with records in [from, to), in order of their first offset: the list that Fetch 4+ carries. */
@@ -442,7 +455,7 @@ export interface PartitionStore {
    * record is that late. Unlike `findByTime`, it trusts the timestamps in batch headers.
    */
   offsetNearTime(timestampMs: number): Promise<Offset | null>
-  /** The record with the highest timestamp below the high watermark; the first one if several tie. */
+  /** The first record that has the highest timestamp among the records below the high watermark. */
   findMaxTimestamp(within?: Offset): Promise<FoundRecord | null>
   /** Advances the log start offset, and resolves when that is durable. */
   deleteRecords(before: Offset): Promise<{ readonly error: KafkaErrorName; readonly logStartOffset: Offset }>
@@ -522,8 +535,8 @@ export interface TransactionMarker {
   readonly coordinatorEpoch: number
   readonly isCommit: boolean
   /**
-   * The transaction's `transaction.version`, 1 by default. With 2 its records have a lower epoch than its marker, so a
-   * delayed marker cannot end the next transaction.
+   * The transaction's `transaction.version`, 1 by default. With version 2 the records have a lower producer epoch than
+   * their marker, so a delayed marker cannot end the next transaction.
    */
   readonly transactionVersion?: number
 }
@@ -540,13 +553,13 @@ export interface Batch {
    */
   readonly isOfOwnEpoch?: boolean
   /**
-   * Set for a marker that this broker created. Otherwise the batch's role in a transaction is read from the batch
-   * itself.
+   * Set for a transaction marker that this broker created. For other batches, the role in a transaction is read from
+   * the batch itself.
    */
   readonly transaction?: TransactionPart
   /**
-   * The deadline for the response to the producer, by the monotonic clock. The batch waits no longer than this under
-   * backpressure.
+   * The deadline for the response to the producer, by the monotonic clock. Backpressure holds the batch until then at
+   * most.
    */
   readonly untilMs?: number
   /** The batch's position among the batches of its connection, whose order is preserved. */
@@ -556,13 +569,13 @@ export interface Batch {
 /** Keeps the batches of one connection in order across retriable errors. */
 export interface BatchOrder {
   /**
-   * The same for all batches of the connection. `mayWait` means that a batch may be delayed to share a commit with
-   * later ones.
+   * Identifies the connection, so all of its batches share this value. `mayWait` means that a batch may be delayed to
+   * share a commit with later batches.
    */
   readonly order: { readonly id: number; readonly mayWait?: boolean }
   /** The error that this batch inherits from an earlier refused batch; null if it may be appended. */
   readonly refusal: Refused | null
-  /** Must be called at the moment of a refusal, before a later batch can be appended. */
+  /** Must be called as soon as this batch is refused, before a later batch can be appended. */
   refused(refusal: Refused): void
 }
 
@@ -613,7 +626,7 @@ export interface ReadRequest {
 export interface ReadOutcome {
   /**
    * NONE, OFFSET_OUT_OF_RANGE, CORRUPT_MESSAGE, KAFKA_STORAGE_ERROR, UNKNOWN_TOPIC_OR_PARTITION (deleted meanwhile),
-   * NOT_LEADER_OR_FOLLOWER, OFFSET_NOT_AVAILABLE (committed, and this node does not know it yet).
+   * NOT_LEADER_OR_FOLLOWER, OFFSET_NOT_AVAILABLE (this node has not yet learned that the offset is committed).
    */
   readonly error: KafkaErrorName
   /** Whole batches; the first may start below `from` (the client filters). Empty when `from` is the high watermark. */

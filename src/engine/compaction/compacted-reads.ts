@@ -13,8 +13,8 @@ import type { ReadOutcome, ReadRequest } from '../api/storage.ts'
 type Read = (request: ReadRequest) => ReadOutcome | Promise<ReadOutcome>
 
 /**
- * Calls `read` and removes empty batches from the result, except for another node that copies the segment and needs
- * them all.
+ * Calls `read` and removes empty batches from the result. They are kept if the reader is another node that replicates
+ * the segment, which needs every batch.
  */
 export function readWithRecords(record: Partition | null, request: ReadRequest, read: Read): ReturnType<Read> {
   const isCompacted = record !== null && segmentAt(record, request.from)?.sealReason === 'compaction'
@@ -23,7 +23,10 @@ export function readWithRecords(record: Partition | null, request: ReadRequest, 
   return withoutEmpty(read(seen), from => read({ ...seen, from }))
 }
 
-/** Adds `isReplaced` to a read's outcome. `before` is the partition's metadata record when the read began. */
+/**
+ * Adds the check `isReplaced` (has compaction replaced these records since?) to a read's outcome. `before` is the
+ * partition's metadata object when the read began.
+ */
 export function watchedForReplacement(
   outcome: ReturnType<Read>,
   from: Offset,

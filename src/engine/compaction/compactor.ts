@@ -93,11 +93,11 @@ const damagedAgainMs = 3_600_000
  */
 const storeRests = 4
 /**
- * The minimum interval between scans, even if a partition asks for an earlier one, because each scan visits all
+ * The minimum interval between scans for partitions to compact, even if one is due sooner, because each scan visits all
  * partitions.
  */
 const checkMsMin = 1000
-/** The delay before a retry after the partition's metadata record has changed concurrently. */
+/** The delay before a retry after a concurrent change of the partition's metadata. */
 const staleMs = 50
 /** The free disk space that must remain for the journal and other writers, in addition to the new segment. */
 const freeBytesMin = 64 << 20
@@ -108,11 +108,11 @@ export class Compactor {
   readonly received: CompactedReplicaReceiver
   readonly #deps: CompactorDeps
   readonly #settings: CompactionSettings
-  /** For each postponed partition, the time until which it is skipped. */
+  /** For each partition whose compaction is postponed, the time until which it is skipped. */
   readonly #postponed = new Map<string, number>()
-  /** For each partition, the last logged reason why a due round cannot begin. */
+  /** For each partition, the last logged reason why its compaction is due but cannot begin. */
   readonly #obstacles = new WeakMap<PartitionStore, string>()
-  /** How soon some partition needs the next scan, as of the last one. */
+  /** The delay until some partition may be due for compaction, as computed by the last scan. */
   #againMs = 0
   #timer: Timer | null = null
   /** The `log.cleaner.backoff.ms` with which the current idle period began; null while compaction is working. */
@@ -121,8 +121,8 @@ export class Compactor {
   #wake: (() => void) | null = null
   #isClosed = false
   /**
-   * Set after a round has waited for the object store in vain. Until this time no round uses the store, so that
-   * replicated topics are not starved.
+   * Set after a compaction round has failed waiting for the object store. Until this time no round uses the store, so
+   * that topics on local disks still get compacted.
    */
   #storeAgainMs = 0
 
@@ -181,8 +181,8 @@ export class Compactor {
 
   async #tidyUp(): Promise<void> {
     try {
-      // Discard an earlier incarnation's staged files only once the chain is current. A node can be registered while
-      // its metadata is still at its last snapshot, which lacks the segments that it compacted since.
+      // Delete compaction output left by an earlier process only once the segment chains are up to date. A registered
+      // node's metadata can still be at its last snapshot, which lacks the segments that the node compacted since.
       if (this.#deps.node().chain?.isCurrent === true) await this.#deps.replicas.staged.discardFormer()
       await this.received.sweep()
     } catch (error) {
@@ -214,11 +214,14 @@ export class Compactor {
     return dirtiest
   }
 
-  /** Returns null if no round is due or a due round cannot begin. Each reason for the latter is logged once. */
+  /**
+   * Plans the partition's next compaction round. Returns null if none is due, or if a due round cannot begin. Each
+   * reason why it cannot is logged once.
+   */
   async #planOf(topic: Topic, partition: PartitionStore, id: PartitionId): Promise<Plan | null> {
     const { onEvent, rewriting, node } = this.#deps
-    // If broker defaults made the topic compacted or tiered, no command has raised the feature level yet, and the
-    // topic's uploads wait for that.
+    // If broker defaults made the topic compacted or tiered, no command has raised the feature level yet. Raise it
+    // here, because the topic's uploads wait for that level.
     if (topic.settings.isTiered && rewriting !== undefined && node().metadata.featureLevel < diskless)
       await prepareStore(rewriting)
     const { plan, obstacle: why, againMs } = await prospectOf(this.#planning, topic.settings, partition, id)
@@ -239,8 +242,8 @@ export class Compactor {
   }
 
   /**
-   * The last batch of each producer. On a follower this comes from the log, because the replica's core forgets the
-   * producers at a restart.
+   * The last batch of each producer. A follower reads this from the log, because its replication state machine forgets
+   * the producers at a restart.
    */
   #producersOf(partition: PartitionStore, id: PartitionId): LastOfProducer[] {
     if (partition.isReady)
@@ -297,7 +300,7 @@ export class Compactor {
     if (isFatal(error) || isClosed(error)) throw error
     if (this.#isClosed) return null
     if (error instanceof SegmentDeleted) {
-      // A round can end this way without ever waiting, so an immediate retry would block the event loop.
+      // A round can fail with this error without awaiting any I/O, so an immediate retry would block the event loop.
       this.#postpone(id, staleMs)
       return null
     }
@@ -330,8 +333,8 @@ export class Compactor {
     if (this.#isClosed) throw new TidelogError('CLOSED', 'compaction stops with the node')
     const record = this.#deps.node().metadata.partition(id)
     const open = record?.chain.at(-1)
-    // A round continues across rolls, even though a replica learns of the next segment slightly later than the metadata
-    // does.
+    // Compaction continues across rolls, even though the local replica learns of the next segment slightly later than
+    // the metadata does.
     const goesOn = open !== undefined && writesToCache(open) && isReplica(open, this.#deps.node().peer)
     if (!partition.isReady && !goesOn) throw new SegmentDeleted()
   }
@@ -356,8 +359,8 @@ export class Compactor {
   }
 
   /**
-   * Distributes a new segment and swaps it in. If the command's outcome is unknown, the partition's metadata record
-   * shows whether it was applied.
+   * Sends a compacted segment to the other replicas and swaps it in for the old segments. If the command's outcome is
+   * unknown, the partition's metadata shows whether the command was applied.
    */
   async #replace(id: PartitionId, made: CompactedSegment, check: () => void): Promise<boolean> {
     this.#deps.replicas.staged.add({ partition: id, id: made.id, base: made.base })
@@ -365,7 +368,7 @@ export class Compactor {
     try {
       await given?.replicas.give(given.to).catch(async error => {
         given.replicas.end()
-        // No command has named the segment yet, so its files can be deleted.
+        // No metadata command refers to the new segment yet, so its files can be deleted.
         if (!isClosed(error)) await this.#discard(id, made)
         throw error
       })
@@ -376,9 +379,9 @@ export class Compactor {
   }
 
   /**
-   * Proposes the replacement until its outcome is known. A command applies to one version of the partition's metadata
-   * record. While a command's outcome is unknown and the record still has that version, the command may yet be applied
-   * and rely on the files here. So before the files are deleted, a no-op command raises the version.
+   * Proposes the swap of the compacted segment until the outcome is known. A command applies to one version of the
+   * partition's metadata. While the outcome is unknown and that version is current, the command may yet be applied and
+   * need the local files. So before the files are deleted, a no-op command raises the version.
    */
   async #propose(id: PartitionId, made: CompactedSegment, given: CompactedReplicaSender | null): Promise<boolean> {
     const { node, propose } = this.#deps
@@ -416,8 +419,8 @@ export class Compactor {
 
   /**
    * Whether the `old` segments may still be replaced. False if tiered storage was enabled or disabled for the topic
-   * meanwhile, because the new segment is then in the wrong place. Also false while a new leader may be requesting the
-   * producer state of the newest sealed segment, which it does by segment id.
+   * meanwhile, because the new segment is then in the wrong tier. Also false while a new leader may be requesting the
+   * producer state of the newest sealed segment, because that request names the segment's id.
    */
   #isWanted(
     { topicId, index }: PartitionId,
@@ -425,7 +428,8 @@ export class Compactor {
     old: readonly SegmentId[],
     target: 'disk' | 'store',
   ): boolean {
-    // Not while an old replica is corrupt: the contents of a lost seal file would then be lost on all replicas.
+    // Refuse while the local replica of an old segment is corrupt: if its seal file is lost, the swap would lose that
+    // file's contents on all replicas.
     if (old.some(id => this.#deps.replicas.checks?.isAvoided(id) === true)) return false
     const topic = this.#deps.topics().find(one => one.id === topicId)
     const partition = topic?.partitions[index]
@@ -435,8 +439,8 @@ export class Compactor {
       partition.lastStableOffset !== null
     if (old.at(-1) === chain.at(-2)?.id && !knowsProducers) return false
     if (topic?.settings.compacts !== true) return false
-    // A segment that returns from the object store gets the replicas of the open segment, but a diskless open segment
-    // has only a cache copy.
+    // A segment that moves from the object store back to disk inherits the open segment's replicas. A diskless open
+    // segment has none, only a cache copy.
     if (target === 'disk' && isDiskless(chain.at(-1) ?? {})) return false
     const isInPlace = (segment: Segment) =>
       ['stored', 'tiered'].includes(placeOf(segment, topic.settings)) === (target === 'store')
@@ -449,7 +453,10 @@ export class Compactor {
     return [{ nodeId, diskId, incarnation }, ...((await given?.vouched(version)) ?? [])]
   }
 
-  /** Prepares sending the new segment to the other live nodes that have the old ones. Null if there are none. */
+  /**
+   * Prepares sending the compacted segment to the other live nodes that have the old segments. Null if there are no
+   * such nodes.
+   */
   #senderFor(
     id: PartitionId,
     made: CompactedSegment,
@@ -465,7 +472,8 @@ export class Compactor {
   }
 
   /**
-   * Rejects if the node stops meanwhile. The staged files then stay, and the next start decides whether to keep them.
+   * Rejects if the node stops during the sleep. The compacted segment's files then stay, and the next start decides
+   * whether to keep them.
    */
   async #sleep(delayMs: number): Promise<void> {
     await new Promise<void>(resolve => {
@@ -481,8 +489,8 @@ export class Compactor {
 }
 
 /**
- * The segment whose replicas and quorum the new one inherits: the newest old segment, or the open segment if the data
- * returns from the object store.
+ * Returns the segment whose replicas and quorum the compacted segment inherits: the newest old segment, or the open
+ * segment if the data moves from the object store back to disk.
  */
 function modelOf(record: PartitionRecord | null, old: readonly SegmentId[]): Segment | undefined {
   const newest = record?.chain.find(({ id }) => id === old.at(-1))

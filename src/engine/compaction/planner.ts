@@ -32,11 +32,11 @@ export interface PlannerDeps {
 }
 
 export interface Prospect {
-  /** A round that is due and can begin. */
+  /** The plan of a compaction round that is due and can begin; otherwise null. */
   readonly plan: Plan | null
-  /** Why a round that is due cannot begin, for the operator. */
+  /** A message for the operator on why a compaction round is due but cannot begin. */
   readonly obstacle: string | null
-  /** After this delay the result may have changed even without new records. */
+  /** The delay after which compaction may become due even without new records. */
   readonly againMs: number
 }
 
@@ -44,7 +44,7 @@ export interface Prospect {
 const fetchesMax = 4
 const never = Number.POSITIVE_INFINITY
 
-/** Whether this node is the one that compacts the partition, and knows enough of its producers for that. */
+/** Whether this node is assigned to compact the partition and has the producer state that compaction needs. */
 export function compactsHere({ node, replicas }: PlannerDeps, partition: PartitionStore, id: PartitionId): boolean {
   const record = node.metadata.partition(id)
   const open = record?.chain.at(-1)
@@ -127,8 +127,8 @@ async function factsOf({ replicas }: PlannerDeps, segment: Segment, place: Place
   const end = segment.end as Offset
   const replica = replicas.find(id)?.replica
   let cleanedTo: number = base
-  // A compacted segment that is not on this disk counts as clean; it is not fetched just to check. A replica copied
-  // from another node has a `cleanedTo` of -1 in its seal file.
+  // A compacted segment that is not on this disk counts as clean; it is not fetched just to read its `cleanedTo`
+  // offset. A replica copied from another node has a `cleanedTo` of -1 in its seal file.
   if (segment.sealReason === 'compaction' && place === 'disk')
     cleanedTo = replica?.isFlushed ? ((await sealOf(replica))?.cleanedTo ?? base) : end
   // A segment that was compacted on disk and uploaded afterwards is compacted once more.
@@ -147,8 +147,8 @@ async function factsOf({ replicas }: PlannerDeps, segment: Segment, place: Place
 }
 
 /**
- * Returns why the old segments have too few usable replicas, or null. The new segment goes to the nodes that have the
- * old ones, so without enough of them the work would be wasted.
+ * Returns why the segments to compact have too few usable replicas, or null. The compacted segment goes to the nodes
+ * that have the old ones, so without enough such nodes the work would be wasted.
  */
 function whyTooFew({ node, replicas }: PlannerDeps, segments: readonly Segment[]): string | null {
   for (const { id, complete, ackQuorum } of segments) {
@@ -160,8 +160,8 @@ function whyTooFew({ node, replicas }: PlannerDeps, segments: readonly Segment[]
 }
 
 /**
- * Starts fetching the segments that this node lacks and returns the obstacle, or null if none is missing. A round needs
- * the log from its start, or a tombstone could be removed before the record that it deletes.
+ * Starts fetching the segments that this node lacks, and returns why compaction cannot begin yet. Null if none is
+ * missing. Compaction needs the log from its start, or a tombstone could be removed before the record that it deletes.
  */
 function fetchLacking(
   { node, replicas }: PlannerDeps,

@@ -1,8 +1,8 @@
 /**
- * Receives the segments that another node has compacted. Nothing refers to such a segment until the chain includes it.
- * From then on the cluster relies on this node's replica, so the node keeps files that it has confirmed (`vouch`) as
- * long as that can still happen. The command that adds the segment applies to one version of the partition's metadata
- * record. Once a later version exists without the segment, the command can never be applied.
+ * Receives the segments that another node has compacted. Once the segment chain includes such a segment, the cluster
+ * relies on this node's replica. So the node keeps files that it has confirmed (`vouch`) as long as the segment can
+ * still be added. The command that adds the segment applies to one version of the partition's metadata. Once a later
+ * version exists without the segment, the command can never be applied.
  *
  * The chain may also include the segment without this node's confirmation. The node then replicates it like any other
  * segment, under the same file names. From then on those files belong to the replica, and this class never writes,
@@ -37,21 +37,21 @@ interface Receiving {
   readonly staged: Staged
   heardMs: number
   /**
-   * The highest version of the partition's record for which this node has confirmed the files; -1 while they are
-   * incomplete.
+   * The highest version of the partition's metadata for which this node has confirmed the received files; -1 while they
+   * are incomplete.
    */
   version: number
   /** The completeness check in progress, if any. The files must not be written or removed meanwhile. */
   checking: Promise<boolean> | null
-  /** The number of piece writes in flight. The files must not be renamed or removed meanwhile. */
+  /** The number of writes to the received files in flight. The files must not be renamed or removed meanwhile. */
   writes: number
   /** True once removal of the files has begun, even if it failed. They are no longer written or confirmed. */
   isGivenUp: boolean
 }
 
 /**
- * The maximum number of segments received at a time; each sending node compacts one partition. Beyond it the sender
- * continues without this node.
+ * The maximum number of compacted segments received at a time; each sending node compacts one partition. Beyond this
+ * limit the sender continues without this node.
  */
 const receivingMax = 16
 const freeBytesMin = 64 << 20
@@ -105,8 +105,8 @@ export class CompactedReplicaReceiver {
   }
 
   /**
-   * Confirms that this node has a complete replica, by returning the disk id and incarnation to record for it. Null if
-   * it has none.
+   * Confirms that this node has received the whole compacted segment. Returns the disk id and incarnation to list for
+   * the replica, or null if the files are incomplete.
    */
   async vouch(staged: Staged, said: ReplicaConfirmation): Promise<{ diskId: DiskId; incarnation: number } | null> {
     const { store, node } = this.#deps
@@ -156,7 +156,7 @@ export class CompactedReplicaReceiver {
     }
   }
 
-  /** Deletes the received segments that the chain can no longer include. */
+  /** Deletes the received segments that can no longer be added to their partition's segment chain. */
   async sweep(): Promise<void> {
     const { store, replicas, node } = this.#deps
     const nowMs = store.io.clock.monotonicMs()
@@ -183,7 +183,7 @@ export class CompactedReplicaReceiver {
 
   async #removeAll(known: Receiving): Promise<void> {
     const { staged } = known
-    // If the removal fails, the next sweep treats the segment like one that was never completed.
+    // If the removal fails, the next `sweep` treats the segment as incompletely received.
     known.version = -1
     known.isGivenUp = true
     if (this.#deps.replicas.staged.has(staged.id)) await this.#deps.replicas.staged.discard(staged)
@@ -202,8 +202,8 @@ export class CompactedReplicaReceiver {
   }
 
   /**
-   * Makes a replica of this segment that is created during `work` wait until `work` ends. A deleted partition gets no
-   * new replicas.
+   * If a regular replica of this segment is created during `work`, the replica waits until `work` ends. A deleted
+   * partition gets no new replicas.
    */
   #beforeReplica<T>(staged: Staged, work: Promise<T>): Promise<T> {
     const { replicas, node } = this.#deps

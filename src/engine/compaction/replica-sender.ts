@@ -28,8 +28,9 @@ const pieceMsMax = 10_000
  */
 const bytesPerMsMin = 4096
 /**
- * Once enough nodes have responded, the others get the elapsed time again, plus this much. The limit is needed because
- * a node that was just partitioned still counts as alive for a while. A skipped node gets its replica later.
+ * Once enough nodes have responded, the sender waits for the rest as long again as it has already waited, plus this
+ * much. The limit is needed because a node that was just partitioned still counts as alive for a while. A skipped node
+ * gets its replica later.
  */
 const lateMsMin = 1000
 
@@ -52,8 +53,8 @@ export class CompactedReplicaSender {
   }
 
   /**
-   * Returns the replicas whose nodes confirm that they have the whole segment, and will keep it for a command made for
-   * this `version` of the partition's record.
+   * Returns the replicas whose nodes confirm that they have the whole segment, and will keep it while a command for
+   * this `version` of the partition's metadata can still add it.
    */
   async vouched(version: number): Promise<Replica[]> {
     const { bytes, checksum } = this.#made

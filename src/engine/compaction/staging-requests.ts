@@ -1,6 +1,7 @@
 /**
- * The requests that transfer a compacted segment to other nodes before the chain includes it. The sender sends the
- * files in pieces, then asks the receiver to confirm that it has the whole segment. Only nodes send these requests.
+ * The requests that transfer a compacted segment to other nodes before it is added to the segment chain. The sender
+ * sends the files in pieces, then asks the receiver to confirm that it has the whole segment. Only nodes send these
+ * requests.
  */
 import { diskId } from '../../cluster/record-tables.ts'
 import { bool, bytes, int16, int32, int64, message, uint32, uuid } from '../../wire/messages/schema.ts'
@@ -23,10 +24,7 @@ export const vouchApi = peerApi(
   message({
     name: 'VouchForCopyRequest',
     ...peerTable('vouchForCopy'),
-    /**
-     * `version` is the version of the partition's metadata record for which the command that adds this replica will be
-     * made.
-     */
+    /** `version` is the version of the partition's metadata to which the command that adds this replica will apply. */
     body: { ...about, version: int64, bytes: int64, checksum: uint32 },
   }),
   message({

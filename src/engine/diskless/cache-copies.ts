@@ -47,7 +47,7 @@ export async function evict(deps: DisklessDeps, segments: readonly JournalSegmen
     due.push(one)
   }
   if (isShort) rollLargest(deps, segments)
-  // A command applies to one version of the partition's record, so only one is sent for each partition at a time.
+  // A command applies to one version of the partition's metadata, so only one is sent for each partition at a time.
   const first = [...Map.groupBy(due, ({ partition }) => node().metadata.partition(partition))].slice(0, releasesMax)
   const releases = first.map(([record, [one]]) => {
     if (record === null || one === undefined) return null
@@ -64,5 +64,5 @@ function rollLargest(deps: DisklessDeps, segments: readonly JournalSegment[]): v
   for (const { partition } of open.slice(0, rollsMax)) deps.node().partitions.roll(partition, 'size')
 }
 
-/** Rolling a smaller segment frees too little space to justify an object and a metadata record. */
+/** Rolling a smaller segment frees too little space to justify an object and a metadata entry. */
 const rolledBytesMin = 1 << 20

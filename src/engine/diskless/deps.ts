@@ -11,15 +11,18 @@ export interface DisklessDeps extends TieringDeps {
   readonly corruptSegments: () => readonly SegmentId[]
   readonly storeCheck: StoreCheck
   /**
-   * Asks another node to put a test object. True if that succeeds and the node also sees `volume`, unless that is
-   * empty.
+   * Asks another node to put a test object into the object store. True if the put succeeds and that node also has
+   * `volume` mounted. An empty `volume` is not checked.
    */
   readonly probeAt: (nodeId: NodeId, volume: string, timeoutMs: number) => Promise<boolean>
-  /** An invariant is broken; the process must stop. */
+  /** Reports a broken invariant; the process must stop. */
   readonly fail: (error: unknown) => void
 }
 
-/** Resolves when any future restore will include this node's current metadata. There is no timeout. */
+/**
+ * Resolves when this node's current metadata is in the object store, so that any future restore includes it. There is
+ * no timeout.
+ */
 export function whenStored({ node, lifetime }: Pick<TieringDeps, 'node' | 'lifetime'>): Promise<void> {
   const { stored, metadata } = node()
   return lifetime.within(() => new Promise(resolve => stored.when(metadata.applied, resolve)))

@@ -27,7 +27,7 @@ import { JournalTakeovers } from './takeovers.ts'
 export interface DisklessFigures {
   /** Bytes that are appended but not acknowledged yet. */
   readonly waitingBytes: number
-  /** Bytes in the journal's numbered objects. */
+  /** Bytes in the journal's objects that have not been trimmed yet. */
   readonly journalBytes: number
   readonly cacheBytes: number
   readonly closedJournals: number
@@ -38,8 +38,8 @@ const checkMsMax = 1000
 /** The health report shows a problem once producers have waited this long. */
 const warnMs = 10_000
 /**
- * The journal is closed after the disk has been full for this long. A full disk cannot finish the cache copies for
- * upload, whereas a takeover needs none.
+ * The journal is closed after the disk has been full for this long. On a full disk the cache copies cannot be flushed
+ * for upload, whereas the takeover of a closed journal needs no cache copies.
  */
 const fullMsMax = 30_000
 const drainMsMax = 2000
@@ -58,7 +58,7 @@ export class DisklessService implements CacheWatcher {
   #timer: Timer | null = null
   #isStarted = false
   /**
-   * Whether the local metadata includes this node's registration, and so also every journal that was closed before it.
+   * Whether the local metadata includes this node's registration, and therefore every journal that was closed earlier.
    */
   #isCaughtUp = false
   #isLeaving = false
@@ -122,7 +122,10 @@ export class DisklessService implements CacheWatcher {
     return isStateless || journals.records.size > 0
   }
 
-  /** Why the store cannot fence writers. Null for a cluster with plain tiered storage, which needs no fencing. */
+  /**
+   * Why the object store cannot fence writers, or null. Always null for a cluster with plain tiered storage, which
+   * needs no fencing.
+   */
   get #unfitness(): string | null {
     return this.#usesJournals ? this.#deps.storeCheck.problem : null
   }
@@ -142,7 +145,10 @@ export class DisklessService implements CacheWatcher {
     return this.#volume !== null
   }
 
-  /** Before a graceful stop: the journal moves to the object store, so that its takeover needs no volume. */
+  /**
+   * Before a graceful stop, moves the journal from the `--journal-store` volume to the object store, so that its
+   * takeover needs no volume.
+   */
   async leaveVolume(): Promise<void> {
     if (this.#isLeaving) return
     const { clock, lifetime } = this.#deps
@@ -162,8 +168,8 @@ export class DisklessService implements CacheWatcher {
   }
 
   /**
-   * Why no topic can be diskless; null if topics can. Once the cluster has a journal, each writer tests its own store
-   * instead.
+   * Returns why the object store cannot support diskless topics, or null if it can. Once the cluster has a journal,
+   * each writer tests its own store instead.
    */
   async whyUnfit(): Promise<string | null> {
     const { node, storeCheck } = this.#deps
@@ -217,8 +223,8 @@ export class DisklessService implements CacheWatcher {
   }
 
   /**
-   * Where the journal should be. A node that is stopping or draining uses the object store, because its volume may
-   * disappear with it.
+   * Chooses between the volume and the object store for the journal. A node that is stopping or draining uses the
+   * object store, because its volume may disappear with the node.
    */
   #wantedPlace(): JournalPlace {
     const { node, nodeId, urgentStore } = this.#deps
@@ -238,7 +244,10 @@ export class DisklessService implements CacheWatcher {
     }
   }
 
-  /** Whether producers have waited at least `warnMs` for the store, or would have to because the store cannot fence. */
+  /**
+   * Whether producers have waited at least `warnMs` for the object store, or would have to because the store cannot
+   * fence writers.
+   */
   get isStalled(): boolean {
     return (this.#writer?.stillMs ?? 0) >= warnMs || this.#unfitness !== null
   }

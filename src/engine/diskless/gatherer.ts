@@ -1,10 +1,11 @@
 /**
- * Limits how much of this node's journal a takeover has to read:
+ * Trims this node's journal, to limit how much a takeover has to read. It gathers the committed batches of many small,
+ * numbered journal objects into one large "shared object":
  *
  *     committed ranges, read from the cache copies ──► put as a shared object ──► trimJournal ──► stored ──► delete what was trimmed
  *
- * A shared object is deleted when all of its segments are fully uploaded. Segments that hold the oldest shared object
- * for too long are rolled, so that they get uploaded.
+ * A shared object is deleted when all of its segments are fully uploaded. Segments that keep the oldest shared object
+ * in use for too long are rolled, so that they get uploaded.
  */
 import { backoffMs } from '../../base/backoff.ts'
 import { TidelogError } from '../../base/errors.ts'
@@ -31,9 +32,9 @@ export interface GathererHooks {
   readonly onError: (error: unknown) => void
 }
 
-/** Where a journal's numbered objects are. */
+/** The location of a journal's numbered objects: a volume or the object store. */
 export interface JournalPlace {
-  /** The volume's id as in the journal's metadata record, or empty for the object store. */
+  /** The volume's id as in the journal's metadata, or empty for the object store. */
   readonly id: string
   readonly store: ObjectStore
 }
@@ -44,19 +45,19 @@ interface Shared {
 }
 
 /**
- * Rolls start at this many shared objects. The remainder up to `sharedObjectsMax` is headroom while the rolled segments
- * are uploaded.
+ * At this many shared objects, the segments in the oldest ones are rolled. The remainder up to `sharedObjectsMax` is
+ * headroom while the rolled segments are uploaded.
  */
 const rollFromCount = 48
 const rollsMax = 256
 const pieceBytes = 2 << 20
-/** Gathering yields to the event loop after this many batch ranges. */
+/** Building a shared object yields to the event loop after this many batch ranges. */
 const rangesPerStep = 200
 const retryMs = 1000
 const keysMax = 1000
 /**
- * Gathering also starts at this many numbered objects. A volume receives hundreds of small objects a second; a takeover
- * reads each of them, and each occupies a file system block.
+ * A shared object is also built once this many journal objects have accumulated. A volume receives hundreds of small
+ * objects a second; a takeover reads each of them, and each occupies a file system block.
  */
 const gatherFromCount = 4096
 const untrimmedCountMax = 65_536
@@ -67,16 +68,16 @@ export class JournalTrimmer {
   readonly #journal: number
   readonly #hooks: GathererHooks
   readonly #ledger = new JournalLedger()
-  /** The shared objects that the journal's metadata record lists. */
+  /** The shared objects that the journal's metadata lists. */
   #shared: readonly Shared[] = []
   #from = 0
   #place: JournalPlace
-  /** Where the journal moves once all of it is gathered; null if no move is pending. */
+  /** Where the journal moves once all of its batches are in shared objects; null if no move is pending. */
   #nextPlace: JournalPlace | null = null
   #acknowledgedBelow = 0
   #newestHasRecords = false
   #gatheredBelow = 0
-  /** Since when an acknowledged object has been waiting to be gathered. */
+  /** Since when an acknowledged journal object has been waiting to be copied into a shared object. */
   #sinceMs: number | null = null
   #isWorking = false
 
@@ -98,8 +99,8 @@ export class JournalTrimmer {
   }
 
   /**
-   * Whether everything is trimmed but the newest object, which is always kept, still holds records. It can be deleted
-   * only after a later object is written.
+   * True if the journal is fully trimmed, but its newest object still holds records. The newest object is always kept,
+   * so it can be deleted only after a later one is written.
    */
   get keepsRecords(): boolean {
     return this.#newestHasRecords && this.#from === this.#acknowledgedBelow
@@ -121,8 +122,8 @@ export class JournalTrimmer {
   }
 
   /**
-   * Resolves when the journal's metadata record names `place` and needs no earlier numbered object. No object may be
-   * acknowledged meanwhile.
+   * Resolves when the journal's metadata names `place` as its location and needs no object in the former location. No
+   * journal object may be acknowledged meanwhile.
    */
   async moveTo(place: JournalPlace): Promise<void> {
     this.#nextPlace = place
@@ -150,7 +151,7 @@ export class JournalTrimmer {
     return { end: (chain && commitAsWriter(chain, id)) ?? segment.base, isFinal: false }
   }
 
-  /** The segment if it still needs the journal. Null if it is uploaded or deleted. */
+  /** Returns the segment if its records still depend on the journal. Null if the segment is uploaded or deleted. */
   #pending(id: SegmentId): JournalSegment | null {
     const { metadata } = this.#deps.node()
     const found = metadata.journals.segment(this.#journal, id)
@@ -250,8 +251,8 @@ export class JournalTrimmer {
   }
 
   /**
-   * Proposes `trimJournal` until it is applied. The version of the journal's record shows whether an attempt without a
-   * response was applied, and prevents a delayed duplicate from being applied.
+   * Proposes `trimJournal` until it is applied. The version of the journal's metadata shows whether an attempt without
+   * a response was applied, and prevents a delayed duplicate from being applied.
    */
   async #trim(from: number, shared: readonly Shared[], store: string): Promise<void> {
     const record = () => this.#deps.node().metadata.journals.records.get(this.#journal)

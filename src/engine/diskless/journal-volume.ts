@@ -12,7 +12,10 @@ import { type DisklessDeps, whenStored } from './deps.ts'
 
 /** A put that takes longer counts as failed. */
 const silentMs = 3000
-/** How long the volume is avoided after a failure, because each move back to it pauses producers. */
+/**
+ * How long the volume is avoided after a failure, because producers pause each time the journal moves back to the
+ * volume.
+ */
 const restMs = 30_000
 /** The size of the test write. It is large so that a nearly full volume fails the test. */
 const trialBytes = 1 << 20
@@ -26,7 +29,10 @@ export class JournalVolume {
   #mounted: MountedVolume | null = null
   #hasSeenId = false
   #trialMs = 0
-  /** The journals that a takeover still needed when the latest sweep began; null before the first sweep. */
+  /**
+   * The journals that the latest cleanup of the volume kept, because a takeover still needed them when it began. Null
+   * before the first cleanup.
+   */
   #spared: readonly number[] | null = null
 
   constructor(deps: DisklessDeps, volume: Volume, onChange: () => void) {
@@ -120,8 +126,8 @@ export class JournalVolume {
   }
 
   /**
-   * Deletes the objects, except seals, of journals that no takeover needs. The controller cannot do this, because it
-   * may not see this volume.
+   * Deletes from the volume the objects of journals that no takeover needs, except the seal objects that fence their
+   * writers. The controller cannot do this, because it may not have this volume mounted.
    */
   async sweep(): Promise<void> {
     const { node, clusterId } = this.#deps
@@ -137,7 +143,7 @@ export class JournalVolume {
         const garbage = entries.filter(entry => {
           const key = parseJournalKey(entry.key)
           const id = key?.clusterId === clusterId ? key.journal : undefined
-          // Keep journals with a later id: they began in metadata that this node does not have yet.
+          // Keep journals with a later id: they were created by metadata entries that this node has not applied yet.
           return id !== undefined && id < nextSegmentId && this.#isOver(id) && !isSeal(entry)
         })
         if (garbage.length === 0) continue
@@ -146,7 +152,7 @@ export class JournalVolume {
       }
       this.#spared = spared
     } catch (error) {
-      // The next check retries.
+      // After a store error, the next periodic check retries the cleanup.
       if (!isStoreError(error)) throw error
     }
   }

@@ -1,9 +1,9 @@
 /**
  * Writes this node's open journal. It puts the batches of the node's diskless segments into numbered objects, and
- * reports to the chain how far the store has them. `objects/journal/queue.ts` decides which batches are sent when;
- * `gatherer.ts` keeps the journal short.
+ * reports to the replication core (`chain/`) up to which offset they are stored. `objects/journal/queue.ts` decides
+ * which batches are sent when; `gatherer.ts` keeps the journal short.
  *
- * A journal begins in the object store, and can move between that and a volume:
+ * A journal begins in the object store, and can move between the store and a volume:
  *
  *     stop acknowledging ──► gather all, and name the new place in the trim ──► stored ──► put unacknowledged objects there
  *
@@ -30,8 +30,8 @@ import { type DisklessDeps, whenStored } from './deps.ts'
 import { type JournalPlace, JournalTrimmer } from './gatherer.ts'
 
 /**
- * `refuse` means that the store has stalled. Requests that wait for it must not use up the memory that other topics
- * need.
+ * Whether a batch may be appended. `refuse` means that the object store has stalled: requests that wait for the store
+ * must not use up the memory that other topics need.
  */
 export type Admittance = 'take' | 'wait' | 'refuse'
 
@@ -42,7 +42,7 @@ interface OpenSegment {
   end: Offset
   /**
    * The bytes that are in the journal but cannot be acknowledged until the metadata entry that opened the segment is in
-   * the object store. Null once it is.
+   * the object store. Null once that entry is stored.
    */
   heldBytes: number | null
   cancelWait: () => void
@@ -65,8 +65,8 @@ export class JournalWriter {
   readonly #queue: JournalQueue
   readonly #segments = new Map<SegmentId, OpenSegment>()
   /**
-   * Null during a move. A finished put is acknowledged only if this is still the same `JournalPlace` instance that it
-   * started with.
+   * The journal's location; null during a move. A finished put is acknowledged only if this is still the `JournalPlace`
+   * instance with which the put started.
    */
   #place: JournalPlace | null
   #heldBytes = 0
@@ -97,7 +97,7 @@ export class JournalWriter {
     return !this.#isStopped && this.#place?.id !== ''
   }
 
-  /** Begins a move if the journal is not where it should be. */
+  /** Starts moving the journal between the object store and the volume, if its wanted location has changed. */
   followPlace(): void {
     const wanted = this.#wanted()
     if (this.#isStopped || this.#place === null || this.#place.id === wanted.id) return
@@ -106,8 +106,8 @@ export class JournalWriter {
   }
 
   /**
-   * Writes to the new place only after the move is in the stored metadata, because a restore from older metadata would
-   * search for the journal in its former place.
+   * Writes to the new location only after the metadata in the object store includes the move, because a restore from
+   * older metadata would search for the journal in its former location.
    */
   async #moveTo(place: JournalPlace): Promise<void> {
     await this.gatherer.moveTo(place)
@@ -220,7 +220,10 @@ export class JournalWriter {
     closing().catch(error => this.#failed(error))
   }
 
-  /** Uses a timer even if an object is due immediately, so that the batches of one request share it. */
+  /**
+   * Schedules the next put of a journal object. Uses a timer even if the put is due immediately, so that the batches of
+   * one request share the object.
+   */
   #schedule(): void {
     const { dueMs } = this.#queue
     if (dueMs === null || this.#isStopped || dueMs >= (this.#timer?.dueMs ?? Number.POSITIVE_INFINITY)) return

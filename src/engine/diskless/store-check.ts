@@ -17,7 +17,8 @@ import type { TieringDeps } from '../tiering/deps.ts'
 const firstPauseMs = 50
 const pauseMsMax = 1000
 /**
- * How long a failed fencing test is remembered. It is repeated because an operator may fix a proxy while the node runs.
+ * How long a failed fencing test is remembered. The test is then repeated, because an operator may fix a proxy while
+ * the node runs.
  */
 const unfitForMs = 60_000
 
@@ -45,7 +46,10 @@ export class StoreCheck {
     return this.#unfit && `topics with tidelog.flush=store are stopped: ${this.#unfit.why}; ${fencingAdvice}`
   }
 
-  /** Resolves once both checks have passed. Rejects with `CLOSED` when `isWanted` returns false. */
+  /**
+   * Resolves once the object store is known to contain this cluster and to fence writers. Rejects with `CLOSED` when
+   * `isWanted` returns false.
+   */
   async whenPassed(isWanted: () => boolean): Promise<void> {
     for (let pauseMs = firstPauseMs; !this.isPassed; pauseMs = nextBackoffMs(pauseMs, pauseMsMax)) {
       if (!(await this.#passes())) await this.#deps.lifetime.sleep(pauseMs)
@@ -54,7 +58,8 @@ export class StoreCheck {
   }
 
   /**
-   * Returns why the store cannot fence, or null if it can. Rejects with the store's error if the test is inconclusive.
+   * Returns why the object store cannot fence writers, or null if it can. Rejects with the store's error if the test is
+   * inconclusive.
    */
   async whyUnfit(): Promise<string | null> {
     const unfit = this.#unfit

@@ -1,5 +1,6 @@
 /**
- * Detects that only this node cannot reach the object store, and then hands its work there to other nodes:
+ * Detects that this node cannot reach the object store while others can, and then hands its diskless partitions and
+ * Raft leadership to other nodes:
  *
  *     work is stalled ──► own probe fails, another node's succeeds (twice) ──► notify all nodes ──► close the journal, transfer Raft leadership
  *
@@ -24,11 +25,11 @@ import type { DisklessDeps } from './deps.ts'
 const checkMs = 1000
 /** The node probes the store after this many consecutive checks have found stalled work. */
 const waitingChecksMin = 3
-/** Long enough for three attempts. */
+/** The timeout of a test write to the object store, long enough for three attempts. */
 const probeMsMax = 4000
 /**
- * How often in a row this node's probe must fail while another node's succeeds. That also happens when the store
- * recovers for all nodes between the two probes, but only once.
+ * How often in a row this node's probe must fail while another node's succeeds, before work moves. Once is not enough,
+ * because the store may have recovered for all nodes between the two probes.
  */
 const strikesMin = 2
 /** How many possible writers, and how many voters, are asked to probe the store. */
@@ -38,8 +39,8 @@ export class StoreReachability {
   readonly #deps: DisklessDeps
   readonly #isWaiting: () => boolean
   /**
-   * A node that fails repeatedly is excluded for longer each time, with the same backoff as a disk that keeps filling
-   * up.
+   * A node that repeatedly fails to reach the store is excluded from diskless partitions for longer each time, with the
+   * same backoff as a disk that keeps filling up.
    */
   readonly #lasting = new FullDiskBackoff()
   #isOut = false
@@ -55,7 +56,10 @@ export class StoreReachability {
     this.#isWaiting = isWaiting
   }
 
-  /** Runs until the node has nothing to watch, or rejects with `CLOSED` when the node stops. */
+  /**
+   * Checks periodically that this node reaches the object store, as long as `isWanted` is true or the node is marked as
+   * unable to. Rejects with `CLOSED` when the node stops.
+   */
   async watch(isWanted: () => boolean): Promise<void> {
     while (isWanted() || this.#isOut) {
       await this.#deps.lifetime.sleep(checkMs)
@@ -91,7 +95,7 @@ export class StoreReachability {
   async #check(): Promise<void> {
     const { node, clock } = this.#deps
     this.#waitingChecks = this.#waits() ? this.#waitingChecks + 1 : 0
-    // Only if all nodes are upgraded: an earlier release would move the partitions back immediately.
+    // Hand over partitions only if all nodes are upgraded, because an earlier release would move them back immediately.
     const isSuspect = this.#waitingChecks >= waitingChecksMin && outdatedNodes(node().metadata, forwarding).length === 0
     const isAsked = this.#isOut || (isSuspect && !node().isAlone)
     if (!isAsked || (await this.probe())) {

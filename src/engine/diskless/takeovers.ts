@@ -1,7 +1,7 @@
 /**
  * Drives the takeover of closed journals (`objects/journal/takeover.ts`). It needs no order from the controller,
- * because every node ranks the live nodes for a journal in the same way. The first begins immediately, and each other
- * node begins once those before it have had their time.
+ * because every node ranks the live nodes for a journal in the same way. The first node begins immediately, and each
+ * other node begins after a delay proportional to its rank.
  */
 import { TidelogError } from '../../base/errors.ts'
 import type { NodeId } from '../../base/ids.ts'
@@ -31,8 +31,8 @@ const turnMs = 5000
 /** Concurrent takeovers are limited because each holds part of its journal in memory. */
 const underWayMax = 2
 /**
- * A store request is retried until the backoff would exceed this. The takeover then fails, and restarts after the delay
- * for this node's rank.
+ * A store request is retried until the backoff would exceed this. The takeover then fails, and restarts after a delay
+ * that depends on this node's rank among the candidates.
  */
 const retryMsMax = 1600
 const tellAgainMs = 60_000
@@ -97,9 +97,9 @@ export class JournalTakeovers {
   }
 
   /**
-   * Whether `--accept-data-loss` allows giving up a journal whose volume is missing. Only for a journal that was closed
-   * before this node started, because the flag may have been left on the command line. And only after every node that
-   * might see the volume has had its time.
+   * Whether `--accept-data-loss` allows giving up a journal whose volume is missing. The journal must have been closed
+   * before this node started, because the flag may have been left on the command line. Every node that might have the
+   * volume must also have had time to take the journal over.
    */
   #mayGiveUp({ id }: Journal, waitedMs: number): boolean {
     const { logs, node } = this.#deps
@@ -158,8 +158,8 @@ export class JournalTakeovers {
       if (!logs.settings.acceptDataLoss) throw new TidelogError('REFUSED', `${what}; ${advice}`)
     }
     const store = this.#retrying(urgentStore)
-    // Write objects only after this node's metadata is in the store. A node started from an old backup would reuse
-    // object names of the newer history, but its metadata is never stored, so it never writes them.
+    // Write objects only after this node's metadata is in the store. A node started from an old backup would reuse the
+    // names of objects written since that backup. Its metadata is never stored, so such a node never writes objects.
     const put: JournalStore['put'] = (...request) => stored.then(() => store.put(...request))
     const stores = {
       store: { ...store, put },

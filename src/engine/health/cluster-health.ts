@@ -50,9 +50,9 @@ export interface ClusterHealthDeps {
   readonly onEvent: (event: BrokerEvent) => void
 }
 
-/** Changes are collected for this long before all partitions are scanned for findings to log. */
+/** Cluster changes are collected for this long before all partitions are scanned for health warnings to log. */
 const logDelayMs = 3000
-/** The maximum number of lost ranges that are logged at a time. */
+/** The maximum number of lost offset ranges that are logged at a time. */
 const loggedMax = 1000
 
 export class ClusterHealth implements Health {
@@ -62,7 +62,7 @@ export class ClusterHealth implements Health {
   readonly #sources: (() => readonly NodeProblem[])[] = []
   readonly #noteSources: (() => readonly ClusterNote[])[] = []
   readonly #expected = new Map<string, number>()
-  /** The current findings that have already been logged. */
+  /** The health warnings and problems that still apply and have already been logged. */
   #logged: ReadonlySet<string> = new Set()
   readonly #logs: Debounce
   #wasSharing = false
@@ -137,7 +137,10 @@ export class ClusterHealth implements Health {
     return [...missing, ...this.#diskProblems(), ...this.#sources.flatMap(source => source())]
   }
 
-  /** Other nodes take over the partitions of a full node where they can, so only those that it still leads cannot be written. */
+  /**
+   * Reports a full disk. Other nodes take over the full node's partitions where they can, so only the partitions that
+   * it still leads cannot be written.
+   */
   #diskProblems(): NodeProblem[] {
     const { isDiskFull, node, storage } = this.#deps
     if (!isDiskFull()) return []
@@ -216,8 +219,8 @@ export class ClusterHealth implements Health {
   }
 
   /**
-   * Counts replicas in small steps and caches the counts in the census. A cluster view must be built in one step, and
-   * has little left to count if it is built soon after this.
+   * Counts replicas in small steps and caches the counts in `census`. The health report must be built without yielding
+   * to the event loop, so call this shortly before to leave it little to count.
    */
   async countReplicas(): Promise<void> {
     await this.#loggedTopics()
@@ -261,14 +264,17 @@ export class ClusterHealth implements Health {
 
 type Member = Pick<Node, 'peer' | 'metadata' | 'others' | 'isLive' | 'connectedPeers' | 'raft'>
 
-/** Such a node still follows its newer metadata. When it registers again, it is refused with advice. */
+/**
+ * A node that had joined before the cluster was restored from older backups still follows its newer metadata. After a
+ * restart its registration is refused, with advice for the operator.
+ */
 const restoredHint = ' (if it had joined, and this cluster was restored from older backups, restart it)'
 
 function memberProblems(node: Member): ClusterProblem[] {
   const { peer: self, metadata, others } = node
   if (others.length === 0) return []
-  // The controller's response registers a node before its own metadata log shows that. Until then its metadata is
-  // outdated or empty.
+  // A node is registered by the controller's response before its own metadata log has the registration. Until the log
+  // has it, the node's metadata is outdated or empty.
   const own = metadata.nodes.get(self.nodeId)
   if (own?.incarnation !== self.incarnation || own.diskId !== self.diskId) return [metadataBehind(self.nodeId)]
   const { membership } = node.raft

@@ -75,9 +75,9 @@ export interface ClusterView {
   }
   /** The bytes that must be copied before all sealed segments have all their replicas. */
   readonly missingBytes: number
-  /** Partitions whose open segment lacks a replica that no node has been given yet. */
+  /** The number of partitions whose open segment lacks a replica that is not assigned to any node yet. */
   readonly unplacedOpen: number
-  /** Partitions with records of which no replica is left. */
+  /** The number of partitions with records of which no replica is left. */
   readonly withLostRecords: number
   /** Most severe first. */
   readonly problems: readonly ClusterProblem[]
@@ -113,7 +113,8 @@ const named = (problems: readonly ClusterProblem[], topics: readonly Topic[], af
   problems.map(problem => withPlaces(problem, affectedMax > 0 ? topics : []))
 
 /**
- * For a partition that waits for a journal volume: it counts as under-replicated, but no node is reported as behind.
+ * The missing replicas of a partition that waits for a journal volume. The partition counts as under-replicated, but no
+ * node is reported as behind.
  */
 const onVolume: Lack = { ...nothing }
 
@@ -132,15 +133,15 @@ export function whyNotCaughtUp(view: ClusterView, self: NodeId): ClusterProblem[
   if (own.behind > 0) reasons.push(catchingUp(self, own))
   if (!own.isVoter && own.staysLearner !== true)
     reasons.push({ code: 'NOT_VOTING', message: `node ${self} does not vote yet` })
-  // Unplaced replicas count too, because this node may be about to get them.
+  // Replicas that are not assigned to a node yet count too, because this node may be about to get them.
   const unplaced = `${countText(view.unplacedOpen, 'partition')} an open segment with fewer replicas than wanted`
   if (view.unplacedOpen > 0) reasons.push({ code: 'COPIES_MISSING', message: unplaced })
   return reasons
 }
 
 /**
- * Takes time proportional to the number of partitions. With an `affectedMax` of 0 no topic is named, not even in
- * messages.
+ * Builds the health report, in time proportional to the number of partitions. With an `affectedMax` of 0 no topic is
+ * named, not even in messages.
  */
 export function viewCluster(
   storage: Viewed,
@@ -190,7 +191,7 @@ export function viewCluster(
   }
 }
 
-/** Removes the names of topics other than `topics` from the drains. */
+/** Removes from each node's drain progress the names of all topics that are not in `topics`. */
 function naming(drains: readonly Drain[], topics: readonly Topic[]): readonly Drain[] {
   if (drains.length === 0) return drains
   const names = new Set(topics.map(({ name }) => name))
@@ -200,7 +201,7 @@ function naming(drains: readonly Drain[], topics: readonly Topic[]): readonly Dr
   }))
 }
 
-/** Sums up the partitions of a cluster. */
+/** Sums up the health of all partitions: leaders, missing replicas and lost records. */
 class PartitionHealthSummary {
   readonly counts: ReadonlyMap<NodeId, Counts>
   readonly partitions = { total: 0, underReplicated: 0, withoutLeader: 0, tooFewInSync: 0 }
@@ -286,7 +287,7 @@ class PartitionHealthSummary {
     else if (hasTooFew) partitions.tooFewInSync++
     const waiting = this.#waitingForVolume
     const waitsForVolume = waiting.size > 0 && waiting.has(partitionKey({ topicId: id, index: partition.index }))
-    // No node can catch up with records that are on a volume.
+    // Records on a journal volume cannot be replicated, so no node is reported as catching up.
     const lack = waitsForVolume ? onVolume : lackOf(partition, wanted, this.#down)
     const corrupt = this.#corrupt.size === 0 ? undefined : this.#corrupt.get(`${name}-${partition.index}`)
     if (lack === nothing && leader >= 0 && !hasTooFew && corrupt === undefined) return

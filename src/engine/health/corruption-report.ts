@@ -31,7 +31,7 @@ export function reportOf(node: Node, byNode: ReplicasByNode): CorruptionReport {
   return { segments: [...segments.values()], silent: nodeIds.filter(nodeId => byNode.get(nodeId) === null) }
 }
 
-/** `mayName`: whether topics may be named. */
+/** Describes the corrupt replicas as health problems. The messages name topics only if `mayName` is true. */
 export function corruptionProblems({ segments, silent }: CorruptionReport, mayName: boolean): ClusterProblem[] {
   const problems: ClusterProblem[] = []
   const listed = (some: readonly CorruptSegment[], text: (one: CorruptSegment) => string) =>

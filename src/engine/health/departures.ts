@@ -112,7 +112,8 @@ export class NodeDepartures implements DepartureService {
     const command = { do: 'setNodeState', ...change, nowMs: this.#clock.nowMs() } as const
     const isSo = () => this.stateOf(change.nodeId) === change.state
     if (isSo()) return unchanged
-    // The higher feature level prevents a downgrade, so it is used only for a drain that needs it.
+    // Raising the feature level prevents a downgrade, so the higher level (`shrinking`) is used only for a drain that
+    // needs it.
     const level = whyNotState(node.metadata, command) === null ? elastic : shrinking
     const refusal = this.#whyNot(command, level) ?? (await this.#raiseLevel(level, change.state === 'lost'))
     const outcome = refusal ?? (await node.propose(command))
@@ -122,8 +123,9 @@ export class NodeDepartures implements DepartureService {
   }
 
   /**
-   * The metadata's refusal, extended by the command that removes its cause. If `min.insync.replicas` is also an
-   * obstacle, it is reported first, because a replication factor below it would refuse every write with acks=all.
+   * Returns why the metadata would refuse the node's state change, with the CLI command that removes the cause. If
+   * `min.insync.replicas` is also an obstacle, it is reported first, because a lower replication factor would then fail
+   * every write with acks=all.
    */
   #whyNot(command: CommandOf<'setNodeState'>, level: number): Refused | null {
     const { metadata } = this.#node()

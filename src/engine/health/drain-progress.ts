@@ -13,7 +13,7 @@ export type Observer = Pick<Node, 'metadata' | 'raft' | 'freeSpaceOf'>
 
 type Cause = readonly [Obstacle['code'], message: string]
 
-/** Scans all segments. */
+/** Computes the progress of a node's drain by scanning all segments. */
 export function drainOf(node: Observer, nodeId: NodeId, state: Drain['state']): Drain {
   const holdings = holdingsOf(node.metadata, nodeId)
   const { writes, open, pending, inJournal, bytesToCopy, bytesInStore } = holdings

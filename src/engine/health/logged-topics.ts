@@ -1,6 +1,6 @@
 /**
- * Finds the topics that may have findings for the broker log, in steps, so that a scan of all partitions does not block
- * the event loop.
+ * Finds the topics that may have health warnings for the broker log. Works in steps, so that a scan of all partitions
+ * does not block the event loop.
  */
 import { type Steps, WorkSliceCounter } from '../../io/steps.ts'
 import type { Topic } from '../api/storage.ts'
@@ -19,7 +19,7 @@ export function* loggedTopics(
     if (topic.settings.isMinInsyncSet && topic.settings.minInsyncReplicas === 1) found.add(topic.id)
     for (const partition of topic.partitions) {
       const segments = segmentsOf(topic, partition.index)
-      // The topic was deleted between two steps.
+      // The topic was deleted while this scan yielded to the event loop.
       if (segments < 0) break
       const { wanted, unreadable } = partition.redundancy
       if (wanted === 1 || unreadable.length > 0) found.add(topic.id)

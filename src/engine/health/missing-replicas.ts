@@ -23,8 +23,8 @@ export function lackOf(partition: PartitionStore, wanted: number, down: Readonly
   const { acknowledging, lacking, unplaced, unreadable } = partition.redundancy
   // No node can catch up with an open segment that is lost.
   if (unreadable.at(-1)?.end === null) return { missing: [...lacking.keys()], unplacedOpen: 0, unplaced }
-  // If the open segment has all its replicas, the other listed nodes are not behind: a reassignment is adding or
-  // removing them, or another node stands in for them.
+  // If the open segment has all its replicas, the partition's other replica nodes are not behind: a reassignment is
+  // adding or removing them, or another node replaces them.
   const replicas = acknowledging.length >= wanted ? acknowledging : partition.replicas
   const leaving = partition.move?.removing ?? []
   const behind = replicas.filter(nodeId => !acknowledging.includes(nodeId) && !leaving.includes(nodeId))
@@ -36,7 +36,10 @@ export function lackOf(partition: PartitionStore, wanted: number, down: Readonly
   return { missing, unplacedOpen, unplaced: Math.max(unplacedOpen, unplaced) }
 }
 
-/** Returns an empty string if the partition lacks nothing and has a leader. */
+/**
+ * Describes the partition's missing replicas for the operator. Returns an empty string if none is missing and the
+ * partition has a leader.
+ */
 export function whyLacking(partition: PartitionStore, wanted: number, lack: Lack, down: ReadonlySet<NodeId>): string {
   const { unreadable } = partition.redundancy
   const dead = lack.missing.filter(nodeId => down.has(nodeId))

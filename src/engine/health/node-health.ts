@@ -36,8 +36,8 @@ export const nodeHealthApi = peerApi(
     ...peerTable('nodeHealth'),
     body: {
       /**
-       * Set by a sender that cannot reach the object store. Asks whether the receiver can, and whether it sees
-       * `volume`, unless that is empty.
+       * Set by a sender that cannot reach the object store. Asks whether the receiver can reach the store and has
+       * `volume` mounted. An empty `volume` is not checked.
        */
       probesStore: tagged(20, 0, bool, false),
       volume: tagged(21, 0, string, ''),
@@ -64,7 +64,7 @@ export interface NodeHealth {
   readonly corruptReplicas: readonly CorruptReplica[]
   /** Why the node has stopped using the object store; null if it has not. */
   readonly storeProblem: string | null
-  /** The node started from a backup, and has not yet corrected what the metadata says of its replicas. */
+  /** True if the node started from a backup and the metadata may still list replicas that the backup lacks. */
   readonly isRestoring: boolean
   /** Whether the node's producers of diskless topics have waited a long time for the object store. */
   readonly waitsForStore: boolean

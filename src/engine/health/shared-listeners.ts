@@ -30,7 +30,7 @@ const addressText = ({ host, port }: SharedListener) => `${host.includes(':') ? 
 
 const sharedText = (shared: SharedListener) => `${listenerText(shared)} is shared at ${addressText(shared)}`
 
-/** The note names no nodes, so that it is not logged again when a node joins. */
+/** The message names no nodes, so that it stays the same and is not logged again when a node joins. */
 const noteText = (shared: SharedListener) =>
   `${sharedText(shared)}: its clients see one broker, ${sharedBrokerId}; Kafka's share consumers are not served there, but tidelog/queue is`
 

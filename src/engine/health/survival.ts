@@ -14,13 +14,13 @@ import { majorityOf } from '../../raft/membership.ts'
 export interface Tolerance {
   readonly nodes: number
   readonly machines: number
-  /** Null if no node has a rack configured. */
+  /** The number of racks that can be lost. Null if no node has a rack configured. */
   readonly racks: number | null
 }
 
 export interface Survival {
   readonly metadata: Tolerance
-  /** The tolerance of the least protected segment. Null if no record depends on a node's disk. */
+  /** The number of failures that the least protected segment survives. Null if no record depends on a node's disk. */
   readonly records: Tolerance | null
 }
 
@@ -48,7 +48,10 @@ export async function survivalOf(
   }
 }
 
-/** The distinct exposures of all retained segments. */
+/**
+ * For all retained segments, the distinct sets of running nodes that hold them, each with the number of node failures
+ * that would lose records.
+ */
 function* exposuresOfRecords({ topics }: Metadata, running: Running): Steps<Exposure[]> {
   const meter = new WorkSliceCounter()
   const found = new Map<string, Exposure>()
@@ -71,7 +74,10 @@ function* exposuresOfRecords({ topics }: Metadata, running: Running): Steps<Expo
   return [...found.values()]
 }
 
-/** One representative of each group of alike sealed segments whose records are only on disks. */
+/**
+ * Returns one segment from each group of sealed segments with the same replicas. Covers only segments whose records
+ * exist only on disks.
+ */
 function retainedKinds(partition: Partition): Segment[] {
   const sealed = groupsOf(partition)?.groups.map(({ first }) => first) ?? partition.chain.filter(needsReplicas)
   return sealed.filter(({ end }) => (end as number) > partition.logStartOffset)
@@ -90,8 +96,8 @@ function toleranceOf({ nodes }: Metadata, exposures: readonly Exposure[]): Toler
 }
 
 /**
- * How many failure domains can be lost, assuming that the largest fail first. A node with an unknown domain is counted
- * in the first one.
+ * How many failure domains (nodes, machines or racks) can be lost without losing the data, if the largest fail first. A
+ * node whose domain is unknown is assumed to fail with the first domain.
  */
 function domainsSurvived({ nodeIds, fatal }: Exposure, domainOf: (nodeId: NodeId) => string | null): number {
   const domains = Map.groupBy(nodeIds, domainOf)

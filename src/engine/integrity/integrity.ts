@@ -6,8 +6,8 @@
  *
  * A corrupt replica keeps serving its valid batches to other nodes, and its files stay until complete ones replace
  * them. So replicas that are corrupt in different places repair each other. A replica without a seal file cannot be
- * rebuilt in place. The chain's core replicates it again from scratch, and may discard the old files only after the
- * whole segment has been read once from the other replicas.
+ * rebuilt in place. The replication core (`chain/`) copies it again from scratch, and may discard the old files only
+ * after the whole segment has been read once from the other replicas.
  *
  * None of this state is persisted. After a restart the core calls `mayCount` before it reports a sealed replica as
  * complete again, and the replica is verified then.
@@ -34,14 +34,17 @@ import { ReplicaGone, ReplicaVerifier } from './verifier.ts'
 interface Case {
   readonly partition: PartitionId
   readonly id: SegmentId
-  /** Null if the replica is missing, or the chain's core is replicating it again from scratch. */
+  /** Null if the replica is missing, or is being replicated again from scratch. */
   replica: SegmentReplica | null
   /** A description of the corruption; null while it is only suspected. */
   why: string | null
-  /** Whether the chain's core has marked the replica as damaged and waits for the decision of `whatOfDamaged`. */
+  /**
+   * Whether the replication core has marked the replica as damaged and waits for `whatOfDamaged` to decide whether to
+   * keep its files.
+   */
   isDamagedInCore: boolean
   mayDiscard: boolean
-  /** What stopped the last repair. */
+  /** The error for the unavailable batch that stopped the last repair attempt. */
   blocked: BatchUnavailable | null
   /**
    * The result of the last search for records that neither a replica nor the object store can supply, and the offset
@@ -104,10 +107,11 @@ export class ReplicaIntegrity implements ReplicaChecks, RepairService {
     await Promise.all([this.#scrubbing, ...this.#working])
   }
 
-  // ── calls from the chain's core and from readers
+  // ── calls from the replication core and from readers
 
   lacks(partition: PartitionId, id: SegmentId): void {
-    // A backup that is older than the metadata is not corrupt; `recovery/restored-node.ts` corrects the metadata.
+    // A node restored from a backup that is older than the metadata lacks replicas, but is not corrupt.
+    // `recovery/restored-node.ts` corrects the metadata.
     if (this.#deps.node().awaitsNewGeneration) return
     const stored = this.#deps.replicas.find(id)
     if (stored !== undefined && this.#standingOf(id) === 'damaged') this.whatOfDamaged(id)
@@ -128,8 +132,8 @@ export class ReplicaIntegrity implements ReplicaChecks, RepairService {
   mayCount(id: SegmentId, isFromEarlierIncarnation: boolean): boolean {
     const { replica, log } = this.#deps.replicas.find(id) ?? {}
     if (replica === undefined || log === undefined) return false
-    // A new replica counts only once it is flushed to its segment file. So a new disk fills at the flusher's pace, and
-    // is complete when health reports it so.
+    // A new replica counts as complete only once it is flushed to its segment file. So a new disk fills at the
+    // flusher's pace, and really has all data when the health report says so.
     const node = this.#deps.node()
     const segment = node.partitions.segmentRecord({ topicId: log.topicId, index: log.index }, id)
     if (!replica.isFlushed && segment !== null && !isReplica(segment, node.peer)) return false
@@ -167,9 +171,12 @@ export class ReplicaIntegrity implements ReplicaChecks, RepairService {
     )
   }
 
-  // ── cases
+  // ── tracking of suspect and corrupt replicas
 
-  /** Returns the repair case of a replica, and opens one if necessary. Null if this node has no such replica. */
+  /**
+   * Returns the repair state of a suspect or corrupt replica, and creates that state if necessary. Null if this node
+   * has no such replica.
+   */
   #open(id: SegmentId | null): Case | null {
     const stored = id === null ? undefined : this.#deps.replicas.find(id)
     if (id === null || stored === undefined) return null
@@ -181,7 +188,7 @@ export class ReplicaIntegrity implements ReplicaChecks, RepairService {
     const unknown = { why: null, blocked: null, search: null, toldWhyNot: null, timer: null }
     const found: Case = { partition, id, replica, ...unknown, isDamagedInCore: false, mayDiscard: false, attempts: 0 }
     this.#cases.set(id, found)
-    // Start from a timer, never inside the step of the core that called.
+    // Start the repair from a timer, because the caller may be in the middle of a step of the replication core.
     this.#retry(found, 0)
     return found
   }
@@ -264,12 +271,15 @@ export class ReplicaIntegrity implements ReplicaChecks, RepairService {
     if (!isClosed(error)) this.#deps.fail(error)
   }
 
-  // ── one attempt
+  // ── one repair attempt
 
-  /** Advances the repair case as far as is possible now. The caller retries unless the case has ended. */
+  /**
+   * Advances the verification and repair of a replica as far as is possible now. The caller retries until the replica
+   * is no longer in `#cases`.
+   */
   async #advance(found: Case): Promise<void> {
     const { replicas, node } = this.#deps
-    // Before the first lease the metadata may be older than the disk.
+    // Wait until this node has had its first lease, because until then its metadata may be older than its disk.
     if (node().chain?.isCurrent !== true) return
     if (found.replica !== replicas.find(found.id)?.replica) found.replica = null
     if (found.why === null && found.replica !== null && this.#segmentOf(found) !== null)
@@ -279,8 +289,8 @@ export class ReplicaIntegrity implements ReplicaChecks, RepairService {
     const sources = this.#sourcesOf(found, segment)
     if (!sources.exist) throw new TidelogError('REFUSED', 'the segment has no other replica')
     if (segment.end === null) return sources.askForRoll()
-    // A cache copy is not repaired. The next change of the partition's metadata record evicts it, so a roll is
-    // requested to cause one.
+    // A cache copy is not repaired. The next change of the partition's metadata evicts the copy, so request a roll to
+    // cause such a change.
     if (found.replica?.isCache === true && !isReplica(segment, node().peer)) {
       node().partitions.roll(found.partition, 'replicas wanted')
       return
@@ -397,7 +407,7 @@ export class ReplicaIntegrity implements ReplicaChecks, RepairService {
     this.#verifier.check(replica)
   }
 
-  /** Throttles to the rate at which the chain's core copies segments. */
+  /** Throttles the repair to the byte rate at which missing replicas are copied between nodes. */
   async #sleepFor(bytes: number): Promise<void> {
     await this.#lifetime.sleep((bytes * 1000) / this.#deps.node().settings.chain.repairBytesPerSecond)
   }

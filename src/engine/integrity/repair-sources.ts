@@ -93,8 +93,8 @@ export class RepairSources {
   }
 
   /**
-   * Finds a valid seal file, or the producer state at the segment's base offset. Rejects if neither is available now,
-   * because a seal file without producer state would hide aborted transactions.
+   * Finds a valid seal file for the rebuilt replica, or else the producer state at the segment's base offset. Rejects
+   * if neither is available now, because a seal file without producer state would hide aborted transactions.
    */
   async known(): Promise<RebuildOptions['known']> {
     const segment = this.#segment

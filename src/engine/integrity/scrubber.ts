@@ -16,9 +16,11 @@ export interface Findings {
   suspect(id: SegmentId): void
 }
 
-/** The delay before the first pass, because a node that has just started has more urgent work for its disk. */
+/**
+ * The delay before the first scrub of the disk, because a node that has just started has more urgent work for its disk.
+ */
 const firstPassMs = 60_000
-/** Opening a replica and reading its seal file counts as this many bytes. */
+/** For throttling, opening a replica and reading its seal file counts as this many bytes. */
 const bytesPerReplica = 16 * 1024
 /** Shorter throttling delays are accumulated until they reach this. */
 const waitMsMin = 10
@@ -39,7 +41,7 @@ export class DiskScrubber {
     this.#findings = findings
   }
 
-  /** Rejects with `CLOSED` when the node stops. */
+  /** Scrubs the disk repeatedly. Rejects with `CLOSED` when the node stops. */
   async run(): Promise<void> {
     const { scrub, store } = this.#deps
     if (scrub === undefined || scrub.bytesPerSecond === 0) return

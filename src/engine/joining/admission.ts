@@ -54,7 +54,7 @@ async function decide({ node, clusterId, known }: Admitter, request: JoinRequest
   if (unreachable !== null) return { is: 'unreachable', why: unreachable }
   if ((await raiseLevelPastDownNodes(node, elastic)) !== null) return oldRelease(outdatedNodes(node.metadata, elastic))
   const outcome = await node.propose({ do: 'takeNodeId', diskId, wanted, known: withReservedId(node, known()) })
-  // On `wait` the node retries, and the checks above report the reason if it persists.
+  // On `wait` the joining node retries. If the cause persists, the checks above report it then.
   if (!outcome.ok) return { is: outcome.error === 'INVALID' ? 'refused' : 'wait', why: outcome.message }
   const nodeId = outcome.value as NodeId
   const nodes = known().filter(other => other.nodeId !== nodeId)
@@ -68,19 +68,23 @@ async function decide({ node, clusterId, known }: Admitter, request: JoinRequest
 function formerNodeAt({ metadata, connectedPeers, peer }: Node, { address, diskId }: JoinRequest): NodeId {
   const running = [peer, ...connectedPeers].map(({ nodeId }) => nodeId)
   const records = [...metadata.peers]
-  // This disk has joined before, and `takeNodeId` gives a repeated join the same id.
+  // This disk has joined before, and the `takeNodeId` command gives it the same node id again.
   if (records.some(([, record]) => record.diskId === diskId)) return anyNode
   const isThere = ([nodeId, { host, port }]: (typeof records)[number]) =>
     host === address?.host && port === address.port && metadata.nodes.has(nodeId) && !running.includes(nodeId)
   return records.find(isThere)?.[0] ?? anyNode
 }
 
-/** The headroom below the reserved id, because other nodes may be joining concurrently, each taking the next id. */
+/**
+ * `sharedBrokerId` is reserved once the highest node id is this close to it, because other nodes may be joining
+ * concurrently, each taking the next id.
+ */
 const joiningMax = 100
 
 /**
- * Prevents a new node from getting `sharedBrokerId`: a new id is above all known ones, so listing that id as known
- * skips it. The command itself cannot do this, because every release must apply it with the same result.
+ * Prevents a new node from getting `sharedBrokerId`, by adding that id to the known nodes: a new node's id is above all
+ * known ones. The `takeNodeId` command cannot skip the id itself, because every release must apply it with the same
+ * result.
  */
 function withReservedId({ metadata }: Node, known: readonly PeerAddress[]): readonly PeerAddress[] {
   const used = [...metadata.nodes.keys(), ...metadata.removedNodes.keys(), ...metadata.peers.keys()]
@@ -88,7 +92,10 @@ function withReservedId({ metadata }: Node, known: readonly PeerAddress[]): read
   return gap > 0 && gap <= joiningMax ? [...known, { nodeId: sharedBrokerId, host: '', port: 0 }] : known
 }
 
-/** A node that has just died counts as up until its lease expires, so its replacement is told to wait. */
+/**
+ * The response to a join that requests an id in use. A node that has just died counts as up until its lease expires, so
+ * its replacement is told to wait.
+ */
 function idInUse(node: Node, nodeId: NodeId): JoinResponse {
   const isRunning = [node.peer, ...node.connectedPeers].some(peer => peer.nodeId === nodeId)
   return isRunning ? runningNode(nodeId) : { is: 'wait', why: `node ${nodeId} still counts as up` }

@@ -23,9 +23,9 @@ export type ContactResponse = JoinResponse | { readonly is: 'silent'; readonly w
 
 export interface JoinOptions {
   readonly clock: Clock
-  /** One function for each address of `--join`. None of them rejects. */
+  /** For each address of `--join`, a function that sends the join request there. None of them rejects. */
   readonly contacts: readonly (() => Promise<ContactResponse>)[]
-  /** Called with the reason for waiting, each time that it changes. */
+  /** Called with the reason why the join is waiting, whenever that reason changes. */
   readonly onWait: (until: string) => void
   readonly isStopped: () => boolean
 }
@@ -46,7 +46,10 @@ export async function joiningDiskId(disk: Disk, random: Random): Promise<DiskId>
   return diskId
 }
 
-/** Returns null if the node is stopped first. Rejects with `CONFIG` if the cluster refuses the node. */
+/**
+ * Repeats the join request until the cluster admits this node. Returns null if the node is stopped first. Rejects with
+ * `CONFIG` if the cluster refuses the node.
+ */
 export async function untilAdmitted({ clock, contacts, onWait, isStopped }: JoinOptions): Promise<Admitted | null> {
   let said = ''
   let unreachableSinceMs: number | null = null

@@ -32,7 +32,7 @@ export const loadPeersFile = (disk: Disk) => loadWhole(disk, path, peersTable)
 /** Returns null if the node has never learned of nodes beyond those in its settings. */
 export async function loadKnownNodes(disk: Disk, identity: NodeIdentity): Promise<readonly PeerAddress[] | null> {
   const saved = await loadPeersFile(disk)
-  // Ignore a file that an abandoned join left behind before this directory founded its own cluster.
+  // Ignore a peers file left by an abandoned join, after which this data directory founded its own cluster.
   return saved !== null && [noDisk, identity.diskId].includes(saved.joiningAs) ? saved.nodes : null
 }
 
@@ -46,7 +46,7 @@ export interface KnownNodesDeps {
   readonly self: PeerAddress
   /** The other nodes listed in `--peers`. */
   readonly founders: readonly PeerAddress[]
-  /** The other nodes at startup: those in the file, or else the founders. */
+  /** The other nodes at startup: those in the peers file, or else those in `--peers`. */
   readonly atStart: readonly PeerAddress[]
   readonly onChange: (others: readonly PeerAddress[]) => void
   readonly onFailure: (error: unknown) => void
@@ -78,8 +78,8 @@ export class KnownNodes {
   /** Call whenever the metadata has changed. */
   follow(node: Member): void {
     const { metadata, peer } = node
-    // Ignore metadata from before this start: it may be older than the file, and a backup's metadata has the addresses
-    // of the original cluster.
+    // Ignore metadata from before this start: it may be older than the peers file, and a backup's metadata has the
+    // addresses of the original cluster.
     const isCurrent = metadata.nodes.get(peer.nodeId)?.incarnation === peer.incarnation && !node.awaitsNewGeneration
     if (!isCurrent || metadata.featureLevel < elastic) return
     this.#publish(node)
@@ -93,7 +93,7 @@ export class KnownNodes {
     if (this.#isUnsaved) this.#saving ??= this.#save()
   }
 
-  /** Resolves when no write of the file is in progress. */
+  /** Resolves when no write of the peers file is in progress. */
   async settled(): Promise<void> {
     await this.#saving
   }

@@ -1,6 +1,6 @@
 /**
- * Refuses to start a cluster node without its cluster options. It would have no inter-node port, and would wait for a
- * quorum forever.
+ * Refuses to start a cluster node without its cluster options. The node would have no inter-node port, and would wait
+ * for a quorum forever.
  */
 import { TidelogError } from '../../base/errors.ts'
 import type { NodeIdentity } from '../../cluster/identity.ts'

@@ -1,7 +1,8 @@
 /**
- * Gives a data directory that the cluster refuses a new disk id, and keeps its files
- * (docs/internals/decisions/0074-a-refused-disk-rejoins.md). No vote, acknowledgement or replica of the old disk counts
- * for the new one. At its first start the node offers the cluster the data that only it has (`recovery/take-back.ts`).
+ * Assigns a new disk id to a data directory that the cluster refuses, and keeps its files
+ * (docs/internals/decisions/0074-a-refused-disk-rejoins.md). No vote, acknowledgement or replica under the old disk id
+ * counts for the new one. At its first start the node offers the cluster the data that no other node has
+ * (`recovery/take-back.ts`).
  */
 
 import { TidelogError } from '../../base/errors.ts'
@@ -50,8 +51,8 @@ export async function rejoin(
 }
 
 /**
- * Treats the directory as a backup, because no other node has newer state. A rejoin that the cluster has not accepted
- * is undone, since no disk would be left to accept it.
+ * Treats the data directory as a backup, because no other node has newer state. A rejoin that the cluster has not
+ * accepted yet is undone, since no intact node is left to accept it.
  */
 export function continueAsBackup(disk: Disk, identity: NodeIdentity): Promise<NodeIdentity> {
   const diskId = isRejoining(identity) ? journalDiskOf(identity) : identity.diskId
@@ -59,8 +60,8 @@ export function continueAsBackup(disk: Disk, identity: NodeIdentity): Promise<No
 }
 
 /**
- * Records the refusal on disk, which allows `tidelog rejoin` to change the directory, and returns an error that advises
- * it. A stateless node records nothing, because it does not need its directory.
+ * Records on disk that the cluster has refused this data directory, which allows `tidelog rejoin` to change it. Returns
+ * an error that recommends that command. A stateless node records nothing, because it does not need its directory.
  */
 export async function noteRefusal(
   disk: NodeDisk | null,
@@ -76,8 +77,8 @@ export async function noteRefusal(
 
 /**
  * Decides how a node that has lost state continues, after an operator has accepted the loss. `answers` has the
- * responses of the other known nodes, with null for one that is unreachable or empty. Any intact node knows more than
- * this one, so this one rejoins. If no node is intact, the directories are treated as backups from different times.
+ * responses of the other known nodes, with null for one that is unreachable or empty. If any node is intact, its state
+ * is newer, so this node rejoins. Otherwise all data directories are treated as backups from different times.
  */
 export function afterLostState(
   answers: readonly (Pick<NodeFacts, 'hasLostState'> | null)[],

@@ -44,7 +44,7 @@ export interface AppendAdmissionDeps {
   readonly room: AppendCapacity
   /** This node's leader epoch. Null if another node leads, in which case a refused batch is retried there. */
   readonly ownEpoch: () => LeaderEpoch | null
-  /** Whether the partition accepts this batch now. If not, this is called again when `room` signals capacity. */
+  /** Whether the partition accepts this batch now. If not, the check is repeated when `room` signals free capacity. */
   readonly isOpenFor: (batch: Batch) => boolean
   readonly take: (batch: Batch, acks: Acks, resolve: Resolve) => void
   /** An invariant is broken; the process must stop. */
@@ -82,7 +82,7 @@ export class AppendAdmission {
   /** Batches that are being validated, and those queued behind them. */
   readonly #validations = new OrderedQueue<ValidationResult>()
   #waiting: Waiting[] = []
-  /** When a waiting batch was last taken. */
+  /** When a waiting batch last left the queue to be appended. */
   #movedMs = Number.NEGATIVE_INFINITY
   #waitTimer: Timer | null = null
   #stopListening: (() => void) | null = null
@@ -100,8 +100,8 @@ export class AppendAdmission {
   }
 
   /**
-   * Whether a batch follows a refused batch of the same producer. This matters if the log has no state for that
-   * producer.
+   * Whether a batch follows a refused batch of the same producer. If the log has no state for that producer, only this
+   * check detects the sequence gap.
    */
   isAfterMissed(header: BatchHeader): boolean {
     const at = this.#missed.isEmpty ? null : this.#moment()
@@ -168,8 +168,8 @@ export class AppendAdmission {
   }
 
   /**
-   * Queues a batch for validation. Batches behind one that is being validated wait for it, even if they need no
-   * validation themselves.
+   * Queues a batch for validation. Later batches wait for it to keep their order, even if they need no validation
+   * themselves.
    */
   #validateFirst(batch: Batch, acks: Acks, resolve: Resolve): void {
     const bytes = batch.bytes.length
@@ -195,8 +195,8 @@ export class AppendAdmission {
     const validating = gate.pass(
       batch.bytes.length,
       async () => this.#end ?? validateRecords(batch, this.#deps.settings(), clock.nowMs(), compute),
-      // Wait until the deadline only if validation is mandatory. A batch that can be stored without it should not delay
-      // its producer.
+      // Wait for a decompression slot until the request's deadline only if validation is mandatory. A batch that can be
+      // stored without validation should not delay its producer.
       needsFullValidation(settings, batch.header) && batch.untilMs !== undefined ? batch.untilMs - checkMs : null,
     )
     return validating.then(

@@ -1,4 +1,7 @@
-/** Appends to one partition: a batch is admitted in order (`admission.ts`), handed to the chain's core, and its outcome is reported. */
+/**
+ * Appends to one partition: a batch is admitted in order (`admission.ts`), handed to the replication core (`chain/`),
+ * and its outcome is reported.
+ */
 
 import { queueMicrotask } from '../../base/fake-timers.ts'
 import type { Offset } from '../../base/ids.ts'
@@ -51,8 +54,8 @@ export class PartitionAppends {
   }
 
   /**
-   * Calls `waiter` when the log or the writer may have capacity again. The call is deferred, because inside a step the
-   * core's state does not yet reflect its queued events.
+   * Calls `waiter` when the log or the segment's writer may have capacity again. The call is deferred to a microtask,
+   * because in the middle of a step the replication core has not yet applied its queued events.
    */
   #onRoom(waiter: () => void): () => void {
     let isDue = false
@@ -121,7 +124,7 @@ export class PartitionAppends {
   }
 
   /**
-   * Sets `mayResend` on the refusal of an unwritten batch if the cause is transient. Too few replicas count as
+   * Sets `mayResend` on the error for an unwritten batch if the cause is transient. NOT_ENOUGH_REPLICAS counts as
    * transient if all nodes are connected, because the replicas are then only slow.
    */
   #unwritten(refusal: Refused): Refused {
@@ -134,7 +137,7 @@ export class PartitionAppends {
     const { node, clock } = this.#state.deps
     const { producerId, producerEpoch } = batch.header
     if (this.#admission.isAfterMissed(batch.header)) {
-      // If the core has state for the producer, it detects sequence gaps itself.
+      // If the replication core has state for the producer, the core detects sequence gaps itself.
       const isKnown = node.chain !== null && producerOf(node.chain, this.#state.id, producerId)?.epoch === producerEpoch
       if (!isKnown) {
         resolve(behindGap)
@@ -150,7 +153,8 @@ export class PartitionAppends {
     const { recordCount, lastOffsetDelta, crc, maxTimestamp, baseSequence } = header
     const bytes = batch.bytes.length
     const transaction = batch.transaction ?? transactionPart(header, batch.bytes)
-    // A transactional batch is never delayed, because the transaction's next step waits for it.
+    // A transactional batch is never delayed to share a commit with later batches, because the transaction's next step
+    // waits for it.
     const mayWait = batch.place?.order.mayWait === true && transaction === null
     const payload = new ProducedBatchPayload(header, batch.bytes, mayWait)
     const base = acks === 0 ? this.#state.logEndOffset : (0 as Offset)
@@ -177,8 +181,8 @@ export class PartitionAppends {
     this.#state.log.store.appended.records += recordCount
     this.#state.log.store.appended.bytes += bytes
     if (acks !== 0) return
-    // With acks=0 the append succeeds now and the request's memory is reused, so pin the bytes until the core has
-    // written them.
+    // With acks=0 the append succeeds now and the request's memory is reused, so pin the bytes until they are written
+    // to the log.
     payload.keep()
     resolve(this.#accepted(base, appendTimeMs))
   }

@@ -38,11 +38,12 @@ export class DecompressionLimit {
   }
 
   /**
-   * Runs `task` once a slot is free and returns its result, or null if no slot became free in time. With `untilMs`, for
-   * a batch whose memory the request budget already bounds, the task waits until then regardless of the limits.
+   * Runs `task` once a decompression slot is free and returns its result, or null if no slot became free in time. With
+   * `untilMs`, the task waits until that time and ignores the limits on bytes and waiting time. Pass it for a batch
+   * whose memory the request budget already bounds.
    */
   async pass<T>(bytes: number, task: () => Promise<T>, untilMs: number | null = null): Promise<T | null> {
-    // A batch that alone exceeds the limit is still accepted if no other is here.
+    // A batch that alone exceeds the byte limit is still accepted if no other batch is waiting or being validated.
     if (untilMs === null && this.#bytes > 0 && this.#bytes + bytes > withinBudget('ceiling', this.#limits.bytesMax))
       return null
     this.#bytes += bytes

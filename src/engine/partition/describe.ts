@@ -1,4 +1,4 @@
-/** What a partition reports about itself to admin requests, metrics and the HTTP API. Nothing is read from disk for it. */
+/** Describes a partition for admin requests, metrics and the HTTP API, without reading from disk. */
 import type { NodeId, Offset } from '../../base/ids.ts'
 import { producersOf } from '../../chain/queries.ts'
 import { uploadedEnd } from '../../chain/segment.ts'
@@ -8,7 +8,10 @@ import type { ActiveProducer, SegmentFacts, Tiers } from '../api/storage.ts'
 import type { LegacySegmentTimestamps } from './legacy-timestamps.ts'
 import type { PartitionState } from './state.ts'
 
-/** Excludes segments below the log start offset, which are about to be deleted. Kafka does not count them either. */
+/**
+ * The size of the partition on this node's disk. Like Kafka, excludes segments below the log start offset, which are
+ * about to be deleted.
+ */
 export function storedBytesOf(state: PartitionState): number {
   let bytes = 0
   for (const segment of state.log.replicas) {

@@ -11,10 +11,13 @@ import type { ReadOutcome, ReadRequest } from '../api/storage.ts'
 /** A batch's offset delta is an int32. */
 const batchOffsetsMax = 0x7fff_ffff
 
-/** The part of a segment that the object store has is not in the gap. */
+/**
+ * Whether an offset is among the lost records that an operator has given up. The uploaded part of such a segment is not
+ * lost.
+ */
 export const isInGap = (segment: Segment, offset: Offset) => isGivenUp(segment) && offset >= uploadedEnd(segment)
 
-/** The end offset of the gap that `segment` is part of. */
+/** The end offset of the range of given-up records that `segment` is part of. */
 function endOfGap({ chain }: Partition, segment: Segment): Offset {
   let end = segment.end as Offset
   for (let at = chain.indexOf(segment) + 1; at < chain.length && isInGap(chain[at] as Segment, end); at++) {
@@ -24,9 +27,9 @@ function endOfGap({ chain }: Partition, segment: Segment): Offset {
 }
 
 /**
- * Returns the first records after the gap, because some clients stall if a fetch returns only empty batches. If there
- * are none yet, returns an empty batch that moves the consumer to the gap's end; otherwise it would never reach the end
- * of the log.
+ * Returns the first records after a range of given-up offsets, because some clients stall if a fetch returns only empty
+ * batches. If there are none yet, returns an empty batch that moves the consumer past the range; otherwise the consumer
+ * would never reach the end of the log.
  */
 export async function readAfterGap(
   { record, segment }: { readonly record: Partition; readonly segment: Segment },

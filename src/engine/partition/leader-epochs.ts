@@ -45,8 +45,8 @@ export function epochOf(log: EpochLog, offset: Offset): LeaderEpoch | -1 {
 
 /**
  * Whether a leader may have been replaced without its knowledge within the last `windowMs`. A leader that hands over
- * voluntarily seals its segment and opens the next in one step. An empty segment leaves only a gap in the write epochs,
- * so its end counts as a takeover.
+ * voluntarily seals its segment and opens the next in one step. An empty segment disappears from the segment chain and
+ * leaves only a gap in the write epochs, so such a gap counts as a takeover.
  */
 export function hasRecentTakeover(
   chain: readonly Pick<Segment, 'leaderEpoch' | 'writeEpoch' | 'sealReason' | 'createdAtMs'>[],

@@ -1,8 +1,8 @@
 /**
  * Determines the true timestamps of segments written by release 0.1.0. That release trusted the maximum timestamp in a
- * batch's header, from which some clients omit their newest records. So the segment, its index and the headers may
- * state a lower maximum than the records have. The records are scanned, once per process, before the segment is deleted
- * by age or a timestamp lookup relies on it.
+ * batch's header, which some clients compute without their newest records. So the segment, its index and the headers
+ * may state a lower maximum than the records have. The records are scanned, once per process, before the segment is
+ * deleted by age or a timestamp lookup relies on it.
  */
 import { TidelogError } from '../../base/errors.ts'
 import type { Offset, SegmentId } from '../../base/ids.ts'
@@ -50,8 +50,8 @@ export class LegacySegmentTimestamps {
   }
 
   /**
-   * Scans the records if they may be newer than the segment states, and returns whether it did. The caller must pin the
-   * segment with `holding`.
+   * Scans the segment's records if their timestamps may exceed its stated maximum, and returns whether a scan ran. The
+   * caller must pin the segment with `holding`.
    */
   async settle(segment: SegmentReplica): Promise<boolean> {
     if (!(await this.#isDoubtful(segment))) return false
@@ -86,7 +86,7 @@ export class LegacySegmentTimestamps {
     return next !== null && next.base === segment.end ? next.createdAtMs : this.#log.store.io.clock.nowMs()
   }
 
-  /** Scans the whole segment. Concurrent callers share one scan. */
+  /** Scans the whole segment for its records' true timestamps. Concurrent callers share one scan. */
   async ask(segment: SegmentReplica): Promise<TimestampScan> {
     let asking = this.#asking.get(segment.id)
     if (asking === undefined) {

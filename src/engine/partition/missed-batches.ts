@@ -1,8 +1,8 @@
 /**
  * Remembers refused batches of idempotent producers until they are retried. A partition with state for a producer
- * detects a sequence gap itself. A partition without that state accepts any first sequence number. It would accept the
- * second of two pipelined batches after refusing the first for lack of replicas or capacity. The retry of the first
- * would then be out of order, or be mistaken for a duplicate and lost.
+ * detects a sequence gap itself, but one without that state accepts any first sequence number. Such a partition would
+ * accept the second of two pipelined batches after refusing the first for lack of replicas or capacity. The retry of
+ * the first would then be out of order, or be mistaken for a duplicate and lost.
  */
 
 import { BoundedMap } from '../../base/bounded-map.ts'
@@ -57,7 +57,10 @@ export class RefusedProducerBatches {
     this.#missed.set(producerId, { epoch: producerEpoch, sequence: baseSequence, ...at })
   }
 
-  /** Whether a batch follows one that is still missing. The missing batch is forgotten when its retry arrives. */
+  /**
+   * Whether a batch follows a refused batch of its producer that has not been retried yet. The refused batch is
+   * forgotten when its retry arrives.
+   */
   isAfterMissed({ producerId, producerEpoch, baseSequence }: BatchHeader, at: Moment): boolean {
     const missed = baseSequence < 0 ? undefined : this.#missed.get(producerId)
     if (missed === undefined) return false

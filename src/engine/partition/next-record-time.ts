@@ -15,12 +15,12 @@ import {
 } from '../../wire/record-batch.ts'
 import type { PartitionStore } from '../api/storage.ts'
 
-/** The result if the next record has not been written yet. */
+/** The value that `nextRecordTime` returns if the next record has not been written yet. */
 export const noNextRecord = Number.POSITIVE_INFINITY
 
 /**
- * After skipping this many batches, the timestamp of the current batch is returned. The next record is not older than
- * that.
+ * The search for a consumer's next record skips at most this many batches, then returns the current batch's timestamp.
+ * The next record is not older than that.
  */
 const skippedMax = 64
 

@@ -1,6 +1,7 @@
 /**
- * One partition as requests see it, on any node of a cluster. Each job has a file beside this one: appends, rolls, reads, lookups,
- * transactions and retention. They share `state.ts` and do not know this class, which creates them and passes changes on to them.
+ * One partition as request handlers see it, on any node of a cluster. Appends, rolls, reads, lookups, transactions and
+ * retention each have a helper class in this folder. The helpers share `state.ts` and do not depend on this class,
+ * which creates them and notifies them of changes.
  */
 
 import type { LeaderEpoch, NodeId, Offset } from '../../base/ids.ts'
@@ -44,7 +45,10 @@ export class Partition implements PartitionStore {
   readonly topicId: PartitionId['topicId']
   readonly index: number
   readonly #state: PartitionState
-  /** Each helper is created on first use, because most of ten thousand partitions get no request soon after a start. */
+  /**
+   * Each helper is created on first use, because on a node with ten thousand partitions most get no request soon after
+   * a start.
+   */
   #madeTimes: LegacySegmentTimestamps | null = null
   #madeAppends: PartitionAppends | null = null
   #madeRolls: SegmentRoller | null = null
@@ -89,7 +93,10 @@ export class Partition implements PartitionStore {
     return new PartitionRetention(this.#state, this.#times)
   }
 
-  /** An instance created after the close accepts no batch, because its `append` checks for the close first. */
+  /**
+   * A `PartitionAppends` created after the partition was closed accepts no batch, because its `append` first checks for
+   * that.
+   */
   get #appends(): PartitionAppends {
     this.#madeAppends ??= new PartitionAppends(this.#state, this.#rolls)
     return this.#madeAppends
@@ -333,7 +340,7 @@ export class Partition implements PartitionStore {
 
   // ── rolls and retention
 
-  /** Seals the open segment now and opens the next, unless it is empty. Resolves when the roll is complete. */
+  /** Seals the open segment now and opens the next. An empty segment stays open. Resolves when the roll is complete. */
   seal(): Promise<void> {
     return this.#rolls.seal()
   }

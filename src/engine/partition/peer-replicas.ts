@@ -1,7 +1,7 @@
 /**
  * Reads segments of which a partition's leader has no replica. That happens if the cluster has more nodes than
  * replicas, because each segment has its own replica set. Reads and timestamp lookups go to a node that has the
- * segment, over the connections between nodes. That node responds from its own replica, whichever node leads.
+ * segment, over the connections between nodes. That node responds from its own replica, even if it is not the leader.
  */
 import type { LeaderEpoch, NodeId, Offset } from '../../base/ids.ts'
 import { emptyRope } from '../../base/rope.ts'

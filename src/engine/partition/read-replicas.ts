@@ -1,6 +1,6 @@
 /**
- * Decides which followers may serve a partition's consumers (KIP-392). The leader knows how far each follower has
- * replicated, and a follower knows whether it is still connected. Safety depends on neither check, because every node
+ * Decides which followers may serve a partition's consumers (KIP-392). The leader checks how far each follower has
+ * replicated, and a follower checks that it is still connected. Safety depends on neither check, because every node
  * serves only records that it knows to be committed.
  */
 import type { NodeId, Offset } from '../../base/ids.ts'
@@ -28,8 +28,8 @@ export function isReadReplica({ node, last, leader }: PartitionState): boolean {
 }
 
 /**
- * Excludes earlier releases, which refuse fetches on followers. Also excludes nodes that may not lead, which are
- * draining or not advertised to clients.
+ * Whether consumers may fetch from this node as a follower. Excludes earlier releases, which refuse such fetches. Also
+ * excludes nodes that may not lead, because they are draining or not advertised to clients.
  */
 function takesConsumers(node: Node, nodeId: NodeId): boolean {
   const record = node.metadata.nodes.get(nodeId)

@@ -13,8 +13,8 @@ import { type Miss, readRemote } from './remote-reads.ts'
 import type { PartitionState } from './state.ts'
 
 /**
- * This many offsets at the end of a partition may all be transaction markers, so checking them is worth a request to
- * the object store.
+ * Up to this many offsets at the end of a partition may all be transaction markers. For a consumer this close to the
+ * end, finding the exact time lag is worth a request to the object store.
  */
 const markersAtEndMax = 4
 
@@ -79,8 +79,8 @@ export class PartitionReads {
     if (segment?.state !== 'sealed') return this.#outcome('KAFKA_STORAGE_ERROR')
     const replica = deps.replicas.find(segment.id)?.replica
     if (replica === undefined || request.from >= replica.nextOffset) return this.#outcome('REPLICA_NOT_AVAILABLE')
-    // A replica that is damaged without missing data has batches that are each valid but together do not match the
-    // segment's checksum, so none can be trusted.
+    // If a replica is marked as damaged but misses no data, its batches are each valid but together do not match the
+    // segment's checksum. None of them can be trusted.
     const hasLost = replica.holes.length > 0 || replica.progress.suspect
     if (!hasLost && node.chain?.segments.get(replica.id)?.standing === 'damaged')
       return this.#outcome('CORRUPT_MESSAGE')
@@ -113,8 +113,8 @@ export class PartitionReads {
   }
 
   /**
-   * Falls back to other replicas or the object store after a failed local read. Another node's request just gets the
-   * error, because that node tries the other sources itself.
+   * Falls back to other replicas or the object store after a failed local read. If another node sent the request, it
+   * gets the error instead and tries the other sources itself.
    */
   #missed(request: ReadRequest, miss: Miss): Promise<ReadOutcome> | ReadOutcome {
     // A read that failed because the partition was deleted is not a disk error.
@@ -146,12 +146,15 @@ export class PartitionReads {
     }
   }
 
-  /** Like `nextRecordTime`. Returns null if the record cannot be read. */
+  /**
+   * Returns the timestamp of the next record that a consumer at `offset` would receive (`nextRecordTime`). Null if the
+   * record cannot be read.
+   */
   async timeOf(offset: Offset, partition: Readable): Promise<number | null> {
     const { tieredReads, node, id, logStartOffset, highWatermark } = this.#state
     if (this.#state.isClosed || offset < logStartOffset || offset >= highWatermark) return null
-    // Lag is requested constantly and object store requests cost money, so the segment's creation time serves as an
-    // approximation.
+    // Consumer lag is requested constantly and object store requests cost money, so the segment's creation time
+    // approximates the record's timestamp.
     const isOnlyInStore = tieredReads?.covers(offset) === true && node.partitions.readLimit(id, offset).kind !== 'here'
     if (isOnlyInStore && highWatermark - offset > markersAtEndMax)
       return segmentAt(this.#state.record ?? { chain: [] }, offset)?.createdAtMs ?? null

@@ -1,7 +1,7 @@
 /**
- * Rebuilds the producer state, as a new leader's last resort if no replica of the previous segment has it. It replays
- * the partition's batches, local or remote, from the newest point at which the state is known: the end of an uploaded
- * segment, the end of a gap, or the log start offset.
+ * Rebuilds the producer state, as a new leader's last resort if no replica of the previous segment has that state.
+ * Replays the partition's batches, local or remote, from the newest point at which the state is known: the end of an
+ * uploaded segment, the end of a range of given-up records, or the log start offset.
  */
 import { TidelogError } from '../../base/errors.ts'
 import type { Offset, SegmentId } from '../../base/ids.ts'

@@ -36,14 +36,14 @@ export type ValidationResult = { readonly error: 'NONE'; readonly batch: Batch }
 export const recordErrorsMax = 100
 
 /**
- * A compressed batch's records are inspected if its header's maximum timestamp is more than this before its arrival.
- * Some clients leave their newest records out of that maximum. Those records carry the client's current time, so in an
- * uninspected batch they are at most this much newer than the header says. That is negligible for retention, and
+ * A compressed batch's records are inspected if the maximum timestamp in its header precedes its arrival by more than
+ * this. Some clients leave their newest records out of that maximum. Those records carry the client's current time, so
+ * in an uninspected batch they are at most this much newer than the header says. That is negligible for retention, and
  * timestamp lookups allow for it.
  */
 export const headerLagMsMax = 5000
 
-/** Whether the batch's records must be inspected because its header is not enough. */
+/** Whether the batch's records must be inspected, because checking its header is not enough. */
 export function needsValidation(settings: TopicSettings, header: BatchHeader, nowMs: number): boolean {
   // A transaction marker is created by the broker and needs no validation.
   if (header.attributes & controlBit) return false
@@ -156,8 +156,8 @@ async function timeBatch(
 }
 
 /**
- * Corrects the header's maximum timestamp to `found`. A higher stated value is kept unless it is in the future: batches
- * that once had a log append time look like that, and are retained by that time.
+ * Sets the header's maximum timestamp to `found`, the records' true maximum. A higher value in the header is kept
+ * unless it is in the future: a batch that once had a log append time has such a value, and retention goes by it.
  */
 function withMaxTimestamp(batch: Batch, settings: TopicSettings, nowMs: number, found: number): Batch {
   const { bytes, header } = batch
@@ -238,7 +238,7 @@ function repack({ bytes }: Batch, codec: Codec, body: Rope, maxTimestamp: number
   const packed = ropeOf(head, ...body.chunks)
   head.writeInt32BE(packed.length - batchPrefixBytes, 8)
   head.writeInt16BE((head.readInt16BE(21) & ~codecMask) | codecs.indexOf(codec), 21)
-  // Correct the maximum, because some clients state their last record's timestamp there.
+  // Correct the header's maximum timestamp, because some clients put their last record's timestamp there.
   writeInt64(head, maxTimestamp, 35)
   head.writeUInt32BE(crc32cOfRope(packed, batchCrcFrom, packed.length), 17)
   return { header: readBatchHeader(head), bytes: packed }

@@ -1,6 +1,7 @@
 /**
- * Caches each partition's redundancy (`cluster/redundancy.ts`) until its metadata record or a node changes. Metadata
- * requests, metrics and health therefore take time proportional to the number of partitions, not segments.
+ * Caches which replicas each partition has and lacks (`cluster/redundancy.ts`), until the partition's metadata or a
+ * node changes. Metadata requests, metrics and health therefore take time proportional to the number of partitions, not
+ * segments.
  */
 import type { Partition } from '../../chain/segment.ts'
 import type { Metadata } from '../../cluster/metadata.ts'
@@ -14,8 +15,8 @@ export class RedundancyCache {
   #known = new WeakMap<Partition, Redundancy>()
   #nodes: NodeStates = new Map()
   /**
-   * `#fingerprint` identifies the node states that `#known` was computed for. `#seen` is the metadata version that they
-   * were last compared with.
+   * `#fingerprint` identifies the node states for which the cache `#known` was computed. `#seen` is the metadata
+   * version at which those states were last checked.
    */
   #fingerprint = ''
   #seen: { readonly metadata: Metadata; readonly applied: number } | null = null
@@ -30,7 +31,7 @@ export class RedundancyCache {
     const known = this.#known.get(record)
     if (known?.untilMs === Number.POSITIVE_INFINITY) return known
     const nowMs = this.#clock.nowMs()
-    // The second condition is for a clock that was set back.
+    // Use the cached value until it expires. An expiry too far ahead means that the clock was set back.
     if (known !== undefined && nowMs < known.untilMs && known.untilMs - nowMs < 2 * sealSettlesMs) return known
     const redundancy = redundancyOf(record, this.#nodes, nowMs)
     this.#known.set(record, redundancy)

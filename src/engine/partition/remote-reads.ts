@@ -23,8 +23,8 @@ export interface RemoteSources {
 export type Miss = 'corrupt' | 'absent' | 'unavailable'
 
 /**
- * `own` says why this node's disk returned nothing. If this node is not meant to have a replica, the object store is
- * tried before other replicas.
+ * Reads from other replicas or the object store. `own` says why the local read returned nothing. If this node is not
+ * meant to have a replica, the object store is tried first.
  */
 export async function readRemote(
   sources: RemoteSources,
@@ -42,7 +42,8 @@ export async function readRemote(
     misses.add(found)
   }
   const isGone = misses.has('corrupt') || isLost(segment, node.metadata)
-  // The records of a corrupt cache copy are still in the journal, and its takeover will make them readable.
+  // The records of a corrupt cache copy are still in the diskless journal, and become readable once that journal is
+  // taken over.
   const isDue = isInJournal(segment)
   if (misses.has('unavailable') || !isGone || isDue) return failed('KAFKA_STORAGE_ERROR')
   // Check that the metadata is current: the other nodes may have responded from newer metadata, in which the records

@@ -35,7 +35,8 @@ export class PartitionRetention {
     try {
       return await this.#retain(rules, now)
     } catch (error) {
-      // The metadata change has an unknown outcome, or records could not be read. The next check retries.
+      // Advancing the log start offset had an unknown outcome, or records could not be read. The next retention check
+      // retries.
       if (!canWait(error)) throw error
       return null
     }
@@ -45,7 +46,8 @@ export class PartitionRetention {
     const state = this.#state
     const offset = before === -1 ? state.highWatermark : before
     if (offset > state.highWatermark) return { error: 'OFFSET_OUT_OF_RANGE', logStartOffset: state.logStartOffset }
-    // Also if the log start stays: the roll of an earlier request may have timed out.
+    // Roll a fully deleted segment even if the log start offset does not move, because the roll of an earlier
+    // DeleteRecords request may have timed out.
     const sealing = rolls.rollIfDeleted(offset)
     if (sealing !== null) await sealing
     if (offset > state.logStartOffset) await this.#advanceStart(offset)
@@ -76,8 +78,8 @@ export class PartitionRetention {
       const { id, base, end, bytes, state } = segment
       if (end === null || state === 'deleting') return []
       const sealedAtMs = chain[i + 1]?.createdAtMs ?? this.#state.deps.clock.nowMs()
-      // Release 0.1.0 may have recorded a maximum timestamp that is too low. If the segment is not here to check,
-      // assume the latest possible: its seal time.
+      // Release 0.1.0 may have recorded a maximum timestamp that is too low. If this node has no replica to scan,
+      // assume the latest possible timestamp: the segment's seal time.
       const isCertain = hasChecksum(segment) || here.has(id)
       const maxTimestamp = isCertain ? this.#times.maxTimestampOf(segment) : sealedAtMs
       return [{ base, end, bytes, maxTimestamp, sealedAtMs }]
@@ -89,9 +91,9 @@ export class PartitionRetention {
   }
 
   /**
-   * Before segments below `start` are deleted by age, reads the records of the first one whose true timestamps may be
-   * newer than it states. A segment that was sealed before the retention period cannot have such records. Returns
-   * whether a segment was read.
+   * Before segments below `start` are deleted by age, scans the first one whose records may be newer than its stated
+   * maximum timestamp. A segment that was sealed more than `retention.ms` ago needs no scan. Returns whether a segment
+   * was scanned.
    */
   async #askForTimes(start: Offset, { retentionMs, retentionBytes }: RetentionRules, nowMs: number): Promise<boolean> {
     const tooLarge = this.#retainedFrom({ retentionMs: -1, retentionBytes }, nowMs)
@@ -105,8 +107,8 @@ export class PartitionRetention {
   }
 
   /**
-   * Advances the log start offset. The chain's core then deletes the segments entirely below it, on every node that has
-   * them.
+   * Advances the log start offset. Every node then deletes its replicas of the segments that are entirely below that
+   * offset.
    */
   async #advanceStart(offset: Offset): Promise<void> {
     while (!this.#state.isClosed) {

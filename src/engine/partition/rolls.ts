@@ -1,6 +1,6 @@
 /**
- * Decides when a partition's open segment is rolled, by age or by a limit. The chain's core carries out the roll, and
- * itself applies `segment.bytes` and `tidelog.segment.records` to each batch.
+ * Decides when a partition's open segment is rolled, by age or by a limit. The replication core (`chain/`) carries out
+ * the roll, and also checks `segment.bytes` and `tidelog.segment.records` for each batch.
  */
 import type { Offset } from '../../base/ids.ts'
 import type { SealReason } from '../../chain/segment.ts'
@@ -10,13 +10,19 @@ import type { PartitionState } from './state.ts'
 
 /** The maximum number of offsets in one segment, as in Kafka. */
 const segmentOffsetsMax = 0x7fff_ffff
-/** Limited because an open segment's aborted transactions are kept in memory. */
+/** The maximum number of aborted transactions in one segment, because an open segment keeps them in memory. */
 const segmentAbortedMax = 20_000
 /** A requested roll that has not happened is requested again after this time. */
 const rollAgainMs = 1000
-/** A smaller segment is not rolled for a deletion: Kafka Streams deletes all records of its internal topics twice a minute. */
+/**
+ * DeleteRecords does not roll a segment smaller than this, because Kafka Streams deletes all records of its internal
+ * topics twice a minute.
+ */
 const deletedBytesMin = 1 << 20
-/** On a full disk, a roll first waits some seconds for batches that cannot be written. */
+/**
+ * How long DeleteRecords waits for its roll. On a full disk, a roll first waits some seconds for batches that cannot be
+ * written.
+ */
 const deletedRollMsMax = 10_000
 
 export class SegmentRoller {
@@ -39,8 +45,8 @@ export class SegmentRoller {
   }
 
   /**
-   * Requests a roll if the open segment cannot take this batch. The core holds back batches that arrive during the
-   * roll.
+   * Requests a roll if the open segment cannot take this batch. The replication core holds back batches that arrive
+   * during the roll.
    */
   rollBefore(batch: Batch): void {
     const open = this.#state.open
@@ -85,8 +91,8 @@ export class SegmentRoller {
   }
 
   /**
-   * Rolls a segment that is old enough. If retention has expired its records, returns a promise for the end of the
-   * roll.
+   * Rolls the open segment if it is old enough. If all its records are older than `retentionMs`, returns a promise that
+   * resolves after the roll.
    */
   rollIfOld(open: SegmentReplica, retentionMs: number, nowMs: number): Promise<void> | null {
     if (open.isEmpty || open.progress.suspect) return null
@@ -97,7 +103,10 @@ export class SegmentRoller {
     return null
   }
 
-  /** Only a sealed segment can leave the disk, so one whose committed records are all below `start` is rolled. Returns a promise for that roll. */
+  /**
+   * Rolls the open segment if all its committed records are below `start`, because only a sealed segment can be deleted
+   * from disk. Returns a promise for that roll.
+   */
   rollIfDeleted(start: Offset): Promise<void> | null {
     const open = this.#state.open
     if (open === null || open.bytes < deletedBytesMin || this.#state.highWatermark > start || open.progress.suspect)

@@ -1,6 +1,6 @@
 /**
  * A partition's leader and offsets, as appends, rolls, reads and retention see them. Everything is derived from the
- * metadata and the chain's core on each access, so it is never stale.
+ * metadata and the replication core (`chain/`) on each access, so it is never stale.
  */
 
 import type { LeaderEpoch, NodeId, Offset } from '../../base/ids.ts'
@@ -64,7 +64,7 @@ export class PartitionState {
     return this.node.metadata.partition(this.id)
   }
 
-  /** The last segment of the chain. */
+  /** The partition's newest segment, as listed in the metadata. */
   get last(): SegmentRecord | null {
     return this.record?.chain.at(-1) ?? null
   }

@@ -67,8 +67,8 @@ export function inOrder(
 export class ReplicaDeleted extends Error {}
 
 /**
- * Yields each segment as it is when the lookup reaches it. Local retention may delete one replica after another
- * meanwhile, and a lookup that restarted for each would never end.
+ * Yields the segments to search. A replica deleted since the lookup began is replaced by the segments that now hold its
+ * records. Local retention may delete one replica after another, so a lookup that restarted each time would never end.
  */
 function* segmentsNow({ log, segments, inPlaceOf }: TimeLookup, order: 'oldest first' | 'newest first') {
   const sorted = (some: TimeLookup['segments']) => (order === 'oldest first' ? some : some.toReversed())
@@ -106,8 +106,8 @@ export async function findByTime(lookup: TimeLookup, timestampMs: number): Promi
 }
 
 /**
- * Implements `PartitionStore.offsetNearTime`. A segment that is not on this disk, or whose index is unreliable, is
- * searched exactly.
+ * Implements `PartitionStore.offsetNearTime`. A segment that is not on this disk, or whose index is unreliable, gets an
+ * exact timestamp search instead.
  */
 export async function findNearTime(
   lookup: TimeLookup,
@@ -228,8 +228,8 @@ async function* batchesThatMayHold(
 }
 
 /**
- * If the log start offset is inside the segment, its highest timestamp may belong to a deleted record. All of its
- * batches are then searched.
+ * Finds the segment's record with the highest timestamp. If the log start offset is inside the segment, the stated
+ * maximum may belong to a deleted record, and all batches are then searched.
  */
 async function maxOfSegment(
   lookup: TimeLookup,
@@ -257,8 +257,8 @@ async function maxAmong(lookup: Reading, batches: AsyncIterable<Batch>): Promise
 }
 
 /**
- * An upper bound on the batch's record timestamps. A compressed batch's header was trusted if it was within
- * `headerLagMsMax` of its arrival, so that margin is added.
+ * An upper bound on the batch's record timestamps. A compressed batch was not inspected if its header's maximum was
+ * within `headerLagMsMax` of its arrival time, so that margin is added.
  */
 function latestIn(header: BatchHeader): number {
   const isExact = codecOfBatch(header) === 'none' || (header.attributes & logAppendTimeBit) !== 0
@@ -266,8 +266,8 @@ function latestIn(header: BatchHeader): number {
 }
 
 /**
- * The first record at or above the log start offset whose timestamp `satisfies` accepts, or the batch's start if it
- * cannot be read.
+ * Finds the batch's first record at or above the log start offset whose timestamp passes `satisfies`. Returns the
+ * batch's start if the batch cannot be read.
  */
 async function findInBatch(
   lookup: Reading,
@@ -282,7 +282,7 @@ async function findInBatch(
   return found ?? (isRead ? null : startOf(lookup, batch))
 }
 
-/** The first of the records at or above the log start with the highest timestamp. */
+/** Finds the batch's first record with the highest timestamp, ignoring records below the log start offset. */
 async function maxInBatch(lookup: Reading, batch: Batch): Promise<FoundRecord | null> {
   const found: { best: FoundRecord | null } = { best: null }
   const isRead = await walkBatch(lookup, batch, record => {

@@ -1,7 +1,7 @@
 /**
- * A partition's transaction state: its last stable offset, and its open and aborted transactions. The newest replica
- * and the chain's core know the open ones. Each segment lists the transactions whose abort marker it contains, whether
- * it is local or remote.
+ * A partition's transaction state: its last stable offset, and its open and aborted transactions. The open transactions
+ * come from the newest replica and the replication core (`chain/`). Each segment, local or remote, lists the
+ * transactions whose abort marker it contains.
  */
 import { TidelogError } from '../../base/errors.ts'
 import type { Offset } from '../../base/ids.ts'
@@ -25,7 +25,7 @@ type Stretch = SegmentTransactions & {
   readonly isGivenUp?: boolean
 }
 
-/** The result for a range whose transactions no source knows. */
+/** The result for an offset range whose transactions neither a replica nor the object store knows. */
 const lost = { aborted: [], open: [], isLost: true }
 
 export class PartitionTransactions {
@@ -55,8 +55,8 @@ export class PartitionTransactions {
   }
 
   /**
-   * A follower gets the producer state only with a segment's first batch. Until then, this derives the open
-   * transactions from the previous segment.
+   * Derives the last stable offset from the previous segment's open transactions. A follower needs this until the open
+   * segment's first batch arrives, which brings the producer state.
    */
   async learnStableEnd(): Promise<void> {
     const { last, highWatermark: base, logStartOffset } = this.#state
@@ -90,8 +90,8 @@ export class PartitionTransactions {
     let openBefore = new Map<number, Offset>()
     for (let at: Offset | null = from; at !== null; ) {
       const { aborted, open, ended, end, hasGap, isLost, isGivenUp }: Stretch = await this.#stretchAt(at)
-      // A transaction that is open before a gap may have lost its marker or some of its records there, so it is
-      // reported as aborted.
+      // If a transaction is open before a range of given-up records, it may have lost its marker or some records there,
+      // so it is reported as aborted.
       for (const [producerId, firstOffset] of isGivenUp === true ? openBefore : []) {
         if (firstOffset < to) found.set(`${producerId} ${firstOffset}`, { producerId, firstOffset })
       }
@@ -99,8 +99,8 @@ export class PartitionTransactions {
       if (isLost === true || (hasGap === true && isAnyCarried))
         throw new TidelogError('CORRUPT', `the outcome of a transaction is lost, at offset ${at} or later`)
       for (const { producerId, lastOffset, ...range } of aborted) {
-        // A range without producer state does not know where the transaction began, so use the first offset from the
-        // earlier ranges.
+        // A segment without producer state does not know where the transaction began, so use the first offset found in
+        // the earlier segments.
         const isCarried = range.firstOffset <= at && at <= lastOffset
         const carried = isCarried ? openBefore.get(producerId) : undefined
         const firstOffset = Math.min(range.firstOffset, carried ?? range.firstOffset) as Offset
@@ -111,7 +111,8 @@ export class PartitionTransactions {
       openBefore = new Map([...open.map(one => [one.producerId, one.firstOffset] as const), ...goOn])
       // Continue while a transaction that began before `to` is still open, because a later segment has its outcome.
       const isOver = end !== null && end >= to && ![...openBefore.values()].some(firstOffset => firstOffset < to)
-      // Without an open segment the log ends with a sealed one, and later offsets would find that same segment again.
+      // Stop if `end` does not advance: without an open segment the log ends with a sealed one, which later offsets
+      // would find again.
       at = isOver || end === null || end <= at ? null : end
     }
     return [...found.values()].sort((a, b) => a.firstOffset - b.firstOffset)
@@ -156,7 +157,10 @@ export class PartitionTransactions {
     return record === null ? null : (segmentAt(record, offset) ?? record.chain.at(-1) ?? null)
   }
 
-  /** Null for a replica that lacks the end of a sealed segment, because it does not know the transactions there. */
+  /**
+   * Returns this node's replica of the segment. Null if the replica lacks the end of a sealed segment, because the
+   * transactions in the missing part are unknown.
+   */
   #completeReplicaOf(segment: Segment): SegmentReplica | null {
     const replica = this.#replicaOf(segment)
     return replica !== null && !replica.isFlushed && replica.nextOffset < (segment.end ?? 0) ? null : replica

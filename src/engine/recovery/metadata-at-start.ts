@@ -7,8 +7,8 @@ import type { Membership } from '../../raft/membership.ts'
 import { entryTypes } from '../../raft/storage.ts'
 
 /**
- * Up to this many log entries after the snapshot are tolerated. A start replays them twice, and each start adds an
- * entry that changes every partition.
+ * With up to this many Raft log entries after the snapshot, no new snapshot is saved at shutdown. A start replays the
+ * entries twice, and each start adds one that changes every partition.
  */
 const entriesMax = 32
 /** Writing this many segments to a snapshot at shutdown costs less than replaying one entry at the next start. */
@@ -33,9 +33,9 @@ export function knownAtStart(restored: RaftOptions['restored'], membership: Memb
 }
 
 /**
- * The metadata that is known without contacting other nodes. All log entries of a standalone broker are committed, so
- * they are applied. A cluster node cannot know that before it hears from the others, so only its snapshot counts; its
- * journal records its replicas anyway.
+ * The metadata that is known without contacting other nodes. All Raft log entries of a standalone broker are committed,
+ * so they are applied. A cluster node does not know yet which entries are committed, so it uses only its snapshot; its
+ * journal lists its replicas anyway.
  */
 export function metadataAtStart({ snapshot, entries }: Node['log'], membership: Membership): Metadata {
   const metadata = snapshot === null ? new Metadata() : decodeMetadata(snapshot.data)

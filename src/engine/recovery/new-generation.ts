@@ -1,9 +1,9 @@
 /**
- * A node whose data directory holds an older state of its cluster begins a new cluster generation (`cluster/generations.ts`)
- * before it serves clients.
+ * A node whose data directory holds an older state of its cluster begins a new cluster generation
+ * (`cluster/generations.ts`) before it serves clients.
  *
- * A node with a corrupt journal does not. That would seal the segments whose newest records may be lost, and those must
- * accept no further records until an operator accepts the loss.
+ * A node with a corrupt journal does not. A new generation would seal the segments whose newest records may be lost,
+ * but their partitions must accept no further records until an operator accepts the loss.
  */
 import { isTransient, TidelogError } from '../../base/errors.ts'
 import type { NodeId, TopicId } from '../../base/ids.ts'
@@ -34,8 +34,8 @@ export interface NewGenerationDeps {
   /** Saves a metadata snapshot in the data directory. */
   readonly saveMetadata: () => Promise<void>
   /**
-   * Runs after the new generation has begun and before `noteBegun`. If it returns false, the next start repeats the
-   * procedure.
+   * Corrects the metadata about this node's replicas, after the new generation has begun and before `noteBegun`. If it
+   * returns false, the next start repeats the procedure.
    */
   readonly reconcile?: (() => Promise<boolean>) | undefined
   /** Records in the identity file that the next start need not begin a new generation. */
@@ -43,9 +43,9 @@ export interface NewGenerationDeps {
 }
 
 /**
- * For a directory that must begin a new generation, records the next segment id according to this disk's whole log,
- * committed or not. This happens once, before the node contacts the others. A new generation begun by any node,
- * including this one, is later recognized by how far it has raised that id.
+ * For a data directory that must begin a new cluster generation, saves the next segment id according to this disk's
+ * whole Raft log, committed or not. This happens once, before the node contacts the others. A large jump beyond that id
+ * later shows that some node, possibly this one, has begun the generation.
  */
 export async function noteSegmentId(
   identity: NodeIdentity,
@@ -58,8 +58,9 @@ export async function noteSegmentId(
 }
 
 /**
- * A node without others whose journal is gone, or is from another time than its identity file, goes on like a restored backup once an
- * operator accepts the loss. Its own metadata would refuse it otherwise. Nothing is saved here: the start may still be refused.
+ * Handles a standalone broker whose journal is missing, or is older or newer than its identity file. Once an operator
+ * accepts the loss, the broker continues like a restored backup; otherwise its own metadata would refuse its
+ * registration. Nothing is saved here, because the start may still be refused.
  */
 export async function afterLostJournal(
   identity: NodeIdentity,
@@ -72,16 +73,16 @@ export async function afterLostJournal(
   const recorded = metadata.recordedIncarnation(identity.nodeId as NodeId)
   const attempted = Math.max(identity.attempted, identity.confirmed)
   if (!isGone && identity.confirmed <= recorded && recorded <= attempted) return identity
-  // A cluster node that was started without its cluster options.
+  // Change nothing for a cluster node that was only started without its cluster options.
   if (((await loadKnownNodes(store.io.disk, identity)) ?? []).length > 0) return identity
   const generation = identity.newLife === goesOn && { newLife: sameEra, segmentIdBefore: metadata.nextSegmentId }
   return { ...identity, ...generation, confirmed: 0, attempted: Math.max(attempted, recorded) }
 }
 
 /**
- * Handles a standalone broker whose journal has lost the seal of a segment. Its files are then newer than its metadata:
- * the partition would never get a writer, and later ids may already have been given out. Once an operator accepts the
- * loss, the broker continues like a restored backup.
+ * Handles a standalone broker whose journal has lost the metadata entry that sealed a segment. The broker's files are
+ * then newer than its metadata: the partition would never get a writer, and later ids may already have been given out.
+ * Once an operator accepts the loss, the broker continues like a restored backup.
  */
 export function afterLostSeal(
   identity: NewGenerationDeps['identity'],
@@ -116,15 +117,15 @@ async function begin(deps: NewGenerationDeps): Promise<void> {
   const { identity, mayHaveLost, report, clock, propose, saveMetadata, noteBegun } = deps
   if (mayHaveLost) {
     report({ event: 'damage', what: 'the newest changes of topics and producer ids may be among what is lost' })
-    // Every release supports this command.
+    // Skipping producer ids needs no higher feature level, because every release supports the command.
     await skipProducerIds({ nodeId: identity.nodeId as NodeId, clock, propose })
   }
   if (identity.newLife === goesOn) return
   if (!(await isBegun(deps, Math.max(identity.newLife, sameEra)))) return
   if ((await deps.reconcile?.()) === false) return
   try {
-    // Save locally before a snapshot of the new era is uploaded. A start that finds an era in the store that its local
-    // snapshot does not know assumes that another instance of the cluster owns it.
+    // Save the metadata locally before a snapshot of the new era is uploaded. If a starting node finds an era in the
+    // object store that its local snapshot lacks, the node assumes that another instance of the cluster owns the store.
     await saveMetadata()
   } catch (error) {
     // The disk is full, so the next start saves the metadata.
@@ -140,13 +141,13 @@ async function begin(deps: NewGenerationDeps): Promise<void> {
  */
 async function isBegun({ identity, node, propose, clock }: NewGenerationDeps, era: number): Promise<boolean> {
   const outcome = await untilDecided(clock, async () => {
-    // Catch up first. A node is registered before it has the others' metadata, and its own may predate the generation
-    // that it is about to begin.
+    // Catch up with the controller first. A node is registered before it has the current metadata, and its own may not
+    // show that another node has already begun the generation.
     if (!(await node().catchUp())) throw requestError(node().isOver ? 'CLOSED' : 'TIMED_OUT')
     const { metadata } = node()
     if (era !== sameEra && era <= metadata.era) return done()
-    // Every node restored from a backup wants to begin a new generation, but the first one has already done so, perhaps
-    // hours ago.
+    // Every node restored from a backup tries to begin a new generation. Do nothing if another node has already begun
+    // it, perhaps hours ago.
     if (identity.newLife === sameEra && hasBegunSince(identity.segmentIdBefore, metadata)) return done()
     const generation = beginGenerationCommand(metadata, Math.max(era, metadata.era), clock.nowMs())
     return propose(generation, generationRequestId(generation, metadata))
@@ -165,9 +166,9 @@ export interface SkippingDeps {
 }
 
 /**
- * Skips a range of producer ids, and retries until that is decided. A lost part of the journal may have held the newest
- * allocations. An id must never be given out twice, because the batches of two producers with one id would be mistaken
- * for each other's retries.
+ * Skips a range of producer ids, and retries until the command's outcome is known. A lost part of the journal may have
+ * held the newest allocations. An id must never be given out twice, because the batches of two producers with one id
+ * would be mistaken for each other's retries.
  */
 export async function skipProducerIds({ nodeId, clock, propose }: SkippingDeps): Promise<void> {
   await untilDecided(clock, () => propose({ do: 'allocateProducerIds', nodeId, count: skippedIds }))

@@ -45,8 +45,8 @@ export interface PartitionPlan {
 type Member = Pick<Survey, 'nodeId' | 'diskId'>
 
 /**
- * The survey of the node whose metadata log Raft would elect. That log has every entry that the others know to be
- * committed.
+ * Returns the survey response of the node with the most up-to-date metadata log, by Raft's election rule. That log has
+ * every entry that the other nodes know to be committed.
  */
 export function newestLog(surveys: readonly Survey[]): Survey {
   const [newest] = surveys.toSorted(
@@ -82,7 +82,10 @@ export class RecoveryPlanner {
   readonly #survivors: readonly Survey[]
   readonly #context: ReturnType<typeof contextOf>
   readonly #held: ReadonlyMap<SegmentId, readonly (Survey['replicas'][number] & Member)[]>
-  /** Replicas of segments that were opened in the lost part of the metadata log. */
+  /**
+   * Replicas of segments that the surviving metadata does not list, because they were opened in the lost part of the
+   * metadata log.
+   */
   readonly #unknown: ReadonlyMap<string, readonly Survey['replicas'][number][]>
   readonly #corrupt: ReadonlySet<string>
 
@@ -139,12 +142,12 @@ export class RecoveryPlanner {
   }
 
   /**
-   * Finds the longest surviving replicas. A replica of a sealed segment may extend beyond its end, so all that reach
-   * the end count as equal.
+   * Finds the segment's longest surviving replicas. A replica may extend beyond a sealed segment's end offset, so all
+   * replicas that reach that offset count as equally long.
    */
   #longestOf(segment: Segment): Remnant {
-    // A rejoined disk is not a listed replica, but may have the most of an open segment. A cache copy does not count,
-    // because it is not valid after its process ends.
+    // A disk that has rejoined is not a listed replica, but may have the most records of an open segment. A cache copy
+    // does not count, because it is not valid after its process ends.
     const mayHaveRejoined = segment.end === null && this.#metadata.featureLevel >= rejoins
     const isCache = ({ nodeId }: Member) => nodeId === segment.writer && writesToCache(segment)
     const counts = (one: Member) => isReplica(segment, one) || (mayHaveRejoined && !isCache(one))

@@ -1,10 +1,15 @@
-/** Detects that a node has had no controller for longer than an election takes, and reports what it is waiting for. */
+/**
+ * Detects that a node has had no controller for longer than an election takes, and reports which voters are missing.
+ */
 import type { NodeId } from '../../base/ids.ts'
 import type { Clock, Timer } from '../../io/clock.ts'
 import type { Node } from '../../node/node.ts'
 import { isVoter, majorityOf, membershipEntryOf } from '../../raft/membership.ts'
 
-/** Longer than an election, and long enough for the running nodes to connect to each other. */
+/**
+ * How long a node may be without a controller before that is reported. Longer than an election, and long enough for the
+ * running nodes to connect to each other.
+ */
 export const settleMs = 5000
 const checkMs = 1000
 const repeatMs = 60_000
@@ -12,7 +17,10 @@ const repeatMs = 60_000
 type Watched = Pick<Node, 'leader' | 'raft' | 'peer' | 'connectedPeers'>
 
 export class QuorumLossDetector {
-  /** Called every second while the node has waited too long, and once with null when the wait is over. */
+  /**
+   * Called every second with advice for the operator while the quorum has been missing for too long, and once with null
+   * when the wait is over.
+   */
   onWait: (advice: string | null) => void = () => {}
   readonly #clock: Clock
   readonly #node: () => Watched
@@ -30,7 +38,7 @@ export class QuorumLossDetector {
     this.#warn = warn
   }
 
-  /** 0 while there is a controller. */
+  /** How long this node has been without a controller; 0 while it has one. */
   get waitedMs(): number {
     return this.#sinceMs === null ? 0 : this.#clock.monotonicMs() - this.#sinceMs
   }

@@ -61,7 +61,8 @@ export class DisasterRecovery implements RecoveryService {
 
   /**
    * The metadata against which users and ACLs are checked. A node that starts without a controller has applied only its
-   * snapshot, which may predate the first user. Its whole log is used in that case.
+   * snapshot, which may predate the first user. In that case the result includes the node's whole Raft log, committed
+   * or not.
    */
   get newestMetadata(): Metadata {
     const node = this.#deps.node()
@@ -138,7 +139,7 @@ export class DisasterRecovery implements RecoveryService {
       const response = isForwarded ? null : await others.askNode(source, recoverClusterApi, request, 2 * applyMsMax)
       return response ?? refusalOf(`node ${source} has the newest metadata, and did not respond; try again`)
     }
-    // There is no `await` from here until the command is in the log.
+    // There is no `await` from here until the recovery command is in the Raft log, so the checks below stay valid.
     const survivors = surveys.filter(isKnown)
     const { membership, leader } = node.raft
     const voting = survivors.filter(one => isVoter(membership, one)).length
@@ -257,7 +258,7 @@ export class DisasterRecovery implements RecoveryService {
 
   // ── shared by both kinds of recovery
 
-  /** Returns the surveys of the nodes that respond. */
+  /** Asks the nodes for their replicas and the end of their metadata log. Omits nodes that do not respond. */
   async #surveyAll(nodes: readonly { readonly nodeId: NodeId }[], asked: SurveyRequest, others: Survivors) {
     const surveys = await Promise.all(nodes.map(({ nodeId }) => others.askNode(nodeId, surveyApi, asked, surveyMsMax)))
     return surveys.filter(survey => survey !== null)

@@ -26,7 +26,7 @@ export interface RestoredNodeDeps {
   readonly warn: (message: string) => void
 }
 
-/** A partition as the backup has it. */
+/** A partition's leader epoch and end offset in this node's backup. */
 interface BackedUp {
   readonly id: PartitionId
   readonly name: string
@@ -36,7 +36,7 @@ interface BackedUp {
 
 interface Correction {
   readonly command: Command
-  /** The records that are lost if this was the last complete replica. */
+  /** A description of the offsets that are lost if this was the last complete replica. */
   readonly loss: string | null
 }
 
@@ -93,7 +93,9 @@ export class RestoredNode {
     return isDone
   }
 
-  /** Proposes the corrections, and adds the records that they give up to `lost`. */
+  /**
+   * Proposes the corrections of the replica metadata, and adds the offset ranges that are lost as a result to `lost`.
+   */
   async #record(corrections: readonly Correction[], lost: string[]): Promise<boolean> {
     const { clock, propose } = this.#deps
     let isDone = true
@@ -114,8 +116,8 @@ export class RestoredNode {
   }
 
   /**
-   * Corrections for sealed segments of which this disk has less than the metadata says, or a complete replica that the
-   * metadata does not list as complete.
+   * Builds the metadata commands for sealed segments whose replica on this disk is shorter than the metadata says, or
+   * is complete but not listed as complete.
    */
   #corrections(): Correction[] {
     const { metadata, peer: replica } = this.#deps.node()
@@ -138,8 +140,8 @@ export class RestoredNode {
   }
 
   /**
-   * Logs the backed-up records that the cluster continued without. A partition continues at the base offset of its
-   * first segment with a leader epoch of the new generation.
+   * Logs the records that this node's backup has but the restored cluster lacks. In the restored cluster, a partition
+   * continues at the base offset of its first segment with a leader epoch of the new generation.
    */
   #check(): void {
     const { metadata } = this.#deps.node()

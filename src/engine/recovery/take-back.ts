@@ -1,8 +1,8 @@
 /**
  * Runs at the first start after `tidelog rejoin` (docs/internals/decisions/0074-a-refused-disk-rejoins.md). The node
- * has the current metadata, but its chain has not started, so none of its files has been truncated or deleted yet. It
- * records in the metadata the replicas that the cluster lacks. Records whose offsets have been reused are saved to
- * separate files. Every step is idempotent.
+ * has the current metadata, but replication has not started, so none of its files has been truncated or deleted yet.
+ * The node adds to the metadata its replicas of data that the cluster lacks. Records whose offsets have been reused are
+ * saved to separate files. Every step is idempotent.
  */
 import { TidelogError } from '../../base/errors.ts'
 import type { Offset } from '../../base/ids.ts'
@@ -28,7 +28,10 @@ export interface TakeBackDeps {
   readonly disk: Disk
   readonly node: Node
   readonly replicas: Pick<LocalReplicas, 'restored' | 'find'>
-  /** The disk has every acknowledged record of the segments that this or an earlier incarnation wrote. */
+  /**
+   * An incarnation of this node. The disk has every acknowledged record of the segments that the node wrote up to and
+   * including that incarnation.
+   */
   readonly wholeThrough: number
   readonly warn: (message: string) => void
 }

@@ -35,7 +35,10 @@ export function expiredInStore(metadata: Metadata, { chain, logStartOffset }: Pa
   return isOnDisks || isUploaded(segment) ? { segment, isOnDisks } : null
 }
 
-/** The records stay while a node runs an earlier release that lacks the necessary command. */
+/**
+ * Whether all nodes support the command that removes expired records from the object store. The records stay until they
+ * do.
+ */
 export const mayErase = (metadata: Metadata, { isOnDisks }: Expired): boolean =>
   outdatedNodes(metadata, isOnDisks ? untiering : diskless).length === 0
 

@@ -2,9 +2,9 @@
  * Decides which diskless segments of a partition are merged, from their metadata alone. A low-traffic partition gets a
  * small segment about every hour, and each costs metadata on every node.
  *
- * Adjacent segments form a run as long as they fit into one merged segment. A run that cannot grow any more is merged
- * whole. In a run that can, the new segments are merged once there are enough of them. So a record is usually rewritten
- * only once or twice.
+ * Adjacent segments form a group as long as they fit into one merged segment. A group that cannot grow any more is
+ * merged whole. In a group that can still grow, the new segments are merged once there are enough of them. So a record
+ * is usually rewritten only once or twice.
  */
 import {
   isDiskless,
@@ -45,7 +45,7 @@ export function mergeRulesOf(settings: TopicSettings): MergeRules {
   }
 }
 
-/** The oldest run of segments that is due for a merge; null if there is none. */
+/** The oldest group of adjacent segments that is due for a merge; null if there is none. */
 export function nextMerge({ chain, logStartOffset }: Partition, rules: MergeRules): readonly Segment[] | null {
   const newest = chain.findLastIndex(({ end }) => end !== null)
   const isAtRest = (one: Segment) =>
@@ -56,8 +56,8 @@ export function nextMerge({ chain, logStartOffset }: Partition, rules: MergeRule
     const run = new MergeCandidate(chain, first, rules)
     while (end < newest && isAtRest(chain[end]!) && run.takes(end)) end++
     const segments = chain.slice(first, end)
-    // Always rewrite segments with ranges in a journal's shared objects, because those objects stay until no segment
-    // uses them.
+    // Always rewrite segments that have data in a journal's shared objects, because such an object cannot be deleted
+    // until no segment uses it.
     if (segments.some(({ archive }) => archive.some(isShared))) return segments
     const next = chain[end]
     const mayGrow = next !== undefined && isDiskless(next) && run.takes(end)
@@ -84,7 +84,10 @@ class MergeCandidate {
     this.#oldestMs = this.#newestMs = this.#first.maxTimestamp
   }
 
-  /** Adds the segment at index `at` of the chain, which must be the next one, if it fits. */
+  /**
+   * Adds the segment at index `at` of the segment chain to this merge if it fits, and returns whether it did. The
+   * segment must follow those already added.
+   */
   takes(at: number): boolean {
     const { spanMs, bytesMax, offsetsMax } = this.#rules
     const first = this.#first
@@ -99,8 +102,8 @@ class MergeCandidate {
       this.#bytes + bytes <= bytesMax &&
       (end ?? base) - first.base <= offsetsMax &&
       endedMs - first.createdAtMs <= spanMs &&
-      // Do not mix segments with and without timestamps. One without them ages from its seal time, and an older
-      // timestamp merged into it would have it deleted early.
+      // Do not mix segments with and without timestamps. A segment without timestamps ages from its seal time, so
+      // merging it with older timestamps would make retention delete it early.
       maxTimestamp < 0 === first.maxTimestamp < 0 &&
       newestMs - oldestMs <= spanMs
     if (!fits) return false

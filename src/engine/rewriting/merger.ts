@@ -1,7 +1,8 @@
 /**
- * Rewrites runs of small diskless segments, and segments that a takeover has left in shared objects, into their own
- * objects (`merge-policy.ts`). Each partition's leader does this, for a few partitions at a time. Batches are copied
- * unchanged. It also removes a partition's last expired records from the object store (`expired.ts`).
+ * Merges adjacent small diskless segments in the object store (`merge-policy.ts`). Segments that a journal takeover has
+ * left in shared objects are rewritten into their own objects too. Each partition's leader does this, for a few
+ * partitions at a time. Batches are copied unchanged. The merger also removes a partition's last expired records from
+ * the object store (`expired.ts`).
  */
 
 import { forEachConcurrently } from '../../base/concurrently.ts'
@@ -34,14 +35,16 @@ export class SegmentMerger implements TieringTask {
   readonly name = 'merging segments in the object store'
   readonly #deps: SegmentRewriteDeps
   readonly #settingsOf: (topic: Topic) => TopicSettings
-  /** Partition records in which no merge can become due under these settings, however much time passes. */
+  /**
+   * Partition metadata objects for which no merge can become due under these topic settings, however much time passes.
+   */
   readonly #settled = new WeakMap<Partition, TopicSettings>()
   readonly #postponed = new WeakMap<PartitionStore, number>()
   #isStoreAway = false
 
   /**
-   * `settingsOf` returns a topic's settings as configured. `Topic.settings` instead has the shortened `segment.ms` that
-   * gets its segments uploaded soon.
+   * `settingsOf` returns a topic's settings as configured. `Topic.settings` is unsuitable, because its `segment.ms` is
+   * shortened so that segments are uploaded soon.
    */
   constructor(deps: SegmentRewriteDeps, settingsOf: (topic: Topic) => TopicSettings) {
     this.#deps = deps
@@ -122,7 +125,7 @@ export class SegmentMerger implements TieringTask {
 }
 
 /**
- * Until a new leader has the producer state, it requests it by the id of the newest sealed segment, so that segment
- * must not be replaced.
+ * Whether this node leads the partition and has its producer state. A new leader requests that state by the id of the
+ * newest sealed segment, so the segment must not be replaced until then.
  */
 const knowsProducers = (partition: PartitionStore) => partition.isReady && partition.lastStableOffset !== null

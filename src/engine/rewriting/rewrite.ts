@@ -33,7 +33,7 @@ export type RewriteStore = Pick<ObjectStore, 'get' | 'put' | 'remove'>
  * queued behind it.
  */
 const retryMsMax = 2000
-/** The delay before a retry after the partition's metadata record has changed concurrently. */
+/** The delay before a retry after a concurrent change of the partition's metadata. */
 const staleMs = 50
 /** `add` yields after this many batches, so that it blocks the event loop for only about a millisecond. */
 const batchesPerStep = 2000
@@ -56,7 +56,7 @@ export interface Run {
   readonly partition: PartitionId
   readonly segments: readonly Pick<Segment, 'id' | 'base' | 'leaderEpoch' | 'maxTimestamp'>[]
   readonly objectBytes: number
-  /** The segments are read through this. */
+  /** Reads the old segments from the object store. */
   readonly reads: StoreReads
 }
 
@@ -106,7 +106,7 @@ export class SegmentRewrite {
 
   /**
    * Replaces the old segments with the new one, and returns whether that happened. `cleanedTo` is null for a merge.
-   * `isWanted` is checked for each version of the partition's record for which the command is proposed.
+   * `isWanted` is checked before each proposal, against the partition's current metadata.
    */
   async replace(cleanedTo: Offset | null, isWanted: (record: Partition) => boolean): Promise<boolean> {
     const { node, lifetime } = this.#deps
@@ -124,8 +124,8 @@ export class SegmentRewrite {
       if (record === null) return false
       if (record.chain.some(({ archive }) => archive[0]?.object === this.#uploaded[0]?.object)) return true
       const areThere = old.map(one => record.chain.some(other => other.id === one && other.state === 'sealed'))
-      // The objects are unreferenced again if the proposed command can no longer apply. It applies to one version of
-      // the record only, and would have removed all old segments.
+      // Mark the uploaded objects as unreferenced if the proposed command was not applied and no longer can be. The
+      // command applies to only one version of the partition's metadata, and would have removed all old segments.
       if (record.version > proposed && areThere.includes(true)) this.#unnamed = keys
       if (areThere.includes(false) || !isWanted(record)) return false
       this.#unnamed = []
@@ -141,8 +141,8 @@ export class SegmentRewrite {
   }
 
   /**
-   * Must always be called. Deletes the objects that were uploaded but not used; the sweep finds any others after this
-   * node's next start.
+   * Must be called after every rewrite. Deletes the objects that were uploaded but not used; the sweep for orphaned
+   * objects finds any others after this node's next start.
    */
   async end(): Promise<void> {
     const keys = this.#unnamed.splice(0)
@@ -173,8 +173,8 @@ export class SegmentRewrite {
   }
 
   /**
-   * The object's directory names no segment, so that a restore never mistakes it for an upload. The object counts only
-   * if the metadata refers to it.
+   * Starts the next object. Its index of contents names no segment id, so that a restore never mistakes the object for
+   * a regular upload. The object counts only if the metadata refers to it.
    */
   #writerAt(base: Offset): PartitionObjectWriter {
     const { partition, segments } = this.#run

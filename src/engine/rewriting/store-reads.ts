@@ -28,7 +28,10 @@ import type { TieringDeps } from '../tiering/deps.ts'
 
 type GetResult = Awaited<ReturnType<ObjectStore['get']>>
 
-/** The number of cached object directories. A takeover can leave a segment with about 65 ranges. */
+/**
+ * The number of objects whose directory (index of contents) is cached. After a journal takeover, one segment can be
+ * spread over about 65 object ranges.
+ */
 const directoriesMax = 128
 /** A read is attempted this many times, because a store may corrupt a response. */
 const readsMax = 3

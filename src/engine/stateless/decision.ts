@@ -3,8 +3,8 @@
  * object store, or wait.
  *
  * A restart fences every older era, so a wrong decision costs a pause but loses no record. The logic only has to make
- * restarts rare, and allow one whenever a majority of the founders (`--peers`) can reach each other and no controller
- * writes to the store. Founders that the cluster has removed are not waited for.
+ * restarts rare, and allow one whenever a majority of the founders (the nodes in `--peers`) can reach each other and no
+ * controller writes to the store. Founders that the cluster has removed are not waited for.
  */
 import type { NodeId } from '../../base/ids.ts'
 import type { Neighbor, StatelessFacts } from '../../io/network.ts'
@@ -13,7 +13,10 @@ import { nodesText } from '../recovery/quorum-loss-detector.ts'
 
 /** Without a controller for this long, a node is overdue: no election takes that long. */
 export const overdueMs = 10_000
-/** Running nodes that are not founders connect within this time, and report whether they have a controller. */
+/**
+ * How long a node waits before it restarts the cluster. Running nodes that are not in `--peers` connect within this
+ * time, and report whether they have a controller.
+ */
 export const listenMs = 2000
 
 /** The newest era of the cluster in the store. */
@@ -36,15 +39,15 @@ export interface Situation {
   /** Null for an empty store. */
   readonly stored: StoredCluster | null
   /**
-   * Whether the heartbeat of that era has stopped (`objects/heartbeat.ts`), or the operator has chosen not to wait for
-   * that.
+   * Whether the stored cluster's heartbeat in the object store has stopped (`objects/heartbeat.ts`), or the operator
+   * has chosen not to wait for that.
    */
   readonly isSilent: boolean
 }
 
 export type Decision =
   | { readonly do: 'join'; readonly cluster: StoredCluster }
-  /** With an empty store this founds the cluster. */
+  /** Restart the cluster from the object store. If the store is empty, this founds a new cluster. */
   | { readonly do: 'restart' }
   | { readonly do: 'wait'; readonly until: string }
   | { readonly do: 'refuse'; readonly why: string }
@@ -75,9 +78,10 @@ type Other = StatelessFacts & { readonly nodeId: NodeId }
 const wayOut = 'start the nodes that are left with --node-id and a --peers list of just those nodes'
 
 /**
- * Whether enough founders are present for a restart. That takes a majority of the founders that were not removed, or
- * exactly half of them if removed founders that have returned make it a majority of all founders. Any two such groups
- * share a node, so two sides of a network partition cannot both restart the cluster.
+ * Whether enough founders (nodes in `--peers`) are present to restart the cluster. A majority of the founders that were
+ * not removed is enough. Exactly half of them is enough if, with removed founders that have returned, a majority of all
+ * founders is present. Any two such groups share a node, so two sides of a network partition cannot both restart the
+ * cluster.
  */
 function hasQuorum(founders: readonly NodeId[], left: readonly NodeId[], absent: readonly NodeId[]): boolean {
   const absentLeft = absent.filter(id => left.includes(id)).length
@@ -106,7 +110,8 @@ function restartOrWait(situation: Situation, others: readonly Other[]): Decision
   const mayElect = [self, ...others].some(isElecting) || (absent.length > 0 && !present.some(one => one.isOverdue))
   if (mayElect || (stored !== null && waitedMs < listenMs))
     return wait('the other nodes may still have or elect a controller')
-  // A fenced node never restarts the cluster, or two clusters that share a store would keep taking it from each other.
+  // A fenced node never restarts the cluster, or two clusters that share an object store would keep taking over the
+  // store from each other.
   const candidates = present.filter(({ phase }) => phase !== 'fenced').map(one => one.nodeId)
   if (candidates.length === 0) return wait(steppingDown)
   const first = Math.min(...candidates)

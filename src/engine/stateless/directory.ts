@@ -15,7 +15,7 @@ export async function statelessIdentity(disk: Disk): Promise<NodeIdentity | null
   const identity = await loadIdentity(disk)
   if (identity !== null && identity.statelessEra !== notStateless) return identity
   const names = await disk.list('.')
-  // An interrupted restart leaves the file `metadata`, and nothing else.
+  // An interrupted restart from the object store leaves only the file `metadata`, so such a directory counts as empty.
   if (identity === null && !names.some(name => /^(?:journal$|topics$|checkpoint\.)/.test(name))) return null
   throw new TidelogError(
     'CONFIG',
@@ -24,8 +24,8 @@ export async function statelessIdentity(disk: Disk): Promise<NodeIdentity | null
 }
 
 /**
- * First marks the identity as discarded and deletes it last, so that a start that finds the directory half empty
- * finishes the job. Files that tidelog did not create are kept.
+ * Empties a stateless node's data directory. The identity file is first marked as discarded and is deleted last, so
+ * that a start that finds the directory half empty finishes the job. Files that tidelog did not create are kept.
  */
 export async function emptyDirectory(disk: Disk): Promise<void> {
   const identity = await statelessIdentity(disk)

@@ -55,16 +55,22 @@ export interface EntryDeps extends Omit<RestoreIo, 'nowMs' | 'store' | 'isStatel
   readonly onWait: (until: string) => void
 }
 
-/** With `join`, the directory is empty and the node has yet to join the cluster. */
+/**
+ * The result of a stateless node's startup. With `join`, the data directory is empty and the node has yet to join the
+ * cluster.
+ */
 export type Entry = { readonly identity: NodeIdentity } | { readonly join: StoredCluster }
 
-/** `directStore` makes each request once, as the heartbeat needs. */
+/** `directStore` is the object store without retries, as the heartbeat needs it. */
 type Deps = EntryDeps & { readonly directStore: ObjectStore }
 
 const roundMs = 200
 const storeRetryMsMax = 1000
 
-/** Rejects with the abort reason of `signal`, or with `CONFIG` for a problem that an operator must correct. */
+/**
+ * Prepares a stateless node to continue in, join or restart its cluster. Rejects with the abort reason of `signal`, or
+ * with `CONFIG` for a problem that an operator must correct.
+ */
 export async function enterStateless(given: EntryDeps): Promise<Entry> {
   const deps = withRetries(given)
   const { disk, store, neighbors, discard, named, info } = deps
@@ -92,8 +98,8 @@ export async function enterStateless(given: EntryDeps): Promise<Entry> {
 }
 
 /**
- * Waits until the cluster's heartbeat has stopped, and throws if the cluster is running. A standalone node cannot join
- * it, and if it kept waiting it would take over the store at that cluster's next pause.
+ * Waits until the stored cluster's heartbeat has stopped, and throws if that cluster is running. A standalone node
+ * cannot join the cluster, and by waiting longer would take over the store at the cluster's next pause.
  */
 async function mustFallSilent({ store, clock, signal, onWait }: Deps, clusterId: ClusterId): Promise<void> {
   let watch = new HeartbeatWatch(store, clock, await storedCluster(store, clusterId))
@@ -148,7 +154,7 @@ function withRetries(deps: EntryDeps): Deps {
 class StatelessBootstrap {
   readonly #deps: Deps
   readonly #neighbors: Neighbors
-  /** The era of a directory that was older than the store; otherwise -1. */
+  /** The era of the discarded data directory if it was older than the object store; otherwise -1. */
   readonly #olderEra: number
   readonly #removed: RemovedNodes
   #clusterId: ClusterId | null
@@ -198,8 +204,8 @@ class StatelessBootstrap {
   }
 
   /**
-   * Queries the store after the neighbors, so that the store has every era that they report. A node that is only
-   * waiting rarely queries the store again.
+   * Decides whether to join, restart or wait. Queries the object store after the other nodes, so that the store's
+   * listing includes every era that they report. A node that is only waiting rarely queries the store again.
    */
   async #decide(): Promise<Decision> {
     const { nodeId, clock, store, named } = this.#deps
@@ -209,7 +215,8 @@ class StatelessBootstrap {
     const decideNow = async (): Promise<Decision> => {
       const stored = this.#stored
       const isSilent = await this.#isSilent(neighbors)
-      // Joining the other nodes would bring back the old metadata that they share.
+      // This node's era has older metadata than the object store. Do not join the other nodes of that era, because they
+      // share the old metadata.
       if (stored?.era === this.#olderEra && !this.#isFenced)
         return isSilent ? { do: 'restart' } : { do: 'wait', until: watchingStore }
       const isLed = neighbors.some(({ stateless }) => stateless?.phase === 'led' && stateless.era === stored?.era)
@@ -218,14 +225,15 @@ class StatelessBootstrap {
       const ofStore = { stored, isSilent, removed: this.#removed.nodeIds }
       return decide({ nodeId, self: this.#facts, waitedMs: this.#waitedMs, founders, neighbors, ...ofStore })
     }
-    // Restart the wait, to give another node's restart time to complete.
+    // Reset this node's waiting time while another node is restarting the cluster, so that it can finish.
     if (neighbors.some(({ stateless }) => stateless?.phase === 'restoring')) this.#sinceMs = clock.monotonicMs()
     const before = this.#stored?.era ?? 0
     const isAhead = neighbors.some(({ stateless }) => (stateless?.era ?? 0) > before)
     const early = await decideNow()
     if (this.#hasAskedStore && !isAhead && early.do === 'wait') return early
     const running = neighbors.find(({ stateless, clusterId }) => stateless !== null && clusterId !== null)
-    // Only a founder may have to choose among the clusters of the store without a neighbor to go by.
+    // Look up the cluster in the store only if a running node names it, or if this node is in `--peers` and so may have
+    // to restart the cluster.
     if (running !== undefined || founders.includes(nodeId))
       this.#clusterId ??= await findCluster(store, named, running?.clusterId ?? null)
     this.#stored = this.#clusterId === null ? null : await storedCluster(store, this.#clusterId)
@@ -243,7 +251,8 @@ class StatelessBootstrap {
     const stored = this.#stored
     if (stored === null || takesOver) return true
     const mayRestart = this.#neighbors.founders.includes(nodeId) || stored.era === this.#olderEra
-    // A restoring neighbor writes the heartbeat, so it does not indicate a foreign cluster.
+    // A peer that is restarting the cluster writes the heartbeat too, so the heartbeat then does not indicate another
+    // running cluster.
     const isOfNeighbor = neighbors.some(({ stateless }) => stateless?.phase === 'restoring')
     if (this.#isFenced || !mayRestart || isOfNeighbor) {
       this.#heartbeat = null
@@ -277,7 +286,7 @@ async function restart(deps: Deps, stored: ClusterId | null): Promise<NodeIdenti
     isWhole = false
     deps.warn(message)
   }
-  // Keep the heartbeat going, because a restore may take longer than other nodes wait for one.
+  // Write the heartbeat during the restore, which may take longer than other nodes wait for a heartbeat.
   let beating: Timer | undefined
   const onClaimed = (era: number) => {
     beating = keepBeating({ store: deps.directStore, clock, nodeId }, { clusterId, era })

@@ -11,8 +11,8 @@ import type { ClusterId } from '../../objects/keys.ts'
 import { listLogAfter, replayLog } from '../../objects/metadata-log.ts'
 
 /**
- * How long the list is cached, because each update reads all metadata. An outdated list can only delay a restart or
- * cause an unnecessary one.
+ * How long the list of removed nodes is cached, because each update reads all metadata. An outdated list can only delay
+ * a cluster restart or cause an unnecessary one.
  */
 const keptMs = 30_000
 
@@ -27,7 +27,10 @@ export class RemovedNodes {
     this.#clock = clock
   }
 
-  /** Reads the store only if the list matters: this node is a founder, and another founder does not respond. */
+  /**
+   * Updates the list of removed nodes from the object store, but only if the list matters: this node is in `--peers`,
+   * and another such node does not respond.
+   */
   async update(clusterId: ClusterId, self: NodeId, founders: readonly NodeId[], others: readonly Neighbor[]) {
     const isPresent = (id: NodeId) => id === self || others.some(one => one.nodeId === id && one.stateless !== null)
     if (!founders.includes(self) || founders.every(isPresent)) return

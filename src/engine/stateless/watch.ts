@@ -1,10 +1,10 @@
 /**
- * Watches a running stateless node for the moment at which its directory becomes obsolete: the store has a later era,
- * or the cluster has lost its majority and this node must restart it. The caller then closes the node and enters the
- * cluster again (`entry.ts`).
+ * Watches a running stateless node for the moment at which its data directory becomes obsolete: the store has a later
+ * era, or the cluster has lost its majority and this node must restart the cluster. The caller then closes the node and
+ * enters the cluster again (`entry.ts`).
  *
- * This class also writes the controller's heartbeat to the store. No record's safety depends on it, because the
- * metadata log and the seals of journals fence an old era immediately.
+ * This class also writes the controller's heartbeat to the store. No record's safety depends on the heartbeat, because
+ * the metadata log and the seals of journals fence an old era immediately.
  */
 import type { Clock, Timer } from '../../io/clock.ts'
 import type { Neighbor, Neighbors, StatelessFacts } from '../../io/network.ts'
@@ -24,7 +24,7 @@ export interface WatchDeps {
   /** Null for a standalone node. */
   readonly neighbors: Neighbors | null
   readonly clock: Clock
-  /** Called once. `why` is for the log. */
+  /** Called once, when the data directory must be discarded. `why` is a message for the broker log. */
   readonly onDiscard: (discard: Discard, why: string) => void
   readonly fail: (error: unknown) => void
 }
@@ -43,7 +43,7 @@ export class ObsoleteDirectoryWatch {
   readonly #removed: RemovedNodes
   readonly #unlisten: () => void
   readonly #beating: Timer
-  /** Set only on a founder without a controller. */
+  /** Watches the cluster's heartbeat in the object store. Set only on a node of `--peers` that has no controller. */
   #heartbeat: HeartbeatWatch | null = null
   #leaderlessSinceMs: number | null
   #listedMs: number
@@ -57,8 +57,8 @@ export class ObsoleteDirectoryWatch {
     this.#leaderlessSinceMs = this.#listedMs
     this.#unlisten = deps.engine.onChange(() => this.#describe())
     const { node, nodeId, tiering } = deps.engine
-    // No heartbeat from a controller that has not confirmed that it owns the store, as after a start from a backup. It
-    // must not keep other nodes from using the store.
+    // A controller writes the heartbeat only after confirming that its cluster owns the object store. Otherwise, as
+    // after a start from a backup, the heartbeat would keep other nodes from using the store.
     const isWanted = () => node.isLeader && !node.isOver && tiering?.snapshots.isOpen === true
     this.#beating = keepBeating({ ...deps, nodeId }, this.#era, isWanted)
     this.#describe()

@@ -1,6 +1,6 @@
 /**
- * Deletes the objects that the metadata has condemned because no segment refers to them any more. The Raft leader does
- * this, in an order that is safe for every restore and every reader:
+ * Deletes the objects that the metadata has marked for deletion ("condemned") because no segment refers to them any
+ * more. The Raft leader does this, in an order that is safe for every restore and every reader:
  *
  *     condemned ──► no metadata snapshot in the store needs it, every live node knows, `file.delete.delay.ms` has passed
  *               ──► list m/: does this cluster still own the store? ──► delete ──► forgetObjects
@@ -19,13 +19,14 @@ import type { MetadataSnapshots } from './metadata-snapshots.ts'
 /** The maximum number of keys in one store request or one command. */
 const keysMax = 1000
 /**
- * After this many failed deletions a key is skipped until the node restarts. It stays on the list and blocks no others.
+ * After this many failed deletions a key is skipped until the node restarts. The key stays marked for deletion and
+ * blocks no others.
  */
 const attemptsMax = 10
 
 interface Seen {
   readonly sinceMs: number
-  /** An index of the Raft log. A node whose log has reached it knows that the object is condemned. */
+  /** An index of the Raft log. A node whose log has reached it knows that the object is marked for deletion. */
   readonly index: LogIndex
   attempts: number
 }
@@ -48,8 +49,8 @@ export class ObjectCleaner implements TieringTask {
     const due = this.#due()
     for (let from = 0; from < due.length; from += keysMax) {
       const keys = due.slice(from, from + keysMax)
-      // Check ownership just before deleting. A restore that began earlier is detected here, and a later one finds
-      // snapshots that do not need these objects.
+      // Check that this cluster still owns the store just before deleting. A restore that began earlier is detected
+      // here, and a later one finds snapshots that do not need these objects.
       if (!this.#deps.node().isLeader || !(await this.#snapshots.checkAgain())) return
       const left = await this.#remove(keys)
       if (left === null) return
@@ -59,7 +60,7 @@ export class ObjectCleaner implements TieringTask {
     }
   }
 
-  /** Brings `#seen` up to date with the metadata's list of condemned objects. */
+  /** Brings `#seen` up to date with the metadata's list of objects marked for deletion. */
   #note(): void {
     const { node, clock } = this.#deps
     const { condemned } = node().metadata

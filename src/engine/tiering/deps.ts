@@ -30,7 +30,10 @@ export interface TieringDeps {
    * storage shuts down.
    */
   readonly storeFor: (use: StoreUse) => ObjectStore
-  /** For journals: acknowledgements wait for these requests, so one that takes unusually long is sent again. */
+  /**
+   * The object store for diskless journals. Acknowledgements wait for these requests, so one that takes unusually long
+   * is sent again.
+   */
   readonly urgentStore: ObjectStore
   readonly lifetime: ServiceLifetime
   readonly clock: Clock
@@ -91,7 +94,7 @@ export interface TieringTask {
 export interface MetadataSnapshotsView {
   /** Whether this node may now upload, delete local replicas of uploaded segments, and delete objects. */
   readonly isOpen: boolean
-  /** Whether the newest snapshot that was read back records the segment as fully uploaded. */
+  /** Whether the newest metadata snapshot that was read back from the store lists the segment as fully uploaded. */
   saysUploaded(partition: PartitionId, segment: SegmentId): boolean
   /** A problem to show to the operator, or null if there is none. */
   readonly problem: string | null

@@ -3,8 +3,8 @@
  * objects are removed from the metadata and then deleted (`cleaner.ts`). Segments that only the object store had were
  * deleted with the config change (`config/tiering-rules.ts`).
  *
- * The store may have the only intact copy of a segment, and the metadata does not show that, because reads fall back to
- * the store. So a local replica is fully read and verified first.
+ * The store may have the only intact copy of a segment. Such corruption on disk can go unnoticed in the metadata,
+ * because reads fall back to the store. So a local replica is fully read and verified first.
  */
 import { systemCode, TidelogError } from '../../base/errors.ts'
 import type { SegmentId } from '../../base/ids.ts'
@@ -47,7 +47,10 @@ export class TieringDisablement implements TieringTask {
     }
   }
 
-  /** Stops at any concurrent change of the partition or of the topic's configs. The next scan decides again. */
+  /**
+   * Removes the partition's uploaded objects from the metadata. Stops at any concurrent change of the partition or of
+   * the topic's configs; the next scan decides again.
+   */
   async #leave(id: PartitionId, topic: Topic): Promise<void> {
     for (const segment of this.#due(id)) {
       if (!(await this.#isWhole(id, segment))) {

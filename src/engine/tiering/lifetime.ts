@@ -20,7 +20,7 @@ export class ServiceLifetime {
     return this.#isOver
   }
 
-  /** For health: a sentence for each recurring task whose last run failed unexpectedly. */
+  /** For the health report: an error message for each recurring task whose last run failed unexpectedly. */
   get failures(): readonly string[] {
     return [...this.#failures.values()]
   }

@@ -39,7 +39,7 @@ export class LocalRetention implements TieringTask {
   readonly #deps: TieringDeps
   readonly #snapshots: Pick<MetadataSnapshotsView, 'saysUploaded'>
   readonly #onSuspect: (named: ReferencedObject) => void
-  /** Partition records in which no segment can become due, however much time passes. */
+  /** Partition metadata objects in which no segment can become due for local deletion, however much time passes. */
   readonly #settled = new WeakSet<PartitionRecord>()
 
   /**
@@ -92,7 +92,10 @@ export class LocalRetention implements TieringTask {
     return uploaded.filter(one => one.end !== null && one.end <= start && this.#snapshots.saysUploaded(id, one.id))
   }
 
-  /** Stops at any concurrent change of the partition or of the topic's configs. The next scan decides again. */
+  /**
+   * Releases the local replicas of uploaded segments for deletion. Stops at any concurrent change of the partition or
+   * of the topic's configs; the next scan decides again.
+   */
   async #release(topic: Topic, { topicId, index }: PartitionId, segments: readonly Segment[]): Promise<void> {
     const { node } = this.#deps
     for (const { id: segment, archive } of segments) {

@@ -30,7 +30,7 @@ export interface MetadataLogDeps {
   readonly node: () => Pick<Node, 'metadata' | 'isLeader' | 'stored'>
 }
 
-/** The log that follows a snapshot of this leader. */
+/** The metadata commands that follow this Raft leader's snapshot and are not uploaded yet. */
 interface Tail {
   readonly era: number
   /** The number of the first command in `commands`. */
@@ -39,7 +39,7 @@ interface Tail {
   bytes: number
 }
 
-/** A restore reads no more objects than this after its snapshot. */
+/** A new snapshot is due after this many log objects, which limits what a restore must read. */
 const objectsMax = 1000
 /** The log may grow to at least this size before a new snapshot is due. */
 const logBytesMin = 64 << 10
@@ -63,7 +63,10 @@ export class MetadataLog {
     this.#deps = deps
   }
 
-  /** Whether the feature level enables the log. Below that level the store has only snapshots. */
+  /**
+   * Whether the feature level enables the metadata log in the object store. Below that level the store has only
+   * snapshots.
+   */
   get isUsed(): boolean {
     return this.#deps.node().metadata.featureLevel >= diskless
   }
@@ -101,14 +104,15 @@ export class MetadataLog {
   }
 
   /**
-   * Call just before the current state is uploaded as a snapshot. Call the returned function once the store has the
-   * snapshot and no later era.
+   * Call just before the current metadata is uploaded as a snapshot. Call the returned function once the snapshot is
+   * stored and the store is known to have no later era.
    */
   beginSnapshot(): (bytes: number) => void {
     if (!this.isUsed) return () => {}
     const { metadata, stored } = this.#deps.node()
     const { era, applied, nextProducerId } = metadata
-    // An open log continues across the snapshot, so that a restore can fall back to the previous snapshot.
+    // A metadata log that is already being written continues across the snapshot, so that a restore can fall back to
+    // the previous snapshot.
     if (!this.isOpen) {
       this.close()
       this.#tail = { era, first: applied + 1, commands: [], bytes: 0 }
@@ -133,8 +137,8 @@ export class MetadataLog {
     const commands = [...tail.commands]
     const mark: StoredMark = { applied: first + commands.length - 1, nextProducerId: node().metadata.nextProducerId }
     await putCommands(store, clusterId, { era, first, commands })
-    // A restore claims its era and then lists the log. So either the restore finds this object, or this check finds the
-    // restore's claim.
+    // Check the era after the put. A restore first claims a new era and then lists the metadata log, so either the
+    // restore finds this object, or this check finds the restore's claim.
     if (!(await isCurrent())) return this.close()
     tail.commands.splice(0, commands.length)
     tail.first += commands.length
@@ -162,7 +166,7 @@ export class MetadataLog {
     }
   }
 
-  /** The last command of the log after that snapshot; null if there is none. */
+  /** The last command of the stored metadata log after `snapshot`; null if there is none. */
   async lastCommand(snapshot: LogPosition): Promise<{ readonly applied: number; readonly requestId: TopicId } | null> {
     const { store, clusterId } = this.#deps
     if (!this.isUsed) return null
@@ -174,8 +178,8 @@ export class MetadataLog {
   }
 
   /**
-   * The topics of a metadata state that is in the object store; works on any node. If the current state is not stored
-   * yet, this requests its upload for a later call and returns an earlier result, or null.
+   * Returns the topics according to metadata that is already in the object store; works on any node. If the current
+   * metadata is not stored yet, requests its upload for a later call and returns an earlier result, or null.
    */
   storedTopics(): ReadonlyMap<TopicId, Topic> | null {
     const { metadata, stored } = this.#deps.node()

@@ -75,7 +75,7 @@ export interface MetadataSnapshotsDeps
 interface StaleDirectory {
   /** An earlier incarnation of this node found the directory to be stale. */
   readonly isKnown: boolean
-  /** Persists that the directory is stale, for later incarnations. */
+  /** Persists that the data directory is stale, for later starts of this node. */
   readonly note: () => void
   /** The operator lets this incarnation continue from a stale directory, or with a store that was emptied. */
   readonly isAccepted: boolean
@@ -97,7 +97,10 @@ interface StoredSnapshot {
 const keptSnapshots = 3
 /** Interval between snapshots when only high watermarks have changed. */
 const watermarksMs = 60_000
-/** Replaces `watermarksMs` when the metadata log is in use. Only the report of a restore uses the watermarks. */
+/**
+ * Replaces `watermarksMs` when the metadata log is in use. The high watermarks in a snapshot serve only the report that
+ * a restore prints.
+ */
 const watermarksBesideLogMs = 900_000
 /** Minimum pause between two uploads that a caller is waiting for. */
 const wantedMs = 250
@@ -109,9 +112,15 @@ const retryMsMin = 100
 const retryMsMax = 30_000
 
 export class MetadataSnapshots implements MetadataSnapshotsView {
-  /** The scrubber's position in the store. The next incarnation or the next leader resumes from it. */
+  /**
+   * How far the scrubber has verified the object store. It is saved in snapshots, so that scrubbing resumes there after
+   * a restart or a change of Raft leader.
+   */
   scrubbed: ScrubPosition | null = null
-  /** True if this node, as Raft leader, found newer metadata of its own era in the store. */
+  /**
+   * True if this node, as Raft leader, found newer metadata of its own era in the store, so its data directory is
+   * stale.
+   */
   isOlder = false
   readonly #deps: MetadataSnapshotsDeps
   readonly #warnings: StoreWarnings
@@ -123,7 +132,7 @@ export class MetadataSnapshots implements MetadataSnapshotsView {
   #isClosed = false
   #isOpen = false
   #problem: string | null = null
-  /** The problem that this node's last check as a follower found, or null. */
+  /** The problem with the object store that this node's last ownership check as a Raft follower found, or null. */
   #suspicion: string | null = null
   /** Set when this node, as leader, finds that it may not use the store. It stays set until the node restarts. */
   #isStopped = false
@@ -131,7 +140,7 @@ export class MetadataSnapshots implements MetadataSnapshotsView {
   #hasPut = false
   #retryMs = retryMsMin
   #wasLeader = false
-  /** How many disks the cluster had declared lost as of the latest `#turn`. */
+  /** How many disks the cluster had declared lost when the latest round of snapshot work (`#turn`) began. */
   #lostDisks = 0
   /** The newest snapshot that was read back from the store. */
   #stored: StoredSnapshot | null = null
@@ -141,7 +150,7 @@ export class MetadataSnapshots implements MetadataSnapshotsView {
    */
   #oldest = -1
   #wanted = -1
-  /** The latest pruning left old snapshots in the store. */
+  /** True if the latest attempt to delete old snapshots left some in the store. */
   #hasSurplus = false
   #listedApplied = -1
   /** Followers only: `saysUploaded` was called since the last snapshot was read. */
@@ -181,8 +190,8 @@ export class MetadataSnapshots implements MetadataSnapshotsView {
 
   /**
    * Whether every snapshot in the store includes at least `applied` commands. Until that holds, a call causes more
-   * snapshots to be uploaded, even if nothing changes. With the metadata log, it is enough that those commands are
-   * stored.
+   * snapshots to be uploaded, even if nothing changes. With the metadata log, it is enough that the log in the store
+   * has those commands.
    */
   everySnapshotHas(applied: number): boolean {
     if (!this.#isOpen) return false
@@ -208,8 +217,8 @@ export class MetadataSnapshots implements MetadataSnapshotsView {
   }
 
   /**
-   * Whether the cluster was recovered since the latest `#turn`. The store may then have newer metadata than the state
-   * that the cluster resumed from.
+   * Whether a disaster recovery has happened since the latest round of snapshot work (`#turn`). The store may then have
+   * newer metadata than the state that the cluster resumed from.
    */
   get #wasRecovered(): boolean {
     return disksLostInRecoveries(this.#deps.node().metadata) !== this.#lostDisks
@@ -224,7 +233,10 @@ export class MetadataSnapshots implements MetadataSnapshotsView {
     this.#schedule(0)
   }
 
-  /** While a `#turn` is in progress there is no timer; the schedule checks for waiting callers when it ends. */
+  /**
+   * Moves the next upload forward for a caller that waits for it. During a round (`#turn`) there is no timer, and
+   * waiting callers are checked when the round ends.
+   */
   #wake(): void {
     if (this.#timer === null || !this.#log.isWanted) return
     this.#timer.cancel()
@@ -265,7 +277,10 @@ export class MetadataSnapshots implements MetadataSnapshotsView {
     })
   }
 
-  /** Runs one round of work. Resolves with the delay until the next round. */
+  /**
+   * Runs one round: checks that the cluster owns the store and, on the Raft leader, uploads metadata that is due.
+   * Resolves with the delay until the next round.
+   */
   async #turn(): Promise<number> {
     const { clock, settings } = this.#deps
     const beganMs = clock.monotonicMs()
@@ -273,8 +288,8 @@ export class MetadataSnapshots implements MetadataSnapshotsView {
       await this.#work()
       this.#told(null)
       this.#retryMs = retryMsMin
-      // The interval runs from start to start, so that a slow store does not widen the window of changes that may be
-      // lost.
+      // The interval runs from the start of one round to the start of the next, so that a slow store does not widen the
+      // window of changes that may be lost.
       const isQuick = !this.#isOpen && this.#suspicion === null
       return Math.max(retryMsMin, isQuick ? 0 : settings.metadataMs - (clock.monotonicMs() - beganMs))
     } catch (error) {
@@ -298,12 +313,12 @@ export class MetadataSnapshots implements MetadataSnapshotsView {
   }
 
   /**
-   * Only the leader uploads snapshots, but followers upload segments, so they must also check that the cluster still
-   * owns the store.
+   * Only the Raft leader uploads snapshots, but its followers upload segments, so they must also check that the cluster
+   * still owns the store.
    */
   async #follow(): Promise<void> {
     const { applied, storeUrl } = this.#deps.node().metadata
-    // No leader has had a store yet, as during the rolling restart that adds a store to a running cluster.
+    // No Raft leader has had an object store yet, as during the rolling restart that adds a store to a running cluster.
     if (storeUrl === '') return
     if (this.#isOpen && applied === this.#listedApplied && !this.#isAsked) return
     const found = await this.#list()
@@ -336,7 +351,8 @@ export class MetadataSnapshots implements MetadataSnapshotsView {
       if (this.#isOver || this.#stored === null || !(this.#log.needsSnapshot || this.#isDue())) return
     } else if (!this.#isDue()) {
       if (this.#oldest >= this.#wanted) return
-      // Another snapshot pushes the oldest one out only if the store deletes. Otherwise it would add to the pile.
+      // A new snapshot displaces the oldest one only if deletions work. While they fail, retry the deletion instead of
+      // adding more snapshots.
       if (this.#hasSurplus) return this.#pruneAgain()
     }
     const { era } = this.#deps.node().metadata
@@ -347,7 +363,8 @@ export class MetadataSnapshots implements MetadataSnapshotsView {
     const isFirst = this.#stored === null
     const others = found.snapshots.filter(one => one.key !== key)
     this.#judge(isFirst ? found : { ...found, snapshots: others })
-    // Remove the new snapshot, or the next start would mistake the emptied store for its own.
+    // The store was emptied. Remove the new snapshot, or the next start would find it and not notice that the other
+    // objects are gone.
     if (this.#isStopped && others.length === 0) await this.#deps.store.remove([key])
     if (this.#isOver) return
     const listed = found.snapshots.find(one => one.key === key)
@@ -357,7 +374,7 @@ export class MetadataSnapshots implements MetadataSnapshotsView {
     const isCurrent = newestEra(found) === era
     if (isCurrent) onStored(listed.size)
     await this.#prune(found.snapshots)
-    // If another node of this cluster has claimed a newer era, the next `#turn` begins that era.
+    // If another node of this cluster has claimed a newer era, clearing `#stored` makes the next round begin that era.
     this.#stored = isCurrent || !this.#log.isUsed ? snapshot : null
     this.#storedMs = this.#deps.clock.monotonicMs()
     this.#isOpen = !this.#isOver
@@ -409,8 +426,8 @@ export class MetadataSnapshots implements MetadataSnapshotsView {
     const era = ownership.kind === 'claimed' ? ownership.era : metadata.era
     if (era !== metadata.era) {
       await this.#propose(beginGenerationCommand(metadata, era, this.#deps.clock.nowMs()))
-      // Save before uploading a snapshot of the new era. A starting node attributes an era that its metadata file does
-      // not know to another cluster instance.
+      // Save the metadata locally before uploading a snapshot of the new era. If a starting node finds an era in the
+      // store that its metadata file lacks, the node assumes that another cluster instance began it.
       await this.#deps.saveMetadata()
     }
     if (storeUrl !== metadata.storeUrl) await this.#propose({ do: 'setStore', url: storeUrl, era })
@@ -418,8 +435,8 @@ export class MetadataSnapshots implements MetadataSnapshotsView {
   }
 
   /**
-   * Confirms that this node still leads. With the metadata log, a new leader writes at once, and a deposed leader must
-   * not mistake those writes for a later history of its cluster.
+   * Confirms that this node is still the Raft leader. With the metadata log, a new leader writes to the store at once,
+   * and a deposed leader must not conclude from those writes that its own data directory is stale.
    */
   async #confirmLead(): Promise<void> {
     if (!this.#log.isUsed || (await this.#deps.node().catchUp())) return
@@ -433,10 +450,10 @@ export class MetadataSnapshots implements MetadataSnapshotsView {
   }
 
   /**
-   * Whether a stale data directory may take over the store now. A start that accepts a stale directory normally takes
-   * over before anything is opened (`objects/restore/restoring.ts`), if it detects the staleness there. For a backup of
-   * a node that kept running, the staleness only shows now. Takeover requires that no snapshot in the store is named
-   * with this incarnation or a later one; otherwise the next start takes over.
+   * Whether a node with a stale data directory may take over the store now. If the operator has accepted a stale
+   * directory, the takeover normally happens early in the start (`objects/restore/restoring.ts`). But a backup of a
+   * node that kept running is recognized as stale only here. No snapshot in the store may be named with this
+   * incarnation or a later one; otherwise the next start takes over.
    */
   #mayAccept({ snapshots }: MetadataListing): boolean {
     const { node, older } = this.#deps
@@ -446,8 +463,9 @@ export class MetadataSnapshots implements MetadataSnapshotsView {
   }
 
   /**
-   * Whether an operator has accepted a loss since the newest snapshot was made. The store may have newer metadata, and
-   * the lost nodes may return and write to it. Claiming a new era solves both problems.
+   * Whether an operator has run a disaster recovery since the newest snapshot was made. The store may then have newer
+   * metadata than the cluster, and the lost nodes may return and write to the store. Claiming a new era solves both
+   * problems.
    */
   async #predatesRecovery(found: MetadataListing): Promise<boolean> {
     const { metadata } = this.#deps.node()
@@ -502,7 +520,10 @@ export class MetadataSnapshots implements MetadataSnapshotsView {
     return { key, snapshot: stored }
   }
 
-  /** Snapshots that could not be deleted still count: a restore may fall back to them. */
+  /**
+   * Deletes all but the newest snapshots. Those that could not be deleted still count for `#oldest`, because a restore
+   * may fall back to them.
+   */
   async #prune(snapshots: readonly SnapshotKey[]): Promise<void> {
     const { store, node } = this.#deps
     const surplus = snapshots.slice(0, -keptSnapshots)
@@ -574,17 +595,17 @@ export class MetadataSnapshots implements MetadataSnapshotsView {
     if (isOlder) {
       this.isOlder = true
       this.#deps.older.note()
-      // The next start learns the cluster's disks from the metadata file. The code that writes the file reports a disk
-      // failure.
+      // Save the metadata file, from which the next start learns the cluster's disk ids. Errors are ignored here,
+      // because the code that writes the file reports a disk failure.
       this.#deps.saveMetadata().catch(() => {})
     }
     this.#deps.report({ event: 'archive problem', what: why })
   }
 
   /**
-   * Whether the newest snapshot belongs to a history that this cluster does not know. That happens when the cluster
-   * resumed from an older state and has since applied as many commands. The snapshot's last command reveals it, as long
-   * as that command's outcome would still be remembered.
+   * Whether the newest snapshot has commands that this cluster never applied. That happens when the cluster resumed
+   * from an older state and has since applied at least as many commands as the snapshot has. The check looks for the
+   * snapshot's last command among the remembered command outcomes, so it works only if that command is recent enough.
    */
   async #isOfAnotherGeneration({ snapshots }: MetadataListing): Promise<boolean> {
     const { node } = this.#deps
@@ -617,7 +638,7 @@ async function readSnapshot(
 
 const metadataOf = ({ saved }: ClusterSnapshot): Metadata => decodeMetadata(saved.state)
 
-/** No other node could read what this node would upload to such a store. */
+/** The error for a store without this cluster's data. No other node could read what this node would upload there. */
 const nothingOfCluster =
   "this node's object store has no data of the cluster: it differs from the other nodes' store, or a volume is not mounted; correct --store"
 

@@ -23,7 +23,7 @@ const againMs = 10_000
 export class MissingObjects implements TieringTask {
   readonly name = 'looking for missing objects'
   readonly #deps: TieringDeps
-  /** Null until this node has run the check as the controller. */
+  /** The offset ranges whose objects are missing. Null until this node has run the check as the controller. */
   #missing: readonly ReferencedRange[] | null = null
   #watching: Promise<void> | null = null
 
@@ -31,7 +31,10 @@ export class MissingObjects implements TieringTask {
     this.#deps = deps
   }
 
-  /** Never returns in a restored cluster, because a new controller must not wait for the next round of tasks. */
+  /**
+   * In a restored cluster this keeps watching and never resolves, so that a new controller checks the objects at once,
+   * not at the next task interval.
+   */
   check(): Promise<void> {
     this.#watching ??= this.#watch().finally(() => {
       this.#watching = null
@@ -59,7 +62,8 @@ export class MissingObjects implements TieringTask {
     const { metadata, isLeader } = this.#deps.node()
     if (!this.#isRestored || !isLeader) return []
     if (this.#missing === null) {
-      // An empty node may have begun its tasks before it had the metadata. The next round of tasks reports a failure.
+      // Start the check here: a node with an empty disk may have run its tasks before it had the metadata. If the check
+      // fails, the next periodic run reports that.
       this.check().catch(() => {})
       const message = 'the controller is still checking that the object store has all segments'
       return [{ code: 'CATCHING_UP', message, places: [], total: 0 }]

@@ -37,8 +37,8 @@ export interface ObjectPutRequest {
   /** Producer and transaction state from the object that this one replaces. */
   readonly before?: PreviousDirectoryState | null
   /**
-   * Called before each put with the object's directory. Throws if the object is not wanted, or no longer wanted.
-   * `isUnanswered` is true if nodes that did not respond may have records that the object lacks.
+   * Called before each put with the object's directory (its index of contents). Throws if the object should not be
+   * uploaded. `isUnanswered` is true if nodes that did not respond may have records that the object lacks.
    */
   readonly check: (part: ObjectPart, isUnanswered: boolean) => void
 }
@@ -49,7 +49,10 @@ export interface StoredObject {
   readonly range: UploadedRange
   /** Offset ranges that no replica could supply. */
   readonly lost: readonly OffsetRange[]
-  /** True if the seal file lacks a transaction that the batches show. The object then follows the batches. */
+  /**
+   * True if the segment's batches contain a transaction that its seal file lacks. The object's transaction lists are
+   * then derived from the batches.
+   */
   readonly isContradicted: boolean
   /** False if no read-back returned the bytes that were uploaded. */
   readonly isSound: boolean
@@ -95,14 +98,18 @@ export class ObjectUploader {
     const ref = partitionRef(name)
     const key = partitionObjectKey({ clusterId: deps.clusterId, partition, base: from, object: ref })
     const attempts = await this.#store(key, written, part => wanted.check(part, object.isUnanswered))
-    // After a single attempt, no request can still be using the object's buffers.
+    // Reuse the object's buffers only if the first attempt succeeded. After a retry, an earlier request may still be
+    // sending them.
     if (attempts === 1) object.giveBack()
     const { part } = written
     const { lost, isContradicted } = object
     return { key, part, range: rangeOf(ref, part), lost, isContradicted, isSound: attempts !== null }
   }
 
-  /** Returns the number of put attempts, or null if no read-back matched the upload. */
+  /**
+   * Puts the object and reads its tail back. Returns the number of put attempts, or null if no read-back matched the
+   * upload.
+   */
   async #store(
     key: string,
     { body, crc32c, part }: WrittenObject,
@@ -137,7 +144,10 @@ const unfitWaitMs = 60_000
 /** Minimum interval between two reports of the same error code to the operator. */
 const tellAgainMs = 600_000
 
-/** For background work: a store that is unreachable, or denies access, delays the work and does not fail it. */
+/**
+ * Retries background requests to the object store, so that a store that is unreachable or denies access only delays the
+ * work.
+ */
 class RetryPolicy {
   readonly #deps: Pick<TieringDeps, 'lifetime' | 'clock' | 'random' | 'report'>
   /** When each error code was last reported. */

@@ -1,4 +1,4 @@
-/** An object that a segment's metadata record references, and the check that the stored object matches that record. */
+/** An object that a segment's metadata references, and the check that the stored object matches that metadata. */
 
 import { TidelogError } from '../../base/errors.ts'
 import type { PartitionId, UploadedRange } from '../../chain/segment.ts'
@@ -12,7 +12,9 @@ export interface ReferencedObject {
   readonly range: UploadedRange
 }
 
-/** Reads the object's directory from the store, bypassing all caches. Usually takes one request. */
+/**
+ * Reads the object's directory (its index of contents) from the store, bypassing all caches. Usually takes one request.
+ */
 export async function directoryOf(
   { clusterId, storeFor }: Pick<TieringDeps, 'clusterId' | 'storeFor'>,
   { partition, range }: ReferencedObject,

@@ -11,8 +11,8 @@ import type { TieringDeps, TieringTask } from './deps.ts'
 
 const ageMs = 60_000
 /**
- * Listing interval without traffic. Only a put that arrives late can then leave an object behind, and listings cost
- * money.
+ * The interval between listings for expired relay objects while there is no traffic. It is long because listings cost
+ * money, and only a late put can then leave an object behind.
  */
 const idleCheckMs = 3_600_000
 
@@ -20,7 +20,10 @@ export class RelayObjects implements RelayStore, TieringTask {
   readonly name = 'the deletion of relay objects'
   readonly #deps: TieringDeps
   readonly #folder: string
-  /** A random id of this process, because two clusters restored from the same state share incarnation numbers. */
+  /**
+   * A random id of this process, which keeps object keys unique: two clusters restored from the same state share
+   * incarnation numbers.
+   */
   #process: string | null = null
   #count = 0
   #checkedMs = Number.NEGATIVE_INFINITY

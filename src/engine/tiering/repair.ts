@@ -1,8 +1,7 @@
 /**
  * Repairs an object that was found corrupt in the store: uploads it again from any node's replica, under a new name.
- * Updating the segment's metadata record marks the old object for deletion. The new object must therefore have every
- * record that the old one had, and it is not uploaded otherwise. A segment whose local replicas were deleted cannot be
- * repaired.
+ * Updating the segment's metadata marks the old object for deletion. So the new object is uploaded only if it has every
+ * record that the old one had. A segment whose local replicas were deleted cannot be repaired.
  */
 
 import { BufferPool } from '../../base/buffer-pool.ts'
@@ -21,7 +20,10 @@ import type { ReferencedObject } from './referenced-object.ts'
  */
 class RepairAbandoned extends Error {}
 
-/** Returns whether the object was repaired. `before` is the old object's directory, if it is still readable. */
+/**
+ * Returns whether the object was repaired. `before` is the old object's directory (its index of contents), if that is
+ * still readable.
+ */
 export async function repairObject(
   deps: TieringDeps,
   puts: ObjectUploader,
@@ -65,14 +67,14 @@ export async function repairObject(
 }
 
 /**
- * Whether the directory's transaction lists cover the whole segment and were written by an uploader that had the
- * producer state.
+ * Whether the transaction lists in an object's directory cover the whole segment and were written by an uploader that
+ * had the producer state.
  */
 const isOfSegment = (part: ObjectPart): boolean => part.ended === null && doubtOf(part) === 'none'
 
 /**
- * Whether `part` has every record that the old object has in these offsets. If the old directory is unreadable, only
- * the old checksum can show that both have the same holes.
+ * Whether the new object `part` has every record that the old object has in the same offsets. If the old object's
+ * directory is unreadable, only its checksum can show that both lack the same offsets.
  */
 function hasAllOf(old: UploadedRange, before: ObjectPart | null, part: ObjectPart): boolean {
   if (before !== null)

@@ -8,7 +8,7 @@ import type { ServiceLifetime } from './lifetime.ts'
 
 const underWayMax = 8
 
-/** The most urgent first. */
+/** The purposes of background requests, most urgent first. */
 const urgency = ['metadata', 'upload', 'delete', 'scrub'] as const satisfies readonly StoreUse[]
 export type BackgroundUse = (typeof urgency)[number]
 

@@ -1,7 +1,7 @@
 /**
- * What the object store and restores from it mean for the group coordinator, which keeps its state in records. The
- * coordinator may advance the start of its log only when the store has the rewritten state; otherwise a restore would
- * find nothing. After a restore, a committed offset beyond the restored records is no longer a valid position.
+ * Gives the group coordinator two facts about restores from the object store. The coordinator may advance the log start
+ * offset of its `__consumer_offsets` partition only when the store has the rewritten state; otherwise a restore would
+ * find no offsets. And after a restore, a committed offset beyond the restored records is no longer a valid position.
  */
 
 import type { Offset } from '../../base/ids.ts'
@@ -22,8 +22,8 @@ export interface HistoryDeps {
 const checkAgainMs = 1000
 
 /**
- * Reads the fields of `engine` only when a method is called, because the history is created with the engine, before the
- * node exists.
+ * Creates the engine's `History`. The fields of `engine` are read only when a method is called, because this runs while
+ * the engine is constructed, before its `Node` exists.
  */
 export function historyOf(engine: HistoryDeps): History {
   return {
@@ -50,7 +50,7 @@ export function historyOf(engine: HistoryDeps): History {
 
 /**
  * Whether the store has all sealed segments up to `end`. Also true if this cluster instance no longer owns the store,
- * because no restore will use what it writes.
+ * because no restore will use this instance's uploads.
  */
 function isStored({ metadata }: Node, { snapshots, problem }: Tiering, id: PartitionId, end: Offset): boolean {
   const chain = metadata.partition(id)?.chain ?? []

@@ -22,8 +22,8 @@ import { repairObject } from './repair.ts'
 /** An object that seems corrupt is read a second time before it is reported. */
 const readsMax = 2
 /**
- * Time limit of one `check`. After it, the scrubber checks again whether it should still run, and reports if the round
- * will not finish within its period.
+ * Time limit of one `check`. The scrubber then checks whether it should still run, and reports if verifying all objects
+ * will take longer than `tidelog.store.scrub.days`.
  */
 const checkMsMax = 600_000
 
@@ -40,10 +40,13 @@ export class ObjectScrubber implements TieringTask {
   readonly #snapshots: ScrubberSnapshots
   checked = 0
   readonly #puts: ObjectUploader
-  /** The directory of the object being checked, or null if it could not be read. */
+  /** The directory (index of contents) of the object being verified, or null if it could not be read. */
   #directory: ObjectPart | null = null
   #isLate = false
-  /** Keyed by object, so the map never holds more entries than the metadata has objects. */
+  /**
+   * The objects suspected of corruption. Keyed by object, so the map never holds more entries than the metadata has
+   * objects.
+   */
   readonly #suspects = new Map<string, ReferencedObject>()
 
   constructor(deps: TieringDeps, snapshots: ScrubberSnapshots) {
@@ -52,7 +55,7 @@ export class ObjectScrubber implements TieringTask {
     this.#puts = new ObjectUploader(deps, 'scrub')
   }
 
-  /** Queues an object for the next `check`, which checks it if this node is the Raft leader. */
+  /** Queues a possibly corrupt object. The next `check` verifies it if this node is the Raft leader. */
   suspect(named: ReferencedObject): void {
     this.#suspects.set(named.range.object, named)
   }
@@ -86,12 +89,13 @@ export class ObjectScrubber implements TieringTask {
     const count = this.#isWanted ? this.#count() : 0
     if (count === 0) return
     const nowMs = clock.nowMs()
-    // A cluster begins anywhere: those that were made together are not all checked on one day.
+    // Start at a random object, so that objects that were created together are not verified on the same day in every
+    // cluster.
     snapshots.scrubbed ??= { next: Math.floor((random.bytes(4).readUInt32BE() / 2 ** 32) * count), atMs: nowMs }
     const { next, atMs } = snapshots.scrubbed
     const everyMs = settings.scrubMs / count
-    // If the clock was set back, continue now instead of pausing for that long. Catch up on work that the previous
-    // `check` left over, but not on a long suspension.
+    // If the clock was set back, continue now instead of pausing for that long. Catch up on objects that the previous
+    // `check` did not reach, but not on all that became due during a long pause of the scrubber.
     const dueMs = nowMs < atMs ? nowMs : Math.max(atMs + everyMs, nowMs - checkMsMax - settings.taskIntervalMs)
     const due = this.#from(next % count, Math.min(Math.floor((nowMs - dueMs) / everyMs) + 1, count))
     const beganMs = clock.monotonicMs()

@@ -28,8 +28,8 @@ import { otherReplicas } from '../api/segment-place.ts'
 import type { TieringDeps } from './deps.ts'
 
 /**
- * Limits of one read. A piece blocks the event loop for about half a millisecond. With small batches, the cost depends
- * on their number.
+ * Limits of one read from the segment file. Processing one read blocks the event loop for about half a millisecond.
+ * With small batches, the cost depends on their number.
  */
 const pieceBytesMax = 2 << 20
 const pieceBytesMin = 64 * 1024
@@ -47,11 +47,14 @@ export interface ObjectSource {
   readonly endedMs: number
 }
 
-/** The parts of an object's directory that cannot be derived from its batches. */
+/**
+ * The state that a replacement object takes from the old object's directory (its index of contents), because the
+ * batches do not provide it.
+ */
 export interface PreviousDirectoryState extends KnownAtEnd {
   readonly timesSettled: boolean
   /**
-   * The transactions of the whole segment. Null if the old directory does not have them, or may not have all of them.
+   * The transactions of the whole segment. Null if the replaced object does not list them, or may not list all of them.
    */
   readonly transactions: SegmentTransactions | null
 }
@@ -67,7 +70,7 @@ export class SegmentObject {
   readonly lost: OffsetRange[] = []
   /** True if records are missing locally and none of the nodes that should have them responded. */
   isUnanswered = false
-  /** The seal file, or the old directory, lacks a transaction that the batches show. */
+  /** True if the batches contain a transaction that the seal file, or the replaced object's directory, lacks. */
   isContradicted = false
   readonly #deps: TieringDeps
   readonly #source: ObjectSource
@@ -87,7 +90,7 @@ export class SegmentObject {
   async fill(pace: ByteRateLimiter): Promise<void> {
     const { writer } = this
     const { log, replica, to: end } = this.#source
-    /** The offset and file position after the last piece, which saves the next read an index lookup. */
+    /** The offset and file position at which the last read ended, which saves the next read an index lookup. */
     let border: BatchBoundary | null = null
     while (writer.end < end) {
       const isFirst = writer.bytes === 0
@@ -110,7 +113,7 @@ export class SegmentObject {
           border = { offset: writer.end, position: (read.position + piece.length) as Position }
         await pace.take(piece.length)
       } else if (request.bytesMax < room) {
-        // The next batch is larger than a piece, so retry with a larger read.
+        // The next batch is larger than the read size, so retry with a larger read.
         this.#pieceBytes = room
       } else if (isFirst) throw new TidelogError('CORRUPT', `there is nothing at offset ${request.from}`)
       else return
@@ -118,8 +121,8 @@ export class SegmentObject {
   }
 
   /**
-   * Writes the object's directory, with the state of all producers if the segment ends in this object. `before` is the
-   * state from the object that this one replaces.
+   * Writes the object's directory (its index of contents), with the state of all producers if the segment ends in this
+   * object. `before` is the state from the object that this one replaces.
    */
   async finish(before: PreviousDirectoryState | null = null) {
     const { replica, segment, to } = this.#source
@@ -131,8 +134,8 @@ export class SegmentObject {
     const stated = before?.transactions ?? (sealed === null ? null : statedIn(sealed))
     const isRight = stated !== null && writer.scan.agreesWith(stated, endsSegment)
     this.isContradicted = stated !== null && !isRight
-    // Without the transaction lists, consumers would see aborted records. If the batches do not reveal them either, the
-    // upload has to wait.
+    // Without the lists of aborted and open transactions, consumers would see aborted records. If the lists cannot be
+    // derived from the batches either, the upload has to wait.
     const transactions = isRight ? stated : writer.scan.found
     if (transactions === null) throw new TidelogError('CORRUPT', 'the outcome of one of its transactions is not known')
     const timesSettled = before?.timesSettled ?? seal?.body.timesSettled ?? false
@@ -154,8 +157,8 @@ export class SegmentObject {
    * Clamps each producer's `seenAtMs` to the time during which the segment was open. A restore asks the coordinators
    * for the outcome of a transaction that was open at the segment's end. It identifies the transaction by this time, so
    * the time must lie within the transaction. The recorded time may be too late, because producers are recorded when
-   * their batches reach the segment file. For producers that the segment inherited, it is the chain's time, which may
-   * be up to a tick too early and fall within the previous transaction.
+   * their batches reach the segment file. For producers inherited from the previous segment it comes from the
+   * replication core's clock, which may be up to a tick behind, so the time may fall within the previous transaction.
    */
   #inTime(producers: Parameters<typeof toProducers>[0]): ProducerState[] {
     const { endedMs, segment } = this.#source

@@ -56,7 +56,10 @@ export class StoreMeter {
   #byteDays = 0
   #room: { readonly bytes: number | null; readonly sinceMs: number }
   #failingSinceMs: number | null = null
-  /** The latest failure since the last success. Unlike a timeout, a refusal does not clear up on its own. */
+  /**
+   * The latest failure since the last success. `isRefusal` marks errors such as denied access, which unlike timeouts do
+   * not clear up on their own.
+   */
   #failure: { readonly why: string; readonly isRefusal: boolean } | null = null
 
   constructor(store: ObjectStore, clock: Clock, lifetime: ServiceLifetime) {
@@ -68,9 +71,9 @@ export class StoreMeter {
   }
 
   /**
-   * Records the current size of the stored data, for `byteDays`. Storage is billed by time, and only a caller that sums
-   * up all partitions knows the size. Between two calls the size is taken as the mean of both values; before the first
-   * call, as the first value.
+   * Records the current size of the stored data for `byteDays`, because storage is billed by time. The size comes from
+   * the caller, which sums up all partitions. Between two calls the size is taken as the mean of both values; before
+   * the first call, as the first value.
    */
   noteRoom(bytes: number): void {
     const { bytes: before, sinceMs } = this.#room
@@ -95,7 +98,10 @@ export class StoreMeter {
     }
   }
 
-  /** For health checks: at once if the store refuses requests, and after a minute of other failures. Null again after a success. */
+  /**
+   * A health warning about failing store requests: at once if the store refuses them, and after a minute of other
+   * failures. Null again after a success.
+   */
   get warning(): string | null {
     if (this.#failure === null || (!this.#failure.isRefusal && this.figures.isUp)) return null
     return `requests to the object store fail: ${this.#failure.why}`
@@ -159,7 +165,7 @@ export class StoreMeter {
       if (code === 'STORE_MISSING') this.#failingSinceMs = null
       else this.#failingSinceMs ??= startedMs
       if (code === 'STORE_MISSING') this.#failure = null
-      // Failed deletes have their own log line and metric, and lose nothing.
+      // Failed deletes raise no health warning: they have their own log line and metric, and lose no data.
       else if (operation !== 'remove' && isStoreError(error)) {
         // `STORE_UNFIT` on a read may concern just one corrupt object.
         const isRefusal = code === 'STORE_DENIED' || (code === 'STORE_UNFIT' && operation !== 'get')

@@ -1,4 +1,7 @@
-/** Logs the traits of an object store that fail no request but make it grow without bound: once when they appear, and once when they end. */
+/**
+ * Logs conditions that make an object store grow without bound although no client request fails: failing deletes and
+ * bucket versioning. Each is logged once when it appears, and failing deletes also when they end.
+ */
 import { deleteErrorText, keepsVersionsText, type StoreTraits } from '../../io/object-store.ts'
 import type { TieringDeps } from './deps.ts'
 

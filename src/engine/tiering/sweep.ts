@@ -19,7 +19,10 @@ import type { MetadataSnapshots } from './metadata-snapshots.ts'
 
 const foldersCount = 256
 const folderMsMax = 60_000
-/** A folder that exceeds both this count and this share of orphans has more than failed uploads can explain. */
+/**
+ * If a folder's orphaned objects exceed both this count and `orphanShareMax`, failed uploads cannot explain them, and
+ * the sweep stops deleting.
+ */
 const orphansMax = 100
 const orphanShareMax = 0.01
 const keysMax = 1000
@@ -76,7 +79,7 @@ export class OrphanSweeper implements TieringTask {
     const now = clock.monotonicMs()
     const folderMs = Math.min(settings.sweepAgeMs / foldersCount, folderMsMax)
     if (!node().isLeader || !this.#replicas.isOpen || now - this.#checkedMs < folderMs) return
-    // A store that is a local directory has no clock of its own and reports this machine's time.
+    // Require a trusted local clock, because a store that is a local directory reports this machine's time as its own.
     if (!mayDeleteByAge(clock)) return
     this.#checkedMs = now
     const wishes = this.#wishes
@@ -87,7 +90,7 @@ export class OrphanSweeper implements TieringTask {
       if (isStoreError(error)) return
       throw error
     }
-    // `goOn` was called meanwhile and has already set the next folder.
+    // The operator resumed the sweep meanwhile, and `goOn` has already set the next folder.
     if (wishes !== this.#wishes) return
     this.#folder = (this.#folder + 1) % foldersCount
     this.#allowed = Math.max(0, this.#allowed - 1)

@@ -11,7 +11,10 @@ export interface TieredBytes {
   readonly waitingSinceMs: number | null
 }
 
-/** Cached by metadata record: records are immutable, and a chain may have thousands of segments. */
+/**
+ * Caches the result for each partition's metadata object, which is immutable, because a partition may have thousands of
+ * segments.
+ */
 const known = new WeakMap<Partition, TieredBytes>()
 
 export function tieredBytesOf(record: Partition): TieredBytes {

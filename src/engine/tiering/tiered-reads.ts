@@ -22,7 +22,10 @@ export interface TieredReadsDeps {
 
 export type TieredReadOutcome = Pick<ReadOutcome, 'error' | 'records' | 'release' | 'isLate'>
 
-/** How long an offset lookup by timestamp waits for the store. Unlike with fetches, clients do not poll for it. */
+/**
+ * How long an offset lookup by timestamp waits for the store. The wait is long because clients repeat fetches, but not
+ * such lookups.
+ */
 const lookupWaitMs = 10_000
 
 export class TieredReads {
@@ -76,7 +79,10 @@ export class TieredReads {
     return this.#deps.reader.transactionsAt(this.#id, this.#segmentsFor(offset), offset, lookupWaitMs)
   }
 
-  /** Leaves out later segments that this node has locally, so that they are not prefetched from the store. */
+  /**
+   * Returns the segment lookup for a read that starts at `from`. It leaves out later segments that this node has on
+   * disk, so that they are not prefetched from the store.
+   */
   #segmentsFor(from: Offset): TieredSegments {
     const wanted = this.#segmentAt(from)?.id
     return offset => {

@@ -136,7 +136,7 @@ export class Tiering {
     this.#tasks.push(task)
   }
 
-  /** Returns the reader of uploaded records for a partition of this node. */
+  /** Returns the reader for a partition's records in the object store. */
   readsOf(id: PartitionId): TieredReads {
     const { clock, settings, node } = this.#options
     return new TieredReads(id, { clock, node, reader: this.reader, fetchWaitMs: () => settings.fetchWaitMs })
@@ -173,7 +173,8 @@ export class Tiering {
       return Promise.all(parts.map(part => completePart(patient, key, part, endedMs.get(end) ?? null)))
     }
     const ended = chain[last]
-    // A restore may have truncated replicated segments that followed the last stored one.
+    // The producer state of a diskless segment may be incomplete if the topic later switched to replicated segments,
+    // because a restore may have truncated those.
     const isStillStored =
       node().metadata.partition(id)?.config.flush === 'store' ||
       (ended === undefined ? 0 : writtenAs(ended)) >= node().metadata.restoredFrom
@@ -231,14 +232,14 @@ export class Tiering {
 
   /**
    * Starts the background tasks once the node serves clients, because their first store requests would slow down the
-   * start. That wait has a time limit: in a cluster, another node may by now lead the partitions that this one was
-   * waiting for. Each task then runs at once, and again a fixed interval after each run ends.
+   * start. That wait has a time limit, because in a cluster another node may by now lead the partitions whose readiness
+   * this node awaits. Each task then runs at once, and again a fixed interval after each run ends.
    */
   async start(serving: Promise<void>, tried: Promise<void> | undefined): Promise<void> {
     const served = serving.then(() => 'served')
     await within(this.#options.clock, servingMsMax, served)
-    // The store check matters only for a store that is new to the cluster. Otherwise do not wait for it: the start
-    // waits for takeovers, and those wait for the metadata log.
+    // Wait for the store's startup test only if the cluster does not depend on this store yet. Otherwise startup waits
+    // for journal takeovers, which need the metadata log that is started here.
     const { metadata } = this.#options.node()
     const isNeeded = metadata.storeUrl === this.#options.storeUrl && isDurableInStore(metadata)
     if (tried !== undefined && !isNeeded) await tried
@@ -247,7 +248,7 @@ export class Tiering {
     for (const task of this.#tasks) this.#check(task)
   }
 
-  /** The sweep's status and controls for the operator. */
+  /** The status and controls of the sweep for orphaned objects, for the operator. */
   get sweeping(): Sweeping {
     const { sweeper } = this
     const { isLeader } = this.#options.node()
@@ -263,7 +264,7 @@ export class Tiering {
       .within(() => this.snapshots.uploadLast())
       .then(
         () => 'done',
-        // A lasting failure has been reported already. The next start uploads the changes.
+        // Ignore a failed upload: a lasting failure has been reported already, and the next start uploads the changes.
         () => 'failed',
       )
     await within(this.#options.clock, lastSnapshotMsMax, copying)
@@ -301,7 +302,10 @@ export class Tiering {
     else this.#options.report({ event: 'archive problem', what: `${task.name}: ${String(error)}` })
   }
 
-  /** Names are unique because the metadata assigned this process a new incarnation when it registered. */
+  /**
+   * Returns a new object name. Names are unique because they include the incarnation that this process got when it
+   * registered.
+   */
   #nextName(first: number): ObjectName {
     const { nodeId, incarnation } = this.#options.node().peer
     return { nodeId, incarnation, number: first + this.#named++ }

@@ -40,7 +40,10 @@ function* uploadedPartitions(metadata: Metadata, topics: readonly Topic[]) {
   }
 }
 
-/** Cached by metadata record: records are immutable, and most segments of a long chain were uploaded long ago. */
+/**
+ * Caches the segments that need an upload for each partition's metadata object, which is immutable. In a partition with
+ * many segments, most were uploaded long ago.
+ */
 const awaiting = new WeakMap<Partition, readonly Segment[]>()
 
 function awaitingUpload(partition: Partition): readonly Segment[] {
@@ -101,8 +104,8 @@ export function dueSegments(metadata: Metadata, topics: readonly Topic[]): DueSe
 export function mayUpload({ logStartOffset }: Pick<Partition, 'logStartOffset'>, segment: Segment): boolean {
   const { state, base, end } = segment
   if (isGivenUp(segment)) return false
-  // The writer uploads a segment of a diskless topic even below the log start offset. Until then the segment pins the
-  // journal, which has the producer state at its end.
+  // A diskless segment is uploaded by its writer even below the log start offset. Until then the journal cannot be
+  // deleted, because it has the producer state at the segment's end.
   if (isDiskless(segment)) return state === 'sealed' && !isUploaded(segment)
   return state === 'sealed' && end !== null && end > base && end > logStartOffset && !isUploaded(segment)
 }

@@ -32,25 +32,28 @@ const uploadsMax = 3
 const smallUploadsMax = 32
 const smallBytesMax = 1 << 20
 /**
- * Retry delays: the first after a failed disk read or a refusal, the second after the store returned other bytes than
- * were uploaded.
+ * Retry delays for an upload: `failedAgainMs` after a failed disk read or a refusal, and `storeAgainMs` after the store
+ * returned other bytes than were uploaded.
  */
 const failedAgainMs = 60_000
 const storeAgainMs = 3_600_000
 /**
- * How long to wait for unresponsive nodes that may have records missing on this disk. After that the available records
- * are uploaded, because they may be needed too.
+ * How long an upload waits for unresponsive nodes that may have records missing on this disk. After that it uploads the
+ * available records, because those need protection too.
  */
 const silentMsMax = 3_600_000
 /** The buffer pool is freed this long after the last upload started. */
 const memoryMsMax = 60_000
-/** Pause before retrying `setArchived` after another command has changed the partition's record. */
+/** Pause before retrying `setArchived` after another command has changed the partition's metadata. */
 const staleMs = 50
 
 export interface UploadHooks {
   /** Whether uploads to the store are allowed at all. */
   readonly isOpen: () => boolean
-  /** Called after an object was read back, with its directory, so that readers need not fetch the directory. */
+  /**
+   * Called after an object was read back, with its directory (index of contents), so that readers need not fetch the
+   * directory.
+   */
   readonly onStored?: (key: string, part: ObjectPart) => void
   /**
    * Set only for the uploader of this node's diskless segments, which uploads from cache copies and needs no
@@ -71,7 +74,7 @@ export class SegmentUploader implements TieringTask {
   #ordered: ReadonlySet<SegmentId> = new Set()
   /** Segments whose upload failed, each with the time of its next attempt. */
   readonly #postponed = new Map<SegmentId, number>()
-  /** Segments that wait for unresponsive nodes, each with the time at which the wait began. */
+  /** Segments whose upload waits for records from unresponsive nodes, each with the time at which the wait began. */
   readonly #unanswered = new Map<SegmentId, number>()
   /**
    * Buffers are reused between objects, because on a virtual machine, faulting in new pages costs more than the rest of
@@ -86,7 +89,10 @@ export class SegmentUploader implements TieringTask {
     this.#puts = new ObjectUploader(deps, 'upload')
   }
 
-  /** Replaces all earlier assignments. An upload in progress still finishes its current object. */
+  /**
+   * Sets the segments that this node must upload, replacing all earlier assignments. An upload in progress still
+   * finishes its current object.
+   */
   order(segments: readonly SegmentId[]): void {
     this.#ordered = new Set(segments)
   }
@@ -186,7 +192,10 @@ export class SegmentUploader implements TieringTask {
     this.#deps.report({ event: 'archive problem', what })
   }
 
-  /** Uploads the next object of a segment. The object after it is scheduled again, behind the other due segments. */
+  /**
+   * Uploads the next object of a segment. If the segment needs further objects, it is queued again behind the other due
+   * segments.
+   */
   async #upload(upload: Upload, pool: BufferPool): Promise<void> {
     const { replicas, nextName } = this.#deps
     const { partition, topic } = upload
@@ -205,7 +214,8 @@ export class SegmentUploader implements TieringTask {
         `${topic}-${partition.index}: offsets ${from} to ${to - 1} are corrupt on this disk; the other records are uploaded, and the segment's files are kept`,
       )
     }
-    // The seal file of a compacted segment lists no aborted transaction, though one may have left an empty batch.
+    // Do not report compacted segments: their seal files list no aborted transactions, although one may have left an
+    // empty batch.
     if (stored.isContradicted && segment.sealReason !== 'compaction') {
       this.#problem(
         `${topic}-${partition.index}: the aborted or open transactions in the seal file of segment ${segment.id} do not match its markers; the object goes by the markers`,
@@ -226,7 +236,7 @@ export class SegmentUploader implements TieringTask {
     return now - sinceMs < silentMsMax
   }
 
-  /** Returns the segment's current metadata record. Throws `UploadAbandoned` if it should no longer be uploaded. */
+  /** Returns the segment's current metadata. Throws `UploadAbandoned` if the segment should no longer be uploaded. */
   #wanted({ partition: id, segment: segmentId }: Upload): Segment {
     const partition = this.#deps.node().metadata.partition(id)
     const segment = partition?.chain.find(one => one.id === segmentId)

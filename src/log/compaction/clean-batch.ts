@@ -39,7 +39,7 @@ export interface CleanRules {
   readonly keepsExpired: boolean
 }
 
-/** Synchronous codecs: the work runs in its own thread, where blocking delays nothing else. */
+/** The codecs are synchronous, because compaction runs in its own thread, where blocking delays nothing else. */
 export interface Codecs {
   readonly decompress: (codec: Codec, bytes: Buffer, bytesMax: number) => Buffer
   readonly compress: (codec: Codec, level: number | null, bytes: Buffer) => Buffer
@@ -78,7 +78,7 @@ export function decompressRecords(header: BatchHeader, bytes: Buffer, at: number
 }
 
 const walk = new RecordIterator(Buffer.alloc(0))
-/** Runs ahead of `walk` to prefetch keys from the map. */
+/** A second record iterator that runs ahead of `walk`, to prefetch the key map's slots for the upcoming keys. */
 const scout = new RecordIterator(Buffer.alloc(0))
 /** The offsets of the keys that `mapKeys` has queued for lookup. */
 const offsets = new Float64Array(keysAtOnce)
@@ -224,8 +224,8 @@ function siftRecords(header: BatchHeader, { bytes, from, to }: Records, rules: C
     stretchEnd = walk.end
     count++
     hasTombstones ||= !walk.hasValue
-    // Beyond the mapped range, records that a tombstone deletes may still exist, so the batch gets no delete horizon
-    // yet.
+    // Beyond the offsets that the key map covers, records that a tombstone deletes may still exist, so the batch gets
+    // no delete horizon yet.
     hasUnmapped ||= isBehind
     const timestamp = baseTimestamp + walk.timestampDelta
     if (timestamp > maxTimestamp) maxTimestamp = timestamp
@@ -241,7 +241,10 @@ function siftRecords(header: BatchHeader, { bytes, from, to }: Records, rules: C
   return { records, count, maxTimestamp, horizonMs }
 }
 
-/** The kept records, with their times relative to the delete horizon. */
+/**
+ * Re-encodes the kept records with timestamp deltas relative to the delete horizon, which becomes the batch's base
+ * timestamp.
+ */
 function rebased(header: BatchHeader, bytes: Buffer, stretches: readonly number[], horizonMs: number): Kept {
   const to = new WireWriter((stretches.at(-1) as number) - (stretches[0] as number))
   let count = 0

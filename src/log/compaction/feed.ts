@@ -13,13 +13,13 @@ import type { SegmentReplica } from '../segment-replica.ts'
 
 const readBytes = 2 << 20
 /**
- * The piece size while clients are producing. Such a piece occupies the drive for a quarter of a millisecond, and a CPU
- * for one millisecond.
+ * The size of one read while clients are producing. Such a read occupies the drive for a quarter of a millisecond, and
+ * a CPU for one millisecond.
  */
 const readBytesBesideWriters = 512 << 10
 /**
- * From this total size on, reads bypass the page cache. Less data stays cached until the second pass, and evicts little
- * else.
+ * If the segments total at least this size, reads bypass the page cache. A smaller amount stays cached until
+ * compaction's second pass, and evicts little else.
  */
 const scannedBytesMin = 32 << 20
 
@@ -30,7 +30,7 @@ export interface FeedContext {
   readonly memory: FeedMemory
 }
 
-/** Buffers for two pieces, in memory shared with worker threads. */
+/** Two read buffers, in memory shared with worker threads. */
 export interface FeedMemory {
   readonly pieces: readonly [Buffer, Buffer]
   /** True if reads bypass the page cache. */

@@ -1,6 +1,7 @@
 /**
- * A bitmap over the offsets of the first pass, with a bit set for the newest record of each key. With it, the second
- * pass needs no key lookups for these offsets, and does not decode batches of which nothing survives.
+ * A bitmap over the offsets that compaction's first pass has read, with a bit set for the newest record of each key.
+ * With it, the second pass needs no key lookups for these offsets, and does not decode batches of which nothing
+ * survives.
  */
 export class NewestOffsetBitmap {
   readonly #from: number

@@ -34,8 +34,8 @@ export class OffsetMap {
   readonly #secret1: number
   #size = 0
   /**
-   * The digests of the noted keys, and the slots at which their probes start. The extra last element takes the result
-   * of `fetch`.
+   * The digests of the keys queued by `note`, and the slots at which their probes start. The extra last element takes
+   * the result of `fetch`.
    */
   readonly #digests = new Int32Array(keysAtOnce * 3 + 1)
   readonly #starts = new Uint32Array(keysAtOnce)
@@ -61,14 +61,14 @@ export class OffsetMap {
     return this.#size
   }
 
-  /** Starts a new set of lookups: the next noted key gets index 0. */
+  /** Starts a new set of lookups: the next key passed to `note` gets index 0. */
   restart(): void {
     this.#noted = 0
   }
 
   /**
-   * Hashes the key `bytes[from, to)` and gives it the next index. At most `keysAtOnce` keys may be noted between
-   * restarts.
+   * Hashes the key `bytes[from, to)` and queues it for lookup under the next index. At most `keysAtOnce` keys may be
+   * queued between calls of `restart`.
    */
   note(bytes: Uint8Array, from: number, to: number): void {
     this.#digestOf(bytes, from, to)
@@ -77,7 +77,7 @@ export class OffsetMap {
     this.#starts[at] = ((this.#digests[at * 3] as number) >>> 0) * this.#slotsPerDigest
   }
 
-  /** Prefetches the slots of the noted keys into the CPU cache. Call it after `note` and before `put` or `get`. */
+  /** Prefetches the slots of the queued keys into the CPU cache. Call it after `note` and before `put` or `get`. */
   fetch(): void {
     const words = this.#words
     let fetched = 0
@@ -90,7 +90,10 @@ export class OffsetMap {
     this.#digests[keysAtOnce * 3] = fetched
   }
 
-  /** Records a newer offset for the noted key with index `i`. Returns false if the key is new and the map is full. */
+  /**
+   * Records a newer offset for the key that `note` queued at index `i`. Returns false if the key is new and the map is
+   * full.
+   */
   put(i: number, offset: number): boolean {
     const distance = offset - this.#from
     if (distance > distanceMax) return false
@@ -107,7 +110,7 @@ export class OffsetMap {
     return true
   }
 
-  /** Returns the newest offset of the noted key with index `i`, or -1 if the key is not in the map. */
+  /** Returns the newest offset of the key that `note` queued at index `i`, or -1 if the key is not in the map. */
   get(i: number): number {
     const distance = (this.#words[this.#slotOf(i) + 3] as number) >>> 0
     return distance === 0 ? -1 : this.#from + distance - 1
@@ -161,8 +164,8 @@ export class OffsetMap {
     const whole = to - (length & 3)
     let last = length << 24
     for (let at = whole; at < to; at++) last |= (bytes[at] as number) << ((at - whole) * 8)
-    // Two rounds for each word, where the last word holds the remaining bytes and the length. Four finalization rounds
-    // follow. The two rounds are unrolled because a loop is slower.
+    // HalfSipHash: two rounds for each word, where the last word holds the remaining bytes and the length. Four
+    // finalization rounds follow. The two rounds are unrolled because a loop is slower.
     for (let at = from; at <= whole + 8; at += 4) {
       let word = 0
       if (at < whole) word = view.getInt32(at, true)

@@ -6,8 +6,8 @@
  *     ^ everything up to here is rewritten  ^
  *
  * The newest sealed segment is not compacted until `max.compaction.lag.ms` demands it. Even then it is not merged with
- * others, and it keeps its markers and its last batch. The next writer takes the producer state from it. Also, a log
- * must not end in offsets without a record, because some clients would stall there.
+ * others, and it keeps its markers and its last batch, for two reasons. The next leader takes the producer state from
+ * this segment. And a log must not end in offsets without a record, because some clients would stall there.
  */
 import type { LeaderEpoch, Offset, SegmentId } from '../../base/ids.ts'
 

@@ -39,8 +39,8 @@ import { CompactionTransactions, isControl } from './transactions.ts'
 
 const nothing = Buffer.alloc(0)
 /**
- * The bitmap with one bit per offset may use this fraction of the key map's memory in addition. That is enough for 32
- * records per key.
+ * In addition to the key map's memory, the bitmap with one bit per offset may use this fraction of that amount. That is
+ * enough for 32 records per key.
  */
 const newestShare = 1 / 4
 
@@ -117,8 +117,8 @@ export class CompactionRound implements RoundWork<Inherited> {
     if (kept === 'all') draft.copy(header, bytes, at)
     else if (kept !== null) draft.repack(header, bytes, at, kept, this.#codecs)
     else if (this.#isLastOfProducer(header)) draft.keepEmpty(header)
-    // Not a change: an empty batch that only fills a gap is generated again, and a producer's last batch that is
-    // already empty is kept.
+    // Two kinds of empty batch do not count as a change to the segment: one that only fills an offset gap is generated
+    // again, and a producer's last batch is kept.
     const isAsBefore = header.recordCount === 0 && (header.producerId < 0 || this.#isLastOfProducer(header))
     if (kept === 'all' || isAsBefore) return
     this.#isChanged = true

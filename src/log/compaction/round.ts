@@ -40,7 +40,7 @@ export interface RoundDeps {
   readonly producers: readonly LastOfProducer[]
   /** Throws if the round has been cancelled. */
   readonly check: () => void
-  /** An id for a segment that is about to be written. */
+  /** Allocates the id for a compacted segment that is about to be written. */
   readonly takeId: () => Promise<SegmentId>
   /** Swaps the new segment in for the old ones. Returns false if the swap did not happen, which ends the round. */
   readonly replace: (made: CompactedSegment) => Promise<boolean>
@@ -50,7 +50,7 @@ export interface RoundDeps {
   readonly store: RoundStore | null
 }
 
-/** Access to the segments whose `place` is not `disk`. */
+/** Compaction's access to the segments that are read from the object store, whose `place` is not `disk`. */
 export interface RoundStore {
   batchesOf(segment: SealedSegment): AsyncIterable<Buffer>
   /** Returns the state that a new seal file inherits from segments that this round has read. */
@@ -201,7 +201,7 @@ async function replaceInStore(
     await making.work.startSegment({ id: 0, base, end, leaderEpoch, indexIntervalBytes: deps.indexIntervalBytes })
     await cleanInto(target, group, making)
     const cleanedTo = Math.min(making.mappedEnd, end) as Offset
-    // No seal file is needed, because the segment's objects have their own directories.
+    // No seal file is needed, because each object of the segment has its own index and producer state.
     const unsealed = { producers: [], producersAtBase: null, knowsProducers: false, timesSettled: false, cleanedTo }
     const { rest, gone } = await making.work.endSegment(unsealed)
     if (gone === null && isCleanAlone(group)) return 'clean'
@@ -232,8 +232,8 @@ const isCleanAlone = (group: readonly SealedSegment[]) =>
   group.length === 1 && group.every(({ cleanedTo, end }) => cleanedTo >= end)
 
 /**
- * Writes the compacted segment for a group. Returns null if the group is a single segment that is already clean and
- * unchanged.
+ * Writes the compacted segment for a group of adjacent segments. Returns null if the group is a single segment that is
+ * already clean and unchanged.
  */
 async function makeOne(
   group: readonly SealedSegment[],

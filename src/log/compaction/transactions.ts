@@ -9,7 +9,7 @@ import { controlBit, transactionalBit } from '../../wire/record-batch.ts'
 const markers = { abort: 0, commit: 1 } as const
 
 export class CompactionTransactions {
-  /** Sorted by first offset. */
+  /** The aborted transactions, sorted by first offset. */
   readonly #aborted: readonly AbortedTransaction[]
   #next = 0
   /**
@@ -17,7 +17,10 @@ export class CompactionTransactions {
    * batches was seen.
    */
   readonly #openAborted = new Map<number, boolean>()
-  /** Producers whose other transactions are open at the scan position and have at least one batch. */
+  /**
+   * The producers that have a transaction open at the scan position that is not listed as aborted and has at least one
+   * batch.
+   */
   readonly #openOthers = new Set<number>()
 
   constructor(aborted: readonly AbortedTransaction[]) {

@@ -26,7 +26,7 @@ const journalDirectory = message({
   body: {
     journal: int64,
     number: int64,
-    /** The store had confirmed every object below this number when this one was made. */
+    /** The store had confirmed all of the journal's objects below this number when this one was made. */
     storedBelow: int64,
     /** CRC-32C over the batches of all parts. */
     crc: uint32,
@@ -92,7 +92,7 @@ export function encodeJournalObject(clusterId: ClusterId, journal: Owner, object
   return { body: ropeOf(header, ...batches.chunks, directory, footer), crc32c: sum }
 }
 
-/** Deterministic: every node encodes the same bytes. */
+/** Encodes the object that ends a journal and fences its writer. Every node encodes the same bytes. */
 export function encodeSeal(clusterId: ClusterId, journal: Owner, number: number): Encoded {
   const header = encodeHeader({ kind: 'seal', clusterId, name: { ...journal, number } })
   return { body: ropeOf(header), crc32c: crc32c(header) }
@@ -115,7 +115,10 @@ export function decodeJournalObject(bytes: Buffer, key: string, journal: number,
   return { number, storedBelow: directory.storedBelow, parts }
 }
 
-/** Reads `storedBelow` from the object's tail only. */
+/**
+ * Reads, from a journal object's tail only, the number below which the store had confirmed all of the journal's
+ * objects.
+ */
 export async function loadStoredBelow(store: Pick<ObjectStore, 'get'>, key: string): Promise<number> {
   return decodeOrThrowCorrupt(journalDirectory, (await loadEnd(store, key)).directory, key, 0).storedBelow
 }

@@ -1,8 +1,9 @@
 /**
- * The journal writer's bookkeeping of acknowledged objects: which offset ranges go into the next shared object, and
- * which numbered objects a takeover then no longer needs. It does no I/O.
+ * Bookkeeping for the writer of a journal in the object store. Batches are first uploaded in small numbered objects,
+ * and later regrouped by segment into shared objects. This file decides which offset ranges go into the next shared
+ * object, and which numbered objects a takeover then no longer needs. It does no I/O.
  *
- * Only committed parts are gathered. A roll may seal a segment before a part that is already in the journal, and
+ * Only committed ranges are regrouped. A roll may seal a segment below batches that are already in the journal, and
  * neither the batches nor the producer state of a shared object may go beyond that end.
  */
 import type { Offset, SegmentId } from '../../base/ids.ts'
@@ -10,7 +11,10 @@ import { type ProducerState, type ProducerTable, putProducer } from '../../log/p
 import { bytesOf, type JournalPart } from './journal-object.ts'
 import type { SentObject } from './queue.ts'
 
-/** One segment's range for a shared object. The batches themselves are in the writer's cache copy. */
+/**
+ * One segment's offset range for the next shared object. The batches themselves are in the writer's local copy of the
+ * segment.
+ */
 export type Gathered = Omit<JournalPart, 'batches'>
 
 /** Returns how far a segment is committed. `isFinal` is true if it will never be committed further. */
@@ -36,8 +40,8 @@ interface Entry {
 }
 
 /**
- * A range includes the full producer state unless that would be far larger than its batches. The next writer can then
- * load the state with one request.
+ * Size estimates that decide whether a range in a shared object includes the full producer state. It does unless that
+ * state would be far larger than its batches. The next writer can then load the state with one request.
  */
 const producerBytes = 150
 const producersBytesMin = 4096
@@ -51,7 +55,7 @@ export class JournalLedger {
   #untrimmedBytes = 0
   #ungatheredBytes = 0
 
-  /** The bytes of numbered objects that a takeover would have to read. */
+  /** The size of the journal objects that another node would have to read if it took over the journal now. */
   get untrimmedBytes(): number {
     return this.#untrimmedBytes
   }
@@ -71,7 +75,10 @@ export class JournalLedger {
     }
   }
 
-  /** Accepts the parts that are committed by now, and discards those that never will be. */
+  /**
+   * Marks the uploaded ranges that are committed by now for the next shared object, and discards those that never will
+   * be.
+   */
   settle(commitOf: CommitOf): void {
     for (const [segment, parts] of this.#undecided) {
       const { end, isFinal } = commitOf(segment)
@@ -81,9 +88,9 @@ export class JournalLedger {
   }
 
   /**
-   * Returns the ranges for the next shared object, which count as gathered from now on. Once that object exists, a
-   * takeover needs only the numbered objects from `from` on. `isNeeded` returns whether a segment's records exist only
-   * in the journal.
+   * Removes and returns the committed ranges for the next shared object. Once that object exists, a takeover needs only
+   * the journal objects numbered `from` and higher. `isNeeded` returns whether a segment's records exist only in the
+   * journal.
    */
   gather(isNeeded: (segment: SegmentId) => boolean) {
     const stretches: Gathered[] = []

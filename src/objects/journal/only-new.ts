@@ -18,7 +18,10 @@ import type { Random } from '../../io/random.ts'
 import { keyPauseMs, type Sleep, withFewRetries } from '../retry.ts'
 import { hasBody } from './shared-object.ts'
 
-/** The number of races: `thorough` before a store is first used, and `quick` at every later start. */
+/**
+ * How many rounds of concurrent conditional puts the test runs: `thorough` before a store is first used, and `quick` at
+ * every later start.
+ */
 export const rounds = { thorough: 10, quick: 1 }
 const racers = 16
 const laterPutsMax = 6
@@ -26,8 +29,8 @@ const laterPutsMax = 6
 export interface FencingTrial {
   readonly store: ObjectStore
   /**
-   * A store without retries for the races, if `store` retries failures. Retried racers would queue up at a per-key
-   * write limit.
+   * A client without retries for the concurrent puts, if `store` retries failures. Retried puts would queue up at a
+   * per-key write limit.
    */
   readonly racing?: ObjectStore
   /** A folder that only this test uses. */
@@ -35,8 +38,8 @@ export interface FencingTrial {
   readonly rounds: number
   readonly sleep: Sleep
   /**
-   * True if the process keeps running after a good result, which is then returned without waiting for the test objects
-   * to be deleted.
+   * True if the process keeps running after the store passes the test. The result is then returned without waiting for
+   * the test objects to be deleted.
    */
   readonly goesOn?: boolean
 }
@@ -64,7 +67,7 @@ export async function whyNotAtomic(trial: FencingTrial): Promise<string | null> 
   }
 }
 
-/** Runs the test for a start that cannot work without journals, and throws if the store fails it. */
+/** Throws unless the store's conditional puts are atomic. For a `--stateless` start, which cannot work without them. */
 export async function requireAtomicPuts(
   {
     clock,
@@ -114,7 +117,8 @@ class ConditionalPutRace {
   async run(): Promise<string | null> {
     await Promise.allSettled(Array.from({ length: racers }, (_, racer) => this.#put(racer, this.#trial.racing)))
     if (this.#winners.length > 1) return `${this.#winners.length} of ${racers} succeeded at a time`
-    // If every racer failed, try again now, so that an unreachable store is detected here and not after all rounds.
+    // If all concurrent puts failed, try again now, so that an unreachable store is detected here and not after all
+    // rounds.
     return this.isTaken ? null : this.putLater()
   }
 
@@ -146,7 +150,8 @@ class ConditionalPutRace {
   }
 
   /**
-   * Rejects if the store also refuses unconditional puts. A missing bucket, for example, says nothing about atomicity.
+   * Tries an unconditional put, and rejects if the store refuses that too. Such a failure, as with a missing bucket,
+   * says nothing about conditional puts.
    */
   async #putPlain(): Promise<void> {
     const [key, bytes] = [`${this.key}-plain`, Buffer.of(0)]
@@ -155,8 +160,8 @@ class ConditionalPutRace {
   }
 
   /**
-   * Checks that the object still has the winner's bytes. There may be no known winner, because its response may have
-   * been lost.
+   * Checks that the object still has the bytes of the put that succeeded. That put may be unknown, because its response
+   * may have been lost.
    */
   async #whyNotKept(): Promise<string | null> {
     const { store, sleep } = this.#trial

@@ -94,7 +94,7 @@ export class JournalQueue {
 
   /**
    * Called when the journal moves to another store, which has none of the objects in flight. Returns the unacknowledged
-   * objects.
+   * objects, which must be uploaded again.
    */
   startOver(ackMs: number): SentObject[] {
     this.#limits = { ...this.#limits, ackMs }
@@ -102,7 +102,10 @@ export class JournalQueue {
     return this.#sent.map(({ object }) => object)
   }
 
-  /** Records that the store has this object. Returns the objects that this acknowledges, in order. */
+  /**
+   * Records that the store has this object. Returns, in order, the objects that can be acknowledged now because all
+   * earlier ones are stored too.
+   */
   stored(number: number): SentObject[] {
     const sent = this.#sent[number - this.#storedBelow]
     if (sent !== undefined) sent.isStored = true

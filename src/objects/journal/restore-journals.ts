@@ -50,8 +50,8 @@ export async function takeInJournals(io: Omit<RestoreContext, 'knownOutcomes'>, 
 }
 
 /**
- * Whether the partition can wait for a node that sees the volume. It cannot if it has lost replicated segments, because
- * the restore must know all its records to repair it.
+ * Whether the partition can stay offline until a node that sees its journal's volume takes the journal over. It cannot
+ * if it has lost replicated segments, because the restore must know all its records to repair it.
  */
 function canWait(state: Metadata, { partition }: JournalSegment): boolean {
   const chain = state.partition(partition)?.chain ?? []

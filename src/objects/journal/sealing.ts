@@ -1,8 +1,8 @@
 /**
- * Fences the writer of a closed journal by putting a seal at the first free object number. The writer uses conditional
- * puts and acknowledges objects in order, so it can acknowledge nothing at or after the seal, however late it resumes.
- * Any number of nodes may seal concurrently, and all find the same number. A listing only shows where to begin, because
- * it may be stale.
+ * Fences the writer of a closed journal by putting an end marker object (the seal) at the first free object number. The
+ * writer uses conditional puts and acknowledges objects in order, so it can acknowledge nothing at or after the seal,
+ * however late it resumes. Any number of nodes may seal concurrently, and all find the same number. A listing only
+ * shows where to begin, because it may be stale.
  */
 import { TidelogError } from '../../base/errors.ts'
 import type { Journal } from '../../cluster/journals.ts'
@@ -15,8 +15,9 @@ import { putsMax } from './queue.ts'
 export type JournalStore = Pick<ObjectStore, 'put' | 'get' | 'list'>
 
 /**
- * Resolves to the sizes of the objects before the seal, keyed by number and in order. `onMissing` is called for an
- * acknowledged object that is missing. If it returns without throwing, the journal is sealed after the gap.
+ * Seals the journal, and resolves to the sizes of the objects before the seal, keyed by number and in order.
+ * `onMissing` is called for an acknowledged object that is missing. If `onMissing` does not throw, the journal is
+ * sealed after the gap.
  */
 export async function sealJournal(
   store: JournalStore,
@@ -47,8 +48,8 @@ export async function sealJournal(
 }
 
 /**
- * Returns the number below which all objects were once in the store, as proven by the objects after `number`. Without
- * such proof, a free number is a put that never arrived.
+ * Returns the number below which all journal objects were once in the store, as proven by the objects after `number`.
+ * Without such proof, a missing object was never stored, rather than lost.
  */
 async function provenStored(
   store: JournalStore,

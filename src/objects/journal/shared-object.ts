@@ -41,7 +41,10 @@ const sharedDirectory = message({
         length: int64,
         crc: uint32,
         maxTimestamp: int64,
-        /** Same as a part's `checksum`. Together with `batches`, it can be combined into the segment's checksum. */
+        /**
+         * CRC-32C over the first 21 bytes of each batch in the range. Together with the count `batches`, it can be
+         * combined into the segment's checksum.
+         */
         checksum: uint32,
         batches: int64,
       }),
@@ -101,7 +104,7 @@ export class SharedObjectWriter {
   }
 
   finish(): SharedObject {
-    // Pad, because a reader requests this many bytes after the blocks of any part.
+    // Pad the object, because a reader always requests this many bytes after a range's blocks to get its directory.
     this.#append(Buffer.alloc(sharedPartBytes))
     const directory = encodeRecord(sharedDirectory, { stretches: this.#stretches })
     const footer = encodeFooter('b', this.#size, directory)
@@ -152,7 +155,10 @@ export async function putShared(store: Pick<ObjectStore, 'put' | 'get'>, object:
     throw new TidelogError('STORE_UNKNOWN', `${key} differs when it is read back from the object store`)
 }
 
-/** Whether the stored object's tail matches `body`. A mismatch is read again, because a response may be corrupt. */
+/**
+ * Whether the stored object's tail matches `body`. After a mismatch the tail is read again, because only the response
+ * may be corrupt.
+ */
 export async function hasBody(store: Pick<ObjectStore, 'get'>, key: string, body: Rope): Promise<boolean> {
   for (let reads = 0; reads < readBacksMax; reads++) {
     const found = await orNull(store.get(key, { last: objectTailBytes }))

@@ -1,10 +1,11 @@
 /**
- * Recovers the records of a closed journal, and determines where its segments end:
+ * Recovers the records of a closed journal in the object store, and determines where its segments end:
  *
  *     seal ──► directories of the shared objects ──► numbered objects, rewritten as more shared objects ──► `takeIn` commands
  *
- * Any node may do this, several at once, and may start over after any step. All find the same ends, because nothing
- * that they read changes while a segment is still to be taken in. The caller proposes the commands.
+ * The `takeIn` commands record the result in the metadata, and the caller proposes them. Any node may do all this,
+ * several at once, and may start over after any step. All find the same ends, because nothing that they read changes
+ * until the last segment is recorded.
  */
 import { joinCrc32c } from '../../base/crc32c.ts'
 import type { Offset, SegmentId } from '../../base/ids.ts'
@@ -23,9 +24,15 @@ import { loadSharedRanges, putShared, SharedObjectWriter, type SharedRange } fro
 
 export interface TakeoverIo {
   readonly clusterId: ClusterId
-  /** The cluster's store, which has the shared objects. Both stores retry requests when that may help. */
+  /**
+   * The cluster's object store, which has the shared objects. Like `journalStore`, it retries requests when that may
+   * help.
+   */
   readonly store: JournalStore
-  /** The store that the journal's metadata record names. Null for a volume that is declared lost. */
+  /**
+   * The store that holds the journal's numbered objects, according to the metadata. Null for a volume that is declared
+   * lost.
+   */
   readonly journalStore: JournalStore | null
   /** Returns an object name that was never used before. */
   readonly nextName: () => ObjectName
@@ -39,7 +46,10 @@ export interface TakenSegment extends JournalSegment {
   bytes: number
   maxTimestamp: number
   checksum: number
-  /** The end offset of `archive` and of the parts that wait for the next shared object. */
+  /**
+   * The end offset of the records recovered so far: those in `archive`, and those still in memory for the next shared
+   * object.
+   */
   end: Offset
   /** True if records may be missing. */
   isCut: boolean
@@ -176,8 +186,8 @@ class RecoveredSegments {
   }
 
   /**
-   * Whether the part continues its segment; if so, advances the segment's end. Skips a part that a shared object
-   * already has, and parts beyond a sealed segment's end, which were not committed in it.
+   * Whether this offset range continues its segment; if so, advances the segment's end. Skips a range that a shared
+   * object already has, and ranges beyond a sealed segment's end, which were not committed in that segment.
    */
   #goesOn({ segment, base, end }: Pick<JournalPart, 'segment' | 'base' | 'end'>): boolean {
     const taken = this.#segments.get(segment)
@@ -220,7 +230,9 @@ function* groupsOf(sizes: ReadonlyMap<number, number>): Generator<(readonly [num
   yield group
 }
 
-/** Returns null if the object is missing or corrupt on every attempt and `onLoss` does not throw. */
+/**
+ * Reads an object, with retries. Returns null if it is missing or corrupt on every attempt and `onLoss` does not throw.
+ */
 async function readSound<T>(read: () => Promise<T>, onLoss: (what: string) => void): Promise<T | null> {
   for (let reads = 1; ; reads++) {
     try {
@@ -240,8 +252,8 @@ const segmentBytes = 200
 const rangeBytes = 100
 
 /**
- * `place` returns the placement of the next segment for a partition whose open segment is taken in. If it returns null,
- * the controller opens that segment.
+ * Builds the metadata commands that record the recovered segments. For a partition whose open segment was recovered,
+ * `place` returns the placement of the next segment. If `place` returns null, the controller opens that segment.
  */
 export function* takeInCommands(
   journal: number,

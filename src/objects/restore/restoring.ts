@@ -2,10 +2,10 @@
  * Restores a cluster's state from the object store onto an empty disk. The order of the steps ensures a single winner
  * among concurrent restores and an old node that is still running (`objects/store-ownership.ts`):
  *
- *     list m/ ──► claim the next era ──► list again, choose the newest snapshot ──► apply the log ──► add later uploads ──► metadata ──► identity
+ *     list the metadata folder ──► claim the next era ──► list again, choose the newest snapshot ──► apply the log ──► add later uploads ──► save metadata ──► save identity
  *
  * A restore that is interrupted at any step leaves only an unused claim and a data directory without an identity. The
- * next one starts over.
+ * next restore starts over.
  */
 
 import { TidelogError } from '../../base/errors.ts'
@@ -48,7 +48,7 @@ export async function restoreDisk(io: RestoreIo, clusterId: ClusterId, nodeId: N
   io.onClaimed?.(era)
   const { snapshot: copy, key, state } = await newestState(io, clusterId, era)
   const self = { nodeId: nodeId ?? key.nodeId, diskId: identity.diskId }
-  // No process ever runs with this incarnation, because the node's next one is higher.
+  // Name the restore's own objects after an incarnation that no process ever runs with; the node's next one is higher.
   const name = { nodeId: self.nodeId, incarnation: restoredIncarnation(state, self.nodeId, era) }
   let names = 0
   const taking = { ...io, clusterId, nextName: () => ({ ...name, number: names++ }) }
@@ -124,7 +124,10 @@ export async function claimEra(
   throw contested(clusterId)
 }
 
-/** Puts the claim. Returns false if another process claims that era, or a later one, at the same time. */
+/**
+ * Writes this disk's claim on an era to the store. Returns false if another process claims that era, or a later one, at
+ * the same time.
+ */
 async function isClaimed(
   store: Pick<ObjectStore, 'put' | 'list'>,
   clusterId: ClusterId,
@@ -143,8 +146,8 @@ const contested = (clusterId: ClusterId) =>
   )
 
 /**
- * Loads the newest snapshot and applies the log after it. `era` is already claimed, so everything that a leader has
- * reported as stored is in the store by now.
+ * Loads the newest metadata snapshot and applies the log after it. `era` is already claimed, which fences the old
+ * cluster, so every command that its leader has confirmed as uploaded is in the store by now.
  */
 async function newestState(io: RestoreIo, clusterId: ClusterId, era: number) {
   const found = await listMetadata(io.store, clusterId)
@@ -153,8 +156,8 @@ async function newestState(io: RestoreIo, clusterId: ClusterId, era: number) {
   const log = await listLogAfter(io.store, clusterId, key)
   if (log.some(one => one.era >= era)) throw contested(clusterId)
   await replayLog(io, clusterId, state, log)
-  // Below that feature level, a restore may fall back to an older snapshot, because the newest was never guaranteed to
-  // be durable.
+  // Below the `diskless` feature level, a restore may fall back to an older snapshot, because the newest was never
+  // guaranteed to be durable.
   if (log.length === 0 && state.featureLevel < diskless) return { snapshot, key, state }
   const newest = found.snapshots.at(-1) as SnapshotKey
   const later = [...log, { ...newest, first: 0, last: newest.applied }].findLast(one => isAfter(one, state))
@@ -198,17 +201,18 @@ export interface OwnDirectory {
 
 /** The most attempts to claim an era. Nodes of a cluster that start together collide at most this often. */
 const claimsMax = 20
-/** The maximum random delay after a claim has collided with another. */
+/** The maximum random delay before a node retries an era claim that collided with another node's. */
 const apartMs = 200
 
 /**
  * Takes over the store for a node that continues from its own data directory although the store has a later state of
  * its cluster. Claims the next era, and raises the node's incarnation so that no object name is reused. The metadata is
  * updated once the node has registered (`engine/recovery/new-generation.ts`). Returns null if there is nothing to take
- * over, so the flag may stay on the command line.
+ * over, so `--take-over` or `--accept-data-loss` may stay on the command line.
  *
- * The nodes of a cluster do this concurrently, and their files may not list all members. So a node that meets another
- * claim makes a later one. The last claim wins, and the other nodes recognize its disk once they have the metadata.
+ * The nodes of a cluster do this concurrently, and their files may not list all members. So a node that finds another
+ * claim makes a later one. The last claim wins, and the other nodes recognize the winner's disk once they have the
+ * metadata.
  */
 export async function takeOver(
   io: Pick<RestoreIo, 'store' | 'disk' | 'random'> & { readonly clock: Clock },
@@ -234,8 +238,8 @@ export async function takeOver(
   const ownership = storeOwnershipOf(found, own)
   if (ownership.kind === 'sound') return null
   const newest = newestEra(found)
-  // Another node of this cluster has accepted the loss since this node found its directory stale. That newer era is not
-  // a restore by another cluster instance.
+  // Another node of this cluster has accepted the data loss and claimed a new era since this node found its directory
+  // stale. That era does not indicate a restore by another cluster instance.
   const isAcceptedByPeer =
     identity.isOlder && found.claims.some(({ era }) => era === newest) && !isContested(found, newest, isOurs)
   const isRestored = newest > from && !(isAcceptedByPeer && may.leaveNewer)
@@ -243,8 +247,8 @@ export async function takeOver(
   let next = ownership.kind === 'claimed' ? ownership.era : newest + 1
   let saved = identity
   for (let claims = 0; ; ) {
-    // Save the new incarnation before the claim, so that the claim's owner always uses fresh object names. If the
-    // process ends here, the directory is still known to be stale.
+    // Save the new incarnation before claiming the era, so that this node always uses fresh object names in that era.
+    // If the process ends here, the directory is still known to be stale.
     const isOlder = ownership.kind === 'stopped' && ownership.isOlder === true
     saved = await saveIdentity(io.disk, { ...saved, isOlder, attempted: incarnation + skippedBetween(from, next) })
     if (ownership.kind === 'claimed' || (await isClaimed(io.store, clusterId, next, isOurs, diskId))) break
@@ -252,6 +256,6 @@ export async function takeOver(
     await sleep(io.clock, (apartMs * (io.random.bytes(1)[0] as number)) / 256)
     next = newestEra(await listMetadata(io.store, clusterId)) + 1
   }
-  // If the process ends before this save, the node finds its own claim when it checks the store.
+  // If the process ends before this save, the node finds its own era claim in the store at its next start.
   return { era: next, identity: await saveIdentity(io.disk, { ...saved, isOlder: false, newLife: next }) }
 }

@@ -1,6 +1,6 @@
 /**
- * The worker thread of `compute.ts` for compaction. Each round, with its memory, stays in this thread from its first
- * job to its end.
+ * The worker thread of `compute.ts` for compaction. The state of each compaction pass, with its memory, stays in this
+ * thread from the pass's first job to its end.
  */
 import { TidelogError } from '../../base/errors.ts'
 import type { RoundStart } from '../../io/compaction.ts'
@@ -48,5 +48,5 @@ function run(job: Job): unknown {
   }
 }
 
-// Nothing is transferred, because large results are in shared memory.
+// No result buffers are transferred to the main thread, because large results are in shared memory.
 serveJobs(run, () => [])

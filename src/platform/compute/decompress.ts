@@ -30,7 +30,7 @@ export function decompress(codec: Codec, bytes: Buffer, bytesMax: number): Buffe
   }
 }
 
-/** A cap of 0 would mean "no cap" to zlib; one byte too many is still refused below. */
+/** Use a limit of at least 1, because zlib takes 0 as unlimited. `inflate` still refuses the one byte too many. */
 function gzipOptions(bytesMax: number): ZlibOptions {
   return { maxOutputLength: Math.max(bytesMax, 1) }
 }
@@ -119,7 +119,10 @@ function unsnapBlock(bytes: Buffer, bytesMax: number): Buffer {
   }
 }
 
-/** A block begins with the length of its output, an unsigned varint of 32 bits; the decoder allocates by it. */
+/**
+ * Reads the decompressed size with which a snappy block begins, an unsigned 32-bit varint. The decoder allocates that
+ * many bytes.
+ */
 function snappyOutputBytes(bytes: Buffer): number {
   let length = 0
   for (let i = 0; i < 5 && i < bytes.length; i++) {

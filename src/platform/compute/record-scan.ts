@@ -119,7 +119,7 @@ class RecordScan {
     return this.#selected >= this.#job.recordsMax || this.#bytes >= this.#job.bytesMax
   }
 
-  /** False if the scan ends inside the batch. */
+  /** Adds the batch's matching records to the result. Returns false if the result becomes full within this batch. */
   #scanBatch(header: BatchHeader, body: Buffer): boolean {
     const { from, to, isBackward, filter, transactions } = this.#job
     if ((header.attributes & controlBit) !== 0 || header.recordCount === 0) return true
@@ -160,8 +160,8 @@ class RecordScan {
       this.#reachedMs = header.maxTimestamp
       return []
     }
-    // A record header takes at least two bytes, so the reader's own limit is never reached. `headersMax` applies to
-    // each record.
+    // A record header takes at least two bytes, so a limit of `plain.length` array elements is never reached. The real
+    // limit is `headersMax` for each record.
     const reader = new WireReader(ropeOf(plain), plain.length)
     let starts: number[] = []
     let [previous, isFirst] = [-1, true]
@@ -232,7 +232,10 @@ class RecordScan {
 
 const endOf = ({ baseOffset, lastOffsetDelta }: BatchHeader) => baseOffset + lastOffsetDelta + 1
 
-/** The key gets a quarter of the value's byte limit, and all headers together get half. */
+/**
+ * Builds truncated previews of a record's key, value and headers. The key gets a quarter of the value's byte limit, and
+ * all headers together get half.
+ */
 function previewsOf(record: KafkaRecord, valueBytesMax: number) {
   const headers: RecordPreview['headers'][number][] = []
   let left = valueBytesMax / 2

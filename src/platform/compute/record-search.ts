@@ -18,8 +18,8 @@ export interface Finder {
 
 const instructionsMax = 10_000
 /**
- * Matches in larger fields are not located, because RE2 finds a match's position far more slowly than whether there is
- * one.
+ * For larger fields, the position of a match is not reported, because RE2 finds it far more slowly than whether there
+ * is a match.
  */
 const locatedBytesMax = 64 * 1024
 const [beforeChars, matchChars, afterChars] = [40, 200, 160]

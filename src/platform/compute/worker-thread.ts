@@ -53,7 +53,7 @@ export class WorkerThread {
     })
   }
 
-  /** Keeps the thread from ending when idle, until a matching `releaseBufferedBytes`. */
+  /** Keeps the thread from ending when idle, until a matching `letGo`. */
   hold(): void {
     this.#users++
     this.#idleTimer?.cancel()

@@ -4,7 +4,7 @@ import { corrupt } from './codec-errors.ts'
 
 export interface ZstdFrame {
   readonly bytes: Buffer
-  /** Where the next one begins. */
+  /** The position at which the next frame begins. */
   readonly end: number
   /** True for a skippable frame, which holds no compressed content. */
   readonly isSkippable: boolean

@@ -16,7 +16,7 @@ declare const WebAssembly: {
 const wasmPageBytes = 64 * 1024
 /** The size of each buffer from `takeMemory`. */
 export const lentBytes = 4 << 20
-/** Idle buffers that are kept for reuse. As many can be in use at once as libuv has threads. */
+/** The most idle buffers that are kept for reuse. At most as many are in use at once as libuv has threads. */
 const idleMax = 4
 const idle: Buffer[] = []
 

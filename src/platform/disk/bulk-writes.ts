@@ -14,8 +14,8 @@ import { writeAligned } from './direct-writes.ts'
 import type { FileCalls } from './file-calls.ts'
 
 /**
- * Shorter writes are not worth it. Flushes are this long only while megabytes are produced each second, and then CPU
- * time matters more than the speed of a later read.
+ * Shorter writes go through the page cache. Flushes are this long only while megabytes are produced each second, and
+ * then CPU time matters more than the speed of a later read.
  */
 export const bulkBytesMin = 512 << 10
 /** The block size of the file systems in `knownTypes`. */

@@ -20,13 +20,15 @@ import { UncachedBlocks } from './uncached-blocks.ts'
 
 /** A read of at least this size is assumed to come from a consumer. */
 const longReadBytesMin = 64 * 1024
-/** A read of this size takes a while to verify and send, so such results are handed out one at a time. */
+/**
+ * Reads of at least this size take a while to verify and send, so only one of them returns per event loop iteration.
+ */
 const turnBytesMin = 512 * 1024
 const longReads = new EventLoopPacer()
 /**
- * The largest read while producers are waiting for the disk, except for the 1 MiB blocks of cold data. The journal's
- * writes need one of the few threads that readers also use, and the drive persists nothing while it reads. Four readers
- * of 4 MiB each were measured to delay those writes by 10 to 35 ms.
+ * The size of each piece of a read while producers are waiting for the disk (the 1 MiB blocks of `uncached-blocks.ts`
+ * are exempt). Journal writes share a few threads with reads, and the drive persists nothing while it reads. Four
+ * readers of 4 MiB each were measured to delay journal writes by 10 to 35 ms.
  */
 const readPieceBytes = 256 * 1024
 
@@ -43,13 +45,16 @@ export interface NodeDiskOptions {
   readonly onUnsyncedFolders?: (why: string) => void
   /** Called once if writes cannot bypass the page cache on this file system (Linux). */
   readonly onCachedWrites?: () => void
-  /** For how long after the last long read the files still count as being read (`bulk-writes.ts`). */
+  /**
+   * For how long after a large read the disk counts as having readers. Meanwhile, large writes use the page cache
+   * (`bulk-writes.ts`).
+   */
   readonly readersGoneMs?: number
-  /** Absent if sendfile is not used. */
+  /** Tracks the files that sendfile is using. Absent if sendfile is not used. */
   readonly lent?: SendfileLeases | null
   /**
-   * Called for each operation, because io_uring may become available while files are open. Defaults to libuv's thread
-   * pool.
+   * Returns the file I/O implementation; libuv's thread pool by default. Called for each operation, because io_uring
+   * may become available while files are open.
    */
   readonly calls?: () => FileCalls
 }
@@ -96,8 +101,8 @@ export function nodeDisk(root: string, options: NodeDiskOptions = {}): Disk {
       const removal = {
         isWaitedFor: () => waiters.areAny,
         isUrgent: !path.startsWith(`${topicsFolder}/`),
-        // This applies even if this process does not use sendfile, because clients may not yet have read what the
-        // previous process sent them.
+        // Truncate only at multiples of `cutBytes`, even if this process does not use sendfile: the previous process
+        // may have sent pages of the file that clients have not read yet.
         cutBytes,
         untilBack: (inode: number) => lent?.untilBack(inode) ?? null,
       }
@@ -178,8 +183,8 @@ class FileSystemFile implements DiskFile {
     this.#takesBulk ??= takesBulk(this.#openDescriptor())
     const count =
       ((await this.#takesBulk) && (await readDirect(this.#calls(), this.#openDescriptor(), target, position))) || 0
-    // Read the remainder normally. There is nearly always none, because a short direct read means that the file has
-    // ended.
+    // Read the rest through the page cache. Usually nothing is left, because a short direct read means the end of the
+    // file.
     return (
       count +
       (await readAll(this.#calls(), this.#openDescriptor(), target.subarray(count), position + count, this.#waiters))
@@ -221,13 +226,14 @@ class FileSystemFile implements DiskFile {
     return this.sync()
   }
 
-  /** Returns false if the caller must still write all chunks in another way. */
+  /** Writes with direct I/O. Returns false if the caller must still write all chunks in another way. */
   async #writeDirect(fd: number, chunks: readonly Buffer[], position: number): Promise<boolean> {
     if (this.#refusesDirect || !isAligned(chunks, position)) return false
     try {
       return await writeDirect(this.#calls(), fd, chunks, position)
     } catch (error) {
-      // A write may be refused although the probing read worked: Deno copies the bytes into unaligned memory.
+      // A direct write can fail with EINVAL although the test read at open succeeded: Deno copies the bytes into
+      // unaligned memory.
       if (systemCode(error) !== 'EINVAL') throw error
       this.#refusesDirect = true
       this.#onCached()
@@ -309,7 +315,10 @@ class FileSystemFile implements DiskFile {
     return done
   }
 
-  /** Descriptor numbers are reused after a close, so a late call would reach a different file. */
+  /**
+   * Returns the descriptor, and asserts that the file is open. After a close, the same number may refer to a different
+   * file.
+   */
   #openDescriptor(): number {
     invariant(!this.#closed, 'a closed file is not used')
     return this.#fd
@@ -329,8 +338,8 @@ interface Synced {
 }
 
 /**
- * Returns null if the file cannot be opened again, as when no descriptors are left. A synced write then takes two
- * system calls.
+ * Opens a second descriptor for synced writes. Returns null if that fails, as when no descriptors are left. A synced
+ * write then takes two system calls.
  */
 async function openSynced(path: string, onCached: () => void): Promise<Synced | null> {
   const direct = await openDirect(path)
@@ -402,9 +411,9 @@ function afterWritten(chunks: readonly Buffer[], count: number): readonly Buffer
 const fuseType = 0x65735546
 
 /**
- * Blocks are counted in units of `frsize`. `bsize` is the preferred transfer size, which on virtiofs is 256 times as
- * large. If Node does not report `frsize`, only FUSE and virtiofs are in doubt. They are assumed to count in pages, as
- * nearly all do, and underestimating is the safe side.
+ * Converts a statfs result to bytes. Its block counts are in units of `frsize`, which Node may not report. `bsize` is
+ * the same except on FUSE and virtiofs, where it can be 256 times as large. There the unit is assumed to be a page:
+ * that is nearly always true, and underestimating space is safe.
  */
 export function spaceOf(path: string, stats: fs.StatsFs): DiskSpace {
   const { type, bsize, blocks, bavail } = stats

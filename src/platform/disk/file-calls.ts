@@ -8,8 +8,8 @@ import * as fs from 'node:fs'
 export const chunksPerWriteMax = 1024
 
 /**
- * Reads and writes resolve to the byte count of one system call, which may be short. The caller must leave the buffers
- * untouched until then.
+ * Reads and writes resolve to the byte count of one system call, which may be short. The caller must not touch the
+ * buffers until the promise settles.
  */
 export interface FileCalls {
   read(fd: number, target: Buffer, position: number): Promise<number>
@@ -23,8 +23,8 @@ export interface FileCalls {
   /** A write followed by a sync. The sync is skipped if the write was short. */
   writeAndSync(fd: number, chunks: readonly Buffer[], position: number): Promise<number>
   /**
-   * Lends page-aligned memory from which writes are cheaper than from any other. Returns null if none of that size is
-   * available now.
+   * Lends a page-aligned buffer that is registered with the kernel, which makes writes from it cheaper. Returns null if
+   * no such buffer of that size is free.
    */
   lend(bytes: number): Buffer | null
   giveBack(memory: Buffer): void

@@ -23,8 +23,8 @@ export interface FileLock {
 }
 
 /**
- * No process can take the file lock while `byte` is locked through `fd`. The kernel can keep that descriptor open after
- * this process has ended.
+ * A way to keep the file lock held after this process ends: no process can take the file lock while `byte` is locked
+ * through `fd`, and the kernel (io_uring) can keep `fd` open beyond the process.
  */
 export interface LastingLock {
   readonly fd: number
@@ -55,7 +55,7 @@ export async function tryLockFile(path: string): Promise<LockAttempt> {
   return attempt
 }
 
-/** Retries a lock that was taken until it is free, for at most `waitMs`. */
+/** Tries to lock the file, and retries for at most `waitMs` while the lock is taken. */
 export async function awaitLockFile(path: string, waitMs: number): Promise<LockAttempt> {
   for (const untilMs = monotonicMs() + waitMs; ; await pause(retryMs)) {
     const attempt = tryLock(path)
@@ -127,8 +127,8 @@ function refuseUnlessMissing(error: Error): void {
 }
 
 /**
- * Returns undefined if Node was built without SQLite. Suppresses the warning of older Node versions that it is
- * experimental, which is of no use to the operator.
+ * Returns undefined if Node was built without SQLite. Suppresses the "SQLite is experimental" warning of older Node
+ * versions, which is of no use to the operator.
  */
 function loadSqlite(): typeof import('node:sqlite') | undefined {
   const { emitWarning } = process

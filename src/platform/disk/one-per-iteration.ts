@@ -5,7 +5,7 @@
  */
 import { setImmediate } from '../real-time.ts'
 export class EventLoopPacer {
-  /** In order of arrival. */
+  /** The callers that are waiting to continue, in order of arrival. */
   readonly #waiting: (() => void)[] = []
   #isTaken = false
 

@@ -1,7 +1,7 @@
 /** Tracks whether a recurring event has happened recently. */
 import { monotonicMs } from '../real-time.ts'
 
-/** For this long after a synced write, the next one is assumed to be imminent. */
+/** For this long after a synced write, another synced write is expected soon. */
 export const nextWriteMs = 100
 
 export class RecentActivity {

@@ -2,10 +2,10 @@
  * Tracks files that are reserved for sendfile, whose bytes go to sockets without being read by this process
  * (`platform/native/send-file.ts`).
  *
- * The kernel copies nothing in that case. The file's pages stay in the socket queues until the clients have read them,
- * which may be long after the send has returned. Truncating a file zeroes the rest of the page cache folio (a group of
- * pages) at the new end, and a client would receive those zeros. So files are truncated only at folio boundaries, and a
- * reserved file is only unlinked, not truncated, until it is given back.
+ * With sendfile, the kernel copies nothing. The file's pages stay in the socket queues until the clients have read
+ * them, which may be long after the send has returned. Truncating a file zeroes the rest of the page cache folio (a
+ * group of pages) at the new end, and a client would receive those zeros. So files are truncated only at folio
+ * boundaries, and a reserved file may be unlinked but not truncated until its reservation ends.
  */
 import { constants } from 'node:os'
 import { openFilesLimit } from '../open-files.ts'
@@ -25,7 +25,8 @@ export type SendFile = (
  */
 export const cutBytes = 2 << 20
 /**
- * Each reservation holds a descriptor, possibly of a file that is already removed. Beyond this limit, files are read normally.
+ * The most files reserved for sendfile at once, because each holds a descriptor, even if removed. Further files are
+ * read normally.
  */
 const lentMax = Math.floor(openFilesLimit() / 8)
 
@@ -44,7 +45,7 @@ interface Holders {
 
 export class SendfileLeases {
   readonly #onRefused: (errno: number) => void
-  /** The current borrowers of each file, by inode. */
+  /** The current sendfile reservations of each file, by inode. */
   readonly #holders = new Map<number, Holders>()
   #send: SendFile | null = null
   #lent = 0
@@ -99,8 +100,8 @@ export class SendfileLeases {
 }
 
 /**
- * The call throws if it gets no thread or memory. Nothing is sent then, and the caller reads the bytes normally this
- * time.
+ * Calls `send`, and reports 0 bytes sent if it throws for lack of a thread or memory. The caller then reads the bytes
+ * normally this time.
  */
 async function sendOrNot(send: SendFile, what: Parameters<SendFile>): ReturnType<SendFile> {
   try {

@@ -11,20 +11,25 @@ import * as fs from 'node:fs'
 import { openFilesLimit } from '../open-files.ts'
 import { pause } from '../real-time.ts'
 
-/** A drive discards 1 MiB within a millisecond, and all other I/O waits that long. */
+/**
+ * The bytes freed per truncation step. A drive discards 1 MiB within a millisecond, and all other I/O waits that long.
+ */
 const stepBytes = { min: 1 << 20, max: 4 << 20 }
 /** The pause after each step while producers are waiting for the disk. */
 const restMs = { min: 4, max: 25 }
 /**
- * The pace aims to remove the whole backlog in about this time, so that deletions keep up with producers. A very large
- * backlog is removed as fast as the limits allow.
+ * Step size and pauses are chosen to free all queued files in about this time, so that deletions keep up with
+ * producers. A very large backlog is freed as fast as `stepBytes` and `restMs` allow.
  */
 const goneMs = 5_000
 /** Files up to this size are removed before larger ones. */
 const shortBytesMax = 32 << 20
 /** Files up to this size are freed at once, without queueing. */
 const tinyBytesMax = 256 << 10
-/** Each file holds a descriptor until it is gone. Beyond this limit, files are freed at once. */
+/**
+ * The most files that are removed in steps at once, because each holds a descriptor. Further files are freed in one
+ * step.
+ */
 const openMax = Math.floor(openFilesLimit() / 8)
 let openCount = 0
 
@@ -32,7 +37,7 @@ const { O_RDWR, O_NOFOLLOW } = fs.constants
 
 /** The options of one removal. */
 export interface Removal {
-  /** Whether synced writes are going on, which producers wait for. */
+  /** Whether producers are currently waiting for synced writes to this disk. */
   readonly isWaitedFor: () => boolean
   /** True if other work waits for this removal. It then goes first, in the largest steps. */
   readonly isUrgent?: boolean
@@ -77,7 +82,8 @@ function free(fd: number, removal: Removal, close: (then: () => void) => void, d
     const file = { ...removal, fd, bytes: stats.size }
     const back = removal.untilBack?.(stats.ino) ?? null
     if (back === null) return shrink({ ...file, done: () => close(done) })
-    // Keep the descriptor open, or the borrower's last close would free the whole file at once.
+    // Keep the descriptor open until sendfile is done with the file. Otherwise the last close would free the whole file
+    // at once.
     void back.then(() => shrink({ ...file, done: () => close(() => undefined) }))
     done()
   })
@@ -91,8 +97,8 @@ interface Shrinking extends Removal {
 }
 
 /**
- * One queue per priority for the whole process, and one step at a time. Concurrent steps would discard too much at once
- * again.
+ * The files waiting to be truncated: one queue per priority for the whole process. Only one step runs at a time,
+ * because concurrent steps would discard too much at once.
  */
 const lines = { urgent: [] as Shrinking[], short: [] as Shrinking[], long: [] as Shrinking[] }
 let bytesLeft = 0

@@ -32,7 +32,7 @@ interface Block {
   usedAtMs: number
 }
 
-/** Allocated at the first read. Empty if no aligned memory is available. */
+/** The process-wide pool of read buffers, allocated at the first read. Empty if no aligned memory is available. */
 let blocks: readonly Block[] | null = null
 
 /**
@@ -90,7 +90,10 @@ export class UncachedBlocks {
     }
   }
 
-  /** Must finish before the descriptor is closed, because its number may soon refer to another file. */
+  /**
+   * Waits for pending block reads. Must finish before the file's descriptor is closed, because that number may soon
+   * refer to another file.
+   */
   async close(): Promise<void> {
     this.forgetFrom(0)
     await Promise.all(this.#loading)

@@ -1,12 +1,12 @@
 /**
  * Builds and loads C add-ons for features that Node lacks. Each add-on is one C file in this folder, compiled on the
- * machine that runs it at the first start that needs it. The result is kept in the user's cache, under a name that
+ * broker's machine at the first start that needs it. The result is kept in the user's cache, under a name that
  * identifies its source and platform. The container image has no compiler, and ships the add-ons prebuilt
  * (`scripts/build-add-ons.ts`).
  *
- * Nothing waits for this: clients are served meanwhile. A child process tests an add-on before this process loads it.
- * If anything is missing or wrong, such as the compiler or a folder that only this user can write to, one log line says
- * so and the broker works without the add-on.
+ * The broker serves clients during the build. A child process tests an add-on before this process loads it. If anything
+ * is missing or wrong, such as the compiler or a folder that only this user can write to, the broker logs one line and
+ * works without the add-on.
  */
 
 import { type ExecException, execFile } from 'node:child_process'
@@ -33,7 +33,10 @@ export interface LoadOptions {
   readonly tell: (why: string) => void
   /** The folder for compiled add-ons. Defaults to the user's cache folder. */
   readonly cache?: string
-  /** Where the self-test of a prebuilt add-on may write; the system's temporary folder by default. The image can write only to its data directory. */
+  /**
+   * The folder where the self-test of a prebuilt add-on may write; by default the system's temporary folder. In the
+   * container image, only the data directory is writable.
+   */
   readonly scratch?: string
   /** Aborts the build and the self-test. */
   readonly signal?: AbortSignal
@@ -81,7 +84,10 @@ interface Running {
   readonly signal: AbortSignal | undefined
 }
 
-/** Compiles an add-on into the package in `folder`. It is tested at each start, because the machine that builds an image may forbid what it needs. */
+/**
+ * Compiles an add-on into the package in `folder`. The self-test runs at each broker start instead of here, because the
+ * image build machine may forbid the add-on's system calls.
+ */
 export async function prebuild(name: string, folder: string): Promise<void> {
   const path = await prebuiltPath(folder, name)
   await mkdir(dirname(path), { recursive: true })

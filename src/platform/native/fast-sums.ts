@@ -11,8 +11,8 @@ import { openAddOn } from './open-add-on.ts'
 
 const pathKey = 'tidelog.crc32c'
 /**
- * The self-test covers all lengths up to this, and so every code path: no step, several steps, and each length of the
- * remaining tail.
+ * The self-test covers all input lengths up to this, and so every code path of `crc32c.c`: no 128-byte step, several
+ * steps, and each length of the remaining tail.
  */
 const trialBytesMax = 700
 
@@ -43,7 +43,7 @@ export function inheritFastSums(): void {
   }
 }
 
-/** Each checksum continues from the previous one, so the last is correct only if all are. */
+/** The add-on's self-test. Each checksum continues from the previous one, so the last is correct only if all are. */
 async function trial(source: string) {
   const program = `
     const bytes = require('node:fs').readFileSync(${JSON.stringify(source)})

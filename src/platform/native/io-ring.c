@@ -190,8 +190,8 @@ static int64_t number_of(napi_env env, napi_value value) {
 }
 
 /*
- * An OFD lock belongs to the open file, and a ring releases its registered files only after its last request has
- * completed.
+ * Locks a byte of the file until the ring's last request has completed, even after this process ends. An OFD lock
+ * belongs to the open file, and a ring keeps its registered files open that long.
  */
 static napi_value keep(napi_env env, napi_callback_info info) {
   napi_value args[3];
@@ -260,8 +260,8 @@ static napi_value submit(napi_env env, napi_callback_info info) {
   __atomic_store_n(tail, before + r->pushed, __ATOMIC_RELEASE);
   int error = syscall(SYS_io_uring_enter, r->fd, r->pushed, 0, 0, NULL, 0) < 0 ? errno : 0;
   /*
-   * Drop the requests that were not accepted. That is safe because the kernel reads the queue only during that system
-   * call.
+   * Drop the requests that the kernel did not accept. That is safe because the kernel reads the queue only during
+   * io_uring_enter.
    */
   *tail = __atomic_load_n(FIELD(r, sq_off.head), __ATOMIC_ACQUIRE);
   unsigned taken = *tail - before;

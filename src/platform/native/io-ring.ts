@@ -30,7 +30,7 @@ const kinds = { read: 0, write: 1, fdatasync: 2 } as const
 
 const { ECANCELED, EAGAIN, EINTR } = constants.errno
 /**
- * The result of a request that was never started: the kernel had no worker for it, or the request that it was linked to
+ * The result code of a request that was never started: the kernel had no worker for it, or the preceding linked request
  * failed.
  */
 const notBegun = -ECANCELED
@@ -84,7 +84,7 @@ export class IoRing implements FileCalls {
   readonly #waiting: PendingRequest[] = []
   #isLent = false
   #isDue = false
-  /** False once the ring is closing, or the kernel has refused it. */
+  /** Whether new requests go to io_uring. False once the ring is closing, or the kernel has rejected a submission. */
   #isOn = true
   #onIdle: (() => void) | null = null
 
@@ -220,8 +220,8 @@ function systemError(syscall: string, errno: number): NodeJS.ErrnoException {
 }
 
 /**
- * The self-test makes every system call that a broker will, because a seccomp filter may kill a process for one. It
- * writes to an unlinked file with a linked sync, and reads the bytes back.
+ * The self-test makes every system call that the broker will make, because a seccomp filter may kill a process for one
+ * of them. The test writes to a deleted file, syncs it with a linked request, and reads the bytes back.
  */
 async function trial(_source: string, folder: string) {
   const program = `

@@ -12,7 +12,10 @@ export async function loadSendFile(options: LoadOptions): Promise<SendFile | nul
   return loaded?.exports.send ?? null
 }
 
-/** The self-test sends a head and a range of the source file to its standard output, which is a socket. */
+/**
+ * The self-test sends a prefix and a range of the C source file to the child process's standard output, which is a
+ * socket.
+ */
 async function trial(source: string) {
   const [head, position, length] = ['head ', 3, 4_000]
   const program = `

@@ -10,8 +10,8 @@ import { type LoadOptions, loadAddOn } from './add-on.ts'
 /** The shortest and the longest slice that Linux accepts since 6.12. Older kernels ignore the setting. */
 const sliceNs = { short: 100_000, long: 100_000_000 }
 /**
- * The nice increment for V8's worker threads, which gives them a third of a normal thread's CPU share. It is no higher
- * because garbage collection waits for these threads, and so does the exit of a killed process.
+ * The nice increment for V8's worker threads, which gives them a third of a normal thread's CPU share. A higher value
+ * would delay garbage collection and the exit of a killed process, because both wait for these threads.
  */
 const v8Yields = 5
 

@@ -6,7 +6,7 @@ import type { AddressInfo, Server } from 'node:net'
 import { systemCode, TidelogError } from '../../base/errors.ts'
 import { type Address, addressText } from './address.ts'
 
-/** Attempts to find a free port. A port that is free on IPv4 may turn out to be in use on IPv6. */
+/** The most attempts to find a free port. A port that is free on IPv4 may turn out to be in use on IPv6. */
 const portAttemptsMax = 20
 
 /**

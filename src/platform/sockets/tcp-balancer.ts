@@ -6,11 +6,13 @@ import { type AddressInfo, connect, createServer, type Server, type Socket } fro
 import type { Address } from './address.ts'
 import { bind, type WantedPort } from './bind.ts'
 
-/** A client may end its side and still read its responses. */
+/** Half-open connections are allowed, because a client may close its sending side and still read its responses. */
 const socketOptions = { allowHalfOpen: true, noDelay: true } as const
 
 export class TcpBalancer implements AsyncDisposable {
-  /** Called for each new connection. The client is disconnected if no target accepts it. */
+  /**
+   * Returns the node addresses, and is called for each new connection. The client is disconnected if no node accepts.
+   */
   targets: () => readonly Address[] = () => []
   readonly #sockets = new Set<Socket>()
   #servers: readonly Server[] = []

@@ -37,11 +37,11 @@ const endBytes = 65_536
 export async function checkStore(store: ObjectStore, pause: Sleep = realPause): Promise<Finding[]> {
   const trial = new StoreChecker(store, pause, ask => withFewRetries(ask, pause))
   try {
-    // This check comes first: the others depend on reading back what was written.
+    // This check comes first, because the other checks depend on reading back what was written.
     const readsBack = await trial.readsBack()
     if (!readsBack.isGood) return [readsBack]
     const findings = [readsBack, await trial.checksSums(), await trial.shortEnds(), await trial.onlyNew()]
-    // The order matters here too: versioning is detected from the response to a delete.
+    // `noVersions` must follow `deletes`, because bucket versioning is detected from the response to a delete.
     return [...findings, await trial.deletes(), trial.noVersions()]
   } finally {
     await trial.cleanUp().catch(() => undefined)
@@ -50,7 +50,7 @@ export async function checkStore(store: ObjectStore, pause: Sleep = realPause): 
 
 /**
  * Runs only the read-after-write check, which every use of a store depends on. Rejects with the store's error, or with
- * the reason why the store is unusable. Does not retry: the broker's startup code decides that.
+ * the reason why the store is unusable. Does not retry; the broker's startup code decides whether to.
  */
 export async function checkReadsBack(store: ObjectStore, pause: Sleep = realPause): Promise<void> {
   const trial = new StoreChecker(store, pause, ask => ask())
@@ -77,7 +77,7 @@ class StoreChecker {
 
   async readsBack(): Promise<Finding> {
     const bad = (what: string) => finding('reads back', false, `it cannot be used: ${what}`)
-    // The second key sorts before the first, so the same list request must return a different result.
+    // Key `a` is written after `b` but sorts first, so a stale listing would return the wrong first entry.
     for (const [name, text] of Object.entries({ b: 'first', a: 'second, and longer' })) {
       const key = this.#keyOf(name)
       await this.#put(key, text)

@@ -66,7 +66,7 @@ export class CredentialsEndpoint {
   }
 }
 
-/** Read for each request, because the platform replaces the token before it expires. */
+/** Reads the token file. Called for each request, because the platform replaces the token before it expires. */
 export async function readToken(path: string): Promise<string> {
   const text = await readText(path).catch((error: NodeJS.ErrnoException) => {
     throw new Error(`${path} cannot be read (${error.code})`)

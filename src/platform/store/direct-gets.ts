@@ -44,7 +44,7 @@ export class DirectGetClient {
   readonly #pool: BufferPool
   readonly #clock: Clock
   readonly #idleMsMax: number
-  /** Ordered by idle time, longest first. */
+  /** The idle keep-alive connections, longest idle first. */
   readonly #idle: Connection[] = []
   #otherwiseUntilMs = Number.NEGATIVE_INFINITY
   #isClosed = false

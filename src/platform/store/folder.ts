@@ -65,7 +65,7 @@ export class FolderStore implements ObjectStore {
         await writeWhole(draft, body)
         return await this.#publish(draft, path, onlyNew)
       } finally {
-        // The temporary file is already gone if it was renamed.
+        // Remove the temporary file. This fails harmlessly if the file was renamed to its key.
         await unlink(draft).catch(() => undefined)
       }
     })
@@ -85,8 +85,8 @@ export class FolderStore implements ObjectStore {
         if (!onlyNew || code !== 'EEXIST') throw error
         outcome = 'exists'
       }
-      // Sync even if the object exists: the put that linked it may have failed before its sync, and this put's caller
-      // relies on the object being durable.
+      // Sync even if the object already exists: the earlier put that created it may have failed before its sync, and
+      // the caller relies on the object being durable.
       await this.#syncToRoot(dirname(path))
       return outcome
     }
@@ -150,7 +150,7 @@ export class FolderStore implements ObjectStore {
 
   async #walk(parent: string, wanted: Listing, found: ObjectEntry[]): Promise<void> {
     const children = await readdir(join(this.#root, parent), { withFileTypes: true }).catch(error => {
-      // A missing subfolder was just removed. A missing root is an error.
+      // A missing subfolder was removed during the listing, and counts as empty. A missing root is an error.
       if (parent !== '' && systemCode(error) === 'ENOENT') return []
       throw error
     })

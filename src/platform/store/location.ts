@@ -24,14 +24,16 @@ export interface FolderLocation {
 export interface S3Location {
   readonly kind: 's3'
   readonly bucket: string
-  /** Empty, or ends with a slash. */
+  /** The prefix of all object keys. Either empty, or ends with a slash. */
   readonly prefix: string
   readonly region: string
   /** Scheme, host and port. Null for Amazon S3. */
   readonly endpoint: string | null
   /** Whether the bucket name goes into the host name or into the path. Undefined if the URL does not specify it. */
   readonly addressing?: 'virtual' | 'path'
-  /** Undefined if the URL does not specify it. See `isGoogle`. */
+  /**
+   * The URL's `provider` parameter, if any. `gcs` declares the endpoint to be Google Cloud Storage (see `isGoogle`).
+   */
   readonly provider?: 'gcs'
   readonly credentials: CredentialsFrom
 }
@@ -158,7 +160,7 @@ function decoded(text: string): string | null {
   }
 }
 
-/** Allows only characters that need no escaping in URLs, signatures and XML. */
+/** Validates a key prefix. Allows only characters that need no escaping in URLs, signatures and XML. */
 function isPrefix(prefix: string): boolean {
   if (prefix === '') return true
   const isPlain = (part: string) => /^[\w.=-]+$/.test(part) && part !== '.' && part !== '..'

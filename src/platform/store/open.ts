@@ -1,4 +1,4 @@
-/** Opens the object store at a given location. No request is sent if there are no credentials for it. */
+/** Opens the object store at a given location. Missing credentials are reported before any request is sent. */
 import { TidelogError } from '../../base/errors.ts'
 import type { Clock } from '../../io/clock.ts'
 import type { ObjectStore } from '../../io/object-store.ts'
@@ -47,7 +47,9 @@ export async function openStore(
   return new S3Store(place, credentials, proxyFor(new URL(bucketUrlOf(place)), environment), clock, limits)
 }
 
-/** Opens the volume that `--journal-store` names. Returns null if the option is not set. */
+/**
+ * Opens the folder that `--journal-store` names, which holds journal objects. Returns null if the option is not set.
+ */
 export async function volumeOf(path: string | undefined, clock: Clock): Promise<Volume | null> {
   return path === undefined ? null : new (await import('./volume.ts')).FolderVolume(path, clock)
 }

@@ -1,9 +1,9 @@
 /**
- * `HTTPS_PROXY` and `NO_PROXY`, for requests to the store and for its credentials. Node's agent opens the tunnel. This
- * file decides whether to use the proxy, because Node does not handle subdomains or CIDR ranges in `NO_PROXY` as other
- * programs do.
+ * Applies `HTTPS_PROXY` and `NO_PROXY` to requests to the object store and to its credential services. Node's agent
+ * opens the tunnel. This file decides whether to use the proxy, because Node does not handle subdomains or CIDR ranges
+ * in `NO_PROXY` as other programs do.
  *
- * Plain HTTP is never proxied: such a store is on the local network, and so is a container's credentials agent.
+ * Plain HTTP is never proxied: a store without TLS is on the local network, and so is a container's credentials agent.
  */
 import * as http from 'node:http'
 import * as https from 'node:https'
@@ -51,7 +51,10 @@ export function proxyFailure(error: NodeJS.ErrnoException & { statusCode?: numbe
   return error
 }
 
-/** An entry is `*`, a CIDR range, or an IP address or a domain with its subdomains, each with or without a port. */
+/**
+ * Whether a `NO_PROXY` entry matches the target. An entry is `*`, a CIDR range, an IP address or a domain (with its
+ * subdomains), with or without a port.
+ */
 function covers(entry: string, target: URL): boolean {
   if (entry === '*') return true
   const host = target.hostname.replace(/^\[|\]$|\.$/g, '')

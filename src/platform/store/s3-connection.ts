@@ -38,7 +38,7 @@ export interface S3Request {
   readonly answerBytesMax: number
   /** For a GET: the lengths of the pieces to read the response into. Each piece gets its own buffer. */
   readonly pieces?: readonly number[]
-  /** The request has Google's headers, and needs Google's signature. */
+  /** True for a conditional put to Google Cloud Storage, which uses `x-goog-` headers and needs Google's signature. */
   readonly isForGoogle?: boolean
   readonly signal?: AbortSignal | undefined
   /** Describes the operation in error messages, for example `writing a/b`. */
@@ -48,14 +48,14 @@ export interface S3Request {
 /** The maximum body size of an error response. */
 const errorBytesMax = 64 * 1024
 /**
- * Background work has 8 requests in flight, and reads add to that. A request beyond this limit waits for a connection,
- * and the wait counts towards its timeout.
+ * The connection limit. Background work has 8 requests in flight, and reads add more. A request beyond this limit waits
+ * for a connection, and the wait counts towards its timeout.
  */
 const socketsMax = 64
 const freeSocketsMax = 16
 /**
- * Shorter than the idle timeout of servers. A request on a connection that the server is closing would have an unknown
- * outcome.
+ * How long an idle connection is kept; shorter than the idle timeout of S3 servers. A request on a connection that the
+ * server is closing would have an unknown outcome.
  */
 const idleMsMax = 4_000
 /** The most memory that the pool keeps in free response buffers: enough for a few large GETs that start together. */
@@ -187,7 +187,7 @@ const cancelled = (doing: string) => new TidelogError('CLOSED', `${doing} was ca
 
 export const isSuccessStatus = (status: number) => status >= 200 && status < 300
 
-/** A failure is reported by the request's `error` event. */
+/** Writes the request body. Failures are reported by the request's `error` event. */
 function sendBody(sent: http.ClientRequest, body: Rope, onProgress: () => void): void {
   if (isLong(body)) {
     void sendLong(sent, body, onProgress).then(isSent => isSent && sent.end())

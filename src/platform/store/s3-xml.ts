@@ -71,7 +71,7 @@ export function readRemoval(xml: string): Removal {
     return textIn(error, 'Code') === 'NoSuchKey' ? [] : [{ key, why: reasonIn(error) }]
   })
   const deleted = each(xml, 'Deleted')
-  // With versioning suspended, the marker has the version `null` and replaces the object.
+  // With versioning suspended, the delete marker has the version `null` and replaces the object, so nothing is kept.
   const isKept = (one: string) =>
     textIn(one, 'DeleteMarker') === 'true' && textIn(one, 'DeleteMarkerVersionId') !== 'null'
   return { failed, keptVersions: deleted.length === 0 ? null : deleted.some(isKept) }

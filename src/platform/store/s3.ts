@@ -38,7 +38,10 @@ export class S3Store implements ObjectStore {
   /** True once the server has rejected a request for the last N bytes of an object that is shorter than N. */
   refusesLongEnds = false
   readonly traits = { deleteError: null as string | null, keepsVersions: false }
-  /** The response to the latest put had a version ID. Some servers send one without versioning, so a delete has to confirm it. */
+  /**
+   * True if the latest put's response had a version ID, which suggests bucket versioning. Some servers send one without
+   * versioning, so a delete must confirm it.
+   */
   #hasVersionIds = false
   readonly #isGoogle: boolean
   /** Features that the server has reported as not implemented. They are not requested again. */
@@ -122,7 +125,8 @@ export class S3Store implements ObjectStore {
   async #getShort(key: string, bytesMax: number): Promise<ObjectBytes> {
     const doing = `reading ${key}`
     const answer = await this.#ask({ method: 'GET', url: this.#urlOf(key), answerBytesMax: bytesMax, doing })
-    // Every server rejects a suffix range of an empty object, so only a non-empty object shows this quirk.
+    // Every server rejects a suffix range of an empty object. Only for a non-empty object does the 416 show that this
+    // server rejects suffixes longer than the object.
     if (answer.body.length > 0) this.refusesLongEnds = true
     return { bytes: answer.body, size: answer.body.length }
   }
@@ -199,8 +203,8 @@ export class S3Store implements ObjectStore {
   }
 
   /**
-   * Deletes the keys one by one, and returns those for which the server was too busy. A busy server does not count as
-   * one that denies deletes.
+   * Deletes the keys one by one, and returns the keys that the server was too busy to delete. Such a failure is not
+   * recorded in `traits.deleteError`.
    */
   async #removeEach(keys: readonly string[]): Promise<readonly string[]> {
     const left: string[] = []
@@ -259,7 +263,10 @@ export class S3Store implements ObjectStore {
   }
 }
 
-/** A closed connection fails almost at once. A failure that takes longer than this has another cause. */
+/**
+ * A request on a closed keep-alive connection fails almost at once. A failure that takes longer than this has another
+ * cause, and is not retried.
+ */
 const quickMsMax = 1_000
 
 /**

@@ -17,7 +17,9 @@ export interface KnownStore {
   readonly url: string
   /** The store URL in the metadata. Empty if there has been no store so far. */
   readonly knownUrl: string
-  /** True on the node's first start in a cluster that other nodes created. They may still be creating the store. */
+  /**
+   * True on the node's first start in a cluster that other nodes created. Those nodes may still be creating the store.
+   */
   readonly isJoining: boolean
 }
 

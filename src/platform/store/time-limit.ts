@@ -2,7 +2,7 @@
  * Timeouts for requests to the object store. They limit inactivity, not total duration, so a slow link only makes
  * requests take longer.
  *
- * Some progress is invisible: bytes in a socket's send buffer, or the work of a file system within one call. For such
+ * The broker cannot observe the progress of bytes in a socket's send buffer, or within one file system call. For such
  * bytes the timeout is extended as if they moved at 9 KB/s.
  */
 import { TidelogError } from '../../base/errors.ts'

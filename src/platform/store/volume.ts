@@ -1,6 +1,7 @@
 /**
- * A volume for journals, backed by a folder. `journals/<id>/` is a folder store, so the volume's id is part of every
- * path. A request to a volume that was unmounted or swapped therefore fails, instead of finding an empty journal.
+ * The `--journal-store` volume, which holds journal objects in a folder. `journals/<id>/` is a `FolderStore`, so the
+ * volume's id is part of every path. A request to a volume that was unmounted or swapped therefore fails, instead of
+ * finding an empty journal.
  */
 import { mkdir, readdir, rename, rm } from 'node:fs/promises'
 import { dirname, join, resolve } from 'node:path'
@@ -40,7 +41,7 @@ export class FolderVolume implements Volume {
     }
     if (id === null) return null
     if (this.#mounted?.id === id) return this.#mounted
-    // The node that created the volume's id may not have synced its folder yet.
+    // Another node may have just initialized the volume, and not synced these folders yet.
     for (const folder of [this.path, dirname(this.path)]) await syncFolder(folder)
     this.#mounted = { id, store: await this.#storeAt(join(this.path, journals, id)) }
     return this.#mounted

@@ -1,6 +1,6 @@
 /**
- * Caches a gateway to the broker for each recent caller. A gateway holds the caller's cached ACL results and its
- * round-robin position among partitions.
+ * Caches a `Gateway` (produce and fetch as function calls) for each recent client. A gateway holds the client's cached
+ * ACL results and its round-robin position among partitions.
  */
 import { BoundedMap } from '../../base/bounded-map.ts'
 import type { Broker } from '../../broker/broker.ts'

@@ -1,6 +1,6 @@
 /**
- * The sessions of the console's users on this node. They are in memory only, so a restart ends them. A session's id is
- * the hash of its secret. Expiry is checked on use, without a timer.
+ * The web console's sessions on this node. They are in memory only, so a restart ends them. A session's id is the hash
+ * of its secret. Expiry is checked on use, without a timer.
  */
 import { hash } from 'node:crypto'
 import type { Clock } from '../../io/clock.ts'
@@ -11,7 +11,7 @@ import type { UserCredentials } from '../../security/users.ts'
 export const sessionBounds = {
   lifetimeMsMax: 12 * 3_600_000,
   unusedMsMax: 3_600_000,
-  /** With this limit, a user who keeps logging in evicts only their own sessions. */
+  /** The most sessions per user, so that a user who keeps starting sessions evicts only their own. */
   perUserMax: 20,
   sessionsMax: 2_000,
 }
@@ -37,14 +37,14 @@ export interface SessionDeps {
 
 export class ConsoleSessions {
   readonly #deps: SessionDeps
-  /** By ID, the least recently used first. */
+  /** The open sessions by id, least recently used first. */
   readonly #open = new Map<string, { readonly session: Session; readonly usedAtMs: number }>()
 
   constructor(deps: SessionDeps) {
     this.#deps = deps
   }
 
-  /** The secret is for the client, and is not kept. */
+  /** Starts a session. The returned secret is for the client; the node keeps only its hash. */
   begin({ login, credentials }: Proof): { readonly secret: string; readonly session: Session } {
     const { clock, random, reauthMs } = this.#deps
     const nowMs = clock.nowMs()
@@ -61,7 +61,7 @@ export class ConsoleSessions {
     return this.use(idOf(secret))
   }
 
-  /** Null if the session has ended. */
+  /** Returns the session and resets its idle timeout. Null if the session has ended. */
   use(id: string): Session | null {
     const found = this.#open.get(id)
     if (found === undefined) return null

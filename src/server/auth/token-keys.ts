@@ -1,6 +1,7 @@
 /**
- * The keys that sign tokens: a JWK set in a file or at a URL. It is loaded at the start, and again when it is old or lacks the key of a
- * token. While it cannot be loaded, the last keys stay in use: an outage of the identity provider must not lock out valid tokens.
+ * The identity provider's keys for verifying OAuth tokens: a JWK set in a file or at a URL. The set is loaded at
+ * startup, and again when it is old or lacks a token's key. If loading fails, the last keys stay in use, so that an
+ * outage of the identity provider does not lock out valid tokens.
  */
 import { createLocalJWKSet, createRemoteJWKSet, errors, type JSONWebKeySet, type JWTVerifyGetKey } from 'jose'
 import type { Clock } from '../../io/clock.ts'
@@ -32,9 +33,13 @@ export class TokenKeys {
     void this.#refreshAfter(0)
   }
 
-  /** Rejects with `AuthenticationBusy`, which clients retry, when the key may be in a set that cannot be loaded now. */
+  /**
+   * Finds the key that verifies a token. Rejects with the retriable `AuthenticationBusy` if the key is unknown and the
+   * JWK set cannot be loaded now.
+   */
   readonly find: JWTVerifyGetKey = async (...token) => {
-    // During an outage a token with a known key does not wait for each attempt to time out.
+    // During an outage of the identity provider, reload in the background, so that a token with a known key does not
+    // wait for a timeout.
     if (this.#isFailing) void this.#refreshAfter(pauseMs)
     else if (this.#keys === null || this.#ageMs >= this.#ageMsMax) await this.#refreshAfter(0)
     try {
@@ -51,7 +56,7 @@ export class TokenKeys {
     return this.#clock.monotonicMs() - this.#triedAtMs
   }
 
-  /** Waits for the load in progress, or starts one if the last one ended at least `ms` ago. Never rejects. */
+  /** Waits for the JWK set load in progress, or starts one if the last ended at least `ms` ago. Never rejects. */
   async #refreshAfter(ms: number): Promise<void> {
     if (this.#ageMs >= ms) {
       this.#loading ??= this.#refresh().finally(() => {
@@ -76,14 +81,17 @@ export class TokenKeys {
   }
 }
 
-/** The library limits the request to five seconds, and follows no redirect. */
+/** Fetches the JWK set. The JOSE library limits the request to five seconds, and follows no redirect. */
 async function fetchKeys(url: URL): Promise<JSONWebKeySet> {
   const remote = createRemoteJWKSet(url)
   await remote.reload()
   return remote.jwks() as JSONWebKeySet
 }
 
-/** Hides the message of a syntax error. It quotes the file, which may hold a private key by mistake. */
+/**
+ * Describes why loading the keys failed. A syntax error's message is omitted, because it quotes the file, which may
+ * hold a private key by mistake.
+ */
 function causeOf(error: unknown): string {
   if (error instanceof SyntaxError) return 'not JSON'
   const { message, cause } = error as Error

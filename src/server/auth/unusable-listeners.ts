@@ -1,9 +1,12 @@
-/** SASL listeners at which no client can authenticate. They open all the same, since users can be added while the broker runs. */
+/**
+ * Finds SASL listeners at which no client can authenticate. The broker opens them anyway, because users can be added
+ * while it runs.
+ */
 import { isLoopback } from '../../platform/sockets/address.ts'
 import { isSaslProtocol, type KafkaListener } from '../settings/kafka-listeners.ts'
 import type { Settings } from '../settings/types.ts'
 
-/** Returns one warning for each such listener. */
+/** Returns one warning for each SASL listener at which no client can authenticate. */
 export function unusableListeners(settings: Pick<Settings, 'listeners' | 'broker'>, hasUsers: boolean): string[] {
   return (settings.listeners ?? []).flatMap(listener => {
     const why = isSaslProtocol(listener.protocol) ? whyUnusable(listener, settings.broker, hasUsers) : null

@@ -25,7 +25,10 @@ interface UserDeps {
   readonly health: { warnOfSetting(warning: typeof anyAudience): void }
 }
 
-/** `store` is called on every use, because the node may switch to another state of its disk. */
+/**
+ * Creates the node's authenticator. `store` is called on every use, because the node may reopen its engine on other
+ * data.
+ */
 export function openUsers(
   store: () => SecurityStore,
   { settings, authenticationLog, log, health }: UserDeps,
@@ -37,7 +40,7 @@ export function openUsers(
     tokenLog.warn(anyAudience.message)
     health.warnOfSetting(anyAudience)
   }
-  // Load the module now. By the first authentication, an upgrade may have removed its file.
+  // Load the token validator's module now, because an upgrade may remove its file before the first authentication.
   const load = async (how: TokenSettings) =>
     new (await import('./tokens.ts')).OAuthTokenValidator(how, nodeClock, tokenLog)
   const tokens = how === null ? null : whenLoaded(load(how))
@@ -46,8 +49,8 @@ export function openUsers(
 }
 
 /**
- * Throws `CONFIG` if the JWK set is configured as a file, and that file is unreadable or has no keys. Otherwise only
- * the first authentication would reveal that. Keys at a URL may become available later.
+ * Throws `CONFIG` if the JWK set is configured as a file that is unreadable or has no keys. Otherwise the problem would
+ * not show until the first authentication. A URL is not checked, because it may become available later.
  */
 export async function mustHaveTokenKeys({ broker }: Settings): Promise<void> {
   const url = broker.settings.tokens?.keysUrl
@@ -70,7 +73,7 @@ function hasKeys(text: string): boolean {
 }
 
 function whenLoaded(loading: Promise<Tokens>): Tokens {
-  // A load error is reported to each client that presents a token.
+  // Avoid an unhandled rejection. A failure to load the module is reported to each client that presents a token.
   loading.catch(() => {})
   return { check: async token => (await loading).check(token) }
 }
@@ -93,8 +96,8 @@ export async function makeUsers(store: SecurityStore, settings: Settings, log: L
 }
 
 /**
- * Stores users at startup. An object store outage must not keep the broker down, so it is enough that the change took
- * effect locally. It is uploaded when the store is back.
+ * Stores users in the metadata at startup. An object store outage must not keep the broker down, so the change only has
+ * to take effect locally. It is uploaded when the object store is back.
  */
 async function putAtStart(
   store: SecurityStore,
@@ -146,7 +149,8 @@ async function putJaasUsers(
     if (error !== 'NONE')
       throw new TidelogError('REFUSED', `the users of sasl.jaas.config cannot be created: ${message}`)
   }
-  // Stored users remain after they are removed from the config, which an operator who knows Kafka does not expect.
+  // Warn of stored users that the JAAS config does not list. Unlike in Kafka, removing a user from the config does not
+  // delete the user.
   const warn = (what: string, names: readonly string[], remedy: string) => {
     const shown = `${names.slice(0, namesShownMax).join(', ')}${names.length > namesShownMax ? ' …' : ''}`
     if (names.length > 0) log.warn({ component: 'security' }, `${what}: ${shown}; ${remedy}`)

@@ -18,7 +18,10 @@ import { loadWhole } from '../../log/whole-file.ts'
 import { nodeDisk } from '../../platform/disk/disk.ts'
 import { shardsWith } from '../settings/shards.ts'
 
-/** At most this many partition folders are checked, since ownership changes for all of them at once. */
+/**
+ * The most partition folders whose permissions are checked. A sample is enough, because `chown` changes all of them at
+ * once.
+ */
 const foldersMax = 100
 
 /** Throws `CONFIG` if this process cannot use the directory. Safe to call while another process is using it. */
@@ -49,9 +52,9 @@ export async function checkShards(path: string, shards: number): Promise<void> {
 }
 
 export interface Allowed {
-  /** Continue without the data that an incomplete copy lacks. */
+  /** Whether the node may start from an incomplete data directory, without the missing data. */
   readonly acceptDataLoss: boolean
-  /** Restart an interrupted restore. */
+  /** Whether an interrupted restore may be restarted. */
   readonly restore: boolean
 }
 
@@ -65,7 +68,8 @@ export async function checkDataDirComplete(
   journalDir = path,
 ): Promise<boolean> {
   const names = await fs.readdir(path)
-  // A node writes the identity file first, and a restore writes it last.
+  // A normal start writes the identity file first, but a restore writes it last. So metadata without it means an
+  // interrupted restore.
   if (names.includes('metadata') && !names.includes('identity') && !restore) {
     const what = 'has metadata, but no file identity, as after an interrupted restore'
     throw refusal(path, 'CORRUPT', `${what}; start with --restore again, or ${advice}`)
@@ -73,7 +77,8 @@ export async function checkDataDirComplete(
   const tables = names.filter(name => /^checkpoint\.\d+$/.test(name))
   const journal = (await namesIn(join(journalDir, journalFolder))).filter(name => name.endsWith('.journal'))
   const partitions = await namesIn(join(path, topicsFolder))
-  // A restore from the store leaves only the metadata. A node that has only ever written to its journal leaves nothing.
+  // No checkpoints, journal or partitions: after a restore from the object store, only the metadata exists. A node
+  // whose only data was in a lost journal leaves none of these either.
   const isBare = tables.length === 0 && journal.length === 0 && partitions.length === 0
   if (isBare && !(await hadJournal(path, names))) return names.includes('metadata')
   if (!names.includes('identity')) throw refusal(path, 'CORRUPT', `has records, but no file identity; ${advice}`)
@@ -93,7 +98,10 @@ export async function checkDataDirComplete(
 
 const advice = 'restore a complete copy into an empty directory and keep this one'
 
-/** The folder of the topics is made together with the journal. */
+/**
+ * Whether the node once had a journal. The topics folder is the evidence, because it is created together with the
+ * journal.
+ */
 async function hadJournal(path: string, names: readonly string[]): Promise<boolean> {
   const identity = names.includes(topicsFolder) ? await loadIdentity(nodeDisk(path)) : null
   return identity !== null && hasRun(identity)
@@ -143,7 +151,7 @@ async function findContradiction(
 ): Promise<string | null> {
   const disk = nodeDisk(path)
   const identity = await loadIdentity(disk)
-  // Each start is recorded in the identity file first, so no other file can know of more starts.
+  // Each node start is counted in the identity file first, so the metadata and checkpoints cannot have a higher count.
   if (
     identity !== null &&
     (await startsInMetadata(disk, identity)) > Math.max(identity.attempted, identity.confirmed)
@@ -164,17 +172,18 @@ async function findContradiction(
   const first = table?.fromFileSeq ?? 1
   const needed = fileSeqs.filter(seq => seq >= first).sort((a, b) => a - b)
   const gap = needed.findIndex((seq, index) => seq !== first + index)
-  // The first needed journal file may be absent if it was begun but not yet written. But then no record is only in the
-  // journal. The checkpoint numbers are also close together, because a power loss brings back only the most recently
-  // deleted checkpoints.
+  // The journal file that the checkpoint starts from may legitimately be absent, if it was begun but not yet written.
+  // Its absence means lost data if the checkpoint lists records that exist only in the journal. It also does if the
+  // checkpoint files' numbers are far apart, because a power loss brings back only the most recently deleted
+  // checkpoints.
   const isWaiting = table?.segments.some(row => row.durableEnd > Math.max(row.flushedEnd, row.heldEnd)) === true
   if (needed.length === 0 && (isWaiting || areFarApart(tables))) {
     return `the journal ends before part ${first}, which is needed`
   }
   if (gap >= 0) return `the journal has no part ${first + gap}, and has part ${needed[gap]}`
-  // Checkpoints of earlier releases do not record which incarnation wrote them, so look for a very old journal file
-  // instead. Journal files are reused in rotation and one may be skipped for a long time, so an old one proves an
-  // inconsistent copy only if a segment file is too short as well.
+  // Checkpoints of earlier releases do not record which incarnation wrote them, so check for a very old journal file
+  // instead. Journal files are reused in rotation, and one may be skipped for a long time. So an old file proves a mix
+  // of different backups only if a segment file is also too short.
   const oldest = Math.min(...fileSeqs)
   const short = oldest < first - journal.length ? await findShortSegment(path, table?.segments ?? []) : null
   return short && `${short} is shorter than what was synced, and the journal has part ${oldest} beside part ${first}`

@@ -6,10 +6,11 @@ import { nodeDisk } from '../../platform/disk/disk.ts'
 import { readLabel, writeLabel } from './labels.ts'
 
 /**
- * Each directory records its own index and the total count, so that the layout survives the failure of any one disk.
+ * The label file in each data directory: its index and the total number of disks. Every directory has one, so that the
+ * layout survives the failure of any one disk.
  */
 export interface DiskLabel {
-  /** Zero-based. */
+  /** The directory's zero-based position among the `--data-dir` options. */
   readonly index: number
   readonly count: number
   readonly nodeId: number
@@ -19,7 +20,10 @@ const labelFile = 'disks'
 
 const labelOf = (dataDir: string) => readLabel<DiskLabel>(join(dataDir, labelFile), { index: 0, count: 0, nodeId: 0 })
 
-/** Gives null for a directory without a label, and also for an unreadable disk, which its own shard reports. */
+/**
+ * Reads each data directory's label. The entry is null if there is no label, or if the disk is unreadable; that disk's
+ * shard reports the error.
+ */
 export const labelsOf = (dataDirs: readonly string[]) =>
   Promise.all(dataDirs.map(one => labelOf(one).catch(() => null)))
 
@@ -40,8 +44,8 @@ export async function checkDisk(dataDir: string, given: Pick<DiskLabel, 'index' 
 }
 
 /**
- * Earlier releases used only the last of several `--data-dir`. Returns true if the last has a node's data and nothing
- * links it to the others, so that such a command line keeps its meaning.
+ * Whether to use only the last of several `--data-dir` options, as earlier releases did. True if the last directory has
+ * a node's data and nothing links it to the others, so that an existing command line keeps its meaning.
  */
 export async function isOnlyLastUsed(dataDirs: readonly string[]): Promise<boolean> {
   if ((await labelsOf(dataDirs)).at(-1) !== null) return false

@@ -1,6 +1,7 @@
 /**
- * If an operator forgets `--stateless` after the data directory was deleted, the node founds an ordinary cluster, and
- * all topics seem lost. This only causes a warning, because clusters may share a store, each in its own folders.
+ * Warns if the operator may have forgotten `--stateless`. With an empty data directory, the node then founds a new
+ * ordinary cluster, and all topics seem lost. This is not an error, because clusters may share an object store, each in
+ * its own folders.
  */
 import { TidelogError } from '../../base/errors.ts'
 import type { ObjectStore } from '../../io/object-store.ts'
@@ -17,7 +18,7 @@ export async function forgottenStatelessWarning(store: ObjectStore): Promise<str
   return null
 }
 
-/** The state of another cluster must not fail this one's start. */
+/** Ignores errors from reading another cluster's objects, which must not fail this cluster's start. */
 function ignoreUnreadable(error: unknown): null {
   if (error instanceof TidelogError) return null
   throw error

@@ -1,11 +1,13 @@
 /**
- * Keeps the journal on a separate disk (`--journal-dir`).
+ * Keeps the journal on a separate disk (`--journal-dir`). Here `data` is the data directory, and `fast` the journal
+ * directory:
  *
- *     data/journal       a file with a random id instead of the folder; earlier releases cannot open it, so they lose nothing
+ *     data/journal       a file with a random id instead of the folder; earlier releases fail on it, and so lose nothing
  *     fast/owner         the same id
  *     fast/journal/      the journal's files
  *
- * Every move generates a new id, so a journal that was left behind is never mistaken for the current one.
+ * Every move of the journal generates a new id, so a journal that was left behind is never mistaken for the current
+ * one.
  */
 import { randomBytes } from 'node:crypto'
 import * as fs from 'node:fs/promises'
@@ -19,12 +21,15 @@ import { makeDataDir } from './data-dir.ts'
 import { readLabel, writeLabel } from './labels.ts'
 import { type DataDirLock, lockDataDir } from './lock.ts'
 
-/** The shape of both label files. `directory` is the path of the other directory, for error messages and moves. */
+/**
+ * The fields of the two files that link a data directory and its journal directory. `directory` is the path of the
+ * other one, for error messages and moves.
+ */
 const link = { id: '', directory: '' }
 const ownerFile = 'owner'
 /**
- * Temporary folder names during a move: the new copy until the move is committed, and the original, renamed just before
- * the commit.
+ * Temporary folder names while the journal is moved: `arriving` holds the new copy until the move is committed, and the
+ * original is renamed to `leaving` just before the commit.
  */
 const arriving = `${journalFolder}.moving-in`
 const leaving = `${journalFolder}.moving-out`
@@ -38,7 +43,7 @@ export interface TakenJournalDir {
   readonly lock: DataDirLock
   /** True if the data directory had a journal in another directory, and continues without it. */
   readonly isLost: boolean
-  /** Records that the two directories belong together. Call it after all checks have passed. */
+  /** Writes the files that link the data directory and the journal directory. Call it after all checks have passed. */
   bind(): Promise<void>
 }
 
@@ -164,7 +169,8 @@ async function mustBeUnused(path: string, dataDir: string): Promise<void> {
   const names = await namesIn(path)
   if (names.includes('identity')) throw refusal(path, 'is a data directory; choose an empty directory')
   const owner = await readLabel(join(path, ownerFile), link)
-  // A move that was committed but not finished has left the only copy under a temporary name.
+  // Check the owner's link too: an interrupted move may have left the only copy of a journal here, under a temporary
+  // name.
   const ownersLink = owner === null ? null : await readLabel(join(owner.directory, journalFolder), link)
   const isPromised = owner !== null && ownersLink?.id === owner.id
   if (!isPromised && (await namesIn(join(path, journalFolder))).length === 0) return

@@ -7,7 +7,7 @@ import { syncFolder } from '../../platform/disk/folder-sync.ts'
 const version = 1
 const absent: ReadonlySet<string | null> = new Set(['ENOENT', 'ENOTDIR', 'EISDIR'])
 
-/** Returns null if the file does not exist. `example` gives the required fields and their types. */
+/** Reads a JSON label file. Returns null if it does not exist. `example` gives the required fields and their types. */
 export async function readLabel<T extends object>(path: string, example: T): Promise<T | null> {
   const text = await fs.readFile(path, 'utf8').catch(error => {
     if (absent.has(systemCode(error))) return null

@@ -32,7 +32,10 @@ const lastWritesMsMax = 5_000
 export interface DataDirLock {
   /** A warning that says which processes the lock cannot keep out, and why. Null if it keeps out all of them. */
   readonly gap: string | null
-  /** A hold on the lock for writes that may outlast this process. Null if the file could not be locked. */
+  /**
+   * Returns a descriptor through which io_uring keeps the directory locked until its writes end, even after this
+   * process exits. Null if the lock file could not be locked.
+   */
   lasting(): LastingLock | null
   /** Lets another process have the directory. */
   release(): Promise<void>
@@ -68,7 +71,8 @@ async function lockFile(path: string, socketName: string, waitMs: number): Promi
   const first = await tryLockFile(file)
   if (first !== 'taken') return first
   const holder = await askHolder(socketName)
-  // Wait unless the holder sent its PID. A process that is exiting may still have accepted the connection.
+  // A holder that sent its PID is alive, so fail at once. Otherwise wait: an exiting process may accept the connection
+  // without responding.
   const last = holder ? first : await awaitLockFile(file, waitMs)
   if (last === 'taken') throw inUse(path, holder)
   return last
@@ -100,7 +104,10 @@ async function socketName(path: string, platform: NodeJS.Platform): Promise<stri
   return `${platform === 'linux' ? '\0' : '\\\\.\\pipe\\'}tidelog-data-${dev}-${ino}`
 }
 
-/** Returns null if the socket cannot be created but the file lock is held, which is enough. */
+/**
+ * Listens on the socket that reports this process's PID. Returns null if that fails while the file lock is held, which
+ * is protection enough.
+ */
 async function takeSocket(path: string, name: string, lock: FileLock | null): Promise<net.Server | null> {
   try {
     const socket = await listen(name)

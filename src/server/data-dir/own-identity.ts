@@ -7,8 +7,8 @@ import { nodeRandom } from '../../platform/random.ts'
 import type { Settings } from '../settings/types.ts'
 
 /**
- * Throws `CONFIG` for another node's directory. A standalone broker claims a new directory at once, while a cluster
- * node first waits for the other nodes. No other process may be using the directory.
+ * Throws `CONFIG` if the data directory belongs to another node id. A standalone broker writes its id into a new
+ * directory at once, while a cluster node first waits for the other nodes. No other process may be using the directory.
  */
 export async function settleNodeId(
   { dataDir, nodeId: given, cluster, isStateless }: Settings,

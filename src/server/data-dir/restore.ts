@@ -55,7 +55,7 @@ const intervalsWaited = 3
  */
 const askMs = 10_000
 
-/** No other process may be using the data directory. */
+/** Runs the restore or takeover that the flags request. No other process may be using the data directory. */
 export async function settleStore(deps: RestoreDeps): Promise<void> {
   const { settings, disk } = deps
   // Without these flags, skip reading the metadata here. The node reads it once, later.
@@ -114,7 +114,10 @@ async function restore(deps: RestoreDeps): Promise<void> {
   report(log, clusterId, restored)
 }
 
-/** `given` may be a cluster id, which `--restore` can name if the store has several clusters. */
+/**
+ * Selects the cluster to restore. `given` is the value of `--restore`, which may be a cluster id if the store has
+ * several clusters.
+ */
 async function chooseCluster(store: ObjectStore, given: Settings['restore']): Promise<string> {
   const found = await clustersIn(store)
   const wanted = typeof given === 'string' ? found.filter(id => id === given || nameOf(id) === given) : found
@@ -135,8 +138,8 @@ async function refuseIfAlive(settings: ClusterSettings, clusterId: string, deps:
   const { nodeId, listen, secret } = settings
   const others = foundersOf(settings)
   const featureLevels = [firstFeatureLevel, newestFeatureLevel] as const
-  // Announce the cluster id. Otherwise other nodes with empty directories, which are probing too, would found a second
-  // cluster.
+  // Announce the cluster id to the peers. Otherwise other nodes with empty directories, which are searching for a
+  // cluster too, would found a second one.
   const self = { clusterId: clusterId as TopicId }
   const peers = await PeerNetwork.listen({ nodeId, listen, peers: others, secret }, { ...deps, featureLevels, self })
   try {
@@ -178,7 +181,10 @@ async function refuseIfBusy(clusterId: string, deps: RestoreDeps): Promise<void>
   )
 }
 
-/** Each controller begins by uploading a snapshot, so the newest snapshot names the node that is writing. */
+/**
+ * Lists the cluster's latest writes to the store, and the node that made them. Each controller begins by uploading a
+ * snapshot, so the newest snapshot names that node.
+ */
 async function newestWrites(store: ObjectStore, clusterId: string) {
   const found = await listMetadata(store, clusterId)
   const newest = found.snapshots.at(-1)

@@ -10,7 +10,10 @@ import { type StoreLocation, storeText } from '../../platform/store/location.ts'
 import { openStore } from '../../platform/store/open.ts'
 import type { Admitted } from '../../wire/peer-join.ts'
 
-/** The check is retried, because a cluster records its store's URL shortly before it uploads its first snapshot. */
+/**
+ * The most attempts to find the cluster's data in the store. A cluster records its store's URL shortly before it
+ * uploads its first snapshot.
+ */
 const attemptsMax = 4
 const pauseMs = 1000
 
@@ -37,7 +40,10 @@ export async function mustShareStore(place: StoreLocation | null, admitted: Admi
   }
 }
 
-/** Also returns false if the store is unavailable. The store check at every first start reports that. */
+/**
+ * Whether the store has no metadata snapshot of the cluster. Returns false if the store is unreachable, which the store
+ * check at the node's first start reports.
+ */
 async function lacksCluster(store: ObjectStore, clusterId: string): Promise<boolean> {
   try {
     return (await listMetadata(store, clusterId)).snapshots.length === 0

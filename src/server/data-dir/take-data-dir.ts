@@ -16,7 +16,7 @@ import { takeJournalDir } from './journal-dir.ts'
 import { type DataDirLock, lockDataDir } from './lock.ts'
 
 export interface TakeOptions {
-  /** Whether to continue without the data that an incomplete copy lacks. */
+  /** Whether the node may start from an incomplete data directory, without the missing data. */
   readonly acceptDataLoss: boolean
   /** Whether an interrupted restore may be restarted. */
   readonly restore?: boolean
@@ -65,7 +65,7 @@ export async function takeDataDir(
     else {
       const isWhole = await checkDataDirComplete(path, { acceptDataLoss, restore }, journalDir ?? path)
       await checkOrdinary(path)
-      // Record the loss now, before a new journal hides it.
+      // Record the data loss in the identity file now, before a new journal makes the directory appear complete.
       if (isMember && (!isWhole || journal?.isLost === true)) await noteLostState(path)
     }
     await journal?.bind()
@@ -73,7 +73,7 @@ export async function takeDataDir(
     await release()
     throw error
   }
-  // Remove the files that were kept for a running backup when the previous process was killed.
+  // Remove the files that a killed process had set aside for a backup in progress.
   await rm(join(path, keptFolder), { recursive: true, force: true })
   for (const { gap } of locks) if (gap !== null) warn(gap)
   return { ...lock, release }
@@ -87,7 +87,10 @@ async function noteLostState(path: string): Promise<void> {
     await saveIdentity(disk, { ...identity, hasLostState: true })
 }
 
-/** A stateless node needs nothing from an incomplete directory, so it marks the directory to be emptied. */
+/**
+ * Marks an incomplete data directory to be emptied instead of rejecting it, because a stateless node needs nothing from
+ * it.
+ */
 async function checkStateless(path: string): Promise<void> {
   const disk = nodeDisk(path)
   const identity = await statelessIdentity(disk)

@@ -5,9 +5,7 @@ import type { Duplex } from 'node:stream'
 import { nowMs } from '../../platform/real-time.ts'
 import { type Problem, problemStatus } from './problem.ts'
 
-/**
- * An ES import would make Node load its whole fetch and WebSocket client, because `node:http` also exports their names.
- */
+/** Loads `node:http` without an ES import, which would also load Node's whole fetch and WebSocket client. */
 const http = process.getBuiltinModule('node:http')
 
 export const methods = 'GET, HEAD, OPTIONS'
@@ -41,7 +39,8 @@ export function headersOf(
 ): Readonly<Record<string, string>> {
   if (code === 'METHOD_NOT_ALLOWED') return { allow }
   if (code === 'LOGIN_REQUIRED') {
-    // For the scheme Basic, a browser would open its own dialog over the console's login page.
+    // Challenge the console with the scheme `Session`. For `Basic`, the browser would open its own password dialog over
+    // the console's page.
     const hasLoginPage = request !== null && isFromConsole(request)
     return { 'www-authenticate': hasLoginPage ? 'Session realm="tidelog"' : 'Basic realm="tidelog", charset="UTF-8"' }
   }

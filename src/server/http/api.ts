@@ -19,7 +19,10 @@ import { type CallerView, yieldToEventLoop } from './subject.ts'
 /** The number of partitions processed before yielding to the event loop. */
 const stepMax = 500
 const segmentsMax = 1_000
-/** Limits for one group's response: committed offsets, and lookups of their lag in seconds. */
+/**
+ * Limits for one group's response: the committed offsets listed, and the timestamp lookups made to compute lag in
+ * seconds.
+ */
 const groupBounds = { offsetsMax: 10_000, lookupsMax: 500 }
 /** The most names that an unknown name is compared with, for a "did you mean" hint. */
 const candidatesMax = 500
@@ -242,7 +245,10 @@ export async function describeNode(subject: CallerView) {
   }
 }
 
-/** The most affected partitions that are listed individually. If there are many, they usually have the same problem. */
+/**
+ * The most partitions with a problem that the response lists individually. If there are many, they usually have the
+ * same problem.
+ */
 const affectedMax = 100
 
 export async function describeCluster({ see, engine, doors }: CallerView) {

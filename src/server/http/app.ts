@@ -1,5 +1,6 @@
 /**
- * Serves the GET and HEAD requests of the route table. It is loaded by the first of them, so that a start does not wait for it.
+ * Serves the HTTP API's GET and HEAD routes. This module is loaded by the first such request, so that it does not delay
+ * startup.
  *
  *     guard (server.ts) → find the route → authenticate → check the ACL → wait for quotas → run the route → compress → respond
  */
@@ -26,7 +27,7 @@ export type App = (request: IncomingMessage, response: ServerResponse, permissio
 export interface AppOptions {
   readonly subject: NodeAccess
   readonly router: Router
-  /** Stopped when the node stops. */
+  /** Tracks long-polling requests, and aborts them when the node stops. */
   readonly waits: LongPolls
   readonly callers: HttpAuthenticator
   /** The request rate limit, which is charged extra for large responses. */
@@ -37,8 +38,8 @@ export interface AppOptions {
 
 const quotaWaitMsMax = 5_000
 /**
- * A response is charged as one extra request for each `madeBytes` that must be generated, or each `sentBytes` that only
- * have to be sent. Either costs about as much as a request.
+ * The rate limiter counts a response as one extra request per `madeBytes` that must be generated, or per `sentBytes`
+ * that only have to be sent. Either amount costs about as much as a request.
  */
 const madeBytes = 64 * 1024
 const sentBytes = 4 * 1024 * 1024
@@ -61,7 +62,7 @@ class HttpReadService {
     this.#metrics = new MetricsPage(options.subject)
   }
 
-  /** Never rejects. */
+  /** Serves one GET or HEAD request. Never rejects: an error becomes an error response. */
   async serve(request: IncomingMessage, response: ServerResponse, permissions: () => Permissions): Promise<void> {
     const { router, onFault } = this.#options
     const { url = '' } = request
@@ -79,7 +80,10 @@ class HttpReadService {
     }
   }
 
-  /** Resolves with the route's result. If that is a `StreamedResponse`, it has been sent by then. */
+  /**
+   * Authenticates and authorizes the request, and resolves with the route's result. A `StreamedResponse` has already
+   * been sent by then.
+   */
   async #run(
     request: IncomingMessage,
     response: ServerResponse,
@@ -104,7 +108,8 @@ class HttpReadService {
       }
       if (route.isPublic) return await route.run(seen, call)
       const result = await withinQuota(subject, caller, () => route.run(seen, call))
-      // The metrics are the same for all clients, and reading them does not keep a session alive.
+      // Skip the second credential check for the metrics page. It is the same for all clients, and scraping must not
+      // keep a session alive.
       if (result instanceof EncodedResponse) return result
       // Check the credentials again. The request may have waited for its quota, in a queue or for other nodes.
       callers.confirm(caller)
@@ -177,7 +182,7 @@ class RequestAbortSignal {
     return this.#wait.signal
   }
 
-  /** Also aborts any work that the route has left running. */
+  /** Releases the signal, and aborts any work that the route has left running. */
   end(): void {
     if (this.#wait === null) return
     this.#abort()
@@ -224,8 +229,8 @@ const failed = problem('FAILED', 'the request failed on the broker', "see the br
 const busy = problem('BUSY', 'too many clients are not reading their responses', 'try again in a moment')
 
 /**
- * The extra cost of a response, in requests. A `Buffer` is the metrics page, which is generated once for all scrapers
- * and costs only its sending.
+ * A response's extra cost for the rate limiter, in requests. An `EncodedResponse` is the metrics page, which is
+ * generated once for all scrapers, so only sending it is charged.
  */
 function costOf(given: string | EncodedResponse): number {
   return Math.floor(typeof given === 'string' ? given.length / madeBytes : given.bytes.length / sentBytes)
@@ -236,7 +241,10 @@ const jsonType = 'application/json; charset=utf-8'
 /** Shorter responses are not compressed, since they fit into a packet or two. */
 const packedBytesMin = 2_048
 
-/** A JSON response as it is sent. It ends with a newline, for people at a terminal. */
+/**
+ * Encodes a JSON response body, with gzip if it is long and the client accepts that. It ends with a newline, for people
+ * at a terminal.
+ */
 async function packedFor({ headers }: IncomingMessage, json: string) {
   const text = `${json}\n`
   const isGzipped = text.length >= packedBytesMin && acceptsGzip(headers['accept-encoding'])
@@ -272,7 +280,7 @@ function refuseMalformed(response: ServerResponse, url: string): void {
   write(response, problemStatus[refusal.code], { 'content-type': jsonType }, JSON.stringify(refusal))
 }
 
-/** The response to a HEAD has the length of the body that a GET would get. */
+/** Writes a response. For HEAD it omits the body, but sends the body's `content-length`. */
 function write(response: ServerResponse, status: number, headers: OutgoingHttpHeaders, body: string | Buffer): void {
   response.writeHead(status, { ...headers, 'content-length': Buffer.byteLength(body) })
   response.end(response.req.method === 'HEAD' ? undefined : body)

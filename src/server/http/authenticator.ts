@@ -19,8 +19,8 @@ import { HttpProblem, type Problem, problem } from './problem.ts'
 const verdicts = new WeakMap<Socket, CertificateVerdict>()
 
 /**
- * The certificate is checked once, right after the handshake. A client that renegotiates can present another
- * certificate later, and Node would still report the socket as authorized.
+ * Returns the cached result of checking the client certificate right after the handshake. It is not checked again: a
+ * client that renegotiates can present another certificate, and Node would still report the socket as authorized.
  */
 export function certificateOn(socket: Socket, tls: TlsSettings | null): CertificateVerdict {
   if (tls === null) return withoutCertificate
@@ -30,7 +30,10 @@ export function certificateOn(socket: Socket, tls: TlsSettings | null): Certific
 }
 
 export interface HttpCaller extends ClientContext {
-  /** `none` if the node requires no authentication, and `required` if the client has yet to log in. */
+  /**
+   * How the client authenticated. `none` if the node requires no authentication, and `required` if the client has yet
+   * to authenticate.
+   */
   readonly authentication: 'none' | 'required' | 'session' | 'certificate' | 'header'
   readonly proof: Proof | null
   readonly session: Session | null
@@ -67,8 +70,8 @@ export class HttpAuthenticator {
   }
 
   /**
-   * Returns the error for a client without an acceptable certificate. This applies only while there are no users. Once
-   * there are, credentials can take the place of a certificate.
+   * Returns the error for a client without an acceptable certificate, or null. This applies only while the cluster has
+   * no users. With users, credentials can take the place of a certificate.
    */
   certificateRefusal({ socket }: IncomingMessage): Problem | null {
     const { refusal } = certificateOn(socket, this.#tls)
@@ -91,8 +94,8 @@ export class HttpAuthenticator {
   }
 
   /**
-   * Like `of`, but returns an unauthenticated client as `required` instead of throwing. That includes a client whose
-   * session has ended.
+   * Authenticates a request like `of`, but returns `authentication: 'required'` instead of throwing if the client has
+   * no credentials or its session has ended.
    */
   async identify(request: IncomingMessage): Promise<HttpCaller> {
     const secret = sessionSecretOf(request)
@@ -143,8 +146,8 @@ export class HttpAuthenticator {
   }
 
   /**
-   * Authenticates a WebSocket, which may authenticate later and cannot use a session. Wrong credentials still throw
-   * `HttpProblem`.
+   * Authenticates a request without using sessions, as for a WebSocket. Missing credentials are no error, because a
+   * WebSocket client may authenticate later. Wrong credentials throw `HttpProblem`.
    */
   async visitor(request: IncomingMessage): Promise<HttpCaller> {
     const visitor = this.#beforeLogin(request)
@@ -185,8 +188,8 @@ export class HttpAuthenticator {
     }
     const [, user, password] = /^([^:]+):(.+)$/s.exec(Buffer.from(value, 'base64').toString('utf8')) ?? []
     if (scheme.toLowerCase() === 'basic' && user !== undefined && password !== undefined) {
-      // Read the credentials before the check, so that a password changed during the check cannot start a session that
-      // outlives it.
+      // Read the stored credentials before the password check. If the password changes during the check, a session that
+      // the old password starts is then already invalid.
       const credentials = this.#users().get(user)?.credentials ?? {}
       return { login: await this.#authenticator.byPassword(user, password, place), credentials }
     }

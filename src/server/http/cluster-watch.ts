@@ -11,8 +11,8 @@ import type { Clock } from '../../io/clock.ts'
 import type { Health } from './health.ts'
 
 /**
- * How long a view is cached while the metadata and the controller stay the same. It must expire, because connections
- * change independently of both.
+ * How long the view of cluster health is cached while the metadata and the controller stay the same. It must still
+ * expire, because connections between nodes change independently of both.
  */
 const viewMsMax = 1_000
 
@@ -27,7 +27,7 @@ export function watchCluster(health: Health, engine: Engine, clock: Clock): void
     }
     return known.view
   }
-  // A standalone node already has every replica that can exist.
+  // A standalone broker has no peers, so it has no replication problems to report.
   const isStandalone = () => engine.node.others.length === 0
   health.watchCluster(() =>
     isStandalone()

@@ -4,7 +4,7 @@ import { promisify } from 'node:util'
 import { constants, createGzip, gzip } from 'node:zlib'
 
 const inWorker = promisify(gzip)
-/** Names and numbers repeat so much that even the fastest level compresses to a tenth. */
+/** The fastest level is enough: responses repeat names and numbers so much that they still shrink to a tenth. */
 const options = { level: constants.Z_BEST_SPEED }
 
 /** Compresses off the event loop. */

@@ -28,9 +28,9 @@ const recovering: Reason = { code: 'RECOVERING', message: 'the node is recoverin
 const stopping: Reason = { code: 'STOPPING', message: 'the node is shutting down, and finishes in-flight requests' }
 
 /**
- * The node starts as not ready. It is ready from the moment that recovery is done and all listeners are open, until
- * shutdown begins. A full disk is only a warning: reads continue, and a load balancer that removed the node would stop
- * those too.
+ * Tracks the node's readiness. The node is ready from when recovery is done and all listeners are open until shutdown
+ * begins. A full disk is only a warning, because reads continue, and would stop too if a load balancer removed the
+ * node.
  */
 export class Health {
   #reasons: readonly Reason[] = [recovering]
@@ -50,7 +50,7 @@ export class Health {
     return this.#warnings
   }
 
-  /** `why` is null when the disk has free space again. */
+  /** Sets the disk-full warning, or clears it if `why` is null. */
   diskFull(why: string | null): void {
     const message = `the disk is full (${why}): writes wait for free space`
     this.#warnings = why === null ? [] : [{ code: 'DISK_FULL', message }]
@@ -61,12 +61,12 @@ export class Health {
     this.#ofSettings.push(warning)
   }
 
-  /** Sets the source of cluster problems. It is called for each health check. */
+  /** Sets the function that each health check calls to get the cluster's problems. */
   watchCluster(problems: () => readonly ClusterProblem[]): void {
     this.#cluster = problems
   }
 
-  /** Sets the source of the reasons why this node has not caught up yet. */
+  /** Sets the function that reports why this node's replicas have not caught up yet. */
   watchReplicas(reasons: () => readonly ClusterProblem[]): void {
     this.#replicas = reasons
   }
@@ -76,7 +76,7 @@ export class Health {
     this.#queues = warnings
   }
 
-  /** `store` returns null for a node without an object store. */
+  /** Sets the function that reports the object store's health. It returns null for a node without an object store. */
   watchStore(store: () => StoreHealth | null): void {
     this.#store = store
   }
@@ -91,8 +91,8 @@ export class Health {
     readonly warnings?: readonly Reason[]
   } {
     if (!this.isReady) return { status: 'not ready', reasons: this.reasons }
-    // The store's state is read directly. A standalone node has no cluster view, and a cluster node's view may be a
-    // second old.
+    // Take the object store's state from `#store`, not from the cluster problems. A standalone node does not report it
+    // there, and a cluster node's list may be a second old.
     const problems = this.#cluster().filter(({ code }) => code !== 'STORE_STOPPED')
     const { problem: stopped = null, warning = null } = this.#store() ?? {}
     const ofStore: Reason[] = stopped === null ? [] : [{ code: 'STORE_STOPPED', message: stopped }]
@@ -109,7 +109,8 @@ export class Health {
   }
 
   /**
-   * The response of `/readyz/replicas`, for rolling restarts: the node is ready, has all its replicas and has a vote.
+   * The response of `/readyz/replicas`, for rolling restarts: whether the node is ready, its replicas have caught up,
+   * and it has its Raft vote.
    */
   replicasVerdict(): ReturnType<Health['verdict']> {
     const verdict = this.verdict()

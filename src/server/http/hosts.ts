@@ -14,8 +14,8 @@ export class AllowedHosts {
   }
 
   /**
-   * `header` may include a port, and has IPv6 in brackets. A request without a Host header is allowed, since it is not
-   * from a browser.
+   * Whether the Host header is allowed. It may include a port, and has IPv6 addresses in brackets. A request without
+   * the header is allowed, since it is not from a browser.
    */
   allows(header: string | undefined): boolean {
     if (header === undefined) return true

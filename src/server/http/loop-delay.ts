@@ -6,7 +6,10 @@ import type { Clock, Timer } from '../../io/clock.ts'
 import { loopActiveMs } from '../../platform/real-time.ts'
 
 const everyMs = 50
-/** Below this utilization the loop counts as idle. The timer itself would then be much of the node's work. */
+/**
+ * Below this utilization the event loop counts as idle and is sampled less often, because the timer itself would be
+ * much of the node's work.
+ */
 const idleShare = 0.05
 const idleEveryMs = 500
 const boundsMs = [1, 2.5, 5, 10, 25, 50, 100, 250, 500, 1_000, 2_500]

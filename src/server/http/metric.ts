@@ -20,7 +20,7 @@ export interface HistogramSample {
 
 interface MetricFacts {
   readonly name: string
-  /** Includes the unit if the name does not. */
+  /** The metric's help text. It states the unit if the name does not. */
   readonly help: string
   readonly labels?: readonly string[]
 }

@@ -17,7 +17,7 @@ export type Query = Readonly<Record<string, unknown>>
 
 export interface PageParams {
   readonly limit: number
-  /** Null for the first page. */
+  /** The cursor from the previous page's `next`. Null for the first page. */
   readonly after: string | null
 }
 
@@ -51,7 +51,7 @@ export function parsePageParams(query: Query): PageParams {
   return { limit: count, after }
 }
 
-/** `items` must be sorted by name. */
+/** Returns the page that follows the name in `after`. `items` must be sorted by name. */
 export function pageByName<T>(items: readonly T[], nameOf: (item: T) => string, { limit, after }: PageParams): Page<T> {
   const found = after === null ? 0 : items.findIndex(item => nameOf(item) > after)
   const from = found < 0 ? items.length : found

@@ -17,7 +17,7 @@ export function parametersIn<Name extends string>(query: Query, known: readonly 
   return query as Partial<Record<Name, string>>
 }
 
-/** The first choice is the default. */
+/** Parses a parameter that must be one of `choices`. The first choice is the default. */
 export function choiceIn<const T extends string>(text: string | undefined, name: string, choices: readonly T[]): T {
   const chosen = choices.find(choice => choice === (text ?? choices[0]))
   if (chosen === undefined) throw wrongQuery(`${name} must be one of ${choices.join(', ')}`)

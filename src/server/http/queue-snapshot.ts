@@ -1,7 +1,7 @@
 /**
- * Gathers the queue metrics for one scrape. A group's coordinator reports the record counts, because only it knows the
- * queues that no worker uses. It gets the counts from the partition leaders. Each leader reports its own deliveries and
- * acknowledgements.
+ * Gathers the queue metrics for one scrape. A group's coordinator reports the record counts, which it gets from the
+ * partition leaders, because only the coordinator also knows the queues that no worker uses. Each leader reports its
+ * own deliveries and acknowledgements.
  */
 import type { Broker } from '../../broker/broker.ts'
 import { peerConnection } from '../../broker/request/context.ts'
@@ -11,12 +11,15 @@ import type { QueueSnapshot } from './snapshot-types.ts'
 import { type NodeAccess, yieldToEventLoop } from './subject.ts'
 
 /**
- * The number of metric lines for one partition's counts, for one group at its coordinator, and for one group's activity
- * at a leader.
+ * The metric lines that count against the series limit: per partition and per group at the coordinator, and per group's
+ * delivery counters at a leader.
  */
 export const queueLines = { partition: 8, group: 1, activity: 6 }
 
-/** The timeout for counting, so that an unresponsive leader does not fail the whole scrape. */
+/**
+ * The timeout for fetching record counts from partition leaders, so that an unresponsive leader does not fail the whole
+ * scrape.
+ */
 export const countMsMax = 3_000
 const groupsAtOnce = 64
 
@@ -53,7 +56,10 @@ export async function gatherQueues(
   return { partitions, unknown, activity, leftOut: leftOut.size, lines }
 }
 
-/** Fetches the counts of the groups in `unknown`, and subtracts from it the partitions that respond in time. */
+/**
+ * Fetches the record counts of the groups in `unknown`, which maps each group to its number of partitions without
+ * counts. That number is updated for each group that responds in time.
+ */
 async function count({ clock }: NodeAccess, broker: Broker, unknown: Map<string, number>) {
   const { queues } = broker.ownGateway(peerConnection.principal)
   const partitions: QueueSnapshot['partitions'][number][] = []

@@ -25,7 +25,7 @@ const tickMs = 20
 export class RequestRateLimiter {
   readonly #bounds: RequestRateLimits
   readonly #clock: Clock
-  /** Negative after an extra charge, which later requests must then wait out. */
+  /** The token balance. Negative after an extra charge for expensive work, which delays later requests. */
   #tokens: number
   #refilledAtMs: number
   /** Waiting requests by source address. The map's first address is served next. */

@@ -1,4 +1,4 @@
-/** What a row of the route table holds. `routes/all.ts` has the table. */
+/** The types that define an HTTP route. `routes/all.ts` has the table of all routes. */
 import type { Schema } from '../../base/json-schema.ts'
 import type { AccessRule, OpenRule } from '../../broker/access/api-permissions.ts'
 import type { Gateway, SharedQuota } from '../../broker/gateway/gateway.ts'
@@ -8,18 +8,18 @@ import type { Query } from './paging.ts'
 import type { CallerView } from './subject.ts'
 import type { Permissions } from './write-guard.ts'
 
-/** Keyed by method and path, as in `GET /api/v1/topics/:name`. */
+/** HTTP routes, keyed by method and path, as in `GET /api/v1/topics/:name`. */
 export type Routes = {
   readonly [key: `GET ${string}`]: Operation & (ReadRoute | FixedRoute | HealthCheck)
   readonly [key: `${'POST' | 'PUT' | 'PATCH' | 'DELETE'} ${string}`]: Operation & WriteRoute
 }
 
-/** Makes the compiler check the result of `run` against the schema in `response`. */
+/** Defines a GET route, and makes the compiler check the result of `run` against the schema in `response`. */
 export const read = <T>(route: Operation<T> & ReadRoute<NoInfer<T>>): Operation & ReadRoute => route
 
 /** What the OpenAPI file says about a route. */
 export interface Operation<T = unknown> {
-  /** The name that generated clients give it, as in `listTopics`. */
+  /** The OpenAPI operation id, which generated clients use as a method name, as in `listTopics`. */
   readonly id: string
   readonly summary: string
   /** The ACLs that the operation needs, and anything else that the schemas do not express. */
@@ -43,13 +43,13 @@ export interface Operation<T = unknown> {
   readonly refusalFields?: Readonly<Record<string, Schema>>
 }
 
-/** A response that is the same for every client. The broker does not check the request's credentials. */
+/** A route whose response is constant. The broker does not check the request's credentials. */
 export interface FixedRoute {
   readonly rule: OpenRule
   readonly fixed: object
 }
 
-/** `HttpServer` answers it without the table, so that a health check never waits for code to load. */
+/** A health check route. `HttpServer` serves it without the router, so that it never waits for code to load. */
 export interface HealthCheck {
   readonly isHealthCheck: true
 }
@@ -63,20 +63,23 @@ export interface ReadRoute<T = unknown> {
   readonly rule: AccessRule | OpenRule
   /** The response contains record keys, values or headers. On a node without users, not every client may read those. */
   readonly showsRecords?: true
-  /** The route is also served to unauthenticated clients. It must not use `seen`. */
+  /**
+   * The route is also served to unauthenticated clients. Its `run` must not use the `seen` argument, which exposes the
+   * node's data.
+   */
   readonly isPublic?: true
   /** Resolves with the JSON body, or with a `StreamedResponse`. May throw `HttpProblem`. */
   run(seen: CallerView, call: ReadCall): Promise<T | StreamedResponse | EncodedResponse>
 }
 
 export interface ReadCall {
-  /** The decoded `:parts` of the path. */
+  /** The decoded path parameters, such as `:name`. */
   readonly params: PathParams
   readonly query: Query
   /** Aborts when the client disconnects or the node stops. */
   readonly signal: () => AbortSignal
   readonly client: () => Client
-  /** The page of metrics that all clients of this port share. */
+  /** Returns the Prometheus metrics page, which all clients of this port share. */
   readonly metrics: () => Promise<EncodedResponse>
 }
 
@@ -99,7 +102,7 @@ export type PathParams = { readonly name: string } & Readonly<Record<string, str
 export class StreamedResponse {
   readonly contentType: string
   readonly chunks: AsyncIterable<string | Uint8Array>
-  /** Makes the response a download. */
+  /** If set, the response is a download with this file name. */
   readonly fileName: string | null
 
   constructor(contentType: string, chunks: AsyncIterable<string | Uint8Array>, fileName: string | null = null) {
@@ -109,7 +112,7 @@ export class StreamedResponse {
   }
 }
 
-/** A response whose bytes exist already, because many clients share them. */
+/** A response that is already encoded, so that many clients can share its bytes. */
 export class EncodedResponse {
   readonly contentType: string
   readonly bytes: Buffer
@@ -143,20 +146,20 @@ export interface WriteRoute {
 }
 
 export interface WriteCall {
-  /** The broker under the client's ACLs. */
+  /** Access to the broker, with the client's ACLs enforced. */
   readonly gateway: Gateway
   /** The topic or group in the path. */
   readonly name: string
   readonly params: PathParams
   readonly caller: HttpCaller
   readonly sessions: ConsoleSessions
-  /** The node as the client may see it. */
+  /** Returns a view of the node, filtered by the client's ACLs. */
   readonly seen: () => CallerView
   readonly body: unknown
   readonly bodyBytes: number
   /** How many bytes of records the response may have. */
   readonly responseBytesMax: number
-  /** For a route that waits. Aborts when the client disconnects or the node stops. */
+  /** Returns a signal for long polling, which aborts when the client disconnects or the node stops. */
   readonly signal: () => AbortSignal
 }
 
@@ -171,8 +174,8 @@ export interface Reply {
 
 export interface FoundRoute {
   readonly route: WriteRoute
-  /** As in `POST /api/v1/groups/:name/retry`. */
+  /** The route's method and path pattern, as in `POST /api/v1/groups/:name/retry`. */
   readonly key: string
-  /** Still percent-encoded. */
+  /** The path parameters, still percent-encoded. */
   readonly params: Readonly<Record<string, string | undefined>>
 }

@@ -5,16 +5,19 @@ import type { FixedRoute, FoundRoute, PathParams, ReadRoute, Routes } from './ro
 
 export interface FoundRead {
   readonly route: ReadRoute | FixedRoute
-  /** As in `/api/v1/topics/:name`. */
+  /** The route's path pattern, as in `/api/v1/topics/:name`. */
   readonly path: string
   readonly params: PathParams
   readonly query: Query
 }
 
-/** No request has a longer path, so the router refuses no name for its length. */
+/**
+ * The router's limit on a path parameter. It equals the limit on request headers, so the router never rejects a name
+ * for its length.
+ */
 const pathBytesMax = 16 * 1024
 
-/** In the order of the Allow header. */
+/** The methods that change something, in the order of the Allow header. */
 const writeMethods = ['POST', 'PUT', 'PATCH', 'DELETE'] as const
 
 /** find-my-way requires handlers, but this class only looks routes up. */
@@ -30,7 +33,10 @@ export class Router {
     }
   }
 
-  /** The route of a GET or HEAD. `malformed`: the path is not percent-encoded UTF-8. */
+  /**
+   * Finds the route of a GET or HEAD request. Returns `malformed` if the path is not percent-encoded UTF-8, and null if
+   * no route matches.
+   */
   findRead(url: string): FoundRead | 'malformed' | null {
     const found = this.#router.find('GET', url)
     if (found === null) return null
@@ -52,8 +58,8 @@ export class Router {
   }
 
   /**
-   * The broker decodes the names in a write's path only after it has authenticated the client. The escapes here cancel the router's
-   * own decoding. An empty name matches nothing.
+   * Finds a route without decoding its path parameters, because for a write the broker decodes them only after
+   * authentication. Escaping the path cancels the router's own decoding. An empty parameter matches nothing.
    */
   #findUndecoded(method: HTTPMethod, path: string) {
     const found = this.#router.find(method, path.replace(/[%#]/g, encodeURIComponent))

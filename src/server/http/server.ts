@@ -52,8 +52,8 @@ export interface HttpOptions {
   /** `--console`. Defaults to `on`. */
   readonly consoleMode?: ConsoleMode | undefined
   /**
-   * The paths that `Writes` will serve. They are known from the start, so that a starting node can tell their clients
-   * to retry.
+   * Finds the routes that change something. Their paths are known before those routes are served, so that a starting
+   * node can respond with a retriable error.
    */
   readonly writePaths?: WritePaths
   readonly pages?: Pages
@@ -62,7 +62,7 @@ export interface HttpOptions {
 }
 
 export interface WritePaths {
-  /** Returns null for a request that `App` serves. */
+  /** Finds the write route at a path. Returns null if the request is left to the read routes (`App`). */
   at(method: string, path: string): WritePath | null | Promise<WritePath | null>
 }
 
@@ -105,7 +105,7 @@ const bounds = {
   checkMs: 2_000,
   headerBytesMax: 16 * 1024,
   /**
-   * The limit for paths that do not accept a body. A larger body is rejected for its size. With a smaller one, a wrong
+   * The body size limit for read-only paths. A larger body is rejected for its size at once. For a smaller one, a wrong
    * method is reported first.
    */
   bodyBytesMax: 64 * 1024,
@@ -114,16 +114,14 @@ const bounds = {
    * would fill the memory.
    */
   inFlightMax: 4,
-  /** These rates are far above what users and monitoring need, and far below what would affect Kafka clients. */
+  /** Request rate limits, far above what users and monitoring need, and far below what would affect Kafka clients. */
   health: { perSecond: 200, burst: 200, waitMsMax: 5_000 },
   routes: { perSecond: 100, burst: 200, waitMsMax: 5_000 },
   /** How long responses in flight may take when the node stops. */
   closeMsMax: 1_000,
 }
 
-/**
- * An ES import would make Node load its whole fetch and WebSocket client, because `node:http` also exports their names.
- */
+/** Loads `node:http` without an ES import, which would also load Node's whole fetch and WebSocket client. */
 const http = process.getBuiltinModule('node:http')
 
 const reading: ReadonlySet<string> = new Set(['GET', 'HEAD'])
@@ -131,9 +129,14 @@ const reading: ReadonlySet<string> = new Set(['GET', 'HEAD'])
 export class HttpServer {
   readonly #options: HttpOptions
   readonly #sockets = new Set<Socket>()
-  /** Connections that are neither WebSockets nor in `#admitted`, ordered from the least to the most recently served. */
+  /**
+   * Connections that count against `connectionsMax` (not WebSockets, producers or workers), least recently served
+   * first.
+   */
   readonly #plain = new Set<Socket>()
-  /** Connections of producers and workers. They count against the limits of the Kafka port instead. */
+  /**
+   * Connections of producers and queue workers. They count against the Kafka port's limits instead of `connectionsMax`.
+   */
   readonly #admitted = new Set<Socket>()
   readonly #guard: HttpWriteGuard
   #writes: Writes | null = null
@@ -233,7 +236,7 @@ export class HttpServer {
       keepAliveTimeout: bounds.keepAliveMs,
       connectionsCheckingInterval: bounds.checkMs,
       maxHeaderSize: bounds.headerBytesMax,
-      // `takeTarget` rejects a missing Host header instead, with an explanation.
+      // Turn off Node's own check. `takeTarget` rejects a missing Host header with an explanation.
       requireHostHeader: false,
     }
     const onRequest = (request: IncomingMessage, response: ServerResponse) => this.#onRequest(request, response)
@@ -343,7 +346,10 @@ export class HttpServer {
     pace.enter(go, () => refuse(request, response, tooMany), request.socket.remoteAddress)
   }
 
-  /** Only refused write requests pass through the rate limiter. */
+  /**
+   * Dispatches a write request. Accepted writes have their own limits, so only the error response to a rejected one
+   * passes through the rate limiter.
+   */
   #onWrite(request: IncomingMessage, response: ServerResponse, asked: RequestTarget, write: WritePath): void {
     const refusal = this.#clientRefusal(request, asked) ?? this.#writeRefusal(request, asked, write)
     if (refusal === null) {
@@ -382,7 +388,7 @@ export class HttpServer {
     else this.#route(request, response, () => this.#guard.permissionsOf(this.#guarded(request, asked)))
   }
 
-  /** Health checks depend on nothing that could fail or would have to be loaded. */
+  /** Responds to a health check, without depending on anything that could fail or would have to be loaded. */
   #answerHealth(request: IncomingMessage, response: ServerResponse): void {
     if (pathOf(request) === '/livez') {
       sendJson(request, response, 200, { status: 'alive' })
@@ -395,8 +401,8 @@ export class HttpServer {
   }
 
   /**
-   * Whether the client may see the text of health reasons without credentials. Until the users are loaded, a TLS client
-   * needs a certificate for that.
+   * Whether the client may see the messages of health problems without credentials. Until the users are loaded, a TLS
+   * client needs a certificate for that.
    */
   #isOpenTo(request: IncomingMessage): boolean {
     const { tls = null } = this.#options
@@ -406,7 +412,7 @@ export class HttpServer {
     )
   }
 
-  /** Whether the client may see the text of health reasons. Other clients get only codes. Never rejects. */
+  /** Whether the client may see the messages of health problems. Other clients get only their codes. Never rejects. */
   async #mayHearWhy(request: IncomingMessage): Promise<boolean> {
     if (this.#isOpenTo(request)) return true
     if (!this.#callers?.areKnown || request.headers.authorization === undefined) return false
@@ -442,19 +448,24 @@ export class HttpServer {
     next()
   }
 
-  /** A name in the node's certificate is the operator's own, so DNS rebinding cannot use it. */
+  /**
+   * Whether the Host header is allowed. That includes names in the node's TLS certificate: the operator owns them, so
+   * DNS rebinding cannot use them.
+   */
   #allowsHost({ socket }: IncomingMessage, host: string | undefined): boolean {
     return this.#options.hosts.allows(host) || isCertifiedAs(socket, hostOf(host ?? '') ?? '')
   }
 
   #clientRefusal(request: IncomingMessage, asked: RequestTarget): Problem | null {
     if (!this.#allowsHost(request, asked.host)) return foreignHost(asked.host ?? '')
-    // The console's scripts hold no data, and must load behind any proxy, so that the console can display the error.
+    // Serve the console's files to any origin. They hold no data, and must load behind any proxy so that the console
+    // can display the origin error.
     const isAllowed =
       this.#guard.allowsPage(this.#guarded(request, asked)) || this.#options.pages?.wants(request, pathOf(request))
     if (!isAllowed) return foreignOrigin(request.headers.origin ?? '')
     const uncertified = healthPaths.has(pathOf(request)) ? null : this.#callers?.certificateRefusal(request)
-    // A starting node has not loaded its users yet, and this client may be one of them. So report "not ready" instead.
+    // A starting node has not loaded its users yet, and this client may be one of them. So report "not ready" instead
+    // of the certificate error.
     if (uncertified) return this.#options.health.isReady ? uncertified : this.#notReady(request)
     return null
   }
@@ -629,8 +640,8 @@ function pathOf({ url = '' }: IncomingMessage): string {
 }
 
 /**
- * For input that the parser rejected at its first word: whether it is an HTTP request line with an unknown method, or
- * not HTTP at all.
+ * For input whose first word the HTTP parser rejected: true if it is a request line with an unknown method, and false
+ * if it is not HTTP at all.
  */
 function isRequest(error: Error): boolean {
   const { rawPacket } = error as { rawPacket?: Buffer }

@@ -22,7 +22,9 @@ export interface QueueSnapshot {
   readonly lines: number
 }
 
-/** A partition or an offset with its label text, which is formatted once and shared by all its metrics. */
+/**
+ * A partition or a committed offset with its Prometheus labels, which are formatted once and shared by all its metrics.
+ */
 export interface Series<T> {
   readonly labels: string
   readonly of: T
@@ -35,7 +37,7 @@ export interface Snapshot {
   readonly nodeId: number
   readonly cluster: ClusterView
   readonly disk: { readonly totalBytes: number; readonly usableBytes: number }
-  /** Counts all topics. Only those in `topics` have their own series. */
+  /** The number of all topics. Only the topics in `topics` have their own metric series. */
   readonly topicCount: number
   readonly partitionCount: number
   readonly storedBytes: number
@@ -75,8 +77,8 @@ export interface TieringTotals {
 export interface ReportedTopic extends Pick<Topic, 'name' | 'internal' | 'partitions'> {
   readonly count: number | null
   /**
-   * The traffic through this node, regardless of current leadership. A counter that fell and rose with leadership would
-   * show traffic that never happened.
+   * The topic's traffic through this node, including partitions that the node no longer leads. Otherwise the counter
+   * would fall and rise with leadership, and show traffic that never happened.
    */
   readonly traffic: Traffic
 }

@@ -1,7 +1,7 @@
 /**
  * The data for one metrics scrape. It is gathered in small steps, so that requests are served in between.
  *
- * At most `tidelog.metrics.series.max` lines belong to individual groups and partitions. Groups come first, because no
+ * At most `tidelog.metrics.series.max` series belong to individual groups and partitions. Groups come first, because no
  * other node reports them, then queues, then topics. Each kind is taken in name order, with internal topics last.
  * Anything beyond the limit is counted as left out, but is still part of the totals.
  *
@@ -20,14 +20,12 @@ import type { ReportedTopic, Snapshot, TieringTotals } from './snapshot-types.ts
 import { type NodeAccess, yieldToEventLoop } from './subject.ts'
 
 /**
- * The most record timestamps that one scrape looks up. Each costs at most one disk read, and the results are cached.
+ * The most record timestamps that one scrape looks up to compute lag in seconds. Each lookup costs at most one disk
+ * read, and the results are cached.
  */
 export const lookupsMax = 200
 
-/**
- * The approximate number of metric lines for each partition, topic, group and committed offset, according to the metric
- * tables.
- */
+/** The approximate number of metric series that one partition, topic, group or committed offset adds to a scrape. */
 export const linesOfOne = { partition: 8, topic: 5, group: 3, offset: 3 }
 
 /** The number of partitions or offsets processed before yielding to the event loop. */

@@ -38,7 +38,7 @@ export class ResponseStreams {
         for await (const chunk of streamed.chunks) {
           await beforeChunk()
           signal.throwIfAborted()
-          // An empty chunk sends nothing, but resets the idle timeout while the route is still working.
+          // A route yields an empty chunk while it is still working. That sends nothing, but resets the idle timeout.
           if (chunk.length === 0) request.socket.setTimeout(request.socket.timeout ?? 0)
           else if (!response.write(chunk)) await once(response, 'drain', { signal })
         }

@@ -1,6 +1,6 @@
 /**
  * The running node, as the HTTP routes see it. The broker and the engine are looked up for each request, because they
- * may be swapped.
+ * can be replaced while the process runs.
  */
 
 import type { Histogram } from '../../base/histogram.ts'
@@ -23,7 +23,7 @@ export interface NodeAccess {
   readonly startedAtMs: number
   /** The address of each listener. Null for a disabled one. */
   readonly doors: () => ListenerAddresses
-  /** How Kafka clients connect. */
+  /** The settings that Kafka clients need to connect to this node. */
   readonly clientSettings?: () => ClientSettings
   /** The number of open connections for each listener. */
   readonly connections: () => Readonly<Record<string, number>>

@@ -36,7 +36,10 @@ export function takeTarget(request: IncomingMessage): RequestTarget | { readonly
   return { host: authority }
 }
 
-/** Browsers cannot send the names `.` and `..` in a path, so they put `%FF` in front. That is not UTF-8, so no name begins with it. */
+/**
+ * Restores the topic or group names `.` and `..`. Browsers normalize them out of a path, so pages send them with the
+ * prefix `%FF`. That byte is invalid in UTF-8, so no real name begins with it.
+ */
 function withDotNames(url: string): string {
   if (!url.includes('/%FF.')) return url
   return url.replace(/^(\/api\/v1\/[^?]*\/)%FF(\.\.?)(?=[/?]|$)/, (_, head, dots) => head + '%2E'.repeat(dots.length))

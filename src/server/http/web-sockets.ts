@@ -12,13 +12,13 @@ import type { CommandRefusals } from './write-guard.ts'
 export interface WebSocketRoute {
   /** A longer message closes its connection with code 1009 and a reason text. */
   readonly messageBytesMax: number
-  /** Called with each new connection, which belongs to the callee from then on. */
+  /** Called with each new connection. From then on, this callback owns the socket. */
   readonly onConnection: (socket: WebSocket, remote: Address, client: WebSocketClient) => void
 }
 
 export interface WebSocketClient {
   readonly visitor: ClientContext
-  /** The commands that `HttpWriteGuard` denies this client. */
+  /** The reasons why `HttpWriteGuard` denies this client certain text protocol commands. */
   readonly refusals: CommandRefusals
 }
 

@@ -1,10 +1,10 @@
 /**
  * The checks that every HTTP request must pass before it may change something or read records. The server checks the
- * Host header before them, and the route checks the user and ACLs after them.
+ * Host header earlier, and the route checks the user and ACLs later.
  *
- * They guard against cross-site requests: for any page, a browser sends the user's stored credentials and can reach
- * loopback. So a request must come from a same-origin page or from no page at all. It must also be JSON, which a
- * foreign page cannot send without a CORS preflight. No preflight is ever granted.
+ * The checks prevent cross-site request forgery: on behalf of any page, a browser sends the user's stored credentials
+ * and can reach loopback. So a request must come from a same-origin page or from a non-browser client. It must also be
+ * JSON, which a cross-origin page cannot send without a CORS preflight. No preflight is ever granted.
  */
 import type { IncomingMessage } from 'node:http'
 import { isLoopback, plainHost } from '../../platform/sockets/address.ts'
@@ -42,7 +42,7 @@ export interface CommandRefusals {
   readonly queues: Problem | null
 }
 
-/** Browsers send an Origin header with every request that may change something. */
+/** Whether a web page sent the request. Browsers send an Origin header with every request that may change something. */
 export const isFromPage = (request: IncomingMessage): boolean =>
   isFromConsole(request) || request.headers.origin !== undefined
 
@@ -59,7 +59,7 @@ export class HttpWriteGuard {
     this.#isConsoleReadOnly = mode === 'read-only'
   }
 
-  /** Returns null if the request may proceed to reading its body. */
+  /** Returns why the request is refused, or null if the server may go on to read the request body. */
   refusalOf(guarded: GuardedRequest, kind: WriteKind = 'queue'): Problem | null {
     const { request } = guarded
     if (!this.#isOwnPage(guarded)) return foreignPage
@@ -69,9 +69,9 @@ export class HttpWriteGuard {
   }
 
   /**
-   * Without authentication, only clients that may write may read records, because an operator may have exposed the port
-   * just for its metrics. Foreign pages are denied too. They could not read a response, but could start searches and
-   * learn from their timing.
+   * Decides whether the client may make changes and read records. Without authentication, only clients that may write
+   * may read records, because an operator may have exposed the port just for metrics. Cross-origin pages are denied
+   * too: they cannot read a response, but could start searches and learn from the timing.
    */
   permissionsOf(guarded: GuardedRequest): Permissions {
     if (!this.#isOwnPage(guarded)) return { changes: foreignPage, records: foreignReader }
@@ -84,8 +84,8 @@ export class HttpWriteGuard {
   }
 
   /**
-   * For a WebSocket, whose page has already passed `AllowedHosts.allowsPage`. `--http-writes` restricts only the queue
-   * commands.
+   * Decides which commands a WebSocket client is denied. Its origin has already passed `AllowedHosts.allowsPage`.
+   * `--http-writes` restricts only the queue commands.
    */
   webSocketRefusalsOf(guarded: GuardedRequest): CommandRefusals {
     const changes = this.#isConsoleReadOnly && isFromPage(guarded.request) ? readOnly : null
@@ -133,7 +133,7 @@ const isSameOrigin = (origin = '', host = '') => host !== '' && authorityOf(orig
 
 function bodyRefusal(request: IncomingMessage): Problem | null {
   const { headers, method } = request
-  // A foreign page cannot send a DELETE without a preflight, whatever its content type.
+  // A cross-origin page cannot send a DELETE without a CORS preflight, whatever its content type.
   if (method === 'DELETE' && !hasBody(request)) return null
   if (!/^application\/json\s*(?:;\s*charset="?utf-?8"?\s*)?$/i.test(headers['content-type'] ?? '')) return notJson
   if ((headers['content-encoding'] ?? 'identity').toLowerCase() !== 'identity') return compressed

@@ -12,9 +12,9 @@ import type { Service } from '../net/connection.ts'
 import type { ResponseSize } from '../net/connection-limits.ts'
 
 /**
- * A fetch returns up to `fetch.max.bytes`, so a connection runs one at a time. A produce response has a few bytes for
- * each partition, and producers pipeline. JoinGroup and SyncGroup wait for the group's other members, and the
- * coordinator bounds the memory that they hold. All other responses list topics, at worst all of them.
+ * The response size class of each API. A fetch returns up to `fetch.max.bytes`, so a connection runs one at a time. A
+ * produce response has a few bytes for each partition, and producers pipeline. JoinGroup and SyncGroup wait for the
+ * group's other members, and the coordinator bounds their memory. Other responses at worst list all topics.
  */
 const answerSizes: ReadonlyMap<number, ResponseSize> = new Map([
   [apis.produce.key, 'small'],
@@ -24,7 +24,7 @@ const answerSizes: ReadonlyMap<number, ResponseSize> = new Map([
   [apis.syncGroup.key, 'held'],
 ])
 
-/** `broker` is called for each request. */
+/** Creates the service of a Kafka listener. It calls `broker` for each request to get the current broker. */
 export function kafkaService(broker: () => Broker): Service & { answerSize(frame: Rope): ResponseSize } {
   return {
     answerSize: (frame: Rope) => answerSizes.get(peekRequest(frame).apiKey) ?? 'medium',
@@ -33,8 +33,9 @@ export function kafkaService(broker: () => Broker): Service & { answerSize(frame
 }
 
 /**
- * A node that starts without a majority serves no clients, but an operator must be able to recover the cluster through
- * it. Until `isReady`, any request other than ApiVersions or a cluster recovery closes its connection.
+ * Wraps `service` so that, until `isReady`, any request other than ApiVersions or a cluster recovery closes its
+ * connection. A node that starts without a quorum serves no clients, but an operator must be able to recover the
+ * cluster through that node.
  */
 export function recoveryOnly(service: Pick<Service, 'answerSize' | 'answer'>, isReady: () => boolean): Service {
   return {

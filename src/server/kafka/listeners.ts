@@ -33,7 +33,7 @@ export interface KafkaListenersOptions {
   readonly authenticator: Authenticator
   /** Loads a listener's certificate files. Listeners with the same TLS settings share the result. */
   readonly credentialsOf: (tls: TlsSettings) => Promise<TlsCredentials>
-  /** The connection rate throttle for an address. See `ListenerOptions.holdMs`. */
+  /** Returns how long a new connection from this address is throttled. See `ListenerOptions.holdMs`. */
   readonly holdMs: (address: string) => number
   readonly currentQuotas: () => ConnectionQuotas
   readonly log: Logger
@@ -46,12 +46,12 @@ export interface BoundKafkaListener extends KafkaListener {
   readonly listener: Listener
 }
 
-/** What a client must know to connect. */
+/** The settings that a Kafka client needs to connect to this node. */
 export interface ClientSettings {
   readonly createsTopics: boolean
   readonly listeners: readonly {
     readonly name: string
-    /** Null if the listener accepts every name of this machine. */
+    /** The host to connect to. Null if the listener is bound to all interfaces and has no advertised address. */
     readonly host: string | null
     readonly port: number
     readonly tls: boolean
@@ -61,8 +61,8 @@ export interface ClientSettings {
 }
 
 /**
- * The name under which all nodes of a cluster know the first listener. It is also that listener's own name, unless one
- * is configured.
+ * The alias of each node's first listener, which is the same on all nodes of a cluster. It is also that listener's real
+ * name, unless `listeners` configures one.
  */
 const firstName = 'kafka'
 
@@ -153,8 +153,9 @@ export class KafkaListeners {
   }
 
   /**
-   * The addresses that other nodes advertise to clients for this node. The first listener also appears under the common
-   * name `kafka`. `ownHost` is the host at which the other nodes reach this one.
+   * This node's advertised listeners, which other nodes pass on to clients. The first listener also appears under the
+   * alias `kafka`. A listener without an advertised address uses `ownHost`, the host at which other nodes reach this
+   * node.
    */
   addresses(ownHost: string): readonly (Address & { readonly name: string })[] {
     const addressOf = ({ advertise, port }: BoundKafkaListener) => advertise ?? { host: ownHost, port }

@@ -35,7 +35,7 @@ export interface KafkaSaslServiceOptions {
   readonly authenticator: Authenticator
   /** The mechanisms enabled on this listener. Only those that the authenticator supports are offered. */
   readonly mechanisms: readonly SaslMechanism[]
-  /** Whether clients must authenticate even while there are no users, in which case none can. */
+  /** Whether clients must authenticate even while no users exist. No client can then connect. */
   readonly isAlwaysAsked: boolean
   /** Whether the listener uses TLS. */
   readonly isEncrypted: boolean
@@ -93,7 +93,7 @@ export class KafkaSaslService implements Service {
     return isGone ? `the credentials of ${login.principal} are no longer valid` : null
   }
 
-  /** Not an async function, whose own promise would cost every request three more microtasks. */
+  /** Deliberately not `async`, because the extra promise would cost every request three more microtasks. */
   answer(frame: Rope, connection: ConnectionContext): Promise<SentResponse | null> {
     try {
       return Promise.resolve(this.#answer(frame, connection))
@@ -227,7 +227,7 @@ export class KafkaSaslService implements Service {
     }
   }
 
-  /** Starts a session. Returns its duration as reported to the client, with 0 for no limit. */
+  /** Starts a SASL session. Returns the session lifetime for the response, with 0 for no limit. */
   #begin(visit: SaslState, login: Login): number {
     const { clock, sessionMsMax } = this.#options
     const untilExpiryMs = login.expiresAtMs === null ? Number.POSITIVE_INFINITY : login.expiresAtMs - clock.nowMs()

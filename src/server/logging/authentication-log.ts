@@ -1,7 +1,7 @@
 /**
- * Logs failed authentications and closed unauthenticated connections. In a flood of wrong passwords, some attempts are
- * rejected and the other connections are closed unread. Both together produce at most one line every ten seconds, with
- * both counts since the previous line.
+ * Logs failed authentications and closed unauthenticated connections. In a flood of wrong passwords, the broker rejects
+ * some attempts and closes the other connections unread. The log has at most one line every ten seconds for both kinds,
+ * with the count of each since the previous line.
  */
 import type { Clock } from '../../io/clock.ts'
 import { type Logger, RateLimitedLog } from './log.ts'

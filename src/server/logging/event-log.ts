@@ -25,7 +25,7 @@ interface Window {
   readonly component: Line['component']
   lines: number
   leftOut: number
-  /** Totals of the `summed` fields over the suppressed events. */
+  /** For each numeric field named in `summed`, its total over the suppressed events. */
   readonly sums: Record<string, number>
 }
 
@@ -34,7 +34,7 @@ const summed: ReadonlySet<string> = new Set(['segments', 'records', 'bytes', 'of
 export class EventLog {
   readonly #log: Logger
   readonly #clock: Clock
-  /** Keyed by log message. The messages come from the code, so their number is bounded. */
+  /** The current rate limit window of each log message. The messages are fixed in the code, so the map is bounded. */
   readonly #windows = new Map<string, Window>()
 
   constructor(log: Logger, clock: Clock) {

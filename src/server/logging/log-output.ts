@@ -1,14 +1,14 @@
 /**
- * Writes log lines to standard error. A failed write never stops the broker, whether the reader has exited, the
- * terminal is closed or the disk is full. The line is dropped, and the next successful line is followed by one with the
- * number of dropped lines.
+ * Writes log lines to standard error. A failed write never stops the broker, whether the pipe's reader has exited, the
+ * terminal is closed or the disk is full. The line is dropped. After the next successful write, an extra line reports
+ * the number of dropped lines.
  */
 import { writeSync } from 'node:fs'
 import { systemCode } from '../../base/errors.ts'
 
 const standardError = 2
 
-/** How long a line waits for a slow reader. The whole process is blocked meanwhile. */
+/** How long a write waits while the pipe behind standard error is full. The whole process is blocked meanwhile. */
 const waitMsMax = 500
 const pauseMs = 5
 

@@ -48,13 +48,13 @@ export const prettyOptions = {
 const quietMs = 10_000
 
 /**
- * For log lines that any remote client can trigger. The first line of a kind is written at once. After that there is at
- * most one every ten seconds, which says how many were suppressed.
+ * Rate-limits log lines that any remote client can trigger. The first line of a kind is written at once. After that, at
+ * most one is written every ten seconds, with the number of suppressed lines.
  */
 export class RateLimitedLog {
   readonly #log: Logger
   readonly #clock: Clock
-  /** Keyed by kind. The kinds are fixed in the code, so there are few. */
+  /** The rate limit state of each kind of log line. The kinds are fixed in the code, so the map stays small. */
   readonly #kinds = new Map<string, { quietUntilMs: number; leftOut: number }>()
 
   constructor(log: Logger, clock: Clock) {

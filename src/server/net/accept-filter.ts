@@ -9,7 +9,7 @@ import { plainHost } from '../../platform/sockets/address.ts'
 export class AcceptFilter extends BlockList {
   readonly #isClosedTo: (address: string) => boolean
 
-  /** `isClosedTo` is called once for each connection. */
+  /** `isClosedTo` is called once for each new connection, and returns true to reject it. */
   constructor(isClosedTo: (address: string) => boolean) {
     super()
     this.#isClosedTo = isClosedTo

@@ -19,7 +19,10 @@ export class AcceptBacklog {
     return nowMs - this.#sinceMs
   }
 
-  /** Checks at the end of each event loop iteration, until one passes without an accept. */
+  /**
+   * Checks at the end of each event loop iteration whether a connection was accepted, and stops after the first
+   * iteration without one.
+   */
   #watch(): void {
     setImmediate(() => {
       this.#isWatched = this.#hasAccepted

@@ -18,7 +18,7 @@ export interface ConnectionLimits {
   readonly pendingMax: Readonly<Record<ResponseSize, number>>
   /** The limit on the bytes of requests in flight. A single larger request runs alone. */
   readonly inFlightBytesMax: number
-  /** The limit on the bytes of responses that are queued behind an earlier request. */
+  /** The limit on the bytes of finished responses that wait for the response to an earlier request. */
   readonly heldAnswerBytesMax: number
   /** How long the first request may take to arrive, counted from its first byte. It is enforced up to a second late. */
   readonly firstRequestMsMax: number
@@ -37,7 +37,7 @@ export interface ConnectionLimits {
   readonly fromFilesMsMax: number
   /** How long a client may read nothing of its response while response memory is short. */
   readonly untakenMsMax: number
-  /** How long a closing connection may take to send its earlier responses. */
+  /** How long a closing connection may take to send the responses to its earlier requests. */
   readonly closingMsMax: number
 }
 

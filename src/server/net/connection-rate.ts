@@ -10,20 +10,20 @@ import { TokenBucket } from '../../security/token-bucket.ts'
 export const unbounded = 0x7fff_ffff
 const loginsPerSecondMax = 500
 /**
- * The shared bucket allows a burst of only one second's worth, because other connections wait to be accepted during a
- * burst.
+ * The token bucket that all addresses share allows a burst of only one second's worth of connections, because other
+ * connections wait to be accepted during a burst.
  */
 const together = { samples: 1, sampleMs: 1_000 }
 /**
- * The allowance of one address while the shared bucket is empty. Its burst is enough for a machine that starts many
- * clients at once.
+ * The connections per second that one address may open while the shared token bucket is empty. The burst is enough for
+ * a machine that starts many clients at once.
  */
 const ownPerSecond = 20
 const own = { samples: 5, sampleMs: 1_000 }
 /**
- * If the accept queue has been backed up for `ms`, this machine cannot sustain the configured rate. Only one in `oneOf`
- * connections may then use the shared bucket. Closing a connection takes a tenth of the time of serving it, so the
- * queue drains.
+ * Load shedding. If the accept queue has been backed up for `ms`, this machine cannot sustain the configured connection
+ * rate. Only one in `oneOf` connections may then take a token from the shared bucket. Rejecting a connection is ten
+ * times cheaper than serving it, so the queue drains.
  */
 const late = { ms: 200, oneOf: 20 }
 /** The most addresses tracked. Beyond that, the least recently seen are forgotten. */
@@ -42,7 +42,7 @@ export class ConnectionRate {
   readonly #together = new TokenBucket(together)
   /** Counts the connections that arrived while the accept queue was backed up. */
   #passedOver = 0
-  /** Buckets only for addresses that the shared bucket has turned away. */
+  /** Per-address token buckets. An address gets one only after the shared bucket has denied it a token. */
   readonly #byAddress = new BoundedMap<string, TokenBucket>(addressesMax)
 
   /** `perSecondMax` returns `max.connection.creation.rate`. */
@@ -50,7 +50,9 @@ export class ConnectionRate {
     this.#perSecondMax = perSecondMax
   }
 
-  /** Returns why a new connection is rejected. Returns null if it is accepted, and then counts it. */
+  /**
+   * Returns why a new connection is rejected. Otherwise counts the connection against the rate limit and returns null.
+   */
   whyNot(address: string, { logsIn, nowMs, waitMs }: ConnectionAttempt): string | null {
     const perSecondMax = this.#perSecondMax()
     const isSet = perSecondMax < unbounded

@@ -41,7 +41,7 @@ export interface Framing<F extends Frame> {
   /** How many more bytes the next request is known to need. */
   readonly missingBytes: number
   push(chunk: Buffer): void
-  /** Copies the unconsumed rest of the last pushed chunk, whose memory may be reused. */
+  /** Copies the unconsumed bytes of the last pushed chunk, so that the caller may reuse the chunk's memory. */
   keep?(): void
   /** The buffer into which the next bytes should be read before they are pushed. Null if any buffer will do. */
   room?(): Buffer | null
@@ -50,8 +50,8 @@ export interface Framing<F extends Frame> {
   /** Returns the next request, or null until more bytes are pushed. After a `ProtocolError` the framing is unusable. */
   next(): F | null
   /**
-   * Signals the end of input. `next` may then return the incomplete rest as a request, whose response says what is
-   * missing.
+   * Signals the end of input. `next` may then return the remaining bytes as an incomplete request, so that the client
+   * gets an error response.
    */
   end?(): void
   /** How long a partial request may stall before `end` is called and the connection is closed. */
@@ -96,7 +96,10 @@ const workMsMax = 5
  */
 const lastWordMs = 200
 
-/** The approximate memory of a request in flight beyond its bytes. Charging it bounds the number of tiny requests. */
+/**
+ * The approximate memory of a request in flight, besides its frame. Charging this overhead to the request budget bounds
+ * the number of tiny requests.
+ */
 const requestOverheadBytes = 1024
 
 /** What a connection needs from its listener. */
@@ -131,7 +134,7 @@ export interface ClientViolation {
 
 /** A request that is in flight, or whose response is waiting to be sent in order. */
 interface Pending {
-  /** The bytes charged to the request budget for it. */
+  /** The bytes that this request has charged to the request memory budget. */
   bytes: number
   readonly size: ResponseSize
   isAnswered: boolean
@@ -200,7 +203,10 @@ export class Connection<F extends Frame = Rope> implements ConnectionContext {
   /** When bytes were last sent or received. */
   #lastActivityMs: number
   #lastArrivalMs: number
-  /** When the current frame began to arrive, shifted forward by the time spent in `own` pauses. */
+  /**
+   * When the current frame began to arrive, for its timeout. Shifted forward by the time that reading was paused for
+   * this connection's own limits.
+   */
   #frameBeganMs: number
 
   /** `identity` comes from the client's certificate, and is null without one. */
@@ -229,7 +235,7 @@ export class Connection<F extends Frame = Rope> implements ConnectionContext {
     socket.on('close', () => this.#onClose())
   }
 
-  /** Created on demand, because most connections never have a waiting request. */
+  /** Aborts when the connection closes. Created on demand, because most connections never have a request that waits. */
   get signal(): AbortSignal {
     this.#abort ??= new AbortController()
     if (this.#state === 'closed' || this.#socket.readableEnded) this.#abort.abort()
@@ -237,8 +243,8 @@ export class Connection<F extends Frame = Rope> implements ConnectionContext {
   }
 
   /**
-   * Whether a response may use sendfile. Not while another request is in flight: it might be an earlier one that takes
-   * minutes, and files must not be held that long.
+   * Whether a response may use sendfile. False while another request is in flight: the response could be queued behind
+   * that request for minutes, and must not keep segment files open that long.
    */
   get takesFiles(): boolean {
     return this.#inFlight <= 1 && this.#host.sendsFiles() && descriptorOf(this.#socket) !== null
@@ -254,7 +260,9 @@ export class Connection<F extends Frame = Rope> implements ConnectionContext {
     return this.#host.answers
   }
 
-  /** Enforces the timeouts: closes connections that are too slow or idle, or whose credentials have ended. */
+  /**
+   * Enforces the timeouts: closes this connection if it is too slow or idle, or if its credentials are no longer valid.
+   */
   sweep(nowMs: number): void {
     const isStuck = this.#sweepAnswers(nowMs)
     if (this.#state !== 'open') return
@@ -271,9 +279,9 @@ export class Connection<F extends Frame = Rope> implements ConnectionContext {
   }
 
   /**
-   * Releases the files of a sendfile response that has held them too long, if its rest fits into memory. Returns
-   * whether to disconnect the client, because it reads nothing and others need the memory or files that it holds. Kafka
-   * clients retry after that.
+   * Handles a client that reads its response slowly. If a sendfile response has held its files too long, reads the
+   * unsent bytes into memory if they fit. Returns true to disconnect a client that reads nothing while others need the
+   * memory or files that it holds. Kafka clients then retry.
    */
   #sweepAnswers(nowMs: number): boolean {
     const { answers, limits } = this.#host
@@ -419,7 +427,8 @@ export class Connection<F extends Frame = Rope> implements ConnectionContext {
   }
 
   /**
-   * Takes the next complete frame. If there is none, releases from the budget any bytes that the framing has discarded.
+   * Takes the next complete frame. If there is none, returns to the memory budget any bytes that the frame parser has
+   * discarded.
    */
   #takeFrame(): Taken<F> | null {
     const frame = this.#frames.next()
@@ -452,8 +461,8 @@ export class Connection<F extends Frame = Rope> implements ConnectionContext {
   }
 
   /**
-   * Releases a `held` request's bytes from the budget, so that it does not block other clients for minutes. The
-   * component that holds the request accounts for what it keeps.
+   * Returns the bytes of a long-waiting request such as JoinGroup to the memory budget, so that they do not block other
+   * clients for minutes. The component that handles the request accounts for the memory that it keeps.
    */
   #discharge(pending: Pending, bytes: number): void {
     pending.bytes -= bytes
@@ -479,7 +488,9 @@ export class Connection<F extends Frame = Rope> implements ConnectionContext {
     else this.#closeWhenAnswered()
   }
 
-  /** Responses must be in order, so those of all later requests are dropped too. */
+  /**
+   * Handles a failed request. Responses must be sent in order, so the responses to all later requests are dropped too.
+   */
   #settleFailed(pending: Pending, error: unknown): void {
     this.#account(pending)
     if (this.#state === 'closed') return
@@ -566,28 +577,29 @@ export class Connection<F extends Frame = Rope> implements ConnectionContext {
 
   // Backpressure.
 
-  /** Called by the budget. True if part of a request has arrived and the client has yet to send the rest. */
+  /** Read by `RequestBudget`. True if part of a request has arrived and the client has yet to send the rest. */
   get isFrameArriving(): boolean {
     const isAmidst = this.#arrivedBytes > 0 || this.#frames.missingBytes > 0
     return isAmidst && this.#parked === null && this.#paused !== 'own'
   }
 
-  /** Called by the budget when memory is available again. */
+  /** Called by `RequestBudget` when memory is available again. Returns whether this connection resumed reading. */
   onRoom(): boolean {
     this.#work()
     return this.#state === 'open' && this.#paused === 'no'
   }
 
   /**
-   * Called by the budget when this connection has exceeded it for too long, while all others waited for its request.
+   * Called by `RequestBudget` when this connection was allowed to exceed the memory limit to finish receiving a
+   * request, and has kept the other connections waiting too long.
    */
   onLaneOver(): void {
     if (this.isFrameArriving) this.#refuse({ kind: 'too slow', why: 'memory is short and its request did not arrive' })
   }
 
   /**
-   * Time in an `own` pause does not count against the client's frame timeout. Time in a `budget` pause does, because
-   * partial requests are what exhausts the budget.
+   * Pauses or resumes reading. A pause for this connection's own limits does not count against the client's frame
+   * timeout. A pause for the shared memory budget does count, because partly received requests exhaust that budget.
    */
   #setPaused(paused: 'no' | 'own' | 'budget'): void {
     const before = this.#paused
@@ -661,7 +673,7 @@ export class Connection<F extends Frame = Rope> implements ConnectionContext {
   }
 
   #closeWhenAnswered(): void {
-    // If only fetches are still in flight, or nothing is, abort their wait for new records.
+    // If no requests other than fetches are in flight, abort the fetches' wait for new records.
     if (this.#inFlight === this.#inFlightBySize.large) this.#abort?.abort()
     if (this.#pending.length > this.#firstPending || this.#isSending) return
     this.#outbox.flush()

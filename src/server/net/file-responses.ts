@@ -1,9 +1,10 @@
 /**
  * Sends a response whose records are in files, with sendfile.
  *
- * Data that Node has queued for the socket goes first, and nothing else is written until the response is complete. The
- * kernel sends each file range until the socket is full. A short piece then goes through Node, which waits for the
- * client as usual, and sendfile resumes after it. If sendfile stopped for another reason, that piece reveals the error.
+ * Data that Node has queued for the socket goes first, and nothing else is written until the response is complete.
+ * sendfile sends each file range until the socket buffer is full. The next few kilobytes are then read from the file
+ * and written through Node's stream, which waits until the client reads, and sendfile resumes. If sendfile stopped on
+ * an error instead, that read or write reports the error.
  *
  * A client that reads too slowly would keep deleted files on disk and their descriptors open. So after a timeout, the
  * rest of the response is read into memory, charged to the shared response budget, and the files are released. That
@@ -16,11 +17,14 @@ import type { ResponseMemory } from '../../broker/records/fetch-read.ts'
 import { written } from '../../platform/sockets/large-writes.ts'
 import type { RecordsInFile, SentRope } from '../../wire/records-in-file.ts'
 
-/** The size of the piece that is sent through Node each time the socket is full. */
+/**
+ * The bytes that are written through Node's stream each time sendfile fills the socket buffer, to wait until the client
+ * reads.
+ */
 const pieceBytes = 32 * 1024
 /**
- * Up to this many bytes between two file ranges are copied and sent with the next range. More than that is records from
- * memory, and goes through Node.
+ * The most in-memory bytes before a file range that are copied and sent in one call with that range. Longer stretches
+ * contain records from memory, and are written through Node's stream.
  */
 const headBytesMax = 16 * 1024
 
@@ -42,13 +46,13 @@ export class FileResponse {
   readonly #socket: Socket
   readonly #memory: Pick<ResponseMemory, 'charge' | 'release'>
   readonly #moved: () => void
-  /** The parts that have not been passed to Node or the kernel yet, in order. */
+  /** The parts of the response that have not been passed to Node's stream or to sendfile yet, in order. */
   readonly #left: (Buffer | Rest)[]
   readonly #files: ReadonlySet<Rest['file']>
   /** Buffers that were read from the files for a slow client. */
   readonly #broughtIn: Buffer[] = []
   #chargedBytes = 0
-  /** The last write passed to Node. */
+  /** The most recent write to Node's socket stream. */
   #writing = Promise.resolve()
   #isLate = false
   readonly #late = Promise.withResolvers<void>()

@@ -51,7 +51,7 @@ export interface ListenerOptions<F extends Frame = Rope> {
   /** The name of the option that set the port, for error messages. */
   readonly portOption: string
   readonly advertise: Address | null
-  /** Another listener of the same protocol, whose limits this one shares. */
+  /** Another listener of the same protocol, whose memory budgets and connection limits this listener shares. */
   readonly beside?: Listener<F> | null
   /**
    * If true, clients are served only after `admit`. Until then a configured port stays closed, as in Kafka. Some
@@ -75,13 +75,16 @@ export interface ListenerOptions<F extends Frame = Rope> {
   /** `max.connection.creation.rate` */
   readonly arrivalsPerSecondMax?: number
   /**
-   * Replaces the three limits above with values that can change at runtime. Open connections are not affected by a
-   * change.
+   * Returns the current values of the three connection limits above, which can change at runtime, and overrides those
+   * fields. A change does not affect open connections.
    */
   readonly currentQuotas?: () => ConnectionQuotas
   /** Whether new clients currently have to authenticate. */
   readonly asksLogin?: () => boolean
-  /** How long to hold a new connection from this address unserved before closing it, as a throttle. 0 admits it. */
+  /**
+   * The throttle for `connection_creation_rate`. Returns how long a new connection from this address stays open without
+   * service before it is closed, or 0 to serve it.
+   */
   readonly holdMs?: (address: string) => number
   readonly clock: Clock
   readonly log: Logger
@@ -91,11 +94,14 @@ export interface ListenerOptions<F extends Frame = Rope> {
   readonly onFault: (error: unknown) => void
 }
 
-/** A listener's limits, for use by clients of another port. */
+/** A Kafka listener's memory budgets and connection limits, which also apply to HTTP clients that write. */
 export interface SharedLimits {
   readonly requests: RequestBudget
   readonly responses: ResponseBudget
-  /** Counts a connection until `leave` and returns null, or returns the limit that it would exceed. */
+  /**
+   * Returns the limit that a new connection would exceed. Otherwise counts the connection until `leave` and returns
+   * null.
+   */
   enter(address: string): string | null
   leave(address: string): void
 }
@@ -108,18 +114,22 @@ export class Listener<F extends Frame = Rope> {
   readonly #budget: RequestBudget
   readonly #answers: ResponseBudget
   readonly #host: ConnectionHost<F>
-  /** Whether to use the shared read buffer. That is safe only with a framing that copies the bytes that it keeps. */
+  /**
+   * Whether the sockets read into one shared buffer. That is safe only if the frame parser copies the bytes that it
+   * keeps.
+   */
   readonly #sharesReads: boolean
   /** Maps each connection to its remote address, which a closed socket no longer reports. */
   readonly #connections = new Map<Connection<F>, string>()
-  /** Sockets that are in their TLS handshake, or are being held before they are closed. */
+  /** Sockets that are in their TLS handshake, or are throttled and wait to be closed. */
   readonly #greeting = new Set<net.Socket>()
   readonly #counts: ConnectionCounts
   readonly #unauthenticated: UnauthenticatedConnections
   readonly #arrivals: ConnectionRate
   readonly #backlog = new AcceptBacklog()
   /**
-   * The hold time for the connection that has just passed the accept filter. Node passes it to `#accept` synchronously.
+   * The throttle time of the connection that has just passed the accept filter. One field is enough, because Node calls
+   * `#accept` synchronously after the filter.
    */
   #holdMs = 0
   #servers: readonly net.Server[] = []
@@ -169,7 +179,7 @@ export class Listener<F extends Frame = Rope> {
   static async open<F extends Frame>(options: ListenerOptions<F>): Promise<Listener<F>> {
     const listener = new Listener(options)
     await listener.#listen(options.port)
-    // The port was bound only to check that it is available, before it is advertised.
+    // A listener that opens later binds its port now only to check that the port is free, before it is advertised.
     if (!listener.#admits && options.port !== 0) await listener.#unlisten()
     return listener
   }
@@ -375,7 +385,10 @@ export class Listener<F extends Frame = Rope> {
     if (this.#connections.size === 0) this.#onEmpty?.()
   }
 
-  /** Each client's unserved request is logged once, however often it retries. Past `unservedMax` the usual rate limit applies. */
+  /**
+   * Logs why a connection was closed. A client's unsupported request is logged only once, however often the client
+   * retries. After `unservedMax` different messages, the usual rate limit applies.
+   */
   #logClosed({ remote }: Connection<F>, { kind, why }: ClientViolation): void {
     if (this.#unserved.has(why)) return
     const isOwnLine = kind === 'unserved' && this.#unserved.size < unservedMax

@@ -1,12 +1,15 @@
 /**
- * The requests of a listener that wait for queue jobs. A wait ends when its client disconnects, and all end when the
+ * Tracks a listener's long polls for queue jobs. A poll ends when its client disconnects, and all polls end when the
  * node stops.
  */
 export class LongPolls {
   readonly #open = new Map<AbortController, () => boolean>()
   #isStopped = false
 
-  /** The caller must abort the result when the client disconnects, and pass it to `end` when the request is over. */
+  /**
+   * Registers a long poll. The caller must abort the returned controller when the client disconnects, and pass it to
+   * `end` when the request is over.
+   */
   begin(isLoginValid = () => true): AbortController {
     const wait = new AbortController()
     if (this.#isStopped) wait.abort()
@@ -18,7 +21,7 @@ export class LongPolls {
     this.#open.delete(wait)
   }
 
-  /** Ends the waits of users that have been deleted. */
+  /** Ends the long polls whose credentials are no longer valid, such as those of a deleted user. */
   endLogins(): void {
     for (const [wait, isLoginValid] of this.#open) if (!isLoginValid()) wait.abort()
   }

@@ -1,8 +1,9 @@
 /**
- * Batches the responses for one socket. All that become ready in one event loop callback share one system call.
+ * Batches the responses for one socket. All responses that become ready in one event loop callback share one system
+ * call.
  *
- * The socket nearly always accepts them at once, so they are written directly to its descriptor. Node's stream would
- * cost as much again as the system call. Bytes that the kernel does not accept, and all TLS traffic, go through the
+ * The kernel nearly always accepts them at once, so they are written directly to the socket's file descriptor. Node's
+ * stream would double the cost of the write. Bytes that the kernel does not accept, and all TLS traffic, go through the
  * stream, which keeps the order and reports errors.
  */
 import { writeSync, writevSync } from 'node:fs'
@@ -16,7 +17,8 @@ export interface Outgoing {
 }
 
 /**
- * At this size the batch is flushed at once, so that a client that does not read is noticed before more requests start.
+ * When the buffered responses reach this size, they are flushed at once. A client that does not read is then noticed
+ * before more of its requests start.
  */
 const heldBytesMax = 64 * 1024
 
@@ -32,8 +34,8 @@ export class ResponseOutbox<T extends Outgoing> {
   readonly #socket: Socket
   readonly #done: (response: T, isSent: boolean) => void
   /**
-   * Read once, since a handle keeps its descriptor until the socket is destroyed. Null if all writes must go through
-   * the stream.
+   * The socket's file descriptor, which stays the same until the socket is destroyed. Null if all writes must go
+   * through Node's stream.
    */
   readonly #descriptor: number | null
   #held: T[] = []

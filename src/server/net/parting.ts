@@ -1,7 +1,7 @@
 /**
- * Before a node stops, gracefully disconnects the clients that drop the records of a failed request (decision 73). A
- * request can always cross the close on the wire. So the node only half-closes the connection, and still executes
- * arriving requests until the client has closed its side too.
+ * Before a node stops, gracefully disconnects the clients that would drop the records of a failed request (decision
+ * 73). A client may send a request just as the node closes the connection. So the node only half-closes it, and still
+ * executes arriving requests until the client has closed its side too.
  */
 import { type Clock, sleep } from '../../io/clock.ts'
 
@@ -17,8 +17,8 @@ const checkMs = 5
 /** A client that has been idle for this long is probably not encoding a request. */
 const idleMsMin = 20
 /**
- * A client that has not been idle by this time is assumed never to pause. The safest moment to close it is while it
- * waits for a response, although it then resends that request.
+ * How long to wait for a client to become idle before its connection is half-closed anyway. The safest moment is then
+ * while the client waits for a response, although it will resend that request.
  */
 const pauseMsMax = 1000
 const partingMsMax = 2000

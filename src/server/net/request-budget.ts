@@ -2,30 +2,33 @@
  * One memory budget for the requests of all connections. Bytes count from their arrival until their request has its
  * response. Nothing is reserved based on a length that a client declares.
  *
- * At the limit, connections stop reading, and resume as requests complete. Those with a partial request resume first,
- * then the others, each in the order in which they stopped.
+ * At the limit, connections stop reading, and resume as requests complete. Those with a partly received request resume
+ * first, then the others, each in the order in which they stopped.
  *
- * The budget could be filled entirely by partial requests. So one such connection at a time may exceed it: it holds the
- * *lane* until one of its requests completes. This also admits a request that is larger than the whole budget. A
- * connection that holds the lane too long is notified and loses it.
+ * Partly received requests could fill the whole budget and deadlock. So one such connection at a time may exceed the
+ * budget until one of its requests completes. The code calls this permission the *lane*. It also admits a request that
+ * is larger than the whole budget. A connection that holds the lane too long is notified and loses it.
  */
 import type { Clock, Timer } from '../../io/clock.ts'
 
 /** The size of one socket read. One connection is resumed for each such chunk of free budget. */
 const chunkBytes = 64 * 1024
 const laneMsMax = 2_000
-/** Waiting connections are retried at this interval, because a resumed connection may have nothing to send. */
+/**
+ * Paused connections are also woken at this interval, because the connections that were resumed first may have nothing
+ * to send and so never release memory.
+ */
 const retryMs = 50
 
 export interface BudgetMember {
-  /** Whether the member holds a partial request that needs only its remaining bytes to proceed. */
+  /** Whether the connection has a partly received request that needs only its remaining bytes to proceed. */
   readonly isFrameArriving: boolean
   /**
-   * Called when memory is available. Returns whether the member resumed reading. One that stays paused for another
-   * reason does not use up a slot.
+   * Called when memory is available. Returns whether the connection resumed reading. If it stays paused for another
+   * reason, the budget resumes the next connection instead.
    */
   onRoom(): boolean
-  /** Called when the member has held the lane (the right to exceed the budget) for too long. */
+  /** Called when the connection has been allowed to exceed the budget for too long, and loses that permission. */
   onLaneOver(): void
 }
 
@@ -61,7 +64,9 @@ export class RequestBudget {
     this.#wake()
   }
 
-  /** Whether the member may read more now. If not, its `onRoom` is called once when it may. */
+  /**
+   * Whether the connection may read more now. If not, the budget calls `member.onRoom` once when reading may resume.
+   */
   admits(member: BudgetMember): boolean {
     if (this.#used < this.bytesMax || this.#lane?.member === member) return true
     if (this.#lane === null && member.isFrameArriving) {
@@ -74,14 +79,17 @@ export class RequestBudget {
     return false
   }
 
-  /** Called when one of the member's requests has completed. */
+  /**
+   * Ends the connection's permission to exceed the budget, if it has one. Called when one of its requests has
+   * completed.
+   */
   leaveLane(member: BudgetMember): void {
     if (this.#lane?.member !== member) return
     this.#emptyLane()
     this.#wake()
   }
 
-  /** Removes a member that has disconnected. */
+  /** Removes a connection that has closed. */
   forget(member: BudgetMember): void {
     this.#waitingHalfway.delete(member)
     this.#waitingEmpty.delete(member)
@@ -102,8 +110,8 @@ export class RequestBudget {
   }
 
   /**
-   * Resumes as many members as the free budget allows. If there is none and the lane is free, one member with a partial
-   * request gets the lane.
+   * Resumes as many paused connections as the free memory allows. If no memory is free, lets one connection with a
+   * partly received request exceed the budget, unless another already does.
    */
   #wake(): void {
     if (this.waitingMembers === 0) return

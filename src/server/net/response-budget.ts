@@ -2,13 +2,17 @@
  * One memory budget for the records in the responses of all connections. Bytes count from before they are read until
  * the kernel has accepted them.
  *
- * No request waits for this budget. A response may use a fraction of the free budget, so some always remains for the
- * next, and may always include one batch. If many clients read nothing, responses get smaller, but clients that do read
- * keep making progress. The budget is exceeded by at most `answerBytesMin` or one batch per connection.
+ * No request waits for this budget. A response may use only a fraction of the free memory, so some always remains for
+ * the next response. A response may always include one batch. If many clients read nothing, responses get smaller, but
+ * clients that do read keep making progress. The budget is exceeded by at most `answerBytesMin` or one batch per
+ * connection.
  */
 import type { ResponseMemory } from '../../broker/records/fetch-read.ts'
 
-/** The minimum allowance of a response. A socket usually accepts this much at once, so the memory is not held. */
+/**
+ * The bytes that a response may always use, even if the budget is exhausted. A socket usually accepts this much at
+ * once, so the memory is freed immediately.
+ */
 export const answerBytesMin = 64 * 1024
 /** The fraction of the free budget that one response may use. */
 const answerPart = 1 / 4
@@ -38,7 +42,10 @@ export class ResponseBudget implements ResponseMemory {
     return !this.fits(0)
   }
 
-  /** Whether `bytes` more, which a client may hold for a long time, fit without making memory short. */
+  /**
+   * Whether `bytes` more can be charged, possibly for a long time, and still leave the fraction `shortPart` of the
+   * budget free.
+   */
   fits(bytes: number): boolean {
     return this.bytesMax - this.#used - bytes >= this.bytesMax * shortPart
   }

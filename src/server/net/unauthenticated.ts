@@ -1,22 +1,28 @@
 /**
- * Tracks unauthenticated connections. Above the limit, each new one evicts the oldest from the address that has the
- * most. So a client that floods a port with unfinished authentications mainly harms itself. Above half the limit, only
- * connections older than a second are evicted.
+ * Limits the number of unauthenticated connections. Above the limit, each new connection evicts the oldest ones of the
+ * address that has the most. So a client that floods a port with unfinished authentications mainly harms itself.
+ * Between half the limit and the limit, only connections older than a second are evicted.
  */
 import { openFilesLimit } from '../../platform/open-files.ts'
 
 export interface UnauthenticatedConnection {
-  /** Whether it is still unauthenticated. It may have authenticated since it was added. */
+  /** Whether the connection is still unauthenticated. It may have authenticated since it was added. */
   readonly isUnauthenticated: boolean
   destroy(): void
 }
 
-/** Longer than an authentication takes over any network, unless a user types it. */
+/**
+ * The age from which an unauthenticated connection may be evicted early. Authentication is faster than this over any
+ * network, unless a user types the credentials.
+ */
 const dawdledMs = 1_000
 /** The most evictions for each new connection. Closing thousands at once would stall all clients. */
 const closedMax = 2
 
-/** Each connection takes a file descriptor, which the log's files need too. */
+/**
+ * The default limit on unauthenticated connections. Each takes a file descriptor, and segment files need descriptors
+ * too.
+ */
 const unauthenticatedMaxDefault = Math.min(5_000, Math.floor(openFilesLimit() / 4))
 
 export class UnauthenticatedConnections {

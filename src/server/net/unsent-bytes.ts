@@ -5,8 +5,8 @@
 import type { Socket } from 'node:net'
 
 /**
- * Reads an undocumented field, which Node itself checks before it reports a socket as idle. Returns 0 if the field is
- * missing.
+ * Returns the length of the socket's write queue from an undocumented field, which Node itself checks before it reports
+ * a socket as idle. Returns 0 if the field is missing.
  */
 function queuedBytes(socket: Socket): number {
   const { writeQueueSize } =
@@ -23,19 +23,23 @@ export class UnsentBytes {
     this.#socket = socket
   }
 
-  /** The count as of the last call to `stillMs`. */
+  /** The number of unsent bytes as of the last call to `stillMs`. */
   get bytes(): number {
     return this.#bytes
   }
 
   /**
-   * Records progress that the write queue does not show. sendfile bypasses the queue and leaves its length unchanged.
+   * Records that the client has read data. Needed for sendfile, which bypasses the socket's write queue and leaves its
+   * length unchanged.
    */
   took(nowMs: number): void {
     this.#sinceMs = nowMs
   }
 
-  /** Samples the queue, and returns how long its length has been unchanged. Returns 0 if it is empty. */
+  /**
+   * Samples the socket's write queue, and returns how long its length has been unchanged. Returns 0 if the queue is
+   * empty.
+   */
   stillMs(nowMs: number): number {
     const bytes = queuedBytes(this.#socket)
     if (bytes === 0 || bytes !== this.#bytes) this.#sinceMs = nowMs

@@ -87,8 +87,8 @@ export class PeerCalls {
       })
       this.#waiting.set(id, { resolve, reject, timer })
       const call = writePeerBytes(connectionKinds.call, to => writeBody(callTable, this.#version, to, { id }), frame)
-      // Hold the buffers until they are sent. A caller that times out might otherwise reuse them before the kernel has
-      // them.
+      // Pin the request's buffers until they are sent. A caller that times out might otherwise reuse them before the
+      // kernel has copied them.
       this.#stream.send(call, holdMemory(frame.chunks))
     })
   }

@@ -1,6 +1,6 @@
 /**
- * Uses the addresses of `--join` on later starts. They are contacted while no node is connected, since all known
- * addresses may be out of date. Reaching one node is enough, because it supplies the addresses of the others.
+ * When a node restarts, retries the addresses in `--join` for as long as no other node is connected, because all stored
+ * addresses may be out of date. Reaching one node is enough, because that node supplies the addresses of the others.
  */
 import type { Clock } from '../../io/clock.ts'
 import { type Address, addressText } from '../../platform/sockets/address.ts'
@@ -13,9 +13,9 @@ export interface ContactDeps {
   readonly self: () => NodeFacts
   readonly isCutOff: () => boolean
   readonly ask: (contact: Address) => Promise<HandshakeResult>
-  /** Called when a node of this cluster has authenticated at that address. */
+  /** Called when a node of this cluster has authenticated at the `--join` address `contact`. */
   readonly onFound: (peer: NodeFacts, contact: Address) => void
-  /** Called each time an attempt finds a different cluster at that address. */
+  /** Called with an error message each time a node of a different cluster responds at a `--join` address. */
   readonly onForeign: (sentence: string) => void
 }
 

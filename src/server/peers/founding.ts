@@ -10,20 +10,23 @@ import type { NodeFacts } from '../../wire/peer-handshake.ts'
 import type { PeerNetwork } from './network.ts'
 
 /**
- * The pause between two polling rounds. After a slow round it is as long as that round, because the machine may be
- * short of CPU.
+ * The pause between two rounds of polling the other nodes. After a slow round, the pause is as long as that round took,
+ * because the machine may be short of CPU.
  */
 const restMsMin = 50
 const restMsMax = 1_000
 /**
- * The responses of a longer round may never have been true at the same time. A founder then polls all nodes a second
- * time.
+ * If polling all nodes takes longer than this, their responses may not describe the same moment. A node that is about
+ * to create the cluster then polls them a second time.
  */
 const momentMsMax = 300
 
 export interface FoundingOptions {
   readonly clock: Clock
-  /** No cluster is founded before this time has passed, so that an existing cluster can connect first. */
+  /**
+   * This node waits at least this long before it creates a new cluster, so that nodes of an existing cluster can
+   * connect first.
+   */
   readonly listenMs?: number
   /** Called whenever the reason for waiting changes, with a description for the operator. */
   readonly onWait: (until: string) => void
@@ -31,11 +34,12 @@ export interface FoundingOptions {
 }
 
 /**
- * Resolves to a decision: found a cluster, with an id that the caller generates, or join an existing one. In either
- * case the caller stores the id and then announces it (`PeerNetwork.introduce`). Resolves to null if `signal` aborts first.
+ * Resolves to a decision: create a new cluster, with an id that the caller generates, or join an existing one. In
+ * either case the caller stores the cluster id and then announces it (`PeerNetwork.introduce`). Resolves to null if
+ * `signal` aborts first.
  *
- * Rejects if all other nodes refuse this one, or if their cluster is stateless. Writing an identity then would make the
- * directory unusable for the corrected command.
+ * Rejects if all other nodes refuse this node, or if their cluster is stateless. Writing an identity file in that case
+ * would make the data directory unusable once the operator has corrected the command line.
  */
 export async function findCluster(
   peers: PeerNetwork,
@@ -85,8 +89,9 @@ export async function findCluster(
 }
 
 /**
- * Handles peers that run with `--stateless`. If an ordinary cluster exists, the stateless peer is the misconfigured
- * one. If all nodes are empty, it is unknown which is wrong, so this node waits.
+ * Adjusts the decision to create or join a cluster when some peers run with `--stateless` and this node does not. If an
+ * ordinary cluster exists, those peers are misconfigured and are ignored. If no node has a cluster yet, either side may
+ * be misconfigured, so this node waits.
  */
 function besideStateless(outcome: FormationOutcome, stateless: readonly NodeFacts[]): FormationOutcome {
   const [first] = stateless.toSorted((a, b) => a.nodeId - b.nodeId)

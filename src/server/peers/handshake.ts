@@ -91,7 +91,10 @@ export function runHandshake(
   return stream
 }
 
-/** The facts that the peer reported about itself. They are authenticated only if the handshake was `agreed`. */
+/**
+ * Returns the `NodeFacts` that the peer sent about itself in the handshake. They are authenticated only if the result
+ * is `agreed`.
+ */
 export function factsOf(greeting: HandshakeResult): NodeFacts | null {
   if (greeting.is === 'failed') return null
   return greeting.is === 'agreed' ? greeting.agreement.peer : greeting.peer

@@ -1,4 +1,7 @@
-/** The network side of a join, for both the joining and the admitting node. The decisions are in `engine/joining/`. */
+/**
+ * The network side of adding a node with `--join`, for both the joining node and the node that admits it. The decisions
+ * are in `engine/joining/`.
+ */
 import { TidelogError } from '../../base/errors.ts'
 import type { DiskId } from '../../base/ids.ts'
 import { elastic } from '../../cluster/commands.ts'
@@ -17,13 +20,16 @@ import type { PeerStream } from './stream.ts'
 
 type Failed = Exclude<HandshakeResult, { readonly is: 'agreed' }>
 
-/** Longer than a dial-back and two metadata changes may take. */
+/**
+ * The timeout of a join request. It allows for the admitting node to connect back to the joining node and to commit two
+ * metadata changes.
+ */
 const responseMsMax = 45_000
 const dialBackMs = 10_000
 /** The most joins that one node handles at a time. Further nodes are told to wait. */
 const joinsMax = 32
 
-/** Asks the node at an address of `--join` for an id. */
+/** Requests admission to the cluster and a node id from the node at a `--join` address. */
 export async function askToJoin(peers: PeerNetwork, contact: Address, clock: Clock): Promise<ContactResponse> {
   const greeting = await peers.greetAt(contact, 'join')
   if (greeting.is !== 'agreed') return whyNotHeard(peers, contact, greeting)
@@ -32,8 +38,8 @@ export async function askToJoin(peers: PeerNetwork, contact: Address, clock: Clo
 }
 
 /**
- * Checks which cluster a contact belongs to. It is for a node that has an identity but knows no other node, whose
- * directory may be from a standalone broker or another cluster.
+ * Checks which cluster the node at a `--join` address belongs to. Used when this node has an identity but knows no
+ * other node, so its data directory may come from a standalone broker or another cluster.
  */
 export async function askForCluster(peers: PeerNetwork, contact: Address): Promise<ContactResponse> {
   const greeting = await peers.greetAt(contact, 'ask')
@@ -67,7 +73,7 @@ function whyNotHeard({ facts: self }: PeerNetwork, contact: Address, greeting: F
   return { is: 'refused', why: refusalText({ ...greeting, self, where, dialer: 'self' }) }
 }
 
-/** Resolves to null on a timeout or a closed connection. */
+/** Reads the response to a join request. Resolves to null on a timeout or a closed connection. */
 function responseOn(stream: PeerStream, clock: Clock): Promise<JoinResponse | null> {
   const { promise, resolve } = Promise.withResolvers<JoinResponse | null>()
   const timer = clock.setTimer(responseMsMax, () => resolve(null))

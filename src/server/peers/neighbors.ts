@@ -1,4 +1,7 @@
-/** What a stateless node learns about the other nodes from handshakes, both outgoing and incoming. */
+/**
+ * Discovers the state of the other nodes from outgoing and incoming handshakes, for a node that runs with
+ * `--stateless`.
+ */
 import type { NodeId } from '../../base/ids.ts'
 import type { Clock } from '../../io/clock.ts'
 import { isSameFacts, type Neighbor, type Neighbors, type StatelessFacts } from '../../io/network.ts'
@@ -8,10 +11,11 @@ import { type ClusterSettings, foundersOf } from '../settings/cluster-settings.t
 import type { PeerNetwork } from './network.ts'
 
 /**
- * How long the facts from a peer's incoming handshake stay valid. A peer without a connection retries sooner than that.
+ * How long the state that a peer reported in an incoming handshake stays valid. A peer without a connection repeats its
+ * handshake sooner than that.
  */
 const heardMs = 1500
-/** A node that hangs must not hold up a round for long. */
+/** The timeout for polling one node, so that a hung node does not delay the poll of all nodes for long. */
 const askMs = 2000
 
 export class StatelessPeerDiscovery implements Neighbors {
@@ -39,7 +43,8 @@ export class StatelessPeerDiscovery implements Neighbors {
   async survey(): Promise<readonly Neighbor[]> {
     const peers = this.#peers
     const known = new Map(peers.addresses.map(address => [address.nodeId, address]))
-    // Also poll founders that the metadata has removed, and whose addresses it therefore lacks.
+    // Also poll the nodes in `--peers` that were removed from the cluster, and whose addresses the metadata therefore
+    // lacks.
     const others = [
       ...foundersOf(this.#settings).filter(({ nodeId }) => !known.has(nodeId)),
       ...(this.#settings.join ?? []),

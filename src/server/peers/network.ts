@@ -1,11 +1,12 @@
 /**
- * The socket connections to the other nodes of the cluster. They carry messages and calls in both directions
+ * The socket connections to the other nodes of the cluster. They carry one-way messages and RPCs in both directions
  * (`io/network.ts`), and show which nodes are reachable. The phases are:
  *
  *     listen ── ask: identify the other nodes (`founding.ts`) ── open: sessions with all nodes ── close
  *
- * It responds to identity queries from the start. An unauthenticated connection has a short timeout and holds little
- * memory. A peer that has not proved that it has the cluster's secret learns nothing beyond `NodeFacts`.
+ * An identity query is a handshake that only exchanges `NodeFacts`. This node responds to those from the start. An
+ * unauthenticated connection has a short timeout and holds little memory. A peer that has not proved that it has the
+ * cluster's secret learns nothing beyond `NodeFacts`.
  */
 import * as net from 'node:net'
 import { BufferPool } from '../../base/buffer-pool.ts'
@@ -61,8 +62,9 @@ export interface PeerDeps {
   readonly log: Logger
   readonly featureLevels: readonly [number, number]
   /**
-   * This node's identity, as far as its disk or its settings give it. It must be set before the first query arrives.
-   * Otherwise nodes with empty directories would take this one for empty too, and found a cluster of their own.
+   * This node's identity, as far as its data directory or its settings give it. It must be set before another node
+   * first queries it. Otherwise nodes with empty data directories would assume that this node is new too, and create a
+   * second cluster.
    */
   readonly self?: Partial<PeerIdentity & Pick<NodeFacts, 'stateless'>> | undefined
   readonly transport?: PeerTransport | undefined
@@ -89,7 +91,10 @@ export interface PeerListener {
    */
   gainPeer(peer: Peer, version: number): void
   losePeer(nodeId: NodeId): void
-  /** The memory of the message's batches is reused when this returns, unless the receiver holds it (`StoredBatch`). */
+  /**
+   * Delivers a message from another node. The memory of its batches is reused after this call returns, unless the
+   * receiver pins it (`StoredBatch`).
+   */
   receive(from: Peer, message: PeerMessage): void
 }
 
@@ -106,7 +111,7 @@ export interface PeerStatus extends PeerAddress {
   readonly why: string | null
 }
 
-/** A node that has proved that it has the secret, and requests a node id. */
+/** A node that wants to join the cluster. It has proved that it has the cluster secret, and requests a node id. */
 export interface Joiner {
   readonly peer: NodeFacts
   /** The stream for the response. The receiver must close it. */
@@ -141,7 +146,7 @@ export class PeerNetwork implements Network<PeerMessage>, Calls {
   readonly #reaches = new Map<NodeId, Reconnector>()
   readonly #routes: PeerRoutes
   readonly #contacts: Reconnector
-  /** The facts that each session's peer reported about itself. */
+  /** The `NodeFacts` that each session's peer sent about itself in the handshake. */
   readonly #factsOf = new WeakMap<PeerSession, NodeFacts>()
   /** Outgoing handshakes in progress. */
   readonly #dialled = new Set<PeerStream>()
@@ -200,7 +205,7 @@ export class PeerNetwork implements Network<PeerMessage>, Calls {
     return (server.address() as net.AddressInfo).port
   }
 
-  /** The facts that this node reports about itself in handshakes. */
+  /** The identity and feature levels that this node reports in handshakes. */
   get facts(): NodeFacts {
     return this.#facts
   }
@@ -217,7 +222,7 @@ export class PeerNetwork implements Network<PeerMessage>, Calls {
     if (isFirst) for (const session of this.#sessions.values()) this.#tellAddresses(session)
   }
 
-  /** Starts announcing this cluster id, although it is not durable yet. */
+  /** Starts announcing this cluster id in handshakes, before the id is durable on disk. */
   joins(clusterId: TopicId): void {
     this.#facts = { ...this.#facts, clusterId }
   }
@@ -231,7 +236,10 @@ export class PeerNetwork implements Network<PeerMessage>, Calls {
     this.#facts = { ...this.#facts, stateless }
   }
 
-  /** From now on, refuses nodes with these disk ids and sends them the reason. */
+  /**
+   * From now on, refuses connections from nodes with these disk ids, which the cluster has declared lost, and sends
+   * them the reason.
+   */
   refuseDisks(diskIds: ReadonlySet<DiskId>): void {
     const lostDisks = [...diskIds].slice(-lostDisksMax)
     if (lostDisks.join() === this.#facts.lostDisks.join()) return
@@ -280,8 +288,8 @@ export class PeerNetwork implements Network<PeerMessage>, Calls {
     const { clock } = this.#deps
     const handshake = new DialerHandshake(this.#introduction(), channel, wanted)
     let ended = () => {}
-    // Give this handshake priority over clients only once the peer has responded. A hung node must not slow down
-    // clients.
+    // Give this TLS handshake priority over the handshakes of clients only once the peer has responded. Otherwise a
+    // hung node would slow down clients.
     const makeSocket = (room: ReadBufferSource) =>
       this.#transport.connect(address, room).once('secureConnect', () => {
         if (this.#dialled.has(stream)) ended = peersFirst.peer()
@@ -303,7 +311,7 @@ export class PeerNetwork implements Network<PeerMessage>, Calls {
     this.#sessions.get(to)?.send(channel, message)
   }
 
-  /** May also reject with `OVERLOADED`, in which case the request was not sent. */
+  /** Sends a request to another node. Rejects with `OVERLOADED` if the request could not be sent at all. */
   call(to: NodeId, frame: Rope, timeoutMs: number): Promise<ArrivedFrame> {
     const calls = this.#sessions.get(to)?.calls ?? null
     if (calls !== null) return calls.call(frame, timeoutMs)
@@ -372,12 +380,13 @@ export class PeerNetwork implements Network<PeerMessage>, Calls {
   }
 
   /**
-   * Stops this node if the peer's cluster has given up its disk. Lost nodes that return together could be a majority of
-   * the old cluster, and would serve clients beside the recovered one.
+   * Stops this node if the peer reports that the cluster has declared this node's disk lost. Otherwise lost nodes that
+   * return together could form a majority of the old cluster, and serve clients beside the recovered cluster (split
+   * brain).
    */
   #endIfGivenUp(peer: NodeFacts, where: string): void {
     const self = this.#factsFor(peer)
-    // If each side was recovered without the other, both continue.
+    // If each of the two nodes has declared the other's disk lost in its own `cluster recover`, both keep running.
     if (!hasGivenUp(peer, self) || hasGivenUp(self, peer)) return
     const why = 'lost disk'
     this.#refusals.end(refusalText({ why, self, peer, where, versions: null, dialer: 'self' }), why)
@@ -386,8 +395,8 @@ export class PeerNetwork implements Network<PeerMessage>, Calls {
   async #connect(nodeId: NodeId): Promise<void> {
     const [first, ...others] = sessionChannels
     const greeting = await this.#dial(nodeId, first as PeerChannel)
-    // A refusal is not authenticated, but an identity query is. So follow up with one. It proves to this node that it
-    // must stop, or to an empty peer that a cluster exists.
+    // A refusal is not authenticated, so follow up with an identity query, which is. The query proves either to this
+    // node that its disk was declared lost, or to a peer with an empty data directory that a cluster exists.
     const isUnproved = greeting.is === 'refused' && (greeting.why === 'lost disk' || greeting.peer?.clusterId === null)
     if (isUnproved) return this.#knock(nodeId)
     if (greeting.is !== 'agreed') return this.#note(nodeId, greeting)
@@ -415,20 +424,22 @@ export class PeerNetwork implements Network<PeerMessage>, Calls {
         route.answered(at, greeting.agreement.peer.address, tookMs)
       return greeting
     }
-    // Use only the addresses announced before this attempt. The node may have just come back at its known address.
+    // Read the alternative addresses before dialling, and ignore any that the node announces meanwhile. It may have
+    // just come back at its known address.
     const { address, alternatives } = route
     const greeting = await dialAt(address)
     const found = factsOf(greeting)
     if (found?.nodeId === nodeId && !this.#isForeign(found)) return greeting
-    // Remember which node is now at this address. Nodes that have swapped addresses have no other way to find each
-    // other. The next handshake verifies it.
+    // A different node of this cluster responded, so remember this address for that node. Nodes that have swapped
+    // addresses have no other way to find each other. The next handshake verifies the address.
     if (found !== null && this.#hasMoved(greeting) && this.#routes.to(found.nodeId) !== undefined) {
       this.#routes.learn({ nodeId: found.nodeId, ...address })
     }
     for (const alternative of alternatives) {
       if (this.#isClosed) break
       const second = await dialAt(alternative)
-      // A `lost disk` refusal counts as a result too, because that is how a removed node learns of its removal.
+      // Skip an address that fails. A `lost disk` refusal is not skipped, because that is how this node learns that it
+      // was removed from the cluster.
       if (second.is !== 'agreed' && (second.is !== 'refused' || second.why !== 'lost disk')) continue
       if (greeting.is === 'agreed') greeting.stream.destroy()
       if (route.address !== alternative) return second
@@ -445,8 +456,8 @@ export class PeerNetwork implements Network<PeerMessage>, Calls {
   }
 
   /**
-   * Whether a different node of this cluster is at the dialled address. Once the cluster records addresses, that means
-   * a move, not a mistake in `--peers`.
+   * Whether a different node of this cluster has moved to the dialled address. Only true once the metadata stores node
+   * addresses; before that, it would be a mistake in `--peers`.
    */
   #hasMoved(greeting: HandshakeResult): boolean {
     if (!this.#routes.areRecorded || greeting.is !== 'refused' || greeting.why !== 'other node') return false
@@ -499,8 +510,8 @@ export class PeerNetwork implements Network<PeerMessage>, Calls {
   }
 
   /**
-   * Logs only protocol errors. Closed or timed-out connections are normal, since nodes abandon attempts and probes test
-   * the port.
+   * Logs a failed incoming handshake, but only for a protocol error. Closed or timed-out connections are normal, since
+   * nodes abandon attempts and health probes test the port.
    */
   #noteStranger(error: Error, firstByte: number | null, where: string): void {
     if (!(error instanceof ProtocolError)) return
@@ -550,18 +561,20 @@ export class PeerNetwork implements Network<PeerMessage>, Calls {
       secret: this.#secret,
       nonce: this.#deps.random.bytes(nonceBytes),
       judge: (peer, channel) => this.#judge(peer, channel),
-      // The phase of a stateless node is only a hint, and changes too often to repeat handshakes for it.
+      // The handshake is repeated if this node's identity changes meanwhile. The startup phase of a stateless node is
+      // ignored, because it is only a hint and changes too often.
       isCurrent: () => isSameNode(self, this.#facts),
     }
   }
 
   #judge(peer: NodeFacts, channel: PeerChannel): Refusal | null {
     const { clusterId, nodeId, diskId } = peer
-    // In a join, the side without a cluster has no basis for refusing the other.
+    // A joining node has no cluster yet, so it has no basis for refusing the node that it contacts.
     if (channel === 'join' && clusterId !== null && this.#facts.clusterId === null) return null
     const [era, ownEra] = [peer.stateless?.era, this.#facts.stateless?.era]
     if (channel !== 'ask' && (era === undefined) !== (ownEra === undefined)) return 'other mode'
-    // The node of the earlier era will empty its directory and reconnect.
+    // The nodes are in different eras of a stateless cluster. The one in the earlier era will empty its data directory
+    // and reconnect.
     if (channel !== 'ask' && era !== ownEra) return 'not ready'
     if (channel === 'join' && this.onJoin === null) return 'not ready'
     if (nodeId === this.#facts.nodeId) return 'id in use'
@@ -575,9 +588,9 @@ export class PeerNetwork implements Network<PeerMessage>, Calls {
   }
 
   /**
-   * Decides on a peer that claims the id of a connected node. A restarted node replaces its previous incarnation once
-   * that session has ended. If the old session stays alive, the newcomer has a duplicate node id or a copy of that
-   * node's directory.
+   * Decides whether to refuse a peer that claims the id of an already connected node. A restarted node is accepted once
+   * the session of its previous incarnation has ended. If that session stays alive, the new peer has a duplicate node
+   * id or a copy of the connected node's data directory.
    */
   #judgeRival({ nodeId, diskId, incarnation }: NodeFacts): Refusal | null {
     const session = this.#sessions.get(nodeId)

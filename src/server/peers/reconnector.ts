@@ -1,7 +1,7 @@
 /**
- * Keeps trying to reach one other node, with backoff, while there is no session with it. Of two nodes, the one with the
- * higher id opens the connections, so there are never two sets. The other sends only an identity query, which prompts
- * that node to connect at once. Whichever of the two restarts, they therefore reconnect immediately.
+ * Keeps trying to reach one other node, with backoff, while there is no session with that node. Only the node with the
+ * higher id opens the connections, so they are never duplicated. The node with the lower id just performs a handshake,
+ * which prompts the other to connect at once. So the two reconnect immediately, whichever restarts.
  */
 import type { Clock, Timer } from '../../io/clock.ts'
 

@@ -6,7 +6,7 @@ import type { NodeFacts } from '../../wire/peer-handshake.ts'
 import { type Logger, RateLimitedLog } from '../logging/log.ts'
 import type { HandshakeResult } from './handshake.ts'
 
-/** Health names a caller from another cluster for this long after its last call. */
+/** After a node of another cluster has connected, the health report mentions it for this long. */
 const foreignMs = 15_000
 
 export class PeerRefusalLog {
@@ -15,7 +15,7 @@ export class PeerRefusalLog {
   readonly #said = new Map<NodeId, Set<string>>()
   readonly #isKnown: (nodeId: NodeId) => boolean
   readonly #clock: Clock
-  /** Only the newest. */
+  /** The most recent connection from a node of another cluster, as a message for the health report. */
   #foreign: { readonly message: string; readonly atMs: number } | null = null
 
   constructor(log: Logger, clock: Clock, isKnown: (nodeId: NodeId) => boolean) {
@@ -24,13 +24,13 @@ export class PeerRefusalLog {
     this.#clock = clock
   }
 
-  /** For health. */
+  /** The notes for the health report: one if a node of another cluster has connected recently. */
   get notes(): readonly ClusterNote[] {
     if (this.#foreign === null || this.#clock.monotonicMs() - this.#foreign.atMs > foreignMs) return []
     return [{ code: 'FOREIGN_CLUSTER', message: this.#foreign.message }]
   }
 
-  /** At the end of each handshake that another node has begun. */
+  /** Called at the end of each incoming handshake. Remembers the connecting node if it belongs to another cluster. */
   noteCaller(greeting: HandshakeResult, self: NodeFacts, host: string): void {
     const peer = greeting.is === 'agreed' ? greeting.agreement.peer : greeting.is === 'refused' ? greeting.peer : null
     if (peer?.clusterId == null || self.clusterId === null || peer.clusterId === self.clusterId) return
@@ -39,7 +39,7 @@ export class PeerRefusalLog {
     this.#foreign = { message, atMs: this.#clock.monotonicMs() }
   }
 
-  /** `kind` must come from a small fixed set. */
+  /** Logs a problem with a peer, only once per `kind` for a known node. `kind` must come from a small fixed set. */
   say(nodeId: NodeId | null, kind: string, sentence: string): void {
     if (nodeId !== null && this.#isKnown(nodeId) && !this.#said.has(nodeId)) this.#said.set(nodeId, new Set())
     const said = nodeId === null ? undefined : this.#said.get(nodeId)

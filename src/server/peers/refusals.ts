@@ -1,7 +1,7 @@
 /**
- * Tracks which nodes refuse this one. If all others keep refusing it, this node is misconfigured and needs an operator,
- * so it exits with a message that says what to do. A node that was accepted once exits only if all others report that
- * another process now has its id.
+ * Tracks which nodes refuse this node's connections. If all others keep refusing, this node is misconfigured, so it
+ * exits with instructions for the operator. After one successful connection, it exits only if all others report that
+ * another process now has its node id.
  */
 import { TidelogError } from '../../base/errors.ts'
 import type { NodeId } from '../../base/ids.ts'
@@ -16,7 +16,7 @@ interface Refused {
 }
 
 export class PeerRefusals {
-  /** Rejects once the refusal is final. */
+  /** Rejects when this node is permanently refused by the cluster and must exit. */
   readonly final: Promise<never>
   readonly #reject: (error: Error) => void
   readonly #clock: Clock
@@ -36,7 +36,10 @@ export class PeerRefusals {
     this.#msMax = msMax
   }
 
-  /** Called for every refused attempt. */
+  /**
+   * Records that `nodeId` refused a connection attempt. Rejects `final` once all other nodes have kept refusing for
+   * long enough.
+   */
   note(nodeId: NodeId, why: Refusal, sentence: string): void {
     const nowMs = this.#clock.monotonicMs()
     const before = this.#byNode.get(nodeId)
@@ -59,7 +62,7 @@ export class PeerRefusals {
       this.end(sentence, 'other cluster')
   }
 
-  /** Makes the refusal final at once, without waiting for the other nodes. */
+  /** Rejects `final` at once, so that this node exits without waiting for refusals from the other nodes. */
   end(sentence: string, why: Refusal): void {
     this.#reject(
       why === 'lost disk' || why === 'id in use'
@@ -68,7 +71,7 @@ export class PeerRefusals {
     )
   }
 
-  /** Called when that node no longer refuses this one. */
+  /** Called when `nodeId` no longer refuses this node's connections. */
   forget(nodeId: NodeId): void {
     this.#byNode.delete(nodeId)
   }

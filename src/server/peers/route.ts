@@ -1,15 +1,18 @@
 /**
  * The address at which another node is dialled, and the timeout for its handshake.
  *
- * A node that has moved announces its new address in each handshake, and the metadata records it. The new address
- * replaces the known one only if the known one fails and the node responds at the new one. That is because `--peers`
- * may name a proxy or a NAT in front of the node.
+ * A node that has moved announces its new address in each handshake, and the metadata stores that address. This node
+ * switches to it only if the old address fails and the new one works. An announced address may differ without a move,
+ * because `--peers` may name a proxy or a NAT in front of the node.
  */
 import { type Address, addressText } from '../../platform/sockets/address.ts'
 
 export class PeerRoute {
   #address: Address
-  /** The address that the node announced when it last responded at `address`. */
+  /**
+   * The address that the other node announced as its own when it last responded at `address`. The two differ behind a
+   * proxy or a NAT.
+   */
   #alias: string | null = null
   #announced: Address | null = null
   #recorded: Address | null = null
@@ -44,7 +47,7 @@ export class PeerRoute {
     this.#announced = this.#isKnown({ host, port }) ? null : { host, port }
   }
 
-  /** Records the node's address in the metadata. */
+  /** Remembers the address that the cluster metadata has for the node. */
   record({ host, port }: Address): void {
     this.#recorded = { host, port }
   }

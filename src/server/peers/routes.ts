@@ -1,7 +1,7 @@
 /**
- * The nodes that this one dials. The known nodes come from `--peers` at first, and from the metadata once it has
- * addresses. Other nodes are learned from a handshake or from a peer, and are kept while this node's metadata may be
- * too old to include them.
+ * The nodes that this node connects to. The known nodes come from `--peers` at first, and from the cluster metadata
+ * once that stores addresses. Further nodes are learned from a handshake or from a peer, and are kept while this node's
+ * metadata may be too old to include them.
  */
 import type { NodeId } from '../../base/ids.ts'
 import type { Address } from '../../platform/sockets/address.ts'
@@ -29,7 +29,10 @@ export class PeerRoutes {
     return [...this.#routes.keys()]
   }
 
-  /** Whether the cluster records addresses, in which case nodes may have moved from their `--peers` addresses. */
+  /**
+   * Whether the cluster metadata stores node addresses, in which case nodes may have moved from their `--peers`
+   * addresses.
+   */
   get areRecorded(): boolean {
     return this.#source !== 'settings'
   }

@@ -67,7 +67,7 @@ export class PeerSession {
   readonly #connections = new Map<SessionChannel, Connection>()
   #calls: PeerCalls | null = null
   #state: 'opening' | 'up' | 'over' = 'opening'
-  /** When another process first claimed to be this peer. Null if none has. */
+  /** When another process first connected with this peer's node id. Null if none has. */
   #rivalSinceMs: number | null = null
 
   constructor(peer: Peer, version: number, host: SessionHost) {
@@ -131,15 +131,17 @@ export class PeerSession {
     return true
   }
 
-  /** Call this only for a peer whose release supports the frame. */
+  /**
+   * Sends the addresses of other nodes to the peer. The caller must check that the peer's release supports this frame.
+   */
   sendAddresses(nodes: readonly PeerAddress[]): void {
     if (this.isUp) this.#connections.get('control')?.stream.send(writeAddresses(nodes))
   }
 
   /**
-   * Called when another process claims to be this peer. Returns whether this session still received data `forMs` after
-   * the first claim, which shows that its peer is alive. Data that a dead incarnation left in flight would arrive
-   * sooner.
+   * Called when another process connects with this peer's node id. Returns true if this session still received data
+   * `forMs` after the first such connection, which proves that the original peer is alive. Data that a dead process
+   * left in flight would arrive sooner.
    */
   outlivesRival(forMs: number): boolean {
     this.#rivalSinceMs ??= this.#host.clock.monotonicMs()
@@ -203,7 +205,10 @@ export class PeerSession {
     arrived.release?.()
   }
 
-  /** Takes a connection out of idle mode, because this node must learn soon whether the peer is still alive. */
+  /**
+   * Switches an idle connection back to frequent keepalives, because this node must learn soon whether the peer is
+   * still alive.
+   */
   #wake(channel: SessionChannel): void {
     const connection = this.#connections.get(channel)
     const nowMs = this.#host.clock.monotonicMs()
@@ -229,7 +234,9 @@ export class PeerSession {
 
 let lastAppend: { readonly message: object; readonly version: number; readonly frame: PeerFrame } | null = null
 
-/** Caches the last encoded append, because a writer sends the same append to each of its replicas. */
+/**
+ * Encodes a message. Caches the last encoded append, because a segment's writer sends the same append to each replica.
+ */
 function frameOf(message: PeerMessage, version: number): PeerFrame {
   if (message.type !== 'chain' || message.message.type !== 'append') return encodePeerMessage(message, version)
   if (lastAppend?.message !== message.message || lastAppend.version !== version)

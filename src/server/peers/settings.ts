@@ -30,7 +30,10 @@ export interface PeerTiming {
   readonly greetingMsMax: number
   /** An unreachable node is logged only after this long, because nodes may start one after another. */
   readonly absentMsMax: number
-  /** If all other nodes refuse this one for longer than this, it concludes that it does not belong to their cluster. */
+  /**
+   * If all other nodes refuse this node's connections for longer than this, this node concludes that it does not belong
+   * to their cluster.
+   */
   readonly refusedMsMax: number
 }
 

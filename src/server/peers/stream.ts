@@ -1,7 +1,8 @@
 /**
  * Sends and receives frames over one connection between nodes. Everything sent in one event loop iteration goes out in
- * one system call, with small frames merged into one buffer. Batches are sent without copying, and their memory is held
- * until the kernel has them. Nothing is dropped here, so senders must check `waitingBytes` first.
+ * one system call, with small frames merged into one buffer. Record batches are sent without copying, and their memory
+ * is pinned until the kernel has accepted them. The send queue is unbounded, so senders must check `waitingBytes`
+ * first.
  */
 
 import type { Socket } from 'node:net'

@@ -34,7 +34,7 @@ export class TlsTransport implements PeerTransport {
   readonly #options: TlsTransportOptions
   readonly #handshaker: TlsHandshaker
   readonly #greeting = new Set<Socket>()
-  /** The addresses that did not respond to plaintext, and are dialled with TLS. */
+  /** The addresses of nodes that did not respond to a plaintext connection. They are dialled with TLS. */
   readonly #secure = new Set<string>()
   /** Connections whose certificate names no host of `--peers`. */
   readonly #unknown = new WeakMap<Socket, { readonly certificate: X509Certificate; readonly client: string }>()
@@ -132,8 +132,8 @@ export class TlsTransport implements PeerTransport {
 }
 
 /**
- * Whether the certificate names the host. `checkIP` throws for anything but an IP address, and both checks throw for a
- * text with a zero byte.
+ * Whether the certificate is valid for the host. `checkIP` throws for anything but an IP address, and both `checkIP`
+ * and `checkHost` throw for a string with a zero byte.
  */
 function names(certificate: X509Certificate | undefined, host: string): boolean {
   try {

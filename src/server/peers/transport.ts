@@ -1,6 +1,6 @@
 /**
- * Creates the sockets between nodes, in plaintext or with TLS (`tls-transport.ts`). The code above it sees only
- * streams.
+ * Creates the sockets between nodes, in plaintext or with TLS (`tls-transport.ts`). Callers see only streams, and need
+ * not know which is used.
  */
 import type { Socket } from 'node:net'
 import type { Address } from '../../platform/sockets/address.ts'

@@ -1,7 +1,8 @@
 /**
- * Derives a node's cluster from its settings. All founders get the same list (`--peers 1@a:9093,2@b:9093`) and their
- * own node id. A later node gets an address to contact (`--join a:9093`). Settings that cannot work, such as a list
- * without this node or an address that the others could never reach, are reported before anything is opened.
+ * Derives a node's cluster from its settings. The nodes that create the cluster all get the same list (`--peers
+ * 1@a:9093,2@b:9093`) and their own node id. A later node gets an address to contact (`--join a:9093`). Settings that
+ * cannot work, such as a list without this node or an address that the others could never reach, are reported before
+ * anything is opened.
  */
 
 import { hostname } from 'node:os'
@@ -25,13 +26,16 @@ export interface ClusterSettings {
   readonly nodeId: NodeId
   /** The founding nodes, including this one, sorted by id. Without `--peers`, only this node. */
   readonly nodes: readonly PeerNode[]
-  /** The addresses of `--join`. With them this node never founds a cluster. */
+  /** The addresses of `--join`. If they are set, this node never creates a new cluster. */
   readonly join?: readonly Address[]
   /** Where this node listens for the others. */
   readonly listen: Address
   /** The secret shared by all nodes. If null, any process that reaches the peer port is accepted. */
   readonly secret: Buffer | null
-  /** True if the nodes are the shards of one machine, so that their traffic never leaves it. */
+  /**
+   * True if the cluster's nodes are the `--shards` processes of one machine, so that inter-node traffic never leaves
+   * that machine.
+   */
   readonly isOneMachine?: true
 }
 
@@ -53,7 +57,10 @@ export interface GivenCluster {
 /** The secret must be hard to guess, because it grants full read and write access. */
 export const secretBytesMin = 16
 
-/** Returns null for a standalone node that cannot be joined, or after adding an error to `findings`. */
+/**
+ * Returns the cluster settings. Returns null for a standalone node that other nodes cannot join, or after adding an
+ * error to `findings`.
+ */
 export function readCluster(
   { peers, join }: { readonly peers: GivenSetting | undefined; readonly join: GivenSetting | undefined },
   given: Omit<GivenCluster, 'nodes'>,
@@ -99,8 +106,8 @@ export function readCluster(
 }
 
 /**
- * With both `--peers` and `--join`, the nodes that `--peers` names are founders and all others join. This lets the pods
- * of a StatefulSet share their settings.
+ * With both `--peers` and `--join`, the nodes that `--peers` names create the cluster and all others join it. This lets
+ * the pods of a StatefulSet share their settings.
  */
 function foundOrJoin(
   peers: GivenSetting,
@@ -114,7 +121,8 @@ function foundOrJoin(
 }
 
 /**
- * Parses a comma-separated list of `ID@HOST:PORT`. For an invalid list, returns the problem as the end of a sentence.
+ * Parses a comma-separated list of `ID@HOST:PORT`. For an invalid list, returns an error text to append to the
+ * setting's name.
  */
 export function parsePeers(text: string): readonly PeerNode[] | string {
   const nodes: PeerNode[] = []
@@ -138,7 +146,10 @@ export function parsePeers(text: string): readonly PeerNode[] | string {
   return nodes.sort((a, b) => a.nodeId - b.nodeId)
 }
 
-/** Parses a comma-separated list of `HOST:PORT`. For an invalid list, returns the problem as the end of a sentence. */
+/**
+ * Parses a comma-separated list of `HOST:PORT`. For an invalid list, returns an error text to append to the setting's
+ * name.
+ */
 export function parseJoin(text: string): readonly Address[] | string {
   const addresses: Address[] = []
   for (const item of text.split(',').map(part => part.trim())) {
@@ -197,7 +208,8 @@ export function clusterWithoutPeers(
   const { host, port, peerHost, peerPort, peerAdvertise, advertisedHost, secret } = given
   const listen = { host: peerHost ?? host, port: peerPort ?? peerAdvertise?.port ?? peerPortDefault }
   const ownHost = [peerHost, advertisedHost, host].find(name => name !== null && !isEveryAddress(name)) ?? hostname()
-  // A node that listens only on loopback is reached there, whatever it advertises to clients.
+  // If the inter-node listener is bound to loopback, other nodes must use that address, whatever this node advertises
+  // to clients.
   const address = peerAdvertise ?? (isLoopback(listen.host) ? listen : { host: ownHost, port: listen.port })
   if (join?.some(contact => !isLoopback(contact.host)) === true && [host, listen.host].some(isLoopback)) {
     const option = isLoopback(host) ? `--host ${host}` : `--peer-host ${listen.host}`
@@ -222,8 +234,8 @@ export function ownAddress({ nodeId, nodes }: ClusterSettings): Address {
 }
 
 /**
- * The addresses that all nodes advertise to clients for this node. The host is the one from `--advertise`, or else the
- * one at which other nodes reach it. For a shard, it is the host through which the client reached the machine.
+ * The advertised listeners that this node registers with the cluster. The host is the one from `--advertise`, or else
+ * this node's inter-node host. With `--shards`, each client is sent the host through which it reached the machine.
  */
 export function registeredAddresses(
   cluster: ClusterSettings,
@@ -235,8 +247,8 @@ export function registeredAddresses(
   const others = Object.entries(listeners).flatMap(([name, listener]) =>
     listener === null ? [] : [{ name, host, port: listener.port }],
   )
-  // Also register the inter-node address. Several nodes may advertise the same client address, and only this one then
-  // tells their machines apart (`machineOf`).
+  // Also register the inter-node address. Several nodes may advertise the same client address, and then only the
+  // inter-node address shows which of them share a machine (`machineOf`).
   const own = ownAddress(cluster)
   const peer = cluster.isOneMachine || own.host === host ? [] : [{ name: peerListener, ...own }]
   return [...kafka.addresses(host), ...others, ...peer]

@@ -27,7 +27,10 @@ export function parseConfigFile(path: string, bytes: Uint8Array, findings: Findi
   })
 }
 
-/** Also detects JSON after leading comments. JSON does not allow those, but its parser gives the clearest error. */
+/**
+ * Whether the file is JSON. Leading comments are skipped: JSON does not allow them, but the JSON parser then gives the
+ * clearest error.
+ */
 function isJson(text: string): boolean {
   const first = splitLines(text).find(line => !/^\s*($|#|\/\/)/.test(line))
   return first?.trimStart().startsWith('{') === true

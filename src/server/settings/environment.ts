@@ -13,19 +13,23 @@ import { listenerSettingIn } from './listener-settings.ts'
 
 const prefix = 'TIDELOG_'
 /**
- * Set by tidelog's container image, to read the KAFKA_ variables too. Outside the image, those are meant for other
- * programs.
+ * Set by tidelog's container image, so that the broker reads the KAFKA_ variables too. Outside the image, those
+ * variables are meant for other programs.
  */
 const readsKafkas = 'TIDELOG_READS_KAFKA_VARIABLES'
 
-/** Set for a shard process. It describes the shard's machine (`shards.ts`). */
+/**
+ * The environment variable that tells a `--shards` child process its index, its machine's inter-node ports and their
+ * secret (`shards.ts`).
+ */
 export const shardVariable = 'TIDELOG_PLACE_IN_MACHINE'
 
 export const isInImage = (environment: Readonly<Record<string, string | undefined>>) =>
   environment[readsKafkas] === 'true'
 
 /**
- * Set by tidelog's systemd unit, which restarts the broker after a failure unless the exit code calls for an operator.
+ * The variable that tidelog's systemd unit sets. That unit restarts the broker after a failure, unless the exit code
+ * says that an operator must intervene.
  */
 const supervised = 'TIDELOG_SUPERVISED'
 
@@ -81,7 +85,10 @@ export function readEnvironment(
   return [...underKafkasNames, ...settings]
 }
 
-/** Splits only at a comma that starts a new assignment, so `a=1,b=2,3` has two. */
+/**
+ * Splits a list of `name=value` assignments. Only a comma that starts a new assignment separates, so `a=1,b=2,3` has
+ * two.
+ */
 function splitAssignments(text: string): string[] {
   return text.split(/,(?=[a-z][a-z0-9._-]*=)/)
 }

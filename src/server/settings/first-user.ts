@@ -1,6 +1,6 @@
 /**
- * Reads the first user from a file or the environment. With that user, a node requires authentication from its first
- * start. Errors never quote the text, which holds a password.
+ * Reads the initial super user (`--first-user-file`, or the environment). With that user, a node requires
+ * authentication from its first start. Errors never quote the text, which holds a password.
  */
 import { decodeText, unreadable } from '../../base/text-file.ts'
 import type { GivenSetting } from './given-setting.ts'

@@ -5,8 +5,8 @@ export interface GivenSetting {
   /** The origin, as the user wrote it: `--port`, `TIDELOG_PORT`, `port in tidelog.conf, line 3`. */
   readonly place: string
   /**
-   * True if the setting was given under Kafka's name, which releases before clustering ignored. A standalone node still
-   * ignores it if it cannot be honored.
+   * True if the setting was given under Kafka's name for it, such as `node.id`. Releases without clustering ignored
+   * those names, so a standalone node still ignores such a setting if it cannot be honored.
    */
   readonly isKafkas?: true
 }

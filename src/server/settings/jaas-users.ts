@@ -24,7 +24,7 @@ export interface GivenJaas {
 }
 
 export interface JaasUsers {
-  /** The user who may become the super user comes first. */
+  /** The users from the JAAS config. The first one becomes the cluster's super user if no first user is configured. */
   readonly users: readonly FirstUser[]
   /** The broker configs that these users imply. */
   readonly configs: readonly GivenSetting[]

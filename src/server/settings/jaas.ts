@@ -4,12 +4,15 @@
  */
 
 export interface LoginModule {
-  /** Without its package, as `PlainLoginModule`. */
+  /** The class name without its package, such as `PlainLoginModule`. */
   readonly name: string
   readonly options: ReadonlyMap<string, string>
 }
 
-/** The end of an error message. The value itself contains passwords, and is never shown. */
+/**
+ * The error text for a malformed JAAS config, appended to the setting's name. The value contains passwords and is never
+ * shown.
+ */
 export const jaasForm = 'must have the form MODULE required NAME="VALUE" …;'
 
 /**

@@ -15,8 +15,8 @@ export type SecurityProtocol = (typeof securityProtocols)[number]
 
 export interface KafkaListener {
   /**
-   * In uppercase, as in Kafka. Each client is sent the addresses that the nodes have for the listener through which it
-   * connected.
+   * In uppercase, as in Kafka. A client's metadata lists each node's address for the listener name through which the
+   * client connected.
    */
   readonly name: string
   readonly protocol: SecurityProtocol
@@ -51,8 +51,8 @@ export type ListenerConfig = (typeof listenerConfigs)[number]
 export interface GivenListeners {
   readonly find: (name: ListenerConfig) => GivenSetting | undefined
   /**
-   * The values of `--host`, `--port` and `--advertise`. Each is null if it is not given, or comes from a
-   * lower-precedence source than Kafka's config.
+   * The values of `--host`, `--port` and `--advertise`. Each is null if it is not given, or if `listeners` or
+   * `advertised.listeners` overrides it from a source with higher precedence.
    */
   readonly host: string | null
   readonly port: number | null
@@ -129,8 +129,8 @@ export function readKafkaListeners(given: GivenListeners): ReadListeners {
 }
 
 /**
- * Returns the host to bind, or null if that would admit other machines without authentication. A line from Kafka's
- * default config is not enough to allow that.
+ * Returns the host to bind, or null if that would admit other machines without authentication. A `listeners` line
+ * copied from Kafka's default config must not expose the broker.
  */
 function hostOf({ host }: Address, mayBeReached: boolean): string | null {
   if (isLoopback(host)) return host
@@ -152,9 +152,9 @@ function readProtocols(setting: GivenSetting | undefined, errors: string[]): Rea
 }
 
 /**
- * Returns the advertised address as configured, even a loopback one, which may belong to a tunnel or a proxy. The
- * exception is a loopback address with the listener's configured port, if `--port` has moved the listener or the system
- * picks its port. Nothing would listen there, so the result is null.
+ * Returns a listener's advertised address as configured, even a loopback one, which may belong to a tunnel or a proxy.
+ * Returns null for a loopback address with the port from `listeners`, if `--port` has moved the listener or the system
+ * picks its port. Nothing would listen at that address.
  */
 function toldAt(advertised: Address | null, listedPort: number, port: number): Address | null {
   const isOwn = advertised !== null && isLoopback(advertised.host) && advertised.port === listedPort
@@ -174,7 +174,10 @@ function readAdvertised(
   return new Map(known.map(({ name, host, port }) => [name, { host, port }]))
 }
 
-/** For an invalid list, returns the problem as the end of a sentence. */
+/**
+ * Parses a comma-separated list of `NAME://HOST:PORT`. For an invalid list, returns an error text to append to the
+ * setting's name.
+ */
 function parseListeners(text: string): readonly (Address & { readonly name: string })[] | string {
   const matches = items(text).map(item => /^([\w.-]+):\/\/(.*):(\d{1,5})$/.exec(item))
   const listeners = matches.flatMap(match => {

@@ -52,7 +52,8 @@ const separators: Readonly<Record<string, string>> = { _: '.', __: '_', ___: '-'
 
 function settingName(variable: string): string {
   const bare = variable.slice((variable.startsWith(bitnamiPrefix) ? bitnamiPrefix : prefix).length)
-  // A listener's name may have underscores, as SASL_SSL, and compose files do not always double them.
+  // A listener's name may contain underscores, as in SASL_SSL, and compose files do not always escape them as double
+  // underscores.
   const ofListener = listenerSettingIn(bare.replaceAll('___', '-').replaceAll('__', '_'))
   return ofListener ?? bare.toLowerCase().replaceAll(/_{1,3}/g, underscores => separators[underscores] as string)
 }
@@ -94,9 +95,9 @@ export function withoutUnknownVariables(
  * Derives listeners from KAFKA_ADVERTISED_LISTENERS. Without `listeners`, the images of Apache and Confluent listen on
  * every advertised port. `given` has the settings from all sources, lowest precedence first.
  *
- * A single advertised listener only sets the port of the default listener, unless its protocol is the only thing that
- * protects it. The default listener is safer: it requires TLS and SASL as soon as there are a certificate and users,
- * which a named PLAINTEXT listener never does.
+ * A single advertised listener only sets the port of tidelog's default listener, because that one requires TLS and SASL
+ * as soon as there are a certificate and users, which a named PLAINTEXT listener never does. The exception is an SSL or
+ * SASL listener when neither a first user nor `tls-cert` is set: only its protocol then protects the broker.
  */
 export function derivedListeners(given: readonly GivenSetting[]): GivenSetting[] {
   const find = (name: string) => given.findLast(setting => setting.name === name)

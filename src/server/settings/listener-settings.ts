@@ -72,7 +72,10 @@ export function listenersNamedIn(settings: readonly GivenSetting[], errors: stri
   return new Set(names)
 }
 
-/** `tls` has the broker-wide TLS settings. */
+/**
+ * Reads one listener's TLS and SASL settings. `tls` has the broker-wide TLS settings, which apply if the listener has
+ * none.
+ */
 export function ownSettingsOf(listener: string, find: Find, tls: TlsSettings | null, errors: string[]): OwnSettings {
   const own = (name: string) => find(`${prefix}${listener.toLowerCase()}.${name}`)
   const isReplaced = (name: string) =>

@@ -1,5 +1,5 @@
 /**
- * Smaller defaults for the configs that size buffers, for a memory limit that is too low for the usual defaults
+ * Lowers the default sizes of caches and buffers when the process's memory limit is too low for the usual defaults
  * (`base/memory-budget.ts`).
  */
 import { withinBudget } from '../../base/memory-budget.ts'
@@ -8,8 +8,8 @@ import type { GivenSetting } from './given-setting.ts'
 const mib = 2 ** 20
 
 /**
- * Sizes are in mebibytes. With `isDivided`, the value is later divided among the shards, whether it is a default or was
- * set by the operator.
+ * The configs whose defaults shrink under a memory limit, with sizes in MiB. With `isDivided`, the value is later
+ * divided among the `--shards` processes, whether it is a default or was set by the operator.
  */
 const sized = [
   { name: 'tidelog.log.cache.bytes', use: 'logCache', usual: 256, min: 8, isDivided: true },
@@ -21,8 +21,8 @@ const sized = [
 ] as const
 
 /**
- * Returns defaults, which any explicit setting overrides. `limitBytes` is for all `shards` together. Without a limit it
- * is 0, or larger than any machine's memory.
+ * Returns the lowered defaults, which any explicit setting overrides. `limitBytes` is the memory limit for all `shards`
+ * together. If there is no limit, it is 0 or larger than any machine's memory.
  */
 export function withinMemory(limitBytes: number, shards = 1): GivenSetting[] {
   const place = `memory limit of ${Math.floor(limitBytes / mib)} MiB`

@@ -40,7 +40,7 @@ export interface SettingSources {
   readFile(path: string): Uint8Array
   /** The process's memory limit, if it has one. */
   readonly memoryLimitBytes?: number
-  /** For a shard: how many shards share that limit. */
+  /** With `--shards`, the number of processes that share the memory limit. */
   readonly shards?: number
 }
 
@@ -148,8 +148,8 @@ function interpret(
   const host = read('host', parseHost)
   const insecureListen = read('insecure-listen', parseSwitch)
   /**
-   * Returns an option's value only if its source has at least the precedence of the corresponding Kafka config's
-   * source.
+   * Returns the value of an option such as `--port`. Returns null if the option is not given, or if the matching Kafka
+   * config, such as `listeners`, comes from a source with higher precedence.
    */
   const beside = <T>(kafkas: ListenerConfig, name: OptionName, value: T | undefined): T | null => {
     const rankOf = (name: string) => places.findIndex(place => place.some(setting => setting.name === name))
@@ -312,7 +312,7 @@ function isThere(path: string, readFile: SettingSources['readFile']): boolean {
   }
 }
 
-/** Unlike other errors, this one does not quote the value, which may hold a secret. */
+/** Parses `--store`. Unlike other errors, an error here does not quote the value, because the URL may hold a secret. */
 function readStore(given: GivenSetting | undefined, errors: string[]): StoreLocation | null {
   if (given === undefined) return null
   const place = parseStoreLocation(given.text)
@@ -358,7 +358,7 @@ function assignment({ text, place }: GivenSetting, errors: string[]): GivenSetti
   return []
 }
 
-/** Why a text is not a valid value for its setting, as the end of a sentence. */
+/** Why a text is not a valid value for its setting. `sentence` follows the quoted text in the error message. */
 class InvalidSetting {
   readonly sentence: string
   constructor(sentence: string) {

@@ -1,6 +1,6 @@
 /**
- * Runs several nodes on one machine, one for each core, from one set of settings (`--shards N`). Each shard is a node
- * of an ordinary cluster. Its node id and its ports are 100 above those of the previous shard.
+ * Runs several nodes on one machine, one for each CPU core, from one set of settings (`--shards N`). Each such shard is
+ * a node of an ordinary cluster. Its node id and its ports are 100 above those of the previous shard.
  *
  * The first shard keeps its data where a standalone broker does, and the others use subfolders. So a standalone
  * broker's directory needs no change for shards, and no program mistakes a sharded directory for an empty one. With
@@ -16,7 +16,7 @@ import { type ClusterSettings, ownAddress } from './cluster-settings.ts'
 import { shardVariable } from './environment.ts'
 import type { ListenerPort, Settings } from './types.ts'
 
-/** Limited because each shard is a member of the metadata's Raft group. */
+/** The most shards on one machine. There is a limit because each shard is a member of the metadata's Raft group. */
 export const shardsMax = 16
 const stride = 100
 const portMax = 65_535
@@ -28,8 +28,8 @@ export interface Machine {
   /** The inter-node port of each shard. Only the other shards use them. */
   readonly peerPorts: readonly number[]
   /**
-   * Known only to this machine's shards, and new for each run. Without it, any process that reaches those ports could
-   * read and write everything.
+   * The cluster secret, known only to this machine's shards and new for each start. Without it, any process that
+   * reaches the inter-node ports could read and write everything.
    */
   readonly secret: string
 }
@@ -78,7 +78,7 @@ export function settingsOfShard(settings: Settings, { index, ...machine }: Shard
 
 type Membership = Pick<Settings, 'nodeId' | 'cluster'>
 
-/** The shards are the whole cluster. */
+/** Returns a shard's node id and cluster settings when this machine's shards form the whole cluster. */
 function ofOwnCluster(machine: Machine, index: number): Membership {
   const nodes = machine.peerPorts.map((port, at) => ({
     nodeId: nodeIdOf(machine, at),
@@ -114,15 +114,18 @@ export const dataDirOf = (dataDir: string, index: number) => (index === 0 ? data
 const folderOf = (index: number) => `shard-${index + 1}`
 
 /**
- * For a shard's folder name, returns the number of shards that the machine must at least have. Returns null for any
- * other name.
+ * Returns the number N in a folder name `shard-N`, which shows that the machine has at least N shards. Returns null for
+ * any other name.
  */
 export function shardsWith(name: string): number | null {
   const [, number] = /^shard-([1-9]\d?)$/.exec(name) ?? []
   return number === undefined ? null : Number(number)
 }
 
-/** Replicas on the same disk protect against nothing, so the default replication factor is 1. */
+/**
+ * Config defaults for shards that share one disk. Replicas on the same disk protect against nothing, so the replication
+ * factor is 1.
+ */
 const oneCopy = {
   'default.replication.factor': '1',
   'offsets.topic.replication.factor': '1',
@@ -148,7 +151,10 @@ function brokerOfShard({ broker, disks, cluster }: Settings, shards: number): Br
   return parsed.value
 }
 
-/** A shard's minimum share: the size that a standalone broker gets in the smallest container. */
+/**
+ * The minimum size of each cache or buffer in one shard. A standalone broker gets this size under the lowest memory
+ * limit.
+ */
 const partBytesMin = 8 * 2 ** 20
 
 function partOf(bytes: number, shards: number): number {

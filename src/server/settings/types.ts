@@ -20,7 +20,7 @@ export interface Settings {
   readonly nodeId: GivenNodeId | null
   /** Null for a standalone broker. */
   readonly cluster: ClusterSettings | null
-  /** Undefined if the node has both roles. */
+  /** Whether the node is only a broker or only a storage node (`--roles`). Undefined if it is both. */
   readonly role?: NodeRole
   /** The number of nodes on this machine. `shards.ts` derives the settings of each. */
   readonly shards: number
@@ -33,18 +33,18 @@ export interface Settings {
   readonly listeners: readonly KafkaListener[] | null
   /** Null if this node has no certificate and uses plaintext. */
   readonly tls: TlsSettings | null
-  /** Whether the node generates that certificate at startup. */
+  /** Whether the node generates its own TLS certificate at startup. */
   readonly makesCertificate: boolean
   /** Null if the listener is disabled. */
   readonly textPort: ListenerPort | null
   readonly httpPort: ListenerPort | null
-  /** Undefined unless it is set. */
+  /** The port that serves only metrics and health checks. Undefined unless `--metrics-port` is set. */
   readonly metricsPort?: ListenerPort | null
   /** Host names that the HTTP listener accepts, besides loopback names, `host` and the advertised host. */
   readonly httpNames: readonly string[]
-  /** Undefined means `local`. */
+  /** Which clients may make changes over HTTP (`--http-writes`). Undefined means `local`. */
   readonly httpWrites?: HttpWrites
-  /** Undefined means `on`. */
+  /** Whether the web console is on, read-only or off. Undefined means `on`. */
   readonly console?: ConsoleMode
   /** A super user that is created at startup if it does not exist yet. */
   readonly firstUser: FirstUser | null
@@ -58,7 +58,7 @@ export interface Settings {
   readonly restore: boolean | ClusterName
   /** Whether this node takes over the cluster's object store, even if another instance seems to be running. */
   readonly takeOver: boolean
-  /** The object store has all data, and the data directory may be lost. Undefined means false. */
+  /** `--stateless`: the object store has all data, and the data directory may be lost. Undefined means false. */
   readonly isStateless?: boolean
   /** The folder of a volume for the journals of diskless topics. Undefined if they are in the object store. */
   readonly journalStore?: string | undefined
@@ -79,13 +79,13 @@ export type ConsoleMode = (typeof consoleModes)[number]
 
 export interface GivenNodeId {
   readonly nodeId: NodeId
-  /** Whether a data directory of another node is refused. */
+  /** Whether startup fails if the data directory has a different node id. */
   readonly isRequired: boolean
 }
 
 /** The port of a listener other than Kafka's. */
 export interface ListenerPort {
-  /** 0 for a free one. */
+  /** 0 selects any free port. */
   readonly port: number
   /** Whether the operator set this port explicitly. It is then an error if the port is in use. */
   readonly isGiven: boolean

@@ -44,8 +44,8 @@ export class TextClient {
       return this.#logIn(user, password)
     }
     if (this.isUnauthenticated && 'text' in content) return needsLogin
-    // Check the credentials before and after the command. The connection closes soon anyway, but a command may have
-    // waited behind another, or for a record.
+    // Check the credentials before and after the command, because it may wait behind another command or for a record.
+    // The periodic check closes the connection only a little later.
     if (this.whyOver !== null) return loginOver
     const reply = await run(content, this.#visitor, watch)
     if (reply.settled === undefined || this.whyOver === null) return reply

@@ -11,8 +11,8 @@ import type { SentResponse, Service } from '../net/connection.ts'
 export type WatchClient = (onGone: () => void) => () => void
 
 /**
- * `echo TAKE … | nc` ends its input right after the command, and still expects the reply. A later end of input means
- * that the client has disconnected.
+ * An end of input within this time after a command is not a disconnect: `echo TAKE … | nc` ends its input at once, and
+ * still expects the reply. A later end of input means that the client has disconnected.
  */
 const endOfInputMsMax = 250
 
@@ -59,7 +59,10 @@ function watch({ signal }: ConnectionContext, onGone: () => void): () => void {
   return () => signal.removeEventListener('abort', onEnd)
 }
 
-/** The length and the text go out in one buffer, because some clients take their first read for the whole reply. */
+/**
+ * Encodes a reply's length and text into one buffer, because some clients assume that their first read returns the
+ * whole reply.
+ */
 function answerOf(mode: TextMode, { text, line, settled }: TextReply): SentResponse {
   const bytes = encodeTextReply(mode, mode === 'lines' ? (line ?? text) : text)
   const answer = { chunks: [bytes], length: bytes.length }

@@ -1,6 +1,6 @@
 /**
  * The listeners of the text protocol: its own port, and the WebSocket at `/text` on the HTTP port. Both use the same
- * service, so their clients share the cursors.
+ * service, so their clients share the read positions of `GET`.
  */
 import type { Broker } from '../../broker/broker.ts'
 import type { ConnectionContext } from '../../broker/request/context.ts'
@@ -33,9 +33,9 @@ export interface TextServerOptions {
   readonly port: number
   /** If true, this port serves clients only after `admit`. See `ListenerOptions.opensLater`. */
   readonly opensLater: boolean
-  /** Called for each command, because the broker and the engine may be swapped. */
+  /** Returns the current broker and engine. Called for each command, because `Server.swap` may replace them. */
   readonly behind: () => { readonly broker: Broker; readonly engine: Engine }
-  /** Runs a command at once, or after the swap if the broker is being swapped. */
+  /** Runs a command at once, or delays it while `Server.swap` replaces the broker. */
   readonly pass?: <T>(work: () => Promise<T>) => Promise<T>
   readonly authenticator: Authenticator
   /** Null for plaintext. */
@@ -115,19 +115,25 @@ export class TextServer {
     }
   }
 
-  /** Gives commands in flight `graceMs` to finish, and commits the cursors for the records that were sent. */
+  /**
+   * Gives commands in flight `graceMs` to finish, and commits the read positions of `GET` for the records that were
+   * sent.
+   */
   async close(graceMs: number): Promise<void> {
     this.#waits.stop()
     await Promise.all([this.#listener?.close(graceMs), this.#sockets.close(graceMs)])
     await this.#service?.text.close()
   }
 
-  /** Closes every connection, even with commands in flight, and commits nothing. */
+  /** Closes every connection, even with commands in flight, and commits no read positions. */
   async abandon(): Promise<void> {
     await Promise.all([this.#listener?.close(0), this.#sockets.close(0)])
   }
 
-  /** `refusals` is set for a WebSocket client of the HTTP port. */
+  /**
+   * Creates the handler of one client's commands. `refusals` is set for a WebSocket client, and says which commands the
+   * HTTP port denies.
+   */
   #clientOf(visitor: ClientContext, refusals?: CommandRefusals): TextClient {
     const { authenticator, pass = work => work() } = this.#options
     const run = async (content: TextContent, caller: Caller, watch: WatchClient) => {

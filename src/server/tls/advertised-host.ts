@@ -1,6 +1,7 @@
 /**
- * The host that a standalone broker advertises on a connection when none is configured. Clients connect to it next, and with TLS they
- * verify it against the certificate, which often has names but no IP address.
+ * Chooses the host that a standalone broker advertises on a connection when no advertised address is configured.
+ * Clients connect to that host next. With TLS they verify it against the certificate, which often has names but no IP
+ * address.
  */
 import type { X509Certificate } from 'node:crypto'
 import { isIP, type Socket } from 'node:net'
@@ -8,10 +9,10 @@ import type { TLSSocket } from 'node:tls'
 import { isLoopback, plainHost } from '../../platform/sockets/address.ts'
 
 /**
- * Without TLS, returns the IP address that the client connected to. With TLS, returns a name if the listener is bound
- * to one, as in Kafka, or if the certificate lacks that address. The name is the one that the client requested (SNI),
- * or else the listener's, and must be in the certificate. No other name from the certificate is advertised, because a
- * client that connects by address may be unable to resolve it.
+ * Without TLS, returns the IP address that the client connected to. With TLS, returns a host name if the listener is
+ * bound to a name, as in Kafka, or if the certificate lacks that IP address. The name is the one that the client
+ * requested (SNI), or else the listener's, and must be in the certificate. Other names in the certificate are never
+ * advertised, because the client may be unable to resolve them.
  */
 export function advertisedHost(socket: Socket | TLSSocket, listenerHost: string): string {
   const address = plainHost(socket.localAddress ?? 'unknown')
@@ -30,8 +31,8 @@ export function isCertifiedAs(socket: Socket | TLSSocket, host: string): boolean
 }
 
 /**
- * Whether the certificate is valid for the host. The name is checked first because the client chooses it: OpenSSL
- * treats a leading dot as a pattern, and Node throws for an invalid name.
+ * Whether the certificate is valid for the host. The name's syntax is validated first because the client chooses the
+ * name: OpenSSL treats a leading dot as a pattern, and Node throws for an invalid name.
  */
 function covers(certificate: X509Certificate, host: string): boolean {
   try {

@@ -41,14 +41,14 @@ function authorityIn(certificateText: string, keyText: string): Authority | null
     const isOurs = certificate.checkPrivateKey(key) && key.asymmetricKeyType === 'ec'
     return name !== undefined && isOurs ? { name, key } : null
   } catch {
-    // OpenSSL cannot read one of them.
+    // OpenSSL cannot parse the certificate or the key.
     return null
   }
 }
 
 /**
- * Whether the CA's certificate exists without its key, which may be stored in another place. No new CA should be
- * created then, because no client would trust it.
+ * Whether the CA's certificate exists without its private key, which the operator may keep in another place. No new CA
+ * should be created then, because no client would trust the new one.
  */
 export async function lacksKey(dir: string): Promise<boolean> {
   const isThere = (name: string) =>

@@ -1,4 +1,4 @@
-/** As much of DER (X.690) as certificates need: writing values, and reading them as far as a subject requires. */
+/** The subset of DER (X.690) that is needed to write certificates and to read a certificate's subject. */
 
 const tags = {
   boolean: 0x01,

@@ -25,7 +25,8 @@ export interface TlsConnection {
 
 /**
  * The kind of party that connects. Only `clients` get their principal from the certificate, so the principal mapping
- * rules never reject the other kinds. `peers` have a longer timeout, and do not queue behind clients.
+ * rules never reject the other kinds. `peers` are other nodes: they have a longer timeout, and their handshakes do not
+ * queue behind those of clients.
  */
 export type TlsAudience = 'clients' | 'SASL clients' | 'peers'
 
@@ -100,8 +101,8 @@ export class TlsHandshaker {
 }
 
 /**
- * The options for Node's TLS servers. They reject no certificate themselves: `judgeCertificate` does that, and can
- * report the reason.
+ * The options for Node's TLS servers. Node is set to accept every client certificate, because `judgeCertificate` does
+ * the check and can report the reason for a rejection.
  */
 export function serverOptions({ options }: TlsCredentials, clientAuth: ClientAuth): TlsOptions {
   return {

@@ -10,12 +10,18 @@ import type { Clock } from '../../io/clock.ts'
 import { nodeClock } from '../../platform/clock.ts'
 import { loopActiveMs } from '../../platform/real-time.ts'
 
-/** While clients are throttled, one handshake starts per pause. The pause is longer if the event loop lags. */
+/**
+ * While client handshakes are throttled, they start at least this far apart. The pause is longer if the event loop
+ * lags.
+ */
 const pauseMs = 100
 const pauseMsMax = 1_000
 /** The event loop utilization above which it counts as busy. */
 const busyShare = 0.8
-/** Throttling continues for this long after a peer handshake, because two nodes need several in sequence. */
+/**
+ * Client handshakes stay throttled for this long after a handshake between nodes, because two nodes need several
+ * handshakes in sequence.
+ */
 const lingerMs = 500
 
 export class PeerHandshakePriority {
@@ -43,7 +49,7 @@ export class PeerHandshakePriority {
    */
   peer(): () => void {
     let isOver = false
-    // Do not carry over the throttling of a handshake that ended long ago.
+    // If the last handshake between nodes ended long ago, do not carry over the client throttling that it caused.
     if (this.#peers === 0 && this.#clock.monotonicMs() - this.#endedMs >= lingerMs) this.#isSlowed = false
     this.#peers++
     return () => {
@@ -54,7 +60,10 @@ export class PeerHandshakePriority {
     }
   }
 
-  /** Calls `begin` now or later. The returned function removes the client from the queue. */
+  /**
+   * Queues a client's TLS handshake, and calls `begin` when it may start, possibly at once. The returned function
+   * removes the handshake from the queue.
+   */
   client(begin: () => void): () => void {
     this.#waiting.add(begin)
     if (!this.#isPaused) this.#next()
@@ -81,8 +90,8 @@ export class PeerHandshakePriority {
   }
 
   /**
-   * The timer's lateness shows how much CPU the client's handshake took. The pause is extended by four times that,
-   * which leaves that time to the peers.
+   * Waits before the next client handshake. The timer's lateness shows how much CPU the previous one took. The pause is
+   * extended by four times that lateness, to leave the CPU to handshakes between nodes.
    */
   #pause(): void {
     const clock = this.#clock

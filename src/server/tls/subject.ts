@@ -3,7 +3,10 @@ import type { X509Certificate } from 'node:crypto'
 import type { Subject } from '../../security/certificate-names.ts'
 import { type DerValue, oidText, readValues } from './der.ts'
 
-/** Java writes every other attribute as its OID, and the value as DER in hex. */
+/**
+ * The attributes that Java writes by keyword in a distinguished name. It writes every other attribute as its OID, and
+ * the value as DER in hex.
+ */
 const keywords: Readonly<Record<string, string>> = {
   '2.5.4.3': 'CN',
   '2.5.4.6': 'C',
@@ -20,8 +23,8 @@ const stringTags: ReadonlySet<number> = new Set([0x0c, 0x13, 0x14, 0x16, 0x1b, 0
 const versionTag = 0xa0
 
 /**
- * Both spellings are empty for a certificate that has its names only in subjectAltName. Throws if the certificate is
- * not valid DER.
+ * Returns the certificate's subject as Java formats it and as OpenSSL does. Both are empty for a certificate that has
+ * its names only in subjectAltName. Throws if the certificate is not valid DER.
  */
 export function subjectOf(certificate: X509Certificate): Subject {
   // For an empty subject Node returns undefined, contrary to its types.
@@ -56,7 +59,10 @@ function attributeText(attribute: DerValue): string {
   return `${keyword}=${text}`
 }
 
-/** OpenSSL gives a line for each part, from the root down (`C=DE\nO=example\nCN=alice`), and escapes what has a meaning in RFC 2253. */
+/**
+ * Converts OpenSSL's subject text to the order of RFC 2253. OpenSSL gives a line for each attribute, from the root down
+ * (`C=DE\nO=example\nCN=alice`), and already escapes the special characters of RFC 2253.
+ */
 function opensslSpelling(lines: string): string {
   return lines
     .split('\n')

@@ -1,12 +1,15 @@
 /**
- * Java trusts every certificate of a trust store, so an issuing CA is enough there. OpenSSL follows each chain to a self-signed root, unless
- * a certificate is marked as trusted, as `openssl x509 -addtrust` does. Node's option `allowPartialTrustChain` has the same effect, but
- * its servers ignore it.
+ * Makes OpenSSL trust every certificate of a trust store, as Java does, so that an intermediate CA is enough. OpenSSL
+ * follows each certificate chain to a self-signed root, unless a certificate is marked as trusted, as `openssl x509
+ * -addtrust` does. Node's option `allowPartialTrustChain` has the same effect, but Node's servers ignore it.
  */
 import { X509Certificate } from 'node:crypto'
 import { oid, sequence } from './der.ts'
 
-/** OpenSSL's X509_CERT_AUX, which follows the certificate: trusted for TLS servers and TLS clients. */
+/**
+ * OpenSSL's X509_CERT_AUX structure. Appended to a certificate, it marks the certificate as trusted for TLS servers and
+ * TLS clients.
+ */
 const trusted = sequence(sequence(oid('1.3.6.1.5.5.7.3.1'), oid('1.3.6.1.5.5.7.3.2')))
 
 /** Converts a PEM trust store for the `ca` option of `node:tls`, making every certificate a trust anchor. */

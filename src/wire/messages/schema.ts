@@ -63,7 +63,7 @@ export interface Field {
   /** First and last version that has the field. */
   readonly from: number
   readonly to: number
-  /** The value that is read in a version without the field, and written if a draft omits the field. */
+  /** The value that is read in a version without the field, and written if the caller omits the field. */
   readonly default: unknown
   /** The tag of a tagged field. Null for a regular field. */
   readonly tag: number | null
@@ -106,9 +106,9 @@ export interface Message<Read = unknown, Written = unknown> extends Carries<Read
   readonly body: StructNode
 }
 
-/** What a reader of the message returns. */
+/** The type of a decoded message body. It has every field. */
 export type Body<M> = M extends Message<infer Read, infer _> ? Read : never
-/** What a writer of the message takes. */
+/** The type of a message body to be encoded. Fields with an explicit default may be omitted. */
 export type Draft<M> = M extends Message<infer _, infer Written> ? Written : never
 
 export const bool: Type<boolean> = { kind: 'bool' }
@@ -187,7 +187,7 @@ export function between(
   return spec(type, from, to, fallback)
 }
 
-/** A field that exists in every version, and that a draft may omit. */
+/** A field that exists in every version, and that the caller may omit when encoding. */
 export function withDefault<R, W>(type: Type<R, W>, fallback: NoInfer<R>): FieldSpec<R, W, true> {
   return spec(type, 0, never, fallback)
 }

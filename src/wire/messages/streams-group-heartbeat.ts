@@ -37,7 +37,7 @@ export const topicInfo = struct({
   topicConfigs: array(keyValue),
 })
 
-/** The coordinator stores a topology with the same fields. */
+/** The fields of a Streams topology. The group coordinator uses the same fields to store a topology. */
 export const topologyFields = {
   epoch: int32,
   subtopologies: array(

@@ -1,6 +1,6 @@
 /**
- * Lists the dead jobs that a queue's next retry would requeue: its records in the dead-letter topic from where the last
- * retry ended, oldest first.
+ * Lists a queue's dead jobs (those sent to the dead-letter topic) that a retry request would requeue. The list starts
+ * where the last retry ended, oldest first.
  */
 import { isUtf8 } from 'node:buffer'
 import type { Offset } from '../../../base/ids.ts'
@@ -23,7 +23,9 @@ export interface DeadPage {
 }
 
 const excerptBytesMax = 512
-/** Maximum number of reads per page. Groups can share a dead-letter topic, so a page may find no job of this group. */
+/**
+ * Maximum number of reads per page. Groups can share a dead-letter topic, so the reads may find no job of this group.
+ */
 const readsMax = 16
 const recordsPerRead = 500
 

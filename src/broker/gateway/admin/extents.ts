@@ -1,6 +1,6 @@
 /**
- * Offset ranges of partitions and sizes of topics, as reported by their leaders. Without a response from the leader,
- * both are unknown.
+ * Offset ranges of partitions and sizes of topics, as reported by the partition leaders. Both are unknown if the leader
+ * does not respond.
  */
 import { topicIdText } from '../../../base/ids.ts'
 import type { PartitionStore, Storage, Topic } from '../../../engine/api/storage.ts'
@@ -26,8 +26,8 @@ export async function extentsOf(
     const view = views[i] ?? partition
     // Without a lease, this node may have been replaced as the leader.
     const leads = partition.leader === node.nodeId && partition.isReady && (node.isLeased || partition.isIrreplaceable)
-    // Without a response from the leader, the overview returns this node's own replica, which may be far behind or
-    // empty. Use it only if this node leads.
+    // If the leader did not respond, `view` is this node's own replica, which may be far behind or empty. Use that
+    // replica only if this node is the leader.
     if (view !== partition || leads) extents.set(partition, view)
   }
   return extents
@@ -72,8 +72,8 @@ export function sumOf(figures: readonly (number | null)[]): number | null {
 }
 
 /**
- * Sums the segment sizes in the chain, because the leader's disk may lack segments that are on other nodes or in the
- * object store.
+ * Returns the partition's size as the sum over its retained segments in the metadata. The leader's disk usage would
+ * omit segments that are on other nodes or in the object store.
  */
 function bytesOf(view: PartitionView): number {
   const retained = view.segments().filter(({ end }) => end === null || end > view.logStartOffset)

@@ -1,7 +1,7 @@
 /**
- * Resets and deletes groups of every type through the Kafka handlers. A reset has two steps. The preview resolves a
- * target to offsets. The change then commits exactly those offsets, provided that the group's positions have not
- * changed since the preview.
+ * Resets the offsets of groups and deletes groups of every type, through the Kafka handlers. A reset has two steps. The
+ * preview resolves a target, such as a time, to offsets. The reset then commits exactly those offsets, provided that
+ * the group's positions have not changed since the preview.
  */
 import { topicIdText } from '../../../base/ids.ts'
 import { apis } from '../../../wire/api-keys.ts'

@@ -1,6 +1,6 @@
 /**
- * Caches group lags per caller, so that a polling page does not query hundreds of groups each time. A request without
- * `acceptsRecent` queries all groups, which also refreshes the cache for the caller's later polls.
+ * Caches group lags per caller, so that a console page that polls does not query hundreds of groups each time. A
+ * request without `acceptsRecent` queries all groups, which also refreshes the cache for the caller's later polls.
  */
 import { BoundedMap } from '../../../base/bounded-map.ts'
 import type { ListedGroup } from '../../../coordinator/groups/model/requests.ts'

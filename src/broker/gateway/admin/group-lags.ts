@@ -38,7 +38,7 @@ export const positionsMax = 10_000
 const lookupsMax = 500
 const groupsAtOnce = 16
 const groupsPerPause = 50
-/** Time limit for collecting the reports. Groups that have not been reported by then are shown as unknown. */
+/** Time limit for querying the groups' coordinators. Groups without a response by then are shown with unknown lag. */
 const listMsMax = 3_000
 const leaderWaitMs = 1_500
 

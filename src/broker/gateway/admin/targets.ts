@@ -1,4 +1,7 @@
-/** Turns a target such as "latest" or a time into an offset of each partition, for the previews of a trim and of a reset. */
+/**
+ * Resolves a target, such as "latest" or a time, to an offset in each partition. Used to preview a deletion of records
+ * (a trim) or a reset of a group's offsets.
+ */
 import type { PartitionStore, Topic } from '../../../engine/api/storage.ts'
 import type { RequestContext } from '../../request/context.ts'
 import { type ExactQuery, listedOffsets } from '../offsets.ts'
@@ -19,7 +22,7 @@ export interface TargetQuery {
   /** The partitions to resolve; all if omitted. */
   readonly indexes?: readonly number[] | undefined
   readonly target: Target
-  /** The offsets that a shift is relative to, by partition. A shift skips partitions without a position. */
+  /** For a target that shifts offsets: the group's current offset by partition. Partitions without one are skipped. */
   readonly positions?: ReadonlyMap<number, number> | undefined
 }
 

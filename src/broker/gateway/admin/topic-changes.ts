@@ -1,6 +1,6 @@
 /**
- * Creates, grows, trims and deletes topics through the Kafka handlers. A change never affects a recreated topic with
- * the same name.
+ * Creates and deletes topics, adds partitions and deletes records (a trim), through the Kafka handlers. A change never
+ * affects a recreated topic with the same name.
  */
 import { topicIdText } from '../../../base/ids.ts'
 import { apis } from '../../../wire/api-keys.ts'
@@ -58,8 +58,8 @@ export async function previewTrim(
 }
 
 /**
- * Deletes the records below each cut. All cuts are validated first, so only a leader failure can leave the trim
- * incomplete.
+ * Deletes the records below the given offset of each partition in `cuts`. All offsets are validated first, so only a
+ * leader failure can leave the deletion incomplete.
  */
 export async function trimTopic(context: RequestContext, seen: SeenTopic, cuts: readonly Cut[]): Promise<Done> {
   const find = () => trimmable(topicFor(context, accessRules.deleteRecords, seen))

@@ -1,7 +1,7 @@
 /**
- * Describes and changes a topic's configs. A change includes the values that the caller last saw, and they are compared
- * as part of the update that is conditional on the topic's version. So if two callers change the same config, the
- * second is refused, whichever nodes they use.
+ * Describes and changes a topic's configs. A change includes the values that the caller last saw. These are compared
+ * with the current values inside an update that is conditional on the topic's version. So if two callers change the
+ * same config, the second is refused, whichever nodes they use.
  */
 import { topicIdText } from '../../../base/ids.ts'
 import { topicDefinition } from '../../../config/configs.ts'

@@ -72,7 +72,7 @@ export const topicDetails = object({
   groupsComplete,
   /** The operations that the caller's ACLs allow. */
   may: object({ produce: boolean(), addPartitions: boolean(), delete: boolean() }),
-  /** False for a topic that is only compacted, and for internal ones. */
+  /** Whether records can be deleted by offset. False for internal topics, and for `cleanup.policy=compact` alone. */
   trimmable: boolean(),
 })
 
@@ -129,7 +129,7 @@ export const configChange = object({
 
 export type Target =
   | { readonly to: 'earliest' | 'latest' }
-  /** A time in ms since 1970, an offset, or a number of records. */
+  /** `value` is a time in ms since 1970, an offset, or the number of records to shift by. */
   | { readonly to: 'time' | 'offset' | 'shift'; readonly value: number }
 
 export const range = { start: integer(), end: integer() }
@@ -147,7 +147,7 @@ export const move = {
   topicId: string(),
   partition: integer(),
   /**
-   * The position at the time of the preview, or null if the group had none. The move is refused if the position has
+   * The group's offset at the time of the preview, or null if it had none. The reset is refused if that offset has
    * changed.
    */
   from: count('Null where the group has no position.'),

@@ -3,7 +3,7 @@
  * finds nothing returns an empty page with an advanced cursor. The client requests the next page to continue, and
  * cancels simply by stopping.
  *
- * The merge is lazy. Each partition has a current time: the timestamp of its next selected record, or else the time up
+ * The merge is lazy. Each partition has a current time: the timestamp of its next matching record, or else the time up
  * to which it was scanned. The partition that comes first by that time either supplies its record or is scanned
  * further. A partition with nothing for this page is therefore read little or not at all.
  */
@@ -24,12 +24,13 @@ const pagePartitionsMax = 1_000
 /** Time limit of a page. When it expires, the page has the records found so far. */
 const pageMs = 250
 /**
- * Time limit for the partitions' first scan steps. It is longer, because the merge cannot know the next record before
- * these steps.
+ * Time limit for the first read of the partitions. It is longer than `pageMs`, because the merge cannot know which
+ * record comes next until those reads are done.
  */
 const firstStepsMsMax = 5_000
 /**
- * Byte budget of a page, shared by all partitions. It bounds their first reads and the records that wait to be merged.
+ * Byte budget of a page, shared by all partitions. It bounds each partition's first read, and the records that wait to
+ * be merged.
  */
 const pageBytes = 4 << 20
 const previewBytes = 1_024
@@ -45,9 +46,9 @@ export interface PageRequest {
 interface Lane {
   readonly place: PartitionPosition
   readonly scan: PartitionScan
-  /** Selected records that are not on the page yet, in reverse order: the next one is last. */
+  /** Matching records that are not on the page yet, in reverse order: the next one is last. */
   waiting: (RecordPreview | UnreadableBatch)[]
-  /** Time bound of the unscanned records: in the page's order, none of them comes before it. */
+  /** Timestamp up to which this partition was scanned. In the page's order, no unscanned record comes before it. */
   boundMs: number
   hasStepped: boolean
   /** Number of records that this partition's scan has compared with the filter. */
@@ -146,7 +147,7 @@ class RecordPageMerger {
       else if (mustEnd(lane.hasStepped ? untilMs : beganMs + firstStepsMsMax)) break
       else if (lane.hasStepped) await this.#step(lane)
       else {
-        // Unread partitions with the same time bound are all needed, so they are read concurrently.
+        // The merge needs the first read of every unread partition with the same `boundMs`, so read them concurrently.
         const { boundMs } = lane
         const equals = this.#lanes.filter(other => isOpen(other) && !other.hasStepped && other.boundMs === boundMs)
         const some = Number.isFinite(boundMs) ? equals.slice(0, 1) : equals.slice(0, 8 * readsAtOnce)
@@ -207,8 +208,8 @@ class RecordPageMerger {
 const isOpen = ({ place, scan, waiting }: Lane) => place.problem === null && (waiting.length > 0 || !scan.isDone)
 
 /**
- * Returns the maximum timestamp of the segment before `position`, from the metadata. This avoids reading partitions
- * without recent records.
+ * Returns the maximum timestamp of the last segment that begins before `position`, from the metadata. With this bound,
+ * a newest-first page need not read partitions without recent records.
  */
 function newestBefore({ view }: PartitionPosition, position: number): number {
   const { maxTimestamp = -1 } = view.segments().findLast(({ base }) => base < position) ?? {}

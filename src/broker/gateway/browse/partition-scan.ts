@@ -28,7 +28,7 @@ export class PartitionScan {
   readonly #end: number
   #start: number
   #position: number
-  /** Bytes to read per step. It grows as long as steps consume everything they read. */
+  /** Bytes to read per scan step. The value grows after each step that scans all the records that it read. */
   #stepBytes: number
   #offsetsPerByte: number
 
@@ -51,7 +51,10 @@ export class PartitionScan {
     return this.#isBackward ? this.#position <= this.#start : this.#position >= this.#end
   }
 
-  /** Every step without an error advances the position. INVALID_REGULAR_EXPRESSION means that no partition can be searched. */
+  /**
+   * Reads and filters the next range of records. Every step without an error advances the position.
+   * INVALID_REGULAR_EXPRESSION means that the search pattern fails for every partition.
+   */
   async step(step: ScanStep): Promise<Done<{ readonly scanned: Scanned | null }>> {
     const read = await (this.#isBackward ? this.#readBackward() : this.#readForward())
     if (read.error === 'OFFSET_OUT_OF_RANGE') return this.#followTrim(read)

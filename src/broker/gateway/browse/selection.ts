@@ -1,4 +1,4 @@
-/** A client's selection of records in a topic, and the start position that it gives in each partition. */
+/** The records of a topic that a client asks to browse, and the resulting start position in each partition. */
 import { forEachConcurrently } from '../../../base/concurrently.ts'
 import type { PartitionStore, Topic } from '../../../engine/api/storage.ts'
 import type { RecordFilter } from '../../../io/record-scan.ts'
@@ -28,7 +28,7 @@ export interface PartitionPosition {
   range: OffsetRange
   position: number
   /**
-   * Why the partition cannot be read now, or null. If set, `range` and `position` are only this node's best knowledge.
+   * Why the partition cannot be read now, or null. If set, `range` and `position` come from this node and may be stale.
    */
   problem: Refused | null
 }
@@ -64,8 +64,8 @@ export async function placesOf(
   const { from, isNewestFirst } = selection
   const positions = from !== null && 'cursor' in from ? decodeCursor(topic, from.cursor) : null
   if (typeof positions === 'string') return invalid(positions)
-  // A topic can only gain partitions. An older cursor is still valid, and starts at the beginning of the new
-  // partitions.
+  // A topic can only gain partitions. A cursor from before the topic grew is still valid, and starts at the beginning
+  // of the new partitions.
   const fits =
     selection.partitions === null ? (positions?.length ?? 0) <= count : positions?.length === partitions.length
   if (positions !== null && !fits) return invalid('The cursor is of other partitions.')
@@ -98,8 +98,8 @@ async function rangesOf(gateway: Gateway, topic: Topic, partitions: readonly Par
   })
   await forEachConcurrently(Math.min(lookupsAtOnce, places.length), places.entries(), async ([i, place]) => {
     const partition = partitions[i] as PartitionStore
-    // If the view is the local partition object, no other node supplied it. Unless this node is the leader, the leader
-    // did not respond.
+    // Nothing more is needed if another node's leader supplied the view, or if this node leads. Otherwise the leader
+    // did not respond, so request the offset range again.
     if (place.view !== partition || gateway.marksHere(topic, partition) !== null) return
     const marks = await gateway.marks(topic, partition)
     if (marks.error !== 'NONE') place.problem = marks
@@ -109,9 +109,9 @@ async function rangesOf(gateway: Gateway, topic: Topic, partitions: readonly Par
 }
 
 /**
- * Returns the offset of the first record at or after `sinceMs`. The segment index gets within a batch or two of it, and
- * a scan does the rest. ListOffsets is only the fallback: it allows for batch headers that understate their timestamps,
- * and reads five seconds' worth of the log to do so.
+ * Returns the offset of the first record at or after `sinceMs`. The segment index gets within a batch or two of that
+ * record, and a scan does the rest. ListOffsets is only the fallback, because it is slower: it reads five seconds'
+ * worth of the log to allow for batch headers that understate their timestamps.
  */
 async function seek(
   { source, range }: PartitionPosition,

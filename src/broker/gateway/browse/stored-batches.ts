@@ -86,8 +86,8 @@ async function readOnce(
 }
 
 /**
- * Finds the outcome of each transactional batch in `first` by reading ahead to the markers. `atEnd` is the state for a
- * transaction without a marker up to the end of the partition.
+ * Finds the outcome of each transactional batch in `first` by reading ahead to the markers. A transaction that has no
+ * marker up to the end of the partition gets the state `atEnd`.
  */
 async function statesByMarkers(source: BatchSource, first: Read, atEnd: TransactionState) {
   const states = new Map<number, TransactionState>()

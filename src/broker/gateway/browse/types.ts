@@ -31,7 +31,7 @@ export const transaction = oneOf(
   '`unknown` behind an open transaction, if the marker is more than 1 MiB ahead.',
 )
 
-/** The search worker defines the type, and the compiler checks the schema against it. */
+/** A record on a page. The search worker defines this type, and the compiler checks the schema below against it. */
 export type PageRecord = RecordPreview & { readonly partition: number }
 export const record: Schema<PageRecord> = named(
   'RecordPreview',

@@ -52,8 +52,8 @@ export interface ExportSteps {
 }
 
 /**
- * Starts an export of all records that paging from the selection's start would show, up to the partitions' current end
- * offsets. The output is always oldest first.
+ * Starts an export of every record that a client would see by paging through `selection`, up to the partitions' current
+ * end offsets. The output is always oldest first.
  */
 export async function beginExport(
   gateway: Gateway,

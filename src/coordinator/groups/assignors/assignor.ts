@@ -10,7 +10,7 @@ export interface AssignorMember {
   readonly memberId: string
   /** Set for a static member. */
   readonly instanceId?: string | null
-  /** The keys of the subscribed topics. Those without a partition count are ignored. */
+  /** The keys (normally ids) of the subscribed topics. A topic that has no entry in `partitionCounts` is ignored. */
   readonly topics: ReadonlySet<string> | readonly string[]
   /**
    * The member's target assignment from the previous run. It may include partitions that no longer exist or are no
@@ -35,7 +35,10 @@ export function assign(targets: Targets, { memberId }: AssignorMember, topic: st
   target.set(topic, (target.get(topic) ?? new Set<number>()).add(partition))
 }
 
-/** For each topic that has partitions, sorted by key: the ascending indexes in `members` of its subscribers. */
+/**
+ * Maps each topic that has partitions to its subscribers, as ascending indexes into `members`. The map is sorted by
+ * topic key.
+ */
 export function subscribersByTopic(
   members: readonly AssignorMember[],
   partitionCounts: ReadonlyMap<string, number>,

@@ -1,16 +1,21 @@
 /**
- * Places items in bins as evenly as possible, and moves few of those that are placed already. The items of a pool are interchangeable,
- * and each pool may only use certain bins.
+ * The balancing algorithm of the assignors. It places items (usually partitions) in bins (usually members) as evenly as
+ * possible, and moves few of the items that are placed already. A pool is a set of interchangeable items that may only
+ * use certain bins.
  *
- * The search works on counts. Unplaced items go to the lightest bins. Then a heaviest bin passes an item to a bin with at least two
- * fewer, directly or along a path of bins that each pass on an item of another pool. Where no such path exists, the placement is optimal
- * (it is a semi-matching without a cost-reducing path). Only the final counts decide which items move.
+ * The search works on counts. Unplaced items go to the lightest bins. Then a heaviest bin passes an item to a bin with
+ * at least two fewer, directly or along a path of bins that each pass on an item of another pool. Where no such path
+ * exists, the placement is optimal (it is a semi-matching without a cost-reducing path). Only the final counts decide
+ * which items move.
  */
 
 export const unplaced = -1
 
 export interface Pool {
-  /** The bins that the pool may use: at least one, without duplicates. */
+  /**
+   * The bins (usually members) that may receive this pool's items (usually partitions): at least one, without
+   * duplicates.
+   */
   readonly bins: readonly number[]
   /** The current bin of each item: one of `bins`, or `unplaced`. */
   readonly items: readonly number[]
@@ -24,47 +29,50 @@ export interface Balanced {
 }
 
 /**
- * The limit on search steps for each item and each usable bin of a pool. If it is reached, the placement is valid but
- * less even, and the next run improves it further.
+ * Limits the balancing search to this many steps per unit of input (an item, or a bin that a pool may use). At the
+ * limit the assignment is valid but less even, and the next run improves it.
  */
 const stepsPerInputMax = 500
-/** A bin compares at most this many direct receivers before it chooses the best. */
+/**
+ * When an overloaded bin (member) gives away an item (partition), at most this many receiving bins are compared to
+ * choose the best.
+ */
 const receiversComparedMax = 8
 
 interface Bin {
   readonly index: number
   load: number
-  /** Only the shares that have items. */
+  /** This bin's items, grouped by pool. A pool with no items in this bin has no entry. */
   readonly shares: Set<Share>
   /**
-   * No path from this bin leads to a lighter one. Later searches start from bins that are no heavier, so they can skip
-   * it.
+   * True once a search has found no way to move an item from this bin to a lighter bin. Later searches start from bins
+   * that are no heavier, so they skip this bin.
    */
   isSettled: boolean
 }
 
-/** The items of one pool in one bin. */
+/** The items (usually partitions) of one pool of interchangeable items that are in one bin (usually a member). */
 interface Share {
   readonly bin: Bin
   readonly pool: PoolState
   count: number
   /** The items that were in this bin before this run. */
   readonly previous: number[]
-  /** The share's key in the pool's heap: the bin's load when the key was last refreshed. */
+  /** The sort key in `PoolState.heap`: the bin's item count when this key was last refreshed. */
   knownLoad: number
 }
 
 interface PoolState {
   readonly shares: Share[]
-  /** The same shares, as a binary heap by `knownLoad`. */
+  /** The entries of `shares` as a binary min-heap by `knownLoad`, for finding the bin with the fewest items. */
   heap: Share[]
   unplacedItems: number[]
   isSettled: boolean
 }
 
 /**
- * A chain of moves that ends with `giver` giving up an item. Unless its bin is the first of the path, that bin gets an
- * item of another pool in exchange.
+ * A sequence of item moves between bins, which ends with `giver` giving up an item. Each bin on the path except the
+ * first receives an item of another pool in exchange.
  */
 interface Path {
   readonly giver: Share
@@ -79,7 +87,7 @@ export function balance(binCount: number, pools: readonly Pool[]): Balanced {
   const states = pools.map(pool => stateOf(pool, bins))
   const inputSize = pools.reduce((sum, pool) => sum + pool.bins.length + pool.items.length, 0)
   const search = new SearchBudget(inputSize * stepsPerInputMax)
-  // Fill the pools with the fewest bins first, because they have the least choice.
+  // First place the items of the pools that may use the fewest bins, because those items have the least choice.
   for (const pool of states.toSorted((a, b) => a.shares.length - b.shares.length)) search.fill(pool)
   search.level(bins)
   return { placements: states.map((state, pool) => placementOf(state, pools[pool]!.items.length)), steps: search.steps }
@@ -142,8 +150,8 @@ class SearchBudget {
   }
 
   /**
-   * Finds a move directly to a lighter bin. Prefers an item that is moving anyway to one that could stay in its
-   * previous bin.
+   * Finds a single move of an item from `from` to a bin with at least two items fewer. Prefers an item that is being
+   * reassigned anyway to one that could stay in its previous bin.
    */
   #directPath(from: Bin): Path | null {
     let best: { readonly giver: Share; readonly cost: number } | null = null
@@ -158,7 +166,10 @@ class SearchBudget {
     return best === null ? null : { giver: best.giver, before: null }
   }
 
-  /** Breadth-first search over pools. If it finds no path, all bins and pools that it reached are marked as settled. */
+  /**
+   * Searches breadth-first for a sequence of moves from `from` to a lighter bin. If there is none, marks all visited
+   * bins and pools with `isSettled`, so that later searches skip them.
+   */
   #longerPath(from: Bin): Path | null {
     const paths = new Map([...from.shares].map((giver): [PoolState, Path] => [giver.pool, { giver, before: null }]))
     const reached = new Set([from])
@@ -192,9 +203,9 @@ class SearchBudget {
   }
 
   /**
-   * Returns the pool's share in the lightest bin. Heap keys are refreshed only at the top. That is enough: a key is too
-   * high only for a bin that gave up an item while it was the heaviest, and such a bin is never light enough to receive
-   * one.
+   * Returns the pool's entry for the bin with the fewest items. Only the key at the top of the heap is refreshed. That
+   * is enough: a stale key is too high only if its bin gave up an item while it was the heaviest, and such a bin is
+   * never light enough to receive an item.
    */
   #lightest({ heap }: PoolState): Share {
     for (;;) {
@@ -215,8 +226,8 @@ class SearchBudget {
 }
 
 /**
- * Turns the final counts into a bin for each item. Adjacent items are partitions of one topic, so they are spread over
- * bins, both when choosing which items leave a bin and when dealing them out.
+ * Turns the final item counts per bin into a bin for each item. Adjacent items are partitions of one topic, so they are
+ * spread over the bins, both when choosing the items that leave a bin and when placing those items.
  */
 function placementOf({ shares, unplacedItems }: PoolState, itemCount: number): number[] {
   const placement = new Array<number>(itemCount).fill(unplaced)

@@ -17,7 +17,8 @@ export const shareAssignor: Assignor = (members, partitionCounts) => {
     .map(member => ({ member, topics: [...new Set(member.topics)].filter(topic => countOf(topic) > 0).sort() }))
     .filter(({ topics }) => topics.length > 0)
 
-  // In this second step the partitions are the bins, and the members are the items.
+  // Give each member without a partition one to share. For `balance`, the partitions are now the bins and the members
+  // are the items.
   const partitions: { readonly topic: string; readonly partition: number }[] = []
   const binsByTopic = new Map<string, number[]>()
   for (const topic of new Set(idle.flatMap(({ topics }) => topics))) {

@@ -11,7 +11,10 @@ const cachedMax = 64
 /** An LRU cache, least recently used first. */
 const cache = new Map<string, TopicPattern>()
 
-/** Compiles a pattern, with caching. Call it whenever the pattern is needed, and do not keep the result. */
+/**
+ * Compiles a subscription's topic pattern, or returns it from a bounded cache. Callers should call this each time
+ * rather than keep the result.
+ */
 export function topicPattern(source: string): TopicPattern {
   const pattern = cache.get(source) ?? compile(source)
   if (source.length > namePatternCharsMax) return pattern

@@ -17,7 +17,7 @@ export const uniformAssignor: Assignor = (unsorted, partitionCounts) => {
   const members = unsorted.toSorted((a, b) => compareText(a.memberId, b.memberId))
   const subscribers = subscribersByTopic(members, partitionCounts)
   const owners = previousOwners(members, subscribers, partitionCounts)
-  // The partitions of topics with the same subscribers are interchangeable.
+  // Pool the topics that have the same subscribers, because their partitions are interchangeable for balancing.
   const pools = [...Map.groupBy(subscribers.keys(), topic => subscribers.get(topic)!.join()).values()]
   const { placements } = balance(
     members.length,
@@ -36,8 +36,8 @@ export const uniformAssignor: Assignor = (unsorted, partitionCounts) => {
 }
 
 /**
- * For each topic and partition, the index of the subscriber that previously had it. If several had it, as in share
- * groups, the one that had the fewest partitions.
+ * Returns each partition's previous owner, as an index into `members`, by topic. If a partition had several owners, as
+ * in share groups, the owner that had the fewest partitions is chosen.
  */
 function previousOwners(
   members: readonly AssignorMember[],

@@ -23,11 +23,11 @@ export function applyRecord(group: Group, record: GroupRecord, producer: Produce
   }
   switch (record.of) {
     case 'group':
-      // If the group has a `membership`, a generation record is a late write from before the classic group changed its
-      // type, and is ignored.
+      // `membership` is set for a non-classic group. A classic generation record is then a late write from before the
+      // group changed its type, and is ignored.
       if (group.membership === null || record.value === null) group.stored = record.value
       return
-    // The membership that wrote the record applies it.
+    // A non-classic group's record. It is applied by the `Membership` object that wrote it, not here.
     case 'kind':
       return
     case 'offset':
@@ -71,7 +71,7 @@ export function isUnstable(group: Group, topic: string, partition: number): bool
   return false
 }
 
-/** The records of all staged offsets, by producer. */
+/** Returns the `__consumer_offsets` records for the offsets of open transactions, grouped by producer. */
 export function stagedOf(group: Group): Staged<GroupRecord>[] {
   return Array.from(group.staged, ([producerId, { producerEpoch, offsets }]) => ({
     producer: { producerId, producerEpoch },
@@ -80,7 +80,8 @@ export function stagedOf(group: Group): Staged<GroupRecord>[] {
 }
 
 /**
- * The records of the group's live state, other than staged offsets. They are all that the log must keep for this group.
+ * Returns the records that `__consumer_offsets` must keep for this group: its current state, except the offsets of open
+ * transactions.
  */
 export function recordsOf(group: Group): GroupRecord[] {
   const { groupId } = group

@@ -39,7 +39,7 @@ import type {
 
 export type { Moment }
 
-/** The driver's id for a request. The core only returns it with the response. */
+/** The id that the driver gives a client request. The group's state machine only echoes it in the response. */
 export type RequestNumber = number
 
 export type GroupEvent = { readonly at: Moment } & (
@@ -58,7 +58,8 @@ export type GroupEvent = { readonly at: Moment } & (
     }
   | { readonly do: 'leave'; readonly request: RequestNumber; readonly leave: LeaveRequest }
   /**
-   * A request for a non-classic group type. `create` is null unless the request may create a membership of that type.
+   * A request for a non-classic group (consumer, share or streams). `create` builds the state of that group type. It is
+   * null unless the request may create such a group.
    */
   | {
       readonly do: 'ask'
@@ -76,17 +77,22 @@ export type GroupEvent = { readonly at: Moment } & (
     }
   /** Deletes the offsets of this topic id. Offsets of a recreated topic with the same name stay. */
   | { readonly do: 'topicDeleted'; readonly topic: string; readonly topicId: TopicId }
-  /** The whole log has been applied (`applyRecord`). The members' sessions restart. */
+  /**
+   * The coordinator has replayed the whole `__consumer_offsets` partition (`applyRecord`). The members' session
+   * timeouts restart.
+   */
   | { readonly do: 'loaded' }
   /**
-   * A transaction's marker is durable. The driver sends this after the results of all earlier writes in the log, and
-   * before those of any later one.
+   * A transaction's marker is durable. The driver sends this event after the results of all writes that precede the
+   * marker in the log, and before the results of later writes.
    */
   | { readonly do: 'transactionEnded'; readonly producerId: number; readonly isCommit: boolean }
   | { readonly do: 'written'; readonly write: number; readonly error: KafkaErrorName }
   /** Handles the session and rebalance timeouts that are due. */
   | { readonly do: 'time' }
-  /** Deletes offsets that are past their retention, and an empty group with its last offset (KIP-211). */
+  /**
+   * Deletes offsets that are past their retention. An empty group is deleted together with its last offset (KIP-211).
+   */
   | { readonly do: 'expire' }
   /** The node is stopping, or another node has become the coordinator. All pending and future requests get `error`. */
   | { readonly do: 'close'; readonly error: KafkaErrorName }
@@ -115,7 +121,7 @@ export type GroupEffect =
       readonly do: 'write'
       readonly write: number
       readonly records: readonly GroupRecord[]
-      /** The producer in whose transaction the records are staged. Null outside a transaction. */
+      /** The transactional producer whose transaction these records belong to. Null outside a transaction. */
       readonly producer: ProducerIdentity | null
     }
   | { readonly do: 'tell'; readonly news: GroupNews }

@@ -9,7 +9,10 @@ import { isInternalGroup } from '../model/internal-groups.ts'
 import { eachOffset } from './durable.ts'
 import type { Group } from './state.ts'
 
-/** The wall-clock time at which `expire` next has work to do. Null if it has none in the group's current state. */
+/**
+ * Returns the wall-clock time at which the next offset, or the group itself, expires. Null if nothing can expire in the
+ * group's current state.
+ */
 export function nextExpiryMs(group: Group): number | null {
   let next = Number.POSITIVE_INFINITY
   if (mayExpireGroup(group) && group.offsets.size === 0) next = group.stateSinceMs
@@ -24,7 +27,10 @@ export function expiryMs(group: Group, topic: string, value: CommittedOffset): n
   return value.expireMs >= 0 ? value.expireMs : sinceMs + group.settings.offsetsRetentionMs
 }
 
-/** The time from which the offset's retention counts, or null if it is not counting. */
+/**
+ * Returns the time at which the offset's retention period began, or null if the offset cannot expire in the group's
+ * current state.
+ */
 function keptSinceMs(group: Group, value: CommittedOffset): number | null {
   if (isInternalGroup(group.groupId)) return null
   if (group.membership !== null) return group.membership.retainedSinceMs(value.commitMs)
@@ -34,7 +40,7 @@ function keptSinceMs(group: Group, value: CommittedOffset): number | null {
   return group.state === 'Stable' && knowsTopics ? value.commitMs : null
 }
 
-/** The protocol type whose subscriptions the broker reads. */
+/** The protocol type of consumers. The broker parses member subscriptions only in groups of this type. */
 export const consumerProtocol = 'consumer'
 
 /**

@@ -39,7 +39,10 @@ export function stepGroup(group: Group, event: GroupEvent): GroupEffect[] {
   return context.effects
 }
 
-/** The monotonic time at which `time` next has work to do. Null if it has none in the group's current state. */
+/**
+ * Returns the monotonic time of the group's next timeout, at which the driver must send the `time` event. Null if no
+ * timeout is pending.
+ */
 export function nextDeadlineMs(group: Group): number | null {
   const { membership } = group
   if (membership !== null) return group.state === 'Dead' || group.closed !== null ? null : membership.nextDeadlineMs()

@@ -64,8 +64,8 @@ export function join(context: StepContext, request: RequestNumber, asked: JoinRe
 }
 
 /**
- * During a rebalance only the members that have rejoined count towards the limit. A group that is too large because the
- * limit was lowered thus drops the members that join last.
+ * Whether `group.max.size` lets the member join. During a rebalance only the members that have rejoined count. So if
+ * the limit was lowered below the group's size, the members that rejoin last are dropped.
  */
 function hasRoomFor(group: Group, memberId: string): boolean {
   const { membersMax } = group.settings
@@ -133,8 +133,8 @@ function addMember(context: StepContext, request: RequestNumber, asked: JoinRequ
   putMember(group, member, asked.protocolType)
   reportNews(context, { of: 'joined', member: nameOf(member) })
   awaitJoin(context, member, request)
-  // A new member cannot heartbeat while its join is pending, so it gets a separate timeout. It needs one, because its
-  // client may have given up and joined again under another id.
+  // A new member cannot heartbeat while its JoinGroup is pending, so a separate timeout replaces its session timeout.
+  // Some timeout is needed, because the client may have given up and joined again under another id.
   endSessionAt(group, member, at.monotonicMs + group.settings.newMemberJoinMaxMs)
   rebalance(context)
 }
@@ -202,8 +202,8 @@ function replaceStatic(
 }
 
 /**
- * The static member's new id is durable, so its join is completed. If a rebalance began meanwhile, the member counts as
- * joined, and that rebalance responds instead.
+ * Responds to a static member's JoinGroup once its new member id is durable. If a rebalance began meanwhile, the member
+ * counts as joined, and gets its response from that rebalance instead.
  */
 export function staticMemberStored(context: StepContext, then: StaticMemberWrite): void {
   const { group } = context
@@ -218,15 +218,18 @@ export function staticMemberStored(context: StepContext, then: StaticMemberWrite
     protocolType: group.protocolType,
     protocol: group.protocol,
     memberId: then.memberId,
-    // A leader whose client cannot be told to skip the assignment must not learn that it is the leader, because no
-    // assignment is needed (KIP-814).
+    // If the JoinGroup version has no `skipAssignment`, report the former leader id. A restarted leader then does not
+    // see itself as leader, and does not compute a needless assignment (KIP-814).
     leader: (then.skipsAssignment ? group.leader : then.formerLeader) ?? '',
     skipAssignment: then.skipsAssignment && isLeader,
     members: then.skipsAssignment && isLeader ? membersForLeader(group) : [],
   })
 }
 
-/** The write failed, so the static member reverts to its previous member id, which is the one in the log. */
+/**
+ * Called if a static member's new member id could not be written. The member reverts to its previous id, which is the
+ * one in the log.
+ */
 export function staticMemberFailed(context: StepContext, then: StaticMemberWrite, error: KafkaErrorName) {
   const { group } = context
   const member = group.members.get(then.memberId)
@@ -238,7 +241,10 @@ export function staticMemberFailed(context: StepContext, then: StaticMemberWrite
   touch(context, then.former)
 }
 
-/** Whether the join is still pending in a stable group. Any completed rebalance would have responded to it. */
+/**
+ * Whether the static member's JoinGroup is still pending and the group is still stable. Any completed rebalance would
+ * have responded to that request.
+ */
 function isStillHeld(group: Group, then: StaticMemberWrite): boolean {
   return group.state === 'Stable' && group.members.get(then.memberId)?.joining === then.request
 }

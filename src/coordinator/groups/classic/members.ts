@@ -78,8 +78,9 @@ export function removeMember(group: Group, member: Member): void {
 }
 
 /**
- * Replaces a static member with a new one under a new member id. The new member inherits the leadership and the duty to
- * sync. The former member's pending requests are fenced: if two clients use one instance id, the newer one wins.
+ * Replaces a static member with its new incarnation, which has a new member id. The new member inherits the group
+ * leadership, and must send SyncGroup if the former had yet to. The former member's pending requests get
+ * FENCED_INSTANCE_ID: if two clients use one instance id, the newer one wins.
  */
 export function replaceMember(context: StepContext, former: Member, member: Member): void {
   const { group } = context
@@ -121,7 +122,10 @@ export function forgetPending(group: Group, memberId: string): boolean {
   return wasThere
 }
 
-/** Whether the join's data exceeds the limit for one member, or would push the group over its limit. */
+/**
+ * Whether the JoinGroup's ids and protocol metadata exceed the size limit for one member, or would push the group over
+ * its size limit.
+ */
 export function isTooLarge(group: Group, join: JoinRequest): boolean {
   const { memberBytesMax, groupBytesMax } = group.settings
   const bytes = bytesOf(join)

@@ -50,9 +50,9 @@ function commitError(group: Group, asked: CommitRequest): KafkaErrorName {
 }
 
 /**
- * Validates a TxnOffsetCommit. A request without a member identity may stage offsets in any group; before version 3 it
- * cannot carry one. A request with an identity must come from a member of the current generation (KIP-447). A rebalance
- * in progress does not matter, because no other member gets its partitions before the next generation.
+ * Validates a TxnOffsetCommit. A request without a member id, as all are before version 3, may commit to any group. A
+ * request that identifies a member must come from the current generation (KIP-447). A rebalance in progress does not
+ * matter, because the member's partitions are not reassigned before the next generation.
  */
 function stagingError(group: Group, asked: CommitRequest): KafkaErrorName {
   const { generation, memberId, instanceId } = asked
@@ -164,8 +164,9 @@ export function hasStoredGeneration(group: Group): boolean {
 }
 
 /**
- * Completes a group's deletion once it is durable. Pending member ids become invalid. If transactions have staged
- * offsets, or committed some while the deletion was being written, a new empty group starts with those offsets.
+ * Completes a group's deletion once the tombstones are durable. Pending member ids become invalid. If open transactions
+ * hold offsets for the group, or a transaction committed offsets during the deletion, a new empty group starts with
+ * those offsets.
  */
 export function onGroupDeleted(group: Group): void {
   group.membership = null
@@ -212,8 +213,8 @@ function tombstone(group: Group, { topic, partition }: TopicPartition): GroupRec
 type Keys = Map<string, Set<number>>
 
 /**
- * The partitions that have an offset or a write in flight. A tombstone for such a partition is appended after that
- * write.
+ * Returns the partitions that have a committed offset, or an offset write in flight. The latter can be deleted too,
+ * because the tombstone is appended after that write.
  */
 function heldKeys(group: Group): Keys {
   const keys = keysUnderWay(group)

@@ -1,14 +1,15 @@
 /**
- * Handles groups of a non-classic type (`model/membership.ts`): their requests, and changes of a group's type. The
- * classic state of such a group is that of a group that no member has joined.
+ * Handles requests to non-classic groups (consumer, share, streams; see `model/membership.ts`), and changes of a
+ * group's type. The classic fields of such a group look as if no member had ever joined.
  *
  * A change of type writes the new type's records and the old type's tombstones, and waits for neither. Whichever of
- * them reach the log, a load uses the type of the last record that is not a tombstone.
+ * them reach the log, a coordinator that loads it uses the type of the last record that is not a tombstone.
  *
  * A half-written conversion of a group with members would be unsafe, because their partitions would seem unassigned. So
- * a type that can inherit members begins with a single write: the stored classic generation, its own records, and then
- * the generation's tombstone. A load that finds no tombstone drops the new records. The leading generation record drops
- * the records of any earlier attempt. No member is sent an assignment before that write is durable.
+ * a conversion that keeps the members begins with a single write: the stored classic generation, the new type's
+ * records, and then the generation's tombstone. A load that finds no tombstone drops the new records. The leading
+ * generation record drops the records of any earlier attempt. No member is sent an assignment before that write is
+ * durable.
  */
 import { invariant } from '../../../base/invariant.ts'
 import type { GroupRecord, KindRecord } from '../model/group-record.ts'
@@ -84,8 +85,8 @@ export function dispatchToMembership(context: StepContext, asked: Extract<GroupE
 }
 
 /**
- * Passes the classic group's members, if any, to a new membership. Returns why the membership cannot take over the
- * group, or null. Does not change the group itself.
+ * Prepares a change of the group's type: copies the classic members, if any, into `membership`, the state of the new
+ * type. Returns why the group cannot be converted, or null. Does not change `group` itself.
  */
 export function takeOver(context: StepContext, membership: Membership): string | null {
   const { group } = context
@@ -106,8 +107,8 @@ export function takeOver(context: StepContext, membership: Membership): string |
 }
 
 /**
- * Removes the classic members. Those with pending requests get REBALANCE_IN_PROGRESS and rejoin, which then reaches the
- * new membership.
+ * Removes the members from the classic state after the group has changed type. Their pending requests get
+ * REBALANCE_IN_PROGRESS, so they rejoin the converted group.
  */
 function handOverMembers(context: StepContext): void {
   const { group } = context
@@ -155,8 +156,8 @@ export function joinOtherKind(
   join(context, asked.request, asked.join, asked.uuid)
   if (group.members.size === 0 && group.pending.size === 0) return
   group.membership = null
-  // Without this record the group would load as a simple group after a crash, and its offsets would expire by their
-  // commit time.
+  // Store an empty classic generation. Otherwise, after a crash, the group would load as a simple (offsets-only) group,
+  // and its offsets would expire by their commit time.
   write(context, [{ of: 'group', groupId: group.groupId, value: empty }], nothing)
   removeRecords(context, former)
 }
@@ -204,7 +205,10 @@ function removeRecords(context: StepContext, former: Membership): void {
   if (tombstones.length > 0) write(context, tombstones, nothing)
 }
 
-/** With `isUnconfirmed`, the stored classic generation is kept until its tombstone is durable. */
+/**
+ * Switches the group to the non-classic type of `membership`, and clears its classic state. With `isUnconfirmed`, the
+ * stored classic generation is kept until its tombstone is durable.
+ */
 function adopt(group: Group, membership: Membership, isUnconfirmed: boolean): void {
   for (const memberId of group.pending.keys()) forgetPending(group, memberId)
   group.membership = membership

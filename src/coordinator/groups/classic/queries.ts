@@ -8,8 +8,8 @@ import type { Group, Member } from './state.ts'
 import { exists } from './state.ts'
 
 /**
- * Member metadata is returned only for a stable group, because before that no protocol has been settled that it could
- * belong to.
+ * DescribeGroups. Member metadata is returned only for a stable group, because the metadata belongs to a protocol, and
+ * until then the group's protocol is not settled.
  */
 export function describe(group: Group): DescribedGroup {
   if (!exists(group)) return describeMissing(group.groupId)

@@ -11,8 +11,8 @@ import type { Group, JoinTimer } from './state.ts'
 import { finishSync, reportNews, respondWithGeneration, type StepContext, takeJoin, touch } from './step-context.ts'
 
 /**
- * The minimum delay before checking again whether a member has joined, so that rebalance timeouts of zero do not cause
- * a busy loop.
+ * If no member has rejoined by the rebalance timeout, the group waits at least this long before it checks again, so
+ * that a timeout of zero does not cause a busy loop.
  */
 const postponeMinMs = 1_000
 
@@ -44,7 +44,10 @@ function initialTimer(group: Group, nowMs: number): JoinTimer {
   return { endMs: nowMs + delayMs, initial: { delayMs, remainingMs } }
 }
 
-/** An initial rebalance waits out its delay even if all known members have joined. */
+/**
+ * Completes the join phase if all members have joined. The first rebalance of an empty group is not completed here: it
+ * waits out `group.initial.rebalance.delay.ms`.
+ */
 export function completeIfAllJoined(context: StepContext): void {
   const { group } = context
   if (group.state !== 'PreparingRebalance' || group.stateBefore === 'Empty') return
@@ -52,15 +55,16 @@ export function completeIfAllJoined(context: StepContext): void {
 }
 
 /**
- * Called when an awaited member has timed out. If all others have joined, the rebalance completes, even an initial one.
+ * Called when a member that the rebalance was waiting for has timed out. If all others have joined, the join phase
+ * completes, even during the initial rebalance delay.
  */
 export function completeWithoutMissing(context: StepContext): void {
   if (context.group.state === 'PreparingRebalance' && allJoined(context.group)) completeJoin(context)
 }
 
 /**
- * The join timeout has expired. The join phase completes, unless this is an initial rebalance that a new member has
- * extended.
+ * Called when the join phase's timer expires. Completes the phase, unless a new member joined during the initial
+ * rebalance delay, which extends that delay.
  */
 export function onJoinTimer(context: StepContext): void {
   const { group, at } = context
@@ -100,8 +104,8 @@ function completeJoin(context: StepContext): void {
 }
 
 /**
- * The leader must be a member that has joined: the current leader if it has, otherwise the first that has. Returns
- * false if none has.
+ * Keeps the group leader if it has rejoined, and otherwise elects the first member that has. Returns false if no member
+ * has rejoined.
  */
 function electJoinedLeader(group: Group): boolean {
   if (group.leader !== null && group.members.get(group.leader)?.joining !== null) return true
@@ -177,7 +181,8 @@ export function stabilize(context: StepContext, assignments: ReadonlyMap<string,
   group.assigning = false
   for (const member of group.members.values()) {
     assignTo(group, member, assignments.get(member.memberId) ?? noAssignment)
-    // Restart the session: it may have expired while the SyncGroup was pending, which does not remove the member.
+    // Restart the session timeout. It may have passed while the SyncGroup was pending, because a member with a pending
+    // request is not expired.
     if (finishSync(context, member, 'NONE')) touch(context, member)
   }
   transition(context, 'Stable')

@@ -35,7 +35,8 @@ export function endSessions(context: StepContext): void {
 
 function endSession(context: StepContext, member: Member): void {
   const { group, at } = context
-  // Handling an earlier expiry may have removed this member, or restarted its session with a new generation.
+  // While handling another member's expiry, the group may have removed this member, or started a new generation and so
+  // restarted its session.
   if (group.members.get(member.memberId) !== member) return
   if (member.sessionEndMs > at.monotonicMs) return
   // A member with a pending request counts as alive, and its session restarts with the response. That does not apply to
@@ -72,7 +73,10 @@ export function leave(context: StepContext, request: RequestNumber, asked: Leave
   if (members.some(({ error }) => error === 'NONE')) goOnAfterLeave(context)
 }
 
-/** An operator may identify a static member by its instance id alone. */
+/**
+ * Removes one member that a LeaveGroup request lists. An operator may identify a static member by its instance id
+ * alone.
+ */
 function removeOne(
   context: StepContext,
   memberId: string,

@@ -33,8 +33,8 @@ export interface GroupSettings {
   /** `offset.metadata.max.bytes`, counted in UTF-16 code units as in Kafka. */
   readonly offsetMetadataMax: number
   /**
-   * How long a new member's first join may stay pending. It has no session yet that could show whether it is alive.
-   * Kafka uses 5 minutes.
+   * How long a new member's first JoinGroup may stay pending. The member has no session yet that could show whether it
+   * is alive. Kafka uses 5 minutes.
    */
   readonly newMemberJoinMaxMs: number
   /**
@@ -90,7 +90,8 @@ export interface JoinTimer {
 export interface PendingWrite {
   readonly records: readonly GroupRecord[]
   /**
-   * The producer in whose transaction the write is staged. If null, the write takes effect as soon as it is durable.
+   * The transactional producer of this write, which then takes effect only when the transaction commits. If null, the
+   * write takes effect as soon as it is durable.
    */
   readonly producer: ProducerIdentity | null
   readonly then: AfterWrite
@@ -120,7 +121,7 @@ export type AfterWrite =
       readonly memberId: string
       readonly request: RequestNumber
       readonly skipsAssignment: boolean
-      /** Restored if the write fails. */
+      /** The member as it was under its previous id. It is restored if the write fails. */
       readonly former: Member
       readonly formerLeader: string | null
     }
@@ -136,8 +137,8 @@ export type AfterWrite =
 export type Offsets = Map<string, Map<number, CommittedOffset>>
 
 /**
- * The offsets that a transaction will commit if it commits. Only its marker removes them. Deletion and expiry do not
- * affect them.
+ * The offsets of one producer's open transaction. Only the transaction's marker removes them. Deletion and expiry do
+ * not affect them.
  */
 export interface StagedOffsets {
   producerEpoch: number
@@ -147,9 +148,15 @@ export interface StagedOffsets {
 export interface Group {
   readonly groupId: string
   settings: GroupSettings
-  /** Null for a classic group. Otherwise `state` is Empty, or Dead while the group is being deleted. */
+  /**
+   * The state of a consumer, share or streams group. Null for a classic group. If set, `state` is Empty, or Dead while
+   * the group is being deleted.
+   */
   membership: Membership | null
-  /** The membership that is replacing the classic group, until its first write is durable (`other-kinds.ts`). */
+  /**
+   * While a classic group converts to another type: the new type's state, until its first write is durable
+   * (`other-kinds.ts`).
+   */
   converting: Membership | null
   state: ClassicState
   /** The state before `state`. A rebalance that starts from Empty is an initial one. */
@@ -185,7 +192,7 @@ export interface Group {
    */
   subscribed: ReadonlySet<string> | null
   joinTimer: JoinTimer | null
-  /** When the members still in `unsynced` are removed. */
+  /** The deadline for SyncGroup. Members that have not sent it by then are removed. */
   syncEndMs: number | null
   /** Whether the leader's assignment for this generation is being written. A second assignment is ignored meanwhile. */
   assigning: boolean
@@ -245,7 +252,8 @@ export function newGroup(groupId: string, settings: GroupSettings, nowMs: number
 }
 
 /**
- * The memory overhead of a group, a member and a pending id, beyond their own data. With many small ones, it dominates.
+ * The estimated memory overhead of a group, a member and a pending member id, beyond their own data. With many small
+ * groups or members, this overhead dominates.
  */
 const groupOverheadBytes = 4_096
 const memberOverheadBytes = 2_048

@@ -88,8 +88,8 @@ function areTooLarge(group: Group, assignments: ReadonlyMap<string, Buffer>): bo
 type AssignmentWrite = Extract<AfterWrite, { of: 'assignment' }>
 
 /**
- * If another rebalance began meanwhile, the written assignment belongs to an old generation, and no member waits for
- * it.
+ * Called when the leader's assignment is durable, and makes the group stable. If another rebalance began meanwhile, the
+ * assignment belongs to an old generation and is ignored.
  */
 export function assignmentStored(context: StepContext, then: AssignmentWrite): void {
   if (isAwaited(context.group, then)) stabilize(context, then.assignments)

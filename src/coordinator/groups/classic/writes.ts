@@ -97,7 +97,7 @@ function failed(context: StepContext, then: AfterWrite, error: KafkaErrorName): 
 
 /**
  * Fails the request that waits for a write which will not complete. JoinGroup and SyncGroup are not failed here,
- * because they are tracked on the members.
+ * because each `Member` tracks its own pending requests.
  */
 export function refuse(context: StepContext, then: AfterWrite, error: KafkaErrorName): void {
   switch (then.of) {
@@ -130,9 +130,9 @@ export function refuse(context: StepContext, then: AfterWrite, error: KafkaError
 const fencing: ReadonlySet<KafkaErrorName> = new Set(['INVALID_PRODUCER_EPOCH', 'PRODUCER_FENCED', 'INVALID_TXN_STATE'])
 
 /**
- * Maps a write error by what the client should do. COORDINATOR_NOT_AVAILABLE makes it retry, which also suits a full
- * disk, since an operator will fix that. NOT_COORDINATOR makes it find the new coordinator. UNKNOWN_SERVER_ERROR makes
- * it give up, because a write that is too large will stay so.
+ * Maps an error from writing to `__consumer_offsets` to the error for the client. COORDINATOR_NOT_AVAILABLE makes the
+ * client retry, which also suits a full disk, since an operator will fix that. NOT_COORDINATOR makes it find the new
+ * coordinator. UNKNOWN_SERVER_ERROR makes it give up on a write that is too large.
  */
 function forClient(error: KafkaErrorName): KafkaErrorName {
   if (fencing.has(error)) return error

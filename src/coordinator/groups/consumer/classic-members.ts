@@ -41,7 +41,7 @@ import { type ClassicSubscription, encodeSubscription, readAssignment, readSubsc
 import type { ConsumerDetails } from './member.ts'
 import type { Subscriptions, Topics } from './subscriptions.ts'
 
-/** What classic members need of `ConsumerProtocol`, which creates them. */
+/** The part of `ConsumerProtocol` that `ClassicConsumers` uses. `ConsumerProtocol` creates that object. */
 interface GroupProtocol extends Protocol<ConsumerDetails> {
   readonly subscriptions: Subscriptions
   settings(): ConsumerGroupConfig
@@ -77,7 +77,8 @@ export class ClassicConsumers implements ClassicMembers {
       if (!subscription || assignment === null)
         return 'a subscription or an assignment is not in the format of consumers'
       if (assignment.hasUserData) return 'its assignor puts user data into the assignments, which would be lost'
-      // A new member owns nothing and may not know its id, so it is not inherited. It will rejoin.
+      // A member whose first JoinGroup is pending owns no partitions and may not know its id, so it is not carried over
+      // to the converted group. It will rejoin.
       if (!member.isNew) heirs.push({ member, subscription, assignment, held: new Map<string, Map<number, number>>() })
     }
 
@@ -88,8 +89,8 @@ export class ClassicConsumers implements ClassicMembers {
         if (!has(taken, key, index)) for (const into of [taken, held]) hold(into, key, index, epoch)
     }
     for (const { held, assignment } of heirs) claim(held, assignment.topics)
-    // During a rebalance, a cooperative member owns partitions that are in no assignment. The newest generation wins,
-    // because a static member that missed generations has outdated claims.
+    // During a rebalance, a cooperative member may own partitions that no assignment lists. If two members claim a
+    // partition, the newer generation wins, because a static member that missed generations has outdated claims.
     const newestFirst = heirs.toSorted((a, b) => b.subscription.generation - a.subscription.generation)
     for (const { held, subscription } of newestFirst) claim(held, subscription.owned)
     const members = heirs.map(({ member, subscription, held }) => ({
@@ -128,8 +129,8 @@ export class ClassicConsumers implements ClassicMembers {
       step.respond(request, { ...response, error: 'MEMBER_ID_REQUIRED' })
       return
     }
-    // Issued member ids are not remembered, so an unknown id may be new. But if it owns partitions, it belongs to a
-    // removed member, which must drop them.
+    // The coordinator does not remember the ids that it issues with MEMBER_ID_REQUIRED, so an unknown id may be a new
+    // member's. But a client that owns partitions is a removed member, and must drop them.
     const mayBeNew = instanceId === null && !group.members.has(memberId) && subscription.owned.every(isEmpty)
     const known = asked.memberId === '' || mayBeNew ? null : this.#find(asked)
     if (known !== null && isRefused(known)) {
@@ -156,8 +157,8 @@ export class ClassicConsumers implements ClassicMembers {
   }
 
   /**
-   * Returns the member's current assignment even if its target has changed since, because it owns those partitions
-   * until it rejoins.
+   * SyncGroup. Returns the member's current assignment even if its target assignment has changed, because the member
+   * owns those partitions until it rejoins.
    */
   sync(step: Step, request: Pending<SyncResult>, asked: SyncRequest): void {
     const group = this.#group()

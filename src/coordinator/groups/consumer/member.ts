@@ -9,8 +9,8 @@ export interface ConsumerDetails extends MemberDetails {
   /** The subscribed regular expression, or null. Never an empty string. */
   readonly pattern: string | null
   /**
-   * The principal whose ACLs limit which topics the pattern matches. Null without a pattern. It is not stored, so it is
-   * also null from a load until the next heartbeat.
+   * The principal whose ACLs limit which topics the subscribed regex matches. Null without a regex. It is not
+   * persisted, so after the coordinator loads the group it is null until the member's next heartbeat.
    */
   readonly principal: string | null
   readonly assignor: string | null

@@ -34,8 +34,8 @@ export function newConsumerGroup(groupId: string, deps: ConsumerDeps): ConsumerG
 const assignors: Readonly<Record<ConsumerAssignorName, Assignor>> = { uniform: uniformAssignor, range: rangeAssignor }
 
 /**
- * A pattern's list of matched topics is not stored if it is larger than this, because the log may refuse it. The group
- * then rebalances after a load.
+ * The list of topics that a subscribed regex matches is not stored if its record exceeds this size, because
+ * `__consumer_offsets` may refuse it. The group then rebalances when a coordinator loads it.
  */
 const patternRecordBytesMax = 512 * 1024
 
@@ -63,8 +63,8 @@ export class ConsumerProtocol implements Protocol<ConsumerDetails> {
 
   needsAssignment(former: ConsumerDetails, next: ConsumerDetails): boolean {
     if (former.pattern !== next.pattern || former.assignor !== next.assignor) return true
-    // Another principal may have other ACLs. After a load the principal is null, and `Subscriptions.refresh` detects
-    // any difference.
+    // Another principal may have other ACLs, so the regex may match other topics. After the coordinator loads the
+    // group, the former principal is null, and `Subscriptions.refresh` detects any change in the matches.
     if (former.principal !== null && former.principal !== next.principal) return true
     return !isSameList(former.topicNames, next.topicNames)
   }

@@ -47,7 +47,8 @@ const heldPartitions = array(
 )
 
 export const consumerTables = {
-  // Kafka's own hashes have 64 bits. Reading one inexactly is harmless: it only bumps the group epoch.
+  // Kafka's metadata hashes have 64 bits, more than a JavaScript number holds exactly. An inexact value is harmless: it
+  // only causes a group epoch bump.
   epoch: recordTable(3, 'ConsumerGroupMetadata', groupKey, {
     epoch: int32,
     metadataHash: tagged(0, 0, int64Saturating, 0),

@@ -1,4 +1,7 @@
-/** Translates ConsumerGroupHeartbeat and ConsumerGroupDescribe to calls of the group's core. */
+/**
+ * Translates ConsumerGroupHeartbeat and ConsumerGroupDescribe requests to calls of the group's state machine
+ * (`HeartbeatGroup`).
+ */
 import type { ConsumerGroupConfig } from '../../../config/group-configs.ts'
 import { type ConsumerGroupDescribeResponse, memberTypes } from '../../../wire/messages/consumer-group-describe.ts'
 import type {

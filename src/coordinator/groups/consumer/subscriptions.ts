@@ -1,8 +1,8 @@
 /**
- * The topics that the members of a consumer group subscribe to, by name and by pattern.
+ * The topics that the members of a consumer group subscribe to, by name and by regex pattern.
  *
- * A pattern matches only the topics that its member may describe. Members with the same pattern and principal share one match, so a new
- * topic reaches all of them in the same assignment.
+ * A member's pattern matches only topics on which the member has the Describe permission. Members with the same pattern
+ * and principal share one set of matched topics, so a new topic reaches all of them in the same assignment.
  */
 import type { TopicId } from '../../../base/ids.ts'
 import { topicPattern } from '../assignors/topic-patterns.ts'
@@ -24,21 +24,23 @@ export interface Topics {
 interface Match {
   readonly pattern: string
   members: number
-  /** The topics in `candidates` that the principal may describe. */
+  /** The topics that the pattern matches and on which the subscribing principal has the Describe permission. */
   topics: ReadonlySet<string>
-  /** The names in `list` that match the pattern. */
+  /**
+   * The topic names that match the pattern, before the ACL check. `list` is the topic list that they were taken from.
+   */
   candidates: readonly string[]
   list: readonly TopicFacts[] | null
   checkedAtMs: number
 }
 
-/** An ACL change affects a pattern's matches at the first heartbeat after this interval. */
+/** The ACLs on topics that a subscribed regex matches are checked again at the first heartbeat after this interval. */
 const rightsCheckMs = 10_000
 
 export class Subscriptions {
   /**
-   * The topics that each pattern matches, as stored in the log. After a load, a member uses these until its first
-   * heartbeat.
+   * The topics that each subscribed regex matches, as stored in `__consumer_offsets`. After the coordinator loads the
+   * group, these apply to a member until its first heartbeat.
    */
   readonly stored = new Map<string, ReadonlySet<string>>()
   readonly #topics: Topics
@@ -51,7 +53,10 @@ export class Subscriptions {
     this.#topics = topics
   }
 
-  /** Updates the subscription counts. `by` is 1 for a member's new details and -1 for its former details. */
+  /**
+   * Updates the number of members that subscribe to each topic name and regex. `by` is 1 to add a member's subscription
+   * and -1 to remove it.
+   */
   count(details: ConsumerDetails, by: 1 | -1): void {
     const sizeBefore = this.#named.size + this.#matches.size
     for (const name of details.topicNames) {
@@ -113,8 +118,8 @@ export class Subscriptions {
   }
 
   /**
-   * Updates `stored` to the current matches and returns the changes. A pattern that no member uses any more maps to
-   * null.
+   * Updates `stored` to the topics that each regex matches now, and returns the entries that changed. A regex that no
+   * member uses any more maps to null.
    */
   takeChanges(): Map<string, ReadonlySet<string> | null> {
     const changes = new Map<string, ReadonlySet<string> | null>()
@@ -142,7 +147,7 @@ export class Subscriptions {
   }
 }
 
-/** 52 bits, from two multiplicative hashes. */
+/** Returns a 52-bit hash of the text, combined from two multiplicative hashes. */
 function hashOf(text: string): number {
   let [high, low] = [1, 1]
   for (let i = 0; i < text.length; i++) {

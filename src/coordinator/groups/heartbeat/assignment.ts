@@ -25,7 +25,8 @@ export function isSame(a: Either, b: Either): boolean {
 }
 
 /**
- * Builds an assignment from the lists in a request or a record, in which a key may be repeated or have no partitions.
+ * Builds an assignment from the (topic, partitions) pairs of a request or a stored record. A topic may be repeated or
+ * have no partitions.
  */
 export function assignmentOf(lists: Iterable<readonly [key: string, indexes: Iterable<number>]>): Assignment {
   const assignment = new Map<string, Set<number>>()

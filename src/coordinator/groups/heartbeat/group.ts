@@ -29,9 +29,15 @@ import { reconcile } from './reconcile.ts'
 import { type LiveMember, MemberRoster, unassigned } from './roster.ts'
 import { GroupStateWriter } from './writer.ts'
 
-/** The heartbeat interval of a member that waits for a target or a partition, or that other members wait for. */
+/**
+ * The shortened heartbeat interval for a member that waits for a target assignment or a partition, or that must revoke
+ * a partition for another member.
+ */
 export const waitingIntervalMs = 200
-/** Well below the maximum batch size, because a record that the log refuses would block the whole group. */
+/**
+ * The size limit of a member's record in `__consumer_offsets`. It is well below the maximum batch size, because a
+ * record that the log refuses would block the whole group.
+ */
 const memberRecordBytesMax = 512 * 1024
 /** Timeouts are checked at most this often: a check visits every member. */
 const timeoutCheckMs = 100
@@ -57,7 +63,10 @@ export class HeartbeatGroup<D extends MemberDetails, P extends Protocol<D> = Pro
    */
   #timeoutsCheckMs = Number.POSITIVE_INFINITY
   #assignedAtMs = Number.NEGATIVE_INFINITY
-  /** Whether the targets were loaded from the log, in which case they may mix the results of several assignor runs. */
+  /**
+   * Whether the target assignments were loaded from the log and not recomputed since. They may then mix the results of
+   * several assignor runs.
+   */
   #hasLoadedTargets = false
 
   constructor(groupId: string, protocol: P) {
@@ -177,8 +186,8 @@ export class HeartbeatGroup<D extends MemberDetails, P extends Protocol<D> = Pro
   }
 
   /**
-   * Renews a member's session for a request that does not list the partitions it owns, and so cannot advance its
-   * reconciliation. Returns true if a `heartbeat` call is due to advance it.
+   * Renews a classic member's session. A classic Heartbeat or SyncGroup does not list owned partitions, so it cannot
+   * advance the reconciliation. Returns true if the member must rejoin to advance it.
    */
   keepAlive(step: Step, memberId: string): boolean {
     const member = this.#live(memberId)
@@ -194,12 +203,12 @@ export class HeartbeatGroup<D extends MemberDetails, P extends Protocol<D> = Pro
   }
 
   /**
-   * Sets the request that the member must send next. The member is removed unless this is called with a different
-   * `request` within its rebalance timeout.
+   * Sets the request (JoinGroup or SyncGroup) that a classic member must send next. The member is removed unless this
+   * is called again with a different `request` within its rebalance timeout.
    */
   expect({ at }: Step, memberId: string, request: 'join' | 'sync' | null): void {
     const member = this.#live(memberId)
-    // Every heartbeat tells the member to rejoin again, which must not extend its deadline.
+    // Each classic Heartbeat during a rebalance requests the JoinGroup again. Keep the first deadline.
     if (request === 'join' && member.expected?.request === 'join') return
     member.expected = request && { request, endMs: at.monotonicMs + member.details.rebalanceTimeoutMs }
     this.#timeoutsCheckMs = Math.min(this.#timeoutsCheckMs, nextTimeoutMs(member))
@@ -257,8 +266,8 @@ export class HeartbeatGroup<D extends MemberDetails, P extends Protocol<D> = Pro
   }
 
   /**
-   * Called only while no write is in flight. The epoch records are deleted last, so a partly deleted group still has
-   * them.
+   * Returns tombstones for all the group's records. Called only while no write is in flight. The epoch records are
+   * deleted last, so a partly deleted group still has them.
    */
   tombstones(): readonly KindRecord[] {
     return this.records()
@@ -319,7 +328,10 @@ export class HeartbeatGroup<D extends MemberDetails, P extends Protocol<D> = Pro
     return member
   }
 
-  /** A known member joins again when it was fenced, or when the response to its join was lost. */
+  /**
+   * Handles a heartbeat with epoch 0 (a join). The member may already be known, if it was fenced or the response to its
+   * join was lost.
+   */
   #join(step: Step, beat: Heartbeat<D, unknown>): LiveMember<D> | Refused {
     const roster = this.#roster
     const { memberId, instanceId } = beat

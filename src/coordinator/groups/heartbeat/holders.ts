@@ -1,13 +1,16 @@
 /**
- * Tracks which members hold each partition. A member that has released a partition still counts as its holder until the
- * release is durable. So a load never finds the same partition in the records of two members, whichever writes or
- * partial writes survived.
+ * Tracks which members own each partition. A member that has released a partition still counts as its owner until the
+ * release is durable. So a coordinator that loads the log never finds one partition in the records of two members,
+ * whichever writes or partial writes survived.
  */
 import { eachPartition, has } from './assignment.ts'
 import type { Progress } from './protocol.ts'
 
 export class PartitionHolders<M> {
-  /** A member is listed once for each time that it acquired the partition without a durable release. */
+  /**
+   * The owners of each partition. A member is listed twice if it regained the partition before its earlier release was
+   * durable.
+   */
   readonly #holders = new Map<string, Map<number, M[]>>()
 
   of(key: string, index: number): readonly M[] {

@@ -8,7 +8,10 @@ import type { ClassicMembers, Membership } from '../model/membership.ts'
 import type { DescribedGroup, OffsetToCommit } from '../model/requests.ts'
 import type { Assignment, HeldAssignment } from './assignment.ts'
 
-/** Member epochs with special meanings. A static member that leaves with `staticLeaveEpoch` keeps its assignment. */
+/**
+ * Member epochs with special meanings in a heartbeat. A static member that leaves with `staticLeaveEpoch` keeps its
+ * assignment.
+ */
 export const joinEpoch = 0
 export const leaveEpoch = -1
 export const staticLeaveEpoch = -2
@@ -16,7 +19,7 @@ export const staticLeaveEpoch = -2
 export interface MemberDetails {
   readonly clientId: string
   readonly clientHost: string
-  /** How long the member may take to give up partitions. Unused where nothing is revoked. */
+  /** How long the member may take to revoke partitions. Unused in share groups, which never revoke any. */
   readonly rebalanceTimeoutMs: number
   /** Set for a member that uses the classic protocol, which chooses its own session timeout. */
   readonly classic?: { readonly sessionTimeoutMs: number } | null
@@ -28,7 +31,7 @@ export interface MemberDetails {
  */
 export type MemberState = 'stable' | 'unrevoked' | 'unreleased'
 
-/** How far a member has come towards its target. */
+/** A member's current assignment and epoch, that is, how far it has been reconciled towards its target assignment. */
 export interface Progress {
   readonly epoch: number
   /** The member's epoch before it was given `epoch`. The member sends it again if the response is lost. */
@@ -68,11 +71,14 @@ export interface Protocol<D extends MemberDetails> {
   readonly type: Membership['type']
   /** The memory that this object holds besides the members. It counts towards the node's memory limit for groups. */
   readonly keptBytes?: number
-  /** Read for every heartbeat. */
+  /** Returns the group's timeouts and limits. Called for every heartbeat. */
   settings(): HeartbeatSettings
   readonly classicMembers?: ClassicMembers
 
-  /** Whether this change of a member raises the group epoch. */
+  /**
+   * Whether changing a member's details from `former` to `next` requires a new assignment, and so raises the group
+   * epoch.
+   */
   needsAssignment(former: D, next: D): boolean
   /** Called when a member is added (`former` is null), changed or removed (`next` is null), also during a load. */
   onMember?(former: D | null, next: D | null): void
@@ -84,9 +90,9 @@ export interface Protocol<D extends MemberDetails> {
   /** Returning false postpones the next assignor run. Waiting members send another heartbeat soon. */
   mayAssign?(group: GroupView<D>, at: Moment): boolean
   /**
-   * Computes the targets by member id; an omitted member gets no partitions. Also runs once after each load, when the
-   * former targets may overlap or have gaps. It should be stable: given its own result and the same input, it returns
-   * the same result.
+   * Computes the target assignments by member id; an omitted member gets no partitions. Also runs once after a
+   * coordinator loads the group, when the stored targets may overlap or have gaps. The assignor should be stable: given
+   * its own result and the same input, it returns the same result.
    */
   assign(
     group: GroupView<D>,
@@ -108,13 +114,16 @@ export interface Protocol<D extends MemberDetails> {
   /** Throws a `ProtocolError` if a value is too long for its field. */
   encode(record: CoreRecord<D>): KindRecord
   /**
-   * Called during a load for the newest record of each key, never for a tombstone. For a record specific to the group
-   * kind (`HeartbeatGroup.store`), applies the record and returns null. If this throws a `ProtocolError`, the record is
-   * skipped.
+   * Decodes a stored record while the coordinator loads the group. Called for the newest record of each key, never for
+   * a tombstone. A record specific to the group kind (`HeartbeatGroup.store`) is applied here, and null is returned. If
+   * this throws a `ProtocolError`, the record is skipped.
    */
   decode(record: KindRecord & { readonly value: Buffer }): CoreRecord<D> | null
 
-  /** The key under which the partition of a committed offset is assigned; null if there is none. */
+  /**
+   * The key under which an `Assignment` lists the partition of this offset (the topic id, in consumer groups). Null if
+   * there is none.
+   */
   keyOfOffset(offset: OffsetToCommit): string | null
   isSubscribed(topic: string): boolean
   /** If this returns false, a group with members is in the state NotReady. */

@@ -9,7 +9,7 @@ import type { Progress } from './protocol.ts'
 export interface Reconciliation {
   readonly target: Assignment
   readonly targetEpoch: number
-  /** The epoch of the member's request. */
+  /** The member epoch that the member sent in its heartbeat. */
   readonly knownEpoch: number
   /**
    * The partitions that the member reports as owned. Null if it sent none, in which case it may still own all that it

@@ -45,7 +45,7 @@ export function encodeRecord<K extends Message, V extends Message>(
   }
 }
 
-/** Throws a `ProtocolError`. */
+/** Decodes a record's value. Throws a `ProtocolError` if it is malformed. */
 export function decodeValue<V extends Message>(table: RecordTable<Message, V>, value: Buffer): Body<V> {
   if (value.length < 2) throw new ProtocolError('a value is too short for its version')
   return decodeRecordPart(table.value, value.readInt16BE(0), value)

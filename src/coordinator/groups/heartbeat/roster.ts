@@ -22,13 +22,16 @@ export interface LiveMember<D> extends Member<D> {
   current: Progress
   /** The size of the member's record. */
   bytes: number
-  /** By the monotonic clock. */
+  /** When the member's session expires, by the monotonic clock. */
   sessionEndMs: number
   /** The deadline for revoking partitions. Infinity unless the member is revoking any. */
   revocationEndMs: number
   /** The request that a classic member must send next, and its deadline. */
   expected: { readonly request: 'join' | 'sync'; readonly endMs: number } | null
-  /** The group epoch that the member's last change caused. The member waits for a target of that epoch. */
+  /**
+   * The group epoch that resulted from the member's last join or subscription change. The member waits for a target
+   * assignment of that epoch.
+   */
   awaitedEpoch: number
   /** Whether the member's details have changed since it was last reconciled. */
   isChanged: boolean
@@ -46,7 +49,10 @@ export const unassigned: Progress = {
 
 const groupOverheadBytes = 4_096
 const memberOverheadBytes = 2_048
-/** A member's record is kept as bytes and as objects, and its id is in three keys. */
+/**
+ * Estimated bytes of memory per byte of a member's record. The record is kept both encoded and as objects, and the
+ * member id is in three record keys.
+ */
 const bytesPerRecordByte = 4
 
 export class MemberRoster<D extends MemberDetails> {
@@ -151,8 +157,8 @@ export class MemberRoster<D extends MemberDetails> {
         this.targetMs = record.value.timestampMs
       }
     }
-    // Two members share an instance id only if one is a static member's former id, which had left. Sorting by epoch
-    // keeps the newer one.
+    // Two stored members share an instance id only if one is the former incarnation of a static member, which had left.
+    // Sorting by member epoch keeps the newer one.
     const members = records
       .flatMap(record => (record.of === 'member' && record.value !== null ? { ...record, ...record.value } : []))
       .map(({ memberId, instanceId, details }) => {
@@ -168,8 +174,8 @@ export class MemberRoster<D extends MemberDetails> {
       if (!this.members.has(memberId)) this.#erase(memberId)
     const highest = Math.max(this.targetEpoch, members[0]?.current.epoch ?? 0)
     if (highest <= Math.min(this.epoch, this.targetEpoch)) return
-    // A log rewrite has appended older epoch records after the records of a failed write. Raise the group's epochs,
-    // because no member's epoch may decrease.
+    // A member's epoch is ahead of the group's epochs, because a log rewrite appended older epoch records after the
+    // records of a failed write. Raise the group's epochs, since a member's epoch must never decrease.
     this.targetEpoch = highest
     this.epoch = Math.max(this.epoch, highest)
     this.raiseEpoch()
@@ -210,7 +216,8 @@ export class MemberRoster<D extends MemberDetails> {
   #write(change: CoreRecord<D>): KindRecord {
     const record = this.#protocol.encode(change)
     const place = change.value === null ? 'tombstone' : change.of
-    // No response depends on a target being durable: a load runs the assignor again.
+    // Responses do not wait for a target assignment to be durable, because a new coordinator runs the assignor again
+    // anyway.
     this.#writer.change({ place, record }, change.of === 'member' || change.of === 'current' ? change.memberId : null)
     return record
   }

@@ -10,10 +10,13 @@ import type { KindRecord } from '../model/group-record.ts'
 import type { Step } from '../model/membership.ts'
 
 /**
- * The order of records within a write, chosen because a load may find only a prefix of the write. The group epoch is
- * first and the target epoch follows the targets, so a partial write looks like a group whose assignor has not run yet.
- * A static member's former id is deleted before its new id is written. A member's epoch is never ahead of the target
- * epoch.
+ * The order of records within a write. It matters because a new coordinator may find only a prefix of the write in the
+ * log.
+ *
+ * - The group epoch is first and the target epoch follows the targets, so a partial write looks as if the assignor had
+ *   not run yet.
+ * - A static member's former id is deleted before its new id is written.
+ * - A member's epoch is never ahead of the target epoch.
  */
 const order = ['epoch', 'own', 'tombstone', 'member', 'target', 'targetEpoch', 'current'] as const
 
@@ -43,7 +46,7 @@ export class GroupStateWriter {
   #underWay: PendingGroupWrite | null = null
   #retryAtMs: number | null = null
 
-  /** `onWritten` may add changes before the next write begins. */
+  /** `onWritten` is called when a write completes or fails. It may queue changes for the next write. */
   constructor(onWritten: Waiter) {
     this.#onWritten = onWritten
   }

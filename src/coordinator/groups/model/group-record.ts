@@ -31,7 +31,7 @@ export interface CommittedOffset {
   readonly leaderEpoch: number
   readonly metadata: string
   readonly commitMs: number
-  /** The expiry time, or -1 if the broker's offset retention applies. */
+  /** The time at which this offset expires, or -1 if the broker's offset retention applies. */
   readonly expireMs: number
   readonly topicId: TopicId
 }

@@ -7,8 +7,8 @@
 export const textGroupId = 'text'
 
 /**
- * This prefix plus a share group's id names an internal share group that tracks which of that group's dead letters were
- * retried. The internal group is not listed.
+ * This prefix plus a share group's id is the id of an internal share group, which tracks which dead letters of the
+ * first group were retried. ListGroups omits the internal group.
  */
 export const retryGroupPrefix = '__retry.'
 

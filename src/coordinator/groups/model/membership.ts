@@ -1,12 +1,12 @@
 /**
- * The interface that each group kind implements for the coordinator. A group consists of its committed offsets and a
- * membership of one kind; a group without such a membership is classic. A new kind implements `GroupKind` and is listed
- * in `coordinator/groups/kinds.ts`.
+ * The interface that each non-classic group type (consumer, share, streams) implements for the coordinator. A group
+ * consists of its committed offsets and a `Membership`: the members and other state of its type. A group without a
+ * `Membership` is classic. A new type implements `GroupKind` and is listed in `coordinator/groups/kinds.ts`.
  *
  *     create → apply … apply → loaded → (requests, time, apply) … → close
  *
- * A membership is a pure core: it changes only its own state, and all other effects go through the `Step` that it is
- * given.
+ * A `Membership` is a pure state machine: it changes only its own state, and all other effects go through the `Step`
+ * that it is given.
  */
 import type { Offset, TopicId } from '../../../base/ids.ts'
 import type { BrokerConfigs } from '../../../config/configs.ts'
@@ -41,8 +41,8 @@ export interface GroupKind<M extends Membership = Membership> {
   readonly recordTypes: readonly number[]
   create(groupId: string, deps: KindDeps): M
   /**
-   * Adjusts a record that was written before a restore. `endOf` returns a partition's end offset at the restore, or
-   * null if the partition lost nothing.
+   * Adjusts a record written before the cluster was restored, because it may refer to offsets that the restore lost.
+   * `endOf` returns a partition's end offset at the restore, or null if the partition lost nothing.
    */
   setBack?(record: KindRecord, endOf: (topicId: TopicId, partition: number) => Offset | null): KindRecord
 }
@@ -74,13 +74,13 @@ export interface Membership extends OffsetRules {
   readonly protocolType: string
   readonly state: GroupState
   /**
-   * False until a request or a record gives the membership state to keep, and again once tombstones have deleted all of
-   * it.
+   * Whether the group has any state of this type to keep. False until a request or a replayed record creates some, and
+   * again once tombstones have deleted all of it.
    */
   readonly exists: boolean
   /**
-   * True while the membership may still write without a request. Meanwhile the group can neither be deleted nor change
-   * its kind.
+   * True while the group has a write in flight or changes still to be written. Meanwhile it can neither be deleted nor
+   * change its type.
    */
   readonly isWriting: boolean
   /**
@@ -102,7 +102,9 @@ export interface Membership extends OffsetRules {
   apply(record: KindRecord): void
   /** Called once the whole log has been applied. */
   loaded(step: Step): void
-  /** All durable records, for a rewrite of the log. */
+  /**
+   * Returns all the group's durable records, for when `__consumer_offsets` is shortened by rewriting its live state.
+   */
   records(): readonly KindRecord[]
   /**
    * Tombstones for every key that is in the log or being written. Used when the group is deleted, expires or changes
@@ -129,11 +131,14 @@ export interface Membership extends OffsetRules {
   view(): Pick<DescribedGroup, 'protocol' | 'members'>
 }
 
-/** Lets a membership take over a classic group that has members, and serve members of the classic protocol. */
+/**
+ * The optional part of a non-classic group type that converts a classic group with live members, and then serves
+ * members that use the classic protocol.
+ */
 export interface ClassicMembers {
   /**
-   * Adopts the classic group's members. Called on a new membership, whose first write then includes them. Returns the
-   * reason if that is impossible, or null on success.
+   * Adopts the members of the classic group that is being converted. The converted group's first write then includes
+   * them. Returns the reason if that is impossible, or null on success.
    */
   inherit(step: Step, group: ClassicGeneration): string | null
   /** `newMemberId` is assigned if the member has no id yet. */
@@ -163,17 +168,17 @@ export interface ClassicGeneration {
 }
 
 /**
- * Collects a membership's effects, and is valid during one call only. The coordinator performs the effects in order
- * after the call.
+ * Collects the responses, writes and events that a group's state machine produces during one call, and is valid only
+ * during that call. The coordinator performs them in order afterwards.
  */
 export interface Step {
   readonly at: Moment
   /** Must be called exactly once for each request, in this step or a later one. */
   respond<R>(request: Pending<R>, response: R | Refused): void
   /**
-   * Appends records after all earlier writes of the group. The `done` callbacks run in that order, with NONE or an
-   * error for clients. A large write may be split, a later write may succeed after an earlier one failed, and a load
-   * may find any part of a failed write.
+   * Appends records to `__consumer_offsets` after all earlier writes of the group. The `done` callbacks run in that
+   * order, with NONE or an error for clients. A large write may be split, a later write may succeed after an earlier
+   * one failed, and a new coordinator may find any part of a failed write in the log.
    */
   write(records: readonly KindRecord[], done: (step: Step, error: KafkaErrorName) => void): void
   tell(news: GroupNews): void
@@ -202,7 +207,8 @@ export function isRefused(response: object): response is Refused {
 export interface KindRequest<M extends Membership, R> {
   readonly groupId: string
   /**
-   * Whether the request may create or convert the group. That happens only if the new membership `exists` after `run`.
+   * Whether the request may create the group or convert it to this type. That happens only if `run` leaves state to
+   * keep (`Membership.exists`).
    */
   readonly creates: boolean
   /** The approximate memory that the request adds, checked against the node's limit for members. Defaults to 0. */

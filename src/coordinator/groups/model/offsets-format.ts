@@ -206,7 +206,10 @@ function decodeGroup(value: Buffer): StoredGroup {
 
 const versionBytes = 2
 
-/** Encodes a key (`first` is its record type) or a value (`first` is its version). */
+/**
+ * Encodes a record's key or value. `first` is the leading int16: the record type for a key, the schema version for a
+ * value.
+ */
 export function encodeRecordPart<M extends Message>(table: M, version: number, first: number, body: Draft<M>): Buffer {
   const to = new WireWriter()
   to.int16(first)
@@ -219,7 +222,7 @@ function versionOf(bytes: Buffer): number {
   return bytes.readInt16BE(0)
 }
 
-/** Throws a `ProtocolError`. */
+/** Decodes a record's key or value, skipping its leading int16. Throws a `ProtocolError` if it is malformed. */
 export function decodeRecordPart<M extends Message>(table: M, version: number, bytes: Buffer): Body<M> {
   if (!supportsVersion(table, version)) throw new ProtocolError(`a ${table.name} has the unknown version ${version}`)
   const from = new WireReader(ropeOf(bytes.subarray(versionBytes)), never)

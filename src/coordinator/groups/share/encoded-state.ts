@@ -1,6 +1,7 @@
 /**
- * A queue's state together with the cached encodings of its unchanged pages. Encoding a million due times would block
- * the event loop at every rewrite of the log, although most of them have not changed since the last one.
+ * The state of a queue (one share group on one partition), with a cache of its encoded pages. A page covers a fixed
+ * range of offsets. Without the cache, a million delayed records would block the event loop at every rewrite of
+ * `__consumer_offsets`, although most pages have not changed since the last one.
  */
 import { decodeState, encodeHead, encodePage } from '../../../queues/encoding.ts'
 import { pageSize } from '../../../queues/offset-set.ts'
@@ -42,7 +43,7 @@ export class EncodedQueueState {
     return page
   }
 
-  /** The head, then the pages. */
+  /** Returns the encoded state: its header, followed by one page for each range of offsets. */
   parts(): Buffer[] {
     return [encodeHead(this.state), ...this.state.pageNumbers().map(number => this.page(number))]
   }

@@ -55,7 +55,10 @@ export const shareTables = {
   }),
 } as const
 
-/** A member of a share group never waits for a partition and never gives one up. */
+/**
+ * The stored member state is always "stable", because a member of a share group never waits for a partition and never
+ * revokes one.
+ */
 const stable = 0
 
 export function encodeMemberRecord(groupId: string, record: CoreRecord<ShareDetails>): KindRecord {
@@ -92,7 +95,10 @@ export function encodeMemberRecord(groupId: string, record: CoreRecord<ShareDeta
   }
 }
 
-/** Throws a `ProtocolError`. */
+/**
+ * Decodes a share group's member, assignment or epoch record. Throws a `ProtocolError` if it is malformed or of another
+ * type.
+ */
 export function decodeMemberRecord(record: KindRecord & { readonly value: Buffer }): CoreRecord<ShareDetails> {
   const { member, epoch, targetEpoch, target, current } = shareTables
   const { type, key, value } = record

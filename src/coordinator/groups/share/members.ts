@@ -39,8 +39,8 @@ export class ShareProtocol implements Protocol<ShareDetails> {
   }
 
   /**
-   * A new member does not wait for the assignment interval. Members that join during a write still share one assignor
-   * run.
+   * Sets the assignment interval to 0 after a member has joined, so that it gets partitions without delay. Members that
+   * join during a write still share one assignor run.
    */
   settings(): HeartbeatSettings {
     return this.#hasNewMember ? { ...this.#settings(), assignmentIntervalMs: 0 } : this.#settings()
@@ -150,7 +150,10 @@ export interface Assigned {
   readonly assignment: { readonly topicPartitions: ReturnType<typeof listOf> } | null
 }
 
-/** A null in the request means that the field has not changed. */
+/**
+ * Converts a ShareGroupHeartbeat request to the heartbeat that `HeartbeatGroup` takes. A null field in the request
+ * means that the field has not changed.
+ */
 export function heartbeatOf(
   { memberId, memberEpoch, rackId, subscribedTopicNames: names }: ShareGroupHeartbeatRequest,
   { clientId, clientHost }: Pick<ShareDetails, 'clientId' | 'clientHost'>,

@@ -1,7 +1,8 @@
 /**
- * The records that store a queue in `__consumer_offsets` (docs/formats/consumer-offsets.md). All records of a queue have one key. Its
- * state is the last snapshot and the entries after it. An entry that is too large for one record is split into pieces, and takes effect
- * with its last piece.
+ * The records that store a queue (the state of one share group on one partition) in `__consumer_offsets`
+ * (docs/formats/consumer-offsets.md). All records of a queue have the same key. Its state is the last snapshot plus the
+ * entries after it. An entry that is too large for one record is split into pieces, and takes effect with its last
+ * piece.
  */
 import type { Offset, TopicId } from '../../../base/ids.ts'
 import { flattenRope, ropeOf } from '../../../base/rope.ts'
@@ -11,7 +12,9 @@ import { WireWriter } from '../../../wire/writer.ts'
 import type { KindRecord } from '../model/group-record.ts'
 import { type QueueId, type Starter, starters } from './queue-store.ts'
 
-/** Far from the record types that Kafka assigns. */
+/**
+ * The record type (the key's first field) of queue state. It is far above Kafka's record types, to avoid collisions.
+ */
 export const queueRecordType = 20_000
 
 const version = 0
@@ -20,18 +23,23 @@ const queueIdBytes = 20
 
 export interface Entry {
   /**
-   * `snapshot` replaces the queue's state, `owner` gives the queue a new owner, and `change` is one round of that
-   * owner's changes.
+   * `snapshot` replaces the queue's state. `owner` records that a partition leader has taken over the queue. `change`
+   * is one round (a numbered write) of that leader's changes.
    */
   readonly type: (typeof entryTypes)[number]
   readonly ownerEpoch: number
-  /** The owner's last round, including this entry; 0 before the first. */
+  /**
+   * The sequence number of the owning partition leader's last write, including this entry. 0 before its first write.
+   */
   readonly round: number
-  /** Not stored in a change. */
+  /** The leader epoch of the partition leader that owns the queue. Not stored in `change` entries. */
   readonly leaderEpoch: number
-  /** The group's starter. Not stored in a change. */
+  /**
+   * The kind of client that first fetched for the group, which decides its default isolation level. Not stored in
+   * `change` entries.
+   */
   readonly starter: Starter
-  /** Stored in a snapshot only: its lowest unfinished offset. */
+  /** The queue's lowest unfinished offset. Stored in `snapshot` entries only. */
   readonly start: number
   readonly payload: Buffer
 }
@@ -42,8 +50,8 @@ export interface Piece extends Entry {
 }
 
 /**
- * `restoredEnd` is set on a record written before a restore. It is the end offset of the queue's partition after that
- * restore.
+ * A stored record of a queue. If it was written before the cluster was restored, `restoredEnd` is the end offset of the
+ * queue's partition after that restore.
  */
 export type QueueRecord = KindRecord & { readonly restoredEnd?: Offset }
 
@@ -104,8 +112,8 @@ export function decodePiece(value: Buffer): Piece | null {
 }
 
 /**
- * Adds a piece to `pieces`, first dropping those if the new piece does not continue them. Returns the entry once it is
- * complete.
+ * Reassembles an entry that was split over several records. Adds `piece` to `pieces`, after discarding the collected
+ * pieces if it is not their successor. Returns the entry once it is complete, and otherwise null.
  */
 export function assemble(pieces: Piece[], piece: Piece): Entry | null {
   const first = pieces[0]
@@ -123,7 +131,10 @@ export function assemble(pieces: Piece[], piece: Piece): Entry | null {
   return { ...piece, payload: Buffer.concat(pieces.splice(0).map(({ payload }) => payload)) }
 }
 
-/** Encodes the payload of an `owner` entry: the offset at which the state is truncated, if any. */
+/**
+ * Encodes the payload of an `owner` entry (a partition leader takes over the queue): the offset at which the queue's
+ * state is truncated, if any.
+ */
 export function encodeCut(end: Offset | null): Buffer {
   const to = new WireWriter(16)
   if (end !== null) to.int64(end)
@@ -134,7 +145,10 @@ export function decodeCut(payload: Buffer): Offset | null {
   return payload.length === 8 ? (Math.max(Number(payload.readBigInt64BE()), 0) as Offset) : null
 }
 
-/** Builds a snapshot's payload: the head and the pages of a state, each prefixed with its length. */
+/**
+ * Builds a snapshot's payload from the encoded parts of a queue's state (header and pages), each prefixed with its
+ * length.
+ */
 export function joinParts(parts: readonly Buffer[]): Buffer {
   return Buffer.concat(
     parts.flatMap(part => {
@@ -145,7 +159,10 @@ export function joinParts(parts: readonly Buffer[]): Buffer {
   )
 }
 
-/** A truncated part fails its checksum when it is decoded. */
+/**
+ * Splits a snapshot's payload into its length-prefixed parts. Lengths are not validated: a truncated part fails its
+ * checksum when it is decoded.
+ */
 export function splitParts(payload: Buffer): Buffer[] {
   const parts: Buffer[] = []
   for (let at = 0; at < payload.length; ) {

@@ -16,12 +16,13 @@ export interface QueueStore {
    */
   load(groupId: string, request: LoadRequest): Promise<LoadedQueue | RefusedLoad>
   /**
-   * Stores one round of changes in one append, and resolves when they are durable, with an error for each change:
-   * - FENCED_STATE_EPOCH: the queue has another owner, or was reset or deleted. Drop it and load it again.
-   * - a transient error: send the same change under the same round again, or a change that includes it under a higher round.
+   * Stores a round (a numbered batch of changes to several queues) in one append. Resolves when the changes are
+   * durable, with an error for each:
+   * - FENCED_STATE_EPOCH: the queue has another owner, or was reset or deleted. Drop the queue and load it again.
+   * - a transient error: resend the change with the same round, or send a change that includes it with a higher round.
    *
-   * An owner has one round of a queue in flight, and numbers its rounds upwards from 1, with or without gaps. A round that is not above
-   * the last stored one of a queue is a retry: it succeeds and changes nothing.
+   * A queue's owner (its partition leader) has one round in flight, and numbers its rounds upwards from 1, with or
+   * without gaps. A round that is not above the queue's last stored round is a retry: it succeeds and changes nothing.
    */
   write(groupId: string, round: number, changes: readonly QueueWrite[]): Promise<readonly KafkaErrorName[]>
   /** All queues of a group, without taking ownership. GROUP_ID_NOT_FOUND if there is no share group of that id. */
@@ -48,7 +49,10 @@ export const starters = ['nobody', 'kafka', 'tidelog'] as const
 export type Starter = (typeof starters)[number]
 
 export interface LoadRequest extends QueueId {
-  /** Becomes the group's starter, unless it has one. */
+  /**
+   * The kind of client that is fetching. If it is the group's first, it is stored and decides the group's default
+   * isolation level.
+   */
   readonly starter?: Starter
   readonly leaderEpoch: number
   /**
@@ -60,10 +64,13 @@ export interface LoadRequest extends QueueId {
 
 export interface LoadedQueue {
   readonly error: 'NONE'
-  /** Below 2^53. It is never used again for this group id and partition, not even after the group was deleted. */
+  /**
+   * The epoch that fences earlier owners of the queue. It is below 2^53, and is never reused for this group id and
+   * partition, even after the group was deleted.
+   */
   readonly ownerEpoch: number
   readonly starter: Starter
-  /** The caller's own copy. */
+  /** The queue's state. It is a separate object, which the caller may modify. */
   readonly state: QueueState
 }
 
@@ -92,12 +99,12 @@ export interface QueueSummaries {
 
 export interface StoredSummary extends QueueId {
   readonly ownerEpoch: number
-  /** The leader epoch of the last owner; -1 if there was none. */
+  /** The leader epoch of the partition leader that last owned the queue. -1 if none has. */
   readonly leaderEpoch: number
   /** The lowest offset that is not finished. */
   readonly start: Offset
   readonly frontier: Offset
-  /** The number of unfinished offsets below the frontier. */
+  /** The number of unfinished offsets below `frontier`, the offset up to which the queue has read the partition. */
   readonly unfinished: number
   readonly restarts: readonly Restart[]
 }

@@ -126,8 +126,9 @@ function queueDeps(groupId: string, storage: Storage): StoredQueuesDeps {
   const topic = () => storage.topicByName(offsetsTopicName) as Topic
   const partitionOf = ({ topicId, partition }: QueueId) => storage.topicById(topicId)?.partitions[partition]
   return {
-    // The log end offset keeps rising even when groups are deleted. A restore lowers it, but raises the leader epoch's
-    // share of the sum by far more.
+    // Derives a queue owner epoch from the leader epoch and log end offset of the group's `__consumer_offsets`
+    // partition. The end offset keeps rising even when groups are deleted. A restore lowers it, but also raises the
+    // leader epoch, which adds far more to the sum.
     nextEpoch() {
       const { partitions } = topic()
       const { leaderEpoch, logEndOffset } = partitions[partitionFor(groupId, partitions.length)]!

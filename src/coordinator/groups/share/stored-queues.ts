@@ -1,6 +1,6 @@
 /**
- * The queues of one share group at its coordinator: their durable state and their owners. Memory holds only durable
- * state, so it changes only in `apply`.
+ * The queues of one share group at its coordinator. A queue is the group's state for one partition, and its owner is
+ * that partition's leader. Memory holds only durable state, so it changes only in `apply`.
  *
  * A failed write may still have reached the log, where the next coordinator would find it. The next write of that queue
  * therefore begins with a snapshot, which makes the log agree with memory again.
@@ -44,7 +44,10 @@ export interface StoredQueuesDeps {
   readonly endOfEpoch: (id: QueueId, leaderEpoch: number) => Offset | null
 }
 
-/** One chunk of a queue's encoded state. It holds pages, preceded by the head if it is the first chunk. */
+/**
+ * One chunk of a queue's encoded state, as sent to the partition leader. `parts` holds pages, each for a range of
+ * offsets. The first chunk begins with the state's header.
+ */
 export interface Portion {
   readonly ownerEpoch: number
   readonly starter: Starter
@@ -53,7 +56,7 @@ export interface Portion {
   readonly nextPage: number
 }
 
-/** A start of null deletes the queue. */
+/** Resets a queue to the offset `start`, or deletes the queue if `start` is null. */
 export interface Reset extends QueueId {
   readonly start: Offset | null
 }
@@ -77,23 +80,29 @@ interface Slot extends QueueId {
   readonly key: Buffer
   /** Null while the queue's first snapshot is not known to be durable. */
   durable: Durable | null
-  /** The pieces of an entry that is not complete yet. */
+  /** The records read so far of an entry that is split over several records. */
   readonly pieces: Piece[]
   isChanging: boolean
-  /** A load, a reset or a deletion is being written. */
+  /**
+   * True while a write that fences the queue's owner is in flight: a takeover by a partition leader, a reset or a
+   * deletion.
+   */
   isFencing: boolean
   /**
-   * True if the log may differ from memory after a failed write. A number means that only that round of the owner is in
-   * doubt, so a retry of the round needs no snapshot.
+   * True if the log may differ from memory after a failed write, so that the next write must begin with a snapshot. A
+   * number means that only the owner's write with that round number failed, and retrying it needs no snapshot.
    */
   doubt: boolean | number
-  /** Set during a load if the state predates a restore: the partition's end offset after that restore. */
+  /**
+   * Set while the coordinator replays its log, if this queue's state predates a cluster restore: the partition's end
+   * offset after that restore.
+   */
   restoredEnd: Offset | null
 }
 
 const noOwner = 0
 const portionBytes = 1 << 20
-/** Kafka's clients retry this without looking for another coordinator. */
+/** The error for a queue that is temporarily busy. Kafka's clients retry it without looking for another coordinator. */
 const busy = 'COORDINATOR_LOAD_IN_PROGRESS'
 
 export class StoredQueues {
@@ -102,7 +111,10 @@ export class StoredQueues {
   readonly #slots = new Map<string, Slot>()
   readonly #waiting = new Set<Pending<unknown>>()
   #writes = 0
-  /** Set before it is durable, so that concurrent loads agree. Every load writes it before responding. */
+  /**
+   * The kind of client that first fetched for this group. It is set before it is durable, so that concurrent `claim`
+   * calls agree. Each `claim` writes it to the log before responding.
+   */
   #starter: Starter = 'nobody'
 
   constructor(groupId: string, deps: StoredQueuesDeps) {
@@ -118,7 +130,9 @@ export class StoredQueues {
     return this.#writes > 0
   }
 
-  /** Makes the caller the owner, and responds with the first chunk of the state. */
+  /**
+   * Makes the requesting partition leader the queue's owner, and responds with the first chunk of the queue's state.
+   */
   claim(step: Step, request: Pending<Portion>, asked: LoadRequest): void {
     const known = this.#slots.get(nameOf(asked))
     const refused = claimRefusal(known, asked)
@@ -135,8 +149,8 @@ export class StoredQueues {
       ? this.#snapshot(slot, former ?? { ...owner, content: restarted(slot, owner.ownerEpoch, asked.start ?? 0) })
       : []
     if (former !== null) {
-      // The former owner may have seen records that have since been lost. The `owner` entry truncates the state to
-      // remove them, even from a change that is still being written before it.
+      // The former leader may have delivered records that the partition has since lost. The `owner` entry truncates the
+      // queue's state to drop their offsets, even from a change that is still being written ahead of it.
       const end = former.leaderEpoch < asked.leaderEpoch ? this.#deps.endOfEpoch(slot, former.leaderEpoch) : null
       append(records, this.#records(slot, { ...owner, type: 'owner', start: 0, payload: encodeCut(end) }))
     }
@@ -146,15 +160,16 @@ export class StoredQueues {
       if (error !== 'NONE') slot.doubt = true
       else if (isSnapshot) slot.doubt = false
       if (error !== 'NONE') return refusal(error)
-      // A change by the former owner preceded this write and failed. The next attempt writes a snapshot.
+      // The former owner's last change was written just before this takeover and failed, so the log may differ from
+      // memory. The leader's retry writes a snapshot.
       if (slot.doubt !== false) return refusal(busy)
       return this.portion(slot, owner.ownerEpoch, null)
     })
   }
 
   /**
-   * Returns a chunk of the state, starting at `fromPage`, or at the head if that is null. The state does not change
-   * until its owner writes.
+   * Returns a chunk of the queue's encoded state, from page `fromPage`, or from the header if that is null. The chunks
+   * are consistent, because the state does not change until its owner writes.
    */
   portion(id: QueueId, ownerEpoch: number, fromPage: number | null): Portion | Refused {
     const durable = this.#slots.get(nameOf(id))?.durable
@@ -172,7 +187,10 @@ export class StoredQueues {
     return { ownerEpoch, starter, parts, nextPage: -1 }
   }
 
-  /** Stores one round in one write. */
+  /**
+   * Stores a partition leader's changes to several queues in one write. `round` is that leader's sequence number for
+   * the write.
+   */
   change(step: Step, request: Pending<Outcomes>, round: number, writes: readonly QueueWrite[]): void {
     const records: KindRecord[] = []
     const written: { readonly slot: Slot; readonly at: number }[] = []
@@ -213,7 +231,8 @@ export class StoredQueues {
       const slot = this.#slots.get(nameOf(reset)) ?? (start === null ? null : this.#add(reset))
       if (slot === null) continue
       const ownerEpoch = this.#nextEpoch(slot)
-      // The start is an offset of the current leader epoch, and a former leader must not load the queue after the reset.
+      // Store the partition's current leader epoch: the new start offset belongs to that epoch, and a former leader
+      // must not take over the queue after the reset.
       const leaderEpoch = Math.max(slot.durable?.leaderEpoch ?? -1, this.#deps.leaderEpochOf(slot))
       const owner = { ownerEpoch, leaderEpoch, round: 0 }
       if (start === null) records.push(this.#record(slot, null))
@@ -248,8 +267,8 @@ export class StoredQueues {
   }
 
   /**
-   * Applies a durable record, and skips it if it cannot be decoded. Skipping causes redelivery of queue records, but
-   * never loses one.
+   * Applies a durable record of `__consumer_offsets`, or skips it if it cannot be decoded. Skipping may cause messages
+   * to be redelivered, but never loses one.
    */
   apply({ key, value, restoredEnd }: QueueRecord): void {
     const id = queueOfKey(key)
@@ -259,13 +278,14 @@ export class StoredQueues {
       return
     }
     const piece = decodePiece(value)
-    // After a rewrite, the log may begin with entries that the queue's snapshot includes.
+    // Skip entries that precede the queue's first snapshot. A rewritten log may begin with such entries, and the
+    // snapshot includes their effect.
     const slot = this.#slots.get(nameOf(id)) ?? (piece?.type === 'snapshot' ? this.#add(id) : null)
     if (piece === null || slot === null) return
     if (piece.starter !== 'nobody') this.#starter = piece.starter
     if (piece.type === 'snapshot' && slot.durable === null) {
-      // A fallback in case a piece of the snapshot is missing: the queue resumes at its lowest unfinished offset. The
-      // owner's state differs from that, so the owner is fenced.
+      // Set a fallback state in case a later record of this split snapshot is missing: the queue then resumes at its
+      // lowest unfinished offset. The owning partition leader holds a different state, so it is fenced.
       slot.durable = {
         content: new EncodedQueueState(new QueueState(piece.start)),
         ownerEpoch: noOwner,
@@ -281,8 +301,8 @@ export class StoredQueues {
   loaded(step: Step): void {
     for (const slot of this.#slots.values()) {
       slot.pieces.length = 0
-      // The truncation must reach the log before any change, because a second restore would hide the end offset of the
-      // first.
+      // Truncate the queue's state to the partition's end after a cluster restore. Force a snapshot before the next
+      // change, because a second restore would hide the end offset of the first.
       if (slot.restoredEnd !== null && slot.durable?.content.cutBack(slot.restoredEnd)) slot.doubt = true
       slot.restoredEnd = null
     }
@@ -303,7 +323,8 @@ export class StoredQueues {
   }
 
   /**
-   * The caller writes the tombstones. If that fails, the queues remain, but some tombstones may have reached the log.
+   * Returns tombstones for all queues, which the caller writes. If that write fails, the queues remain but some
+   * tombstones may be in the log, so each queue's next write begins with a snapshot.
    */
   tombstones(): KindRecord[] {
     for (const slot of this.#slots.values()) slot.doubt = true
@@ -339,7 +360,8 @@ export class StoredQueues {
   }
 
   #add(id: QueueId): Slot {
-    // A group whose queues were all deleted forgets its starter.
+    // Once all the group's queues were deleted, forget which kind of client fetched first. The next client decides the
+    // default isolation level again.
     if (this.#slots.size === 0) this.#starter = 'nobody'
     const slot: Slot = {
       topicId: id.topicId,
@@ -380,7 +402,8 @@ function restarted({ durable }: Slot, ownerEpoch: number, start: number): Encode
 }
 
 function claimRefusal(slot: Slot | undefined, { leaderEpoch, start }: LoadRequest): Refused | null {
-  // A snapshot would leave out the change that is being written.
+  // Refuse while another takeover or a reset is being written. Also refuse if a snapshot is needed while a change is
+  // being written, because the snapshot would omit that change.
   if (slot !== undefined && (slot.isFencing || (slot.isChanging && slot.doubt !== false))) return refusal(busy)
   const durable = slot?.durable ?? null
   if (durable === null) return start === null ? refusal('OFFSET_NOT_AVAILABLE') : null

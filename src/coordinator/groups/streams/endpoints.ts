@@ -9,8 +9,9 @@ import type { Layout } from './topology-layout.ts'
 
 export interface Endpoints {
   /**
-   * A member sends the last epoch that it received, and gets the list if this one differs. It is a hash of the list, because a counter
-   * would repeat its values under a new coordinator. 0 is the empty list, with which a member starts.
+   * The version of the endpoint list. A member sends the last epoch that it received, and gets the list if the current
+   * epoch differs. The epoch is a hash of the list, because a counter would repeat its values under a new coordinator.
+   * 0 is the empty list, with which a member starts.
    */
   readonly epoch: number
   readonly list: NonNullable<StreamsGroupHeartbeatResponse['partitionsByUserEndpoint']>

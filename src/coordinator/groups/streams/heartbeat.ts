@@ -20,7 +20,10 @@ export interface Sender {
   readonly clientHost: string
 }
 
-/** The handler creates the missing topics, subject to the member's ACLs, and then completes the response. */
+/**
+ * The group's result for a heartbeat. The request handler creates `missingTopics`, subject to the member's ACLs, and
+ * then completes the response.
+ */
 export interface HeartbeatResult {
   readonly response: Omit<StreamsGroupHeartbeatResponse, 'errorCode' | 'status'>
   readonly statuses: readonly Status[]
@@ -75,14 +78,17 @@ function topologyRefusal({ protocol }: StreamsGroup, { topology }: StreamsGroupH
       ? refusal('FENCED_MEMBER_EPOCH', 'The group has no topology. The member must join again.')
       : null
   }
-  // A member with an older topology may stay, and is told so in every response.
+  // A member with an older topology epoch may stay in the group. Every response to it has the status STALE_TOPOLOGY.
   if (stored === null || topology.epoch < stored.epoch || isSameTopology(topology, stored)) return null
   const message =
     'The topology differs from that of the group, and a streams group cannot change its topology. Use another application.id, or delete the group.'
   return refusal('INVALID_REQUEST', message)
 }
 
-/** A member may still have tasks that it was given before a topic was created again with fewer partitions. */
+/**
+ * Refuses a heartbeat that reports a task which the topology does not have. Tasks that the member was assigned are
+ * exempt, because a topic may have been recreated with fewer partitions since.
+ */
 function taskRefusal({ protocol, members }: StreamsGroup, memberId: string, owned: Assignment | null): Refused | null {
   const current = members.get(memberId)?.current
   if (owned === null || current === undefined || !protocol.isReady()) return null

@@ -43,7 +43,10 @@ export function newStreamsGroup(groupId: string, deps: StreamsDeps): StreamsGrou
 
 const noLayout: Layout = { problem: null, tasks: new Map(), missing: [] }
 const assignor = 'sticky'
-/** A memory estimate: a topology is kept as a record, as objects and as a layout. */
+/**
+ * Estimated bytes of memory per byte of the encoded topology. It is kept encoded, as objects, and as computed task and
+ * partition counts.
+ */
 const bytesPerTopologyByte = 8
 
 export class StreamsProtocol implements Protocol<StreamsDetails> {

@@ -81,8 +81,8 @@ export type StreamsDetails = Omit<Body<typeof streamsTables.member.value>, 'inst
 export type StreamsRecord = CoreRecord<StreamsDetails> | { readonly of: 'topology'; readonly value: Topology }
 
 /**
- * The fields that Kafka's format stores with the group epoch. They are written only for Kafka's tools; the input hash
- * already covers both.
+ * The extra fields that Kafka's format stores with the group epoch. They are written only for Kafka's tools. tidelog
+ * detects changes of both through the metadata hash.
  */
 export interface AssignorInput {
   /** -1 while the topology is not ready. */
@@ -90,7 +90,7 @@ export interface AssignorInput {
   readonly standbyReplicas: number
 }
 
-/** In the order of their stored codes, which start at 1. */
+/** Member states in the order of their codes in a stored record. The codes start at 1. */
 const memberStates: readonly MemberState[] = ['stable', 'unrevoked', 'unreleased']
 
 export function encodeStreamsRecord(groupId: string, record: StreamsRecord, input: () => AssignorInput): KindRecord {
@@ -116,7 +116,7 @@ export function encodeStreamsRecord(groupId: string, record: StreamsRecord, inpu
   }
 }
 
-/** Throws a `ProtocolError`. */
+/** Decodes a streams group's record. Throws a `ProtocolError` if it is malformed or of another type. */
 export function decodeStreamsRecord({ type, key, value }: KindRecord & { readonly value: Buffer }): StreamsRecord {
   const { epoch, member, targetEpoch, target, current, topology } = streamsTables
   const memberId = () => decodeRecordPart(member.key, 0, key).memberId

@@ -16,7 +16,10 @@ export function heartbeatRefusal(request: StreamsGroupHeartbeatRequest): Refused
 }
 
 const messageLengthMax = 1000
-/** Well below the maximum batch size, because a record that the log refuses would block the whole group. */
+/**
+ * The size limit of a topology. It is well below the maximum batch size, because a record that `__consumer_offsets`
+ * refuses would block the whole group.
+ */
 const topologyBytesMax = 512 * 1024
 
 function sizeProblem(topology: Topology): string | null {

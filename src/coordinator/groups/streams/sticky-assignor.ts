@@ -3,7 +3,8 @@
  *
  * - Every task is active on one member, and the members' counts of active tasks differ by one at most.
  * - Within that balance a task stays with its member, or else goes to a process that has its state.
- * - A stateful task has as many standbys as are configured and as there are other processes. No process has a task twice.
+ * - A stateful task gets the configured number of standbys, but at most one on each other process. No process has a
+ *   task twice.
  */
 import { invariant } from '../../../base/invariant.ts'
 import { compareIds } from './topology.ts'
@@ -26,7 +27,10 @@ interface AssignorMember {
 /** One process of the application. */
 interface Instance {
   readonly threads: Thread[]
-  /** How many more of its threads may have one active task above the even share. */
+  /**
+   * When tasks do not divide evenly among threads: how many more threads of this process may take one extra active
+   * task.
+   */
   extras: number
 }
 
@@ -130,7 +134,8 @@ function assignActive(tasks: readonly Task[], threads: readonly Thread[], instan
     }
   }
 
-  // The remaining tasks are assigned round-robin. A thread that is full stays full.
+  // Assign the remaining tasks round-robin. A thread that has reached its share never gets capacity again, so it leaves
+  // the rotation.
   const rest = tasks.filter(task => task.holders.size === 0).reverse()
   for (let open = threads.filter(hasRoom); rest.length > 0; open = open.filter(hasRoom)) {
     invariant(open.length > 0, 'the shares of the members add up to the number of tasks')
@@ -138,7 +143,10 @@ function assignActive(tasks: readonly Task[], threads: readonly Thread[], instan
   }
 }
 
-/** Stops when no single move of a standby improves the balance, so a second run with the same input moves nothing. */
+/**
+ * Assigns standby tasks. Balancing stops when no single move of a standby improves it, so a second run with the same
+ * input moves nothing.
+ */
 function assignStandby(tasks: readonly Task[], threads: readonly Thread[], replicas: number): void {
   const stateful = tasks.filter(task => task.isStateful)
   const byLoad = new ThreadsByLoad(threads)
@@ -179,7 +187,8 @@ function assignStandby(tasks: readonly Task[], threads: readonly Thread[], repli
     }
     return hasMoved
   }
-  // Relieve the overloaded threads first, or a thread would give up a standby and then take another.
+  // Move standbys off the threads with above-average load first. Otherwise a thread could give up one standby only to
+  // receive another.
   relieve(Math.ceil((tasks.length + standbys.length) / threads.length))
   while (relieve(0));
   for (const { task, thread } of standbys) add(thread.standby, task)

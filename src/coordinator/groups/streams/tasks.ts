@@ -1,6 +1,6 @@
 /**
- * Represents tasks as assignments of the group core: the key is a role plus a subtopology id, and the numbers are
- * partitions.
+ * Converts streams tasks to and from the generic `Assignment` type, which maps a key to partition numbers. Here the key
+ * is a role (active or standby) plus a subtopology id.
  */
 import { type Assignment, assignmentOf, type HeldAssignment, indexesOf } from '../heartbeat/assignment.ts'
 

@@ -35,7 +35,7 @@ export interface Layout {
   readonly missing: readonly InternalTopic[]
 }
 
-/** Undefined for a topic that does not exist. */
+/** Returns a topic's partition count, or undefined if the topic does not exist. */
 type PartitionsOf = (topic: string) => number | undefined
 
 export function layOut(topology: Topology, partitionsOf: PartitionsOf): Layout {
@@ -46,8 +46,8 @@ export function layOut(topology: Topology, partitionsOf: PartitionsOf): Layout {
   const needed = repartitionCounts(topology, topic => partitionsOf(topic) ?? 0)
   const countOf = (topic: string) => partitionsOf(topic) ?? needed.get(topic) ?? 0
   for (const { sources, repartitions } of subtopologies.flatMap(copartitionedTopics)) {
-    // The partition counts of source topics and those that the application set are fixed; the other topics adapt to
-    // them.
+    // Co-partitioned topics need equal partition counts. The counts of source topics, and counts that the application
+    // set, are fixed. The other repartition topics adapt to them.
     const given = new Map(sources.map(topic => [topic, countOf(topic)]))
     for (const { name, partitions } of repartitions) if (partitions > 0) given.set(name, partitions)
     if (new Set(given.values()).size > 1) {

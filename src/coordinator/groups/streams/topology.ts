@@ -55,7 +55,7 @@ export function repartitionCounts(topology: Topology, sourceCount: (topic: strin
   const readers = readersOf(topology)
   const queue = topology.subtopologies.toSorted((a, b) => compareIds(a.subtopologyId, b.subtopologyId))
   const done = new Set<Subtopology>()
-  // The queue grows while it is read: a subtopology is visited again when one of its inputs gets a count.
+  // `queue` grows during the loop: a subtopology is visited again when one of its input topics gets a partition count.
   for (const writer of queue) {
     if (done.has(writer)) continue
     const count = largest([
@@ -78,10 +78,14 @@ export function largest(counts: readonly number[]): number {
   return counts.reduce((max, count) => Math.max(max, count), 0)
 }
 
-/** Returns a sentence that says why the topology is invalid whichever topics exist, or null if it is valid. */
+/**
+ * Validates a topology without regard to the cluster's topics. Returns an error message, or null if the topology is
+ * valid.
+ */
 export function topologyProblem(topology: Topology): string | null {
   const ids = new Set<string>()
-  // One reader for each topic also bounds the number of tasks by the number of partitions in the cluster.
+  // Each topic may be consumed by only one subtopology. This also bounds the number of tasks by the number of
+  // partitions in the cluster.
   const consumed = new Set<string>()
   for (const subtopology of topology.subtopologies) {
     const { subtopologyId } = subtopology

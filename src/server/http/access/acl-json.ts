@@ -40,7 +40,10 @@ export function aclIn(value: unknown, at: string): Acl {
   }
 }
 
-/** A new ACL whose host could never match is refused: a deny would silently deny nothing. */
+/**
+ * Parses an ACL to create. Rejects a host that is not an IP address or `*`, because such a deny ACL would silently deny
+ * nothing.
+ */
 export function newAclIn(value: unknown, at: string): Acl {
   const acl = aclIn(value, at)
   return acl.host === everywhere ? acl : { ...acl, host: addressIn(acl.host, `${at}.host`) }

@@ -195,7 +195,10 @@ async function deleteUser({ gateway, name, body }: WriteCall): Promise<Reply> {
   return { status: 200, body: {} }
 }
 
-/** Rejects names that could not log in over HTTP. As the first user, such a name would lock out its creator. */
+/**
+ * Validates a new user's name, and rejects names that could not authenticate over HTTP. As the first user, such a name
+ * would lock out its creator.
+ */
 function newNameIn(value: unknown): string {
   const name = textIn(value, 'name')
   if (name === '' || name.length > nameCharsMax) throw wrongField('name', `must have 1 to ${nameCharsMax} characters`)

@@ -1,4 +1,4 @@
-/** A page of partitions with their newest segments, over one topic or many. */
+/** Serves `/api/v1/chain`: a page of partitions of one or many topics, each with its newest segments. */
 
 import type { PartitionView } from '../../../broker/gateway/leader-offsets.ts'
 import { isDiskless, type Segment } from '../../../chain/segment.ts'
@@ -64,7 +64,7 @@ function firstAfter(rows: readonly Row[], after: string | undefined): number {
   return found < 0 ? rows.length : found
 }
 
-/** Null if the topic was deleted meanwhile. */
+/** Describes one partition's segment chain. Null if the topic was deleted meanwhile. */
 function chainOf(
   engine: Engine,
   { topic, partition }: Row,
@@ -80,8 +80,8 @@ function chainOf(
     const isKnown = isOfLeader || replicas.some(({ nodeId }) => nodeId === engine.nodeId)
     return isKnown ? ((hasRolled ? partition : view).segments().at(-1)?.bytes ?? null) : null
   }
-  // The chain keeps its newest sealed segment even below the log start offset, for its producer state. Leave that one
-  // out.
+  // The segment chain keeps its newest sealed segment even below the log start offset, for its producer state. Omit
+  // that segment.
   const retained = record.chain.filter(({ end }) => end === null || end > record.logStartOffset)
   const older = retained.slice(0, -segmentsMax)
   return {

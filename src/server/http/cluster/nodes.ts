@@ -1,4 +1,4 @@
-/** Routes for the facts that only each node knows about itself, and for draining a node. */
+/** Routes for each node's own statistics (disk, memory and rates), and for draining a node. */
 
 import type { NodeId } from '../../../base/ids.ts'
 import { nodeFactsApi } from '../../../broker/activity/messages.ts'

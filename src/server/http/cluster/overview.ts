@@ -49,7 +49,7 @@ export async function describeHealth(seen: CallerView, { query }: ReadCall): Pro
 }
 
 /**
- * The problems shown to a caller who may not describe the cluster. They follow from the caller's topics alone, or say
+ * The problem codes shown to a caller who may not describe the cluster. Each concerns only the caller's topics, or says
  * that the report may be stale.
  */
 const ofPartitions: ReadonlySet<ClusterProblem['code']> = new Set([
@@ -77,8 +77,8 @@ export async function describeHistory(seen: CallerView, { query }: ReadCall): Pr
   const { topic } = parametersIn(query, ['topic'])
   const topics = selectTopics(seen, topic)
   const [engine, gateway] = [seen.engine(), seen.gateway()]
-  // Cluster totals are only for a caller who may see everything. They include deleted topics, some of which ACLs may
-  // have hidden.
+  // Only a caller who may describe the cluster and all topics gets cluster-wide totals. These include deleted topics,
+  // which ACLs may have hidden from other callers.
   const seesAll =
     topic === undefined && maySeeCluster(seen) && topics.length === engine.topics().filter(one => !one.internal).length
   const { fromMs, points, missing, current } = await clusterHistory(seen.broker().activity, {

@@ -1,4 +1,4 @@
-/** The routes behind the console's overview, chain and cluster screens. */
+/** The routes for the console's overview, segment chain and cluster screens. */
 
 import { integer, object, string } from '../../../base/json-schema.ts'
 import { accessRules } from '../../../broker/access/api-permissions.ts'
@@ -93,7 +93,8 @@ export const clusterRoutes: Routes = {
     summary: 'Whether a node can be drained',
     description: 'Needs ALTER on the cluster.',
     response: schemas.drainPreview,
-    // The preview needs the same permission as the drain, because its refusal names topics too.
+    // The preview needs the same permission as the drain itself, because the reason for refusing a drain may name
+    // topics.
     rule: accessRules.unregisterBroker,
     run: previewDrain,
   }),

@@ -1,4 +1,4 @@
-/** Which topics and cluster details the caller of these routes may see. */
+/** Selects the topics and cluster details that an HTTP client's ACLs let it see. */
 import { accessRules, clusterResource } from '../../../broker/access/api-permissions.ts'
 import type { Topic } from '../../../engine/api/storage.ts'
 import { HttpProblem } from '../problem.ts'

@@ -1,4 +1,7 @@
-/** The timeline of events in the caller's topics. It includes node events if the caller may describe the cluster. */
+/**
+ * Serves the timeline of rolls and failovers in the topics that the caller may describe. It includes node events if the
+ * caller may describe the cluster.
+ */
 
 import { type ChainEvent, chainEvents } from '../../../broker/activity/chain-events.ts'
 import { nodeEventsApi } from '../../../broker/activity/messages.ts'
@@ -34,8 +37,8 @@ export async function describeTimeline(seen: CallerView, { query }: ReadCall): P
 }
 
 /**
- * Dates a node's `down` event at the failover that it caused. A failover begins when the connections break, but the
- * node counts as down only when its lease expires a few seconds later.
+ * Returns an event's time. A node's `down` event gets the time of the resulting failover, which begins when the
+ * connections break. The node is marked down only when its lease expires, a few seconds later.
  */
 function timeOf({ kind, nodeId, atMs }: NodeEvent, seals: readonly ChainEvent[]): number {
   const isCause = (seal: ChainEvent) =>
@@ -45,7 +48,7 @@ function timeOf({ kind, nodeId, atMs }: NodeEvent, seals: readonly ChainEvent[])
 
 async function nodeEvents({ broker }: CallerView): Promise<NodeEvent[]> {
   const replies = await broker().activity.askAll(nodeEventsApi, {})
-  // A node that runs a later release may report unknown kinds.
+  // Drop unknown kinds of events, which a node on a later release may report.
   const isKnown = (event: { readonly kind: string }): event is NodeEvent =>
     nodeEventKinds.some(kind => kind === event.kind)
   return mergeEvents(

@@ -1,4 +1,7 @@
-/** The responses of the routes for the overview, the chain and the cluster. The console imports the types, so this file imports nothing that needs Node. */
+/**
+ * The response schemas of the console's overview, segment chain and cluster routes. The console imports the types, so
+ * this file imports nothing that needs Node.
+ */
 import {
   array,
   boolean,
@@ -15,7 +18,10 @@ import {
   type TypeOf,
 } from '../../../base/json-schema.ts'
 
-/** The limit applies to each kind of event, so that frequent rolls do not push out a failover. */
+/**
+ * The most timeline events of each kind. The limit is per kind so that frequent segment rolls do not push out a
+ * failover.
+ */
 export const eventsOfKindMax = 30
 export const costliestMax = 10
 

@@ -9,7 +9,10 @@ import { type Problem, problem, problemStatus } from '../problem.ts'
 
 const folder = '/console/'
 
-/** The page may load its own files and call its own node. It may not turn a string into markup or code, nor be framed. */
+/**
+ * The console page may load only its own files and call only its own node. It may not turn strings into markup or code,
+ * or be shown in a frame.
+ */
 const contentSecurityPolicy = [
   "default-src 'none'",
   "script-src 'self'",
@@ -79,8 +82,8 @@ async function send(request: IncomingMessage, response: ServerResponse, path: st
 }
 
 /**
- * Browsers name HTML and XHTML and do not name JSON. HTML alone is not enough where other types follow: Java's HttpURLConnection sends
- * `text/html, image/gif, image/jpeg, ...` by default, and such programs must keep getting JSON.
+ * Whether the Accept header is a browser's: it lists `text/html` alone or with XHTML, and not JSON. Java's
+ * HttpURLConnection sends `text/html, image/gif, image/jpeg, ...` by default, and such programs must keep getting JSON.
  */
 function prefersHtml(accept = ''): boolean {
   const named = accept

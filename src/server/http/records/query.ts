@@ -4,7 +4,10 @@ import { type Search, searchFields } from '../../../io/record-scan.ts'
 import { choiceIn, integerIn, wrongQuery } from '../query.ts'
 
 export const searchCharsMax = 1_000
-/** More partitions than any topic has. It bounds the list that a range expands to. */
+/**
+ * An upper bound on partition numbers, above what any topic has. It limits the list that a range such as `0-999999`
+ * expands to.
+ */
 const partitionMax = 200_000
 /** The maximum offset or timestamp. It is low enough that adding to it stays exact. */
 export const placeMax = 1e15 - 1

@@ -108,7 +108,7 @@ async function listRecords(seen: CallerView, { params, query, signal }: ReadCall
     const refusal = await searchRefusal(gateway, selection.topic, selection.filter.search)
     return refusal ?? readPage({ gateway, clock: seen.clock, signal: signal(), selection, limit })
   })
-  // If shutdown interrupted the read, the page would wrongly report its partitions as unavailable.
+  // A read that shutdown interrupted would wrongly report its partitions as unavailable, so fail the request instead.
   if (signal().aborted) throw new HttpProblem('UNAVAILABLE', 'the node is stopping', 'try again, at any node')
   return page
 }

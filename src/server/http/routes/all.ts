@@ -1,4 +1,7 @@
-/** The route table. Both the router and the OpenAPI file are made from it, and each subject is a tag in that file. */
+/**
+ * The table of all HTTP routes, from which both the router and the OpenAPI file are built. Routes are grouped by
+ * subject, and each subject is an OpenAPI tag.
+ */
 import type { Routes } from '../route.ts'
 import { listingRoutes, nodeRoutes } from './basic.ts'
 import { openApiDocument } from './openapi.ts'

@@ -1,4 +1,6 @@
-/** The routes that a node has even if the console is off, besides those of queues: health, metrics, topics, groups and nodes. */
+/**
+ * The health, metrics, topic, group and node routes. Like the queue routes, they are served even if the console is off.
+ */
 import {
   anything,
   array,
@@ -212,7 +214,7 @@ const mainPaths = [
   ...['/api/v1/node', '/api/v1/cluster'],
 ]
 
-/** `openApi` is an argument because it describes the whole table, of which these routes are a part. */
+/** The node's own routes. `openApi` is passed in because it describes all routes, including these. */
 export const nodeRoutes = (openApi: () => Promise<Readonly<Record<string, unknown>>>): Routes => ({
   'GET /': {
     id: 'listPaths',

@@ -1,4 +1,7 @@
-/** The routes of `/api/v1` that the console added, by subject. A node whose console is off loads them only for the OpenAPI file. */
+/**
+ * The `/api/v1` routes that the web console needs, by subject. A node whose console is off loads them only for the
+ * OpenAPI file.
+ */
 import { accessRoutes } from '../access/routes.ts'
 import { clusterRoutes } from '../cluster/routes.ts'
 import { recordRoutes } from '../records/routes.ts'

@@ -1,6 +1,6 @@
 /**
- * The rows of the route table that produce records and work on queues. Their functions are in `writes/queue-routes.ts`, which a broker
- * loads when it starts. Their schemas are here, so that a start does not load them.
+ * The HTTP routes that produce records and work on queues. Their handlers are in `writes/queue-routes.ts`, which the
+ * broker loads at startup. Their schemas are kept here, so that startup does not load them.
  */
 import {
   array,

@@ -16,7 +16,7 @@ export class RouteTable implements WritePaths {
     this.#hasConsole = hasConsole
   }
 
-  /** After a failure, the next call tries again. */
+  /** Loads the router and all routes. After a failure, the next call tries again. */
   async load(): Promise<Router> {
     const [{ Router }, { loadRoutes }] = await Promise.all([import('../router.ts'), import('./all.ts')])
     const routes = await loadRoutes(this.#hasConsole)

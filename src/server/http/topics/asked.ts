@@ -40,7 +40,7 @@ export function wholeIn(value: unknown, field: string, min: number, max = Number
   return number
 }
 
-/** Null must be given explicitly, so that a forgotten field does not reset a config. */
+/** Parses a string or null. A missing field is an error, so that a forgotten field does not reset a config. */
 export const textOrNullIn = (value: unknown, field: string) => (value === null ? null : textIn(value, field))
 
 type Refusal = readonly [ProblemCode, hint: string]

@@ -1,6 +1,6 @@
 /**
- * The routes that show and change topics, groups and queues. A preview is a GET, and its response serves as the request
- * body of the change.
+ * The routes that show and change topics, groups and queues. A client can preview a trim or an offset reset with a GET,
+ * and then send the response as the body of the POST that makes the change.
  */
 
 import { array, boolean, integer, map, object, oneOf, string } from '../../../base/json-schema.ts'

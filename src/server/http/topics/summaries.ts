@@ -225,7 +225,7 @@ function matcherOf(contains = ''): (name: string) => boolean {
   return name => name.toLowerCase().includes(wanted)
 }
 
-/** Also finds a topic that another node has just created. */
+/** Looks up a topic by name, even one that another node has just created. */
 async function topicOf(seen: CallerView, name: string): Promise<Topic> {
   return (await resultOf(seen.gateway().find(name))).topic
 }

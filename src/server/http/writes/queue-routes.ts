@@ -22,7 +22,10 @@ export const queueHandlers = {
 } satisfies Readonly<Record<string, WriteRoute>>
 
 const recordsMax = 10_000
-/** A longer wait is capped, so that the client's credentials and ACLs are checked again with its next request. */
+/**
+ * The longest long poll for records. The cap makes the client send a new request, whose credentials and ACLs are
+ * checked again.
+ */
 const waitMsMax = 30_000
 const recordFields = ['key', 'value', 'headers', 'partition', 'timestampMs', 'delayMs'] as const
 const acknowledgementFields = ['receipt', 'type', 'delayMs'] as const

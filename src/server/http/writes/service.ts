@@ -25,7 +25,7 @@ import { RequestBody } from './body.ts'
 
 export interface HttpWriteServiceDeps {
   readonly subject: NodeAccess
-  /** Shared with the read routes. */
+  /** The pending long polls, shared with the read routes. */
   readonly waits: LongPolls
   /** Runs `work`, but not while the broker is being replaced. */
   readonly pass: <T>(work: () => Promise<T>) => Promise<T>
@@ -52,8 +52,8 @@ export class HttpWriteService implements Writes {
   }
 
   serve(request: IncomingMessage, response: ServerResponse, found: FoundRoute): void {
-    // A connection is idle while its request waits, so ignore that timeout. Close it only if the client does not read
-    // its response.
+    // The socket's idle timeout also fires during a long poll. So close the connection on a timeout only if the
+    // response has begun, which means that the client is not reading it.
     response.on('timeout', () => response.headersSent && request.socket.destroy())
     const serving = this.#serve(request, response, found)
       .catch(error => {
@@ -64,7 +64,7 @@ export class HttpWriteService implements Writes {
     this.#inFlight.add(serving)
   }
 
-  /** Ends the waits for records. */
+  /** Ends the pending long polls for records. */
   stop(): void {
     this.#deps.waits.stop()
   }
@@ -110,7 +110,7 @@ export class HttpWriteService implements Writes {
             bodyBytes: body.bytes,
             responseBytesMax: Math.min(limits.responses.roomBytes, responseBytesMax),
             signal: () => {
-              // A waiting request must not hold memory that producers need.
+              // Free the body before a long poll, because producers need the request memory.
               body.release()
               return this.#signalOf(request.socket, caller, ends)
             },
@@ -129,7 +129,10 @@ export class HttpWriteService implements Writes {
     }
   }
 
-  /** A user who was deleted during the wait gets no records. They are returned to their queue. */
+  /**
+   * Checks the caller's credentials again after a long poll. If the user was deleted meanwhile, returns the acquired
+   * records to their queue and throws.
+   */
   #confirmAfterWait(caller: HttpCaller, { onUnsent }: Reply): void {
     try {
       this.#deps.callers.confirm(caller)
@@ -157,7 +160,7 @@ export class HttpWriteService implements Writes {
     throw new HttpProblem('TOO_MANY', `${caller.principal} has exceeded a quota`, hint)
   }
 
-  /** Creates the abort signal of a waiting request, and adds its cleanup to `ends`. */
+  /** Creates the abort signal of a long poll, and adds its cleanup function to `ends`. */
   #signalOf(socket: Socket, caller: HttpCaller, ends: (() => void)[]): AbortSignal {
     const wait = this.#deps.waits.begin(() => this.#deps.callers.isValid(caller))
     const abort = () => wait.abort()
