@@ -5,7 +5,7 @@ import { nodeLogSettings } from '../src/engine/settings.ts'
 import type { Disk } from '../src/io/disk.ts'
 import type { ObjectStore } from '../src/io/object-store.ts'
 import { nodeClock } from '../src/platform/clock.ts'
-import { ThreadedCompute } from '../src/platform/compute/compute.ts'
+import { CpuWorkerThreads } from '../src/platform/compute/compute.ts'
 import { nodeRandom } from '../src/platform/random.ts'
 
 export function openEngine(
@@ -21,7 +21,7 @@ export function openEngine(
     throw error
   }
   return Engine.open(
-    { disk, clock: nodeClock, random: nodeRandom, compute: new ThreadedCompute(nodeClock), store },
+    { disk, clock: nodeClock, random: nodeRandom, compute: new CpuWorkerThreads(nodeClock), store },
     {
       log: nodeLogSettings(sizes),
       retentionCheckMs: 60_000,

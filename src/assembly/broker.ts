@@ -6,7 +6,7 @@ import type { Rope } from '../base/rope.ts'
 import { AclAuthorizer } from '../broker/access/acl-authorizer.ts'
 import { type Access, allowAll } from '../broker/access/api-permissions.ts'
 import { ClientQuotas } from '../broker/access/client-quotas.ts'
-import { ClusterActivity } from '../broker/activity/activity.ts'
+import { ClusterMetricsCollector } from '../broker/activity/activity.ts'
 import { Broker, type BrokerDeps, type RequestFacts } from '../broker/broker.ts'
 import { ClusterRouting } from '../broker/gateway/cluster-routing.ts'
 import { Gateway, type GatewayDeps } from '../broker/gateway/gateway.ts'
@@ -31,20 +31,20 @@ import { replicateTopicHandler } from '../broker/internal/replicate-topic.ts'
 import { sweepHandler } from '../broker/internal/sweep-store.ts'
 import { fatesHandler, outcomesHandler } from '../broker/internal/transaction-outcomes.ts'
 import { uploadOrderHandler } from '../broker/internal/upload-orders.ts'
-import { NodeQueues } from '../broker/queues/node-queues.ts'
+import { QueueSubsystem } from '../broker/queues/node-queues.ts'
 import { DelayedFetches } from '../broker/records/delayed-fetches.ts'
 import { FetchSessions } from '../broker/records/fetch-sessions.ts'
-import { ProduceOrders } from '../broker/records/produce-order.ts'
+import { ProduceOrderGuards } from '../broker/records/produce-order.ts'
 import { RecordTimestampCache } from '../broker/records/record-timestamp-cache.ts'
 import { TransactionalAppends } from '../broker/records/transactional-appends.ts'
-import { Relay } from '../broker/relay/relay.ts'
+import { ClientRequestRelay } from '../broker/relay/relay.ts'
 import { MetadataCatchUp } from '../broker/request/catch-up.ts'
 import { type ConnectionContext, peerConnection } from '../broker/request/context.ts'
 import type { Handler } from '../broker/request/handler.ts'
 import type { Intercept } from '../broker/request/intercept.ts'
 import { ReadReplicaSelector } from '../broker/request/nearest-replica.ts'
 import { TopicCreator } from '../broker/request/topic-creation.ts'
-import { CursorServer } from '../broker/text/cursor-server.ts'
+import { CoordinatorCursorServer } from '../broker/text/cursor-server.ts'
 import type { CursorGateway } from '../broker/text/partition-cursor.ts'
 import type { BrokerConfigs } from '../config/configs.ts'
 import { liveConfigs } from '../config/dynamic-configs.ts'
@@ -61,7 +61,7 @@ import { RequestForwarder } from '../engine/api/forward.ts'
 import type { Storage } from '../engine/api/storage.ts'
 import { readOldClock } from '../engine/health/clock-skew.ts'
 import { PeerReplicas } from '../engine/partition/peer-replicas.ts'
-import { ProducerIds } from '../engine/producer-ids.ts'
+import { ProducerIdAllocator } from '../engine/producer-ids.ts'
 import type { Clock } from '../io/clock.ts'
 import type { Compute } from '../io/compute.ts'
 import type { Calls } from '../io/network.ts'
@@ -113,7 +113,7 @@ export function assembleBroker(given: BrokerOptions): Broker {
   const { access } = options
   const accessFrom: BrokerDeps['accessFrom'] =
     access === undefined ? (host, alias) => acls.from(addressOf(host), alias) : () => access
-  const producerIds = new ProducerIds(storage)
+  const producerIds = new ProducerIdAllocator(storage)
   const groups = new GroupCoordinator(options)
   const calls = options.calls == null ? null : callsTo(storage.nodeId, options.calls, () => broker, onFatal)
   const forwarder = calls === null ? null : new RequestForwarder({ storage, clock, calls })
@@ -139,9 +139,10 @@ export function assembleBroker(given: BrokerOptions): Broker {
       if (isFatal(error)) onFatal(error)
       return null
     })
-  const relay = forwarder === null ? null : new Relay({ storage, clock, random, forwarder, objects, readHere, serve })
+  const relay =
+    forwarder === null ? null : new ClientRequestRelay({ storage, clock, random, forwarder, objects, readHere, serve })
   const forClients = handlers.map(one => relay?.withRelay(one) ?? one)
-  const queues: NodeQueues = new NodeQueues({
+  const queues: QueueSubsystem = new QueueSubsystem({
     storage,
     clock,
     random,
@@ -168,7 +169,7 @@ export function assembleBroker(given: BrokerOptions): Broker {
     routing: cluster ?? local,
     cluster,
     fetchSessions: new FetchSessions(clock, random, configs.settings.fetchSessionsMax),
-    produceOrders: new ProduceOrders(clock),
+    produceOrders: new ProduceOrderGuards(clock),
     fetchWaits,
     readReferrals: new ReadReplicaSelector(clock),
     topicMaker: new TopicCreator(storage, configs),
@@ -192,13 +193,13 @@ export function assembleBroker(given: BrokerOptions): Broker {
     onFault: (error, what) => onFault(error, { api: what, version: 0, clientId: null }),
     onFatal,
   }
-  let takes: CursorServer | null = null
+  let takes: CoordinatorCursorServer | null = null
   if (cluster !== null) {
     const { forwarder } = cluster
     storage.readRemotely(new PeerReplicas({ forwarder, storage, clock }))
-    takes = new CursorServer({ storage, clock, groups, forwarder, gateway: cursorGateway(deps, local) })
+    takes = new CoordinatorCursorServer({ storage, clock, groups, forwarder, gateway: cursorGateway(deps, local) })
   }
-  const activity: ClusterActivity = new ClusterActivity({
+  const activity: ClusterMetricsCollector = new ClusterMetricsCollector({
     ...deps,
     onFault: error => deps.onFault(error, 'activity'),
   })

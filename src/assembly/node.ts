@@ -11,7 +11,7 @@ import type { NodeAddress } from '../cluster/metadata.ts'
 import { RefusedDiskError } from '../cluster/refused-disk.ts'
 import { type BrokerConfigs, topicSettings } from '../config/configs.ts'
 import { Engine } from '../engine/engine.ts'
-import type { KnownNodes } from '../engine/joining/known-nodes.ts'
+import type { PeerAddressTracker } from '../engine/joining/known-nodes.ts'
 import type { ClusterConfig, EngineHooks, EngineIo, EngineSettings } from '../engine/settings.ts'
 import type { Calls } from '../io/network.ts'
 import type { LogStoreSettings } from '../log/log-store.ts'
@@ -36,7 +36,7 @@ export interface ClusterOptions extends Omit<ClusterConfig, 'network'> {
   /**
    * Returns the other nodes' addresses, which are then updated from the metadata. Omitted if nodes have no addresses.
    */
-  readonly attach?: ((engine: Engine, onFailure: (error: unknown) => void) => KnownNodes) | undefined
+  readonly attach?: ((engine: Engine, onFailure: (error: unknown) => void) => PeerAddressTracker) | undefined
 }
 
 /** The connections to the other nodes: sockets in a server, in-memory links otherwise. The caller closes them. */
@@ -80,7 +80,7 @@ export class BrokerNode implements AsyncDisposable {
   readonly engine: Engine
   readonly broker: Broker
   readonly #peers: PeerConnections | null
-  readonly #known: KnownNodes | null
+  readonly #known: PeerAddressTracker | null
   readonly #onFatal: (error: unknown) => void
 
   /** `engine` is what `openEngine` returned for the same options. */

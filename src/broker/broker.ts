@@ -19,21 +19,21 @@ import { ProtocolError } from '../wire/protocol-error.ts'
 import type { SentRope } from '../wire/records-in-file.ts'
 import type { Access } from './access/api-permissions.ts'
 import type { ClientQuotas } from './access/client-quotas.ts'
-import type { ClusterActivity } from './activity/activity.ts'
+import type { ClusterMetricsCollector } from './activity/activity.ts'
 import { Gateway, type GatewayDeps } from './gateway/gateway.ts'
 import { BrokerOverview, type BrokerOverviewDeps } from './gateway/overview.ts'
 import { unknownApiVersionsVersion } from './handlers/api-versions.ts'
 import { backupHandlers } from './internal/backups.ts'
-import type { NodeQueues } from './queues/node-queues.ts'
+import type { QueueSubsystem } from './queues/node-queues.ts'
 import type { RecordTimestampCache } from './records/record-timestamp-cache.ts'
-import type { Relay } from './relay/relay.ts'
+import type { ClientRequestRelay } from './relay/relay.ts'
 import type { MetadataCatchUp } from './request/catch-up.ts'
 import { type ConnectionContext, isOfClient, peerConnection, type RequestContext } from './request/context.ts'
 import type { Handler, HandlerResponse } from './request/handler.ts'
 import type { Intercept, Verdict } from './request/intercept.ts'
 import { RequestStats } from './request/request-stats.ts'
 import { unservedApi, unservedVersion } from './request/unserved.ts'
-import type { CursorServer } from './text/cursor-server.ts'
+import type { CoordinatorCursorServer } from './text/cursor-server.ts'
 
 /**
  * Upper limit on how long a request waits, whatever timeout it states. Group members that wait for a rebalance are
@@ -67,9 +67,9 @@ export interface BrokerDeps {
   readonly toolHandlers: ReadonlyMap<number, Handler>
   /** Handlers of requests that only other nodes may send. */
   readonly peerHandlers: ReadonlyMap<number, Handler>
-  readonly relay: Relay | null
-  readonly queues: NodeQueues
-  readonly activity: ClusterActivity
+  readonly relay: ClientRequestRelay | null
+  readonly queues: QueueSubsystem
+  readonly activity: ClusterMetricsCollector
   readonly quotas: ClientQuotas
   readonly accessFrom: (clientHost: string, alias?: string) => Access
   readonly recordTimes: RecordTimestampCache
@@ -78,7 +78,7 @@ export interface BrokerDeps {
    * Serves the text protocol's cursors in a cluster. Null on a standalone broker, where the text service holds the
    * cursors.
    */
-  readonly takes: CursorServer | null
+  readonly takes: CoordinatorCursorServer | null
   readonly leftOpen: DanglingTransactions
   readonly hanging: HangingTransactions
   readonly intercept: Intercept | null
@@ -95,9 +95,9 @@ export class Broker implements AsyncDisposable {
   /** Statistics of all requests since this broker was created. */
   readonly requests = new RequestStats()
   /** Null on a standalone node. */
-  readonly relay: Relay | null
-  readonly queues: NodeQueues
-  readonly activity: ClusterActivity
+  readonly relay: ClientRequestRelay | null
+  readonly queues: QueueSubsystem
+  readonly activity: ClusterMetricsCollector
   readonly #deps: BrokerDeps
   readonly #handlerDeps: BrokerDeps['deps']
   readonly #quotas: ClientQuotas

@@ -3,7 +3,7 @@
  * in their stored form, and the decoder reads their offsets and producer fields from the batch headers.
  */
 import type { Offset, SegmentId } from '../base/ids.ts'
-import { betweenNodes, enumIndexOf, enumValueAt, type Kinds, kind, UnionCodec } from '../wire/kinds.ts'
+import { betweenNodes, enumIndexOf, enumValueAt, type Kinds, kind, PeerMessageUnionCodec } from '../wire/kinds.ts'
 import {
   array,
   bool,
@@ -132,4 +132,4 @@ const kinds: Kinds<ChainMessage> = {
   ),
 }
 
-export const chainCodec = new UnionCodec<ChainMessage>(kinds)
+export const chainCodec = new PeerMessageUnionCodec<ChainMessage>(kinds)

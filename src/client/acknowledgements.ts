@@ -3,7 +3,7 @@
  * at a time, and acknowledgements that are made meanwhile share the next request.
  */
 import { nextIteration } from '../platform/real-time.ts'
-import { CallRetries, type QueueDeps } from './retries.ts'
+import { type QueueDeps, RetryBackoff } from './retries.ts'
 import type { Acknowledgement, AcknowledgeResult } from './transport.ts'
 
 interface Pending {
@@ -17,13 +17,13 @@ const batchMax = 5_000
 
 export class AcknowledgementBatcher {
   readonly #deps: QueueDeps
-  readonly #retries: CallRetries
+  readonly #retries: RetryBackoff
   #pending: Pending[] = []
   #sending: Promise<void> | null = null
 
   constructor(deps: QueueDeps) {
     this.#deps = deps
-    this.#retries = new CallRetries(deps)
+    this.#retries = new RetryBackoff(deps)
   }
 
   /**

@@ -3,7 +3,7 @@
  * share the next request. That also keeps jobs in the order of the `add` calls, across retries.
  */
 import { nextIteration } from '../platform/real-time.ts'
-import { CallRetries, type QueueDeps } from './retries.ts'
+import { type QueueDeps, RetryBackoff } from './retries.ts'
 import { type Added, type AddOutcome, isRetriable, type OutgoingRecord } from './transport.ts'
 
 /** One call of `add`. */
@@ -39,7 +39,7 @@ const sizeMax = 1 << 20
 
 export class JobBatcher {
   readonly #deps: QueueDeps
-  readonly #retries: CallRetries
+  readonly #retries: RetryBackoff
   /** The pending `add` calls, oldest first. Those before `#first` are done. */
   #calls: Call[] = []
   #first = 0
@@ -52,7 +52,7 @@ export class JobBatcher {
 
   constructor(deps: QueueDeps) {
     this.#deps = deps
-    this.#retries = new CallRetries(deps)
+    this.#retries = new RetryBackoff(deps)
   }
 
   add(records: readonly OutgoingRecord[]): Promise<Added[]> {

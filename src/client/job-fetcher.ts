@@ -5,7 +5,7 @@
  * waiting, so no job stays locked unnoticed.
  */
 import { setImmediate } from '../platform/real-time.ts'
-import { CallRetries, type QueueDeps } from './retries.ts'
+import { type QueueDeps, RetryBackoff } from './retries.ts'
 import type { Delivery } from './transport.ts'
 
 interface Taker {
@@ -31,14 +31,14 @@ export const takeMax = 10_000
 
 export class JobFetcher {
   readonly #deps: QueueDeps
-  readonly #retries: CallRetries
+  readonly #retries: RetryBackoff
   #waiting: Taker[] = []
   #isScheduled = false
   #isPollingForWorkers = false
 
   constructor(deps: QueueDeps) {
     this.#deps = deps
-    this.#retries = new CallRetries(deps)
+    this.#retries = new RetryBackoff(deps)
   }
 
   /** Resolves with at least one job, or with none once `waitMs` has passed or `signal` is aborted. */

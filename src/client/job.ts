@@ -2,7 +2,7 @@
 import { asError, TidelogError } from '../base/errors.ts'
 import { checkOptions, usageError, wholeNumber } from './arguments.ts'
 import type { ValueCodec } from './codec.ts'
-import type { JobLock, JobLocks } from './locks.ts'
+import type { JobLock, JobLockTracker } from './locks.ts'
 import { type Acknowledgement, type Bytes, bufferOf, type Delivery, textOf } from './transport.ts'
 
 export interface Job<T> {
@@ -51,10 +51,10 @@ export class LockedJob<T> implements Job<T> {
   readonly timestampMs: number
   readonly attempt: number
   readonly #lock: JobLock
-  readonly #locks: JobLocks
+  readonly #locks: JobLockTracker
   #outcome: { readonly type: Acknowledgement['type']; readonly confirmed: Promise<void> } | null = null
 
-  constructor(topic: string, value: T, lock: JobLock, locks: JobLocks) {
+  constructor(topic: string, value: T, lock: JobLock, locks: JobLockTracker) {
     const { key, partition, offset, timestampMs, deliveryCount } = lock.delivery
     this.value = value
     this.key = key === null ? null : textOf(key)

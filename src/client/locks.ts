@@ -50,7 +50,7 @@ const checkMsMax = 1_000
 /** The fraction of a lock's duration after which it is renewed. The remaining time is for retries. */
 const renewAfter = 1 / 3
 
-export class JobLocks {
+export class JobLockTracker {
   readonly #deps: QueueDeps
   readonly #acknowledgements: AcknowledgementBatcher
   /**

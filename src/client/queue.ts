@@ -7,7 +7,7 @@ import { type Codec, checkedBytes, codecOf, type ValueCodec } from './codec.ts'
 import { decodeValue, type Job, LockedJob } from './job.ts'
 import { JobBatcher } from './job-batcher.ts'
 import { JobFetcher, takeMax } from './job-fetcher.ts'
-import { JobLocks } from './locks.ts'
+import { JobLockTracker } from './locks.ts'
 import { type QueueDeps, retrying } from './retries.ts'
 import type {
   Added,
@@ -139,7 +139,7 @@ class OpenedQueue<T> implements Queue<T> {
   readonly #onClosed: () => void
   readonly #adds: JobBatcher
   readonly #takes: JobFetcher
-  readonly #locks: JobLocks
+  readonly #locks: JobLockTracker
   readonly #source: JobSource<T>
   readonly #workers = new Set<RunningWorker<T>>()
   /** One controller for each `take()` call that is waiting, so that `close()` can end the wait. */
@@ -159,7 +159,7 @@ class OpenedQueue<T> implements Queue<T> {
     this.#onClosed = onClosed
     this.#adds = new JobBatcher(deps)
     this.#takes = new JobFetcher(deps)
-    this.#locks = new JobLocks(deps)
+    this.#locks = new JobLockTracker(deps)
     this.#source = {
       clock: deps.clock,
       onError,

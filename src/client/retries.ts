@@ -17,7 +17,7 @@ export interface QueueDeps {
 const backoffMsMin = 20
 const backoffMsMax = 1_000
 
-export class CallRetries {
+export class RetryBackoff {
   readonly #deps: Pick<QueueDeps, 'clock' | 'timeoutMs'>
   #failures = 0
 
@@ -57,7 +57,7 @@ export class CallRetries {
 }
 
 export async function retrying<T>(deps: QueueDeps, call: () => Promise<T>): Promise<T> {
-  const retries = new CallRetries(deps)
+  const retries = new RetryBackoff(deps)
   const sinceMs = deps.clock.monotonicMs()
   for (;;) {
     try {

@@ -51,7 +51,7 @@ export function closeJournal(metadata: Metadata, id: number): Outcome {
   const journal = metadata.journals.records.get(id)
   if (journal?.state !== 'open') return done()
   metadata.journals.records.set(id, { ...journal, state: 'closed' })
-  const changes = new PartitionChanges(metadata)
+  const changes = new PartitionUpdateBatch(metadata)
   for (const { partition: at, segment } of metadata.journals.segmentsOf(id)) {
     const partition = changes.get(at)
     if (partition?.chain.some(one => one.id === segment.id) !== true) continue
@@ -72,7 +72,7 @@ type Taken = CommandOf<'takeIn'>['segments'][number]
 export function takeIn(metadata: Metadata, { journal, segments, nowMs }: CommandOf<'takeIn'>): Outcome {
   const state = metadata.journals.records.get(journal)?.state
   if (state === 'open') return refused('INVALID', 'the journal is not closed')
-  const changes = new PartitionChanges(metadata)
+  const changes = new PartitionUpdateBatch(metadata)
   const context = changeContext(metadata, nowMs)
   let { nextSegmentId } = context
   let count = 0
@@ -150,7 +150,7 @@ function hasWriter({ nodes }: Metadata, { nodeId, incarnation }: Journal): boole
 }
 
 /** Collects changes of many partitions, so that they are applied together or not at all. */
-class PartitionChanges {
+class PartitionUpdateBatch {
   readonly #metadata: Metadata
   readonly #changed = new Map<PartitionKey, { readonly id: PartitionId; readonly partition: Partition }>()
 

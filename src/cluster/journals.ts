@@ -46,7 +46,7 @@ interface Uses {
   pending: number
 }
 
-export class JournalRegistry {
+export class DisklessJournalRegistry {
   readonly records = new Map<number, Journal>()
   /** The segments that use each journal, by journal id. Derived from the partitions' segment chains. */
   readonly #uses = new Map<number, Uses>()

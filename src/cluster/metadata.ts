@@ -38,7 +38,7 @@ import { setNodeState } from './departures.ts'
 import { beginGeneration, setStore } from './generations.ts'
 import { StoredGroupConfigs } from './group-configs.ts'
 import { closeJournal, followJournals, takeIn, trimJournal } from './journal-changes.ts'
-import { JournalRegistry } from './journals.ts'
+import { DisklessJournalRegistry } from './journals.ts'
 import { recoverCluster, recoverPartition, shortenReplica, takeBack } from './losses.ts'
 import { registerNode, removeNode, setFeatureLevel, setNodeUp } from './node-changes.ts'
 import { countPartition, type LoadByNode } from './node-load.ts'
@@ -48,7 +48,7 @@ import type { NodeRole } from './record-tables.ts'
 import { rewriteSealed } from './rewrites.ts'
 import { SecurityState } from './security-state.ts'
 import { rollSingleReplica } from './single-replica.ts'
-import { StateChecksum } from './state-checksum.ts'
+import { MetadataChecksum } from './state-checksum.ts'
 import {
   assignReplicas,
   changeContext,
@@ -179,7 +179,7 @@ export class Metadata {
    * unreachable, this grows with everything that retention deletes.
    */
   readonly condemned = new Map<string, number>()
-  readonly journals = new JournalRegistry()
+  readonly journals = new DisklessJournalRegistry()
   /** The object store's URL, without credentials. Empty if the cluster never had one. */
   storeUrl = ''
   /** How often the cluster was restored from its object store or has continued from an older state. */
@@ -200,7 +200,7 @@ export class Metadata {
   brokerConfigs = noBrokerConfigs
   /** The number of commands applied so far, not counting retries. */
   applied = 0
-  readonly #checksum = new StateChecksum()
+  readonly #checksum = new MetadataChecksum()
   /** Users, ACLs and quotas. */
   readonly security = new SecurityState((entry, sign) => this.#checksum.secured(entry, sign))
   readonly groupConfigs = new StoredGroupConfigs((entry, sign) => this.#checksum.groupConfigured(entry, sign))

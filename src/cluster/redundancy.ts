@@ -105,7 +105,7 @@ export function lacksReplicas(redundancy: Redundancy, wanted = redundancy.wanted
  */
 export function redundancyOf(record: Partition, nodes: NodeStates, nowMs: number): Redundancy {
   const { chain, logStartOffset } = record
-  const tally = new RedundancyCounter(record, nodes, nowMs)
+  const tally = new MissingReplicaCounter(record, nodes, nowMs)
   const count = (segment: Segment, bytes: number, sealedAtMs: number) => {
     // A segment below the log start offset counts only if it is lost. The newest such segment is kept because the next
     // writer needs its producer state.
@@ -142,7 +142,7 @@ interface Verdict {
   readonly lacking: readonly NodeId[] | null
 }
 
-class RedundancyCounter {
+class MissingReplicaCounter {
   readonly #record: Partition
   readonly #nodes: NodeStates
   readonly #nowMs: number

@@ -24,7 +24,7 @@ interface Unsummed {
  */
 const backlogSegmentsMax = 10_000
 
-export class StateChecksum {
+export class MetadataChecksum {
   #sum = 0
   /**
    * Whether a checksum was ever computed. Changes of topics and partitions are tracked only from then on, because the

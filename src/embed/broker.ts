@@ -38,7 +38,7 @@ import { directoryStorage, type EmbeddedStorage, memoryStorage, type StorageSnap
 import { withStore } from './store.ts'
 import { type ClientTls, clientTls, type EmbeddedTls } from './tls.ts'
 import { changeAcl, createMissingUsers, type GivenUsers, putUser, type Rule, removeUser } from './users.ts'
-import { InFlightWindow } from './window.ts'
+import { ByteLimitedTaskQueue } from './window.ts'
 
 /** Options of `createTopic`. */
 export interface TopicOptions {
@@ -621,7 +621,7 @@ async function append(
     const key = records[index]?.key ?? null
     return partition ?? (key === null ? unkeyed : gateway.partitionFor(found, key))
   })
-  const window = new InFlightWindow(appendBytesMax)
+  const window = new ByteLimitedTaskQueue(appendBytesMax)
   for (const [index, members] of indexes) {
     for (const { members: batch, bytes } of batchesOf(members, records, found)) {
       await window.add(bytes, async () => {

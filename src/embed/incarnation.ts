@@ -7,7 +7,7 @@ import type { Disk, DiskFile } from '../io/disk.ts'
 
 const noTimer: Timer = { cancel: () => {} }
 
-export class Incarnation {
+export class KillableClockAndDisk {
   readonly clock: Clock
   readonly #timers = new Set<Timer>()
   /** Disk operations that have started and not yet finished. */

@@ -11,10 +11,10 @@ import type { NewRecord } from '../broker/gateway/new-records.ts'
 import type { Topic } from '../engine/api/storage.ts'
 import { sleep } from '../io/clock.ts'
 import { nodeClock } from '../platform/clock.ts'
-import { ThreadedCompute } from '../platform/compute/compute.ts'
+import { CpuWorkerThreads } from '../platform/compute/compute.ts'
 import { nodeDisk } from '../platform/disk/disk.ts'
 import { nodeRandom } from '../platform/random.ts'
-import { Backend } from '../server/backend.ts'
+import { EngineAndBroker } from '../server/backend.ts'
 import type { DataDirLock } from '../server/data-dir/lock.ts'
 import { takeDataDir } from '../server/data-dir/take-data-dir.ts'
 import { openLog as openServerLog } from '../server/logging/log.ts'
@@ -118,9 +118,9 @@ export async function openLog(directory: string, options: LogOptions = {}): Prom
 /** A data directory and its engine, shared by all logs in it. */
 class LogDirectory {
   readonly path: string
-  readonly #backend: Backend
+  readonly #backend: EngineAndBroker
   readonly #lock: DataDirLock
-  readonly #compute: ThreadedCompute
+  readonly #compute: CpuWorkerThreads
   readonly #awake = new ProcessKeepAlive()
   readonly #closing = new AbortController()
   readonly #fate: FatalErrorState
@@ -130,9 +130,9 @@ class LogDirectory {
 
   private constructor(
     path: string,
-    backend: Backend,
+    backend: EngineAndBroker,
     lock: DataDirLock,
-    compute: ThreadedCompute,
+    compute: CpuWorkerThreads,
     fate: FatalErrorState,
   ) {
     this.path = path
@@ -154,10 +154,10 @@ class LogDirectory {
       acceptDataLoss: false,
       warn: message => log.warn({ component: 'storage' }, message),
     })
-    const compute = new ThreadedCompute(nodeClock)
+    const compute = new CpuWorkerThreads(nodeClock)
     const fate = new FatalErrorState(onFatal)
     try {
-      const backend = await Backend.open({
+      const backend = await EngineAndBroker.open({
         io: { disk: nodeDisk(path), clock: nodeClock, random: nodeRandom, compute },
         place: `data directory ${path}`,
         configs,

@@ -18,7 +18,7 @@ import {
   type OwnPorts,
   settingsOf,
 } from './cluster-options.ts'
-import { Incarnation } from './incarnation.ts'
+import { KillableClockAndDisk } from './incarnation.ts'
 import { MemoryDisk } from './memory-disk.ts'
 
 export interface MemberDeps {
@@ -32,7 +32,7 @@ export interface MemberDeps {
 }
 
 interface Running {
-  readonly incarnation: Incarnation
+  readonly incarnation: KillableClockAndDisk
   readonly ending: AbortController
   /** The broker's startup. It always settles once `ending` is aborted. */
   readonly opening: Promise<EmbeddedBroker>
@@ -111,7 +111,7 @@ export class ClusterMember {
   }
 
   #begin(discard: Discard | null): Running {
-    const incarnation = new Incarnation(nodeClock)
+    const incarnation = new KillableClockAndDisk(nodeClock)
     const ending = new AbortController()
     const running: Running = {
       incarnation,
@@ -133,7 +133,11 @@ export class ClusterMember {
     return running
   }
 
-  async #open(incarnation: Incarnation, signal: AbortSignal, discard: Discard | null): Promise<EmbeddedBroker> {
+  async #open(
+    incarnation: KillableClockAndDisk,
+    signal: AbortSignal,
+    discard: Discard | null,
+  ): Promise<EmbeddedBroker> {
     const { nodeId, nodeIds, options, links, onFatal } = this.#deps
     await this.#ended
     const disk = incarnation.diskOf(this.#disk)
@@ -157,7 +161,7 @@ export class ClusterMember {
     return broker
   }
 
-  #end(how: (broker: EmbeddedBroker, incarnation: Incarnation) => Promise<void>): Promise<void> {
+  #end(how: (broker: EmbeddedBroker, incarnation: KillableClockAndDisk) => Promise<void>): Promise<void> {
     const running = this.#running
     if (running === null) return this.#ended
     this.#running = null

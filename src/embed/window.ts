@@ -1,5 +1,5 @@
 /** Starts tasks in order and limits the bytes in flight. The first failure fails the whole operation. */
-export class InFlightWindow {
+export class ByteLimitedTaskQueue {
   readonly #bytesMax: number
   readonly #underWay: { readonly bytes: number; readonly done: Promise<void> }[] = []
   #bytes = 0

@@ -32,7 +32,7 @@ import { LogStore } from '../log/log-store.ts'
 import { ClusterClock } from '../node/cluster-clock.ts'
 import { LocalReplicas } from '../node/local-replicas.ts'
 import { Node } from '../node/node.ts'
-import { NodeDisk } from '../node/node-disk.ts'
+import { DiskBackedNodeStore } from '../node/node-disk.ts'
 import { recoverReplicas } from '../node/replicas-on-disk.ts'
 import type { KafkaErrorName } from '../wire/kafka-errors.ts'
 import { BrokerConfigStore } from './api/broker-config-store.ts'
@@ -60,14 +60,14 @@ import { JoinBalanceReporter } from './health/join-balance.ts'
 import { mustBeStandalone } from './joining/not-standalone.ts'
 import { noteRefusal } from './joining/rejoin.ts'
 import { NodeList } from './node-list.ts'
-import { OpenTopics, reportUnknown, whenTakenOver } from './open-topics.ts'
+import { OpenTopicRegistry, reportUnknown, whenTakenOver } from './open-topics.ts'
 import { DecompressionLimit } from './partition/decompression-limit.ts'
 import { rebuildProducers } from './partition/rebuild-producers.ts'
 import { quorumOf, whenAllVote } from './quorum.ts'
 import { knownAtStart, startsSlowly } from './recovery/metadata-at-start.ts'
 import { afterLostJournal, afterLostSeal, beginGenerationIfNeeded, noteSegmentId } from './recovery/new-generation.ts'
 import { DisasterRecovery } from './recovery/recovery.ts'
-import { RestoredNode } from './recovery/restored-node.ts'
+import { RestoredReplicaReconciler } from './recovery/restored-node.ts'
 import { takeBack } from './recovery/take-back.ts'
 import { BackgroundServices } from './services.ts'
 import type { ClusterConfig, EngineHooks, EngineIo, EngineSettings } from './settings.ts'
@@ -111,7 +111,7 @@ export class Engine implements Storage, AsyncDisposable {
   readonly #store: LogStore
   readonly #replicas: LocalReplicas
   readonly #gate: DecompressionLimit
-  readonly #topics = new OpenTopics({
+  readonly #topics = new OpenTopicRegistry({
     node: () => this.node,
     metadata: () => this.#node?.metadata ?? null,
     settingsOf: configs => this.#settings.topicSettings(configs),
@@ -136,9 +136,9 @@ export class Engine implements Storage, AsyncDisposable {
   readonly #registered = Promise.withResolvers<void>()
   #node: Node | null = null
   /** Null unless the disk was restored from a backup of one node of a multi-node cluster. */
-  #restored: RestoredNode | null = null
+  #restored: RestoredReplicaReconciler | null = null
   #raft: RaftStore | null = null
-  #disk: NodeDisk | null = null
+  #disk: DiskBackedNodeStore | null = null
   #others: RemoteReplicas | null = null
   #closing: Promise<void> | null = null
   /** Rejects when the engine fails, so that a start in progress does not wait forever. */
@@ -317,7 +317,7 @@ export class Engine implements Storage, AsyncDisposable {
     if (nodeIds().length === 0) this.identity = await afterLostJournal(this.identity, restored, this.#store)
     const { identity } = this
     const boot = bootOf(identity, cluster, this.clusterClock === null ? 0 : (restored.snapshot?.membership.length ?? 0))
-    this.#disk = new NodeDisk({
+    this.#disk = new DiskBackedNodeStore({
       store: this.#store,
       replicas: this.#replicas,
       raft,
@@ -367,7 +367,8 @@ export class Engine implements Storage, AsyncDisposable {
     const known = knownAtStart(restored, this.node.raft.membership)
     await recoverReplicas(this.#replicas, { store: this.#store, self, ...known })
     const propose = (command: Command) => this.#proposeAtLevel(command)
-    if (boot.isRestored) this.#restored = new RestoredNode({ ...this.#lossDeps, clock, propose }, known.newest())
+    if (boot.isRestored)
+      this.#restored = new RestoredReplicaReconciler({ ...this.#lossDeps, clock, propose }, known.newest())
     this.#follow(null)
   }
 

@@ -19,7 +19,7 @@ import { Partition } from './partition/partition.ts'
 import type { PartitionDeps } from './partition/state.ts'
 import { isTieredTopic } from './tiering/upload-queue.ts'
 
-export interface OpenTopicsDeps {
+export interface OpenTopicRegistryDeps {
   readonly node: () => Node
   /** Returns null during crash recovery, before the `Node` exists. */
   readonly metadata: () => Metadata | null
@@ -35,8 +35,8 @@ type Configs = ReadonlyMap<string, string>
 
 const noConfigs: Configs = new Map()
 
-export class OpenTopics {
-  readonly #deps: OpenTopicsDeps
+export class OpenTopicRegistry {
+  readonly #deps: OpenTopicRegistryDeps
   readonly #topics = new Map<TopicId, OpenTopic>()
   /**
    * Caches topic settings, because startup requests the settings of thousands of partitions before their topics are
@@ -47,7 +47,7 @@ export class OpenTopics {
   #followed = noDynamicConfigs
   #sorted: readonly OpenTopic[] | null = null
 
-  constructor(deps: OpenTopicsDeps) {
+  constructor(deps: OpenTopicRegistryDeps) {
     this.#deps = deps
   }
 
@@ -206,7 +206,7 @@ const takeoverMsMax = 5000
  * Waits for diskless partitions, which have no leader until their journal is taken over. An unreachable object store
  * delays the other topics by at most `takeoverMsMax`.
  */
-export async function whenTakenOver(clock: Clock, topics: OpenTopics): Promise<void> {
+export async function whenTakenOver(clock: Clock, topics: OpenTopicRegistry): Promise<void> {
   const waiting = topics.all().flatMap(topic => topic.partitions.filter(one => one.isStored && !one.isReady))
   if (waiting.length > 0) await within(clock, takeoverMsMax, Promise.all(waiting.map(one => one.whenReady())))
 }

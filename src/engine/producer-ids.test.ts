@@ -4,12 +4,12 @@ import { TidelogError } from '../base/errors.ts'
 import type { NodeId } from '../base/ids.ts'
 import type { Command } from '../cluster/commands.ts'
 import { ManualClock } from '../sim/testing/clock.ts'
-import { ProducerIds } from './producer-ids.ts'
+import { ProducerIdAllocator } from './producer-ids.ts'
 import { skipProducerIds } from './recovery/new-generation.ts'
 
 test('ids come from blocks, each once, however many ask at a time', async () => {
   let blocks = 0
-  const ids = new ProducerIds({
+  const ids = new ProducerIdAllocator({
     async allocateProducerIds() {
       await null
       return { first: 100 * ++blocks, count: 3 }
@@ -25,7 +25,7 @@ test('ids come from blocks, each once, however many ask at a time', async () => 
 
 test('a failed allocation fails those who wait for it, and the next one tries again', async () => {
   let tries = 0
-  const ids = new ProducerIds({
+  const ids = new ProducerIdAllocator({
     async allocateProducerIds() {
       if (++tries === 1) throw new Error('not now')
       return { first: 0, count: 1 }

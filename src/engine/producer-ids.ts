@@ -2,7 +2,7 @@
 import { invariant } from '../base/invariant.ts'
 import type { Storage } from './api/storage.ts'
 
-export class ProducerIds {
+export class ProducerIdAllocator {
   readonly #storage: Pick<Storage, 'allocateProducerIds'>
   #next = 0
   #end = 0

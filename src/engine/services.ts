@@ -21,12 +21,12 @@ import { outdatedNodes } from './api/propose-at-level.ts'
 import type { RemoteReplicas } from './api/storage.ts'
 import { Compactor } from './compaction/compactor.ts'
 import { DisklessService } from './diskless/diskless.ts'
-import { StoreCheck } from './diskless/store-check.ts'
+import { StoreFencingCheck } from './diskless/store-check.ts'
 import { ClusterHealth, type ClusterHealthDeps } from './health/cluster-health.ts'
 import { nodeHealthApi } from './health/node-health.ts'
 import { ReplicaIntegrity } from './integrity/integrity.ts'
 import { MinInsyncUpdater, type MinInsyncUpdaterDeps } from './min-insync-updater.ts'
-import type { OpenTopics } from './open-topics.ts'
+import type { OpenTopicRegistry } from './open-topics.ts'
 import { RetentionScheduler } from './retention-scheduler.ts'
 import { SegmentMerger } from './rewriting/merger.ts'
 import type { SegmentRewriteDeps } from './rewriting/rewrite.ts'
@@ -41,7 +41,7 @@ export interface BackgroundServicesDeps {
   readonly store: LogStore
   readonly replicas: LocalReplicas
   readonly storage: ClusterHealthDeps['storage'] & MinInsyncUpdaterDeps['storage']
-  readonly topics: OpenTopics
+  readonly topics: OpenTopicRegistry
   readonly node: () => Node
   readonly others: () => RemoteReplicas | null
   /** Proposes a command, after raising the cluster's feature level if the command needs that. */
@@ -159,7 +159,7 @@ function openDiskless(
   corruptSegments: () => SegmentId[],
 ): DisklessService {
   const { deps, snapshots, reader } = tiering
-  const storeCheck = new StoreCheck(deps, () => snapshots.isOpen)
+  const storeCheck = new StoreFencingCheck(deps, () => snapshots.isOpen)
   const probeAt = async (nodeId: NodeId, volume: string, timeoutMs: number) =>
     (await deps.others()?.ask?.(nodeId, nodeHealthApi, { probesStore: true, volume }, timeoutMs))?.reachesStore === true
   const opened = new DisklessService(

@@ -14,12 +14,12 @@ import type { KafkaErrorName } from '../wire/kafka-errors.ts'
 import type { ChangeOutcome } from './api/change-outcome.ts'
 import { type Proposer, proposeAtLevel, raiseLevel } from './api/propose-at-level.ts'
 import type { Assignments, CreateOutcome, Election, GrowOutcome, Move, TopicSpec } from './api/storage.ts'
-import type { OpenTopics } from './open-topics.ts'
+import type { OpenTopicRegistry } from './open-topics.ts'
 import { electLeader, kafkaError, type ReplicaMovesDeps, reassign, unassign } from './reassignments.ts'
 
 export interface TopicAdminDeps extends ReplicaMovesDeps {
   readonly random: Random
-  readonly topics: OpenTopics
+  readonly topics: OpenTopicRegistry
   readonly isClosing: () => boolean
   readonly whyNotStored: () => Promise<string | null>
 }

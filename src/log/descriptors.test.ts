@@ -4,7 +4,7 @@ import { TidelogError } from '../base/errors.ts'
 import fc from '../base/testing/fast-check.ts'
 import { type Fault, MemoryDisk, type Operation } from '../sim/testing/disk.ts'
 import { FileDescriptorCache } from './descriptors.ts'
-import { ReadWindow } from './read-window.ts'
+import { BufferedFileReader } from './read-window.ts'
 import { Gate, rest, turn, until } from './testing/journal.ts'
 
 const readByte = (descriptors: FileDescriptorCache, path: string) =>
@@ -207,7 +207,7 @@ describe('a read window', () => {
               return bytes.copy(target, 0, position)
             },
           }
-          const window = new ReadWindow(file, end, windowBytes)
+          const window = new BufferedFileReader(file, end, windowBytes)
           const views: [Buffer, number][] = []
           for (const [position, length] of asks) {
             const view = await window.load(position, length)

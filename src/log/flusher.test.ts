@@ -5,7 +5,7 @@ import { ManualClock } from '../sim/testing/clock.ts'
 import { systemError } from '../sim/testing/file-system.ts'
 import { pieceBytes } from './background-throttle.ts'
 import { Flusher } from './flusher.ts'
-import type { PartitionFlush } from './partition-flush.ts'
+import type { PartitionFlusher } from './partition-flush.ts'
 import { rest } from './testing/journal.ts'
 
 /** A partition as the flusher sees it. */
@@ -71,7 +71,7 @@ function setUp(runBytesMax = 2000) {
     onFailure: error => void told.push(`failed: ${error.code}`),
     onBlocked: error => void told.push(`blocked: ${(error as Error).message}`),
   })
-  const add = (log: FakeLog) => flusher.add(log as unknown as PartitionFlush)
+  const add = (log: FakeLog) => flusher.add(log as unknown as PartitionFlusher)
   const make = (name: string, bytes: number, onFlush?: () => void | Promise<void>) => {
     const log = new FakeLog(name, bytes, diary)
     if (onFlush !== undefined) log.onFlush = onFlush
@@ -238,7 +238,7 @@ describe('the flusher takes', () => {
     const { diary, make, flusher, clock } = setUp()
     const gone = make('gone', 900)
     gone.onFlush = () => {
-      flusher.remove(gone as unknown as PartitionFlush)
+      flusher.remove(gone as unknown as PartitionFlusher)
       gone.unflushedBytes = 0
     }
     flusher.hurry()

@@ -18,7 +18,7 @@
 import { isTransient, TidelogError } from '../base/errors.ts'
 import type { Clock, Timer } from '../io/clock.ts'
 import { BackgroundWriteThrottle, IngestRate, pieceBytes, restPerWork } from './background-throttle.ts'
-import type { PartitionFlush } from './partition-flush.ts'
+import type { PartitionFlusher } from './partition-flush.ts'
 
 export interface FlushSettings {
   /** A partition's unflushed batches are worth a sync of their own once they total this many bytes. */
@@ -35,7 +35,7 @@ export interface FlushJournal {
   /** Whether the journal is over its target size, or appends are waiting for journal space. */
   isLong(): boolean
   /** Whether this partition pins the oldest journal file. */
-  holdsOldest(log: PartitionFlush): boolean
+  holdsOldest(log: PartitionFlusher): boolean
   /** Bytes written to the journal since the start. */
   bytesSoFar(): number
   /** A factor for the flusher's pauses: 1 while the journal is short, falling to 0 as it nears its size limit. */
@@ -79,9 +79,9 @@ export class Flusher {
   readonly #onFailure: (error: TidelogError) => void
   readonly #onBlocked: (error: unknown) => void
   /** Partitions with something to flush or seal, each with the time since when it has waited. */
-  readonly #dirty = new Map<PartitionFlush, number>()
+  readonly #dirty = new Map<PartitionFlusher, number>()
   /** The partitions that the last scan selected for flushing, the most urgent last. */
-  #next: PartitionFlush[] = []
+  #next: PartitionFlusher[] = []
   #running: Promise<void> | null = null
   #timer: Timer | null = null
   #again = false
@@ -123,7 +123,7 @@ export class Flusher {
   }
 
   /** Notifies the flusher that this partition has something new to flush or seal. */
-  add(log: PartitionFlush): void {
+  add(log: PartitionFlusher): void {
     if (!this.#dirty.has(log)) this.#dirty.set(log, this.#clock.monotonicMs())
     const isDue = log.awaitsSeal || log.unflushedBytes >= this.#settings.runBytes
     if (isDue) this.#next = []
@@ -131,7 +131,7 @@ export class Flusher {
     else this.#schedule(tickMs)
   }
 
-  remove(log: PartitionFlush): void {
+  remove(log: PartitionFlusher): void {
     this.#dirty.delete(log)
   }
 
@@ -204,7 +204,7 @@ export class Flusher {
     }
   }
 
-  async #flushOne(log: PartitionFlush): Promise<void> {
+  async #flushOne(log: PartitionFlusher): Promise<void> {
     const beganMs = this.#clock.monotonicMs()
     const isCalm = this.#mayRest(log, beganMs)
     if (isCalm && !this.#stopped) this.#pace.relax()
@@ -229,7 +229,7 @@ export class Flusher {
    * Whether to flush in pieces with pauses. The backlog of a burst can wait unless appends need its memory or journal
    * space, because low-latency produce requests need the disk more.
    */
-  #mayRest(log: PartitionFlush, nowMs: number): boolean {
+  #mayRest(log: PartitionFlusher, nowMs: number): boolean {
     const isWaitedFor = nowMs - this.#hurriedAtMs < hurryMs
     const pressure = this.#pressure()
     if (isWaitedFor || pressure >= urgentPressure) return false
@@ -255,13 +255,13 @@ export class Flusher {
    * Returns the next partition to flush. One scan selects several, because with many thousands of partitions a scan
    * before each flush would cost more than the flush.
    */
-  #pick(): PartitionFlush | null {
+  #pick(): PartitionFlusher | null {
     const scoreOf = this.#scoring()
     for (let next = this.#next.pop(); next !== undefined; next = this.#next.pop()) {
       const since = this.#dirty.get(next)
       if (since !== undefined && scoreOf(next, since) > 0) return next
     }
-    const found: { readonly log: PartitionFlush; readonly score: number }[] = []
+    const found: { readonly log: PartitionFlusher; readonly score: number }[] = []
     for (const [log, since] of this.#dirty) {
       const score = scoreOf(log, since)
       if (score > 0) found.push({ log, score })
@@ -274,7 +274,7 @@ export class Flusher {
   /**
    * Returns a function that gives a partition's flush priority under the current conditions. 0 means that it can wait.
    */
-  #scoring(): (log: PartitionFlush, since: number) => number {
+  #scoring(): (log: PartitionFlusher, since: number) => number {
     const { runBytes, thinBytes, idleMs } = this.#settings
     const isLong = this.#journal.isLong()
     const isUrgent = this.#isHurried || this.#pressure() >= urgentPressure

@@ -18,7 +18,7 @@ export interface FoundBatch {
   readonly length: number
   readonly file: JournalFile
   readonly position: number
-  /** The batch's position in the `ReplayCache`, which keeps short batches in memory during recovery. */
+  /** The batch's position in the `JournalRecoveryBatchCache`, which keeps short batches in memory during recovery. */
   readonly keptAt: number
 }
 

@@ -19,8 +19,15 @@ import {
   toSector,
   unusedFileSeq,
 } from './journal-format.ts'
-import { type CheckedGroup, findGroup, type GroupStep, JournalWalk, type Reads, scanBytes } from './journal-walk.ts'
-import { ReadWindow } from './read-window.ts'
+import {
+  type CheckedGroup,
+  findGroup,
+  type GroupStep,
+  JournalFileParser,
+  type Reads,
+  scanBytes,
+} from './journal-walk.ts'
+import { BufferedFileReader } from './read-window.ts'
 import { ReopenableFile } from './reopenable-file.ts'
 import { syncFile } from './whole-file.ts'
 
@@ -230,8 +237,8 @@ class JournalReplay {
   /** Replays one file. Returns the position after its last valid group. */
   async #file(index: number, memory: Buffer): Promise<number> {
     const file = this.#live[index] as JournalFile
-    const window = new ReadWindow(file.file, file.bytes, memory.length, memory)
-    const walk = new JournalWalk(file, this.#expected)
+    const window = new BufferedFileReader(file.file, file.bytes, memory.length, memory)
+    const walk = new JournalFileParser(file, this.#expected)
     for (;;) {
       const step = await perform(walk.next(), window)
       if (step.is === 'gap') this.#reportGap(file, step.later.groupSeq)
@@ -294,7 +301,7 @@ class JournalReplay {
     for (const file of this.#live.slice(index + 1)) {
       const group = await perform(
         findGroup(file, sectorBytes, groupSeqMin),
-        new ReadWindow(file.file, file.bytes, scanBytes),
+        new BufferedFileReader(file.file, file.bytes, scanBytes),
       )
       if (group !== null) return group
     }
@@ -318,7 +325,7 @@ class JournalReplay {
 const windowBytes = 16 << 20
 
 /** Reads the byte ranges that the journal parser asks for, until the parser has a result. */
-async function perform<T>(reads: Reads<T>, window: ReadWindow): Promise<T> {
+async function perform<T>(reads: Reads<T>, window: BufferedFileReader): Promise<T> {
   let next = reads.next()
   while (next.done !== true) next = reads.next(await window.load(next.value.position, next.value.length))
   return next.value

@@ -72,7 +72,7 @@ export type WalkStep =
 
 export const scanBytes = 4 << 20
 
-export class JournalWalk {
+export class JournalFileParser {
   readonly #file: WalkedFile
   #position = sectorBytes
   /** The number that the next group must have. Null accepts any number. */

@@ -40,12 +40,12 @@ import {
   settleLastGroup,
 } from './journal-replay.ts'
 import { LogCache } from './log-cache.ts'
-import type { PartitionFlush } from './partition-flush.ts'
+import type { PartitionFlusher } from './partition-flush.ts'
 import type { PartitionLog } from './partition-log.ts'
 import { topicsFolder } from './paths.ts'
 import { toProducers } from './producer-table.ts'
 import { ReadAhead, type ReadAheadSettings } from './read-ahead.ts'
-import { ReplayCache } from './replay-cache.ts'
+import { JournalRecoveryBatchCache } from './replay-cache.ts'
 import { dropEntry, factsOf, type ReplicaFacts, replicaEntry } from './replica-facts.ts'
 import { VerifiedRanges } from './verified-ranges.ts'
 import { decodeOrThrowCorrupt, syncFolder } from './whole-file.ts'
@@ -174,7 +174,7 @@ export class LogStore {
   readonly spaceMonitor: DiskSpaceMonitor
   readonly #partitions = new Set<PartitionLog>()
   readonly #found = new Map<SegmentId, FoundSegment>()
-  readonly #replayCache: ReplayCache
+  readonly #replayCache: JournalRecoveryBatchCache
   readonly #roomWaiters = new Set<() => void>()
   #journal: Journal | null = null
   #tableNumber = 0
@@ -189,7 +189,7 @@ export class LogStore {
     this.cache = new LogCache(settings.cacheBytes, settings.wipesMemory)
     this.descriptors = new FileDescriptorCache(io.disk, settings.openFilesMax)
     this.readBuffers = new BufferPool(Math.min(idleReadBytesMax, settings.cacheBytes / 16), settings.wipesMemory)
-    this.#replayCache = new ReplayCache(Math.min(replayCacheBytesMax, settings.cacheBytes / 8))
+    this.#replayCache = new JournalRecoveryBatchCache(Math.min(replayCacheBytesMax, settings.cacheBytes / 8))
     this.checked = new VerifiedRanges(settings.lentBytesMin)
     this.readAhead = settings.readAhead === undefined ? null : new ReadAhead(settings.readAhead, this, io.clock)
     this.files = new JournalFiles({
@@ -660,7 +660,7 @@ export class LogStore {
     return false
   }
 
-  #holdsOldest(flush: PartitionFlush): boolean {
+  #holdsOldest(flush: PartitionFlusher): boolean {
     const file = flush.oldestJournalFile()
     return file !== null && file === this.files.oldestNeeded
   }

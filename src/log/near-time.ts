@@ -7,7 +7,7 @@ import type { Offset, Position } from '../base/ids.ts'
 import { batchHeaderBytes, readBatchHeader } from '../wire/record-batch.ts'
 import type { PartitionLog } from './partition-log.ts'
 import { endOf } from './read.ts'
-import { ReadWindow } from './read-window.ts'
+import { BufferedFileReader } from './read-window.ts'
 import type { IndexPoint } from './segment-index.ts'
 import type { SegmentReplica } from './segment-replica.ts'
 
@@ -43,7 +43,10 @@ async function walkGap(log: PartitionLog, replica: SegmentReplica, start: IndexP
   if (replica.index === null || end - point.position <= windowBytes) return point
   const found: IndexPoint[] = []
   await log.store.descriptors.use(replica.logPath, 'read', async file => {
-    const [wide, narrow] = [new ReadWindow(file, end, windowBytes), new ReadWindow(file, end, batchHeaderBytes)]
+    const [wide, narrow] = [
+      new BufferedFileReader(file, end, windowBytes),
+      new BufferedFileReader(file, end, batchHeaderBytes),
+    ]
     for (let window = narrow, noted = point.position; ; ) {
       const bytes = await window.load(point.position, batchHeaderBytes)
       const header = bytes === null ? null : readBatchHeader(bytes)

@@ -17,7 +17,7 @@ import { noteBatch, type ProducerTable } from './producers.ts'
 import type { SegmentReplica } from './segment-replica.ts'
 import { type AbortedRange, abortedBy } from './transactions.ts'
 
-export class PartitionFlush {
+export class PartitionFlusher {
   readonly #log: PartitionLog
   /** The replica whose file the flusher is writing. */
   #flushing: SegmentReplica | null = null

@@ -16,7 +16,7 @@ import type { DurableWriteTracker } from './durable-write-tracker.ts'
 import { type FileNow, replicaFilesNow } from './files-now.ts'
 import type { LogStore } from './log-store.ts'
 import { PartitionFiles } from './partition-files.ts'
-import { PartitionFlush } from './partition-flush.ts'
+import { PartitionFlusher } from './partition-flush.ts'
 import { cacheFolder, folderOfPartition, segmentPath } from './paths.ts'
 import { noteBatch, type ProducerState, type ProducerTable, tableOf } from './producers.ts'
 import {
@@ -71,7 +71,7 @@ export class PartitionLog implements BatchOwner {
    * the journal's queue.
    */
   readonly notesBehindBatches = new Map<SegmentId, number>()
-  readonly flush = new PartitionFlush(this)
+  readonly flush = new PartitionFlusher(this)
   #madeFiles: PartitionFiles | null = null
   /** Sorted by base offset. Any replica may be open, and some of the partition's segments may be missing. */
   #replicas: SegmentReplica[]

@@ -2,7 +2,7 @@
  * Reads a file in large windows and returns views into them, so that scanning batch headers does not cost one read
  * each.
  */
-export class ReadWindow {
+export class BufferedFileReader {
   readonly #file: { read(target: Buffer, position: number): Promise<number> }
   readonly #end: number
   readonly #windowBytes: number

@@ -13,7 +13,7 @@ import { RecordsInFile } from '../wire/records-in-file.ts'
 import type { FileDescriptorCache } from './descriptors.ts'
 import { lend, type Slab } from './log-cache.ts'
 import type { ReadAhead } from './read-ahead.ts'
-import { ReadWindow } from './read-window.ts'
+import { BufferedFileReader } from './read-window.ts'
 import type { SegmentReplica } from './segment-replica.ts'
 import type { VerifiedRanges } from './verified-ranges.ts'
 
@@ -170,7 +170,7 @@ export async function readChecked(
   let read: FileRead = corrupt
   try {
     read = await deps.descriptors.use(replica.logPath, 'read', async file => {
-      const window = new ReadWindow(file, end, windowBytes, buffer.bytes, larger)
+      const window = new BufferedFileReader(file, end, windowBytes, buffer.bytes, larger)
       const sound = new BatchContinuityCheck(replica, point.offset)
       const first = await seek(window, point.position, end, sound, header => endOf(header) > request.from)
       if (first === null || first.header.baseOffset > request.from) return corrupt
@@ -185,7 +185,7 @@ export async function readChecked(
 
 /** Collects whole, verified batches from `first` on, within one window of the file. */
 async function collect(
-  window: ReadWindow,
+  window: BufferedFileReader,
   first: BatchInFile,
   end: Position,
   request: SegmentReadRequest,
@@ -248,7 +248,7 @@ export interface BatchInFile {
  * the remaining headers are invalid.
  */
 async function seek(
-  window: ReadWindow,
+  window: BufferedFileReader,
   position: Position,
   end: Position,
   sound: BatchContinuityCheck,
@@ -284,7 +284,7 @@ export async function walkFile(
   visit: (found: BatchInFile) => boolean,
 ): Promise<void> {
   await descriptors.use(replica.logPath, 'read', async file => {
-    const window = new ReadWindow(file, range.to, windowBytesMax)
+    const window = new BufferedFileReader(file, range.to, windowBytesMax)
     const sound = new BatchContinuityCheck(replica, range.fromOffset)
     let position = range.from
     for (;;) {

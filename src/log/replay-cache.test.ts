@@ -2,7 +2,7 @@ import assert from 'node:assert/strict'
 import { describe, it } from 'node:test'
 import { Prng } from '../base/prng.ts'
 import type { DiskFile } from '../io/disk.ts'
-import { ReplayCache } from './replay-cache.ts'
+import { JournalRecoveryBatchCache } from './replay-cache.ts'
 
 const content = Buffer.from(Uint8Array.from({ length: 1 << 20 }, (_, i) => (i * 31) >> 3))
 
@@ -20,7 +20,7 @@ function countedFile() {
 describe('reads of short stretches', () => {
   it('serve neighbours from one read, also when they are asked for at once', async () => {
     const { file, reads } = countedFile()
-    const near = new ReplayCache(0)
+    const near = new JournalRecoveryBatchCache(0)
     const places = Array.from({ length: 100 }, (_, i) => 5_000 + i * 200)
     const found = await Promise.all(places.map(position => near.read(file, position, 150)))
     for (const [i, position] of places.entries()) {
@@ -31,7 +31,7 @@ describe('reads of short stretches', () => {
 
   it('take long ones by themselves, and say where the file ends', async () => {
     const { file, reads } = countedFile()
-    const near = new ReplayCache(0)
+    const near = new JournalRecoveryBatchCache(0)
     assert.deepEqual(await near.read(file, 100, 100_000), content.subarray(100, 100_100))
     assert.deepEqual(reads, [100_000])
     assert.deepEqual(await near.read(file, content.length - 10, 100), content.subarray(-10))
@@ -42,7 +42,7 @@ describe('reads of short stretches', () => {
     const file = {
       read: async (target: Buffer) => reads.push(target.length) && target.length,
     } as Partial<DiskFile> as DiskFile
-    const near = new ReplayCache(0)
+    const near = new JournalRecoveryBatchCache(0)
     for (let i = 0; i < 2_000; i++) assert.equal((await near.read(file, i * 1_000_000, 10)).length, 10)
     assert.equal(reads.length, 2_000)
     assert.ok(reads.filter(length => length > 10).length < 300)
@@ -54,7 +54,7 @@ it('gives back what was kept or nothing, never other bytes, and always the newes
   for (let seed = 1; seed <= 50; seed++) {
     const prng = new Prng(seed)
     const bytes = prng.pick([50, 1000, 20_000])
-    const kept = new ReplayCache(bytes)
+    const kept = new JournalRecoveryBatchCache(bytes)
     const batches = Array.from({ length: prng.between(1, 200) }, () =>
       prng.bytes(prng.between(1, prng.pick([30, 5000]))),
     )

@@ -25,7 +25,7 @@ interface Window {
   readonly bytes: Promise<Buffer>
 }
 
-export class ReplayCache {
+export class JournalRecoveryBatchCache {
   readonly #bytes: number
   #memory: Buffer | null = null
   /** The write position in the ring. It keeps growing when the ring wraps. */

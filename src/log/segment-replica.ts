@@ -31,7 +31,7 @@ import {
   type AbortedRange,
   noneKnown,
   openAmong,
-  ReplicaTransactions,
+  ReplicaTransactionIndex,
   type SegmentTransactions,
 } from './transactions.ts'
 
@@ -85,7 +85,7 @@ export class SegmentReplica {
   /** Transactions whose abort marker is in the file. Saved and cleared together with `producers`. */
   aborted: AbortedRange[]
   /** Transaction state up to the newest batch. Null while the replica has no transactions. */
-  #tail: ReplicaTransactions | null = null
+  #tail: ReplicaTransactionIndex | null = null
   /** For a replica with a seal file: whether that file lists aborted or open transactions. Null until it is read. */
   #sealNamesTransactions: boolean | null = null
   /** The transactions of a flushed replica, loaded on first use. */
@@ -380,13 +380,13 @@ export class SegmentReplica {
    */
   trackTransactions(): void {
     const open = openAmong(this.producers?.values() ?? [])
-    this.#tail = open.length === 0 ? null : new ReplicaTransactions(open)
+    this.#tail = open.length === 0 ? null : new ReplicaTransactionIndex(open)
     for (const batch of this.batches.unflushed())
       if (batch.header.attributes & transactionalBit) this.#noteTransaction(batch)
   }
 
   #noteTransaction({ header, body, base }: CachedBatch): void {
-    this.#tail ??= new ReplicaTransactions([])
+    this.#tail ??= new ReplicaTransactionIndex([])
     this.#tail.note(transactionPart(header, body), header.producerId, base)
   }
 

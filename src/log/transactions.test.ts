@@ -3,7 +3,7 @@ import { describe, it } from 'node:test'
 import type { Offset } from '../base/ids.ts'
 import fc from '../base/testing/fast-check.ts'
 import type { TransactionPart } from '../wire/control-batch.ts'
-import { type AbortedRange, ReplicaTransactions } from './transactions.ts'
+import { type AbortedRange, ReplicaTransactionIndex } from './transactions.ts'
 
 const commit: TransactionPart = { isCommit: true, coordinatorEpoch: 0 }
 const abort: TransactionPart = { isCommit: false, coordinatorEpoch: 0 }
@@ -33,7 +33,7 @@ function ofHistory(history: readonly Noted[], committed: number) {
 
 describe('transactions behind the file of a copy', () => {
   it('make the log stable only when the marker is committed', () => {
-    const tail = new ReplicaTransactions([])
+    const tail = new ReplicaTransactionIndex([])
     tail.note('records', 1, 5 as Offset)
     assert.equal(tail.stableEnd(9 as Offset), 5)
     tail.note(commit, 1, 9 as Offset)
@@ -47,7 +47,7 @@ describe('transactions behind the file of a copy', () => {
     const advance = fc.record({ committedBy: fc.nat(5) })
     fc.assert(
       fc.property(fc.array(fc.oneof({ weight: 4, arbitrary: batch }, cut, advance), { maxLength: 60 }), steps => {
-        const tail = new ReplicaTransactions([])
+        const tail = new ReplicaTransactionIndex([])
         const history: Noted[] = []
         let committed = 0
         for (const step of steps) {

@@ -1,6 +1,6 @@
 /**
  * The transactions of one segment replica. Those in the segment file are tracked with its producer state, and stored
- * with it in checkpoints and the seal file. `ReplicaTransactions` tracks the rest, up to the newest batch. It also
+ * with it in checkpoints and the seal file. `ReplicaTransactionIndex` tracks the rest, up to the newest batch. It also
  * computes the offset from which records are unstable, because their transaction is open or its marker is not
  * committed.
  */
@@ -67,7 +67,7 @@ interface EndedRange extends AbortedRange {
   readonly isCommit: boolean
 }
 
-export class ReplicaTransactions {
+export class ReplicaTransactionIndex {
   /** The first offset of each producer's open transaction, in offset order. */
   #open: Map<number, Offset>
   /** Ended transactions whose marker may still be truncated, in marker order. */

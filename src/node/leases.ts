@@ -22,7 +22,7 @@ import {
 } from '../cluster/control/liveness.ts'
 import type { BalanceStatus, LoadReport } from '../cluster/control/load-reports.ts'
 import { FullDiskBackoff } from './full-disk-backoff.ts'
-import type { LoadMeter } from './load-meter.ts'
+import type { PartitionTrafficMeter } from './load-meter.ts'
 import type { PeerMessage } from './peer-messages.ts'
 import type { MetadataProposals } from './proposals.ts'
 import type { NodeView } from './view.ts'
@@ -43,7 +43,7 @@ export interface LeasePorts {
   readonly onLease: (untilMs: number) => void
   /** Called with each lease grant, with the nodes whose disks are full. */
   readonly onFull: (nodes: readonly NodeId[]) => void
-  readonly meter: LoadMeter
+  readonly meter: PartitionTrafficMeter
   /** On the leader: receives a node's load report. */
   readonly onLoad: (nodeId: NodeId, load: LoadReport) => BalanceStatus
 }

@@ -50,7 +50,7 @@ function mainZone(meter: Meter, counters: ReadonlyMap<string, number>, kept: num
 
 type Metered = Pick<NodeView, 'ports' | 'isAlone'> & { readonly chain: Chain | null }
 
-export class LoadMeter {
+export class PartitionTrafficMeter {
   readonly #node: Metered
   /** Keyed by the partition's counters, so that a meter is garbage-collected with its partition. */
   readonly #meters = new WeakMap<Throughput, Meter>()

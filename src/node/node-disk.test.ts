@@ -2,12 +2,14 @@ import assert from 'node:assert/strict'
 import { it } from 'node:test'
 import { openStore, smallStore } from '../log/testing/log.ts'
 import { MemoryDisk } from '../sim/testing/disk.ts'
-import { NodeDisk } from './node-disk.ts'
+import { DiskBackedNodeStore } from './node-disk.ts'
 
 it('a disk is told to be full when it has no room, and not because a file cannot be opened', async () => {
   const { store } = await openStore(new MemoryDisk({}), smallStore)
   Object.defineProperty(store.flusher, 'blocked', { get: () => true })
-  const disk = new NodeDisk({ store, identity: {} } as unknown as ConstructorParameters<typeof NodeDisk>[0])
+  const disk = new DiskBackedNodeStore({ store, identity: {} } as unknown as ConstructorParameters<
+    typeof DiskBackedNodeStore
+  >[0])
   assert.equal(store.isDiskFull, true)
   assert.equal(disk.isFull, false)
   store.room.refuse('segments', new Error('ENOSPC'))

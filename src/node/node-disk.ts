@@ -15,7 +15,7 @@ import type { LocalReplicas } from './local-replicas.ts'
 import type { Node } from './node.ts'
 import type { IncarnationIdentity, NodeStore, RaftSave } from './ports.ts'
 
-export interface NodeDiskDeps {
+export interface DiskBackedNodeStoreDeps {
   readonly store: LogStore
   readonly replicas: LocalReplicas
   readonly raft: RaftStore
@@ -29,12 +29,12 @@ export interface NodeDiskDeps {
 const retryMs = 100
 const ioErrorsMax = 10
 
-export class NodeDisk implements NodeStore {
-  readonly #deps: NodeDiskDeps
+export class DiskBackedNodeStore implements NodeStore {
+  readonly #deps: DiskBackedNodeStoreDeps
   /** The identity as last saved, or as it is about to be saved. */
   #identity: Promise<NodeIdentity>
 
-  constructor(deps: NodeDiskDeps) {
+  constructor(deps: DiskBackedNodeStoreDeps) {
     this.#deps = deps
     this.#identity = Promise.resolve(deps.identity)
   }

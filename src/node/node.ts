@@ -33,7 +33,7 @@ import { ControllerLoop } from './controller-loop.ts'
 import { type HandOverPorts, ShutdownHandOver } from './hand-over.ts'
 import { NodeLeases } from './leases.ts'
 import { LinearizableReads } from './linearizable-reads.ts'
-import { LoadMeter } from './load-meter.ts'
+import { PartitionTrafficMeter } from './load-meter.ts'
 import { placeNextSegment, withinReach } from './next-segment.ts'
 import { NodePartitions } from './partitions.ts'
 import type { PeerMessage } from './peer-messages.ts'
@@ -43,7 +43,7 @@ import { MetadataProposals } from './proposals.ts'
 import { RaftDriver } from './raft-driver.ts'
 import { NodeRegistration } from './registration.ts'
 import { type Request, requestError } from './requests.ts'
-import { isDurableInStore, StoredMetadata } from './stored-metadata.ts'
+import { isDurableInStore, MetadataUploadTracker } from './stored-metadata.ts'
 import { type Pace, Ticker } from './ticker.ts'
 import { draw, type NodeView } from './view.ts'
 import { DiskRollbackDetector } from './witnesses.ts'
@@ -59,8 +59,8 @@ export class Node implements NodeView {
   readonly ports: NodePorts
   readonly settings: NodeSettings
   readonly partitions: NodePartitions
-  readonly stored = new StoredMetadata(this)
-  readonly load = new LoadMeter(this)
+  readonly stored = new MetadataUploadTracker(this)
+  readonly load = new PartitionTrafficMeter(this)
   readonly #start: NodeStart
   readonly #applied: AppliedMetadata
   readonly #raft: RaftDriver

@@ -12,7 +12,7 @@ import type { ChainOrder } from '../cluster/control/round.ts'
 import type { Refusal } from '../cluster/outcome.ts'
 import { diskId, nodeId, placement, replica, sealReason, segmentId } from '../cluster/record-tables.ts'
 import { raftCodec } from '../raft/message-codec.ts'
-import { betweenNodes, type Kinds, kind, sinceVersion1, sinceVersion2, UnionCodec } from '../wire/kinds.ts'
+import { betweenNodes, type Kinds, kind, PeerMessageUnionCodec, sinceVersion1, sinceVersion2 } from '../wire/kinds.ts'
 import {
   array,
   type Body,
@@ -147,7 +147,7 @@ const kinds: Kinds<OwnMessage> = {
 type Events = Omit<Body<typeof order>, 'incarnation'>
 type OutcomeRow = Body<typeof proposed>['outcome']
 
-const ownCodec = new UnionCodec<OwnMessage>(kinds)
+const ownCodec = new PeerMessageUnionCodec<OwnMessage>(kinds)
 
 /** The type codes of all messages between nodes. A test checks that none is used twice. */
 export const peerMessageCodes = [...raftCodec.codes, ...chainCodec.codes, ...ownCodec.codes]

@@ -74,7 +74,7 @@ const clientChanges: ReadonlySet<Command['do']> = new Set([
   'configureGroup',
 ] as const)
 
-export class StoredMetadata {
+export class MetadataUploadTracker {
   copier: MetadataUploader | null = null
   readonly #node: NodeView
   readonly #waiters = new Set<Waiter>()

@@ -36,7 +36,7 @@ const partBytes = 400
 const blockBytes = 100
 const transactionBytes = 60
 
-export class DirectoryCache {
+export class ObjectDirectoryCache {
   readonly #bytesMax: number
   readonly #gets: RetryingStoreGets
   readonly #clock: Clock

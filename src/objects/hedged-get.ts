@@ -12,7 +12,7 @@ const shareMax = 0.05
 /** The latency of larger GETs depends on their size, so they have separate statistics. */
 const shortBytesMax = 1 << 20
 
-export class HedgedGet {
+export class PercentileGetHedger {
   readonly #clock: Clock
   readonly #short = new RecentLatencies()
   readonly #long = new RecentLatencies()

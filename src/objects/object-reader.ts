@@ -16,12 +16,12 @@ import { noneKnown, type SegmentTransactions } from '../log/transactions.ts'
 import { type BatchHeader, batchHeaderBytes, readBatchHeader } from '../wire/record-batch.ts'
 import { BlockCache, type HeldBlock } from './block-cache.ts'
 import { BlockLoader, type NoBlock, slowMsMax } from './block-loader.ts'
-import { DirectoryCache, directoryName, type RangeInStore } from './directory-cache.ts'
+import { directoryName, ObjectDirectoryCache, type RangeInStore } from './directory-cache.ts'
 import { type ClusterId, parsePartitionRef, partitionObjectKey } from './keys.ts'
 import type { ObjectPart } from './object-format.ts'
 import { blockAt, blockName, needsScan, type PlacedBlock, type TieredPart } from './object-part.ts'
-import { ObjectPartScans } from './part-scans.ts'
-import { ReadAhead, type Reader } from './read-ahead.ts'
+import { ObjectTransactionScanner } from './part-scans.ts'
+import { ObjectReadAheadPolicy, type Reader } from './read-ahead.ts'
 import { RecentStoreProblems } from './recent-problems.ts'
 import { RetryingStoreGets } from './store-gets.ts'
 
@@ -99,10 +99,10 @@ export class ObjectReader {
   readonly gets: RetryingStoreGets
   readonly counts = { hits: 0, misses: 0 }
   readonly #options: ObjectReaderOptions
-  readonly #directories: DirectoryCache
+  readonly #directories: ObjectDirectoryCache
   readonly #loads: BlockLoader
-  readonly #ahead: ReadAhead
-  readonly #scans: ObjectPartScans
+  readonly #ahead: ObjectReadAheadPolicy
+  readonly #scans: ObjectTransactionScanner
   /** Objects that were recently found missing. */
   readonly #missing: RecentStoreProblems<'missing'>
 
@@ -112,7 +112,7 @@ export class ObjectReader {
     const blockBytes = Math.floor((cacheBytes * 7) / 8)
     this.cache = new BlockCache(blockBytes, wipesMemory)
     this.gets = new RetryingStoreGets(store, clock, options.bytesPerSecondMax)
-    this.#directories = new DirectoryCache({
+    this.#directories = new ObjectDirectoryCache({
       bytesMax: cacheBytes - blockBytes,
       gets: this.gets,
       clock,
@@ -126,8 +126,8 @@ export class ObjectReader {
       onDamage: ({ partition, key }, { offset: from, end: to, position }) =>
         onDamage({ partition, from, to, sentence: `the object ${key} is corrupt at byte ${position}` }),
     })
-    this.#ahead = new ReadAhead(clock, blockBytes)
-    this.#scans = new ObjectPartScans(this.gets, clock)
+    this.#ahead = new ObjectReadAheadPolicy(clock, blockBytes)
+    this.#scans = new ObjectTransactionScanner(this.gets, clock)
     this.#missing = new RecentStoreProblems(clock)
   }
 

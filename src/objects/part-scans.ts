@@ -33,7 +33,7 @@ const scansMax = 64
  * Scans objects for the transactions that their directories may lack. Each scan runs once however many fetches wait for
  * it, and continues after they time out.
  */
-export class ObjectPartScans {
+export class ObjectTransactionScanner {
   readonly #gets: RetryingStoreGets
   readonly #clock: Clock
   readonly #scans = new BoundedMap<string, Promise<SegmentTransactions | null>>(scansMax)

@@ -20,7 +20,7 @@ const windowBytesMax = 8 << 20
 const readerMs = 60_000
 const readersMax = 1000
 
-export class ReadAhead {
+export class ObjectReadAheadPolicy {
   readonly #clock: Clock
   readonly #sharedBytes: number
   /** The sequential readers, keyed by the partition and offset of their next read. The longest idle comes first. */

@@ -9,7 +9,7 @@ import { TidelogError } from '../base/errors.ts'
 import { type Clock, sleep } from '../io/clock.ts'
 import type { ObjectBytes, ObjectRange, ObjectStore } from '../io/object-store.ts'
 import { ByteRateLimiter } from './byte-rate-limiter.ts'
-import { HedgedGet } from './hedged-get.ts'
+import { PercentileGetHedger } from './hedged-get.ts'
 import { withRetries } from './retry.ts'
 
 export interface GetRequest {
@@ -30,7 +30,7 @@ export class RetryingStoreGets {
   readonly #clock: Clock
   /** Delays GETs that would exceed the rate limit. */
   readonly #pace: ByteRateLimiter
-  readonly #second: HedgedGet
+  readonly #second: PercentileGetHedger
   readonly #turns: (() => void)[] = []
   readonly #sleepers = new Set<() => void>()
   #underWay = 0
@@ -40,7 +40,7 @@ export class RetryingStoreGets {
   constructor(store: Pick<ObjectStore, 'get'>, clock: Clock, bytesPerSecondMax = () => Number.POSITIVE_INFINITY) {
     this.#store = store
     this.#clock = clock
-    this.#second = new HedgedGet(clock)
+    this.#second = new PercentileGetHedger(clock)
     this.#pace = new ByteRateLimiter(clock, waitMs => sleep(clock, waitMs), bytesPerSecondMax)
   }
 

@@ -36,7 +36,7 @@ import type {
   Take,
   Taken,
 } from './types.ts'
-import { UnwrittenChanges } from './unwritten.ts'
+import { UnwrittenQueueChanges } from './unwritten.ts'
 
 /** Limits on each kind of background work in one `tick`: this many offset ranges, or `stepPages` pages of due times. */
 const stepRanges = 2048
@@ -49,12 +49,12 @@ const admittedMax = 64 * pageSize
 /** The longest timer for a delayed record's due time. The wall clock may jump, so a longer wait is split up. */
 const dueWaitMsMax = 10_000
 
-export class Queue {
+export class SharePartitionQueue {
   readonly #state: QueueState
   readonly #clock: Clock
   readonly #prng: Prng
   #config: QueueConfig
-  readonly #unwritten: UnwrittenChanges
+  readonly #unwritten: UnwrittenQueueChanges
   readonly #locks = new AcquisitionLocks()
   /**
    * Unfinished offsets that can be delivered: they have no lock, due time or dead-letter mark, and wait for no earlier
@@ -86,7 +86,7 @@ export class Queue {
     this.#config = config
     this.#clock = clock
     this.#prng = prng
-    this.#unwritten = new UnwrittenChanges(state)
+    this.#unwritten = new UnwrittenQueueChanges(state)
     this.#unsorted.addAll(state.unfinished)
     for (const { from, to } of state.details.deadRanges()) this.#letters.add(from, to)
     if (config.order === 'key') this.#orderByKey()

@@ -20,7 +20,7 @@ import type { Assignment, Change, Range } from './types.ts'
 const rangesMax = 4096
 const rowsMax = 32_768
 
-export class UnwrittenChanges {
+export class UnwrittenQueueChanges {
   readonly #state: QueueState
   /**
    * Offsets that changed since the latest version's write began. Offsets at or above `#frontier` need no entry, because

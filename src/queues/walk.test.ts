@@ -4,7 +4,7 @@ import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { after, describe, it } from 'node:test'
 import { pathToFileURL } from 'node:url'
-import type { Queue } from './queue.ts'
+import type { SharePartitionQueue } from './queue.ts'
 import { walk } from './testing/walk.ts'
 
 const firstSeed = Number(process.env['TEST_SEED'] ?? 1)
@@ -64,7 +64,7 @@ const folder = mkdtempSync(join(tmpdir(), 'tidelog-queue-walk-'))
 after(() => rmSync(folder, { recursive: true }))
 
 /** Loads edited copies of the two files. All other imports lead back to the sources. */
-async function editedQueue(edits: readonly Edit[]): Promise<typeof Queue> {
+async function editedQueue(edits: readonly Edit[]): Promise<typeof SharePartitionQueue> {
   const copy = mkdtempSync(join(folder, 'copy-'))
   const edited = new Set(['queue.ts', ...edits.map(([file]) => file)])
   for (const name of edited) {

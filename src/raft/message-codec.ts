@@ -3,7 +3,7 @@
  * values (`message-check.ts`).
  */
 import type { DiskId, LogIndex, NodeId, Term } from '../base/ids.ts'
-import { betweenNodes, type Kinds, kind, UnionCodec } from '../wire/kinds.ts'
+import { betweenNodes, type Kinds, kind, PeerMessageUnionCodec } from '../wire/kinds.ts'
 import {
   array,
   bool,
@@ -105,4 +105,4 @@ const toSeat = ({ isVoter, ...seat }: ReturnType<typeof toRow>): MemberWithRole 
   role: isVoter ? 'voter' : 'learner',
 })
 
-export const raftCodec = new UnionCodec<Message>(kinds)
+export const raftCodec = new PeerMessageUnionCodec<Message>(kinds)

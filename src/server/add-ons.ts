@@ -11,7 +11,7 @@ import { setTimeout as sleep } from 'node:timers/promises'
 import { getSystemErrorName } from 'node:util'
 import type { BrokerSettings } from '../config/configs.ts'
 import { type FileCalls, threadCalls } from '../platform/disk/file-calls.ts'
-import { SendfileLeases } from '../platform/disk/sendfile-leases.ts'
+import { SendfileReservations } from '../platform/disk/sendfile-leases.ts'
 import type { LoadOptions } from '../platform/native/add-on.ts'
 import type { IoRing } from '../platform/native/io-ring.ts'
 import type { DataDirLock } from './data-dir/lock.ts'
@@ -31,7 +31,7 @@ type Name = (typeof names)[number]
 
 export class NativeAddOns {
   /** Tracks the files that sendfile is using. Null if sendfile is disabled. */
-  readonly lent: SendfileLeases | null
+  readonly lent: SendfileReservations | null
   readonly #settings: Settings
   readonly #lock: DataDirLock
   readonly #log: Logger
@@ -50,7 +50,7 @@ export class NativeAddOns {
     this.#lock = lock
     this.#log = log
     const onRefused = (errno: number) => this.#noSendFile(`the system refuses it (${getSystemErrorName(-errno)})`)
-    this.lent = settings.fetchSendsFiles ? new SendfileLeases(onRefused) : null
+    this.lent = settings.fetchSendsFiles ? new SendfileReservations(onRefused) : null
     if (settings.ioRing === 'off') this.#unused.set('io_uring', 'tidelog.io.uring=off')
     if (!settings.asksForSlices) this.#unused.set('time slices', 'tidelog.time.slices=false')
     if (!settings.sumsByAddOn) this.#unused.set('checksums', 'tidelog.checksums.add.on=false')
@@ -123,7 +123,7 @@ export class NativeAddOns {
     }
   }
 
-  async #lend(files: SendfileLeases): Promise<void> {
+  async #lend(files: SendfileReservations): Promise<void> {
     try {
       const { loadSendFile } = await import('../platform/native/send-file.ts')
       const send = await loadSendFile({ tell: why => this.#noSendFile(why), signal: this.#stopping.signal })

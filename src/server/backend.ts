@@ -47,7 +47,7 @@ interface OpenedNode {
   readonly faults: RateLimitedLog
 }
 
-export class Backend implements AsyncDisposable {
+export class EngineAndBroker implements AsyncDisposable {
   readonly #options: BackendOptions
   readonly #log: Logger
   #opened: OpenedNode
@@ -59,8 +59,8 @@ export class Backend implements AsyncDisposable {
   }
 
   /** Opens the engine and the broker, after crash recovery of the disk. */
-  static async open(options: BackendOptions): Promise<Backend> {
-    return new Backend(await openNode(options), options)
+  static async open(options: BackendOptions): Promise<EngineAndBroker> {
+    return new EngineAndBroker(await openNode(options), options)
   }
 
   /** `reopen` replaces the engine and the broker, so callers must not cache these getters' results. */

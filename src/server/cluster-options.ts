@@ -38,7 +38,7 @@ export interface ClusterOptions {
   readonly checkAdmission?: (admitted: Admitted) => Promise<void>
 }
 
-/** Determines how a `--stateless` node enters its cluster. `StatelessNode` implements it. */
+/** Determines how a `--stateless` node enters its cluster. `StatelessNodeLifecycle` implements it. */
 export interface StatelessEntry {
   enter(nodeId: NodeId, neighbors: Neighbors | null): Promise<Entry>
 }

@@ -17,7 +17,7 @@ import {
 } from '../cluster/identity.ts'
 import type { Engine } from '../engine/engine.ts'
 import { type ContactResponse, joiningDiskId, saveAdmission, untilAdmitted } from '../engine/joining/join.ts'
-import { KnownNodes, loadKnownNodes } from '../engine/joining/known-nodes.ts'
+import { loadKnownNodes, PeerAddressTracker } from '../engine/joining/known-nodes.ts'
 import { identityOf } from '../engine/stateless/entry.ts'
 import type { Neighbors, StatelessFacts } from '../io/network.ts'
 import type { NodeSettings } from '../node/ports.ts'
@@ -47,10 +47,10 @@ export interface ClusterAttachment {
   /** Overrides the production settings of the node. */
   readonly settings?: NodeSettings
   /**
-   * Starts accepting join requests, and returns the `KnownNodes` that updates the peer connections as the metadata
+   * Starts accepting join requests, and returns the `PeerAddressTracker` that updates the peer connections as the metadata
    * changes. Undefined if the nodes have no addresses.
    */
-  readonly attach?: (engine: Engine, onFailure: (error: unknown) => void) => KnownNodes
+  readonly attach?: (engine: Engine, onFailure: (error: unknown) => void) => PeerAddressTracker
 }
 
 /** Resolves to null if `signal` aborts first. */
@@ -195,7 +195,7 @@ function attachTo(
 ): NonNullable<ClusterAttachment['attach']> {
   return (engine, onFailure) => {
     const { node, nodeId, identity } = engine
-    const known = new KnownNodes({
+    const known = new PeerAddressTracker({
       disk,
       self: { nodeId, ...ownAddress(settings) },
       founders: foundersOf(settings),

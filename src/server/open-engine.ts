@@ -7,27 +7,27 @@ import type { Engine } from '../engine/engine.ts'
 import type { Disk } from '../io/disk.ts'
 import type { ObjectStore } from '../io/object-store.ts'
 import { nodeClock } from '../platform/clock.ts'
-import { ThreadedCompute } from '../platform/compute/compute.ts'
+import { CpuWorkerThreads } from '../platform/compute/compute.ts'
 import { nodeRandom } from '../platform/random.ts'
 import { storeText } from '../platform/store/location.ts'
 import { volumeOf } from '../platform/store/open.ts'
 import { StoreStartCheck } from '../platform/store/start-check.ts'
 import type { Admitted } from '../wire/peer-join.ts'
-import { Backend, type BackendOptions } from './backend.ts'
+import { type BackendOptions, EngineAndBroker } from './backend.ts'
 import type { ClusterAttachment } from './cluster.ts'
 import { forgottenStatelessWarning } from './data-dir/forgotten-stateless.ts'
 import { refuseWithoutStore } from './data-dir/store-needed.ts'
 import { mustShareStore } from './data-dir/store-to-join.ts'
 import type { PeerTransport } from './peers/transport.ts'
 import type { Startup } from './startup.ts'
-import type { StatelessNode } from './stateless.ts'
+import type { StatelessNodeLifecycle } from './stateless.ts'
 
 /** Returns null for a standalone node. */
 export async function openCluster(
   { settings, host, log, health, signal, opened }: Startup,
   disk: Disk,
   transport: PeerTransport | undefined,
-  stateless: StatelessNode | undefined,
+  stateless: StatelessNodeLifecycle | undefined,
 ): Promise<ClusterAttachment | null> {
   const onWait = (until: string | null) => health.waiting(until)
   const checkAdmission = (admitted: Admitted) => mustShareStore(settings.store, admitted, nodeClock)
@@ -60,9 +60,9 @@ export interface EngineDeps extends Pick<BackendOptions, 'intercept'> {
 }
 
 export interface OpenedBackend {
-  readonly backend: Backend
-  readonly compute: ThreadedCompute
-  readonly storeCheck: StoreCheck
+  readonly backend: EngineAndBroker
+  readonly compute: CpuWorkerThreads
+  readonly storeCheck: ObjectStoreStartupValidator
   /**
    * Closes the engine and the broker, runs `change`, and reopens them on the disk that it returns. See `Server.swap`.
    */
@@ -73,9 +73,9 @@ export interface OpenedBackend {
 export async function openBackend(startup: Startup, deps: EngineDeps): Promise<OpenedBackend> {
   const { settings, host, log, health, onFatal, opened } = startup
   const { store, cluster, listenerFacts, onUsersGone, intercept } = deps
-  const compute = new ThreadedCompute(nodeClock)
+  const compute = new CpuWorkerThreads(nodeClock)
   opened.defer(() => compute.close())
-  const storeCheck = new StoreCheck(startup, deps)
+  const storeCheck = new ObjectStoreStartupValidator(startup, deps)
   const { storeUrl, passed: storeTried } = storeCheck
   let { disk } = deps
   const ioNow = async () => {
@@ -88,7 +88,7 @@ export async function openBackend(startup: Startup, deps: EngineDeps): Promise<O
       ['log.dirs', host.disk === null ? resolve(settings.dataDir) : 'memory'],
       ['tidelog.store.url', storeUrl],
     ])
-  const backend = await Backend.open({
+  const backend = await EngineAndBroker.open({
     io: await ioNow(),
     place: host.disk === null ? `data directory ${settings.dataDir}` : 'memory',
     configs: { ...settings.broker, facts, isStateless: settings.isStateless === true },
@@ -115,7 +115,7 @@ export async function openBackend(startup: Startup, deps: EngineDeps): Promise<O
 }
 
 /** Checks during startup that the object store works, and that it is the store recorded in the cluster metadata. */
-export class StoreCheck {
+export class ObjectStoreStartupValidator {
   /** Empty without an object store. */
   readonly storeUrl: string
   readonly #startup: Startup

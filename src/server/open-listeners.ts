@@ -11,7 +11,7 @@ import { isAddressInUse } from '../platform/sockets/bind.ts'
 import { version } from '../platform/version.ts'
 import type { Authenticator } from '../security/authentication.ts'
 import { ConsoleSessions } from './auth/sessions.ts'
-import type { Backend } from './backend.ts'
+import type { EngineAndBroker } from './backend.ts'
 import { HttpAuthenticator } from './http/authenticator.ts'
 import { consolePages } from './http/console/pages.ts'
 import { AllowedHosts } from './http/hosts.ts'
@@ -58,7 +58,7 @@ export interface Listeners extends HttpPorts {
 export interface ListenerDeps extends HttpPorts {
   readonly tls: NodeTls
   /** The listeners look up the backend's engine and broker for each request, because `Server.swap` replaces them. */
-  readonly backend: Backend
+  readonly backend: EngineAndBroker
   readonly authenticator: Authenticator
   readonly sendsFiles: () => boolean
   /**
@@ -275,7 +275,7 @@ function serveRoutes(
   return loopDelay
 }
 
-function reportFault(backend: Backend, error: unknown, path: string): void {
+function reportFault(backend: EngineAndBroker, error: unknown, path: string): void {
   backend.reportFault(error, { api: path, version: 0, clientId: null })
 }
 

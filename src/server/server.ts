@@ -12,10 +12,10 @@ import { nodeClock, whileAlive } from '../platform/clock.ts'
 import { addressText, isLoopback } from '../platform/sockets/address.ts'
 import type { Authenticator } from '../security/authentication.ts'
 import { makeUsers, mustHaveTokenKeys, namesUsers, openUsers } from './auth/users.ts'
-import type { Backend, BackendOptions } from './backend.ts'
+import type { BackendOptions, EngineAndBroker } from './backend.ts'
 import { type Host, processHost } from './host.ts'
 import { watchCluster } from './http/cluster-watch.ts'
-import { Health } from './http/health.ts'
+import { NodeReadiness } from './http/health.ts'
 import type { KafkaListeners } from './kafka/listeners.ts'
 import { AuthenticationLog } from './logging/authentication-log.ts'
 import type { Logger } from './logging/log.ts'
@@ -27,7 +27,7 @@ import { type ClusterSettings, registeredAddresses } from './settings/cluster-se
 import { openToAll } from './settings/settings.ts'
 import type { Settings } from './settings/types.ts'
 import type { Startup } from './startup.ts'
-import { type Reopening, StatelessNode } from './stateless.ts'
+import { type Reopening, StatelessNodeLifecycle } from './stateless.ts'
 
 const never = new AbortController().signal
 const unregistered = 'the node has yet to register with the cluster'
@@ -48,10 +48,10 @@ export interface ServerOptions extends Pick<BackendOptions, 'intercept'> {
 }
 
 interface ServerDeps extends OpenedBackend {
-  readonly health: Health
+  readonly health: NodeReadiness
   readonly authenticator: Authenticator
   readonly listeners: Listeners
-  readonly stateless: StatelessNode | undefined
+  readonly stateless: StatelessNodeLifecycle | undefined
 }
 
 export class Server implements AsyncDisposable {
@@ -78,7 +78,7 @@ export class Server implements AsyncDisposable {
 
   static async #openComponents(options: ServerOptions, opened: ResourceStack): Promise<ServerDeps> {
     const { settings, log, onFatal, intercept, signal = never, host = processHost(settings) } = options
-    const health = new Health()
+    const health = new NodeReadiness()
     const authenticationLog = new AuthenticationLog(log.child({ component: 'security' }), nodeClock)
     const startedAtMs = nodeClock.nowMs()
     const startup: Startup = { settings, host, log, authenticationLog, health, startedAtMs, onFatal, signal, opened }
@@ -93,7 +93,7 @@ export class Server implements AsyncDisposable {
     const disk = await openDisk(startup, addOns)
     const transport = await peerTransport(startup, tls)
     await restoreFromStore(startup, { store, disk, transport })
-    const stateless = StatelessNode.of(startup, store, disk, options.reopening)
+    const stateless = StatelessNodeLifecycle.of(startup, store, disk, options.reopening)
     const cluster = await openCluster(startup, disk, transport, stateless)
 
     let kafka: KafkaListeners | null = null
@@ -255,7 +255,11 @@ async function register(startup: Startup, cluster: ClusterSettings, deps: Server
  * Creates the users that the settings name. Must run after `StoreCheck.settle`: with diskless topics, a change of users
  * waits until it is in the object store, and nothing is written to a new store before that check.
  */
-async function settleUsers({ settings, log }: Startup, backend: Backend, authenticator: Authenticator): Promise<void> {
+async function settleUsers(
+  { settings, log }: Startup,
+  backend: EngineAndBroker,
+  authenticator: Authenticator,
+): Promise<void> {
   await makeUsers(backend.engine.security, settings, log)
   mustKnowClients(settings, authenticator)
 }

@@ -1,7 +1,7 @@
 /** What all phases of `Server.open` share. */
 import type { ResourceStack } from '../base/resource-stack.ts'
 import type { Host } from './host.ts'
-import type { Health } from './http/health.ts'
+import type { NodeReadiness } from './http/health.ts'
 import type { AuthenticationLog } from './logging/authentication-log.ts'
 import type { Logger } from './logging/log.ts'
 import type { Settings } from './settings/types.ts'
@@ -11,7 +11,7 @@ export interface Startup {
   readonly host: Host
   readonly log: Logger
   readonly authenticationLog: AuthenticationLog
-  readonly health: Health
+  readonly health: NodeReadiness
   readonly startedAtMs: number
   readonly onFatal: (error: Error) => void
   /** Ends every wait for other nodes or for the object store. */

@@ -34,7 +34,7 @@ export interface Reopening {
 
 const leaveMsMax = 1000
 
-export class StatelessNode {
+export class StatelessNodeLifecycle {
   /**
    * True once the node has found its data directory obsolete and awaits its restart. It then completes no more
    * requests.
@@ -62,10 +62,10 @@ export class StatelessNode {
     store: ObjectStore | null,
     disk: Disk,
     reopening: Reopening | undefined,
-  ): StatelessNode | undefined {
+  ): StatelessNodeLifecycle | undefined {
     if (startup.settings.isStateless !== true) return undefined
     invariant(store !== null && reopening !== undefined, 'a stateless node has a store, and an owner that reopens it')
-    return new StatelessNode(startup, store, disk, reopening)
+    return new StatelessNodeLifecycle(startup, store, disk, reopening)
   }
 
   /** Runs the stateless startup for a standalone node, which has neither `--peers` nor `--join`. */

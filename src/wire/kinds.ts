@@ -58,7 +58,7 @@ type Union = { readonly type: string }
 export type FieldsOf<M extends Union, Type extends M['type']> = Omit<Extract<M, { readonly type: Type }>, 'type'>
 export type Kinds<M extends Union> = { readonly [Type in M['type']]: Kind<FieldsOf<M, Type>> }
 
-export class UnionCodec<M extends Union> {
+export class PeerMessageUnionCodec<M extends Union> {
   readonly #byType: ReadonlyMap<string, Kind<object>>
   readonly #byCode: ReadonlyMap<number, readonly [string, Kind<object>]>
 

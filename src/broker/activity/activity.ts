@@ -12,10 +12,10 @@ import { type Body, zeroOf } from '../../wire/messages/schema.ts'
 import type { Handler } from '../request/handler.ts'
 import { historyApi, nodeEventsApi, nodeFactsApi, partitionEndsApi, storeUseApi, topicActivityApi } from './messages.ts'
 import type { NodeEvent } from './node-events.ts'
-import { ActivityRecorder, type ProcessFacts } from './recorder.ts'
+import { NodeMetricsRecorder, type ProcessFacts } from './recorder.ts'
 import { sumTraffic } from './ring.ts'
 
-export interface ClusterActivityDeps {
+export interface ClusterMetricsCollectorDeps {
   readonly storage: Storage
   readonly clock: Clock
   readonly groups: GroupCoordinator
@@ -36,7 +36,7 @@ export interface TopicActivity {
 export type Reply<A extends Api> = Omit<Body<A['response']>, 'errorCode'>
 
 type Responder<A extends Api> = (
-  recorder: ActivityRecorder,
+  recorder: NodeMetricsRecorder,
   request: Body<A['request']>,
 ) => Reply<A> | Promise<Reply<A>>
 
@@ -53,19 +53,19 @@ const responders = new Map<Api, Responder<Api>>([
 
 const waitMs = 1_000
 
-export class ClusterActivity {
-  readonly #deps: ClusterActivityDeps
-  #running: { readonly engine: Engine; readonly recorder: ActivityRecorder } | null = null
+export class ClusterMetricsCollector {
+  readonly #deps: ClusterMetricsCollectorDeps
+  #running: { readonly engine: Engine; readonly recorder: NodeMetricsRecorder } | null = null
   #isStopped = false
 
-  constructor(deps: ClusterActivityDeps) {
+  constructor(deps: ClusterMetricsCollectorDeps) {
     this.#deps = deps
   }
 
   /** Starts recording this node's traffic, lag and events. No such data exists until this is called. */
   start(engine: Engine, facts: ProcessFacts): void {
     if (this.#isStopped || this.#running !== null) return
-    const recorder = new ActivityRecorder({
+    const recorder = new NodeMetricsRecorder({
       ...this.#deps,
       engine,
       facts,
@@ -98,7 +98,7 @@ export class ClusterActivity {
   }
 
   /** This node's recent requests to the object store. Null before `start` is called. */
-  get storeUse(): ReturnType<ActivityRecorder['storeUse']> | null {
+  get storeUse(): ReturnType<NodeMetricsRecorder['storeUse']> | null {
     return this.#running?.recorder.storeUse() ?? null
   }
 

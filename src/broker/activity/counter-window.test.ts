@@ -1,12 +1,12 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { ManualClock } from '../../sim/testing/clock.ts'
-import { CounterWindow } from './counter-window.ts'
+import { CounterDeltaWindow } from './counter-window.ts'
 
 test('a rate forgets the start after three minutes, and any earlier load after fifteen', () => {
   const clock = new ManualClock()
   let puts = 200
-  const recent = new CounterWindow(clock, () => new Map([['put', puts]]))
+  const recent = new CounterDeltaWindow(clock, () => new Map([['put', puts]]))
   const rateAfter = (minutes: number, perSecond: number) => {
     for (let slot = 0; slot < 6 * minutes; slot++) {
       clock.advance(10_000)

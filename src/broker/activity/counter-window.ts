@@ -13,7 +13,7 @@ export type Counts = ReadonlyMap<string, number>
 const copiesMax = 3
 const pauseMs = { min: 60_000, max: 300_000 }
 
-export class CounterWindow {
+export class CounterDeltaWindow {
   readonly #clock: Clock
   readonly #read: () => Counts
   readonly #startedMs: number

@@ -1,10 +1,10 @@
 /**
  * Sums the last hour's history of all nodes, and reports which nodes' data is missing. A node keeps its history
- * (`ActivityRingBuffer`) only in memory and loses it on a restart.
+ * (`MetricsHistoryBuffer`) only in memory and loses it on a restart.
  */
 import type { NodeId, TopicId } from '../../base/ids.ts'
 import type { ClusterNode, Traffic } from '../../engine/api/storage.ts'
-import type { ClusterActivity, Reply } from './activity.ts'
+import type { ClusterMetricsCollector, Reply } from './activity.ts'
 import { historyApi } from './messages.ts'
 import type { NodeEvent } from './node-events.ts'
 import { type Point, slotCount, slotMs, sumTraffic } from './ring.ts'
@@ -36,7 +36,7 @@ export interface ClusterHistory {
 type History = Reply<typeof historyApi>
 
 export async function clusterHistory(
-  activity: Pick<ClusterActivity, 'ask' | 'events'>,
+  activity: Pick<ClusterMetricsCollector, 'ask' | 'events'>,
   { nodes, nowMs, topicIds, maySeeGroup }: HistoryQuery,
 ): Promise<ClusterHistory> {
   const firstSlot = Math.floor(nowMs / slotMs) - slotCount

@@ -8,11 +8,11 @@ import type { PartitionStore, Topic } from '../../engine/api/storage.ts'
 import type { Engine } from '../../engine/engine.ts'
 import type { Clock, Timer } from '../../io/clock.ts'
 import type { Body } from '../../wire/messages/schema.ts'
-import { CounterWindow } from './counter-window.ts'
+import { CounterDeltaWindow } from './counter-window.ts'
 import { type LagDeps, measureLag, rangeHere } from './measure-lag.ts'
 import type { historyApi } from './messages.ts'
 import { type Members, NodeEventLog } from './node-events.ts'
-import { ActivityRingBuffer, LagSample, noTraffic, RateSample, slotMs, sumTraffic } from './ring.ts'
+import { LagSample, MetricsHistoryBuffer, noTraffic, RateSample, slotMs, sumTraffic } from './ring.ts'
 import { TopicRateMeters } from './topic-meters.ts'
 
 /** Facts about the process, supplied by the program that hosts the broker. */
@@ -21,7 +21,7 @@ export interface ProcessFacts {
   readonly memoryBytes: () => number
 }
 
-export interface ActivityRecorderDeps extends Pick<LagDeps, 'groups' | 'askEnds'> {
+export interface NodeMetricsRecorderDeps extends Pick<LagDeps, 'groups' | 'askEnds'> {
   readonly engine: Engine
   readonly clock: Clock
   readonly facts: ProcessFacts
@@ -30,12 +30,12 @@ export interface ActivityRecorderDeps extends Pick<LagDeps, 'groups' | 'askEnds'
 
 const idleRates = new RateSample([])
 
-export class ActivityRecorder {
+export class NodeMetricsRecorder {
   readonly events: NodeEventLog
-  readonly #deps: ActivityRecorderDeps
-  readonly #ring = new ActivityRingBuffer()
+  readonly #deps: NodeMetricsRecorderDeps
+  readonly #ring = new MetricsHistoryBuffer()
   readonly #meters: TopicRateMeters
-  readonly #storeUse: CounterWindow
+  readonly #storeUse: CounterDeltaWindow
   readonly #startedMs: number
   readonly #unsubscribe: () => void
   #timer: Timer | null = null
@@ -46,11 +46,11 @@ export class ActivityRecorder {
   #lag: LagSample | null = null
   #isMeasuringLag = false
 
-  constructor(deps: ActivityRecorderDeps) {
+  constructor(deps: NodeMetricsRecorderDeps) {
     const { engine, clock } = deps
     this.#deps = deps
     this.#meters = new TopicRateMeters(clock)
-    this.#storeUse = new CounterWindow(clock, () => storeCountsOf(engine))
+    this.#storeUse = new CounterDeltaWindow(clock, () => storeCountsOf(engine))
     this.#startedMs = clock.monotonicMs()
     this.events = new NodeEventLog(engine.nodeId, membersOf(engine), clock.nowMs())
     this.#unsubscribe = engine.onChange(() => this.#noteMembers())

@@ -1,14 +1,14 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import type { TopicId } from '../../base/ids.ts'
-import { ActivityRingBuffer, LagSample, lagsMax, RateSample, slotCount, topicsMax } from './ring.ts'
+import { LagSample, lagsMax, MetricsHistoryBuffer, RateSample, slotCount, topicsMax } from './ring.ts'
 
 const id = (n: number) => `topic ${n}` as TopicId
 const rates = (n: number) => ({ topicId: id(n), recordsIn: 1, bytesIn: n, bytesOut: 0 })
 const all = { topics: null, groups: null }
 
 test('a slot that was not recorded, or was recorded an hour earlier, is not known', () => {
-  const ring = new ActivityRingBuffer()
+  const ring = new MetricsHistoryBuffer()
   ring.add(5, new RateSample([rates(7)]))
   ring.add(7, new RateSample([]))
   const bytesFrom = (first: number) => ring.points(first, all).map(({ bytesIn }) => bytesIn)

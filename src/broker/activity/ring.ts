@@ -95,7 +95,7 @@ interface Slot {
   lag: LagSample | null
 }
 
-export class ActivityRingBuffer {
+export class MetricsHistoryBuffer {
   readonly #slots = new Map<number, Slot>()
 
   /** Stores the traffic rates of time slot `number`. Returns the slot, so that the caller can fill in its lag later. */

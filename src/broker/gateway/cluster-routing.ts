@@ -8,7 +8,7 @@ import type { GroupCoordinator } from '../../coordinator/groups/coordinator.ts'
 import { within } from '../../engine/api/deadline.ts'
 import { RequestForwarder } from '../../engine/api/forward.ts'
 import type { AbortedTransaction, AppendOutcome, PartitionStore, Storage, Topic } from '../../engine/api/storage.ts'
-import type { ProducerIds } from '../../engine/producer-ids.ts'
+import type { ProducerIdAllocator } from '../../engine/producer-ids.ts'
 import { type Clock, sleep } from '../../io/clock.ts'
 import type { Calls } from '../../io/network.ts'
 import type { Random } from '../../io/random.ts'
@@ -17,7 +17,7 @@ import type { RecordDraft } from '../../wire/build-batch.ts'
 import { type KafkaErrorName, kafkaErrorName } from '../../wire/kafka-errors.ts'
 import { leaderMoved } from '../../wire/moved-errors.ts'
 import { nothingFound, type ReadResult, upToStable } from '../records/fetch-read.ts'
-import { CursorClient } from './cursor-client.ts'
+import { TextCursorClient } from './cursor-client.ts'
 import { IdempotentAppender } from './idempotent-appender.ts'
 import { askFacts, type FactsQuery, type LeaderFacts, type PartitionView, viewOf } from './leader-offsets.ts'
 import type { LocalRouting } from './local-routing.ts'
@@ -30,7 +30,7 @@ export interface ClusterRoutingDeps {
   readonly clock: Clock
   readonly calls: Calls
   readonly groups: GroupCoordinator
-  readonly producerIds: ProducerIds
+  readonly producerIds: ProducerIdAllocator
   readonly random: Random
   readonly local: LocalRouting
   /** Whether the node can serve NearOffset requests. False if it is down or runs release c701309. */
@@ -59,13 +59,13 @@ export class ClusterRouting implements Routing {
   readonly #deps: ClusterRoutingDeps
   readonly forwarder: RequestForwarder
   readonly #appends: IdempotentAppender
-  readonly cursors: CursorClient
+  readonly cursors: TextCursorClient
 
   constructor(deps: ClusterRoutingDeps) {
     this.#deps = deps
     this.forwarder = new RequestForwarder(deps)
     this.#appends = new IdempotentAppender({ ...deps, forwarder: this.forwarder })
-    this.cursors = new CursorClient({
+    this.cursors = new TextCursorClient({
       nodeId: deps.storage.nodeId,
       boot: deps.random.bytes(6).readUIntBE(0, 6),
       incarnation: () => deps.storage.incarnation,

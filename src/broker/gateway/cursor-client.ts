@@ -13,7 +13,7 @@ import { coordinatorMoved } from '../../wire/moved-errors.ts'
 import type { Refused } from './outcomes.ts'
 import { outcomeKinds, settleApi, type TakeKind, type Taken, takeApi, wantedKinds } from './take-messages.ts'
 
-export interface CursorClientDeps {
+export interface TextCursorClientDeps {
   readonly nodeId: NodeId
   /** A random id that distinguishes this process from other runs of the same node. */
   readonly boot: number
@@ -50,14 +50,14 @@ const closeMsMax = 2_000
 const settledMax = 1_000
 const waitingMax = 100_000
 
-export class CursorClient {
-  readonly #deps: CursorClientDeps
+export class TextCursorClient {
+  readonly #deps: TextCursorClientDeps
   #number = 0
   /** Unsent delivery reports by coordinator node. An entry exists while `#tell` is sending to that node. */
   readonly #settled = new Map<NodeId, Settled[]>()
   readonly #telling = new Set<Promise<void>>()
 
-  constructor(deps: CursorClientDeps) {
+  constructor(deps: TextCursorClientDeps) {
     this.#deps = deps
   }
 

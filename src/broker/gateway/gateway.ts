@@ -20,7 +20,7 @@ import { type KafkaErrorName, kafkaErrorName } from '../../wire/kafka-errors.ts'
 import type { KafkaRecord } from '../../wire/records.ts'
 import { type AccessRule, accessRules, allowAll, clusterResource, topicRules } from '../access/api-permissions.ts'
 import type { Queues } from '../queues/api.ts'
-import type { NodeQueues } from '../queues/node-queues.ts'
+import type { QueueSubsystem } from '../queues/node-queues.ts'
 import { refuseTopic } from '../records/append.ts'
 import { decodeRecords } from '../records/decode-records.ts'
 import type { ReadResult } from '../records/fetch-read.ts'
@@ -43,7 +43,7 @@ export interface GatewayDeps extends BrokerDeps {
   readonly alias?: string | undefined
   readonly compute: Compute
   readonly routing: Routing
-  readonly nodeQueues: Pick<NodeQueues, 'serviceFor'>
+  readonly nodeQueues: Pick<QueueSubsystem, 'serviceFor'>
   /** Called when a request fails unexpectedly. The caller gets UNKNOWN_SERVER_ERROR. */
   readonly onFault: (error: unknown, what: string) => void
   readonly onFatal: (error: unknown) => void

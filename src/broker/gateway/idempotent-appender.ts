@@ -14,7 +14,7 @@ import { within } from '../../engine/api/deadline.ts'
 import { isUndecided } from '../../engine/api/faults.ts'
 import type { RequestForwarder } from '../../engine/api/forward.ts'
 import type { AppendOutcome, Storage, Topic } from '../../engine/api/storage.ts'
-import type { ProducerIds } from '../../engine/producer-ids.ts'
+import type { ProducerIdAllocator } from '../../engine/producer-ids.ts'
 import type { Clock } from '../../io/clock.ts'
 import { apis } from '../../wire/api-keys.ts'
 import { buildBatch, type RecordDraft } from '../../wire/build-batch.ts'
@@ -25,7 +25,7 @@ import { timedOutAppend } from '../records/append.ts'
 export interface IdempotentAppenderDeps {
   readonly storage: Storage
   readonly clock: Clock
-  readonly producerIds: ProducerIds
+  readonly producerIds: ProducerIdAllocator
   readonly forwarder: RequestForwarder
 }
 

@@ -17,7 +17,7 @@ import { apis } from '../../wire/api-keys.ts'
 import { kafkaErrorName, kafkaErrors } from '../../wire/kafka-errors.ts'
 import { accessRules, topicRules } from '../access/api-permissions.ts'
 import { type ConfigSource, describeTopicConfigs } from '../admin/described-configs.ts'
-import type { NodeQueues } from '../queues/node-queues.ts'
+import type { QueueSubsystem } from '../queues/node-queues.ts'
 import { queueTroubleApi, troubleNotes } from '../queues/trouble.ts'
 import type { LookupBudget, RecordTimestampCache } from '../records/record-timestamp-cache.ts'
 import type { BrokerDeps } from '../request/context.ts'
@@ -44,7 +44,7 @@ export interface TopicConfig {
 
 export interface BrokerOverviewDeps extends BrokerDeps {
   readonly routing: Routing
-  readonly nodeQueues: Pick<NodeQueues, 'loaded' | 'serviceFor'>
+  readonly nodeQueues: Pick<QueueSubsystem, 'loaded' | 'serviceFor'>
   /** Reaches the groups and partitions of other nodes; null on a standalone node. */
   readonly cluster: ClusterRouting | null
 }

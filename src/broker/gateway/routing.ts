@@ -9,7 +9,7 @@ import type { AppendOutcome, PartitionStore, QuorumMember, Topic } from '../../e
 import type { RecordDraft } from '../../wire/build-batch.ts'
 import type { KafkaErrorName } from '../../wire/kafka-errors.ts'
 import type { ReadResult } from '../records/fetch-read.ts'
-import type { CursorClient } from './cursor-client.ts'
+import type { TextCursorClient } from './cursor-client.ts'
 import type { PartitionView } from './leader-offsets.ts'
 
 export interface Routing {
@@ -43,7 +43,7 @@ export interface Routing {
    */
   readonly forwarder: RequestForwarder | null
   /** Reaches the text protocol's cursors at a group's coordinator. Null on a standalone node, whose text service keeps them itself. */
-  readonly cursors: Pick<CursorClient, 'take'> | null
+  readonly cursors: Pick<TextCursorClient, 'take'> | null
 }
 
 export interface RoutedRead {

@@ -33,7 +33,7 @@ import {
   rulesOf,
   timedOutAppend,
 } from '../records/append.ts'
-import type { ProduceOrder, ProduceOrderSlot } from '../records/produce-order.ts'
+import type { ProduceOrderGuard, ProduceOrderSlot } from '../records/produce-order.ts'
 import { zoneOf } from '../request/client-zone.ts'
 import { isOfClient, peerConnection, type RequestContext } from '../request/context.ts'
 import { findPartition, findTopic } from '../request/find-partition.ts'
@@ -240,14 +240,14 @@ function conclude(appended: Appended, outcome: Outcome): void {
 /** Tracks the in-flight appends of one request. */
 class InFlightAppends {
   readonly #settled = Promise.withResolvers<void>()
-  readonly #order: ProduceOrder | null
+  readonly #order: ProduceOrderGuard | null
   readonly #number: number
   #underway = 0
   #areTaken = true
   #hasEnded = false
   #timer: Timer | null = null
 
-  constructor(order: ProduceOrder | null) {
+  constructor(order: ProduceOrderGuard | null) {
     this.#order = order
     this.#number = order?.begin() ?? 0
   }

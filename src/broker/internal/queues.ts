@@ -1,7 +1,7 @@
 /** Handles other nodes' requests for the queue partitions that this node leads (`broker/queues/messages.ts`). */
 import { type KafkaErrorName, kafkaErrors } from '../../wire/kafka-errors.ts'
 import { acknowledgeApi, describeApi, lockApi, packLock, retryApi, watchApi } from '../queues/messages.ts'
-import type { NodeQueues } from '../queues/node-queues.ts'
+import type { QueueSubsystem } from '../queues/node-queues.ts'
 import { noTrouble, queueTroubleApi } from '../queues/trouble.ts'
 import { type Handler, handler } from '../request/handler.ts'
 
@@ -10,7 +10,7 @@ const failed = (error: KafkaErrorName) => ({
   message: `The request failed at the partition's leader: ${error}.`,
 })
 
-export function queueHandlers({ receipts: leader, loaded }: NodeQueues): Handler[] {
+export function queueHandlers({ receipts: leader, loaded }: QueueSubsystem): Handler[] {
   return [
     handler({
       api: queueTroubleApi,

@@ -3,7 +3,7 @@
  * uses it, so after a restart or a leader change those dead letters could wait forever. The coordinator knows which
  * queues have them.
  */
-import type { CoordinatedQueues } from '../../coordinator/queues/coordinated-queues.ts'
+import type { ShareQueueCoordinator } from '../../coordinator/queues/coordinated-queues.ts'
 import { groupConfigsOf } from '../../engine/api/group-configs.ts'
 import type { Storage } from '../../engine/api/storage.ts'
 import type { Clock, Timer } from '../../io/clock.ts'
@@ -12,7 +12,7 @@ import type { QueueLeaderRouter } from './leader-router.ts'
 export interface DeadLetterSweeperDeps {
   readonly storage: Storage
   readonly clock: Clock
-  readonly coordinated: CoordinatedQueues
+  readonly coordinated: ShareQueueCoordinator
   readonly leaders: QueueLeaderRouter
   readonly fail: (error: unknown) => void
 }

@@ -12,7 +12,7 @@ import { endOfFormerEpoch } from '../../engine/api/epoch-end.ts'
 import { canWait } from '../../engine/api/faults.ts'
 import type { AppendOutcome, PartitionStore, Storage, Topic } from '../../engine/api/storage.ts'
 import { type Clock, sleep } from '../../io/clock.ts'
-import type { Queue } from '../../queues/queue.ts'
+import type { SharePartitionQueue } from '../../queues/queue.ts'
 import { isRestartedSince } from '../../queues/restarts.ts'
 import type { DeadCause, DeadLetter } from '../../queues/types.ts'
 import type { RecordDraft } from '../../wire/build-batch.ts'
@@ -37,7 +37,7 @@ interface Source {
   readonly partition: PartitionStore
   readonly leaderEpoch: number
   readonly ownerEpoch: number
-  readonly core: Queue
+  readonly core: SharePartitionQueue
   readonly reader: QueueReader
   readonly config: ShareGroupConfig
   readonly isRetired: boolean

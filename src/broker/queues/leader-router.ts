@@ -8,11 +8,11 @@ import type { Body, Draft } from '../../wire/messages/schema.ts'
 import { type Failure, failure, type Scrape } from './api.ts'
 import { acknowledgeApi, describeApi, type LockResult, lockApi, retryApi, unpackLock, watchApi } from './messages.ts'
 import { durableMsMax } from './queue-driver.ts'
-import type { ReceiptDelivery } from './receipt-delivery.ts'
+import type { GatewayQueueDelivery } from './receipt-delivery.ts'
 
 export interface QueueLeaderRouterDeps {
   readonly storage: Storage
-  readonly local: ReceiptDelivery
+  readonly local: GatewayQueueDelivery
   /** Null on a standalone node. */
   readonly forwarder: RequestForwarder | null
 }

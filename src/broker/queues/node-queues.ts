@@ -10,13 +10,13 @@ import type { LeaderQueues } from './leader-api.ts'
 import { byLeader, QueueLeaderRouter } from './leader-router.ts'
 import { LoadedQueues, type LoadedQueuesDeps } from './loaded-queues.ts'
 import { itemsMax, withAction } from './messages.ts'
-import { ReceiptDelivery } from './receipt-delivery.ts'
+import { GatewayQueueDelivery } from './receipt-delivery.ts'
 import { type QueueCaller, QueueService, type QueueServiceDeps } from './service.ts'
 import { ShareFetchDelivery } from './share-fetch-delivery.ts'
 import { ShareSessions } from './share-sessions.ts'
 import { type PooledTake, QueueLongPolls } from './waiting-takes.ts'
 
-export interface NodeQueuesDeps extends Omit<LoadedQueuesDeps, 'fail'> {
+export interface QueueSubsystemDeps extends Omit<LoadedQueuesDeps, 'fail'> {
   readonly store: RoutedQueueStore
   /** Null on a standalone node. */
   readonly forwarder: RequestForwarder | null
@@ -32,7 +32,7 @@ const poolsKept = 1_000
 const stopping = failure('BROKER_NOT_AVAILABLE', 'The broker is stopping.')
 const crowded = failure('THROTTLING_QUOTA_EXCEEDED', `${waitingTakesMax} takes wait at this node already; try again.`)
 
-export class NodeQueues {
+export class QueueSubsystem {
   readonly loaded: LoadedQueues
   /** Serves ShareFetch and ShareAcknowledge. */
   readonly share: LeaderQueues
@@ -41,8 +41,8 @@ export class NodeQueues {
    * Serves the queue requests of non-Kafka clients, which identify locks by receipts. They come from this node or from
    * others.
    */
-  readonly receipts: ReceiptDelivery
-  readonly #deps: NodeQueuesDeps
+  readonly receipts: GatewayQueueDelivery
+  readonly #deps: QueueSubsystemDeps
   readonly #service: QueueServiceDeps
   readonly #pools = new Map<string, QueueLongPolls>()
   readonly #letterSweep: DeadLetterSweeper
@@ -51,7 +51,7 @@ export class NodeQueues {
   #waiting = 0
   #isClosed = false
 
-  constructor(deps: NodeQueuesDeps) {
+  constructor(deps: QueueSubsystemDeps) {
     const { storage, store, clock, forwarder } = deps
     this.#deps = deps
     this.loaded = new LoadedQueues({ ...deps, fail: error => this.#report(error) })
@@ -67,7 +67,7 @@ export class NodeQueues {
         }
       },
     })
-    this.receipts = new ReceiptDelivery(this.loaded, clock)
+    this.receipts = new GatewayQueueDelivery(this.loaded, clock)
     this.#service = {
       storage,
       clock,

@@ -11,7 +11,7 @@ import type { LoadedQueue, QueueWrite, Starter } from '../../coordinator/groups/
 import type { PartitionStore, Storage, Topic } from '../../engine/api/storage.ts'
 import { type Clock, sleep } from '../../io/clock.ts'
 import { encodeChange } from '../../queues/encoding.ts'
-import { Queue } from '../../queues/queue.ts'
+import { SharePartitionQueue } from '../../queues/queue.ts'
 import type { Acknowledgement, Holder, QueueConfig, Taken } from '../../queues/types.ts'
 import type { KafkaErrorName } from '../../wire/kafka-errors.ts'
 import type { BatchCache, ReadMiss } from './batch-cache.ts'
@@ -74,7 +74,7 @@ export class QueueDriver implements ChangeSource {
   readonly leaderEpoch: number
   readonly ownerEpoch: number
   readonly starter: Starter
-  readonly core: Queue
+  readonly core: SharePartitionQueue
   readonly reader: QueueReader
   readonly letters: DeadLetterWriter
   readonly activity: QueueCounters
@@ -122,7 +122,7 @@ export class QueueDriver implements ChangeSource {
     this.usedAtMs = clock.monotonicMs()
     this.#config = host.configOf(groupId)
     this.#settings = topic.settings
-    this.core = new Queue(loaded.state, coreConfig(this.#config, this.#settings), clock, prng())
+    this.core = new SharePartitionQueue(loaded.state, coreConfig(this.#config, this.#settings), clock, prng())
     this.reader = new QueueReader({ core: this.core, partition, cache, clock, activity })
     this.letters = new DeadLetterWriter(host, this, topic.name)
     this.#unsubscribe = partition.onChange(() => this.wake())

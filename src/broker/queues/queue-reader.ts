@@ -7,7 +7,7 @@ import { isWorthARetry } from '../../engine/api/faults.ts'
 import type { PartitionStore } from '../../engine/api/storage.ts'
 import { type Clock, sleep } from '../../io/clock.ts'
 import { keyHash } from '../../queues/key-order.ts'
-import type { Queue } from '../../queues/queue.ts'
+import type { SharePartitionQueue } from '../../queues/queue.ts'
 import type { Found, Range } from '../../queues/types.ts'
 import type { KafkaRecord } from '../../wire/records.ts'
 import { type BatchCache, type BatchRange, batchFrom, type ReadMiss } from './batch-cache.ts'
@@ -34,7 +34,7 @@ export interface Piece extends Range {
 }
 
 export interface QueueReaderDeps {
-  readonly core: Queue
+  readonly core: SharePartitionQueue
   readonly partition: PartitionStore
   readonly cache: BatchCache
   readonly activity: { badDelayHeaders: number }

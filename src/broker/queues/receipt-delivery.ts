@@ -46,7 +46,7 @@ const letterAgainMs = 20
  */
 const scrapeLookupsMax = 200
 
-export class ReceiptDelivery {
+export class GatewayQueueDelivery {
   readonly #queues: LoadedQueues
   readonly #clock: Clock
   readonly #times = new RecordTimestampCache()

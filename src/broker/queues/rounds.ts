@@ -16,7 +16,7 @@ export interface ChangeSource {
   refused(): void
 }
 
-export interface QueueWriteRoundsDeps {
+export interface QueueStateBatcherDeps {
   readonly store: QueueStore
   readonly clock: Clock
   readonly fail: (error: unknown) => void
@@ -27,7 +27,7 @@ const roundBytesMax = 512 << 10
 const retryMs = 50
 
 export class QueueStateBatcher {
-  readonly #deps: QueueWriteRoundsDeps
+  readonly #deps: QueueStateBatcherDeps
   /**
    * The queues with unsent changes, by group. An entry exists while the group's write request is in flight or about to
    * be sent.
@@ -37,7 +37,7 @@ export class QueueStateBatcher {
   #round = 0
   #isClosed = false
 
-  constructor(deps: QueueWriteRoundsDeps) {
+  constructor(deps: QueueStateBatcherDeps) {
     this.#deps = deps
   }
 

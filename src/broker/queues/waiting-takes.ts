@@ -10,7 +10,7 @@ import type { KafkaErrorName } from '../../wire/kafka-errors.ts'
 import { type Failure, failure, type TakenRecord } from './api.ts'
 import { failureIn, type QueueLeaderRouter } from './leader-router.ts'
 
-export interface WaitingTakesDeps {
+export interface QueueLongPollsDeps {
   readonly storage: Storage
   readonly clock: Clock
   readonly leaders: QueueLeaderRouter
@@ -57,7 +57,7 @@ const lasting: ReadonlySet<KafkaErrorName> = new Set(['GROUP_ID_NOT_FOUND', 'INV
 const topicGone = failure('UNKNOWN_TOPIC_OR_PARTITION', 'The topic was deleted.')
 
 export class QueueLongPolls {
-  readonly #deps: WaitingTakesDeps
+  readonly #deps: QueueLongPollsDeps
   readonly #groupId: string
   readonly #topicId: TopicId
   /** The waiting `take` calls, in order of arrival. */
@@ -75,7 +75,7 @@ export class QueueLongPolls {
   #turn = 0
   #isScheduled = false
 
-  constructor(deps: WaitingTakesDeps, groupId: string, topicId: TopicId) {
+  constructor(deps: QueueLongPollsDeps, groupId: string, topicId: TopicId) {
     this.#deps = deps
     this.#groupId = groupId
     this.#topicId = topicId

@@ -1,11 +1,11 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { ManualClock } from '../../sim/testing/clock.ts'
-import { ProduceOrder } from './produce-order.ts'
+import { ProduceOrderGuard } from './produce-order.ts'
 
 test('only the batches of a producer that does not wait for each response may wait for a commit', () => {
   const clock = new ManualClock()
-  const order = new ProduceOrder(1, {}, clock)
+  const order = new ProduceOrderGuard(1, {}, clock)
   const sendAfter = (pauseMs: number) => {
     clock.advance(pauseMs)
     const request = order.begin()

@@ -6,14 +6,14 @@ import type { Refused } from '../../engine/api/storage.ts'
 import { ManualClock } from '../../sim/testing/clock.ts'
 import { type BatchHeader, transactionalBit } from '../../wire/record-batch.ts'
 import type { ConnectionContext } from '../request/context.ts'
-import { ProduceOrder } from './produce-order.ts'
+import { ProduceOrderGuard } from './produce-order.ts'
 
 const refusal: Refused = { error: 'NOT_ENOUGH_REPLICAS', message: 'for a moment' }
 
 function begin() {
   const clock = new ManualClock()
   const connection: { input: ConnectionContext['input'] } = { input: 'idle' }
-  const order = new ProduceOrder(1, connection, clock)
+  const order = new ProduceOrderGuard(1, connection, clock)
   /** A request with one batch, whose first record has this timestamp. */
   const arrive = (baseTimestamp: number, own: Refused | null = null) => {
     const request = order.begin()
@@ -94,7 +94,7 @@ describe('on a connection that never pauses', () => {
 
 describe('a batch that is out of order', () => {
   const errorsOf = (sequences: readonly number[], refusal: Refused, attributes = 0) => {
-    const order = new ProduceOrder(1, {}, new ManualClock())
+    const order = new ProduceOrderGuard(1, {}, new ManualClock())
     return sequences.map(baseSequence => {
       const place = order.place(order.begin(), 't', 0)
       order.arrive(place, { producerId: 1, producerEpoch: 0, baseSequence, attributes } as BatchHeader, null)

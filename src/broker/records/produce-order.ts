@@ -96,7 +96,7 @@ export interface QueuedInput {
 
 /** A batch's position among the batches that arrived on its connection. */
 export class ProduceOrderSlot implements BatchOrder {
-  readonly order: ProduceOrder
+  readonly order: ProduceOrderGuard
   readonly request: number
   readonly number: number
   /** The topic's name or id, as the client gave it. */
@@ -105,7 +105,7 @@ export class ProduceOrderSlot implements BatchOrder {
   /** Null until the batch is passed to `arrive`. */
   header: BatchHeader | null = null
 
-  constructor(order: ProduceOrder, request: number, number: number, topic: string, index: number) {
+  constructor(order: ProduceOrderGuard, request: number, number: number, topic: string, index: number) {
     this.order = order
     this.request = request
     this.number = number
@@ -128,7 +128,7 @@ export class ProduceOrderSlot implements BatchOrder {
  * Tracks the order of one connection's produce requests. One counter numbers both requests and batches, in order of
  * arrival.
  */
-export class ProduceOrder {
+export class ProduceOrderGuard {
   readonly id: number
   readonly #connection: QueuedInput
   readonly #clock: Clock
@@ -363,20 +363,20 @@ export class ProduceOrder {
   }
 }
 
-/** Holds the `ProduceOrder` of each connection that has produced to this broker. */
-export class ProduceOrders {
+/** Holds the `ProduceOrderGuard` of each connection that has produced to this broker. */
+export class ProduceOrderGuards {
   readonly #clock: Clock
-  readonly #orders = new WeakMap<QueuedInput, ProduceOrder>()
+  readonly #orders = new WeakMap<QueuedInput, ProduceOrderGuard>()
   #lastId = 0
 
   constructor(clock: Clock) {
     this.#clock = clock
   }
 
-  of(connection: QueuedInput): ProduceOrder {
+  of(connection: QueuedInput): ProduceOrderGuard {
     let order = this.#orders.get(connection)
     if (order === undefined) {
-      order = new ProduceOrder(++this.#lastId, connection, this.#clock)
+      order = new ProduceOrderGuard(++this.#lastId, connection, this.#clock)
       this.#orders.set(connection, order)
     }
     return order

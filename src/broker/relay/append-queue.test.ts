@@ -4,7 +4,7 @@ import type { AppendOutcome, PartitionStore, Refused } from '../../engine/api/st
 import { ManualClock } from '../../sim/testing/clock.ts'
 import { notLeaderYet } from '../records/append.ts'
 import { settle } from '../testing/test-broker.ts'
-import { AppendQueue } from './append-queue.ts'
+import { ForwardingAppendQueue } from './append-queue.ts'
 
 const appended = { error: 'NONE' } as AppendOutcome
 const unknown: Refused = { error: 'NOT_LEADER_OR_FOLLOWER', message: 'may have been written' }
@@ -23,7 +23,7 @@ function queueAt(leader: number) {
   const node = { mayWait: true }
   let rounds = 0
   const deps = { clock, nextRoundId: () => ++rounds, mayWait: () => node.mayWait }
-  const queue = new AppendQueue(partition as unknown as PartitionStore, deps)
+  const queue = new ForwardingAppendQueue(partition as unknown as PartitionStore, deps)
   const sent: string[] = []
   const told: Record<string, string> = {}
   const underWay = new Map<string, (outcome: AppendOutcome) => void>()

@@ -103,7 +103,7 @@ interface Entry {
   refusal: Refused | null
 }
 
-export class AppendQueue {
+export class ForwardingAppendQueue {
   readonly #partition: PartitionStore
   readonly #deps: QueueDeps
   #round: ForwardedBatchGroup | null = null

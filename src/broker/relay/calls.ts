@@ -16,7 +16,7 @@ import { frameLengthBytes } from '../../wire/frame.ts'
 import type { Body, Draft } from '../../wire/messages/schema.ts'
 import { type ConnectionContext, peerConnection } from '../request/context.ts'
 import { type Delivery, frameKinds, isCall } from './messages.ts'
-import { RelayOutbox, type RelayOutboxDeps } from './outbox.ts'
+import { ForwardedCallSender, type ForwardedCallSenderDeps } from './outbox.ts'
 
 /** Executes a request. Order-sensitive work must happen synchronously. Resolves to null on failure. */
 export type Serve = (
@@ -27,7 +27,7 @@ export type Serve = (
 /** The outcome of a call that was certainly not executed. */
 export const unsent = 'unsent'
 
-export interface RelayCallsDeps extends RelayOutboxDeps {
+export interface ForwardedCallTransportDeps extends ForwardedCallSenderDeps {
   readonly storage: Pick<Storage, 'nodes' | 'onChange'>
   /**
    * Returns a call id. Ids must differ from those of this node's earlier processes, so that a stale response matches no
@@ -67,9 +67,9 @@ const bulkBytesMin = 256
 /** A node that could not be reached counts as unreachable for this long after the latest attempt. */
 const failureMemoryMs = 1000
 
-export class RelayCalls {
-  readonly #deps: RelayCallsDeps
-  readonly #outbox: RelayOutbox
+export class ForwardedCallTransport {
+  readonly #deps: ForwardedCallTransportDeps
+  readonly #outbox: ForwardedCallSender
   readonly #waiting = new Map<number, Waiting>()
   /** By sender, a promise that resolves when all its ordered calls so far have started. */
   readonly #begun = new Map<NodeId, Promise<void>>()
@@ -79,9 +79,9 @@ export class RelayCalls {
   #servedBytes = 0
   #isClosed = false
 
-  constructor(deps: RelayCallsDeps) {
+  constructor(deps: ForwardedCallTransportDeps) {
     this.#deps = deps
-    this.#outbox = new RelayOutbox(deps)
+    this.#outbox = new ForwardedCallSender(deps)
     this.#unsubscribe = deps.storage.onChange(() => this.#forgetEndedNodes())
   }
 

@@ -15,7 +15,7 @@ import { kafkaErrors } from '../../wire/kafka-errors.ts'
 import { type ConnectionContext, peerConnection, type RequestContext } from '../request/context.ts'
 import { type Handler, type HandlerResponse, handler } from '../request/handler.ts'
 import { takesForwarded } from '../request/nodes.ts'
-import { type RelayCalls, type Serve, unsent } from './calls.ts'
+import { type ForwardedCallTransport, type Serve, unsent } from './calls.ts'
 import { envelopeApi } from './messages.ts'
 import type { Enveloped } from './routes.ts'
 
@@ -28,7 +28,7 @@ const followMsMax = 3000
 const retryMs = 20
 
 export interface EnvelopeDeps {
-  readonly calls: () => RelayCalls
+  readonly calls: () => ForwardedCallTransport
   readonly nextId: () => number
   /** False if clients should try another node instead of waiting here. */
   readonly mayWait: () => boolean

@@ -1,5 +1,5 @@
 /**
- * Produce on the node that the client is connected to. Each batch goes through its `AppendQueue`, and is appended
+ * Produce on the node that the client is connected to. Each batch goes through its `ForwardingAppendQueue`, and is appended
  * locally or forwarded to the leader.
  */
 import { holdMemory } from '../../base/buffer-pool.ts'
@@ -11,8 +11,8 @@ import type { ProduceOrderSlot } from '../records/produce-order.ts'
 import { ClientZoneView } from '../request/client-zone.ts'
 import type { ConnectionContext, RequestContext } from '../request/context.ts'
 import { sharedListenerOf, takesForwarded } from '../request/nodes.ts'
-import { AppendQueue, type ForwardedBatchSlot, type QueueDeps } from './append-queue.ts'
-import { type RelayCalls, unsent } from './calls.ts'
+import { type ForwardedBatchSlot, ForwardingAppendQueue, type QueueDeps } from './append-queue.ts'
+import { type ForwardedCallTransport, unsent } from './calls.ts'
 import { relayedAppendApi } from './messages.ts'
 import { outcomeOf } from './relayed-appends.ts'
 
@@ -29,14 +29,14 @@ const unreachable: Refused = {
 
 export interface ForwardingDeps extends QueueDeps {
   readonly storage: Storage
-  readonly calls: () => RelayCalls
+  readonly calls: () => ForwardedCallTransport
 }
 
 export class ForwardedAppends {
   /** Number of batches that other nodes have appended for this node's clients. */
   forwardedCount = 0
   readonly #deps: ForwardingDeps
-  readonly #queues = new WeakMap<ConnectionContext, WeakMap<PartitionStore, AppendQueue>>()
+  readonly #queues = new WeakMap<ConnectionContext, WeakMap<PartitionStore, ForwardingAppendQueue>>()
 
   constructor(deps: ForwardingDeps) {
     this.#deps = deps
@@ -55,10 +55,10 @@ export class ForwardedAppends {
     })
   }
 
-  #queueOf(connection: ConnectionContext, partition: PartitionStore): AppendQueue {
+  #queueOf(connection: ConnectionContext, partition: PartitionStore): ForwardingAppendQueue {
     const known = this.#queues.get(connection)?.get(partition)
     if (known !== undefined) return known
-    const queue = new AppendQueue(partition, this.#deps)
+    const queue = new ForwardingAppendQueue(partition, this.#deps)
     this.#queues.set(connection, (this.#queues.get(connection) ?? new WeakMap()).set(partition, queue))
     return queue
   }

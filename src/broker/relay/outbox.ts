@@ -16,7 +16,7 @@ import type { Clock, Timer } from '../../io/clock.ts'
 import { sleep } from '../../io/clock.ts'
 import { type Delivery, deliverApi, frameKinds, isCall } from './messages.ts'
 
-export interface RelayOutboxDeps {
+export interface ForwardedCallSenderDeps {
   readonly nodeId: NodeId
   readonly clock: Clock
   readonly forwarder: Pick<RequestForwarder, 'tellNode'>
@@ -64,8 +64,8 @@ const heldBytesMax = 256 << 20
 const deliveryBytesMax = 4 << 20
 const inline: Place = { object: '', position: 0, crc32c: 0 }
 
-export class RelayOutbox {
-  readonly #deps: RelayOutboxDeps
+export class ForwardedCallSender {
+  readonly #deps: ForwardedCallSenderDeps
   readonly #routes = new Map<NodeId, Route>()
   readonly #recent = new DecayingByteCount()
   #collected = new Map<NodeId, Frame[]>()
@@ -77,7 +77,7 @@ export class RelayOutbox {
   #timer: Timer | null = null
   #isClosed = false
 
-  constructor(deps: RelayOutboxDeps) {
+  constructor(deps: ForwardedCallSenderDeps) {
     this.#deps = deps
   }
 

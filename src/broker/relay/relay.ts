@@ -22,7 +22,7 @@ import {
 } from '../request/context.ts'
 import { type Handler, handler } from '../request/handler.ts'
 import { sharedListenerOf } from '../request/nodes.ts'
-import { RelayCalls, type Serve } from './calls.ts'
+import { ForwardedCallTransport, type Serve } from './calls.ts'
 import { EnvelopeSender, envelopeHandler } from './envelopes.ts'
 import { ForwardedAppends } from './forwarded-appends.ts'
 import { clientRackApi, deliverApi } from './messages.ts'
@@ -31,7 +31,7 @@ import { relayedLookup } from './relayed-lookups.ts'
 import { FetchRelay, relayedReadHandler } from './relayed-reads.ts'
 import { lookupApis, type Route, routes } from './routes.ts'
 
-export interface RelayDeps {
+export interface ClientRequestRelayDeps {
   readonly storage: Storage
   readonly clock: Clock
   readonly random: Random
@@ -58,23 +58,23 @@ const cutOffGraceMs = 5000
 /** How long a stopping node waits for the outcomes of the producer requests that it has forwarded. */
 const closingMsMax = 5000
 
-export class Relay implements Relaying {
+export class ClientRequestRelay implements Relaying {
   /** Bytes of calls and responses sent to other zones, by destination zone. */
   readonly sentBytes = new Map<string, { network: number; store: number }>()
   readonly peerHandlers: readonly Handler[]
-  readonly #deps: RelayDeps
+  readonly #deps: ClientRequestRelayDeps
   readonly #appends: ForwardedAppends
   readonly #envelopes: EnvelopeSender
   readonly #racks = new BoundedMap<string, { readonly rack: string; readonly toldMs: number }>(clientsMax)
   readonly #withSoftware = new WeakSet<ConnectionContext>()
   readonly #cutOffSinceMs = new WeakMap<ConnectionContext, number>()
   /** This and the next two fields are initialized on first use, because most nodes rarely relay. */
-  #madeCalls: RelayCalls | null = null
+  #madeCalls: ForwardedCallTransport | null = null
   #reads: FetchRelay | null = null
   #lastId: number | null = null
   #isClosed = false
 
-  constructor(deps: RelayDeps) {
+  constructor(deps: ClientRequestRelayDeps) {
     this.#deps = deps
     const { storage, clock, readHere, serve } = deps
     const calls = () => this.#calls
@@ -195,11 +195,11 @@ export class Relay implements Relaying {
     this.#madeCalls?.close()
   }
 
-  get #calls(): RelayCalls {
+  get #calls(): ForwardedCallTransport {
     if (this.#madeCalls !== null) return this.#madeCalls
     const nextId = () => this.#nextId()
     const onSent = this.#count.bind(this)
-    this.#madeCalls = new RelayCalls({ ...this.#deps, nodeId: this.#deps.storage.nodeId, nextId, onSent })
+    this.#madeCalls = new ForwardedCallTransport({ ...this.#deps, nodeId: this.#deps.storage.nodeId, nextId, onSent })
     if (this.#isClosed) this.#madeCalls.close()
     return this.#madeCalls
   }

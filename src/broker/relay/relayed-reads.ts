@@ -23,7 +23,7 @@ import { type Handler, handler } from '../request/handler.ts'
 import { isOwnRack } from '../request/nearest-replica.ts'
 import { hasRemoteLeader, sharedListenerOf } from '../request/nodes.ts'
 import { waitMsWithin } from '../request/timeouts.ts'
-import { type RelayCalls, unsent } from './calls.ts'
+import { type ForwardedCallTransport, unsent } from './calls.ts'
 import { relayedReadApi } from './messages.ts'
 
 /** Maximum wait of one long poll at a leader, so that a poll that the client has abandoned ends soon. */
@@ -71,7 +71,7 @@ interface Relayed {
 
 /** Serves a client's fetch by long-polling the leaders of the partitions that this node does not lead. */
 export class FetchRelay {
-  readonly #calls: RelayCalls
+  readonly #calls: ForwardedCallTransport
   readonly #clock: Clock
   readonly #readHere: ReadHere
   readonly #readings = new WeakMap<ConnectionContext, WeakMap<PartitionStore, Reading>>()
@@ -81,7 +81,7 @@ export class FetchRelay {
   #timer: Timer | null = null
   #isExpiring = false
 
-  constructor(calls: RelayCalls, clock: Clock, readHere: ReadHere) {
+  constructor(calls: ForwardedCallTransport, clock: Clock, readHere: ReadHere) {
     this.#calls = calls
     this.#clock = clock
     this.#readHere = readHere

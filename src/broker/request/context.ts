@@ -11,7 +11,7 @@ import type { TransactionVerifier } from '../../coordinator/transactions/verifie
 import type { BrokerEvent } from '../../engine/api/events.ts'
 import type { RequestForwarder } from '../../engine/api/forward.ts'
 import type { AppendOutcome, Storage } from '../../engine/api/storage.ts'
-import type { ProducerIds } from '../../engine/producer-ids.ts'
+import type { ProducerIdAllocator } from '../../engine/producer-ids.ts'
 import type { Clock } from '../../io/clock.ts'
 import { principalOf } from '../../security/principal.ts'
 import type { Api } from '../../wire/api-keys.ts'
@@ -27,7 +27,7 @@ import type { DelayedFetches } from '../records/delayed-fetches.ts'
 import type { PartitionRead, ReadResult, ResponseMemory } from '../records/fetch-read.ts'
 import type { FetchSessions } from '../records/fetch-sessions.ts'
 import type { FetchPartition } from '../records/idle-partitions.ts'
-import type { ProduceOrderSlot, ProduceOrders, QueuedInput } from '../records/produce-order.ts'
+import type { ProduceOrderGuards, ProduceOrderSlot, QueuedInput } from '../records/produce-order.ts'
 import type { TransactionalAppends } from '../records/transactional-appends.ts'
 import type { TopicCreator } from './topic-creation.ts'
 
@@ -82,8 +82,8 @@ export interface BrokerDeps {
   readonly access: Access
   /** The ACL authorizer, which also knows whether ACLs are enforced. */
   readonly acls: AclAuthorizer
-  readonly producerIds: ProducerIds
-  readonly produceOrders: ProduceOrders
+  readonly producerIds: ProducerIdAllocator
+  readonly produceOrders: ProduceOrderGuards
   readonly fetchSessions: FetchSessions
   readonly fetchWaits: DelayedFetches
   /** Redirects consumers to the replicas in their racks: see `nearest-replica.ts`. */

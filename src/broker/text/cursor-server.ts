@@ -51,7 +51,7 @@ const sweepMs = 1_000
 /** When this node hands its groups over, replies in flight have this long to complete. */
 const closeMsMax = 500
 
-export class CursorServer {
+export class CoordinatorCursorServer {
   readonly #deps: TakeServerDeps
   readonly #cursors: TextCursors
   readonly #takes = new Map<string, Take>()

@@ -18,7 +18,7 @@ import {
 import {
   type CheckedEntry,
   type CheckedGroup,
-  JournalWalk,
+  JournalFileParser,
   type Reads,
   type WalkedFile,
 } from '../../log/journal-walk.ts'
@@ -71,7 +71,7 @@ export function* readJournal(source: InspectedFile): Generator<Finding> {
 }
 
 function* walkFile(source: InspectedFile, file: WalkedFile): Generator<Finding> {
-  const walk = new JournalWalk(file, null)
+  const walk = new JournalFileParser(file, null)
   for (;;) {
     const step = perform(walk.next(), source)
     if (step.is === 'end') {

@@ -50,7 +50,7 @@ function printerOf(output: OutputFormat, source: InspectedFile, format: Format):
     case 'yaml':
       return new YamlPrinter(source, format)
     case 'name':
-      return new NamePrinter(source)
+      return new EntryPositionPrinter(source)
     default:
       return new TablePrinter(source, format)
   }
@@ -219,7 +219,7 @@ class YamlPrinter extends DocumentPrinter {
 }
 
 /** Prints `FILE:POSITION` for every entry. */
-class NamePrinter implements Printer {
+class EntryPositionPrinter implements Printer {
   readonly #out = new OutputBuffer()
   readonly #path: string
 

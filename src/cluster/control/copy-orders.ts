@@ -9,7 +9,7 @@ import { namedReplicas } from '../commands.ts'
 import { mayStore } from '../eligibility.ts'
 import { machineOf, type Node } from '../metadata.ts'
 import { addLoad, loadOf } from '../node-load.ts'
-import { FullDiskRelief } from './disk-relief.ts'
+import { DiskUsageBalancer } from './disk-relief.ts'
 import type { ControllerSettings, Round } from './round.ts'
 
 /**
@@ -73,7 +73,7 @@ export interface CopyOrders {
   lanes: { readonly free: Lane; readonly throttled: Lane }
   /** The copies in progress, at most one per segment. */
   readonly underWay: Map<SegmentId, Copying>
-  readonly relief: FullDiskRelief
+  readonly relief: DiskUsageBalancer
   /** When the repair of a missing replica last had to wait for other copies. */
   crowdedOutMs: number
 }
@@ -82,7 +82,7 @@ export function createCopyOrders(): CopyOrders {
   return {
     lanes: emptyLanes(),
     underWay: new Map(),
-    relief: new FullDiskRelief(),
+    relief: new DiskUsageBalancer(),
     crowdedOutMs: Number.NEGATIVE_INFINITY,
   }
 }

@@ -24,7 +24,7 @@ const shares = { begins: 0.85, ends: 0.8, receives: 0.75 }
 const settlesMs = 120_000
 const planMs = 1000
 
-export class FullDiskRelief {
+export class DiskUsageBalancer {
   /** A fingerprint of the disks' usage. When it changes, the controller checks again which segments can move. */
   facts = ''
   #shares = new Map<NodeId, number>()

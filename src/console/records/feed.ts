@@ -42,7 +42,7 @@ export function sideOf({ chunks }: FeedState, direction: Direction): PageSide | 
   return direction === 'older' ? chunks.at(-1)?.older : chunks[0]?.newer
 }
 
-export class RecordFeed {
+export class RecordListPager {
   readonly state = new ObservableStore<FeedState>({ ...fresh, chunks: [] })
   /** Pauses the live view, for example while the user reads a record. */
   isHeld = false

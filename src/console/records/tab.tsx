@@ -12,7 +12,7 @@ import { Empty, Notice, ProblemNotice, Skeleton } from '../ui/state.tsx'
 import { Text } from '../ui/text.tsx'
 import { FilterControls, SearchControls, setFilter } from './controls.tsx'
 import { ExportDialog } from './export.tsx'
-import { type FeedState, RecordFeed, recordsOf, sideOf } from './feed.ts'
+import { type FeedState, RecordListPager, recordsOf, sideOf } from './feed.ts'
 import { type Direction, type Filter, filterIn, idOf, placeIn } from './filter.ts'
 import { RecordList } from './list.tsx'
 import { ProduceDialog } from './produce.tsx'
@@ -21,7 +21,7 @@ import { RecordView } from './record.tsx'
 export function RecordsTab({ topic, mayProduce }: { readonly topic: string; readonly mayProduce: boolean }) {
   const { query } = usePlace()
   const filter = filterIn(topic, query)
-  const feed = useMemo(() => new RecordFeed(filter), [JSON.stringify(filter)])
+  const feed = useMemo(() => new RecordListPager(filter), [JSON.stringify(filter)])
   useEffect(() => {
     feed.start()
     const unsubscribe = refreshes.subscribe(() => feed.start())
@@ -136,7 +136,7 @@ function Problems({ state, onRetry }: { readonly state: FeedState; readonly onRe
 }
 
 interface FeedProps {
-  readonly feed: RecordFeed
+  readonly feed: RecordListPager
   readonly state: FeedState
   readonly filter: Filter
 }

@@ -11,7 +11,7 @@ import type { LoadRequest, QueueId, QueueSummaries, QueueWrite } from '../groups
 import { type ShareGroup, shareKind } from '../groups/share/share-group.ts'
 import type { Fenced, Outcomes, Portion, Reset } from '../groups/share/stored-queues.ts'
 
-export interface CoordinatedQueuesDeps {
+export interface ShareQueueCoordinatorDeps {
   readonly storage: Storage
   readonly groups: GroupCoordinator
 }
@@ -19,11 +19,11 @@ export interface CoordinatedQueuesDeps {
 /** The longest group id that a record key can hold. */
 const groupIdBytesMax = 32_767
 
-export class CoordinatedQueues {
+export class ShareQueueCoordinator {
   readonly #storage: Storage
   readonly #groups: GroupCoordinator
 
-  constructor({ storage, groups }: CoordinatedQueuesDeps) {
+  constructor({ storage, groups }: ShareQueueCoordinatorDeps) {
     this.#storage = storage
     this.#groups = groups
   }

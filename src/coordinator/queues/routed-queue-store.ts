@@ -27,7 +27,7 @@ import {
   starters,
 } from '../groups/share/queue-store.ts'
 import type { Portion } from '../groups/share/stored-queues.ts'
-import { CoordinatedQueues, invalidGroupId } from './coordinated-queues.ts'
+import { invalidGroupId, ShareQueueCoordinator } from './coordinated-queues.ts'
 import { claimQueueApi, fenceQueuesApi, readQueueApi, summarizeQueuesApi, writeQueuesApi } from './queue-messages.ts'
 
 export interface RoutedQueueStoreDeps {
@@ -48,13 +48,13 @@ const unavailable = 'COORDINATOR_NOT_AVAILABLE'
 
 export class RoutedQueueStore implements QueueStore {
   /** For the groups that this node coordinates. */
-  readonly local: CoordinatedQueues
+  readonly local: ShareQueueCoordinator
   readonly #deps: RoutedQueueStoreDeps
   readonly #listeners = new Set<Listener>()
 
   constructor(deps: RoutedQueueStoreDeps) {
     this.#deps = deps
-    this.local = new CoordinatedQueues(deps)
+    this.local = new ShareQueueCoordinator(deps)
   }
 
   async load(groupId: string, request: LoadRequest): Promise<LoadedQueue | Refused> {

@@ -27,7 +27,7 @@ export interface LedShard<P extends StateShard> {
   readonly loading: { readonly promise: Promise<'settled'>; readonly resolve: (value: 'settled') => void }
 }
 
-export interface StateTopicDeps<P extends StateShard> {
+export interface CoordinatorTopicPartitionsDeps<P extends StateShard> {
   readonly storage: Pick<Storage, 'nodeId' | 'nodes'>
   readonly newShard: (topic: Topic, index: number, isOurs: () => boolean) => P
   readonly fail: (error: unknown) => void
@@ -36,16 +36,16 @@ export interface StateTopicDeps<P extends StateShard> {
 /** The number of partitions that are loaded concurrently. */
 const loadConcurrency = 4
 
-export class StateTopic<P extends StateShard> {
+export class CoordinatorTopicPartitions<P extends StateShard> {
   readonly id: TopicId
   readonly #topic: Topic
-  readonly #deps: StateTopicDeps<P>
+  readonly #deps: CoordinatorTopicPartitionsDeps<P>
   readonly #led: (LedShard<P> | null)[]
   readonly #queue: LedShard<P>[] = []
   #loaders = 0
   #isClosed = false
 
-  constructor(topic: Topic, deps: StateTopicDeps<P>) {
+  constructor(topic: Topic, deps: CoordinatorTopicPartitionsDeps<P>) {
     this.id = topic.id
     this.#topic = topic
     this.#deps = deps

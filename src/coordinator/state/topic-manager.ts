@@ -13,7 +13,7 @@ import { isUndecided } from '../../engine/api/faults.ts'
 import type { Storage, Topic } from '../../engine/api/storage.ts'
 import { type Clock, mayDeleteByAge, type Timer } from '../../io/clock.ts'
 import type { KafkaErrorName } from '../../wire/kafka-errors.ts'
-import { type StateShard, StateTopic } from './state-topic.ts'
+import { CoordinatorTopicPartitions, type StateShard } from './state-topic.ts'
 
 export interface LoadableShard extends StateShard {
   readonly isLoaded: boolean
@@ -47,8 +47,8 @@ export type Refusal = Exclude<KafkaErrorName, 'NONE'>
 export class StateTopicManager<P extends LoadableShard> {
   readonly #deps: StateTopicManagerDeps<P>
   readonly #unsubscribe: () => void
-  #topic: StateTopic<P> | null = null
-  #making: Promise<StateTopic<P> | null> | null = null
+  #topic: CoordinatorTopicPartitions<P> | null = null
+  #making: Promise<CoordinatorTopicPartitions<P> | null> | null = null
   #waiting = 0
   #expiryTimer: Timer | null = null
   #isFitting = false
@@ -153,14 +153,14 @@ export class StateTopicManager<P extends LoadableShard> {
     this.follow()
   }
 
-  async #need(): Promise<StateTopic<P> | null> {
+  async #need(): Promise<CoordinatorTopicPartitions<P> | null> {
     await this.#check()
     if (this.#isClosed) return null
     const topic = this.#topic ?? (await within(this.#deps.clock, this.#deps.loadWaitMs, this.#made()))
     return topic === 'nowhere' ? null : topic
   }
 
-  async #loaded(topic: StateTopic<P>, partition: number): Promise<P | Refusal> {
+  async #loaded(topic: CoordinatorTopicPartitions<P>, partition: number): Promise<P | Refusal> {
     const led = topic.led(partition)
     if (led === null) return 'NOT_COORDINATOR'
     if (!led.shard.isLoaded) await this.#awaitLoading(led.loading.promise)
@@ -262,7 +262,7 @@ export class StateTopicManager<P extends LoadableShard> {
   }
 
   /** Creates the topic. Concurrent callers share one attempt. */
-  #made(): Promise<StateTopic<P> | 'nowhere'> {
+  #made(): Promise<CoordinatorTopicPartitions<P> | 'nowhere'> {
     this.#making ??= this.#make()
       .catch(error => {
         if (isUndecided(error)) return null
@@ -274,7 +274,7 @@ export class StateTopicManager<P extends LoadableShard> {
     return this.#making.then(topic => topic ?? 'nowhere')
   }
 
-  async #make(): Promise<StateTopic<P> | null> {
+  async #make(): Promise<CoordinatorTopicPartitions<P> | null> {
     const { storage, topicName, partitions, configs } = this.#deps
     const replicationFactor = this.#bounded(this.#deps.replicationFactor)
     const minInsync = this.#minInsyncOf(replicationFactor)
@@ -287,9 +287,9 @@ export class StateTopicManager<P extends LoadableShard> {
     return this.#topic ?? this.#open(topic)
   }
 
-  #open(topic: Topic): StateTopic<P> {
+  #open(topic: Topic): CoordinatorTopicPartitions<P> {
     const { storage, newShard, fail } = this.#deps
-    this.#topic = new StateTopic(topic, { storage, newShard, fail })
+    this.#topic = new CoordinatorTopicPartitions(topic, { storage, newShard, fail })
     this.#scheduleExpiry()
     return this.#topic
   }

@@ -15,7 +15,7 @@ import type { BrokerConfigs } from '../../config/configs.ts'
 import type { BrokerEvent } from '../../engine/api/events.ts'
 import type { RequestForwarder } from '../../engine/api/forward.ts'
 import type { Storage, Topic, TransactionMarker } from '../../engine/api/storage.ts'
-import type { ProducerIds } from '../../engine/producer-ids.ts'
+import type { ProducerIdAllocator } from '../../engine/producer-ids.ts'
 import type { Clock } from '../../io/clock.ts'
 import type { EndedTransaction } from '../../objects/holes.ts'
 import type { KafkaErrorName } from '../../wire/kafka-errors.ts'
@@ -56,7 +56,7 @@ export interface TransactionCoordinatorDeps {
   readonly storage: Storage
   readonly clock: Clock
   readonly configs: BrokerConfigs
-  readonly producerIds: Pick<ProducerIds, 'next'>
+  readonly producerIds: Pick<ProducerIdAllocator, 'next'>
   readonly markers: Pick<MarkerWriter, 'write'>
   /** Null on a standalone broker. */
   readonly forwarder: RequestForwarder | null

@@ -10,7 +10,7 @@ import type { Plan } from '../../log/compaction/plan.ts'
 import type { RoundStore } from '../../log/compaction/round.ts'
 import { raiseLevel } from '../api/propose-at-level.ts'
 import { rewriteStore, SegmentRewrite, type SegmentRewriteDeps } from '../rewriting/rewrite.ts'
-import { StoreReads } from '../rewriting/store-reads.ts'
+import { UploadedSegmentReader } from '../rewriting/store-reads.ts'
 
 const storedMsMax = 10_000
 
@@ -38,7 +38,7 @@ export async function roundStoreOf(
   // uploaded records.
   if (segments.some(({ place }) => place === 'tiered'))
     await lifetime.within(() => node().stored.wait(node().metadata.applied, storedMsMax))
-  const reads = new StoreReads(deps, rewriteStore(deps), partition)
+  const reads = new UploadedSegmentReader(deps, rewriteStore(deps), partition)
   return {
     batchesOf: ({ id }) => reads.batchesOf(id),
     async inheritedBy(group) {

@@ -2,14 +2,14 @@
 import type { NodeId, SegmentId } from '../../base/ids.ts'
 import type { Volume } from '../../io/volume.ts'
 import type { TieringDeps } from '../tiering/deps.ts'
-import type { StoreCheck } from './store-check.ts'
+import type { StoreFencingCheck } from './store-check.ts'
 
 export interface DisklessDeps extends TieringDeps {
   /** Null without `--journal-store`. */
   readonly volume: Volume | null
   /** The segments of which this node has a corrupt replica or cache copy. */
   readonly corruptSegments: () => readonly SegmentId[]
-  readonly storeCheck: StoreCheck
+  readonly storeCheck: StoreFencingCheck
   /**
    * Asks another node to put a test object into the object store. True if the put succeeds and that node also has
    * `volume` mounted. An empty `volume` is not checked.

@@ -16,7 +16,7 @@ import { sharedObjectsMax } from '../../cluster/journal-changes.ts'
 import type { JournalSegment } from '../../cluster/journals.ts'
 import { isStoreError, type ObjectStore } from '../../io/object-store.ts'
 import { endOf } from '../../log/read.ts'
-import { type CommitOf, type Gathered, JournalLedger } from '../../objects/journal/ledger.ts'
+import { type CommitOf, type Gathered, SharedObjectPlanner } from '../../objects/journal/ledger.ts'
 import type { SentObject } from '../../objects/journal/queue.ts'
 import { putShared, SharedObjectWriter } from '../../objects/journal/shared-object.ts'
 import { journalObjectKey, type ObjectRef, sharedObjectKey } from '../../objects/keys.ts'
@@ -67,7 +67,7 @@ export class JournalTrimmer {
   readonly #deps: DisklessDeps
   readonly #journal: number
   readonly #hooks: GathererHooks
-  readonly #ledger = new JournalLedger()
+  readonly #ledger = new SharedObjectPlanner()
   /** The shared objects that the journal's metadata lists. */
   #shared: readonly Shared[] = []
   #from = 0

@@ -20,7 +20,7 @@ import type { Journal } from '../../cluster/journals.ts'
 import type { Timer } from '../../io/clock.ts'
 import { noteBatch, type ProducerTable, tableOf } from '../../log/producers.ts'
 import { bytesOf, encodeJournalObject } from '../../objects/journal/journal-object.ts'
-import { JournalQueue, type SentObject } from '../../objects/journal/queue.ts'
+import { JournalUploadQueue, type SentObject } from '../../objects/journal/queue.ts'
 import { hasBody } from '../../objects/journal/shared-object.ts'
 import { journalObjectKey } from '../../objects/keys.ts'
 import { withRetries } from '../../objects/retry.ts'
@@ -62,7 +62,7 @@ export class JournalWriter {
   readonly #journal: Journal
   readonly #wanted: () => JournalPlace
   readonly #onRoom: () => void
-  readonly #queue: JournalQueue
+  readonly #queue: JournalUploadQueue
   readonly #segments = new Map<SegmentId, OpenSegment>()
   /**
    * The journal's location; null during a move. A finished put is acknowledged only if this is still the `JournalPlace`
@@ -83,7 +83,7 @@ export class JournalWriter {
     this.#wanted = wanted
     this.#place = { id: '', store: deps.urgentStore }
     this.#onRoom = onRoom
-    this.#queue = new JournalQueue({ objectBytes: deps.settings.journalObjectBytes, ackMs: deps.settings.ackMs })
+    this.#queue = new JournalUploadQueue({ objectBytes: deps.settings.journalObjectBytes, ackMs: deps.settings.ackMs })
     this.gatherer = new JournalTrimmer(deps, journal.id, this.#place, {
       isStopped: () => this.#isStopped,
       onTrimmed: () => this.#progress(),

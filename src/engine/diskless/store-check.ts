@@ -22,7 +22,7 @@ const pauseMsMax = 1000
  */
 const unfitForMs = 60_000
 
-export class StoreCheck {
+export class StoreFencingCheck {
   readonly #deps: TieringDeps
   readonly #isOpen: () => boolean
   #hasCluster = false

@@ -25,7 +25,7 @@ import type { BrokerEvent, ClusterEvent } from '../api/events.ts'
 import { raiseLevelPastDownNodes } from '../api/propose-at-level.ts'
 import type { CorruptionReport } from '../api/services.ts'
 import type { Health, RemoteReplicas, Storage, Topic } from '../api/storage.ts'
-import { RedundancyCache } from '../partition/redundancy-cache.ts'
+import { ReplicationStatusCache } from '../partition/redundancy-cache.ts'
 import { skewTexts } from './clock-skew.ts'
 import { viewCluster } from './cluster-view.ts'
 import { type ReplicasByNode, reportOf } from './corruption-report.ts'
@@ -56,7 +56,7 @@ const logDelayMs = 3000
 const loggedMax = 1000
 
 export class ClusterHealth implements Health {
-  readonly census: RedundancyCache
+  readonly census: ReplicationStatusCache
   readonly departures: NodeDepartures
   readonly #deps: ClusterHealthDeps
   readonly #sources: (() => readonly NodeProblem[])[] = []
@@ -72,7 +72,7 @@ export class ClusterHealth implements Health {
     this.#deps = deps
     this.#logs = new Debounce(deps.clock, logDelayMs, () => void this.#check())
     this.departures = new NodeDepartures(deps.clock, deps.node, () => deps.storage.topics())
-    this.census = new RedundancyCache(deps.clock, deps.node)
+    this.census = new ReplicationStatusCache(deps.clock, deps.node)
   }
 
   start(): void {

@@ -40,7 +40,7 @@ export function savePeersFile(disk: Disk, nodes: readonly PeerAddress[], joining
   return saveWhole(disk, path, peersTable, { joiningAs, nodes })
 }
 
-export interface KnownNodesDeps {
+export interface PeerAddressTrackerDeps {
   readonly disk: Disk
   /** This node's address, from its settings. */
   readonly self: PeerAddress
@@ -56,8 +56,8 @@ type Member = Pick<Node, 'metadata' | 'peer' | 'awaitsNewGeneration' | 'request'
 
 const publishMs = 10_000
 
-export class KnownNodes {
-  readonly #deps: KnownNodesDeps
+export class PeerAddressTracker {
+  readonly #deps: PeerAddressTrackerDeps
   #others: readonly PeerAddress[]
   /** The metadata from which `#others` was last derived; null before the first `follow`. */
   #seen: readonly unknown[] | null = null
@@ -65,7 +65,7 @@ export class KnownNodes {
   #saving: Promise<void> | null = null
   #isPublishing = false
 
-  constructor(deps: KnownNodesDeps) {
+  constructor(deps: PeerAddressTrackerDeps) {
     this.#deps = deps
     this.#others = deps.atStart
   }

@@ -20,7 +20,7 @@ import {
 import { leftBehindAdvice, type RefusedDiskError, rejoinAdvice, statelessAdvice } from '../../cluster/refused-disk.ts'
 import type { Disk } from '../../io/disk.ts'
 import type { Random } from '../../io/random.ts'
-import type { NodeDisk } from '../../node/node-disk.ts'
+import type { DiskBackedNodeStore } from '../../node/node-disk.ts'
 import type { NodeFacts } from '../../wire/peer-handshake.ts'
 import { loadKnownNodes, savePeersFile } from './known-nodes.ts'
 
@@ -64,7 +64,7 @@ export function continueAsBackup(disk: Disk, identity: NodeIdentity): Promise<No
  * an error that recommends that command. A stateless node records nothing, because it does not need its directory.
  */
 export async function noteRefusal(
-  disk: NodeDisk | null,
+  disk: DiskBackedNodeStore | null,
   identity: NodeIdentity,
   refusal: RefusedDiskError,
 ): Promise<Error> {

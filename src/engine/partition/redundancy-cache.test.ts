@@ -3,14 +3,14 @@ import { test } from 'node:test'
 import type { Segment } from '../../chain/segment.ts'
 import { sealSettlesMs } from '../../cluster/redundancy.ts'
 import { disk, node, TestCluster } from '../../cluster/testing/cluster.ts'
-import { RedundancyCache } from './redundancy-cache.ts'
+import { ReplicationStatusCache } from './redundancy-cache.ts'
 
 function start(ownDisk = disk(0xd3)) {
   const cluster = new TestCluster().withNodes('', '', '')
   const topicId = cluster.createTopic(1, 2)
   const clock = { now: sealSettlesMs, nowMs: () => clock.now }
   const peer = { nodeId: node(3), diskId: ownDisk, incarnation: 1 }
-  const census = new RedundancyCache(clock, () => ({ metadata: cluster.metadata, peer }))
+  const census = new ReplicationStatusCache(clock, () => ({ metadata: cluster.metadata, peer }))
   return { cluster, census, clock, first: { topicId, index: 0 }, second: { topicId, index: 1 } }
 }
 

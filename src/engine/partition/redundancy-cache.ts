@@ -9,7 +9,7 @@ import { type NodeStates, type Redundancy, redundancyOf, sealSettlesMs } from '.
 import type { Clock } from '../../io/clock.ts'
 import type { Node } from '../../node/node.ts'
 
-export class RedundancyCache {
+export class ReplicationStatusCache {
   readonly #clock: Pick<Clock, 'nowMs'>
   readonly #node: () => Pick<Node, 'metadata' | 'peer'>
   #known = new WeakMap<Partition, Redundancy>()

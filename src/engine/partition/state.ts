@@ -17,7 +17,7 @@ import type { DisklessService } from '../diskless/diskless.ts'
 import type { TieredReads } from '../tiering/tiered-reads.ts'
 import type { Tiering } from '../tiering/tiering.ts'
 import type { DecompressionLimit } from './decompression-limit.ts'
-import type { RedundancyCache } from './redundancy-cache.ts'
+import type { ReplicationStatusCache } from './redundancy-cache.ts'
 
 export interface PartitionDeps {
   readonly clock: Clock
@@ -26,7 +26,7 @@ export interface PartitionDeps {
   readonly gate: DecompressionLimit
   readonly node: Node
   readonly replicas: LocalReplicas
-  readonly census: RedundancyCache
+  readonly census: ReplicationStatusCache
   /** Returns null if there are no other nodes. */
   readonly others: () => RemoteReplicas | null
   readonly settings: () => TopicSettings

@@ -17,7 +17,7 @@ import { type Clock, sleep, type Timer } from '../../io/clock.ts'
 import type { Node } from '../../node/node.ts'
 import { untilDecided } from '../api/until-decided.ts'
 
-export interface RestoredNodeDeps {
+export interface RestoredReplicaReconcilerDeps {
   readonly clock: Clock
   readonly node: () => Pick<Node, 'metadata' | 'peer'>
   /** All replicas that are currently on this disk. */
@@ -46,14 +46,14 @@ const proposalsMax = 64
 /** The maximum number of items named in one log line. */
 const namedMax = 50
 
-export class RestoredNode {
-  readonly #deps: RestoredNodeDeps
+export class RestoredReplicaReconciler {
+  readonly #deps: RestoredReplicaReconcilerDeps
   /** The partitions whose first offset in the new generation is not known yet. */
   #pending: readonly BackedUp[]
   #timer: Timer | null = null
 
   /** `own` is the metadata in this node's backup. */
-  constructor(deps: RestoredNodeDeps, own: Metadata) {
+  constructor(deps: RestoredReplicaReconcilerDeps, own: Metadata) {
     this.#deps = deps
     const held = deps.replicas().filter(({ base, end }) => end > base)
     const byPartition = Map.groupBy(held, ({ partition }) => partitionKey(partition))

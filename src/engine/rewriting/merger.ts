@@ -19,7 +19,7 @@ import { isClosed } from '../tiering/lifetime.ts'
 import { type Expired, emptyBatchesOf, expiredInStore, mayErase } from './expired.ts'
 import { mergedBytesMax, mergeRulesOf, nextMerge } from './merge-policy.ts'
 import { rewriteStore, SegmentRewrite, type SegmentRewriteDeps } from './rewrite.ts'
-import { StoreReads } from './store-reads.ts'
+import { UploadedSegmentReader } from './store-reads.ts'
 
 /** Each merge has one request in flight and one object in memory. Merges share eight connections with uploads. */
 const partitionsAtOnce = 4
@@ -108,7 +108,7 @@ export class SegmentMerger implements TieringTask {
   async #merge({ topic, partition }: Due, segments: readonly Segment[], isExpired = false): Promise<boolean> {
     const deps = this.#deps
     const id: PartitionId = { topicId: topic.id, index: partition.index }
-    const reads = new StoreReads(deps, rewriteStore(deps), id)
+    const reads = new UploadedSegmentReader(deps, rewriteStore(deps), id)
     const objectBytes = Math.min(deps.settings.objectBytes, mergedBytesMax)
     const rewrite = new SegmentRewrite(deps, { partition: id, segments, objectBytes, reads })
     try {

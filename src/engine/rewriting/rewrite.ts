@@ -18,7 +18,7 @@ import { type KnownAtEnd, PartitionObjectWriter, rangeOf } from '../../objects/o
 import { withRetries } from '../../objects/retry.ts'
 import { batchUnsummedBytes, readBatchHeader } from '../../wire/record-batch.ts'
 import { proposeOrNull, type TieringDeps } from '../tiering/deps.ts'
-import type { StoreReads } from './store-reads.ts'
+import type { UploadedSegmentReader } from './store-reads.ts'
 
 export interface SegmentRewriteDeps extends TieringDeps {
   /** Whether this cluster may write to the object store. */
@@ -57,7 +57,7 @@ export interface Run {
   readonly segments: readonly Pick<Segment, 'id' | 'base' | 'leaderEpoch' | 'maxTimestamp'>[]
   readonly objectBytes: number
   /** Reads the old segments from the object store. */
-  readonly reads: StoreReads
+  readonly reads: UploadedSegmentReader
 }
 
 export class SegmentRewrite {

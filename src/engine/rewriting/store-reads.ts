@@ -36,7 +36,7 @@ const directoriesMax = 128
 /** A read is attempted this many times, because a store may corrupt a response. */
 const readsMax = 3
 
-export class StoreReads {
+export class UploadedSegmentReader {
   readonly #deps: Pick<TieringDeps, 'clusterId' | 'node'>
   readonly #store: Pick<ObjectStore, 'get'>
   readonly #id: PartitionId

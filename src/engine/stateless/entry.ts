@@ -23,7 +23,7 @@ import type { RestoreIo } from '../../objects/restore-io.ts'
 import { needsOperator, retryingStore } from '../../objects/retry.ts'
 import { type Decision, decide, listenMs, overdueMs, type StoredCluster, watchingStore } from './decision.ts'
 import { emptyDirectory, statelessIdentity } from './directory.ts'
-import { RemovedNodes } from './removed-nodes.ts'
+import { RemovedNodesCache } from './removed-nodes.ts'
 import { findCluster, foundCluster, mustBeStateless, storedCluster } from './store.ts'
 
 /**
@@ -156,7 +156,7 @@ class StatelessBootstrap {
   readonly #neighbors: Neighbors
   /** The era of the discarded data directory if it was older than the object store; otherwise -1. */
   readonly #olderEra: number
-  readonly #removed: RemovedNodes
+  readonly #removed: RemovedNodesCache
   #clusterId: ClusterId | null
   #stored: StoredCluster | null = null
   #heartbeat: HeartbeatWatch | null = null
@@ -168,7 +168,7 @@ class StatelessBootstrap {
   constructor(deps: Deps, neighbors: Neighbors, before: NodeIdentity | null) {
     this.#deps = deps
     this.#neighbors = neighbors
-    this.#removed = new RemovedNodes(deps.store, deps.clock)
+    this.#removed = new RemovedNodesCache(deps.store, deps.clock)
     this.#clusterId = before?.clusterId ?? null
     this.#olderEra = deps.discard === 'older' && before !== null ? before.statelessEra : -1
     this.#isFenced = deps.discard === 'fenced'

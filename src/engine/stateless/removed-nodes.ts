@@ -16,7 +16,7 @@ import { listLogAfter, replayLog } from '../../objects/metadata-log.ts'
  */
 const keptMs = 30_000
 
-export class RemovedNodes {
+export class RemovedNodesCache {
   nodeIds: readonly NodeId[] = []
   readonly #store: Pick<ObjectStore, 'list' | 'get'>
   readonly #clock: Clock

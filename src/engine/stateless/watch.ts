@@ -16,7 +16,7 @@ import type { Engine } from '../engine.ts'
 import { AbsentNodeRemover } from './absent-nodes.ts'
 import { decide, overdueMs, type StoredCluster } from './decision.ts'
 import type { Discard } from './entry.ts'
-import { RemovedNodes } from './removed-nodes.ts'
+import { RemovedNodesCache } from './removed-nodes.ts'
 
 export interface WatchDeps {
   readonly engine: Pick<Engine, 'node' | 'nodeId' | 'identity' | 'onChange' | 'tiering'>
@@ -40,7 +40,7 @@ const leaderListMs = 60_000
 export class ObsoleteDirectoryWatch {
   readonly #deps: WatchDeps
   readonly #absent = new AbsentNodeRemover()
-  readonly #removed: RemovedNodes
+  readonly #removed: RemovedNodesCache
   readonly #unlisten: () => void
   readonly #beating: Timer
   /** Watches the cluster's heartbeat in the object store. Set only on a node of `--peers` that has no controller. */
@@ -52,7 +52,7 @@ export class ObsoleteDirectoryWatch {
 
   constructor(deps: WatchDeps) {
     this.#deps = deps
-    this.#removed = new RemovedNodes(deps.store, deps.clock)
+    this.#removed = new RemovedNodesCache(deps.store, deps.clock)
     this.#listedMs = deps.clock.monotonicMs()
     this.#leaderlessSinceMs = this.#listedMs
     this.#unlisten = deps.engine.onChange(() => this.#describe())

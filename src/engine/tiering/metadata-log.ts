@@ -24,7 +24,7 @@ import {
   readCommands,
 } from '../../objects/metadata-log.ts'
 
-export interface MetadataLogDeps {
+export interface MetadataLogUploaderDeps {
   readonly store: ObjectStore
   readonly clusterId: ClusterId
   readonly node: () => Pick<Node, 'metadata' | 'isLeader' | 'stored'>
@@ -49,8 +49,8 @@ const logBytesMin = 64 << 10
  */
 const waitingBytesMax = 64 << 20
 
-export class MetadataLog {
-  readonly #deps: MetadataLogDeps
+export class MetadataLogUploader {
+  readonly #deps: MetadataLogUploaderDeps
   #tail: Tail | null = null
   /** Whether the snapshot that `#tail` follows is in the store. */
   #isOpen = false
@@ -59,7 +59,7 @@ export class MetadataLog {
   #storedTopics: ReadonlyMap<TopicId, Topic> | null = null
   #isWaitingForTopics = false
 
-  constructor(deps: MetadataLogDeps) {
+  constructor(deps: MetadataLogUploaderDeps) {
     this.#deps = deps
   }
 

@@ -55,8 +55,8 @@ import {
 } from '../../objects/store-ownership.ts'
 import type { Topic } from '../api/storage.ts'
 import type { MetadataSnapshotsView, TieringDeps } from './deps.ts'
-import { MetadataLog } from './metadata-log.ts'
-import { StoreWarnings } from './store-warnings.ts'
+import { MetadataLogUploader } from './metadata-log.ts'
+import { StoreGrowthWarnings } from './store-warnings.ts'
 
 export interface MetadataSnapshotsDeps
   extends Pick<TieringDeps, 'clock' | 'clusterId' | 'settings' | 'propose' | 'topics' | 'nextName' | 'report'> {
@@ -123,8 +123,8 @@ export class MetadataSnapshots implements MetadataSnapshotsView {
    */
   isOlder = false
   readonly #deps: MetadataSnapshotsDeps
-  readonly #warnings: StoreWarnings
-  readonly #log: MetadataLog
+  readonly #warnings: StoreGrowthWarnings
+  readonly #log: MetadataLogUploader
   #turning: Promise<void> = Promise.resolve()
   #turnedMs = Number.NEGATIVE_INFINITY
   #isEnding = false
@@ -159,8 +159,8 @@ export class MetadataSnapshots implements MetadataSnapshotsView {
 
   constructor(deps: MetadataSnapshotsDeps) {
     this.#deps = deps
-    this.#warnings = new StoreWarnings(deps.report)
-    this.#log = new MetadataLog(deps)
+    this.#warnings = new StoreGrowthWarnings(deps.report)
+    this.#log = new MetadataLogUploader(deps)
   }
 
   /** Whether this node may upload, delete local replicas of uploaded segments, and delete objects. */

@@ -2,11 +2,11 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { setImmediate } from 'node:timers/promises'
 import type { TieringDeps } from './deps.ts'
-import { MissingObjects } from './missing-objects.ts'
+import { MissingObjectDetector } from './missing-objects.ts'
 
 test('a controller that learned after its start that the cluster is stateless checks as soon as health asks', async () => {
   const metadata = { isStateless: false, restoredFrom: 0, topics: new Map(), allPartitions: () => [] }
-  const missing = new MissingObjects({
+  const missing = new MissingObjectDetector({
     node: () => ({ metadata, isLeader: true }),
     lifetime: { sleep: () => new Promise(() => {}) },
     storeFor: () => ({}),

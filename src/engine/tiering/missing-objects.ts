@@ -20,7 +20,7 @@ const idleMs = 250
 const retryMs = 2000
 const againMs = 10_000
 
-export class MissingObjects implements TieringTask {
+export class MissingObjectDetector implements TieringTask {
   readonly name = 'looking for missing objects'
   readonly #deps: TieringDeps
   /** The offset ranges whose objects are missing. Null until this node has run the check as the controller. */

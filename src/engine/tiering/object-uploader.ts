@@ -23,7 +23,7 @@ import {
 } from '../../objects/object-format.ts'
 import { waitMsMax, withRetries } from '../../objects/retry.ts'
 import type { TieringDeps } from './deps.ts'
-import { type OffsetRange, type PreviousDirectoryState, SegmentObject } from './segment-object.ts'
+import { type OffsetRange, type PreviousDirectoryState, SegmentObjectBuilder } from './segment-object.ts'
 
 const readBacksMax = 3
 const readAgainMs = 1000
@@ -88,7 +88,7 @@ export class ObjectUploader {
       .metadata.partition(partition)
       ?.chain.find(({ base }) => base === segment.end)
     const endedMs = next?.createdAtMs ?? Number.POSITIVE_INFINITY
-    const object = new SegmentObject(deps, { partition, log, replica, segment, from, to, endedMs }, pool, writer)
+    const object = new SegmentObjectBuilder(deps, { partition, log, replica, segment, from, to, endedMs }, pool, writer)
     const write = async () => {
       await object.fill(this.#pace)
       return object.finish(before)

@@ -64,7 +64,7 @@ export interface OffsetRange {
   readonly to: Offset
 }
 
-export class SegmentObject {
+export class SegmentObjectBuilder {
   readonly writer: PartitionObjectWriter
   /** Offset ranges that this upload found corrupt or missing, and that no other replica supplied. */
   readonly lost: OffsetRange[] = []

@@ -41,7 +41,7 @@ export interface StoreStats {
   readonly isUp: boolean
 }
 
-export class StoreMeter {
+export class ObjectStoreRequestMeter {
   readonly #store: ObjectStore
   readonly #clock: Clock
   readonly #lifetime: ServiceLifetime

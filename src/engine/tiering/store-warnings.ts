@@ -5,7 +5,7 @@
 import { deleteErrorText, keepsVersionsText, type StoreTraits } from '../../io/object-store.ts'
 import type { TieringDeps } from './deps.ts'
 
-export class StoreWarnings {
+export class StoreGrowthWarnings {
   readonly #report: TieringDeps['report']
   #logged: StoreTraits = { deleteError: null, keepsVersions: false }
 

@@ -30,10 +30,10 @@ import { TieringDisablement } from './disablement.ts'
 import { isClosed, ServiceLifetime } from './lifetime.ts'
 import { LocalRetention } from './local-retention.ts'
 import { MetadataSnapshots, type MetadataSnapshotsDeps } from './metadata-snapshots.ts'
-import { MissingObjects } from './missing-objects.ts'
+import { MissingObjectDetector } from './missing-objects.ts'
 import { RelayObjects } from './relay-objects.ts'
 import { ObjectScrubber } from './scrub.ts'
-import { StoreMeter, type StoreStats } from './store-meter.ts'
+import { ObjectStoreRequestMeter, type StoreStats } from './store-meter.ts'
 import { OrphanSweeper } from './sweep.ts'
 import { type TieredBytes, tieredBytesOf } from './tiered-bytes.ts'
 import { TieredReads } from './tiered-reads.ts'
@@ -73,8 +73,8 @@ export class Tiering {
   otherWarning: () => string | null = () => null
   readonly #options: TieringOptions
   readonly #lifetime: ServiceLifetime
-  readonly #missing: MissingObjects
-  readonly #meter: StoreMeter
+  readonly #missing: MissingObjectDetector
+  readonly #meter: ObjectStoreRequestMeter
   readonly #tasks: TieringTask[]
   readonly #timers = new Set<Timer>()
   readonly #checks = new Set<Promise<void>>()
@@ -84,7 +84,7 @@ export class Tiering {
     const { store, clock } = options
     this.#options = options
     this.#lifetime = new ServiceLifetime(clock)
-    this.#meter = new StoreMeter(store, clock, this.#lifetime)
+    this.#meter = new ObjectStoreRequestMeter(store, clock, this.#lifetime)
     this.deps = {
       ...options,
       lifetime: this.#lifetime,
@@ -117,7 +117,7 @@ export class Tiering {
       isOpen: () => this.snapshots.isOpen,
       onStored: (key, part) => this.reader.noteObject(key, [part]),
     })
-    this.#missing = new MissingObjects(this.deps)
+    this.#missing = new MissingObjectDetector(this.deps)
     this.#tasks = [
       this.#missing,
       new UploadAssigner(this.deps, this.uploader),

@@ -22,7 +22,7 @@ import { endOf } from '../read.ts'
 import type { NewestOffsetBitmap } from './newest-offsets.ts'
 import { keysAtOnce, type OffsetMap } from './offset-map.ts'
 import { RecordIterator } from './record-iterator.ts'
-import { type CompactionTransactions, isControl } from './transactions.ts'
+import { type CompactionTransactionTracker, isControl } from './transactions.ts'
 
 /** The inputs of a round's second pass. */
 export interface CleanRules {
@@ -152,7 +152,7 @@ export function filterBatch(
   header: BatchHeader,
   records: Records,
   rules: CleanRules,
-  transactions: CompactionTransactions,
+  transactions: CompactionTransactionTracker,
 ): Kept | 'all' | null {
   try {
     return isControl(header) ? siftMarker(header, records, rules, transactions) : siftRecords(header, records, rules)
@@ -181,7 +181,7 @@ function siftMarker(
   header: BatchHeader,
   records: Records,
   { nowMs, deleteRetentionMs, keepsExpired }: CleanRules,
-  transactions: CompactionTransactions,
+  transactions: CompactionTransactionTracker,
 ): Kept | 'all' | null {
   if (!transactions.isNeedless(header, markerKey(records))) return 'all'
   const horizonMs = horizonOf(header)

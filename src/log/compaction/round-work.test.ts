@@ -12,7 +12,7 @@ import { type BatchHeader, batchCrcMatches, readBatchHeader } from '../../wire/r
 import { readRecords } from '../../wire/records.ts'
 import { endOf } from '../read.ts'
 import { decompressRecords } from './clean-batch.ts'
-import { CompactionRound, RunningChecksum } from './round-work.ts'
+import { CompactionRound, SegmentFileVerifier } from './round-work.ts'
 import { isControl } from './transactions.ts'
 
 const epoch = 3 as LeaderEpoch
@@ -357,7 +357,7 @@ test('a file that is damaged anywhere is refused, and one that is cut', () => {
   const [only] = segmentsOf(before, 3)
   assert.ok(only !== undefined)
   const take = (bytes: Buffer) => {
-    const work = new RunningChecksum()
+    const work = new SegmentFileVerifier()
     for (const piece of piecesOf({ file: only.file, bytes }, 50)) work.add(piece)
   }
   take(only.bytes)
@@ -367,7 +367,10 @@ test('a file that is damaged anywhere is refused, and one that is cut', () => {
     assert.throws(() => take(bytes), { code: 'CORRUPT' }, `a flipped bit at ${at}`)
   }
   const shorter = { ...only.file, bytes: only.file.bytes - 1 }
-  assert.throws(() => new RunningChecksum().add({ file: shorter, position: 0, bytes: only.bytes.subarray(0, -1) }), {
-    code: 'CORRUPT',
-  })
+  assert.throws(
+    () => new SegmentFileVerifier().add({ file: shorter, position: 0, bytes: only.bytes.subarray(0, -1) }),
+    {
+      code: 'CORRUPT',
+    },
+  )
 })

@@ -35,7 +35,7 @@ import {
 import { OffsetMap } from './offset-map.ts'
 import { SegmentOutputBuffer } from './output-buffer.ts'
 import { CompactedSegmentBuilder, type Inherited } from './segment-builder.ts'
-import { CompactionTransactions, isControl } from './transactions.ts'
+import { CompactionTransactionTracker, isControl } from './transactions.ts'
 
 const nothing = Buffer.alloc(0)
 /**
@@ -53,7 +53,7 @@ export class CompactionRound implements RoundWork<Inherited> {
   readonly #producers: ReadonlyMap<number, LastOfProducer>
   /** True if the first pass met a malformed batch. Offsets alone then cannot show which of its records survive. */
   #hasOdd = false
-  #transactions: CompactionTransactions
+  #transactions: CompactionTransactionTracker
   #rules: CleanRules | null = null
   #draft: CompactedSegmentBuilder | null = null
   #gone = { records: 0, bytes: 0 }
@@ -64,7 +64,7 @@ export class CompactionRound implements RoundWork<Inherited> {
     this.#codecs = codecs
     this.#map = new OffsetMap(start.records, start.mapBytesMax, start.secret, start.dirtyFrom)
     this.#producers = new Map(start.producers.map(producer => [producer.producerId, producer]))
-    this.#transactions = new CompactionTransactions(start.abortedInDirty)
+    this.#transactions = new CompactionTransactionTracker(start.abortedInDirty)
   }
 
   noteKeys(piece: FilePiece): Offset | null {
@@ -92,7 +92,7 @@ export class CompactionRound implements RoundWork<Inherited> {
     const { nowMs, deleteRetentionMs, keepsExpired = false, aborted, mapBytesMax } = this.#start
     const newest = this.#hasOdd ? null : this.#map.newestOffsets(mappedEnd, mapBytesMax * newestShare)
     this.#rules = { map: this.#map, newest, mappedEnd, nowMs, deleteRetentionMs, keepsExpired }
-    this.#transactions = new CompactionTransactions(aborted)
+    this.#transactions = new CompactionTransactionTracker(aborted)
   }
 
   startSegment(segment: NewSegmentStart): void {
@@ -162,7 +162,7 @@ export class CompactionRound implements RoundWork<Inherited> {
   }
 }
 
-export class RunningChecksum implements FileSum {
+export class SegmentFileVerifier implements FileSum {
   readonly #batches = new SegmentBatchReader()
   #bytes = 0
   #checksum = 0
@@ -189,7 +189,7 @@ export function compactionInPlace(
   return {
     compaction: <I>(start: RoundStart) =>
       remoteInPlace(new CompactionRound(start, codecs), later) as unknown as Remote<RoundWork<I>>,
-    fileSum: () => remoteInPlace(new RunningChecksum(), later),
+    fileSum: () => remoteInPlace(new SegmentFileVerifier(), later),
   }
 }
 

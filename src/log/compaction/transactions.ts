@@ -8,7 +8,7 @@ import { controlBit, transactionalBit } from '../../wire/record-batch.ts'
 
 const markers = { abort: 0, commit: 1 } as const
 
-export class CompactionTransactions {
+export class CompactionTransactionTracker {
   /** The aborted transactions, sorted by first offset. */
   readonly #aborted: readonly AbortedTransaction[]
   #next = 0

@@ -2,14 +2,14 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import type { Offset, SegmentId } from '../../base/ids.ts'
 import { noTransaction } from '../../log/producers.ts'
-import { JournalLedger } from './ledger.ts'
-import { JournalQueue, putsMax, type SentObject } from './queue.ts'
+import { SharedObjectPlanner } from './ledger.ts'
+import { JournalUploadQueue, putsMax, type SentObject } from './queue.ts'
 
 const segment = 7 as SegmentId
 
 /** One batch in each object; that of offset n is of producer n. */
 function queueOf(count: number) {
-  const queue = new JournalQueue({ objectBytes: 10, ackMs: 250 })
+  const queue = new JournalUploadQueue({ objectBytes: 10, ackMs: 250 })
   for (let n = 0; n < count; n++) {
     const producer = { producerId: n, epoch: 0, seenAtMs: 0, batches: [], ...noTransaction }
     const [base, end] = [n as Offset, (n + 1) as Offset]
@@ -28,7 +28,7 @@ test('objects are acknowledged in order, and none goes more than eight ahead of 
 })
 
 test('a part that is not committed holds the trim up, and is never gathered if its segment ends before it', () => {
-  const ledger = new JournalLedger()
+  const ledger = new SharedObjectPlanner()
   for (const object of queueOf(3).sent) ledger.acknowledged(object as SentObject)
   ledger.settle(() => ({ end: 1, isFinal: false }))
   assert.equal(ledger.gather(() => true).from, 1)

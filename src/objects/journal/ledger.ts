@@ -46,7 +46,7 @@ interface Entry {
 const producerBytes = 150
 const producersBytesMin = 4096
 
-export class JournalLedger {
+export class SharedObjectPlanner {
   readonly #entries = new Map<SegmentId, Entry>()
   readonly #undecided = new Map<SegmentId, Undecided[]>()
   /** The sizes of the acknowledged objects, from number `#from` on. */

@@ -34,7 +34,7 @@ export interface SentObject extends JournalObject {
 /** The most objects in flight, counted from the oldest unconfirmed one. */
 export const putsMax = 8
 
-export class JournalQueue {
+export class JournalUploadQueue {
   #limits: QueueLimits
   #waiting: QueuedBatch[] = []
   #waitingBytes = 0

@@ -4,7 +4,7 @@
  */
 import { TidelogError } from '../../base/errors.ts'
 import type { RoundStart } from '../../io/compaction.ts'
-import { CompactionRound, RunningChecksum } from '../../log/compaction/round-work.ts'
+import { CompactionRound, SegmentFileVerifier } from '../../log/compaction/round-work.ts'
 import { inheritFastSums } from '../native/fast-sums.ts'
 import { lowerPriority } from '../priority.ts'
 import { compress } from './compress.ts'
@@ -35,7 +35,7 @@ function run(job: Job): unknown {
       works.set(job.of, new CompactionRound(job.start, { compress, decompress }) as unknown as Methods)
       return null
     case 'sum':
-      works.set(job.of, new RunningChecksum() as unknown as Methods)
+      works.set(job.of, new SegmentFileVerifier() as unknown as Methods)
       return null
     case 'close':
       works.delete(job.of)

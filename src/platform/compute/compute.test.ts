@@ -8,10 +8,10 @@ import { codecs } from '../../io/compute.ts'
 import { buildBatch } from '../../wire/build-batch.ts'
 import { batchHeaderBytes, readBatchHeader } from '../../wire/record-batch.ts'
 import { nodeClock } from '../clock.ts'
-import { ThreadedCompute } from './compute.ts'
+import { CpuWorkerThreads } from './compute.ts'
 
 describe('compute', () => {
-  const compute = new ThreadedCompute(nodeClock)
+  const compute = new CpuWorkerThreads(nodeClock)
   after(() => compute.close())
 
   it('decompresses a rope in another thread', async () => {
@@ -66,7 +66,7 @@ describe('compaction', () => {
   const file = { path: 'x.log', base: 0 as Offset, end: 1 as Offset, leaderEpoch: -1, bytes: batch.length }
 
   it('has a thread of its own, which sees the memory that it is given', async () => {
-    const compute = new ThreadedCompute(nodeClock)
+    const compute = new CpuWorkerThreads(nodeClock)
     const shared = Buffer.from(new SharedArrayBuffer(batch.length))
     batch.copy(shared)
     const [one, other] = [compute.fileSum(), compute.fileSum()]
@@ -90,7 +90,7 @@ describe('the compute thread', () => {
         return { cancel: () => void timers.splice(timers.indexOf(task), 1) }
       },
     }
-    const compute = new ThreadedCompute(clock)
+    const compute = new CpuWorkerThreads(clock)
     const plain = ropeOf(Buffer.from('plain'))
     await compute.decompress('none', plain, 100)
     assert.equal(timers.length, 1)
@@ -100,7 +100,7 @@ describe('the compute thread', () => {
   })
 
   it('rejects what waits when it is closed, and what comes later', async () => {
-    const compute = new ThreadedCompute(nodeClock)
+    const compute = new CpuWorkerThreads(nodeClock)
     const waiting = compute.decompress('none', ropeOf(Buffer.from('plain')), 100)
     const rejected = assert.rejects(waiting, { code: 'CLOSED' })
     await compute.close()

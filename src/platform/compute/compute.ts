@@ -12,7 +12,7 @@ import type { Job as CompactionJob } from './compaction-worker.ts'
 import type { Job } from './compute-worker.ts'
 import { WorkerThread } from './worker-thread.ts'
 
-export class ThreadedCompute implements Compute {
+export class CpuWorkerThreads implements Compute {
   readonly #prompt: WorkerThread
   readonly #patient: WorkerThread
   readonly #search: WorkerThread

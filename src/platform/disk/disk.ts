@@ -13,10 +13,10 @@ import { chunksPerWriteMax, type FileCalls, lengthOf, threadCalls } from './file
 import { syncFolder } from './folder-sync.ts'
 import { EventLoopPacer } from './one-per-iteration.ts'
 import { nextWriteMs, RecentActivity } from './recent-activity.ts'
-import { cutBytes, type SendFile, type SendfileLeases } from './sendfile-leases.ts'
+import { cutBytes, type SendFile, type SendfileReservations } from './sendfile-leases.ts'
 import { noteSyncedWrite } from './single-records.ts'
 import { removeSlowly } from './slow-removal.ts'
-import { UncachedBlocks } from './uncached-blocks.ts'
+import { DirectReadAhead } from './uncached-blocks.ts'
 
 /** A read of at least this size is assumed to come from a consumer. */
 const longReadBytesMin = 64 * 1024
@@ -51,7 +51,7 @@ export interface NodeDiskOptions {
    */
   readonly readersGoneMs?: number
   /** Tracks the files that sendfile is using. Absent if sendfile is not used. */
-  readonly lent?: SendfileLeases | null
+  readonly lent?: SendfileReservations | null
   /**
    * Returns the file I/O implementation; libuv's thread pool by default. Called for each operation, because io_uring
    * may become available while files are open.
@@ -134,7 +134,7 @@ interface Shared {
   readonly readers: RecentActivity
   /** Whether producers are waiting for the disk, which means that the journal has made a synced write recently. */
   readonly waiters: RecentActivity
-  readonly lent: SendfileLeases | null
+  readonly lent: SendfileReservations | null
   readonly onCached: () => void
 }
 
@@ -146,10 +146,10 @@ class FileSystemFile implements DiskFile {
   #refusesDirect = false
   #takesBulk: Promise<boolean> | null = null
   readonly #calls: () => FileCalls
-  readonly #cold: UncachedBlocks
+  readonly #cold: DirectReadAhead
   readonly #readers: RecentActivity
   readonly #waiters: RecentActivity
-  readonly #lent: SendfileLeases | null
+  readonly #lent: SendfileReservations | null
   readonly #onCached: () => void
   #inode: Promise<number> | null = null
   #borrowers = 0
@@ -164,7 +164,7 @@ class FileSystemFile implements DiskFile {
     this.#waiters = waiters
     this.#lent = lent
     this.#onCached = onCached
-    this.#cold = new UncachedBlocks(calls, fd)
+    this.#cold = new DirectReadAhead(calls, fd)
   }
 
   async read(target: Buffer, position: number): Promise<number> {

@@ -6,7 +6,7 @@ import { tempDir } from '../../../test/support/temp-dir.ts'
 import { Prng } from '../../base/prng.ts'
 import { alignedMemory } from './aligned-memory.ts'
 import { nodeDisk } from './disk.ts'
-import { SendfileLeases } from './sendfile-leases.ts'
+import { SendfileReservations } from './sendfile-leases.ts'
 
 const kib = 1024
 
@@ -22,7 +22,7 @@ it('a long read goes in pieces while somebody writes with a sync, so that he wai
   })
   syncBuiltinESMExports()
   try {
-    const lent = new SendfileLeases(() => assert.fail('refused'))
+    const lent = new SendfileReservations(() => assert.fail('refused'))
     lent.begin(async () => [0, 0])
     const disk = nodeDisk(dir.path, { lent })
     const [segment, journal] = [await disk.open('segment', 'create'), await disk.open('journal', 'create')]

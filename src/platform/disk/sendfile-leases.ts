@@ -43,7 +43,7 @@ interface Holders {
   readonly resolve: () => void
 }
 
-export class SendfileLeases {
+export class SendfileReservations {
   readonly #onRefused: (errno: number) => void
   /** The current sendfile reservations of each file, by inode. */
   readonly #holders = new Map<number, Holders>()

@@ -3,7 +3,7 @@ import { closeSync, fstatSync, openSync, truncateSync, writeFileSync } from 'nod
 import { join } from 'node:path'
 import { it } from 'node:test'
 import { tempDir } from '../../../test/support/temp-dir.ts'
-import { SendfileLeases } from './sendfile-leases.ts'
+import { SendfileReservations } from './sendfile-leases.ts'
 import { removalPace, removeSlowly } from './slow-removal.ts'
 
 const mib = 1 << 20
@@ -34,7 +34,7 @@ it('frees a file that somebody has lent once he gives it back, in steps, and nob
   writeFileSync(path, Buffer.alloc(8 * mib))
   const fd = openSync(path, 'r')
   const { ino } = fstatSync(fd)
-  const lent = new SendfileLeases(() => assert.fail('refused'))
+  const lent = new SendfileReservations(() => assert.fail('refused'))
   lent.begin(async () => [0, 0])
   lent.take(ino)
   lent.take(ino)

@@ -23,7 +23,7 @@ const idleMsMax = 1000
 interface Block {
   readonly memory: Buffer
   /** The file that owns the block. Null while it is free. */
-  holder: UncachedBlocks | null
+  holder: DirectReadAhead | null
   index: number
   /** Resolves to whether the whole block was read. */
   loading: Promise<boolean>
@@ -38,7 +38,7 @@ let blocks: readonly Block[] | null = null
 /**
  * Tracks the cold blocks of one file: those written past the page cache through this descriptor, and not read since.
  */
-export class UncachedBlocks {
+export class DirectReadAhead {
   readonly #calls: () => FileCalls
   readonly #fd: number
   /** The indexes of the cold blocks. */

@@ -10,7 +10,7 @@ import { eventually } from '../../../test/support/waiting.ts'
 import type { Disk, LentFile } from '../../io/disk.ts'
 import { descriptorOf } from '../../server/net/file-responses.ts'
 import { nodeDisk } from '../disk/disk.ts'
-import { type SendFile, SendfileLeases } from '../disk/sendfile-leases.ts'
+import { type SendFile, SendfileReservations } from '../disk/sendfile-leases.ts'
 import { loadSendFile } from './send-file.ts'
 
 const mib = 1 << 20
@@ -34,7 +34,7 @@ describe('sendfile', { skip: isLinux ? skipWithout('cc') : 'needs Linux' }, () =
   after(() => dir[Symbol.asyncDispose]())
 
   function diskWith(send: SendFile, onRefused: (errno: number) => void = () => assert.fail('refused')): Disk {
-    const lent = new SendfileLeases(onRefused)
+    const lent = new SendfileReservations(onRefused)
     lent.begin(send)
     return nodeDisk(dir.path, { lent })
   }

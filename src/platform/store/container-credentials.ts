@@ -10,7 +10,7 @@ import {
   credentialsInJson,
   type Environment,
   fieldsOf,
-  RenewedCredentials,
+  RefreshingCredentialSource,
   readVariable,
 } from './credentials.ts'
 import { CredentialsEndpoint, readToken } from './credentials-endpoint.ts'
@@ -24,7 +24,7 @@ const plainHosts: ReadonlySet<string> = new Set(['localhost', '[::1]', ecsAgent,
 export function credentialsOfContainer(environment: Environment, clock: Clock): CredentialSource {
   const endpoint = new CredentialsEndpoint(containerEndpointOf(environment), environment, clock)
   const tokenFile = readVariable(environment, 'AWS_CONTAINER_AUTHORIZATION_TOKEN_FILE')
-  return new RenewedCredentials(async () => {
+  return new RefreshingCredentialSource(async () => {
     const token =
       tokenFile === '' ? readVariable(environment, 'AWS_CONTAINER_AUTHORIZATION_TOKEN') : await readToken(tokenFile)
     const { status, text } = await endpoint.request(token === '' ? {} : { authorization: token })

@@ -14,7 +14,7 @@ import {
   type Environment,
   fieldsOf,
   type LoadedCredentials,
-  RenewedCredentials,
+  RefreshingCredentialSource,
   readVariable,
   requireVariables,
 } from './credentials.ts'
@@ -33,8 +33,8 @@ export async function credentialsOfFile(environment: Environment, clock: Clock):
   try {
     const found = await read()
     return 'program' in found
-      ? new RenewedCredentials(() => runProgram(found.program), clock)
-      : new RenewedCredentials(async () => {
+      ? new RefreshingCredentialSource(() => runProgram(found.program), clock)
+      : new RefreshingCredentialSource(async () => {
           const keys = await read()
           if ('program' in keys) throw new Error(`${path} now names a program; restart the broker to use it`)
           return { ...keys, endMs: clock.nowMs() + checkMs }

@@ -104,7 +104,7 @@ export function credentialsInJson(
 /**
  * Caches expiring credentials and renews them. The errors of `load` must explain the failure and contain no secrets.
  */
-export class RenewedCredentials implements CredentialSource {
+export class RefreshingCredentialSource implements CredentialSource {
   readonly #load: () => Promise<LoadedCredentials>
   readonly #clock: Clock
   #loaded: LoadedCredentials | null = null

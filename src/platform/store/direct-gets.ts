@@ -45,7 +45,7 @@ export class DirectGetClient {
   readonly #clock: Clock
   readonly #idleMsMax: number
   /** The idle keep-alive connections, longest idle first. */
-  readonly #idle: Connection[] = []
+  readonly #idle: DirectGetConnection[] = []
   #otherwiseUntilMs = Number.NEGATIVE_INFINITY
   #isClosed = false
 
@@ -61,7 +61,7 @@ export class DirectGetClient {
     const kept = this.#idle.pop()
     let answer: Outcome = kept === undefined ? 'nothing' : await this.#ask(kept, wanted)
     // Retry on a new connection: the server may close a keep-alive connection just as it is reused.
-    if (answer === 'nothing') answer = await this.#ask(new Connection(wanted.url), wanted)
+    if (answer === 'nothing') answer = await this.#ask(new DirectGetConnection(wanted.url), wanted)
     if (answer === 'nothing') throw failureOf(new Error('the response was truncated'), true, wanted.doing)
     if (answer === 'another') {
       this.#otherwiseUntilMs = this.#clock.monotonicMs() + otherwiseMs
@@ -70,7 +70,7 @@ export class DirectGetClient {
     return answer
   }
 
-  async #ask(connection: Connection, wanted: DirectGet): Promise<Outcome> {
+  async #ask(connection: DirectGetConnection, wanted: DirectGet): Promise<Outcome> {
     const answer = await connection.ask(wanted, this.#pool, this.#clock)
     if (connection.isUsable && !this.#isClosed && this.#idle.length < idleConnectionsMax) {
       this.#idle.push(connection)
@@ -99,7 +99,7 @@ interface Expected {
   readonly fail: (error: unknown) => void
 }
 
-class Connection {
+class DirectGetConnection {
   readonly #socket: Socket
   #isConnected = false
   /** Whether the connection can be reused: no response was left partly read. */

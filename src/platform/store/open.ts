@@ -51,7 +51,7 @@ export async function openStore(
  * Opens the folder that `--journal-store` names, which holds journal objects. Returns null if the option is not set.
  */
 export async function volumeOf(path: string | undefined, clock: Clock): Promise<Volume | null> {
-  return path === undefined ? null : new (await import('./volume.ts')).FolderVolume(path, clock)
+  return path === undefined ? null : new (await import('./volume.ts')).FolderJournalVolume(path, clock)
 }
 
 /** Creates the credential source. A configuration error is reported before any request is sent. */

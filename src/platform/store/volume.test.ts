@@ -5,16 +5,18 @@ import { test } from 'node:test'
 import { tempDir } from '../../../test/support/temp-dir.ts'
 import { emptyRope } from '../../base/rope.ts'
 import { nodeClock } from '../clock.ts'
-import { FolderVolume } from './volume.ts'
+import { FolderJournalVolume } from './volume.ts'
 
 const idOf = (digit: number) => String(digit).repeat(32)
 
 test('nodes that give a shared folder an id at the same time all get the same', async () => {
   await using dir = await tempDir()
   const path = join(dir.path, 'volume')
-  assert.equal(await new FolderVolume(path, nodeClock).open(null), null)
+  assert.equal(await new FolderJournalVolume(path, nodeClock).open(null), null)
   assert.deepEqual(await readdir(dir.path), [])
-  const opened = await Promise.all([1, 2, 3, 4].map(digit => new FolderVolume(path, nodeClock).open(idOf(digit))))
+  const opened = await Promise.all(
+    [1, 2, 3, 4].map(digit => new FolderJournalVolume(path, nodeClock).open(idOf(digit))),
+  )
   assert.deepEqual([...new Set(opened.map(one => one?.id))], await readdir(join(path, 'journals')))
   assert.deepEqual(await readdir(path), ['journals'])
 })
@@ -22,7 +24,7 @@ test('nodes that give a shared folder an id at the same time all get the same', 
 test('a volume that was unmounted or exchanged takes no put, and does not pass for an empty one', async () => {
   await using dir = await tempDir()
   const path = join(dir.path, 'volume')
-  const volume = new FolderVolume(path, nodeClock)
+  const volume = new FolderJournalVolume(path, nodeClock)
   const { store } = (await volume.open(idOf(1))) ?? assert.fail()
   await store.put('j/1/0', emptyRope, 0, true)
   await rename(path, join(dir.path, 'detached'))

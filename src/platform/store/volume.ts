@@ -14,7 +14,7 @@ import { defaultTimeLimits, withinTime } from './time-limit.ts'
 
 const journals = 'journals'
 
-export class FolderVolume implements Volume {
+export class FolderJournalVolume implements Volume {
   readonly path: string
   readonly #clock: Clock
   #mounted: MountedVolume | null = null

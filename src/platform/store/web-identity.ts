@@ -7,7 +7,7 @@ import type { Clock } from '../../io/clock.ts'
 import {
   type CredentialSource,
   type Environment,
-  RenewedCredentials,
+  RefreshingCredentialSource,
   readVariable,
   requireVariables,
 } from './credentials.ts'
@@ -24,7 +24,7 @@ export function credentialsOfIdentity(environment: Environment, bucketRegion: st
     'credentials=web-identity',
   )
   const endpoint = new CredentialsEndpoint(stsEndpointOf(environment, bucketRegion), environment, clock)
-  return new RenewedCredentials(async () => {
+  return new RefreshingCredentialSource(async () => {
     const token = await readToken(given.AWS_WEB_IDENTITY_TOKEN_FILE)
     const form = new URLSearchParams({
       Action: 'AssumeRoleWithWebIdentity',

@@ -2,7 +2,7 @@
 import { Prng } from '../../base/prng.ts'
 import type { Clock, ClockTrust } from '../../io/clock.ts'
 import { decodeChange, decodeState, encodeChange, encodeState } from '../encoding.ts'
-import { Queue } from '../queue.ts'
+import { SharePartitionQueue } from '../queue.ts'
 import { QueueState } from '../state.ts'
 import type { AcknowledgeType, Found, QueueConfig, Take, Taken } from '../types.ts'
 
@@ -39,7 +39,7 @@ export class Harness {
   readonly clock = new TestClock()
   readonly config: QueueConfig
   readonly stored = new QueueState()
-  queue: Queue
+  queue: SharePartitionQueue
 
   constructor(config: Partial<QueueConfig> = {}) {
     this.config = { ...defaults, ...config }
@@ -47,8 +47,8 @@ export class Harness {
   }
 
   /** A new leader takes over. */
-  reload(): Queue {
-    this.queue = new Queue(decodeState(encodeState(this.stored)), this.config, this.clock, new Prng(1))
+  reload(): SharePartitionQueue {
+    this.queue = new SharePartitionQueue(decodeState(encodeState(this.stored)), this.config, this.clock, new Prng(1))
     return this.queue
   }
 

@@ -6,7 +6,7 @@ import assert from 'node:assert/strict'
 import { Prng } from '../../base/prng.ts'
 import { decodeChange, decodeState, encodeChange, encodeState } from '../encoding.ts'
 import { pageSize } from '../offset-set.ts'
-import { Queue } from '../queue.ts'
+import { SharePartitionQueue } from '../queue.ts'
 import { QueueState } from '../state.ts'
 import type { Acknowledgement, Change, Found, Holder, QueueConfig, Range, Read } from '../types.ts'
 import { TestClock } from './harness.ts'
@@ -32,7 +32,7 @@ interface Entry {
 const members = ['a', 'b', 'c']
 const lockMs = 100
 
-export function walk(seed: number, steps: number, QueueClass = Queue): ReadonlySet<string> {
+export function walk(seed: number, steps: number, QueueClass = SharePartitionQueue): ReadonlySet<string> {
   const run = new Walk(seed, QueueClass)
   try {
     for (let step = 0; step < steps; step++) run.step()
@@ -47,7 +47,7 @@ class Walk {
   /** The noteworthy things that happened. */
   readonly seen = new Set<string>()
   readonly #prng: Prng
-  readonly #QueueClass: typeof Queue
+  readonly #QueueClass: typeof SharePartitionQueue
   readonly #clock = new TestClock()
   readonly #start: number
   readonly #entries: Entry[] = []
@@ -57,14 +57,14 @@ class Walk {
   readonly #unordered = new WeakSet<object>()
   #logStart: number
   #config: QueueConfig
-  #queue: Queue
+  #queue: SharePartitionQueue
   #inFlight: Change | null = null
   /** All changes that were applied, merged. */
   #merged: Change
   #staleRead: Read | null = null
   #onDurable: { version: number; run: () => void }[] = []
 
-  constructor(seed: number, QueueClass: typeof Queue) {
+  constructor(seed: number, QueueClass: typeof SharePartitionQueue) {
     const prng = new Prng(seed)
     this.#prng = prng
     this.#QueueClass = QueueClass
@@ -90,7 +90,7 @@ class Walk {
     }
   }
 
-  #load(): Queue {
+  #load(): SharePartitionQueue {
     const state = decodeState(encodeState(this.#stored))
     const queue = new this.#QueueClass(state, this.#config, this.#clock, this.#prng.fork())
     queue.expireBelow(this.#logStart)

@@ -9,7 +9,7 @@ import type { Caller } from './caller.ts'
 
 const callersMax = 1_000
 
-export class GatewayCache {
+export class PerClientGatewayCache {
   #broker: Broker | null = null
   #byCaller = new BoundedMap<string, Gateway>(callersMax)
 

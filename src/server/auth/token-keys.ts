@@ -14,7 +14,7 @@ const remoteAgeMsMax = 10 * 60_000
 /** The minimum time between two loads, so that tokens with unknown keys do not flood the identity provider. */
 const pauseMs = 10_000
 
-export class TokenKeys {
+export class JwksCache {
   readonly #load: () => Promise<JSONWebKeySet>
   readonly #ageMsMax: number
   readonly #clock: Clock

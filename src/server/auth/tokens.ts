@@ -10,7 +10,7 @@ import { AuthenticationBusy, AuthenticationFailed } from '../../security/authent
 import { principalOf } from '../../security/principal.ts'
 import type { Tokens } from '../../security/users.ts'
 import type { Logger } from '../logging/log.ts'
-import { TokenKeys } from './token-keys.ts'
+import { JwksCache } from './token-keys.ts'
 
 /** Only asymmetric algorithms. With a shared secret, any party that can verify a token could also forge one. */
 const algorithms = ['RS256', 'RS384', 'RS512', 'PS256', 'PS384', 'PS512', 'ES256', 'ES384', 'ES512', 'EdDSA']
@@ -19,12 +19,12 @@ const tokenCharsMax = 16_384
 export class OAuthTokenValidator implements Tokens {
   readonly #settings: TokenSettings
   readonly #clock: Clock
-  readonly #keys: TokenKeys
+  readonly #keys: JwksCache
 
   constructor(settings: TokenSettings, clock: Clock, log: Logger) {
     this.#settings = settings
     this.#clock = clock
-    this.#keys = new TokenKeys(settings.keysUrl, clock, log)
+    this.#keys = new JwksCache(settings.keysUrl, clock, log)
   }
 
   async check(token: string): Promise<{ readonly principal: string; readonly expiresAtMs: number }> {

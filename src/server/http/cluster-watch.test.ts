@@ -3,12 +3,12 @@ import { test } from 'node:test'
 import { OperatedCluster } from '../../engine/testing/health.ts'
 import { ManualClock } from '../../sim/testing/clock.ts'
 import { watchCluster } from './cluster-watch.ts'
-import { Health } from './health.ts'
+import { NodeReadiness } from './health.ts'
 
 test('readiness follows the loss of the controller at once, however recently it was asked for', async () => {
   await using world = await OperatedCluster.start(3)
   const { engine } = world.cluster.node(1)
-  const health = new Health()
+  const health = new NodeReadiness()
   health.ready()
   // This clock stands still, so that no view expires by age.
   watchCluster(health, engine, new ManualClock())

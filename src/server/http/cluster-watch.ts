@@ -8,7 +8,7 @@ import type { Engine } from '../../engine/engine.ts'
 import { type ClusterView, viewCluster, whyNotCaughtUp } from '../../engine/health/cluster-view.ts'
 import { corruptionProblems } from '../../engine/health/corruption-report.ts'
 import type { Clock } from '../../io/clock.ts'
-import type { Health } from './health.ts'
+import type { NodeReadiness } from './health.ts'
 
 /**
  * How long the view of cluster health is cached while the metadata and the controller stay the same. It must still
@@ -16,7 +16,7 @@ import type { Health } from './health.ts'
  */
 const viewMsMax = 1_000
 
-export function watchCluster(health: Health, engine: Engine, clock: Clock): void {
+export function watchCluster(health: NodeReadiness, engine: Engine, clock: Clock): void {
   let known: { readonly view: ClusterView; readonly applied: number; readonly untilMs: number } | null = null
   const view = () => {
     const nowMs = clock.monotonicMs()

@@ -32,7 +32,7 @@ const stopping: Reason = { code: 'STOPPING', message: 'the node is shutting down
  * begins. A full disk is only a warning, because reads continue, and would stop too if a load balancer removed the
  * node.
  */
-export class Health {
+export class NodeReadiness {
   #reasons: readonly Reason[] = [recovering]
   #warnings: readonly Reason[] = []
   readonly #ofSettings: Reason[] = []
@@ -112,7 +112,7 @@ export class Health {
    * The response of `/readyz/replicas`, for rolling restarts: whether the node is ready, its replicas have caught up,
    * and it has its Raft vote.
    */
-  replicasVerdict(): ReturnType<Health['verdict']> {
+  replicasVerdict(): ReturnType<NodeReadiness['verdict']> {
     const verdict = this.verdict()
     const reasons = verdict.status === 'ready' ? this.#replicas() : []
     return reasons.length === 0 ? verdict : { status: 'not ready', reasons }

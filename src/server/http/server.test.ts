@@ -9,7 +9,7 @@ import { ManualClock } from '../../sim/testing/clock.ts'
 import { AuthenticationLog } from '../logging/authentication-log.ts'
 import { RateLimitedLog } from '../logging/log.ts'
 import type { HttpAuthenticator } from './authenticator.ts'
-import { Health } from './health.ts'
+import { NodeReadiness } from './health.ts'
 import { AllowedHosts } from './hosts.ts'
 import { problem } from './problem.ts'
 import { HttpServer } from './server.ts'
@@ -17,7 +17,7 @@ import { HttpServer } from './server.ts'
 describe('the HTTP server', () => {
   const opened: HttpServer[] = []
 
-  async function open(health = new Health(), clock: Clock = nodeClock): Promise<HttpServer> {
+  async function open(health = new NodeReadiness(), clock: Clock = nodeClock): Promise<HttpServer> {
     const silent = pino({ level: 'silent' })
     const logs = {
       log: new RateLimitedLog(silent, nodeClock),
@@ -29,14 +29,14 @@ describe('the HTTP server', () => {
     return server
   }
 
-  function readyHealth(): Health {
-    const health = new Health()
+  function readyHealth(): NodeReadiness {
+    const health = new NodeReadiness()
     health.ready()
     return health
   }
 
   it('stays ready on a full disk, whose readers would be sent away otherwise, and names it', async () => {
-    const health = new Health()
+    const health = new NodeReadiness()
     const server = await open(health)
     const asked = async () => {
       const response = await fetch(`http://127.0.0.1:${server.port}/readyz`)
@@ -53,7 +53,7 @@ describe('the HTTP server', () => {
   })
 
   it('asks a client without a certificate to retry while it starts: users that it has not read yet may let it in', async () => {
-    const health = new Health()
+    const health = new NodeReadiness()
     const server = await open(health)
     const callers = { certificateRefusal: () => problem('LOGIN_REQUIRED', 'no certificate', ''), isOpenTo: () => false }
     server.serve(

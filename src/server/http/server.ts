@@ -26,14 +26,14 @@ import { handshakeFault, serverOptions } from '../tls/handshake.ts'
 import { hasBody, methods, refuse, refuseRaw, sendJson } from './answer.ts'
 import type { App } from './app.ts'
 import { certificateOn, type HttpAuthenticator } from './authenticator.ts'
-import type { Health } from './health.ts'
+import type { NodeReadiness } from './health.ts'
 import { type AllowedHosts, hostOf } from './hosts.ts'
 import { declineUpgrade } from './passed-over.ts'
 import { HttpProblem, type Problem, problem } from './problem.ts'
 import { RequestRateLimiter } from './rate-limiter.ts'
 import type { FoundRoute } from './route.ts'
 import { type RequestTarget, takeTarget } from './target.ts'
-import { type WebSocketRoute, WebSockets } from './web-sockets.ts'
+import { type WebSocketRoute, WebSocketUpgrader } from './web-sockets.ts'
 import { type GuardedRequest, HttpWriteGuard, type Permissions, type WriteKind } from './write-guard.ts'
 
 export interface HttpOptions {
@@ -41,7 +41,7 @@ export interface HttpOptions {
   /** 0 selects any free port. */
   readonly port: number
   readonly hosts: AllowedHosts
-  readonly health: Health
+  readonly health: NodeReadiness
   /** Null for plaintext. */
   readonly tls?: TlsCredentials | null
   readonly clock: Clock
@@ -143,7 +143,7 @@ export class HttpServer {
   readonly #inFlight = new WeakMap<Socket, number>()
   /** An action to run once the connection has no request in flight. */
   readonly #next = new WeakMap<Socket, () => void>()
-  readonly #webSockets: WebSockets
+  readonly #webSockets: WebSocketUpgrader
   readonly #healthPace: RequestRateLimiter
   /** The rate limiter for everything except health checks. Routes charge it extra for large responses. */
   readonly pace: RequestRateLimiter
@@ -158,7 +158,7 @@ export class HttpServer {
 
   private constructor(options: HttpOptions) {
     this.#options = options
-    this.#webSockets = new WebSockets(options.log)
+    this.#webSockets = new WebSocketUpgrader(options.log)
     this.#guard = new HttpWriteGuard(options.writePolicy ?? 'local', options.hosts, options.consoleMode)
     this.#healthPace = new RequestRateLimiter(bounds.health, options.clock)
     this.pace = new RequestRateLimiter(bounds.routes, options.clock)
@@ -580,7 +580,7 @@ export class HttpServer {
 }
 
 /** Reduces a health report to its codes, which reveal no node names, disk paths or other nodes. */
-function inCodes({ status, reasons = [], warnings = [] }: ReturnType<Health['verdict']>) {
+function inCodes({ status, reasons = [], warnings = [] }: ReturnType<NodeReadiness['verdict']>) {
   const codesOf = (all: typeof reasons) => all.map(({ code }) => ({ code }))
   return {
     status,

@@ -1,6 +1,6 @@
 /** The snapshot from which all metrics are written. */
 
-import type { ClusterActivity } from '../../broker/activity/activity.ts'
+import type { ClusterMetricsCollector } from '../../broker/activity/activity.ts'
 import type { GroupOffset, GroupView } from '../../broker/gateway/group-view.ts'
 import type { QueueCounts } from '../../broker/queues/api.ts'
 import type { QueueCounters } from '../../broker/queues/queue-driver.ts'
@@ -43,7 +43,7 @@ export interface Snapshot {
   readonly storedBytes: number
   /** Null without an object store. */
   readonly tiering: Tiering | null
-  readonly storeUse: ClusterActivity['storeUse']
+  readonly storeUse: ClusterMetricsCollector['storeUse']
   readonly diskless: DisklessFigures | null
   /** Tiered storage totals over all partitions that this node reports. */
   readonly tieringTotals: TieringTotals | null

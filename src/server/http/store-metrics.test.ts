@@ -3,7 +3,7 @@ import { it } from 'node:test'
 import { ropeOf } from '../../base/rope.ts'
 import { pricesOf } from '../../config/store-prices.ts'
 import { ServiceLifetime } from '../../engine/tiering/lifetime.ts'
-import { StoreMeter } from '../../engine/tiering/store-meter.ts'
+import { ObjectStoreRequestMeter } from '../../engine/tiering/store-meter.ts'
 import type { ObjectStore } from '../../io/object-store.ts'
 import { ManualClock } from '../../sim/testing/clock.ts'
 import { linesOf } from './metric.ts'
@@ -21,7 +21,7 @@ const store: ObjectStore = {
 
 it('dollars are those of requests by what they were for, and of the room for as long as it was taken', async () => {
   const clock = new ManualClock()
-  const meter = new StoreMeter(store, clock, new ServiceLifetime(clock))
+  const meter = new ObjectStoreRequestMeter(store, clock, new ServiceLifetime(clock))
   const uploads = meter.storeFor('upload')
   await uploads.put('a', ropeOf(Buffer.alloc(1)), 0, false)
   await uploads.get('a', { last: 1 })

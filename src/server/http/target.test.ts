@@ -6,7 +6,7 @@ import { open, talk } from '../../../test/support/http.ts'
 import { nodeClock } from '../../platform/clock.ts'
 import { AuthenticationLog } from '../logging/authentication-log.ts'
 import { RateLimitedLog } from '../logging/log.ts'
-import { Health } from './health.ts'
+import { NodeReadiness } from './health.ts'
 import { AllowedHosts } from './hosts.ts'
 import { HttpServer } from './server.ts'
 
@@ -18,7 +18,7 @@ describe('a request', () => {
       log: new RateLimitedLog(silent, nodeClock),
       authenticationLog: new AuthenticationLog(silent, nodeClock),
     }
-    const health = new Health()
+    const health = new NodeReadiness()
     health.ready()
     const options = { host: '127.0.0.1', port: 0, hosts: new AllowedHosts([]), health, clock: nodeClock, ...logs }
     server = await HttpServer.open(options)

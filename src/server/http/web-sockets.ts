@@ -27,7 +27,7 @@ interface Mounted {
   server: Promise<WebSocketServer> | null
 }
 
-export class WebSockets {
+export class WebSocketUpgrader {
   readonly #log: RateLimitedLog
   readonly #mounted = new Map<string, Mounted>()
 

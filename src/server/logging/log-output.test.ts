@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict'
 import { it } from 'node:test'
-import { LogOutput } from './log-output.ts'
+import { StderrLogWriter } from './log-output.ts'
 
 function failing(code: string): never {
   throw Object.assign(new Error(code), { code })
@@ -9,7 +9,7 @@ function failing(code: string): never {
 it('what cannot be written is lost, counted, and told of behind the next line that can be', () => {
   let written = ''
   let broken = false
-  const output: LogOutput = new LogOutput(
+  const output: StderrLogWriter = new StderrLogWriter(
     (lines, why) => output.write(`lost ${lines}: ${why}\n`),
     bytes => {
       if (broken) failing('ENOSPC')
@@ -31,7 +31,7 @@ it('what cannot be written is lost, counted, and told of behind the next line th
 
 it('a reader that is behind is waited for, but not for ever, and not again with each line', () => {
   let tries = 0
-  const output = new LogOutput(assert.fail, () => {
+  const output = new StderrLogWriter(assert.fail, () => {
     tries++
     return failing('EAGAIN')
   })

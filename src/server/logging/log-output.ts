@@ -12,7 +12,7 @@ const standardError = 2
 const waitMsMax = 500
 const pauseMs = 5
 
-export class LogOutput {
+export class StderrLogWriter {
   readonly #onGap: (lines: number, why: string) => void
   readonly #write: (bytes: Uint8Array) => number
   #lost = 0

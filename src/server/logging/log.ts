@@ -7,7 +7,7 @@ import { Writable } from 'node:stream'
 import { type DestinationStream, type LevelWithSilent, type Logger, pino } from 'pino'
 import type { Clock } from '../../io/clock.ts'
 import { nodeClock } from '../../platform/clock.ts'
-import { LogOutput } from './log-output.ts'
+import { StderrLogWriter } from './log-output.ts'
 
 export type { Logger } from 'pino'
 
@@ -21,12 +21,14 @@ export async function openLog(level: LevelWithSilent, isTerminal: boolean): Prom
     timestamp: () => `,"ts":"${new Date(nodeClock.nowMs()).toISOString()}"`,
     formatters: { level: (label: string) => ({ level: label }) },
   }
-  const output: LogOutput = new LogOutput((lines, why) => log.warn({ component: 'log', lines }, `lines lost: ${why}`))
+  const output: StderrLogWriter = new StderrLogWriter((lines, why) =>
+    log.warn({ component: 'log', lines }, `lines lost: ${why}`),
+  )
   const log: Logger = pino(options, isTerminal ? await forPeople(output) : output)
   return log
 }
 
-async function forPeople(output: LogOutput): Promise<DestinationStream> {
+async function forPeople(output: StderrLogWriter): Promise<DestinationStream> {
   // Loaded only here: the pretty printer is a third of the log's start-up time.
   const { default: pretty } = await import('pino-pretty')
   const write = (chunk: Buffer, _encoding: string, done: () => void) => {

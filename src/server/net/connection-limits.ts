@@ -63,7 +63,7 @@ export const unauthenticatedFrameBytesMax = 64 * 1024
 /**
  * Frame size limits that are evaluated for each frame, because a client may send larger ones once it has authenticated.
  */
-export class LimitsByAuthentication implements FrameLimits {
+export class AuthDependentFrameLimits implements FrameLimits {
   readonly #client: { readonly isUnauthenticated: boolean }
   readonly #limits: ConnectionLimits
 

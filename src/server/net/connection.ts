@@ -22,8 +22,8 @@ import { type FrameLimits, FrameReader } from '../../wire/frame.ts'
 import { ProtocolError, UnsupportedRequest } from '../../wire/protocol-error.ts'
 import { advertisedHost } from '../tls/advertised-host.ts'
 import type { ConnectionLimits, ResponseSize } from './connection-limits.ts'
-import { LimitsByAuthentication } from './connection-limits.ts'
-import { descriptorOf, FileResponse } from './file-responses.ts'
+import { AuthDependentFrameLimits } from './connection-limits.ts'
+import { descriptorOf, SendfileResponse } from './file-responses.ts'
 import { ResponseOutbox } from './outbox.ts'
 import type { RequestBudget } from './request-budget.ts'
 import { answerBytesMin, type ResponseBudget } from './response-budget.ts'
@@ -189,7 +189,7 @@ export class Connection<F extends Frame = Rope> implements ConnectionContext {
    * and nothing is read, not even the end of input.
    */
   #isSending = false
-  #fromFiles: FileResponse | null = null
+  #fromFiles: SendfileResponse | null = null
   #fromFilesSinceMs = 0
   readonly #outbox: ResponseOutbox<SentResponse>
   #resting = false
@@ -221,7 +221,7 @@ export class Connection<F extends Frame = Rope> implements ConnectionContext {
     this.remote = addressOf(socket.remoteAddress, socket.remotePort)
     this.clientHost = kafkaHost(this.remote.host)
     this.#untaken = new UnsentBytes(socket)
-    this.#frames = host.framing(new LimitsByAuthentication(this, host.limits))
+    this.#frames = host.framing(new AuthDependentFrameLimits(this, host.limits))
     this.#outbox = new ResponseOutbox(socket, giveBack)
     this.#beganMs = clock.monotonicMs()
     this.#lastActivityMs = this.#beganMs
@@ -556,7 +556,7 @@ export class Connection<F extends Frame = Rope> implements ConnectionContext {
     this.#isSending = true
     if (answer.inFiles !== undefined) {
       this.#fromFilesSinceMs = this.#host.clock.monotonicMs()
-      this.#fromFiles = new FileResponse(this.#socket, answer, this.#host.answers, moved)
+      this.#fromFiles = new SendfileResponse(this.#socket, answer, this.#host.answers, moved)
     }
     const isSent = await (this.#fromFiles?.send() ?? sendLong(this.#socket, answer, moved))
     this.#fromFiles = null

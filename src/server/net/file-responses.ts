@@ -42,7 +42,7 @@ export function descriptorOf(socket: Socket): number | null {
 /** The unsent rest of a file range. */
 type Rest = Pick<RecordsInFile['place'], 'file' | 'position' | 'length' | 'failed'>
 
-export class FileResponse {
+export class SendfileResponse {
   readonly #socket: Socket
   readonly #memory: Pick<ResponseMemory, 'charge' | 'release'>
   readonly #moved: () => void

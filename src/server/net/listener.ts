@@ -31,7 +31,7 @@ import { ConnectionRate, unbounded } from './connection-rate.ts'
 import { disconnectGracefully } from './parting.ts'
 import { RequestBudget } from './request-budget.ts'
 import { ResponseBudget } from './response-budget.ts'
-import { ConnectionSweeper } from './sweeper.ts'
+import { ConnectionTimeoutChecker } from './sweeper.ts'
 import { type UnauthenticatedConnection, UnauthenticatedConnections } from './unauthenticated.ts'
 
 /** The most throttled connections that are held open for one address. Further ones are closed at once. */
@@ -135,7 +135,7 @@ export class Listener<F extends Frame = Rope> {
   #servers: readonly net.Server[] = []
   #port = 0
   #admits: boolean
-  readonly #sweeper: ConnectionSweeper
+  readonly #sweeper: ConnectionTimeoutChecker
   #onEmpty: (() => void) | null = null
 
   private constructor(options: ListenerOptions<F>) {
@@ -151,7 +151,7 @@ export class Listener<F extends Frame = Rope> {
     this.#unauthenticated = beside === null ? new UnauthenticatedConnections() : beside.#unauthenticated
     this.#arrivals =
       beside === null ? new ConnectionRate(() => quotas().arrivalsPerSecondMax ?? unbounded) : beside.#arrivals
-    this.#sweeper = new ConnectionSweeper(options.clock, () => {
+    this.#sweeper = new ConnectionTimeoutChecker(options.clock, () => {
       const nowMs = options.clock.monotonicMs()
       for (const connection of this.#connections.keys()) connection.sweep(nowMs)
       return this.#connections.size > 0

@@ -5,7 +5,7 @@ const everyMs = 1_000
 /** The delay of an early check, so that a burst of calls to `soon` causes only one. */
 const soonMs = 20
 
-export class ConnectionSweeper {
+export class ConnectionTimeoutChecker {
   readonly #clock: Clock
   readonly #sweep: () => boolean
   #timer: Timer | null = null

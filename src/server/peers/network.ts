@@ -46,7 +46,7 @@ import { factsOf, type HandshakeResult, runHandshake } from './handshake.ts'
 import { Reconnector } from './reconnector.ts'
 import { PeerRefusalLog } from './refusal-log.ts'
 import { refusalText } from './refusal-text.ts'
-import { PeerRefusals } from './refusals.ts'
+import { HandshakeRejectionTracker } from './refusals.ts'
 import { PeerRoutes } from './routes.ts'
 import { secretOf } from './secret.ts'
 import { PeerSession, sessionChannels } from './session.ts'
@@ -152,7 +152,7 @@ export class PeerNetwork implements Network<PeerMessage>, Calls {
   readonly #dialled = new Set<PeerStream>()
   readonly #troubles = new Map<NodeId, string>()
   readonly #absentSinceMs = new Map<NodeId, number>()
-  readonly #refusals: PeerRefusals
+  readonly #refusals: HandshakeRejectionTracker
   #sweeper: Timer | null = null
   #isClosed = false
 
@@ -174,7 +174,11 @@ export class PeerNetwork implements Network<PeerMessage>, Calls {
     this.#transport = deps.transport ?? plainTransport
     this.#memory = deps.memory ?? frameMemory
     this.complaints = new PeerRefusalLog(deps.log, deps.clock, nodeId => this.#routes.to(nodeId) !== undefined)
-    this.#refusals = new PeerRefusals(deps.clock, () => [...this.#routes.known.keys()], this.#timing.refusedMsMax)
+    this.#refusals = new HandshakeRejectionTracker(
+      deps.clock,
+      () => [...this.#routes.known.keys()],
+      this.#timing.refusedMsMax,
+    )
     this.#secret = secret === null ? null : secretOf(secret)
     const members = [...new Set([nodeId, ...others])].sort((a, b) => a - b)
     const { featureLevels } = deps

@@ -15,7 +15,7 @@ interface Refused {
   readonly untilMs: number
 }
 
-export class PeerRefusals {
+export class HandshakeRejectionTracker {
   /** Rejects when this node is permanently refused by the cluster and must exit. */
   readonly final: Promise<never>
   readonly #reject: (error: Error) => void

@@ -8,7 +8,7 @@ import type { TextContent } from '../../wire/text.ts'
 import { asUser, type Caller, type ClientContext, mustAuthenticate } from '../auth/caller.ts'
 import type { WatchClient } from './connection.ts'
 
-export interface TextClientDeps {
+export interface TextProtocolSessionDeps {
   readonly authenticator: Authenticator
   /** Executes one command. The command has started by the time the call returns. */
   readonly run: (content: TextContent, caller: Caller, watch: WatchClient) => Promise<TextReply>
@@ -17,11 +17,11 @@ export interface TextClientDeps {
 const needsLogin: TextReply = { text: 'ERR log in first: AUTH user password' }
 const loginOver: TextReply = { text: 'ERR the credentials are no longer valid' }
 
-export class TextClient {
-  readonly #deps: TextClientDeps
+export class TextProtocolSession {
+  readonly #deps: TextProtocolSessionDeps
   #visitor: ClientContext
 
-  constructor(visitor: ClientContext, deps: TextClientDeps) {
+  constructor(visitor: ClientContext, deps: TextProtocolSessionDeps) {
     this.#visitor = visitor
     this.#deps = deps
   }

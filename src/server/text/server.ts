@@ -13,7 +13,7 @@ import type { Authenticator } from '../../security/authentication.ts'
 import { anonymous } from '../../security/principal.ts'
 import { type TextContent, type TextFrame, TextReader } from '../../wire/text.ts'
 import { type Caller, type ClientContext, clientContextFrom } from '../auth/caller.ts'
-import { GatewayCache } from '../auth/caller-gateways.ts'
+import { PerClientGatewayCache } from '../auth/caller-gateways.ts'
 import type { WebSocketRoute } from '../http/web-sockets.ts'
 import type { CommandRefusals } from '../http/write-guard.ts'
 import type { AuthenticationLog } from '../logging/authentication-log.ts'
@@ -23,7 +23,7 @@ import { Listener } from '../net/listener.ts'
 import { LongPolls } from '../net/long-polls.ts'
 import type { TlsCredentials } from '../tls/credentials.ts'
 import { TlsHandshaker } from '../tls/handshake.ts'
-import { TextClient } from './authentication.ts'
+import { TextProtocolSession } from './authentication.ts'
 import { textService, type WatchClient } from './connection.ts'
 import { messageBytesLimit, TextWebSockets } from './web-sockets.ts'
 
@@ -57,7 +57,7 @@ export class TextServer {
   readonly #sockets: TextWebSockets
   #listener: Listener<TextFrame> | null = null
   #service: { readonly broker: Broker; readonly text: TextService } | null = null
-  readonly #gateways = new GatewayCache()
+  readonly #gateways = new PerClientGatewayCache()
   readonly #waits = new LongPolls()
 
   private constructor(options: TextServerOptions) {
@@ -134,7 +134,7 @@ export class TextServer {
    * Creates the handler of one client's commands. `refusals` is set for a WebSocket client, and says which commands the
    * HTTP port denies.
    */
-  #clientOf(visitor: ClientContext, refusals?: CommandRefusals): TextClient {
+  #clientOf(visitor: ClientContext, refusals?: CommandRefusals): TextProtocolSession {
     const { authenticator, pass = work => work() } = this.#options
     const run = async (content: TextContent, caller: Caller, watch: WatchClient) => {
       if (!('text' in content)) return { text: content.fault }
@@ -143,7 +143,7 @@ export class TextServer {
       if (refusal) return { text: `ERR ${refusal.message}` }
       return pass(() => this.#run(command, caller, watch))
     }
-    return new TextClient(visitor, { authenticator, run })
+    return new TextProtocolSession(visitor, { authenticator, run })
   }
 
   #run(command: TextCommand, caller: Caller, watch: WatchClient): Promise<TextReply> {

@@ -11,7 +11,7 @@ import { type TextContent, textFaults } from '../../wire/text.ts'
 import type { RateLimitedLog } from '../logging/log.ts'
 import { CommandSequencer } from '../net/command-order.ts'
 import type { ConnectionLimits } from '../net/connection-limits.ts'
-import { ConnectionSweeper } from '../net/sweeper.ts'
+import { ConnectionTimeoutChecker } from '../net/sweeper.ts'
 import { type UnauthenticatedConnection, UnauthenticatedConnections } from '../net/unauthenticated.ts'
 import { isPut, type ServedClient } from './connection.ts'
 
@@ -41,12 +41,12 @@ export class TextWebSockets {
   readonly #options: WebSocketsOptions
   readonly #open = new Set<TextWebSocket>()
   readonly #unauthenticated = new UnauthenticatedConnections(unauthenticatedMax)
-  readonly #sweeper: ConnectionSweeper
+  readonly #sweeper: ConnectionTimeoutChecker
   #isClosing = false
 
   constructor(options: WebSocketsOptions) {
     this.#options = options
-    this.#sweeper = new ConnectionSweeper(options.clock, () => {
+    this.#sweeper = new ConnectionTimeoutChecker(options.clock, () => {
       for (const socket of this.#open) socket.sweep()
       return this.#open.size > 0
     })

@@ -16,7 +16,7 @@ import type { ScrubSettings } from '../../config/compaction-settings.ts'
 import type { BrokerConfigs } from '../../config/configs.ts'
 import type { BrokerEvent } from '../../engine/api/events.ts'
 import type { Engine } from '../../engine/engine.ts'
-import { KnownNodes, loadPeersFile } from '../../engine/joining/known-nodes.ts'
+import { loadPeersFile, PeerAddressTracker } from '../../engine/joining/known-nodes.ts'
 import { type Discard, type EntryDeps, enterStateless, identityOf } from '../../engine/stateless/entry.ts'
 import { ObsoleteDirectoryWatch } from '../../engine/stateless/watch.ts'
 import { topicsFolder } from '../../log/paths.ts'
@@ -67,7 +67,7 @@ export interface NodeIncarnation {
   engine: Engine | null
   broker: Broker | null
   /** Null for a standalone node. */
-  known: KnownNodes | null
+  known: PeerAddressTracker | null
   /** Whether the node is registered with the cluster and serves clients. */
   isServing: boolean
 }
@@ -304,7 +304,7 @@ export class Machine {
     const saved = this.#files.list('.').includes('peers') ? await loadPeersFile(incarnation.disk) : null
     const atStart = saved?.nodes ?? founders
     const self = { nodeId, ...this.address }
-    const known = new KnownNodes({
+    const known = new PeerAddressTracker({
       disk: incarnation.disk,
       self,
       founders,

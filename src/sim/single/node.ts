@@ -9,10 +9,10 @@ import { AclAuthorizer } from '../../broker/access/acl-authorizer.ts'
 import { allowAll } from '../../broker/access/api-permissions.ts'
 import { Gateway, type GatewayDeps } from '../../broker/gateway/gateway.ts'
 import { LocalRouting } from '../../broker/gateway/local-routing.ts'
-import { NodeQueues } from '../../broker/queues/node-queues.ts'
+import { QueueSubsystem } from '../../broker/queues/node-queues.ts'
 import { DelayedFetches } from '../../broker/records/delayed-fetches.ts'
 import { FetchSessions } from '../../broker/records/fetch-sessions.ts'
-import { ProduceOrders } from '../../broker/records/produce-order.ts'
+import { ProduceOrderGuards } from '../../broker/records/produce-order.ts'
 import { TransactionalAppends } from '../../broker/records/transactional-appends.ts'
 import { ReadReplicaSelector } from '../../broker/request/nearest-replica.ts'
 import { TopicCreator } from '../../broker/request/topic-creation.ts'
@@ -27,7 +27,7 @@ import { DanglingTransactions } from '../../coordinator/transactions/dangling-tr
 import { MarkerWriter } from '../../coordinator/transactions/marker-writer.ts'
 import type { TransactionVerifier } from '../../coordinator/transactions/verifier.ts'
 import { Engine } from '../../engine/engine.ts'
-import { ProducerIds } from '../../engine/producer-ids.ts'
+import { ProducerIdAllocator } from '../../engine/producer-ids.ts'
 import type { EngineSettings } from '../../engine/settings.ts'
 import { type Clock, sleep } from '../../io/clock.ts'
 import type { Compute } from '../../io/compute.ts'
@@ -77,7 +77,7 @@ export function openEngine(tuning: NodeTuning): OpenNode {
       onReport: what => onReport({ event: what.includes('are lost') ? 'damage' : 'groups' }),
       onFatal: error => onFailure(error as Error),
     })
-    const producerIds = new ProducerIds(engine)
+    const producerIds = new ProducerIdAllocator(engine)
     const markers = new MarkerWriter({ storage: engine, groups })
     const transactions = new TransactionCoordinator({
       storage: engine,
@@ -145,7 +145,7 @@ function textService(
   const routing = new LocalRouting({ storage: engine, clock, groups: deps.groups, fetchWaits })
   const queueStore = new RoutedQueueStore({ storage: engine, clock, groups: deps.groups, forwarder: null })
   const fail = (error: unknown) => onFailure(error as Error)
-  const nodeQueues = new NodeQueues({
+  const nodeQueues = new QueueSubsystem({
     storage: engine,
     clock,
     random,
@@ -175,7 +175,7 @@ function textService(
     routing,
     fetchSessions: new FetchSessions(clock, random, 1),
     readReferrals: new ReadReplicaSelector(clock),
-    produceOrders: new ProduceOrders(clock),
+    produceOrders: new ProduceOrderGuards(clock),
     fetchWaits,
     topicMaker: new TopicCreator(engine, defaults),
     compute: inlineCompute,

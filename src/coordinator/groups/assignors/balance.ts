@@ -86,7 +86,7 @@ export function balance(binCount: number, pools: readonly Pool[]): Balanced {
   )
   const states = pools.map(pool => stateOf(pool, bins))
   const inputSize = pools.reduce((sum, pool) => sum + pool.bins.length + pool.items.length, 0)
-  const search = new SearchBudget(inputSize * stepsPerInputMax)
+  const search = new BinBalancer(inputSize * stepsPerInputMax)
   // First place the items of the pools that may use the fewest bins, because those items have the least choice.
   for (const pool of states.toSorted((a, b) => a.shares.length - b.shares.length)) search.fill(pool)
   search.level(bins)
@@ -120,7 +120,7 @@ function add(share: Share, count: 1 | -1): void {
   else share.bin.shares.add(share)
 }
 
-class SearchBudget {
+class BinBalancer {
   steps = 0
   readonly #stepsMax: number
 

@@ -41,7 +41,7 @@ import { type ClassicSubscription, encodeSubscription, readAssignment, readSubsc
 import type { ConsumerDetails } from './member.ts'
 import type { Subscriptions, Topics } from './subscriptions.ts'
 
-/** The part of `ConsumerProtocol` that `ClassicConsumers` uses. `ConsumerProtocol` creates that object. */
+/** The part of `ConsumerProtocol` that `ClassicProtocolMembers` uses. `ConsumerProtocol` creates that object. */
 interface GroupProtocol extends Protocol<ConsumerDetails> {
   readonly subscriptions: Subscriptions
   settings(): ConsumerGroupConfig
@@ -54,7 +54,7 @@ type Group = HeartbeatGroup<ConsumerDetails, GroupProtocol>
 
 const protocolType = 'consumer'
 
-export class ClassicConsumers implements ClassicMembers {
+export class ClassicProtocolMembers implements ClassicMembers {
   readonly #group: () => Group
   readonly #topics: Topics
 

@@ -14,7 +14,7 @@ import type { CoreRecord, GroupView, Protocol } from '../heartbeat/protocol.ts'
 import { encodeConsumerAssignment } from '../model/assignment.ts'
 import type { KindRecord } from '../model/group-record.ts'
 import type { OffsetToCommit } from '../model/requests.ts'
-import { ClassicConsumers } from './classic-members.ts'
+import { ClassicProtocolMembers } from './classic-members.ts'
 import { type ConsumerDetails, isSameList } from './member.ts'
 import { decodeConsumerRecord, encodeConsumerRecord, topicPartitionsOf } from './records.ts'
 import { Subscriptions, type Topics } from './subscriptions.ts'
@@ -42,7 +42,7 @@ const patternRecordBytesMax = 512 * 1024
 export class ConsumerProtocol implements Protocol<ConsumerDetails> {
   readonly type = 'consumer'
   readonly subscriptions: Subscriptions
-  readonly classicMembers: ClassicConsumers
+  readonly classicMembers: ClassicProtocolMembers
   readonly isFree: Protocol<ConsumerDetails>['isFree'] = (_member, key, index, holders) =>
     holders(key, index).length === 0
   readonly #groupId: string
@@ -53,7 +53,7 @@ export class ConsumerProtocol implements Protocol<ConsumerDetails> {
     this.#groupId = groupId
     this.#deps = deps
     this.#group = group
-    this.classicMembers = new ClassicConsumers(group, deps.topics)
+    this.classicMembers = new ClassicProtocolMembers(group, deps.topics)
     this.subscriptions = new Subscriptions(deps.topics)
   }
 

@@ -14,7 +14,7 @@ import { type ShareDetails, shareTables } from './member-records.ts'
 import { ShareProtocol } from './members.ts'
 import { type QueueRecord, queueOfKey, queueRecordType } from './queue-records.ts'
 import type { QueueId } from './queue-store.ts'
-import { StoredQueues, type StoredQueuesDeps } from './stored-queues.ts'
+import { ShareQueueStates, type ShareQueueStatesDeps } from './stored-queues.ts'
 
 export const shareKind: GroupKind<ShareGroup> = {
   type: 'share',
@@ -32,12 +32,12 @@ export class ShareGroup implements Membership {
   readonly protocolType = 'share'
   readonly isConvertible = false
   readonly mayExpire = false
-  readonly queues: StoredQueues
+  readonly queues: ShareQueueStates
   readonly members: HeartbeatGroup<ShareDetails, ShareProtocol>
 
   constructor(groupId: string, deps: KindDeps) {
     const settings = () => groupConfigOf(deps, groupId).share
-    this.queues = new StoredQueues(groupId, queueDeps(groupId, deps.storage))
+    this.queues = new ShareQueueStates(groupId, queueDeps(groupId, deps.storage))
     this.members = new HeartbeatGroup(groupId, new ShareProtocol(groupId, deps.storage, settings))
   }
 
@@ -122,7 +122,7 @@ const pieceBytesMax = 64 * 1024
 /** The multiplier for owner epochs in `nextEpoch`. With a leader epoch below 2^31, the owner epoch stays below 2^53. */
 const epochsPerLeaderEpoch = 2 ** 21
 
-function queueDeps(groupId: string, storage: Storage): StoredQueuesDeps {
+function queueDeps(groupId: string, storage: Storage): ShareQueueStatesDeps {
   const topic = () => storage.topicByName(offsetsTopicName) as Topic
   const partitionOf = ({ topicId, partition }: QueueId) => storage.topicById(topicId)?.partitions[partition]
   return {

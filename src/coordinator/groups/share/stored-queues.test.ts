@@ -14,7 +14,7 @@ import type { KafkaErrorName } from '../../../wire/kafka-errors.ts'
 import type { KindRecord } from '../model/group-record.ts'
 import { isRefused, type Pending, type Refused, type Step } from '../model/membership.ts'
 import type { QueueRecord } from './queue-records.ts'
-import { type Fenced, type Outcomes, type Portion, StoredQueues } from './stored-queues.ts'
+import { type Fenced, type Outcomes, type Portion, ShareQueueStates } from './stored-queues.ts'
 
 const topicId = 'ab'.repeat(16) as TopicId
 const partitions = [0, 1]
@@ -57,7 +57,7 @@ function textOf(model: Model): string {
   return model === null ? 'none' : `${model.frontier}: ${[...model.unfinished].sort(([a], [b]) => a - b).join(' ')}`
 }
 
-function textsOf(queues: StoredQueues): string[] {
+function textsOf(queues: ShareQueueStates): string[] {
   const found = new Map(Array.from(queues.states(), ({ partition, state }) => [partition, modelOf(state)]))
   return partitions.map(partition => textOf(found.get(partition) ?? null))
 }
@@ -68,7 +68,7 @@ class Walk {
   #log: QueueRecord[] = []
   #logEnd = 0
   #writes: Write[] = []
-  #queues: StoredQueues
+  #queues: ShareQueueStates
   #isDeleting = false
   readonly #responses = new Map<number, (response: never) => void>()
   #lastRequest = 0
@@ -125,7 +125,7 @@ class Walk {
     return Math.floor(this.#prng.float() * count)
   }
 
-  #load(): StoredQueues {
+  #load(): ShareQueueStates {
     // Pieces of a few bytes split every entry.
     const parts = {
       nextEpoch: () => this.#logEnd + 1,
@@ -134,7 +134,7 @@ class Walk {
       leaderEpochOf: () => -1,
       endOfEpoch: () => null,
     }
-    const queues = new StoredQueues('g', parts)
+    const queues = new ShareQueueStates('g', parts)
     for (const record of this.#log) queues.apply(record)
     queues.loaded(this.#step)
     return queues

@@ -31,7 +31,7 @@ import {
 } from './queue-records.ts'
 import type { FencedQueue, LoadRequest, QueueId, QueueWrite, Starter, StoredSummary } from './queue-store.ts'
 
-export interface StoredQueuesDeps {
+export interface ShareQueueStatesDeps {
   /**
    * Returns an epoch above every owner epoch that was ever durable in the group's partition of `__consumer_offsets`.
    */
@@ -105,9 +105,9 @@ const portionBytes = 1 << 20
 /** The error for a queue that is temporarily busy. Kafka's clients retry it without looking for another coordinator. */
 const busy = 'COORDINATOR_LOAD_IN_PROGRESS'
 
-export class StoredQueues {
+export class ShareQueueStates {
   readonly #groupId: string
-  readonly #deps: StoredQueuesDeps
+  readonly #deps: ShareQueueStatesDeps
   readonly #slots = new Map<string, Slot>()
   readonly #waiting = new Set<Pending<unknown>>()
   #writes = 0
@@ -117,7 +117,7 @@ export class StoredQueues {
    */
   #starter: Starter = 'nobody'
 
-  constructor(groupId: string, deps: StoredQueuesDeps) {
+  constructor(groupId: string, deps: ShareQueueStatesDeps) {
     this.#groupId = groupId
     this.#deps = deps
   }

@@ -11,7 +11,7 @@ import { within } from '../../../engine/api/deadline.ts'
 import { type Clock, sleep } from '../../../io/clock.ts'
 import { plainHost } from '../../../platform/sockets/address.ts'
 import type { Caller } from '../../auth/caller.ts'
-import { GatewayCache } from '../../auth/caller-gateways.ts'
+import { PerClientGatewayCache } from '../../auth/caller-gateways.ts'
 import type { SharedLimits } from '../../net/listener.ts'
 import type { LongPolls } from '../../net/long-polls.ts'
 import { refuse, sendJson } from '../answer.ts'
@@ -43,7 +43,7 @@ const responseBytesMax = 1 << 20
 
 export class HttpWriteService implements Writes {
   readonly #deps: HttpWriteServiceDeps
-  readonly #gateways = new GatewayCache()
+  readonly #gateways = new PerClientGatewayCache()
   readonly #admitted = new WeakSet<Socket>()
   readonly #inFlight = new Set<Promise<void>>()
 
