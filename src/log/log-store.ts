@@ -4,7 +4,7 @@
  * kept until each partition has taken its part (`PartitionLog.recover`).
  */
 import { BufferPool } from '../base/buffer-pool.ts'
-import { isDiskFull, systemCode, TidelogError } from '../base/errors.ts'
+import { isDiskFull, TidelogError } from '../base/errors.ts'
 import type { Offset, SegmentId } from '../base/ids.ts'
 import type { Rope } from '../base/rope.ts'
 import { type Clock, sleep } from '../io/clock.ts'
@@ -32,17 +32,12 @@ import { Journal } from './journal.ts'
 import { JournalBypass, type JournalBypassSettings } from './journal-bypass.ts'
 import { type Identity, type JournalFile, JournalFiles, type JournalSettings, journalFolder } from './journal-files.ts'
 import { type EntryHeader, entryKinds } from './journal-format.ts'
-import {
-  findJournalFiles,
-  type JournalDamage,
-  type ReplayEnd,
-  replayJournal,
-  settleLastGroup,
-} from './journal-replay.ts'
+import { findJournalFiles, type ReplayEnd, replayJournal, settleLastGroup } from './journal-replay.ts'
 import { LogCache } from './log-cache.ts'
 import type { PartitionFlusher } from './partition-flush.ts'
 import type { PartitionLog } from './partition-log.ts'
 import { topicsFolder } from './paths.ts'
+import { describeDamage, whyFull } from './problem-texts.ts'
 import { toProducers } from './producer-table.ts'
 import { ReadAhead, type ReadAheadSettings } from './read-ahead.ts'
 import { JournalRecoveryBatchCache } from './replay-cache.ts'
@@ -691,18 +686,4 @@ export class LogStore {
     void this.flusher.stop()
     this.hooks.fail(error instanceof TidelogError ? error : new TidelogError('DISK_FAILED', 'the log failed', error))
   }
-}
-
-/** Describes a disk-full error for the operator. The operating system has no readable message for an exceeded quota. */
-function whyFull(full: unknown): string {
-  const said = full instanceof TidelogError ? full.cause : full
-  if (systemCode(said) === 'EDQUOT') return 'its quota is used up'
-  return said instanceof Error ? said.message : String(said)
-}
-
-function describeDamage(damage: JournalDamage): string {
-  const lost = damage.lost
-    .map(batch => `segment ${batch.segmentId} offsets ${batch.base} to ${batch.end - 1}`)
-    .join(', ')
-  return `groups ${damage.fromGroup} to ${damage.toGroup - 1} of ${damage.file} are corrupt${lost === '' ? '' : `: ${lost}`}`
 }

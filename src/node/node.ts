@@ -43,17 +43,11 @@ import { MetadataProposals } from './proposals.ts'
 import { RaftDriver } from './raft-driver.ts'
 import { NodeRegistration } from './registration.ts'
 import { type Request, requestError } from './requests.ts'
+import { backupsMs, catchUpMs, electionMsMax, handOverMs, proposeMs, slownessMsMax } from './settings.ts'
 import { isDurableInStore, MetadataUploadTracker } from './stored-metadata.ts'
 import { type Pace, Ticker } from './ticker.ts'
 import { draw, type NodeView } from './view.ts'
 import { DiskRollbackDetector } from './witnesses.ts'
-
-/**
- * How long after its lease has expired a node considers itself partitioned. `electionMsMax` allows for a controller
- * election. `slownessMsMax` applies while all peers are connected, since the cluster may only be short of CPU time.
- */
-const electionMsMax = 2000
-const slownessMsMax = 10_000
 
 export class Node implements NodeView {
   readonly ports: NodePorts
@@ -697,9 +691,3 @@ export class Node implements NodeView {
     this.#peers.greet(this, peer => this.#chain.feed({ type: 'peerUp', peer }))
   }
 }
-
-const proposeMs = 10_000
-const catchUpMs = 1000
-const handOverMs = 5000
-/** How long nodes restored from backups wait for all others, so that the node with the newest backup is elected. */
-const backupsMs = 10_000

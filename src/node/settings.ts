@@ -37,3 +37,16 @@ export const nodeSettings: NodeSettings = {
   proposeTimeoutMs: 500,
   snapshotEntries: 0,
 }
+
+/**
+ * How long after its lease has expired a node considers itself partitioned. `electionMsMax` allows for a controller
+ * election. `slownessMsMax` applies while all peers are connected, since the cluster may only be short of CPU time.
+ */
+export const electionMsMax = 2000
+export const slownessMsMax = 10_000
+
+export const proposeMs = 10_000
+export const catchUpMs = 1000
+export const handOverMs = 5000
+/** How long nodes restored from backups wait for all others, so that the node with the newest backup is elected. */
+export const backupsMs = 10_000

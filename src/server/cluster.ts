@@ -28,7 +28,8 @@ import { settleLostState } from './lost-state.ts'
 import { findCluster } from './peers/founding.ts'
 import { admitJoiners, askForCluster, askToJoin } from './peers/joining.ts'
 import { StatelessPeerDiscovery } from './peers/neighbors.ts'
-import { type PeerDeps, type PeerIdentity, PeerNetwork } from './peers/network.ts'
+import { type PeerDeps, PeerNetwork } from './peers/network.ts'
+import type { PeerIdentity } from './peers/types.ts'
 import { foundersOf, ownAddress } from './settings/cluster-settings.ts'
 
 /** The connections to the other nodes, over any transport. */

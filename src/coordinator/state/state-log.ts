@@ -53,6 +53,7 @@ import {
   transactionalBit,
 } from '../../wire/record-batch.ts'
 import { readRecords } from '../../wire/records.ts'
+import { SkippedRecords } from './skipped-records.ts'
 import type { KeyAndValue, UnknownRecord } from './state-record.ts'
 
 export interface CoordinatorStateLogDeps<R> {
@@ -689,19 +690,3 @@ function* inBatches(records: readonly KeyAndValue[], bytesMax: number): Generato
   }
   if (from < records.length) yield records.slice(from)
 }
-
-/** Counts skipped records by reason, so that a topic written by other software does not flood the broker log. */
-class SkippedRecords {
-  readonly #counts = new Map<string, number>()
-
-  note(why: string): void {
-    const key = this.#counts.has(why) || this.#counts.size < reasonsMax ? why : 'other records are not understood'
-    this.#counts.set(key, (this.#counts.get(key) ?? 0) + 1)
-  }
-
-  *sentences(): Generator<string> {
-    for (const [why, count] of this.#counts) yield `${why} (${count} times)`
-  }
-}
-
-const reasonsMax = 10

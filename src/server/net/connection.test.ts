@@ -10,8 +10,8 @@ import { ManualClock } from '../../sim/testing/clock.ts'
 import { FrameReader } from '../../wire/frame.ts'
 import { ProtocolError } from '../../wire/protocol-error.ts'
 import { FakeService, frameOf } from '../testing/fake-service.ts'
-import { kafkaFraming } from './connection.ts'
 import { type ConnectionLimits, defaultLimits } from './connection-limits.ts'
+import { kafkaFraming } from './framing.ts'
 import { Listener } from './listener.ts'
 
 const kibibyte = 1024

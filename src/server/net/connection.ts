@@ -8,7 +8,6 @@
  */
 
 import type { Socket } from 'node:net'
-import { BufferPool } from '../../base/buffer-pool.ts'
 import { invariant } from '../../base/invariant.ts'
 import type { Rope } from '../../base/rope.ts'
 import type { ResponseFrame } from '../../broker/broker.ts'
@@ -18,50 +17,17 @@ import { setImmediate } from '../../platform/real-time.ts'
 import { type Address, kafkaHost, plainHost } from '../../platform/sockets/address.ts'
 import { isLong, sendLong } from '../../platform/sockets/large-writes.ts'
 import { anonymous, type Identity } from '../../security/principal.ts'
-import { type FrameLimits, FrameReader } from '../../wire/frame.ts'
+import type { FrameLimits } from '../../wire/frame.ts'
 import { ProtocolError, UnsupportedRequest } from '../../wire/protocol-error.ts'
 import { advertisedHost } from '../tls/advertised-host.ts'
 import type { ConnectionLimits, ResponseSize } from './connection-limits.ts'
 import { AuthDependentFrameLimits } from './connection-limits.ts'
 import { descriptorOf, SendfileResponse } from './file-responses.ts'
+import type { Frame, Framing } from './framing.ts'
 import { ResponseOutbox } from './outbox.ts'
 import type { RequestBudget } from './request-budget.ts'
 import { answerBytesMin, type ResponseBudget } from './response-budget.ts'
 import { UnsentBytes } from './unsent-bytes.ts'
-
-/** One request, as split from the incoming bytes. */
-export interface Frame {
-  readonly length: number
-}
-
-/** Splits a connection's incoming bytes into requests. */
-export interface Framing<F extends Frame> {
-  /** Received bytes that are not part of a returned request yet. */
-  readonly pendingBytes: number
-  /** How many more bytes the next request is known to need. */
-  readonly missingBytes: number
-  push(chunk: Buffer): void
-  /** Copies the unconsumed bytes of the last pushed chunk, so that the caller may reuse the chunk's memory. */
-  keep?(): void
-  /** The buffer into which the next bytes should be read before they are pushed. Null if any buffer will do. */
-  room?(): Buffer | null
-  /** Memory allocated for bytes that have not arrived yet. */
-  readonly reservedBytes?: number
-  /** Returns the next request, or null until more bytes are pushed. After a `ProtocolError` the framing is unusable. */
-  next(): F | null
-  /**
-   * Signals the end of input. `next` may then return the remaining bytes as an incomplete request, so that the client
-   * gets an error response.
-   */
-  end?(): void
-  /** How long a partial request may stall before `end` is called and the connection is closed. */
-  readonly stallMsMax?: number
-}
-
-/** A pool of buffers for large requests, shared by all Kafka connections. */
-const requestMemory = new BufferPool(16 << 20)
-
-export const kafkaFraming = (limits: FrameLimits): Framing<Rope> => new FrameReader(limits, requestMemory)
 
 /** Handles the requests of a connection. */
 export interface Service<F extends Frame = Rope> {

@@ -6,8 +6,8 @@ import { afterEach, describe, it } from 'node:test'
 import { pino } from 'pino'
 import { nodeClock } from '../../platform/clock.ts'
 import { FakeService, frameOf } from '../testing/fake-service.ts'
-import { kafkaFraming } from './connection.ts'
 import { defaultLimits } from './connection-limits.ts'
+import { kafkaFraming } from './framing.ts'
 import { Listener, type ListenerOptions } from './listener.ts'
 
 const hasV6 = Object.values(networkInterfaces())

@@ -17,17 +17,11 @@ import { type Logger, RateLimitedLog } from '../logging/log.ts'
 import type { TlsHandshaker } from '../tls/handshake.ts'
 import { AcceptFilter } from './accept-filter.ts'
 import { AcceptBacklog } from './backlog.ts'
-import {
-  type ClientViolation,
-  Connection,
-  type ConnectionHost,
-  type Frame,
-  type Framing,
-  type Service,
-} from './connection.ts'
+import { type ClientViolation, Connection, type ConnectionHost, type Service } from './connection.ts'
 import { ConnectionCounts } from './connection-counts.ts'
 import type { ConnectionLimits } from './connection-limits.ts'
 import { ConnectionRate, unbounded } from './connection-rate.ts'
+import type { Frame, Framing } from './framing.ts'
 import { disconnectGracefully } from './parting.ts'
 import { RequestBudget } from './request-budget.ts'
 import { ResponseBudget } from './response-budget.ts'

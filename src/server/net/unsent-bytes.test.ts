@@ -7,8 +7,8 @@ import { pino } from 'pino'
 import type { ResponseMemory } from '../../broker/records/fetch-read.ts'
 import { ManualClock } from '../../sim/testing/clock.ts'
 import { FakeService, frameOf } from '../testing/fake-service.ts'
-import { kafkaFraming } from './connection.ts'
 import { defaultLimits } from './connection-limits.ts'
+import { kafkaFraming } from './framing.ts'
 import { Listener } from './listener.ts'
 
 const mib = 1 << 20

@@ -14,9 +14,10 @@ import { ProtocolError } from '../../wire/protocol-error.ts'
 import type { Logger } from '../logging/log.ts'
 import { otherCluster } from './contacts.ts'
 import { factsOf, type HandshakeResult } from './handshake.ts'
-import type { Joiner, PeerNetwork } from './network.ts'
+import type { PeerNetwork } from './network.ts'
 import { refusalText } from './refusal-text.ts'
 import type { PeerStream } from './stream.ts'
+import type { Joiner } from './types.ts'
 
 type Failed = Exclude<HandshakeResult, { readonly is: 'agreed' }>
 

@@ -14,7 +14,6 @@ import { TidelogError } from '../../base/errors.ts'
 import type { DiskId, NodeId, TopicId } from '../../base/ids.ts'
 import { invariant } from '../../base/invariant.ts'
 import type { Rope } from '../../base/rope.ts'
-import type { Peer } from '../../chain/messages.ts'
 import { elastic } from '../../cluster/commands.ts'
 import type { Clock, Timer } from '../../io/clock.ts'
 import type { Calls, Channel, Network, StatelessFacts } from '../../io/network.ts'
@@ -40,7 +39,6 @@ import { anyNode, type PeerAddress } from '../../wire/peer-join.ts'
 import { ProtocolError } from '../../wire/protocol-error.ts'
 import type { Logger } from '../logging/log.ts'
 import { peersFirst } from '../tls/peer-priority.ts'
-import type { SentRope } from './calls.ts'
 import { contactReconnector } from './contacts.ts'
 import { factsOf, type HandshakeResult, runHandshake } from './handshake.ts'
 import { Reconnector } from './reconnector.ts'
@@ -53,6 +51,7 @@ import { PeerSession, sessionChannels } from './session.ts'
 import { defaultTiming, type PeerSettings, type PeerTiming } from './settings.ts'
 import type { PeerStream } from './stream.ts'
 import { type PeerTransport, plainTransport, type ReadBufferSource, tlsHandshakeByte } from './transport.ts'
+import type { Joiner, PeerCallHandler, PeerIdentity, PeerListener, PeerStatus } from './types.ts'
 
 export type { PeerAddress }
 
@@ -77,48 +76,6 @@ const frameMemory = new BufferPool(16 << 20)
 
 /** The limit on unauthenticated peer connections. At the limit, the oldest is closed. */
 const strangersMax = 64
-
-/** This node's identity, once it belongs to a cluster. */
-export type PeerIdentity = Pick<NodeFacts, 'incarnation' | 'hasLostState'> & {
-  readonly [Name in 'clusterId' | 'diskId']: NonNullable<NodeFacts[Name]>
-}
-
-/** The receiver of peer events and messages, which is the node (`node/node.ts`). */
-export interface PeerListener {
-  /**
-   * Called when a session with this incarnation of a node is up in both directions. `version` is the negotiated
-   * protocol version.
-   */
-  gainPeer(peer: Peer, version: number): void
-  losePeer(nodeId: NodeId): void
-  /**
-   * Delivers a message from another node. The memory of its batches is reused after this call returns, unless the
-   * receiver pins it (`StoredBatch`).
-   */
-  receive(from: Peer, message: PeerMessage): void
-}
-
-/**
- * Handles another node's request to this node's broker. Resolves to null if the request expects no response. The
- * handler may release the frame's memory when it is done with it.
- */
-export type PeerCallHandler = (from: Peer, frame: ArrivedFrame) => Promise<SentRope | null>
-
-/** The state of the connection to another node, for display to operators. */
-export interface PeerStatus extends PeerAddress {
-  readonly isUp: boolean
-  /** Why the node is not up, if that is known. */
-  readonly why: string | null
-}
-
-/** A node that wants to join the cluster. It has proved that it has the cluster secret, and requests a node id. */
-export interface Joiner {
-  readonly peer: NodeFacts
-  /** The stream for the response. The receiver must close it. */
-  readonly stream: PeerStream
-  /** False if the node's certificate does not name its address. */
-  readonly isVouchedFor: boolean
-}
 
 const isSameNode = (a: NodeFacts, b: NodeFacts) =>
   a.stateless?.era === b.stateless?.era &&

@@ -13,9 +13,10 @@ import { nodeRandom } from '../../../platform/random.ts'
 import type { ArrivedFrame } from '../../../wire/frame.ts'
 import type { ClusterSettings } from '../../settings/cluster-settings.ts'
 import type { SentRope } from '../calls.ts'
-import { type PeerAddress, type PeerIdentity, type PeerListener, PeerNetwork } from '../network.ts'
+import { type PeerAddress, PeerNetwork } from '../network.ts'
 import type { PeerTiming } from '../settings.ts'
 import type { PeerTransport } from '../transport.ts'
+import type { PeerIdentity, PeerListener } from '../types.ts'
 
 export const clusterId = 'c1'.repeat(16) as TopicId
 export const diskOf = (nodeId: number) => `d${nodeId}`.repeat(16) as DiskId
