@@ -11,7 +11,7 @@ import { Broker, type BrokerDeps, type RequestFacts } from '../broker/broker.ts'
 import { ClusterRouting } from '../broker/gateway/cluster-routing.ts'
 import { Gateway, type GatewayDeps } from '../broker/gateway/gateway.ts'
 import { factsHandler } from '../broker/gateway/leader-offsets.ts'
-import { LocalRouting } from '../broker/gateway/local-routing.ts'
+import { StandaloneRouting } from '../broker/gateway/local-routing.ts'
 import { nearOffsetHandler } from '../broker/gateway/near-offsets.ts'
 import { BrokerOverview, viewGroupHandler } from '../broker/gateway/overview.ts'
 import { readHere } from '../broker/handlers/fetch.ts'
@@ -127,7 +127,7 @@ export function assembleBroker(given: BrokerOptions): Broker {
   const hanging = new HangingTransactions({ ...ending, timeoutMsMax: configs.settings.transactionTimeoutMsMax })
   const verifier = new CoordinatorVerifier({ nodeId: storage.nodeId, clock, transactions, forwarder })
   const fetchWaits = new DelayedFetches(clock)
-  const local = new LocalRouting({ storage, clock, groups, fetchWaits })
+  const local = new StandaloneRouting({ storage, clock, groups, fetchWaits })
   const knowsNearOffsets = (nodeId: NodeId) => activity.peers().includes(nodeId)
   const cluster =
     calls === null
@@ -257,7 +257,7 @@ const byKey = (list: readonly Handler[]) => new Map(list.map(handler => [handler
 const addressOf = (clientHost: string) => clientHost.replace(/^\//, '')
 
 /** Returns a gateway that reads partitions from any leader, but accesses only the groups that this node coordinates. */
-function cursorGateway(deps: GatewayDeps, local: LocalRouting): CursorGateway {
+function cursorGateway(deps: GatewayDeps, local: StandaloneRouting): CursorGateway {
   const gateway = new Gateway(deps, peerConnection.principal)
   const here = new Gateway({ ...deps, routing: local }, peerConnection.principal)
   return {

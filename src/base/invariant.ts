@@ -13,5 +13,5 @@ export function invariant(condition: unknown, sentence: string): asserts conditi
 
 /** For the default case of a switch over a union: the compiler then reports every switch that misses a new member. */
 export function unreachable(value: never): never {
-  throw new InvariantViolation(`a case nobody handles: ${JSON.stringify(value)}`)
+  throw new InvariantViolation(`an unhandled case: ${JSON.stringify(value)}`)
 }

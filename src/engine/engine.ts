@@ -272,7 +272,7 @@ export class Engine implements Storage, AsyncDisposable {
   }
 
   get node(): Node {
-    if (this.#node === null) throw new InvariantViolation('nobody is asked before the node is there')
+    if (this.#node === null) throw new InvariantViolation('the node is used only after it is created')
     return this.#node
   }
 

@@ -47,8 +47,8 @@ export class DurableWriteTracker {
   }
 
   /**
-   * Like `done`, but reports the batch at once if earlier writes are still pending. On a full disk, producers' writes
-   * may be pending for a long time.
+   * Like `done`, but calls `onWritten` for a synced batch at once, even if earlier writes are still pending. An offset
+   * commit must not wait for producers' writes, which may be pending for a long time on a full disk.
    */
   doneBeforeOthers(batch: CachedBatch): void {
     this.done(batch.write)

@@ -41,7 +41,7 @@ export class StagedReplicas {
     this.#staged.set(staged.id, staged)
   }
 
-  /** Stages a replica that was found at startup. */
+  /** Keeps a compacted segment that was found at startup, until the metadata shows whether it was accepted. */
   addFormer(staged: Staged): void {
     this.add(staged)
     this.#former.set(staged.id, staged)

@@ -47,8 +47,8 @@ export const clusterRule = (operation: Operation): AccessRule => ({
   refusal: 'CLUSTER_AUTHORIZATION_FAILED',
 })
 
-const noSasl: OpenRule = { open: 'who authenticates is nobody yet' }
-const noTokens: OpenRule = { open: 'tokens are refused to everybody' }
+const noSasl: OpenRule = { open: 'the client has no principal yet' }
+const noTokens: OpenRule = { open: 'delegation tokens are always refused' }
 
 export const accessRules = {
   produce: topicRule('WRITE'),

@@ -20,7 +20,7 @@ import { nothingFound, type ReadResult, upToStable } from '../records/fetch-read
 import { TextCursorClient } from './cursor-client.ts'
 import { IdempotentAppender } from './idempotent-appender.ts'
 import { askFacts, type FactsQuery, type LeaderFacts, type PartitionView, viewOf } from './leader-offsets.ts'
-import type { LocalRouting } from './local-routing.ts'
+import type { StandaloneRouting } from './local-routing.ts'
 import { nearOffsetApi } from './near-offsets.ts'
 import { coordinatorOf, errorOf, leaderOf } from './requests.ts'
 import type { FoundOffset, RoutedRead, Routing, Voter } from './routing.ts'
@@ -32,7 +32,7 @@ export interface ClusterRoutingDeps {
   readonly groups: GroupCoordinator
   readonly producerIds: ProducerIdAllocator
   readonly random: Random
-  readonly local: LocalRouting
+  readonly local: StandaloneRouting
   /** Whether the node can serve NearOffset requests. False if it is down or runs release c701309. */
   readonly knowsNearOffsets: (nodeId: NodeId) => boolean
 }

@@ -16,7 +16,7 @@ export type LocalRoutingDeps = Pick<BrokerDeps, 'storage' | 'clock' | 'groups' |
 const produceWaitMs = 30_000
 const nothingChanged: ReadonlySet<number> = new Set()
 
-export class LocalRouting implements Routing {
+export class StandaloneRouting implements Routing {
   readonly forwarder = null
   readonly cursors = null
   readonly #deps: LocalRoutingDeps

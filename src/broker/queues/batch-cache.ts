@@ -12,7 +12,7 @@ import type { KafkaErrorName } from '../../wire/kafka-errors.ts'
 import { batchHeaderBytes, controlBit, readBatchHeader } from '../../wire/record-batch.ts'
 import { hiddenBy } from '../records/decode-records.ts'
 import { type ReadResult, readInOrder, wantedFrom } from '../records/fetch-read.ts'
-import { firstWhere, QueueBatch } from './queue-batch.ts'
+import { firstWhere, IndexedRecordBatch } from './queue-batch.ts'
 
 /**
  * The offset range that one read covered. Offsets in it that are outside `batches` hold no record: they are markers,
@@ -21,7 +21,7 @@ import { firstWhere, QueueBatch } from './queue-batch.ts'
 export interface BatchRange {
   readonly from: number
   readonly to: number
-  readonly batches: readonly QueueBatch[]
+  readonly batches: readonly IndexedRecordBatch[]
 }
 
 /**
@@ -90,7 +90,7 @@ export class BatchCache {
   }
 
   /** Decompresses a batch of the range, and counts the result towards the cache's size. */
-  async decompress(range: BatchRange, batch: QueueBatch): Promise<void> {
+  async decompress(range: BatchRange, batch: IndexedRecordBatch): Promise<void> {
     const bytes = await batch.decompress(this.#compute)
     const entry = range as Entry
     if (!this.#entries.has(entry)) return
@@ -124,13 +124,13 @@ export class BatchCache {
     const place = firstWhere(siblings, ({ to }) => to > offset)
     const limit = siblings[place]?.from ?? Number.POSITIVE_INFINITY
     const isAborted = hiddenBy(aborted)
-    const batches: QueueBatch[] = []
+    const batches: IndexedRecordBatch[] = []
     let from = offset
     let to = offset
     let size = entryBytes + bytes.length
     for (let at = 0; at + batchHeaderBytes <= bytes.length && to < limit; ) {
       const header = readBatchHeader(bytes, at)
-      const batch = new QueueBatch(header, bytes.subarray(at, at + header.bytes))
+      const batch = new IndexedRecordBatch(header, bytes.subarray(at, at + header.bytes))
       at += header.bytes
       from = Math.min(from, batch.first)
       to = Math.max(to, batch.end)
@@ -159,6 +159,6 @@ export class BatchCache {
 }
 
 /** Returns the range's first batch that ends after `offset`. The batch may also begin after it. */
-export function batchFrom({ batches }: BatchRange, offset: number): QueueBatch | undefined {
+export function batchFrom({ batches }: BatchRange, offset: number): IndexedRecordBatch | undefined {
   return batches[firstWhere(batches, ({ end }) => end > offset)]
 }

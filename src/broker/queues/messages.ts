@@ -84,7 +84,7 @@ export const lockApi = peerApi(
               receipt: string,
               key: nullableBytes,
               value: nullableBytes,
-              /** See `packHeaders`. */
+              /** All headers of the record, encoded by `packHeaders`. Null if it has none. */
               headers: nullableBytes,
             }),
           ),

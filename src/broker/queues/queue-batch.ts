@@ -22,7 +22,7 @@ interface Opened {
   readonly ofOne: BatchHeader
 }
 
-export class QueueBatch {
+export class IndexedRecordBatch {
   readonly header: BatchHeader
   readonly bytes: Buffer
   readonly first: Offset

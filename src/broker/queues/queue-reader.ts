@@ -11,7 +11,7 @@ import type { SharePartitionQueue } from '../../queues/queue.ts'
 import type { Found, Range } from '../../queues/types.ts'
 import type { KafkaRecord } from '../../wire/records.ts'
 import { type BatchCache, type BatchRange, batchFrom, type ReadMiss } from './batch-cache.ts'
-import type { QueueBatch } from './queue-batch.ts'
+import type { IndexedRecordBatch } from './queue-batch.ts'
 
 /** The record header that delays delivery. Its value is a time in ms since 1970, in decimal digits. */
 export const delayHeader = 'tidelog-deliver-after'
@@ -30,7 +30,7 @@ export interface TakeLimits {
 
 /** A range of offsets within one batch that may be locked. */
 export interface Piece extends Range {
-  readonly batch: QueueBatch
+  readonly batch: IndexedRecordBatch
 }
 
 export interface QueueReaderDeps {
@@ -173,7 +173,7 @@ export class QueueReader {
     return Math.max(count, 1)
   }
 
-  #found(offset: number, batch: QueueBatch | null): Found {
+  #found(offset: number, batch: IndexedRecordBatch | null): Found {
     const record = batch?.record(offset, true) ?? null
     if (record === null) return { from: offset, to: offset + 1 }
     return {
@@ -206,12 +206,12 @@ export class QueueReader {
     return this.#deps.cache.read(this.#deps.partition, this.isCommitted, offset, bytes).catch(asMiss)
   }
 
-  #decompress(range: BatchRange, batch: QueueBatch): Promise<ReadMiss | null> {
+  #decompress(range: BatchRange, batch: IndexedRecordBatch): Promise<ReadMiss | null> {
     return this.#deps.cache.decompress(range, batch).then(() => null, asMiss)
   }
 }
 
-const wholly = (batch: QueueBatch, from: number): Piece => ({ from, to: batch.end, batch })
+const wholly = (batch: IndexedRecordBatch, from: number): Piece => ({ from, to: batch.end, batch })
 
 function asMiss(error: unknown): ReadMiss {
   if (isWorthARetry(error)) return 'KAFKA_STORAGE_ERROR'

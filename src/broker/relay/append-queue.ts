@@ -45,7 +45,7 @@ const backoffMsMax = 200
  */
 const marginMs = 250
 
-export class ForwardedBatchGroup {
+export class ForwardedAppendRequest {
   readonly id: number
   readonly leader: NodeId
   /** The number of the newest batch in this round (the series of batches sent to `leader`). Numbers start at 1. */
@@ -64,12 +64,12 @@ export class ForwardedBatchGroup {
 
 /** A batch's position in its round, the series of batches sent to one leader. */
 export class ForwardedBatchSlot implements OrderedPlace {
-  readonly round: ForwardedBatchGroup
+  readonly round: ForwardedAppendRequest
   readonly number: number
   readonly order: OrderedPlace['order']
   readonly #ofConnection: ProduceOrderSlot | null
 
-  constructor(round: ForwardedBatchGroup, ofConnection: ProduceOrderSlot | null) {
+  constructor(round: ForwardedAppendRequest, ofConnection: ProduceOrderSlot | null) {
     this.round = round
     this.number = ++round.last
     this.order = { id: ofConnection?.order.id ?? 0, mayWait: ofConnection?.order.mayWait ?? true, arrive: refusalOf }
@@ -106,7 +106,7 @@ interface Entry {
 export class ForwardingAppendQueue {
   readonly #partition: PartitionStore
   readonly #deps: QueueDeps
-  #round: ForwardedBatchGroup | null = null
+  #round: ForwardedAppendRequest | null = null
   /**
    * Batches that wait to be sent or resent. Each belongs to a request in flight, so the memory budget for requests
    * bounds this list.
@@ -136,16 +136,16 @@ export class ForwardingAppendQueue {
    * Returns the current round if it is still usable, or starts a new one. Returns null while the previous round has
    * batches in flight.
    */
-  #openRound(): ForwardedBatchGroup | null {
+  #openRound(): ForwardedAppendRequest | null {
     const { leader } = this.#partition
     const round = this.#round
     if (round?.leader === leader && round.refusedAt === Number.POSITIVE_INFINITY) return round
     if (round !== null && round.underWay > 0) return null
-    this.#round = new ForwardedBatchGroup(this.#deps.nextRoundId(), leader)
+    this.#round = new ForwardedAppendRequest(this.#deps.nextRoundId(), leader)
     return this.#round
   }
 
-  #send(entry: Entry, round: ForwardedBatchGroup): void {
+  #send(entry: Entry, round: ForwardedAppendRequest): void {
     if (round.underWay++ === 0) round.settled = round.last
     const place = new ForwardedBatchSlot(round, entry.batch.place)
     const appending = place.refusal ?? entry.batch.attempt(place)
@@ -177,7 +177,7 @@ export class ForwardingAppendQueue {
     this.#wait(entry)
   }
 
-  #onOutcome(round: ForwardedBatchGroup): void {
+  #onOutcome(round: ForwardedAppendRequest): void {
     if (--round.underWay > 0 || round !== this.#round || this.#waiting.length === 0) return
     this.#refuseFinal()
     if (this.#waiting[0]?.refusal == null || this.#partition.leader !== round.leader) this.#resend()

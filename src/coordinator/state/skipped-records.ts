@@ -1,5 +1,5 @@
 /** Counts skipped records by reason, so that a topic written by other software does not flood the broker log. */
-export class SkippedRecords {
+export class UnreadableRecordCounts {
   readonly #counts = new Map<string, number>()
 
   note(why: string): void {

@@ -53,7 +53,7 @@ import {
   transactionalBit,
 } from '../../wire/record-batch.ts'
 import { readRecords } from '../../wire/records.ts'
-import { SkippedRecords } from './skipped-records.ts'
+import { UnreadableRecordCounts } from './skipped-records.ts'
 import type { KeyAndValue, UnknownRecord } from './state-record.ts'
 
 export interface CoordinatorStateLogDeps<R> {
@@ -133,7 +133,7 @@ interface Open {
 
 interface Replaying<R> {
   readonly to: ReplayHandler<R>
-  readonly odd: SkippedRecords
+  readonly odd: UnreadableRecordCounts
   /** The open transactions, by producer id. */
   readonly open: Map<number, Open>
 }
@@ -235,7 +235,7 @@ export class CoordinatorStateLog<R> {
     const { store } = this.#deps
     while (!store.isReady && !this.#isOver()) await sleep(this.#deps.clock, notReadyMs)
     const end = store.highWatermark
-    const replaying: Replaying<R> = { to, odd: new SkippedRecords(), open: new Map() }
+    const replaying: Replaying<R> = { to, odd: new UnreadableRecordCounts(), open: new Map() }
     const { odd, open } = replaying
     let hasLost = false
     let lostFrom: Offset | null = null

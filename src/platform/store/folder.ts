@@ -251,9 +251,9 @@ export class FolderStore implements ObjectStore {
    * Runs `work` with a timeout, because a network file system may hang forever, and translates system errors into store
    * errors.
    *
-   * `ifMissing` is the error code for a missing file while the store itself is available. Only for a read does that
-   * mean a missing object. Any other request has raced with a process that was creating or removing a folder, and can
-   * be retried.
+   * `ifMissing` is the error code to throw for ENOENT if the store's own folder exists. For a read, ENOENT means a
+   * missing object. Any other request has raced with a process that was creating or removing a folder, and can be
+   * retried.
    */
   async #try<T>(bytes: number, doing: string, work: () => Promise<T>, ifMissing: IfMissing = 'STORE_BUSY'): Promise<T> {
     try {

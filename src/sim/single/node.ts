@@ -8,7 +8,7 @@ import { flattenRope, ropeOf } from '../../base/rope.ts'
 import { AclAuthorizer } from '../../broker/access/acl-authorizer.ts'
 import { allowAll } from '../../broker/access/api-permissions.ts'
 import { Gateway, type GatewayDeps } from '../../broker/gateway/gateway.ts'
-import { LocalRouting } from '../../broker/gateway/local-routing.ts'
+import { StandaloneRouting } from '../../broker/gateway/local-routing.ts'
 import { QueueSubsystem } from '../../broker/queues/node-queues.ts'
 import { DelayedFetches } from '../../broker/records/delayed-fetches.ts'
 import { FetchSessions } from '../../broker/records/fetch-sessions.ts'
@@ -142,7 +142,7 @@ function textService(
   { clock, random, onFailure }: Pick<NodeDeps, 'clock' | 'random' | 'onFailure'>,
 ): TextService {
   const fetchWaits = new DelayedFetches(clock)
-  const routing = new LocalRouting({ storage: engine, clock, groups: deps.groups, fetchWaits })
+  const routing = new StandaloneRouting({ storage: engine, clock, groups: deps.groups, fetchWaits })
   const queueStore = new RoutedQueueStore({ storage: engine, clock, groups: deps.groups, forwarder: null })
   const fail = (error: unknown) => onFailure(error as Error)
   const nodeQueues = new QueueSubsystem({

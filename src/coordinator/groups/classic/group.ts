@@ -232,7 +232,7 @@ function check(group: Group): void {
   invariant(group.unsynced.size <= members.size, 'only members are waited for')
   invariant(leader === null ? members.size === 0 : members.has(leader), 'the leader is a member')
   if (state === 'Empty' || state === 'Dead')
-    invariant(members.size === 0 || group.closed !== null, 'nobody is in an empty group')
+    invariant(members.size === 0 || group.closed !== null, 'an empty group has no members')
   if (state === 'CompletingRebalance' || state === 'Stable')
     invariant(members.size > 0 && group.protocol !== null, 'a generation has members and a protocol')
   const waits = group.joinTimer !== null || group.closed !== null

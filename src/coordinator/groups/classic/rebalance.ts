@@ -155,7 +155,7 @@ function tellRebalanced(context: StepContext): void {
 /** Removes the members that joined but did not send SyncGroup in time. */
 export function onSyncTimer(context: StepContext): void {
   const { group } = context
-  invariant(group.unsynced.size > 0, 'time runs while somebody has not asked')
+  invariant(group.unsynced.size > 0, 'the sync timeout runs only while a member has not sent SyncGroup')
   for (const memberId of [...group.unsynced]) {
     const member = group.members.get(memberId)
     if (member !== undefined) dismiss(context, member, 'sync timeout')
