@@ -9,6 +9,7 @@
  */
 import { type DiskId, type NodeId, noTopicId, type Offset } from '../base/ids.ts'
 import {
+  isGivenUp,
   isInJournal,
   isUploaded,
   type Partition,
@@ -56,6 +57,12 @@ function goOn({ chain, end: from, rest, logStartOffset }: Kept): Kept {
   for (const [i, segment] of rest.entries()) {
     if (segment.end !== null && (segment.state === 'deleting' || segment.end <= logStartOffset)) {
       end = segment.end
+      continue
+    }
+    // Consumers go on after offsets that an operator gave up, so these must not become a hole at which they stop.
+    if (isGivenUp(segment)) {
+      kept.push(segment)
+      end = segment.end as Offset
       continue
     }
     const isWhole = isUploaded(segment)

@@ -5,6 +5,7 @@ import { crc32c } from '../../base/crc32c.ts'
 import type { TidelogError } from '../../base/errors.ts'
 import { type DiskId, type NodeId, noTopicId, type Offset, type TopicId } from '../../base/ids.ts'
 import { Prng } from '../../base/prng.ts'
+import { isGivenUp } from '../../chain/segment.ts'
 import { newestFeatureLevel } from '../../cluster/commands.ts'
 import { loadIdentity, newIdentity } from '../../cluster/identity.ts'
 import { decodeMetadata, fromFile, metadataFile } from '../../cluster/snapshot.ts'
@@ -12,6 +13,7 @@ import { loadWhole } from '../../log/whole-file.ts'
 import { MemoryDisk } from '../../sim/testing/disk.ts'
 import { claimKey, metadataSnapshotKey, partitionObjectKey, partitionRef } from '../keys.ts'
 import { clustersIn, listMetadata } from '../metadata-folder.ts'
+import { keptOf } from '../restore.ts'
 import { newestEra } from '../store-ownership.ts'
 import { clusterId, Killed, type MemoryStore, StoredCluster } from '../testing/stored-cluster.ts'
 import { restoreDisk, takeOver } from './restoring.ts'
@@ -312,6 +314,22 @@ describe('a lost disk', () => {
     assert.match(io.warnings.join(), /offsets 14 to 19 of partition 0 of topic topic-7 were not uploaded, and are lost/)
     const objects = chain.flatMap(({ archive }) => archive.map(range => range.object.slice(1)))
     for (const object of objects) assert.ok([...lost.store.objects.keys()].some(key => key.endsWith(`.${object}`)))
+  })
+
+  it('keeps a segment that is given up as a gap that readers skip, also through a second restore', async () => {
+    const lost = new StoredCluster()
+    const segments = [lost.roll(), lost.roll(), lost.roll()]
+    for (const [i, id] of segments.entries()) lost.note(id, (await lost.upload(id, 10 * i, 10 * i + 10)).range)
+    await lost.copy(30)
+    await lost.store.remove([...lost.store.objects.keys()].filter(key => /\/0{18}10\./.test(key)))
+    const io = { ...ioOf(lost.store), acceptDataLoss: true }
+    await restoreDisk(io, clusterId, null)
+    const partition = (await stateOf(io.disk)).partition(lost.partition) ?? assert.fail()
+    for (const { chain } of [partition, keptOf(partition)])
+      assert.deepEqual(
+        chain.map(one => `${one.end} ${isGivenUp(one)} ${one.archive.length}`),
+        ['10 false 1', '20 true 0', '30 false 1'],
+      )
   })
 
   it('begins where the store does, when retention has passed all that the copy knew', async () => {
