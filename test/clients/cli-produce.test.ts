@@ -9,6 +9,15 @@ import { eventually } from '../support/waiting.ts'
 const waitMsMax = 60_000
 const refusal = { error: 'NOT_ENOUGH_REPLICAS' } as const
 
+it('tidelog consume follows a leader that moves before the first offset is looked up', async () => {
+  await using broker = await startBroker()
+  const cli = new Cli(broker.bootstrap)
+  await cli.text(['topic', 'create', 't'])
+  await cli.text(['produce', 't'], 'one\n')
+  broker.faults.once('ListOffsets', { error: 'NOT_LEADER_OR_FOLLOWER' })
+  assert.equal(await cli.text(['consume', 't']), 'one\n')
+})
+
 describe('tidelog produce', { concurrency: true }, () => {
   it('retries refused records beyond its notice, and writes them once', async () => {
     await using broker = await startBroker()

@@ -43,7 +43,8 @@ describe('--stateless', () => {
     await after.text(['produce', 'orders'], 'three\n')
     assert.equal(await after.text(['consume', 'orders', '--group', 'billing', '-n', '2']), 'two\nthree\n')
     await fourth.logs(/emptying the data directory[\s\S]*registered with the cluster/, waitMs)
-    assert.match(await after.text(['cluster', 'health', '--wait', '1m']), /healthy/)
+    const { code, stderr } = await after.run(['cluster', 'health', '--wait', '1m'])
+    assert.equal(code, 0, [stderr, ...again.map(node => node.stderr)].join('\n'))
   })
 
   it('never empties a directory or takes a store of an ordinary node, and refuses what cannot work', async () => {

@@ -11,10 +11,13 @@ import { setTimeout as sleep } from 'node:timers/promises'
 import * as kafka from '@platformatic/kafka'
 import { exitCodes } from '../../base/errors.ts'
 import { type Address, addressText } from '../../platform/sockets/address.ts'
-import { CliError, everyError } from '../terminal/failure.ts'
+import { leaderMoved } from '../../wire/moved-errors.ts'
+import { CliError, everyError, kafkaErrorName } from '../terminal/failure.ts'
 import { parseBrokers } from './brokers.ts'
 import { kafkaSecurity } from './client-config.ts'
 import { unreachable } from './unreachable.ts'
+
+const moved: ReadonlySet<string | null> = new Set(leaderMoved)
 
 const clientId = 'tidelog-cli'
 const connectMsMax = 5_000
@@ -175,9 +178,26 @@ export class ClusterConnection implements AsyncDisposable {
 
   /**
    * Looks up offsets by timestamp, or the start and end offsets, at all leaders in parallel. With `isCommitted` the end
-   * is the last stable offset, which is before the first open transaction.
+   * is the last stable offset, which is before the first open transaction. Follows leaders that have moved.
    */
   async offsets(questions: readonly OffsetQuery[], isCommitted = false): Promise<OffsetResult[]> {
+    for (let left = retries, asked = questions; ; left--) {
+      try {
+        return await this.#offsetsOnce(asked, isCommitted)
+      } catch (error) {
+        if (left === 0 || !moved.has(kafkaErrorName(error))) throw error
+      }
+      await sleep(retryMs)
+      const topics = await this.topics([...new Set(asked.map(({ topic }) => topic))])
+      const byName = new Map(topics.map(({ name, partitions }) => [name, partitions]))
+      asked = asked.map(one => {
+        const leader = byName.get(one.topic)?.find(({ partition }) => partition === one.partition)?.leader ?? -1
+        return leader < 0 ? one : { ...one, leader }
+      })
+    }
+  }
+
+  async #offsetsOnce(questions: readonly OffsetQuery[], isCommitted: boolean): Promise<OffsetResult[]> {
     const byLeader = Map.groupBy(questions, ({ leader }) => leader)
     const answers = await Promise.all(
       [...byLeader].map(async ([leader, ofLeader]) => {
