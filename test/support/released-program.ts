@@ -1,4 +1,7 @@
-/** The program of an earlier commit, out of the checkout's own history, with the packages of today. */
+/**
+ * The program of an earlier commit, out of the checkout's own history, with the packages of today. The releases up to 001570d serve HTTP
+ * with fastify, which is a development dependency only for them.
+ */
 import { spawnSync } from 'node:child_process'
 import { symlinkSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
