@@ -79,7 +79,7 @@ async function editedQueue(edits: readonly Edit[]): Promise<typeof SharePartitio
     writeFileSync(join(copy, name), redirected)
   }
   writeFileSync(join(copy, 'package.json'), '{"type":"module"}')
-  return (await import(pathToFileURL(join(copy, 'queue.ts')).href)).Queue
+  return (await import(pathToFileURL(join(copy, 'queue.ts')).href)).SharePartitionQueue
 }
 
 describe('a random walk of a queue', () => {
