@@ -202,7 +202,7 @@ describe('--join', () => {
     assert.match(await refusalOf(at.spawn('twin', d, [...via(a), '--node-id', '2'])), /node 2 is running/)
 
     await new Cli(first.address).text(['cluster', 'remove', '2'])
-    assert.match(await refusalOf(second), /node (2 )?was removed/)
-    assert.match(await refusalOf(at.spawn('early', b, via(a))), /node (2 )?was removed/)
+    assert.match(await refusalOf(second), /this node was removed/)
+    assert.match(await refusalOf(at.spawn('early', b, via(a))), /this node was removed/)
   })
 })

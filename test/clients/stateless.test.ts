@@ -43,8 +43,9 @@ describe('--stateless', () => {
     await after.text(['produce', 'orders'], 'three\n')
     assert.equal(await after.text(['consume', 'orders', '--group', 'billing', '-n', '2']), 'two\nthree\n')
     await fourth.logs(/emptying the data directory[\s\S]*registered with the cluster/, waitMs)
-    const { code, stderr } = await after.run(['cluster', 'health', '--wait', '1m'])
+    const { code, stdout, stderr } = await after.run(['cluster', 'health', '--wait', '1m'])
     assert.equal(code, 0, [stderr, ...again.map(node => node.stderr)].join('\n'))
+    assert.match(stdout, /healthy/)
   })
 
   it('never empties a directory or takes a store of an ordinary node, and refuses what cannot work', async () => {

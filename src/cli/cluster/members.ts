@@ -31,7 +31,7 @@ const askMsMax = 5_000
  * Matches the two messages with which a removed node stops: it read its removal in the metadata, or another node
  * refused it.
  */
-const removalText = /the cluster continued without this data directory|was removed from the cluster and stops/
+const removalText = /this node was removed|was removed from the cluster and stops/
 
 export class LocalClusterMembers {
   readonly #options: LocalClusterMembersOptions
