@@ -96,6 +96,11 @@ export function systemCode(error: unknown): string | null {
   return (errno !== undefined && unnamed[Math.abs(errno)]) || null
 }
 
+/** Whether the work failed only because its owner was closed, as in a shutdown. */
+export function isClosed(error: unknown): boolean {
+  return error instanceof TidelogError && error.code === 'CLOSED'
+}
+
 /**
  * Whether a failed system call may succeed on a retry: the disk is full, file descriptors ran out, or an I/O error
  * occurred that may not recur.

@@ -2,7 +2,7 @@
  * Dispatches Kafka requests: takes a request frame and returns a response frame. The socket layer knows nothing of the
  * steps in between: finding the API and version, choosing the handler, and handling a failed request.
  */
-import { TidelogError } from '../base/errors.ts'
+import { isClosed } from '../base/errors.ts'
 import { emptyRope, type Rope, sliceRope } from '../base/rope.ts'
 import { type ConnectionQuotas, connectionQuotas } from '../config/dynamic-configs.ts'
 import type { GroupCoordinator } from '../coordinator/groups/coordinator.ts'
@@ -267,7 +267,7 @@ export class Broker implements AsyncDisposable {
         for (const release of context.releases) release()
         throw error
       }
-      if (error instanceof TidelogError && error.code === 'CLOSED') throw new ProtocolError('the broker is stopping')
+      if (isClosed(error)) throw new ProtocolError('the broker is stopping')
       const isOurs = !isUndecided(error)
       if (isOurs) this.#deps.onFault(error, { api: api.name, version, clientId: header.clientId })
       const answer = handler.failed(body, isOurs ? 'UNKNOWN_SERVER_ERROR' : 'REQUEST_TIMED_OUT', context)

@@ -3,7 +3,7 @@
  * slot is free as soon as its handler has ended, so the next job is taken while the previous job's acknowledgement is
  * written.
  */
-import { TidelogError } from '../base/errors.ts'
+import { isClosed, TidelogError } from '../base/errors.ts'
 import type { Clock } from '../io/clock.ts'
 import { keepAlive } from '../platform/real-time.ts'
 import { checkOptions, usageError, wholeNumber } from './arguments.ts'
@@ -191,5 +191,4 @@ export function reportError<T>(listener: ErrorListener<T> | undefined, error: un
   }
 }
 
-const isClosed = (error: unknown) => error instanceof TidelogError && error.code === 'CLOSED'
 const isLockLost = (error: unknown) => error instanceof TidelogError && error.code === 'LOCK_LOST'

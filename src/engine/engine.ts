@@ -10,7 +10,7 @@
  */
 
 import { SnapshotDisk } from '../backup/snapshot-disk.ts'
-import { isTransient, TidelogError } from '../base/errors.ts'
+import { isClosed, isTransient, TidelogError } from '../base/errors.ts'
 import { type NodeId, type TopicId, topicIdText } from '../base/ids.ts'
 import { InvariantViolation } from '../base/invariant.ts'
 import { forgetProducers } from '../chain/queries.ts'
@@ -684,7 +684,7 @@ export class Engine implements Storage, AsyncDisposable {
     // Work in progress fails with CLOSED during a shutdown, also between the handover and the close. That is not a
     // failure.
     const isStopping = this.#closing !== null || this.#node?.isOver === true
-    if (error instanceof TidelogError && error.code === 'CLOSED' && isStopping) return
+    if (isClosed(error) && isStopping) return
     if (this.#failed) return
     this.#failed = true
     const isKnown = error instanceof TidelogError || error instanceof InvariantViolation

@@ -10,7 +10,7 @@
  * reserved for entries that must be written even then: Raft entries, checkpoints, marks and a limited amount of offset
  * commits.
  */
-import { isDiskFull, isTransient, TidelogError } from '../base/errors.ts'
+import { isClosed, isDiskFull, isTransient, TidelogError } from '../base/errors.ts'
 import { invariant } from '../base/invariant.ts'
 import type { Clock, Timer } from '../io/clock.ts'
 import type { Disk } from '../io/disk.ts'
@@ -360,7 +360,7 @@ export class JournalFiles {
       this.#room.give('files')
       this.#onRoom()
     } catch (error) {
-      if (isGivenUp(error)) return
+      if (isClosed(error)) return
       if (!isTransient(error)) {
         this.#hasFailed = true
         return this.#onFailure(error)
@@ -425,7 +425,7 @@ export class JournalFiles {
       await syncFile(file, name)
       await syncFolder(this.#disk, journalFolder)
     } catch (error) {
-      if (isFailedSync(error) || !(isTransient(error) || isGivenUp(error))) {
+      if (isFailedSync(error) || !(isTransient(error) || isClosed(error))) {
         await file.close().catch(() => {})
         throw error
       }
@@ -472,5 +472,3 @@ function zerosOf(bytes: number): Buffer[] {
 function unlessPassing(error: unknown): void {
   if (!isTransient(error)) throw error
 }
-
-const isGivenUp = (error: unknown): boolean => error instanceof TidelogError && error.code === 'CLOSED'

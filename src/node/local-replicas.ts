@@ -6,7 +6,7 @@
 
 import { BoundedMap } from '../base/bounded-map.ts'
 import { holdMemory } from '../base/buffer-pool.ts'
-import { isTransient, TidelogError } from '../base/errors.ts'
+import { isClosed, isTransient, TidelogError } from '../base/errors.ts'
 import type { Offset, SegmentId, TopicId } from '../base/ids.ts'
 import { invariant, unreachable } from '../base/invariant.ts'
 import { flattenRope, type Rope, ropeOf } from '../base/rope.ts'
@@ -531,8 +531,7 @@ export class LocalReplicas implements SegmentStore {
       error => {
         // The state machine retries the query later. A file that was deleted meanwhile or is corrupt yields no result.
         this.#fetching.delete(key)
-        const isClosed = error instanceof TidelogError && error.code === 'CLOSED'
-        if (!isClosed && !isTransient(error) && this.#replicas.has(id))
+        if (!isClosed(error) && !isTransient(error) && this.#replicas.has(id))
           this.#deps.store.hooks.report({ event: 'damage', what: `segment ${id} cannot be read: ${String(error)}` })
       },
     )

@@ -6,7 +6,7 @@
  * Errors are returned, not thrown: each result has NONE, or a Kafka error name with a message. A rejected promise means
  * an invariant violation or a disk failure, and the process stops.
  */
-import { TidelogError } from '../../base/errors.ts'
+import { isClosed } from '../../base/errors.ts'
 import type { NodeId, Offset, TopicId } from '../../base/ids.ts'
 import { partitionOfKey } from '../../base/murmur2.ts'
 import { clientAddressesOf, hostSeen } from '../../cluster/metadata.ts'
@@ -623,7 +623,7 @@ export class Gateway {
       this.#deps.onFatal(error)
       throw error
     }
-    if (error instanceof TidelogError && error.code === 'CLOSED') {
+    if (isClosed(error)) {
       return { error: 'BROKER_NOT_AVAILABLE', message: 'The broker is stopping.' }
     }
     if (isUndecided(error)) return { error: 'REQUEST_TIMED_OUT', message: error.message }

@@ -1,5 +1,5 @@
 /** Assembles a node's queue components for the broker. docs/internals/queues.md has the overview. */
-import { TidelogError } from '../../base/errors.ts'
+import { isClosed } from '../../base/errors.ts'
 import type { TopicId } from '../../base/ids.ts'
 import type { RoutedQueueStore } from '../../coordinator/queues/routed-queue-store.ts'
 import { isFatal, isUndecided } from '../../engine/api/faults.ts'
@@ -142,7 +142,7 @@ export class QueueSubsystem {
 
   /** Reports an exception, and returns the failure to give to the caller. */
   #report(error: unknown): Failure {
-    if (error instanceof TidelogError && error.code === 'CLOSED') return stopping
+    if (isClosed(error)) return stopping
     if (isUndecided(error)) return failure('REQUEST_TIMED_OUT', error.message)
     if (isFatal(error)) this.#deps.onFatal(error)
     else this.#deps.onFault(error)

@@ -17,7 +17,7 @@ import { parseBrokers } from './brokers.ts'
 import { kafkaSecurity } from './client-config.ts'
 import { unreachable } from './unreachable.ts'
 
-const moved: ReadonlySet<string | null> = new Set(leaderMoved)
+const moved: ReadonlySet<string | null> = leaderMoved
 
 const clientId = 'tidelog-cli'
 const connectMsMax = 5_000

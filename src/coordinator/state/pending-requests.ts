@@ -3,7 +3,7 @@
  * failure, all pending and later requests are rejected, so that no client gets a normal response from a broken
  * coordinator.
  */
-import { TidelogError } from '../../base/errors.ts'
+import { isClosed } from '../../base/errors.ts'
 
 export class PendingRequests<Answer> {
   readonly #open = new Map<number, Pick<PromiseWithResolvers<Answer>, 'resolve' | 'reject'>>()
@@ -47,7 +47,7 @@ export class PendingRequests<Answer> {
     this.#broken = { by: error }
     this.close()
     // The storage was closed before the coordinator. That only means the process is shutting down.
-    if (error instanceof TidelogError && error.code === 'CLOSED') return
+    if (isClosed(error)) return
     this.#onFatal(error)
   }
 

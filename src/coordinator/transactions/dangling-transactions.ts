@@ -83,10 +83,11 @@ export class DanglingTransactions {
    * needs one.
    */
   #follow(): void {
-    const { history, topics } = this.#deps.storage
+    const { storage } = this.#deps
     if (this.#isClosed || this.#timer !== null || this.#isChecking) return
-    const [first] = topics.call(this.#deps.storage)
-    if (first !== undefined && history.restoredEnd({ topicId: first.id, index: 0 }) !== null) this.#checkIn(checkMs)
+    const [first] = storage.topics()
+    if (first !== undefined && storage.history.restoredEnd({ topicId: first.id, index: 0 }) !== null)
+      this.#checkIn(checkMs)
   }
 
   #checkIn(ms: number): void {

@@ -11,7 +11,7 @@
  * Reads switch from the old segments to the new ones atomically, between two steps of this node.
  */
 
-import { systemCode, TidelogError } from '../../base/errors.ts'
+import { isClosed, systemCode, TidelogError } from '../../base/errors.ts'
 import type { NodeId, SegmentId } from '../../base/ids.ts'
 import {
   isDiskless,
@@ -514,4 +514,3 @@ function replacement(
 }
 
 const keyOf = ({ topicId, index }: PartitionId) => `${topicId}-${index}`
-const isClosed = (error: unknown) => error instanceof TidelogError && error.code === 'CLOSED'

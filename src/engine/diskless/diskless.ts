@@ -4,6 +4,7 @@
  * runs while the cluster has no journal.
  */
 
+import { isClosed } from '../../base/errors.ts'
 import type { SegmentId } from '../../base/ids.ts'
 import { InvariantViolation } from '../../base/invariant.ts'
 import type { Rope } from '../../base/rope.ts'
@@ -14,7 +15,6 @@ import type { Timer } from '../../io/clock.ts'
 import { isStoreError } from '../../io/object-store.ts'
 import type { SegmentReplica } from '../../log/segment-replica.ts'
 import type { CacheWatcher } from '../../node/local-replicas.ts'
-import { isClosed } from '../tiering/lifetime.ts'
 import { SegmentUploader, type UploadHooks } from '../tiering/uploader.ts'
 import { cachedBytes, dueUploads, evict } from './cache-copies.ts'
 import type { DisklessDeps } from './deps.ts'

@@ -10,7 +10,7 @@
  * On any permanent failure the journal is closed. The takeover then recovers it from the store alone.
  */
 
-import { TidelogError } from '../../base/errors.ts'
+import { isClosed, TidelogError } from '../../base/errors.ts'
 import type { Offset, SegmentId } from '../../base/ids.ts'
 import { InvariantViolation } from '../../base/invariant.ts'
 import type { Rope } from '../../base/rope.ts'
@@ -25,7 +25,6 @@ import { hasBody } from '../../objects/journal/shared-object.ts'
 import { journalObjectKey } from '../../objects/keys.ts'
 import { withRetries } from '../../objects/retry.ts'
 import { proposeOrNull } from '../tiering/deps.ts'
-import { isClosed } from '../tiering/lifetime.ts'
 import { type DisklessDeps, whenStored } from './deps.ts'
 import { type JournalPlace, JournalTrimmer } from './gatherer.ts'
 

@@ -9,6 +9,7 @@
  * because the takeover fences this node like any other.
  */
 import { crc32c } from '../../base/crc32c.ts'
+import { isClosed } from '../../base/errors.ts'
 import type { NodeId } from '../../base/ids.ts'
 import { ropeOf } from '../../base/rope.ts'
 import { forwarding } from '../../cluster/commands.ts'
@@ -19,7 +20,6 @@ import { checkFolder, removeSoonAfterPut } from '../../objects/journal/only-new.
 import { within } from '../api/deadline.ts'
 import { outdatedNodes } from '../api/propose-at-level.ts'
 import { proposeOrNull } from '../tiering/deps.ts'
-import { isClosed } from '../tiering/lifetime.ts'
 import type { DisklessDeps } from './deps.ts'
 
 const checkMs = 1000

@@ -3,7 +3,7 @@
  * because every node ranks the live nodes for a journal in the same way. The first node begins immediately, and each
  * other node begins after a delay proportional to its rank.
  */
-import { TidelogError } from '../../base/errors.ts'
+import { isClosed, TidelogError } from '../../base/errors.ts'
 import type { NodeId } from '../../base/ids.ts'
 import { InvariantViolation } from '../../base/invariant.ts'
 import type { PartitionId } from '../../chain/segment.ts'
@@ -15,7 +15,6 @@ import type { JournalStore } from '../../objects/journal/sealing.ts'
 import { lossLines, pendingSegments, takeInCommands, takeOverJournal } from '../../objects/journal/takeover.ts'
 import { retryingStore } from '../../objects/retry.ts'
 import { proposeOrNull } from '../tiering/deps.ts'
-import { isClosed } from '../tiering/lifetime.ts'
 import { type DisklessDeps, whenStored } from './deps.ts'
 
 interface Watched {

@@ -13,7 +13,7 @@
  * complete again, and the replica is verified then.
  */
 import { backoffMs } from '../../base/backoff.ts'
-import { systemCode, TidelogError } from '../../base/errors.ts'
+import { isClosed, systemCode, TidelogError } from '../../base/errors.ts'
 import type { Offset, SegmentId } from '../../base/ids.ts'
 import { isReplica, needsNoReplica, type PartitionId, type Segment } from '../../chain/segment.ts'
 import type { ReplicaChecks } from '../../chain/store.ts'
@@ -25,7 +25,7 @@ import type { SealBody } from '../../log/seal-file.ts'
 import type { SegmentReplica } from '../../log/segment-replica.ts'
 import { canWait } from '../api/faults.ts'
 import type { CorruptReplica, RepairService } from '../api/services.ts'
-import { isClosed, ServiceLifetime } from '../tiering/lifetime.ts'
+import { ServiceLifetime } from '../tiering/lifetime.ts'
 import type { IntegrityDeps, IntegrityFigures } from './deps.ts'
 import { BatchUnavailable, firstUnreadable, RepairSources } from './repair-sources.ts'
 import { DiskScrubber } from './scrubber.ts'

@@ -6,6 +6,7 @@
  */
 
 import { forEachConcurrently } from '../../base/concurrently.ts'
+import { isClosed } from '../../base/errors.ts'
 import { InvariantViolation } from '../../base/invariant.ts'
 import type { Partition, PartitionId, Segment } from '../../chain/segment.ts'
 import type { TopicSettings } from '../../config/topic-settings.ts'
@@ -15,7 +16,6 @@ import { SegmentDeleted } from '../../log/compaction/round.ts'
 import { isOfObject } from '../../objects/directory.ts'
 import type { PartitionStore, Topic } from '../api/storage.ts'
 import { isTopicUnchanged, proposeOrNull, type TieringTask } from '../tiering/deps.ts'
-import { isClosed } from '../tiering/lifetime.ts'
 import { type Expired, emptyBatchesOf, expiredInStore, mayErase } from './expired.ts'
 import { mergedBytesMax, mergeRulesOf, nextMerge } from './merge-policy.ts'
 import { rewriteStore, SegmentRewrite, type SegmentRewriteDeps } from './rewrite.ts'

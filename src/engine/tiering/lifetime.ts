@@ -83,10 +83,6 @@ export class ServiceLifetime {
   }
 }
 
-export function isClosed(error: unknown): boolean {
-  return error instanceof TidelogError && error.code === 'CLOSED'
-}
-
 function closed(): TidelogError {
   return new TidelogError('CLOSED', 'tiered storage is closed')
 }

@@ -4,12 +4,12 @@
  * find no offsets. And after a restore, a committed offset beyond the restored records is no longer a valid position.
  */
 
+import { isClosed } from '../../base/errors.ts'
 import type { Offset } from '../../base/ids.ts'
 import { isGivenUp, type PartitionId } from '../../chain/segment.ts'
 import type { Node } from '../../node/node.ts'
 import { restoredEnd } from '../../objects/restore.ts'
 import type { History, Topic } from '../api/storage.ts'
-import { isClosed } from './lifetime.ts'
 import type { Tiering } from './tiering.ts'
 
 export interface HistoryDeps {

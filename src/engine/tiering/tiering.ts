@@ -7,6 +7,7 @@
  */
 
 import type { TidelogError } from '../../base/errors.ts'
+import { isClosed } from '../../base/errors.ts'
 import type { Offset, SegmentId } from '../../base/ids.ts'
 import { InvariantViolation } from '../../base/invariant.ts'
 import { isDiskless, type PartitionId, type UploadedRange, writtenAs } from '../../chain/segment.ts'
@@ -27,7 +28,7 @@ import type { Sweeping } from '../api/services.ts'
 import { ObjectCleaner } from './cleaner.ts'
 import type { TieringDeps, TieringTask } from './deps.ts'
 import { TieringDisablement } from './disablement.ts'
-import { isClosed, ServiceLifetime } from './lifetime.ts'
+import { ServiceLifetime } from './lifetime.ts'
 import { LocalRetention } from './local-retention.ts'
 import { MetadataSnapshots, type MetadataSnapshotsDeps } from './metadata-snapshots.ts'
 import { MissingObjectDetector } from './missing-objects.ts'

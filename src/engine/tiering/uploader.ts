@@ -11,7 +11,7 @@
  */
 
 import { BufferPool } from '../../base/buffer-pool.ts'
-import { TidelogError } from '../../base/errors.ts'
+import { isClosed, TidelogError } from '../../base/errors.ts'
 import type { Offset, SegmentId } from '../../base/ids.ts'
 import { InvariantViolation } from '../../base/invariant.ts'
 import { withinBudget } from '../../base/memory-budget.ts'
@@ -19,7 +19,6 @@ import { isDiskless, type PartitionId, type Segment, type UploadedRange, uploade
 import type { ObjectPart } from '../../objects/object-format.ts'
 import type { UploadReport } from '../api/services.ts'
 import { proposeOrNull, type TieringDeps, type TieringTask } from './deps.ts'
-import { isClosed } from './lifetime.ts'
 import { ObjectUploader } from './object-uploader.ts'
 import { dueUploads, mayUpload, type Upload } from './upload-queue.ts'
 import { ordersMax } from './upload-shares.ts'
