@@ -10,6 +10,8 @@ export class TokenBucket implements Meter {
   /** The token balance at time `#thenMs`. It may be negative, and never counts for more than the bucket's capacity. */
   #tokens = Number.POSITIVE_INFINITY
   #thenMs = 0
+  /** By this time any overdraft is repaid and the bucket is full. */
+  #fullAtMs = 0
 
   constructor({ samples, sampleMs }: MeterSettings) {
     this.#savingMs = samples * sampleMs
@@ -18,6 +20,7 @@ export class TokenBucket implements Meter {
   note(amount: number, nowMs: number, perSecond: number): void {
     this.#tokens = this.#tokensAt(nowMs, perSecond) - amount
     this.#thenMs = nowMs
+    this.#fullAtMs = nowMs + this.excessMs(perSecond, nowMs) + this.#savingMs
   }
 
   excessMs(perSecond: number, nowMs: number): number {
@@ -25,7 +28,7 @@ export class TokenBucket implements Meter {
   }
 
   isIdle(nowMs: number): boolean {
-    return nowMs - this.#thenMs >= this.#savingMs && this.#tokens >= 0
+    return nowMs >= this.#fullAtMs
   }
 
   #tokensAt(nowMs: number, perSecond: number): number {
