@@ -9,7 +9,8 @@ const lasting = { fromMs: Date.UTC(2026, 0, 1), toMs: Date.UTC(2060, 0, 1) }
 describe('a certificate', () => {
   const made = issueAuthority({ name: 'ours', ...lasting })
   const authority = new X509Certificate(made.certificate)
-  const wish = { name: 'a.example', hosts: ['a.example', '192.0.2.1', '2001:db8::7'], ...lasting }
+  const addresses = ['192.0.2.1', '2001:db8::7', '::ffff:192.0.2.9']
+  const wish = { name: 'a.example', hosts: ['a.example', ...addresses], ...lasting }
   const node = issue(wish, { name: 'ours', key: createPrivateKey(made.key) })
   const certificate = new X509Certificate(node.certificate)
 
@@ -25,7 +26,7 @@ describe('a certificate', () => {
     assert.equal(certificate.subject, 'CN=a.example')
     assert.equal(certificate.checkHost('a.example'), 'a.example')
     assert.equal(certificate.checkHost('b.example'), undefined)
-    for (const address of ['192.0.2.1', '2001:db8::7']) assert.equal(certificate.checkIP(address), address)
+    for (const address of addresses) assert.equal(certificate.checkIP(address), address)
     assert.deepEqual(
       [Date.parse(certificate.validFrom), Date.parse(certificate.validTo)],
       [lasting.fromMs, lasting.toMs],

@@ -119,7 +119,9 @@ function hostName(host: string): Buffer {
 
 function addressBytes(address: string): Buffer {
   if (isIPv4(address)) return Buffer.from(address.split('.').map(Number))
-  const [head = [], tail = []] = address.split('::').map(part => part.split(':').filter(Boolean))
+  // A URL spells a dotted IPv4 tail in hexadecimal groups. It takes no zone, and neither does a certificate.
+  const groups = new URL(`http://[${address.split('%')[0]}]`).hostname.slice(1, -1)
+  const [head = [], tail = []] = groups.split('::').map(part => part.split(':').filter(Boolean))
   const zeros = Array.from({ length: 8 - head.length - tail.length }, () => '0')
   return Buffer.from([...head, ...zeros, ...tail].map(part => part.padStart(4, '0')).join(''), 'hex')
 }
