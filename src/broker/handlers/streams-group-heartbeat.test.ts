@@ -240,6 +240,21 @@ test('what Kafka 4.3 refuses is refused, and changes nothing', async () => {
   assert.deepEqual(statusesIn(await send(broker, joining)), ['STALE_TOPOLOGY'])
 })
 
+test('another topology is accepted once the group is deleted, as the refusal advises', async () => {
+  const broker = await scene()
+  const a = new Member(broker, 'a')
+  await settled(a)
+  assert.deepEqual(await commit(broker, [7], a.committer), ['NONE'])
+  await a.beat({ memberEpoch: -1 })
+  const changed = { ...joining, topology: topology(subtopology('0', { sourceTopics: ['t'] })) }
+  assert.match(
+    (await send(broker, changed)).errorMessage ?? '',
+    /delete the group, which deletes its committed offsets/,
+  )
+  await answerTo(broker, broker.ask(apis.deleteGroups, 2, { groupsNames: ['g'] }))
+  assert.deepEqual([errorIn(await send(broker, changed)), await committed(broker)], ['NONE', []])
+})
+
 test('a member needs DESCRIBE on its topics, and CREATE on the internal ones that are missing', async () => {
   const denied = new Set(['DESCRIBE g-counts-changelog'])
   const access: Access = {

@@ -81,7 +81,7 @@ function topologyRefusal({ protocol }: StreamsGroup, { topology }: StreamsGroupH
   // A member with an older topology epoch may stay in the group. Every response to it has the status STALE_TOPOLOGY.
   if (stored === null || topology.epoch < stored.epoch || isSameTopology(topology, stored)) return null
   const message =
-    'The topology differs from that of the group, and a streams group cannot change its topology. Use another application.id, or delete the group.'
+    'The topology differs from that of the group, and a streams group cannot change its topology. Use another application.id, or delete the group, which deletes its committed offsets.'
   return refusal('INVALID_REQUEST', message)
 }
 
