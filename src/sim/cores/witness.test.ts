@@ -3,7 +3,7 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import type { Batch } from '../../chain/messages.ts'
 import type { SimNode } from './node.ts'
-import { ClusterRun } from './run.ts'
+import { ClusterRun, runCluster } from './run.ts'
 import { clusterScenarios } from './scenarios/index.ts'
 
 /** A cluster in the middle of its work. */
@@ -66,4 +66,10 @@ test('a message says more than the disk has', () => {
     isGranted: true,
   })
   assert.deepEqual(kinds(), ['told before durable', 'told before durable'])
+})
+
+test('acks=1 records that a cut-off writer takes after the seal, within its lease, may be lost', () => {
+  const scenario = clusterScenarios.find(({ name }) => name === 'zombie-with-one-replica')
+  assert.ok(scenario !== undefined)
+  assert.deepEqual(runCluster({ seed: 1798500502, scenario }).anomalies, [])
 })

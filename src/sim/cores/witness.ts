@@ -542,6 +542,12 @@ export class Witness {
     if (image === undefined || image.isCache) return
     const key = partitionKey(image.partition)
     if (batch.end > (this.#written.get(key) ?? 0)) this.#written.set(key, batch.end)
+    // A cut-off writer acknowledges acks=1 until it learns of the seal or its lease ends; see 'lease ignored'.
+    const partition = this.#partition(key)
+    const sealedEnd = this.#record(key, segment)?.end ?? null
+    if (partition === null || sealedEnd === null || batch.base < sealedEnd) return
+    const { leaderEpoch } = partition
+    this.onDropped({ index: image.partition.index, from: batch.base, to: batch.end, leaderEpoch })
   }
 
   // ── helpers
