@@ -113,6 +113,8 @@ export const rejoins = 13
  * lowers that topic's replication factor.
  */
 export const shrinking = 13
+/** The feature level for what queues store and send beyond the release that introduced them. */
+export const jobs = 13
 export const offsetsTopicName = '__consumer_offsets'
 /** No transaction can begin before this topic exists. */
 export const transactionTopicName = '__transaction_state'

@@ -54,13 +54,24 @@ export interface GroupConfigStoreDeps {
   readonly catchUp: () => Promise<boolean>
 }
 
+/** Something that needs a feature level. `name` is in the plural, and begins the message of a refusal. */
+export interface Feature {
+  readonly level: number
+  readonly name: string
+}
+
+const newGroups: Feature = {
+  level: queues,
+  name: 'Queues, group configs and the consumer, share and streams group protocols',
+}
+
 const nothingStored = new StoredGroupConfigs(() => {})
 
 export class GroupConfigStore {
   readonly #deps: GroupConfigStoreDeps
   readonly #listeners = new Set<() => void>()
   #followed = { stored: nothingStored, changes: 0 }
-  #raising: Promise<LevelRefusal | null> | null = null
+  readonly #raising = new Map<Feature, Promise<LevelRefusal | null>>()
 
   constructor(deps: GroupConfigStoreDeps) {
     this.#deps = deps
@@ -94,20 +105,28 @@ export class GroupConfigStore {
    * Whether the cluster has the feature level that consumer, share and streams groups need. The level is never lowered.
    */
   get hasLevel(): boolean {
-    return (this.#deps.metadata()?.featureLevel ?? 0) >= queues
+    return this.has(newGroups)
+  }
+
+  has({ level }: Feature): boolean {
+    return (this.#deps.metadata()?.featureLevel ?? 0) >= level
+  }
+
+  /** Whether every registered node runs a release with the feature, even if the cluster has not raised its level. */
+  isSupported(feature: Feature): boolean {
+    return this.#deps.metadata() !== null && this.#whyOutdated(feature) === null
   }
 
   /**
    * Must be awaited before a consumer, share or streams group stores anything, because earlier releases would drop such
    * records. Raises the feature level if all nodes support it, which prevents a downgrade. Returns null once the
-   * cluster is at that level.
+   * cluster is at that level. Another `feature` must be a constant, so that concurrent calls share one proposal.
    */
-  async requireLevel(): Promise<LevelRefusal | null> {
-    if (this.hasLevel) return null
-    this.#raising ??= this.#raiseLevel().finally(() => {
-      this.#raising = null
-    })
-    return this.#raising
+  async requireLevel(feature = newGroups): Promise<LevelRefusal | null> {
+    if (this.has(feature)) return null
+    const raising = this.#raising.get(feature) ?? this.#raiseLevel(feature).finally(() => this.#raising.delete(feature))
+    this.#raising.set(feature, raising)
+    return raising
   }
 
   /**
@@ -151,25 +170,25 @@ export class GroupConfigStore {
     return this.#deps.metadata()?.groupConfigs ?? nothingStored
   }
 
-  async #raiseLevel(): Promise<LevelRefusal | null> {
+  async #raiseLevel(feature: Feature): Promise<LevelRefusal | null> {
     // Catch up with the cluster metadata first, because the last outdated node may just have been upgraded. Checking
     // the nodes' releases before proposing the new level also keeps retrying clients from filling the metadata log.
     if (this.#deps.metadata() === null || !(await this.#deps.catchUp())) return noController
-    if (this.hasLevel) return null
-    const outdated = this.#whyOutdated()
+    if (this.has(feature)) return null
+    const outdated = this.#whyOutdated(feature)
     if (outdated !== null) return outdated
-    await this.#decide({ do: 'setFeatureLevel', level: queues })
-    return this.hasLevel ? null : (this.#whyOutdated() ?? noController)
+    await this.#decide({ do: 'setFeatureLevel', level: feature.level })
+    return this.has(feature) ? null : (this.#whyOutdated(feature) ?? noController)
   }
 
-  #whyOutdated(): LevelRefusal | null {
+  #whyOutdated({ level, name } = newGroups): LevelRefusal | null {
     const metadata = this.#deps.metadata()
-    const outdated = metadata === null ? [] : outdatedNodes(metadata, queues)
+    const outdated = metadata === null ? [] : outdatedNodes(metadata, level)
     if (outdated.length === 0) return null
     const nodes = outdated.length === 1 ? `node ${outdated[0]} runs` : `nodes ${outdated.join(', ')} run`
     return {
       error: 'UNSUPPORTED_VERSION',
-      message: `Queues, group configs and the consumer, share and streams group protocols are not available while ${nodes} an earlier release of tidelog. Finish the upgrade of all nodes first.`,
+      message: `${name} are not available while ${nodes} an earlier release of tidelog. Finish the upgrade of all nodes first.`,
     }
   }
 
