@@ -29,6 +29,7 @@ spec:
     - { name: kafka, port: 9092 }
     # Only for kubectl port-forward: the pods listen for it on loopback.
     - { name: forwarded, port: 9094 }
+    # A console login holds at every pod, so this port needs no session affinity.
     - { name: http, port: 8080 }
 ---
 # Gives each pod a DNS name. Nodes must find each other before they are ready.

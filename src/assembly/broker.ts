@@ -44,6 +44,7 @@ import type { Handler } from '../broker/request/handler.ts'
 import type { Intercept } from '../broker/request/intercept.ts'
 import { ReadReplicaSelector } from '../broker/request/nearest-replica.ts'
 import { TopicCreator } from '../broker/request/topic-creation.ts'
+import { ConsoleSessions } from '../broker/sessions/console-sessions.ts'
 import { CoordinatorCursorServer } from '../broker/text/cursor-server.ts'
 import type { CursorGateway } from '../broker/text/partition-cursor.ts'
 import type { BrokerConfigs } from '../config/configs.ts'
@@ -203,6 +204,15 @@ export function assembleBroker(given: BrokerOptions): Broker {
     ...deps,
     onFault: error => deps.onFault(error, 'activity'),
   })
+  const sessions = new ConsoleSessions({
+    storage,
+    clock,
+    random,
+    connected: () => activity.peers(),
+    askNode: async (nodeId, api, body, waitMs) => forwarder?.askNode(nodeId, api, body, waitMs) ?? null,
+    reauthMs: configs.settings.sessionMsMax,
+    onFault: error => deps.onFault(error, 'sessions'),
+  })
   const forTools = [
     giveUpHandler,
     changeNodeHandler,
@@ -226,6 +236,7 @@ export function assembleBroker(given: BrokerOptions): Broker {
     uploadOrderHandler(() => storage.tiering?.uploader),
     nodeHealthHandler(storage),
     ...activity.peerHandlers,
+    sessions.peerHandler,
     factsHandler(storage, recordTimes),
     nearOffsetHandler(storage),
     viewGroupHandler(new BrokerOverview(deps, recordTimes, peerConnection.principal)),
@@ -238,6 +249,7 @@ export function assembleBroker(given: BrokerOptions): Broker {
     relay,
     queues,
     activity,
+    sessions,
     quotas,
     accessFrom,
     recordTimes,

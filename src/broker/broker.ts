@@ -33,6 +33,7 @@ import type { Handler, HandlerResponse } from './request/handler.ts'
 import type { Intercept, Verdict } from './request/intercept.ts'
 import { RequestStats } from './request/request-stats.ts'
 import { unservedApi, unservedVersion } from './request/unserved.ts'
+import type { ConsoleSessions } from './sessions/console-sessions.ts'
 import type { CoordinatorCursorServer } from './text/cursor-server.ts'
 
 /**
@@ -70,6 +71,7 @@ export interface BrokerDeps {
   readonly relay: ClientRequestRelay | null
   readonly queues: QueueSubsystem
   readonly activity: ClusterMetricsCollector
+  readonly sessions: ConsoleSessions
   readonly quotas: ClientQuotas
   readonly accessFrom: (clientHost: string, alias?: string) => Access
   readonly recordTimes: RecordTimestampCache
@@ -98,6 +100,7 @@ export class Broker implements AsyncDisposable {
   readonly relay: ClientRequestRelay | null
   readonly queues: QueueSubsystem
   readonly activity: ClusterMetricsCollector
+  readonly sessions: ConsoleSessions
   readonly #deps: BrokerDeps
   readonly #handlerDeps: BrokerDeps['deps']
   readonly #quotas: ClientQuotas
@@ -110,6 +113,7 @@ export class Broker implements AsyncDisposable {
     this.relay = deps.relay
     this.queues = deps.queues
     this.activity = deps.activity
+    this.sessions = deps.sessions
   }
 
   /**
@@ -186,6 +190,7 @@ export class Broker implements AsyncDisposable {
    */
   async close(): Promise<void> {
     this.activity.stop()
+    this.sessions.close()
     await this.handOver()
     await this.queues.close()
     await this.relay?.close()

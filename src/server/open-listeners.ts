@@ -5,12 +5,10 @@
 import { asError } from '../base/errors.ts'
 import { isFatal } from '../engine/api/faults.ts'
 import { nodeClock } from '../platform/clock.ts'
-import { nodeRandom } from '../platform/random.ts'
 import { type Address, addressText } from '../platform/sockets/address.ts'
 import { isAddressInUse } from '../platform/sockets/bind.ts'
 import { version } from '../platform/version.ts'
 import type { Authenticator } from '../security/authentication.ts'
-import { ConsoleSessions } from './auth/sessions.ts'
 import type { EngineAndBroker } from './backend.ts'
 import { HttpAuthenticator } from './http/authenticator.ts'
 import { consolePages } from './http/console/pages.ts'
@@ -246,11 +244,8 @@ function serveRoutes(
     authenticator,
     tls: settings.tls,
     users: () => backend.engine.security.state.users,
-    sessions: new ConsoleSessions({
-      clock: nodeClock,
-      random: nodeRandom,
-      reauthMs: settings.broker.settings.sessionMsMax,
-    }),
+    sessions: () => backend.broker.sessions,
+    catchUp: () => backend.engine.catchUp(),
   })
   const waits = new LongPolls()
   const writes = new HttpWriteService({

@@ -25,11 +25,15 @@ const portOf = ({ http }: Pick<EmbeddedBroker, 'http'>) => Number(http?.split(':
 const infoOf = async (api: Api) => (await api<SessionInfo>('GET', '/api/v1/session')).body
 const allowed = { allowed: true, reason: null }
 
-async function logIn(port: number, credentials: Record<string, string>): Promise<Api> {
+/** Logs in, and returns the session's header. */
+async function sessionAt(port: number, credentials: Record<string, string>): Promise<{ authorization: string }> {
   const { status, body } = await apiAt(port, credentials)<NewSession>('POST', '/api/v1/session', {})
   assert.equal(status, 200)
-  return apiAt(port, { authorization: `Session ${body.session}` })
+  return { authorization: `Session ${body.session}` }
 }
+
+const logIn = async (port: number, credentials: Record<string, string>) =>
+  apiAt(port, await sessionAt(port, credentials))
 
 async function outcome(answer: ReturnType<Api>): Promise<unknown> {
   const { status, body } = await answer
@@ -70,15 +74,58 @@ describe('a session', () => {
     }
   })
 
-  it('is valid at one node, and ends there when another node changes the password or deletes the user', async () => {
+  it('holds at every node, through a restart of each, until a logout at any of them', async () => {
+    await using cluster = await startCluster({ http: true, users })
+    const at = (id: number, headers: Record<string, string>) => apiAt(portOf(cluster.broker(id)), headers)
+    const everywhere = (session: Record<string, string>) => Promise.all([1, 2, 3].map(id => listing(at(id, session))))
+    const [ada, other] = [
+      await sessionAt(portOf(cluster.broker(1)), asAda),
+      await sessionAt(portOf(cluster.broker(2)), asAda),
+    ]
+    assert.deepEqual(await everywhere(ada), ['OK', 'OK', 'OK'])
+    for (const id of [1, 2, 3]) {
+      await cluster.kill(id)
+      assert.equal(await listing(at((id % 3) + 1, ada)), 'OK')
+      await cluster.restart(id)
+      assert.deepEqual(await everywhere(ada), ['OK', 'OK', 'OK'])
+    }
+    assert.equal(await outcome(at(3, ada)('DELETE', '/api/v1/session')), 'OK')
+    assert.deepEqual(await everywhere(ada), ['LOGIN_REQUIRED', 'LOGIN_REQUIRED', 'LOGIN_REQUIRED'])
+    assert.deepEqual(await everywhere(other), ['OK', 'OK', 'OK'])
+  })
+
+  it('begins and ends on both sides of a network partition, and the other side follows when it heals', async () => {
+    await using cluster = await startCluster({ http: true, users })
+    const [one, three] = [portOf(cluster.broker(1)), portOf(cluster.broker(3))]
+    const [first, second] = [await sessionAt(three, asAda), await sessionAt(one, asAda)]
+    cluster.partition([1, 2], [3])
+    assert.equal(await outcome(apiAt(one, first)('DELETE', '/api/v1/session')), 'OK')
+    const unconfirmed = await apiAt(three, second)('DELETE', '/api/v1/session')
+    assert.match(`${unconfirmed.status} ${unconfirmed.text}`, /^503 .*ended at this node.*log out at another node/)
+    const third = await sessionAt(three, asAda)
+    assert.equal((await infoOf(apiAt(three, third))).user, 'ada')
+    cluster.heal()
+    const seen = async () => [
+      await listing(apiAt(three, first)),
+      await listing(apiAt(one, second)),
+      await listing(apiAt(one, third)),
+    ]
+    await eventually(
+      slowestMsMax,
+      'the exchange',
+      async () => String(await seen()) === 'LOGIN_REQUIRED,LOGIN_REQUIRED,OK',
+    )
+  })
+
+  it('ends when another node changes the password or deletes the user', async () => {
     await using cluster = await startCluster({ brokers: 2, http: true, users })
     const [one, two] = [portOf(cluster.broker(1)), portOf(cluster.broker(2))]
     const admin = await logIn(one, asAdmin)
-    const { session } = (await apiAt(two, asAda)<NewSession>('POST', '/api/v1/session', {})).body
-    const ada = apiAt(two, { authorization: `Session ${session}` })
-    assert.equal(await listing(apiAt(one, { authorization: `Session ${session}` })), 'LOGIN_REQUIRED')
-    assert.equal(await listing(ada), 'OK')
+    const session = await sessionAt(two, asAda)
+    const ada = apiAt(two, session)
+    assert.deepEqual([await listing(apiAt(one, session)), await listing(ada)], ['OK', 'OK'])
     assert.equal(await outcome(admin('PUT', '/api/v1/users/ada/password', { password: 'new' })), 'OK')
+    assert.equal(await listing(apiAt(one, session)), 'LOGIN_REQUIRED')
     await eventually(slowestMsMax, 'the end of the session', async () => (await listing(ada)) === 'LOGIN_REQUIRED')
 
     const again = await logIn(two, basic('ada', 'new'))

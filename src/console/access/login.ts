@@ -1,4 +1,4 @@
-/** Starts and ends the browser's session on this node. */
+/** Starts and ends the browser's session. */
 import type { NewSession, SessionInfo } from '../../server/http/access/types.ts'
 import { get, post, refresh } from '../core/api.ts'
 import { sessionToken, setSession, setSessionToken } from '../core/session.ts'

@@ -60,6 +60,7 @@ export const peerKeys = {
   nodeFacts: 20_123,
   nodeEvents: 20_124,
   storeUse: 20_125,
+  exchangeSessions: 20_126,
   transactionFates: 20_150,
 } as const
 

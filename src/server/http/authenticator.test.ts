@@ -1,23 +1,27 @@
 import assert from 'node:assert/strict'
 import type { IncomingMessage } from 'node:http'
 import { it } from 'node:test'
+import type { NodeId } from '../../base/ids.ts'
+import { ConsoleSessions } from '../../broker/sessions/console-sessions.ts'
 import { nodeClock } from '../../platform/clock.ts'
 import { nodeRandom } from '../../platform/random.ts'
 import { keysOf } from '../../security/scram.ts'
 import { UserAuthenticator, type UserCredentials } from '../../security/users.ts'
-import { ConsoleSessions } from '../auth/sessions.ts'
 import { HttpAuthenticator } from './authenticator.ts'
 
 async function withPassword(password: string): Promise<{ credentials: UserCredentials }> {
   return { credentials: Object.fromEntries((await keysOf(password, nodeRandom)).map(keys => [keys.mechanism, keys])) }
 }
 
-async function open() {
+async function open(catchUp = async () => true) {
   const known = new Map([['ada', await withPassword('old')]])
   const parts = { users: () => known, clock: nodeClock, random: nodeRandom }
   const authenticator = new UserAuthenticator({ ...parts, failureDelayMs: 0 })
-  const sessions = new ConsoleSessions({ ...parts, reauthMs: 0 })
-  return { known, callers: new HttpAuthenticator({ authenticator, tls: null, users: parts.users, sessions }) }
+  const storage = { nodeId: 1 as NodeId, isCutOff: false, nodes: () => [] }
+  const alone = { storage, connected: () => [], askNode: async () => null, onFault: assert.ifError }
+  const own = new ConsoleSessions({ ...parts, ...alone, reauthMs: 0 })
+  const sessions = () => own
+  return { known, callers: new HttpAuthenticator({ authenticator, tls: null, users: parts.users, sessions, catchUp }) }
 }
 
 const request = (authorization?: string, remoteAddress = '127.0.0.1') =>
@@ -42,8 +46,33 @@ it('keeps no login whose password was changed while it was checked', async () =>
 
 it('keeps a session when the metadata is loaded again, and refuses it for a WebSocket', async () => {
   const { known, callers } = await open()
-  const { secret } = callers.sessions.begin((await callers.of(request(password))).proof!)
+  const { secret } = await callers.sessions().begin((await callers.of(request(password))).proof!)
   known.set('ada', { credentials: { ...known.get('ada')?.credentials } })
   assert.equal((await callers.of(request(`Session ${secret}`))).principal, 'User:ada')
   await assert.rejects(callers.visitor(request(`Session ${secret}`)), /unsupported scheme/)
+})
+
+it('catches up with the metadata before it ends a session for its password', async () => {
+  const behind = await withPassword('older')
+  let onCatchUp = () => false
+  const { known, callers } = await open(async () => onCatchUp())
+  const current = known.get('ada')!
+  const { secret } = await callers.sessions().begin((await callers.of(request(password))).proof!)
+  const authenticationOf = async () => (await callers.identify(request(`Session ${secret}`))).authentication
+  known.set('ada', behind)
+  assert.equal(await authenticationOf(), 'required')
+  onCatchUp = () => known.set('ada', current).size > 0
+  assert.equal(await authenticationOf(), 'session')
+  known.set('ada', behind)
+  onCatchUp = () => true
+  assert.equal(await authenticationOf(), 'required')
+  known.set('ada', current)
+  assert.equal(await authenticationOf(), 'required', 'the old password does not bring the session back')
+})
+
+it("refuses a token's session at a node that accepts no tokens", async () => {
+  const { callers } = await open()
+  const login = { principal: 'User:ada', mechanism: 'OAUTHBEARER', expiresAtMs: null } as const
+  const { secret } = await callers.sessions().begin({ login, keysHash: null })
+  await assert.rejects(callers.of(request(`Session ${secret}`)), /has ended/)
 })

@@ -6,12 +6,12 @@
 import type { IncomingMessage } from 'node:http'
 import type { Socket } from 'node:net'
 import type { TLSSocket } from 'node:tls'
+import type { ConsoleSessions } from '../../broker/sessions/console-sessions.ts'
 import { AuthenticationBusy, AuthenticationFailed, type Authenticator } from '../../security/authentication.ts'
 import { anonymous, userOf } from '../../security/principal.ts'
-import { scramMechanisms } from '../../security/scram.ts'
+import { keysHashOf, type Proof, type Session } from '../../security/sessions.ts'
 import type { Users } from '../../security/users.ts'
 import { asUser, type ClientContext, clientContextOn, mustAuthenticate } from '../auth/caller.ts'
-import type { ConsoleSessions, Proof, Session } from '../auth/sessions.ts'
 import type { TlsSettings } from '../settings/tls-settings.ts'
 import { type CertificateVerdict, judgeCertificate, withoutCertificate } from '../tls/client-certificate.ts'
 import { HttpProblem, type Problem, problem } from './problem.ts'
@@ -43,17 +43,21 @@ export interface CallerDeps {
   readonly authenticator: Authenticator
   readonly tls: TlsSettings | null
   readonly users: () => Users
-  readonly sessions: ConsoleSessions
+  readonly sessions: () => ConsoleSessions
+  /** Brings `users` up to date. Returns false if that is not possible now. */
+  readonly catchUp: () => Promise<boolean>
 }
 
 export class HttpAuthenticator {
-  readonly sessions: ConsoleSessions
+  readonly sessions: () => ConsoleSessions
+  readonly #catchUp: () => Promise<boolean>
   readonly #users: () => Users
   readonly #authenticator: Authenticator
   readonly #tls: TlsSettings | null
 
-  constructor({ authenticator, tls, users, sessions }: CallerDeps) {
+  constructor({ authenticator, tls, users, sessions, catchUp }: CallerDeps) {
     this.sessions = sessions
+    this.#catchUp = catchUp
     this.#users = users
     this.#authenticator = authenticator
     this.#tls = tls
@@ -101,11 +105,9 @@ export class HttpAuthenticator {
     const secret = sessionSecretOf(request)
     if (secret === undefined || !this.areKnown) return this.visitor(request)
     const visitor = this.#beforeLogin(request)
-    const session = this.sessions.find(secret)
-    if (session !== null && this.#holds(session)) {
+    const session = await this.#sessionOf(secret)
+    if (session !== null)
       return { ...asUser(visitor, session.login), authentication: 'session', proof: session, session }
-    }
-    if (session !== null) this.sessions.end(session.id)
     // When a session ends, the client must not silently fall back to its certificate's principal.
     return { ...visitor, authentication: 'required', proof: null, session: null }
   }
@@ -117,9 +119,9 @@ export class HttpAuthenticator {
   confirm(caller: HttpCaller): void {
     const { proof, session } = caller
     const isValid = this.isValid(caller)
-    if (!isValid && session === null && proof?.credentials === null)
+    if (!isValid && session === null && proof?.keysHash === null)
       throw loginRequired('the token is no longer valid', tokenHint)
-    if (!isValid || (session !== null && this.sessions.use(session.id) === null)) throw sessionEnded()
+    if (!isValid || (session !== null && this.sessions().use(session.id) === null)) throw sessionEnded()
   }
 
   /** Whether the client's credentials are still valid. */
@@ -129,20 +131,32 @@ export class HttpAuthenticator {
 
   /** The authentication methods that are available on this client's connection. */
   methodsFor({ place }: ClientContext): ('password' | 'token')[] {
-    const takesTokens = this.#authenticator.mechanisms?.includes('OAUTHBEARER') === true
     const takesPasswords = place.isPrivate && this.#users().size > 0
-    return [...(takesPasswords ? (['password'] as const) : []), ...(takesTokens ? (['token'] as const) : [])]
+    return [...(takesPasswords ? (['password'] as const) : []), ...(this.#takesTokens ? (['token'] as const) : [])]
+  }
+
+  get #takesTokens(): boolean {
+    return this.#authenticator.mechanisms?.includes('OAUTHBEARER') === true
+  }
+
+  /** Returns null if the session has ended, or began with a token and this node accepts none. */
+  async #sessionOf(secret: string): Promise<Session | null> {
+    const session = await this.sessions().find(secret)
+    if (session === 'unknown')
+      throw new HttpProblem('UNAVAILABLE', 'the nodes that know the session do not respond', 'try again in a moment')
+    if (session === null || this.#holds(session)) return session
+    // The session may have begun at a node whose metadata is ahead, with a password that this node does not know yet.
+    if (session.keysHash === null || !(await this.#catchUp())) return null
+    if (this.#holds(session)) return session
+    await this.sessions().end(session)
+    return null
   }
 
   /** Whether the token is still valid, or the user still has the same password. */
-  #holds({ login, credentials }: Proof): boolean {
+  #holds({ login, keysHash }: Proof): boolean {
     if (!this.#authenticator.isStillValid(login)) return false
-    if (credentials === null) return true
-    const current = this.#users().get(userOf(login.principal) ?? '')?.credentials
-    return scramMechanisms.every(mechanism => {
-      const [then, now] = [credentials[mechanism], current?.[mechanism]]
-      return then === undefined || now === undefined ? then === now : then.storedKey.equals(now.storedKey)
-    })
+    if (keysHash === null) return this.#takesTokens
+    return keysHash === keysHashOf(this.#users().get(userOf(login.principal) ?? '')?.credentials)
   }
 
   /**
@@ -184,14 +198,14 @@ export class HttpAuthenticator {
   async #logIn(authorization: string, { place }: ClientContext): Promise<Proof> {
     const [, scheme = '', value = ''] = /^(\w+) +(\S+) *$/.exec(authorization) ?? []
     if (scheme.toLowerCase() === 'bearer') {
-      return { login: await this.#authenticator.byToken(value, place), credentials: null }
+      return { login: await this.#authenticator.byToken(value, place), keysHash: null }
     }
     const [, user, password] = /^([^:]+):(.+)$/s.exec(Buffer.from(value, 'base64').toString('utf8')) ?? []
     if (scheme.toLowerCase() === 'basic' && user !== undefined && password !== undefined) {
       // Read the stored credentials before the password check. If the password changes during the check, a session that
       // the old password starts is then already invalid.
-      const credentials = this.#users().get(user)?.credentials ?? {}
-      return { login: await this.#authenticator.byPassword(user, password, place), credentials }
+      const keysHash = keysHashOf(this.#users().get(user)?.credentials)
+      return { login: await this.#authenticator.byPassword(user, password, place), keysHash }
     }
     throw loginRequired('the Authorization header has an unsupported scheme', 'send Basic or Bearer')
   }

@@ -2,7 +2,7 @@
 import type { Schema } from '../../base/json-schema.ts'
 import type { AccessRule, OpenRule } from '../../broker/access/api-permissions.ts'
 import type { Gateway, SharedQuota } from '../../broker/gateway/gateway.ts'
-import type { ConsoleSessions } from '../auth/sessions.ts'
+import type { ConsoleSessions } from '../../broker/sessions/console-sessions.ts'
 import type { HttpCaller } from './authenticator.ts'
 import type { Query } from './paging.ts'
 import type { CallerView } from './subject.ts'

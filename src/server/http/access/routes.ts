@@ -52,7 +52,7 @@ export const accessRoutes: Routes = {
   'POST /api/v1/session': {
     id: 'logIn',
     summary: 'Begin a session',
-    description: 'The password or token is in the Authorization header. The session is valid at this node only.',
+    description: 'The password or token is in the Authorization header. The session is valid at every node.',
     body: empty,
     response: schemas.newSession,
     action: 'log in',

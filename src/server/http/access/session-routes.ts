@@ -34,14 +34,17 @@ export async function logIn({ caller, sessions, body }: WriteCall): Promise<Repl
     const hint = 'send a password or a token in the Authorization header; a node without users needs no session'
     throw new HttpProblem('BAD_REQUEST', 'the request has no credentials to begin a session with', hint)
   }
-  const { secret, session } = sessions.begin(caller.proof)
-  return { status: 200, body: { session: secret, expiresAtMs: session.expiresAtMs } satisfies NewSession }
+  const { secret, expiresAtMs } = await sessions.begin(caller.proof)
+  return { status: 200, body: { session: secret, expiresAtMs } satisfies NewSession }
 }
 
 export async function logOut({ caller, sessions }: WriteCall): Promise<Reply> {
   if (caller.session === null) {
     throw new HttpProblem('BAD_REQUEST', 'the request belongs to no session', 'send Authorization: Session …')
   }
-  sessions.end(caller.session.id)
+  if (!(await sessions.end(caller.session))) {
+    const message = 'the session has ended at this node, but no other node has confirmed that'
+    throw new HttpProblem('UNAVAILABLE', message, 'log out at another node too')
+  }
   return { status: 200, body: {} }
 }

@@ -35,7 +35,7 @@ export const sessionInfo = object({
 
 export type NewSession = TypeOf<typeof newSession>
 export const newSession = object({
-  session: string('A secret. Send it to this node as `Authorization: Session …`.'),
+  session: string('A secret. Send it to any node as `Authorization: Session …`.'),
   expiresAtMs: integer(),
 })
 

@@ -104,7 +104,7 @@ export class HttpWriteService implements Writes {
             name: params.name,
             params,
             caller,
-            sessions: callers.sessions,
+            sessions: callers.sessions(),
             seen: () => callerViewOf(subject, caller),
             body: body.parse(),
             bodyBytes: body.bytes,
