@@ -63,6 +63,8 @@ export class SharePartitionQueue {
   readonly #ready = new OffsetSet()
   /** Offsets that are ready to be written to the dead-letter topic, because their dead-letter mark is durable. */
   readonly #letters = new OffsetSet()
+  /** Offsets whose last failed delivery may have ended without an acknowledgement. */
+  readonly #unanswered = new OffsetSet()
   #keys: PerKeyOrdering | null = null
   /** The queue reads and delivers nothing until this version of its state is durable. */
   #requiredVersion = 0
@@ -126,7 +128,7 @@ export class SharePartitionQueue {
   get memoryBytes(): number {
     const sets = this.#ready.memoryBytes + this.#letters.memoryBytes + this.#unsorted.memoryBytes
     const parts = this.#state.memoryBytes + this.#locks.memoryBytes + this.#unwritten.memoryBytes
-    return sets + parts + (this.#keys?.memoryBytes ?? 0)
+    return sets + parts + this.#unanswered.memoryBytes + (this.#keys?.memoryBytes ?? 0)
   }
 
   get opensBatches(): boolean {
@@ -229,6 +231,7 @@ export class SharePartitionQueue {
     const keys = this.#keys as PerKeyOrdering
     keys.unread.delete(offset, offset + 1)
     if (typeof found.key === 'number') keys.append(offset, found.key)
+    this.#suspect(this.#state.details.runAt(offset, offset + 1))
     this.#offerIfFree({ from: offset, to: offset + 1 })
   }
 
@@ -270,6 +273,11 @@ export class SharePartitionQueue {
       }
     }
     return { acquired, count, alone: false }
+  }
+
+  /** Whether this delivery is of a record that may have crashed its earlier consumers, and so should run alone. */
+  isSuspect(offset: number, deliveryCount: number): boolean {
+    return deliveryCount > Math.min(2, this.#config.deliveryLimit - 1) && this.#unanswered.has(offset)
   }
 
   #lockRoom(): number {
@@ -325,6 +333,7 @@ export class SharePartitionQueue {
       return
     }
     this.#locks.delete(lock)
+    if (type === 'release') this.#unanswered.delete(lock.from, lock.to)
     if (type === 'accept' || type === 'gap') this.#finish(lock)
     else if (type === 'release') this.#fail(lock, delayMs ?? backoffMs(lock.deliveryCount, this.#config, this.#prng))
     else if (type === 'reject') this.#giveUp(lock, 'rejected')
@@ -450,9 +459,15 @@ export class SharePartitionQueue {
       const from = this.#unsorted.next(0)
       const run = this.#state.details.runAt(from, this.#unsorted.nextAbsent(from, from + pageSize))
       this.#unsorted.delete(from, run.to)
+      this.#suspect(run)
       this.#offerIfFree(run)
       left -= (run.to - from) >>> 6
     }
+  }
+
+  /** The stored state does not say why deliveries failed, so a loaded record's last attempt counts as a suspect. */
+  #suspect({ from, to, deliveryCount }: Range & Details): void {
+    if (deliveryCount >= Math.max(this.#config.deliveryLimit - 1, 1)) this.#unanswered.add(from, to)
   }
 
   #expire(): void {
@@ -476,6 +491,7 @@ export class SharePartitionQueue {
       const lock = this.#locks.first
       if (lock === undefined || lock.timeMs > nowMs) return
       this.#locks.delete(lock)
+      this.#unanswered.add(lock.from, lock.to)
       this.#fail(lock, lock.timeMs === abandonedMs ? 0 : backoffMs(lock.deliveryCount, this.#config, this.#prng))
       left -= (lock.to - lock.from) >>> 4
     }
@@ -595,6 +611,7 @@ export class SharePartitionQueue {
     this.#state.finish(from, to)
     this.#ready.delete(from, to)
     this.#letters.delete(from, to)
+    this.#unanswered.delete(from, to)
     this.#unwritten.note(from, to)
     if (total !== undefined) this.#count(total, to - from)
   }

@@ -87,6 +87,8 @@ export interface TakenRecord extends KafkaRecord {
   readonly partition: number
   /** 1 for the first delivery. */
   readonly deliveryCount: number
+  /** True if earlier deliveries ended without an acknowledgement, so that the job may be crashing its workers. */
+  readonly isSuspect: boolean
   readonly lockMs: number
   /**
    * Token for acknowledging this delivery, made of letters, digits and hyphens. Valid at any node and on any connection

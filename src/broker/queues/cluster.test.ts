@@ -190,3 +190,16 @@ for (let seed = 1; seed <= Number(process.env['QUEUE_SEEDS'] ?? 2); seed++) {
     assert.ok(accepted.size > 60)
   })
 }
+
+test('a job whose locks run out is a suspect from its third delivery on, and one that is released is not', async () => {
+  await using world = await QueueWorld.start({ nodes: 2, group: { 'share.record.lock.duration.ms': 100 } })
+  await world.add(['crashes', 'fails'])
+  const seen = []
+  for (let delivery = 1; delivery <= 3; delivery++) {
+    const records = await world.take({}, 2)
+    seen.push(records.map(({ isSuspect }) => isSuspect))
+    await world.acknowledge(records.slice(1), 'release')
+    await world.clock.run(200)
+  }
+  assert.deepEqual(seen.flat(), [false, false, false, false, true, false])
+})

@@ -19,6 +19,7 @@ import {
   nullableString,
   string,
   struct,
+  tagged,
   uuid,
 } from '../../wire/messages/schema.ts'
 import { WireReader } from '../../wire/reader.ts'
@@ -86,6 +87,7 @@ export const lockApi = peerApi(
               value: nullableBytes,
               /** All headers of the record, encoded by `packHeaders`. Null if it has none. */
               headers: nullableBytes,
+              isSuspect: tagged(0, 0, bool, false),
             }),
           ),
         }),

@@ -286,7 +286,8 @@ function decode(queue: QueueDriver, { taken, pieces }: Locked, records: TakenRec
       }
       const { offset, timestampMs, key, value, headers } = record
       const receipt = formatReceipt({ partition, offset, ownerEpoch, lockId })
-      records.push({ partition, offset, timestampMs, key, value, headers, deliveryCount, lockMs, receipt })
+      const isSuspect = queue.core.isSuspect(offset, deliveryCount)
+      records.push({ partition, offset, timestampMs, key, value, headers, deliveryCount, isSuspect, lockMs, receipt })
       bytes += batch.bytesIn(at, at + 1)
     }
   }
