@@ -8,6 +8,7 @@ import { type Access, allowAll } from '../broker/access/api-permissions.ts'
 import { ClientQuotas } from '../broker/access/client-quotas.ts'
 import { ClusterMetricsCollector } from '../broker/activity/activity.ts'
 import { Broker, type BrokerDeps, type RequestFacts } from '../broker/broker.ts'
+import { Deduplicator } from '../broker/dedup/deduplicator.ts'
 import { ClusterRouting } from '../broker/gateway/cluster-routing.ts'
 import { Gateway, type GatewayDeps } from '../broker/gateway/gateway.ts'
 import { factsHandler } from '../broker/gateway/leader-offsets.ts'
@@ -81,6 +82,8 @@ export interface BrokerOptions {
   readonly calls?: Calls | null
   /** Overrides the memory limit of queues, for tests. */
   readonly queueBytesMax?: number
+  /** Overrides how much a leader remembers of recent adds, for the simulator. */
+  readonly requestBytesMax?: number
   /** Overrides the coordinators' default limits, for the simulator. */
   readonly bounds?: Partial<CoordinatorBounds & TransactionBounds>
   /** Called for logging when a handler throws. The client gets UNKNOWN_SERVER_ERROR. */
@@ -158,6 +161,12 @@ export function assembleBroker(given: BrokerOptions): Broker {
     onFault: error => onFault(error, { api: 'queues', version: 0, clientId: null }),
     onFatal,
   })
+  const deduplicator = new Deduplicator({
+    ...options,
+    forwarder,
+    onFault: error => onFault(error, { api: 'add', version: 0, clientId: null }),
+    onFatal,
+  })
   const deps: BrokerDeps['deps'] = {
     relaying: relay,
     served,
@@ -181,6 +190,7 @@ export function assembleBroker(given: BrokerOptions): Broker {
     queues: queues.share,
     shareSessions: queues.shareSessions,
     nodeQueues: queues,
+    deduplicator,
     verifier,
     transactionalAppends: new TransactionalAppends({
       verifier,
@@ -227,6 +237,7 @@ export function assembleBroker(given: BrokerOptions): Broker {
     outcomesHandler(transactions),
     fatesHandler(transactions),
     ...queueHandlers(queues),
+    ...deduplicator.leader.handlers,
     ...queueStateHandlers(queueStore),
     ...(relay?.peerHandlers ?? []),
     ...(takes?.handlers ?? []),

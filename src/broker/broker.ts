@@ -193,6 +193,7 @@ export class Broker implements AsyncDisposable {
     this.sessions.close()
     await this.handOver()
     await this.queues.close()
+    this.#handlerDeps.deduplicator.close()
     await this.relay?.close()
     await this.#handlerDeps.cluster?.close()
     await this.#handOn()

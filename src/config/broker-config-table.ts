@@ -347,6 +347,13 @@ const otherConfigs = [
     doc: 'A node that receives over 1,500 records a second in overlapping requests syncs them at this interval, as long as that does not lower their rate. This saves CPU time, and delays an acknowledgement by at most the interval. With `0` the node never waits. An embedded broker never does.',
   },
   {
+    name: 'tidelog.ids.max',
+    type: 'int',
+    default: '1000000',
+    min: 0,
+    doc: 'The number of job ids that a node remembers for the partitions that it leads, at up to 52 bytes each. Jobs with further ids are refused.',
+  },
+  {
     name: 'tidelog.io.uring',
     type: 'string',
     default: 'auto',

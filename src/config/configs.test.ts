@@ -77,6 +77,7 @@ test("a topic without overrides has Kafka's defaults", () => {
     isCopyingOff: false,
     localRetentionMs: -2,
     localRetentionBytes: -2,
+    idWindowMs: 3_600_000,
     allowsDelays: false,
     acceptsDeadLetters: false,
   })

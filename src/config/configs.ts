@@ -53,6 +53,7 @@ export interface BrokerSettings {
   readonly asksForSlices: boolean
   readonly ioRing: 'auto' | 'on' | 'off'
   readonly fetchSessionsMax: number
+  readonly idsMax: number
   readonly retentionCheckIntervalMs: number
   readonly producerIdExpirationMs: number
   readonly leadersGoBack: boolean
@@ -266,6 +267,7 @@ export function topicSettings(broker: BrokerConfigs, overrides: ReadonlyMap<stri
     isCopyingOff: text('remote.log.copy.disable').toLowerCase() === 'true',
     localRetentionMs: number('local.retention.ms'),
     localRetentionBytes: number('local.retention.bytes'),
+    idWindowMs: number('tidelog.id.window.ms'),
     allowsDelays: text('tidelog.share.delay.enable').toLowerCase() === 'true',
     acceptsDeadLetters: text('errors.deadletterqueue.group.enable').toLowerCase() === 'true',
   }
@@ -367,6 +369,7 @@ function resolveBroker(given: ReadonlyMap<string, string>): BrokerConfigs {
       sumsByAddOn: flag('tidelog.checksums.add.on'),
       asksForSlices: flag('tidelog.time.slices'),
       ioRing: text('tidelog.io.uring') as BrokerSettings['ioRing'],
+      idsMax: number('tidelog.ids.max'),
       fetchSessionsMax: number('max.incremental.fetch.session.cache.slots'),
       retentionCheckIntervalMs: number('log.retention.check.interval.ms'),
       producerIdExpirationMs: number('producer.id.expiration.ms'),

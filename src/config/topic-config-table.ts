@@ -356,6 +356,14 @@ export const topicConfigTable = [
     doc: '`sync` acknowledges a write after its fsync. `relaxed` acknowledges it before the fsync, so a power loss can lose acknowledged records. `store` acknowledges it when the object store has it, and keeps no replicas; it needs --store.',
   },
   {
+    name: 'tidelog.id.window.ms',
+    type: 'long',
+    default: '3600000',
+    min: 1,
+    synonyms: [],
+    doc: 'How long after a job with an id was added to a queue another job with that id is not stored.',
+  },
+  {
     name: 'tidelog.segment.records',
     type: 'int',
     default: '0',

@@ -52,6 +52,8 @@ export interface TopicSettings {
   /** How long uploaded segments stay on local disk. -1 for no limit, and -2 for the same as `retention.ms`. */
   readonly localRetentionMs: number
   readonly localRetentionBytes: number
+  /** `tidelog.id.window.ms`: how long a job's id keeps other jobs with that id out. */
+  readonly idWindowMs: number
   /** `tidelog.share.delay.enable`: share groups honor the header `tidelog-deliver-after`. */
   readonly allowsDelays: boolean
   /** `errors.deadletterqueue.group.enable`: share groups may write dead letters to the topic. */

@@ -14,6 +14,10 @@ export interface AddedRecord extends NewRecord {
   readonly partition?: number | undefined
   /** Queues deliver the record only after this time. */
   readonly delayMs?: number | undefined
+  /** The record is not stored if the topic has one with this id within its window. */
+  readonly id?: string | undefined
+  /** In a retry that leaves records out: the record's position in the first attempt. */
+  readonly index?: number | undefined
 }
 
 export interface RecordPlace {
@@ -28,9 +32,49 @@ export interface AddedRecords {
    */
   readonly places: readonly (RecordPlace | null)[]
   readonly refusal: Refused | null
+  readonly basis?: Basis
 }
 
-/** The gateway's operations that `addRecords` needs. */
+/** How a client names a request. Only `isRetry` differs between its attempts. */
+export interface Once {
+  /** Random, and known only to the client. */
+  readonly client: string
+  readonly sequence: number
+  /** The broker's time at the first attempt, as the client estimates it from a `Basis`. */
+  readonly sinceMs: number
+  /** The number of partitions among which the request's records are spread. */
+  readonly partitions: number
+  readonly isRetry: boolean
+}
+
+/** What a client needs to name its next request (`Once`). */
+export interface Basis {
+  readonly nowMs: number
+  readonly partitions: number
+}
+
+/** Adds records so that none is stored twice (`broker/dedup/`). The caller has checked the ACLs. */
+export interface Deduplicating {
+  /** Whether the records go through `add`. While a node runs an earlier release, `once` is ignored. */
+  isFor(records: readonly AddedRecord[], once: Once | undefined): boolean
+  add(topic: Topic, records: readonly AddedRecord[], once: Once | undefined): Promise<AddedRecords>
+  addNamed(topic: Topic, record: AddedRecord, name: string, sinceMs: number): Promise<Done<RecordPlace>>
+  close(): void
+}
+
+export interface BatchWriter {
+  /** The room that `write` needs in each batch. */
+  readonly reservedBytes: number
+  partitionFor(key: Buffer | null): number
+  /** `members` has the positions of the batch's records in the call. */
+  write(
+    partition: number,
+    batch: readonly NewRecord[],
+    members: readonly number[],
+  ): Promise<Done<{ readonly places: readonly RecordPlace[] }>>
+}
+
+/** The gateway's operations that `plainWriter` needs. */
 interface Producing {
   partitionFor(topic: Topic, key: Buffer | null): number
   produce(topic: string, partition: number, records: readonly NewRecord[]): Promise<Done<Produced>>
@@ -40,11 +84,9 @@ interface Producing {
 const recordOverheadBytes = 40
 const headerOverheadBytes = 10
 
-/**
- * The first batch of each partition is assigned its offsets synchronously, before this function returns its promise.
- */
+/** The first batch of each partition is passed to the writer synchronously, before this function returns its promise. */
 export async function addRecords(
-  gateway: Producing,
+  writer: BatchWriter,
   topic: Topic,
   given: readonly AddedRecord[],
   nowMs: number,
@@ -57,23 +99,36 @@ export async function addRecords(
   let unkeyed: number | undefined
   const byPartition = Map.groupBy(given.keys(), index => {
     const { partition, key = null } = given[index] as AddedRecord
-    if (partition !== undefined || key !== null) return partition ?? gateway.partitionFor(topic, key)
-    unkeyed ??= gateway.partitionFor(topic, null)
+    if (partition !== undefined || key !== null) return partition ?? writer.partitionFor(key)
+    unkeyed ??= writer.partitionFor(null)
     return unkeyed
   })
   const places: (RecordPlace | null)[] = records.map(() => null)
   const refusals = await Promise.all(
     [...byPartition].map(async ([partition, indexes]) => {
-      for (const { members } of batchesOf(indexes, records, topic)) {
+      for (const { members } of batchesOf(indexes, records, topic, writer.reservedBytes)) {
         const batch = members.map(index => records[index] as NewRecord)
-        const done = await gateway.produce(topic.name, partition, batch)
+        const done = await writer.write(partition, batch, members)
         if (done.error !== 'NONE') return done
-        for (const [at, index] of members.entries()) places[index] = { partition, offset: done.baseOffset + at }
+        for (const [at, index] of members.entries()) places[index] = done.places[at] as RecordPlace
       }
       return null
     }),
   )
   return { places, refusal: refusals.find(refusal => refusal !== null) ?? null }
+}
+
+/** Appends every record that it is given. */
+export function plainWriter(gateway: Producing, topic: Topic): BatchWriter {
+  return {
+    reservedBytes: 0,
+    partitionFor: key => gateway.partitionFor(topic, key),
+    async write(partition, batch) {
+      const done = await gateway.produce(topic.name, partition, batch)
+      if (done.error !== 'NONE') return done
+      return { error: 'NONE', places: batch.map((_, at) => ({ partition, offset: done.baseOffset + at })) }
+    },
+  }
 }
 
 export interface DraftBatch {
@@ -85,8 +140,13 @@ export interface DraftBatch {
  * Splits the records at `indexes` into batches that fit the topic's size limit. An oversized record gets a batch of its
  * own.
  */
-export function batchesOf(indexes: readonly number[], records: readonly NewRecord[], topic: Topic): DraftBatch[] {
-  const bytesMax = recordBytesMax(topic)
+export function batchesOf(
+  indexes: readonly number[],
+  records: readonly NewRecord[],
+  topic: Topic,
+  reservedBytes = 0,
+): DraftBatch[] {
+  const bytesMax = recordBytesMax(topic) - reservedBytes
   const batches: DraftBatch[] = []
   for (const index of indexes) {
     const bytes = sizeOf(records[index] as NewRecord)

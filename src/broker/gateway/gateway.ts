@@ -26,7 +26,15 @@ import { decodeRecords } from '../records/decode-records.ts'
 import type { ReadResult } from '../records/fetch-read.ts'
 import type { BrokerDeps, RequestContext } from '../request/context.ts'
 import { findTopic } from '../request/find-partition.ts'
-import { type AddedRecord, type AddedRecords, addRecords } from './add-records.ts'
+import {
+  type AddedRecord,
+  type AddedRecords,
+  addRecords,
+  type Deduplicating,
+  type Once,
+  plainWriter,
+  type RecordPlace,
+} from './add-records.ts'
 import { describeGroup } from './group-view.ts'
 import type { PartitionView } from './leader-offsets.ts'
 import type { NewRecord, Produced } from './new-records.ts'
@@ -44,6 +52,7 @@ export interface GatewayDeps extends BrokerDeps {
   readonly compute: Compute
   readonly routing: Routing
   readonly nodeQueues: Pick<QueueSubsystem, 'serviceFor'>
+  readonly deduplicator: Deduplicating
   /** Called when a request fails unexpectedly. The caller gets UNKNOWN_SERVER_ERROR. */
   readonly onFault: (error: unknown, what: string) => void
   readonly onFatal: (error: unknown) => void
@@ -277,15 +286,34 @@ export class Gateway {
     })
   }
 
-  /** Appends records that may belong to several partitions and may have delivery delays; see `add-records.ts`. */
-  async addRecords(topic: string, records: readonly AddedRecord[]): Promise<AddedRecords> {
-    // Check the same permission for known and unknown topics, so that a refusal does not reveal whether a topic exists.
-    const find = () => this.#topic(accessRules.produce, topic)
-    const found = this.#isKnown(topic)
-      ? find()
-      : await this.#attempt('produce', async () => (await this.#refuseUnsure(topic)) ?? find())
+  /**
+   * Appends records that may belong to several partitions and may have delivery delays; see `add-records.ts`. With
+   * `once` or with ids, none is stored twice.
+   */
+  async addRecords(topic: string, records: readonly AddedRecord[], once?: Once): Promise<AddedRecords> {
+    const { deduplicator, clock } = this.#deps
+    const found = this.#isKnown(topic) ? this.#topic(accessRules.produce, topic) : await this.#writable(topic)
     if (found.error !== 'NONE') return { places: [], refusal: found }
-    return addRecords(this, found.topic, records, this.#deps.clock.nowMs())
+    if (!deduplicator.isFor(records, once))
+      return addRecords(plainWriter(this, found.topic), found.topic, records, clock.nowMs())
+    return deduplicator
+      .add(found.topic, records, once)
+      .catch(error => ({ places: [], refusal: this.#failed('add', error) }))
+  }
+
+  /** Stores the record unless a call with this `name` has done so. All such calls must have the same `sinceMs`. */
+  async addOnce(topic: string, record: AddedRecord, name: string, sinceMs: number): Promise<Done<RecordPlace>> {
+    const found = await this.#writable(topic)
+    if (found.error !== 'NONE') return found
+    return this.#attempt('add', () => this.#deps.deduplicator.addNamed(found.topic, record, name, sinceMs))
+  }
+
+  /** Checks the same permission for known and unknown topics, so that a refusal does not reveal whether one exists. */
+  #writable(topic: string): Promise<Done<{ readonly topic: Topic }>> {
+    return this.#attempt(
+      'produce',
+      async () => (await this.#refuseUnsure(topic)) ?? this.#topic(accessRules.produce, topic),
+    )
   }
 
   /** Reads records from an offset. If there are none yet, waits up to `waitMs` for some, and may return none. */

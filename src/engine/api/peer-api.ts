@@ -61,6 +61,8 @@ export const peerKeys = {
   nodeEvents: 20_124,
   storeUse: 20_125,
   exchangeSessions: 20_126,
+  appendOnce: 20_140,
+  findAdded: 20_141,
   transactionFates: 20_150,
 } as const
 

@@ -7,6 +7,7 @@ import { TidelogError } from '../../base/errors.ts'
 import { flattenRope, ropeOf } from '../../base/rope.ts'
 import { AclAuthorizer } from '../../broker/access/acl-authorizer.ts'
 import { allowAll } from '../../broker/access/api-permissions.ts'
+import { Deduplicator } from '../../broker/dedup/deduplicator.ts'
 import { Gateway, type GatewayDeps } from '../../broker/gateway/gateway.ts'
 import { StandaloneRouting } from '../../broker/gateway/local-routing.ts'
 import { QueueSubsystem } from '../../broker/queues/node-queues.ts'
@@ -165,6 +166,16 @@ function textService(
     queues: nodeQueues.share,
     shareSessions: nodeQueues.shareSessions,
     nodeQueues,
+    deduplicator: new Deduplicator({
+      storage: engine,
+      clock,
+      random,
+      compute: inlineCompute,
+      configs: defaults,
+      forwarder: null,
+      onFault: fail,
+      onFatal: fail,
+    }),
     forwarder: null,
     served: [],
     storage: engine,

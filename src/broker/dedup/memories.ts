@@ -1,0 +1,137 @@
+/** The memories of the partitions that this node leads, and the bounds on their sum. */
+import type { TopicId } from '../../base/ids.ts'
+import { withinBudget } from '../../base/memory-budget.ts'
+import type { BrokerConfigs } from '../../config/configs.ts'
+import type { PartitionStore, Storage } from '../../engine/api/storage.ts'
+import type { Clock, Timer } from '../../io/clock.ts'
+import type { Compute } from '../../io/compute.ts'
+import type { RecordPlace } from '../gateway/add-records.ts'
+import { IdTable } from './id-table.ts'
+import { PartitionMemory, type PartitionMemoryDeps } from './partition-memory.ts'
+
+export interface MemoriesDeps {
+  readonly storage: Storage
+  readonly clock: Clock
+  readonly compute: Compute
+  readonly configs: BrokerConfigs
+  /** Overrides the size of a generation of requests, for tests. */
+  readonly requestBytesMax?: number | undefined
+}
+
+/** Requests are remembered in two generations. One ends at this size or age. */
+const generationBytesMax = 8 << 20
+const generationMs = 64_000
+/** Each tick sweeps a few of the table's shards, and all of them in a generation's time. */
+const tickMs = 1_000
+const shards = 256
+/** A node that takes over partitions loads their ids even beyond its limit, up to this multiple of it. */
+const takeoverFactor = 4
+
+export class Memories {
+  readonly #deps: MemoriesDeps
+  readonly #shared: PartitionMemoryDeps
+  readonly #byPartition = new Map<PartitionStore, PartitionMemory>()
+  readonly #byOwner = new Map<number, PartitionMemory>()
+  readonly #ids = new IdTable(this.#byOwner)
+  #lastOwner = 0
+  #youngBytes = 0
+  #oldBytes = 0
+  #nextShard = 0
+  #sweptMs = Number.NEGATIVE_INFINITY
+  #timer: Timer | null = null
+  #isClosed = false
+
+  constructor(deps: MemoriesDeps) {
+    this.#deps = deps
+    this.#shared = {
+      ...deps,
+      ids: this.#ids,
+      mayLoadId: () => this.#hasRoom(1, takeoverFactor * this.idsMax),
+      onNoted: bytes => {
+        this.#youngBytes += bytes
+        if (this.#youngBytes > (deps.requestBytesMax ?? withinBudget('gateway', generationBytesMax))) this.#age()
+      },
+    }
+  }
+
+  get idsMax(): number {
+    return this.#deps.configs.settings.idsMax
+  }
+
+  /** Returns null unless this node leads the partition and knows its end. */
+  of(topicId: TopicId, index: number): PartitionMemory | null {
+    const { storage } = this.#deps
+    const partition = storage.topicById(topicId)?.partitions[index]
+    if (partition?.leader !== storage.nodeId || !partition.isReady || this.#isClosed) return null
+    this.#arm()
+    const known = this.#byPartition.get(partition)
+    if (known?.isCurrent() === true) return known
+    if (known !== undefined) this.#drop(known)
+    const memory = new PartitionMemory(this.#shared, partition, ++this.#lastOwner)
+    this.#byPartition.set(partition, memory)
+    this.#byOwner.set(memory.owner, memory)
+    return memory
+  }
+
+  /** Passes an append's unknown outcome to whichever memory the partition has by now. */
+  doubt(partition: PartitionStore, from: number): void {
+    this.#byPartition.get(partition)?.doubt(from)
+  }
+
+  placeOf(idKey: string): RecordPlace | null {
+    const entry = this.#ids.get(idKey, this.#deps.clock.nowMs())
+    const memory = this.#byOwner.get(entry?.owner ?? 0)
+    return entry !== null && memory?.isCurrent() === true
+      ? { partition: memory.partition.index, offset: entry.offset }
+      : null
+  }
+
+  hasRoomFor(ids: number): boolean {
+    return this.#hasRoom(ids, this.idsMax)
+  }
+
+  close(): void {
+    this.#isClosed = true
+    this.#timer?.cancel()
+    for (const memory of this.#byOwner.values()) this.#drop(memory)
+  }
+
+  #hasRoom(ids: number, limit: number): boolean {
+    if (this.#ids.size + ids <= limit) return true
+    const nowMs = this.#deps.clock.monotonicMs()
+    if (nowMs - this.#sweptMs < tickMs) return false
+    this.#sweptMs = nowMs
+    this.#sweep(shards)
+    return this.#ids.size + ids <= limit
+  }
+
+  #arm(): void {
+    this.#timer ??= this.#deps.clock.setTimer(tickMs, () => {
+      this.#timer = null
+      const count = (shards * tickMs) / generationMs
+      this.#sweep(count)
+      if (this.#nextShard < count) this.#age()
+      if (this.#ids.size + this.#youngBytes + this.#oldBytes > 0) this.#arm()
+    })
+  }
+
+  #sweep(count: number): void {
+    for (const memory of this.#byOwner.values()) if (!memory.isCurrent()) this.#drop(memory)
+    for (let i = 0; i < count; i++) {
+      this.#ids.sweep(this.#nextShard, this.#deps.clock.nowMs())
+      this.#nextShard = (this.#nextShard + 1) % shards
+    }
+  }
+
+  #age(): void {
+    for (const memory of this.#byOwner.values()) memory.age()
+    this.#oldBytes = this.#youngBytes
+    this.#youngBytes = 0
+  }
+
+  #drop(memory: PartitionMemory): void {
+    memory.retire()
+    this.#byPartition.delete(memory.partition)
+    this.#byOwner.delete(memory.owner)
+  }
+}

@@ -1,0 +1,181 @@
+/**
+ * What a leader remembers of the adds to one partition under one leader epoch. The log is the truth, and this is a
+ * cache that knows how far back it is complete. For anything older, it reads the log.
+ */
+import { TidelogError } from '../../base/errors.ts'
+import type { PartitionStore, Storage } from '../../engine/api/storage.ts'
+import type { Clock } from '../../io/clock.ts'
+import type { Compute } from '../../io/compute.ts'
+import { addedBatches } from './added-batches.ts'
+import type { IdTable } from './id-table.ts'
+import { idKeyIn, markIn } from './marks.ts'
+
+export interface PartitionMemoryDeps {
+  readonly storage: Storage
+  readonly clock: Clock
+  readonly compute: Compute
+  readonly ids: IdTable
+  /** Whether the node has room for an id that is in the log already. */
+  readonly mayLoadId: () => boolean
+  /** Called with the size of each batch's entry, so that the node can bound their sum. */
+  readonly onNoted: (bytes: number) => void
+}
+
+/** A durable batch of a request. */
+export interface StoredBatch {
+  readonly base: number
+  readonly count: number
+  readonly indexes: string
+}
+
+class Generation {
+  readonly batches = new Map<string, StoredBatch[]>()
+  newestMs = Number.NEGATIVE_INFINITY
+}
+
+const entryBytes = 256
+
+export class PartitionMemory {
+  readonly partition: PartitionStore
+  readonly owner: number
+  readonly clock: Clock
+  readonly compute: Compute
+  readonly #deps: PartitionMemoryDeps
+  readonly #leaderEpoch: number
+  readonly #windowMs: number | undefined
+  #young = new Generation()
+  #old = new Generation()
+  /** The generations have every batch whose timestamp is at least `#readSinceMs` and above `#forgottenMs`. */
+  #readSinceMs = Number.POSITIVE_INFINITY
+  #forgottenMs = Number.NEGATIVE_INFINITY
+  /** Counts the appends with an unknown outcome. A search proves nothing about those that end after it began. */
+  #doubts = 0
+  /** The table has all ids if this equals `#doubts`. Otherwise it has those below `#idsReadTo`. */
+  #doubtsOfIds = -1
+  #idsReadTo = 0
+  /** Searches run one at a time, because the first usually reads what the others need. */
+  #searching: Promise<unknown> = Promise.resolve()
+  #loading: Promise<unknown> = Promise.resolve()
+  #isRetired = false
+
+  constructor(deps: PartitionMemoryDeps, partition: PartitionStore, owner: number) {
+    this.#deps = deps
+    this.clock = deps.clock
+    this.compute = deps.compute
+    this.partition = partition
+    this.owner = owner
+    this.#leaderEpoch = partition.leaderEpoch
+    this.#windowMs = this.#topicWindowMs
+  }
+
+  /** False for good once another node may have written to the partition, or the window has changed. */
+  readonly isCurrent = (): boolean => {
+    const { leader, leaderEpoch } = this.partition
+    const isLed = leader === this.#deps.storage.nodeId && leaderEpoch === this.#leaderEpoch
+    this.#isRetired ||= !isLed || this.#windowMs === undefined || this.#windowMs !== this.#topicWindowMs
+    return !this.#isRetired
+  }
+
+  retire(): void {
+    this.#isRetired = true
+  }
+
+  get #topicWindowMs(): number | undefined {
+    return this.#deps.storage.topicById(this.partition.topicId)?.settings.idWindowMs
+  }
+
+  /** Returns the batches of a request, none of which has a timestamp below `sinceMs`. */
+  batchesOf(token: string, sinceMs: number): readonly StoredBatch[] | Promise<readonly StoredBatch[]> {
+    const known = this.#remembered(token, sinceMs)
+    if (known !== null) return known
+    const search = this.#searching.then(() => this.#remembered(token, sinceMs) ?? this.#search(token, sinceMs))
+    this.#searching = search.catch(() => {})
+    return search
+  }
+
+  /** Resolves when the node's table has this partition's ids, from all appends that ended before the call. */
+  async loadIds(): Promise<void> {
+    if (this.#doubtsOfIds === this.#doubts) return
+    const load = this.#loading.then(() => this.#loadIds())
+    this.#loading = load.catch(() => {})
+    await load
+  }
+
+  noteBatch(token: string, batch: StoredBatch, timestampMs: number): void {
+    const young = this.#young
+    const known = young.batches.get(token) ?? []
+    if (known.some(({ base }) => base === batch.base)) return
+    young.batches.set(token, [...known, batch])
+    young.newestMs = Math.max(young.newestMs, timestampMs)
+    this.#deps.onNoted(entryBytes + batch.indexes.length)
+  }
+
+  noteId(key: string, offset: number, timestampMs: number): void {
+    const expiresMs = timestampMs + (this.#windowMs ?? 0)
+    const nowMs = this.clock.nowMs()
+    if (expiresMs > nowMs) this.#deps.ids.set(key, { owner: this.owner, offset, expiresMs }, nowMs)
+  }
+
+  /** Notes that the log may have a batch at or after `from` that this memory lacks. */
+  doubt(from: number): void {
+    this.#doubts++
+    this.#readSinceMs = Number.POSITIVE_INFINITY
+    this.#idsReadTo = Math.min(this.#idsReadTo, from)
+  }
+
+  /** Forgets the batches that were noted before the previous call. */
+  age(): void {
+    this.#forgottenMs = Math.max(this.#forgottenMs, this.#old.newestMs)
+    this.#old = this.#young
+    this.#young = new Generation()
+  }
+
+  #remembered(token: string, sinceMs: number): readonly StoredBatch[] | null {
+    if (sinceMs < this.#readSinceMs || sinceMs <= this.#forgottenMs) return null
+    return [...(this.#old.batches.get(token) ?? []), ...(this.#young.batches.get(token) ?? [])]
+  }
+
+  async #search(token: string, sinceMs: number): Promise<readonly StoredBatch[]> {
+    const doubts = this.#doubts
+    const found: StoredBatch[] = []
+    for await (const batch of addedBatches(this, sinceMs)) {
+      const mark = markIn(this.partition.topicId, batch.record(batch.first, true))
+      if (mark === null) continue
+      const stored = { base: batch.first, count: batch.end - batch.first, indexes: mark.indexes }
+      if (mark.token === token) found.push(stored)
+      const { maxTimestamp } = batch.header
+      if (maxTimestamp > this.#forgottenMs && maxTimestamp < this.#readSinceMs)
+        this.noteBatch(mark.token, stored, maxTimestamp)
+    }
+    if (doubts === this.#doubts) this.#readSinceMs = Math.min(this.#readSinceMs, sinceMs)
+    return found
+  }
+
+  async #loadIds(): Promise<void> {
+    const doubts = this.#doubts
+    if (this.#doubtsOfIds === doubts) return
+    const { topicId, highWatermark } = this.partition
+    const readTo = (offset: number) => {
+      if (doubts === this.#doubts) this.#idsReadTo = Math.max(this.#idsReadTo, offset)
+    }
+    for await (const batch of addedBatches(this, this.clock.nowMs() - (this.#windowMs ?? 0), this.#idsReadTo)) {
+      // An id counts only in a batch that was added here. Compaction may have removed the record with the mark.
+      const isOurs = batch.isSparse || markIn(topicId, batch.record(batch.first, true)) !== null
+      for (const offset of (isOurs ? batch.offsets() : null) ?? []) {
+        const key = idKeyIn(topicId, batch.record(offset, true))
+        if (key === null) continue
+        if (!this.#deps.mayLoadId()) throw noRoom()
+        this.noteId(key, offset, batch.header.maxTimestamp)
+      }
+      readTo(batch.end)
+    }
+    readTo(highWatermark)
+    this.#doubtsOfIds = doubts
+  }
+}
+
+const noRoom = () =>
+  new TidelogError(
+    'OVERLOADED',
+    "The leader has no room for its partitions' job ids until some expire (tidelog.ids.max).",
+  )
