@@ -82,7 +82,7 @@ test('a hidden tab asks for nothing, and catches up when it is shown', async () 
   await page.route('**/api/**', () => {})
   await page.clock.runFor(13_000)
   const banner = (await page.getByText(/^This node has not responded since/).textContent()) ?? ''
-  assert.match(banner, /since 12:00:00/)
+  assert.match(banner, /since 12:00:00 UTC/)
 })
 
 test('a node that goes away leaves its data under a banner, which goes when a node is back', async () => {

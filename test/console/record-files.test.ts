@@ -40,6 +40,21 @@ test('however an editor saved a file, its records are the same', () => {
   ])
 })
 
+test('an indented JSON document is one value, however an editor saved it', () => {
+  const order = '{\n  "id": 9007199254740993,\n\n  "note": "Grüße \\" } ]",\n  "items": [\n    {}\n  ]\n}'
+  const documents = [[order], ['[\n\t{ "a": 1 },\n\t{ "a": 2 }\n]'], ['[1,\n2]'], ['{}', order, order]]
+  for (const values of documents) {
+    const text = values.join('\n')
+    const windows = `\ufeff${text.replaceAll('\n', '\r\n')}\r\n`
+    const utf16 = Buffer.from(windows, 'utf16le')
+    for (const content of [text, `\n${text}\n\n`, text.replaceAll('\n', '\r'), windows, `${windows}\x1a`, utf16])
+      assert.deepEqual([read(content).format, read(content).records.map(({ value }) => value)], ['json', values])
+  }
+  assert.equal(readRecordFile(Buffer.from(order), 'lines').records.length, 7)
+  for (const lines of ['{"a":1}\n{"a":2}', '[INFO] started\n  at noon', '{"a":\n{"a":2}', '[1]\nplain'])
+    assert.deepEqual([read(lines).format, read(lines).records.length], ['lines', 2])
+})
+
 test('a file that cannot be produced gives no record, and a message with the cause', () => {
   const good = exported({ value: 'a' })
   const cases: [string | Buffer, RegExp][] = [
@@ -56,6 +71,10 @@ test('a file that cannot be produced gives no record, and a message with the cau
     [`${good}\n${exported({ value: { a: 1 } })}`, /^Line 2 has a value that is not a string/],
     [`${good}\n${exported({ vaule: 'a' })}`, /^Line 2 has the field "vaule"/],
     [exported({ valueBase64: '!' }), /not base64/],
+    ['{\r\n  "a": 1,\r\n}', /^The JSON that begins in line 1 is not valid/],
+    ['{\n  "a": 1\n}\n{ "b": [\n  1,', /^The JSON that begins in line 4 is not valid/],
+    ['{ "a": [\n  1,', /^The JSON that begins in line 1 is not valid/],
+    ['// settings\n{\n  "a": 1\n}', /^The JSON that begins in line 1 is not valid/],
   ]
   for (const [content, cause] of cases) {
     assert.match(read(content).problem ?? '', cause)

@@ -179,6 +179,8 @@ test('a record and a file are produced, arrive live, and an export can be produc
   await button(page, 'Produce').click()
   await choose(Buffer.from('a\nGrüße', 'latin1'))
   await dialog.getByText('Line 2 is not UTF-8').waitFor()
+  await choose(Buffer.from('\ufeff{\r\n  "a": 1\r\n}\r\n'))
+  await button(dialog, 'Produce 1 record').waitFor()
   await choose(Buffer.from('\ufeffGrüße\r\n\r\n007\r\n', 'utf16le'))
   await dialog.getByText('1 blank line is left out').waitFor()
   await tab.check('produce-file')

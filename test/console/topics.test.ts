@@ -190,3 +190,48 @@ test('a user who may describe one topic sees that topic, and no change is offere
   await tab.go('/topics/salaries')
   await page.getByText('needs DESCRIBE on the topic').waitFor()
 })
+
+test('what goes in and what goes out are both in bytes per second', async () => {
+  await using broker = await startBroker({ http: true })
+  await broker.createTopic('orders')
+  await broker.createTopic('idle')
+  await fill(broker, 'orders', [500])
+  await using tab = await openConsole(broker, '/topics')
+  const { page } = tab
+  await rowOf(page, 'orders').waitFor()
+  for (const rate of (await rowOf(page, 'orders').getByRole('cell').allTextContents()).slice(4, 6))
+    assert.match(rate, /^[\d.]+ (B|KiB)\/s$/)
+  await button(page, 'In').click()
+  await page.locator('tbody tr:first-child', { hasText: 'orders' }).click()
+  for (const label of ['In', 'Out']) {
+    const stat = page.locator('.stat', { has: page.getByText(label, { exact: true }) })
+    assert.match(String(await stat.locator('.stat-value').textContent()), /^[\d.]+ (B|KiB)\/s$/)
+  }
+})
+
+test('times name their zone, also across a change to daylight saving time', async () => {
+  await using broker = await startBroker({ http: true })
+  await broker.createTopic('orders', { partitions: 1, configs: { 'retention.ms': -1 } })
+  const [winter, summer] = [Date.UTC(2020, 0, 15, 12), Date.UTC(2020, 6, 15, 12)]
+  await broker.produce(
+    'orders',
+    [winter, summer].map(timestampMs => ({ value: 'v', timestampMs })),
+  )
+  await using tab = await openConsole(broker, '/topics/orders/records?record=0:0', { timezoneId: 'America/St_Johns' })
+  const { page } = tab
+  const [zone, other] = [/UTC-[23]:30/, { 'UTC-3:30': '09:30:00.000 UTC-2:30', 'UTC-2:30': '08:30:00.000 UTC-3:30' }]
+  assert.match(String(await page.getByRole('columnheader', { name: 'Time' }).textContent()), zone)
+  const current = zone.exec(String(await page.getByRole('columnheader', { name: 'Time' }).textContent()))?.[0]
+  await page.locator('.record-opener', { hasText: other[current as keyof typeof other] }).waitFor()
+  await page.getByText('2020-01-15 08:30:00.000 UTC-3:30').last().waitFor()
+  await tab.check('records-zone')
+  await tab.go(`/topics/orders/records?time=${summer}`)
+  await page.locator('.records-filters').getByText('UTC-2:30').waitFor()
+  assert.equal(await page.getByLabel('Time', { exact: true }).inputValue(), '2020-07-15T09:30')
+  await button(page, 'Trim').click()
+  await page.getByLabel('Time in America/St_Johns').waitFor()
+  await page.keyboard.press('Escape')
+  await tab.go('/')
+  assert.match(String(await page.locator('.chart-legend').first().textContent()), zone)
+  assert.match(String(await page.locator('.card', { hasText: 'Timeline' }).textContent()), zone)
+})

@@ -1,7 +1,7 @@
 /** The timeline of rolls, failovers and node changes, newest first. */
 import type { Timeline as Events, TimelineEvent } from '../../server/http/cluster/types.ts'
 import { apiPath } from '../core/api.ts'
-import { clockTime, dateTime } from '../core/format.ts'
+import { clockTime, dateTime, zoneAt } from '../core/format.ts'
 import { useApi } from '../core/load.ts'
 import { useParam } from '../core/router.ts'
 import type { Tone } from '../ui/badge.tsx'
@@ -39,7 +39,11 @@ export function Timeline({ topic, eventsMax }: TimelineProps) {
   const [filter, setFilter] = useParam('events', 'all')
   const isShown = ({ kind }: TimelineEvent) => filter === 'all' || (kind !== 'roll' && kind !== 'replicas')
   return (
-    <Card title="Timeline" actions={<Segmented label="Events" options={filters} value={filter} onChange={setFilter} />}>
+    <Card
+      title="Timeline"
+      subtitle={`Times in ${zoneAt()}`}
+      actions={<Segmented label="Events" options={filters} value={filter} onChange={setFilter} />}
+    >
       <Loaded from={timeline}>{({ events }) => <List events={events.filter(isShown).slice(0, eventsMax)} />}</Loaded>
     </Card>
   )

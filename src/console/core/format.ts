@@ -66,22 +66,32 @@ export function ago(atMs: Figure, nowMs = Date.now()): string {
 
 const padded = (value: number, length = 2) => String(value).padStart(length, '0')
 
-/** Formats a time as `14:03:09`, in the browser's time zone. */
+/** Formats a time as `14:03:09`, in the browser's time zone, which the caller must name nearby. */
 export const clockTime = known(ms => {
   const date = new Date(ms)
   return `${padded(date.getHours())}:${padded(date.getMinutes())}:${padded(date.getSeconds())}`
 })
 
+/** Names the browser's time zone by its offset at that time, as `UTC`, `UTC+2` or `UTC-3:30`. */
+export function zoneAt(ms = Date.now()): string {
+  const minutes = -Math.round(new Date(ms).getTimezoneOffset())
+  const [hours, rest] = [Math.floor(Math.abs(minutes) / 60), Math.abs(minutes) % 60]
+  return minutes ? `UTC${minutes < 0 ? '-' : '+'}${hours}${rest === 0 ? '' : `:${padded(rest)}`}` : 'UTC'
+}
+
+/** Formats a time as `14:03:09 UTC+2`. */
+export const zonedTime = known(ms => `${clockTime(ms)} ${zoneAt(ms)}`)
+
 /**
- * Formats a time as `2026-03-01 14:03:09`, in the browser's time zone. A producer may set a timestamp that is not a
- * valid date, which is shown as a number.
+ * Formats a time as `2026-03-01 14:03:09 UTC+1`, in the browser's time zone. A producer may set a timestamp that is not
+ * a valid date, which is shown as a number.
  */
 export function dateTime(ms: Figure, { millis = false } = {}): string {
   if (ms == null) return unknown
   const date = new Date(ms)
   if (Number.isNaN(date.getTime())) return String(ms)
   const day = `${date.getFullYear()}-${padded(date.getMonth() + 1)}-${padded(date.getDate())}`
-  return `${day} ${clockTime(ms)}${millis ? `.${padded(date.getMilliseconds(), 3)}` : ''}`
+  return `${day} ${clockTime(ms)}${millis ? `.${padded(date.getMilliseconds(), 3)}` : ''} ${zoneAt(ms)}`
 }
 
 /** Formats a count with its noun, as `1 topic` or `1,200 topics`. */

@@ -3,7 +3,7 @@ import { Fragment } from 'preact'
 import { useErrorBoundary, useLayoutEffect, useRef, useState } from 'preact/hooks'
 import type { Listeners } from '../../server/http/cluster/types.ts'
 import { consoleAt, problemOf, refresh, unreachableSinceMs } from '../core/api.ts'
-import { clockTime } from '../core/format.ts'
+import { zonedTime } from '../core/format.ts'
 import { useApi } from '../core/load.ts'
 import { href, match, usePlace } from '../core/router.ts'
 import { useSession } from '../core/session.ts'
@@ -108,7 +108,7 @@ function ConnectionBanner() {
   )
   return (
     <div class="banner">
-      <Notice tone="bad" title={`This node has not responded since ${clockTime(sinceMs)}.`} action={retry}>
+      <Notice tone="bad" title={`This node has not responded since ${zonedTime(sinceMs)}.`} action={retry}>
         What you see may be out of date.{others.length > 0 && ' Open the console of another node:'}
         {others.slice(0, 5).map(({ id, http }) => (
           <Fragment key={id}>

@@ -4,6 +4,7 @@ import { count, duration } from '../core/format.ts'
 import { useSummary } from '../core/load.ts'
 import { href } from '../core/router.ts'
 import { useMaySee } from '../core/session.ts'
+import { Members } from '../topics/group-list.tsx'
 import { Card } from '../ui/page.tsx'
 import { Loaded } from '../ui/state.tsx'
 import { type Column, Table } from '../ui/table.tsx'
@@ -20,7 +21,7 @@ const columns: Column<GroupSummaries['groups'][number]>[] = [
       </a>
     ),
   },
-  { id: 'members', label: 'Members', numeric: true, wideOnly: true, cell: ({ members }) => count(members) },
+  { id: 'members', label: 'Members', numeric: true, wideOnly: true, cell: group => <Members of={group} /> },
   { id: 'lag', label: 'Records', numeric: true, cell: ({ lag }) => count(lag) },
   { id: 'time', label: 'Behind', numeric: true, cell: ({ lagSeconds }) => duration(lagSeconds && lagSeconds * 1000) },
 ]

@@ -1,6 +1,6 @@
 /** The search box and the filters above the records. All of them write to the URL. */
 import { useEffect, useRef, useState } from 'preact/hooks'
-import { dateTime } from '../core/format.ts'
+import { dateTime, zoneAt } from '../core/format.ts'
 import { setQuery, usePlace } from '../core/router.ts'
 import { Button } from '../ui/button.tsx'
 import { Checkbox, Input, SearchBox, Select } from '../ui/form.tsx'
@@ -76,7 +76,8 @@ export function FilterControls() {
   }
   const partition = useTyped(query.get('partition') ?? '', text => setFilter({ partition: text }))
   const offset = useTyped(query.get('offset') ?? '', text => text !== '' && setFilter({ offset: text }))
-  const time = useTyped(dateTime(Number(query.get('time'))).replace(' ', 'T'), text => {
+  const timeMs = Number(query.get('time'))
+  const time = useTyped(dateTime(timeMs).split(' ', 2).join('T'), text => {
     const ms = new Date(text).getTime()
     if (ms >= 0) setFilter({ time: ms })
   })
@@ -91,6 +92,7 @@ export function FilterControls() {
       />
       <Select<Start> label="Start" hideLabel options={starts} value={start} onChange={setStart} />
       {start === 'time' && <Input label="Time" hideLabel type="datetime-local" step={1} {...time} />}
+      {start === 'time' && <span class="muted">{zoneAt(timeMs)}</span>}
       {start === 'offset' && <Input label="Offset" hideLabel type="number" min={0} {...offset} />}
       <Input label="Partitions, as in 0,2,5-9" hideLabel placeholder="All partitions" {...partition} />
       {query.has('q') && (

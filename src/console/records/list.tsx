@@ -2,7 +2,7 @@
 import type { ComponentChildren } from 'preact'
 import type { PageRecord } from '../../broker/gateway/browse/types.ts'
 import type { BytesPreview, SearchField, SearchMatch } from '../../io/record-scan.ts'
-import { bytes, clockTime, dateTime } from '../core/format.ts'
+import { bytes, clockTime, dateTime, zoneAt } from '../core/format.ts'
 import { Badge } from '../ui/badge.tsx'
 import { Icon } from '../ui/icon.tsx'
 import { type Column, Table } from '../ui/table.tsx'
@@ -37,7 +37,7 @@ export function RecordList({ label, records, onOpen, detail, openId }: RecordLis
     </button>
   )
   const columns: Column<PageRecord>[] = [
-    { id: 'time', label: 'Time', cell: opener },
+    { id: 'time', label: `Time (${zoneAt()})`, cell: opener },
     { id: 'partition', label: 'Partition', numeric: true, wideOnly: true, cell: record => record.partition },
     { id: 'offset', label: 'Offset', numeric: true, wideOnly: true, cell: record => record.offset },
     { id: 'key', label: 'Key', wideOnly: true, cell: record => <KeyCell record={record} /> },
@@ -67,13 +67,14 @@ export function RecordList({ label, records, onOpen, detail, openId }: RecordLis
 
 function Time({ ms }: { readonly ms: number }) {
   if (ms < 0) return <span class="muted">none</span>
-  const [day = '', time] = dateTime(ms, { millis: true }).split(' ')
+  const [day = '', time, zone] = dateTime(ms, { millis: true }).split(' ')
   if (time === undefined) return <span>{day}</span>
   return (
-    <span title={`${day} ${time}`}>
+    <span title={`${day} ${time} ${zone}`}>
       {!dateTime(Date.now()).startsWith(day) && <span class="muted record-day">{day} </span>}
       {clockTime(ms)}
       <span class="muted wide-only">{time.slice(-4)}</span>
+      {zone !== zoneAt() && <span class="muted"> {zone}</span>}
     </span>
   )
 }

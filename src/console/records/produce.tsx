@@ -124,6 +124,7 @@ function useOneRecord(topic: string, partition: number | undefined, partitionInp
 const fileBytesMax = 64 << 20
 const formats = [
   ['lines', 'Each line is a value'],
+  ['json', 'Each JSON document is a value'],
   ['records', 'JSON lines, as exported'],
   ['whole', 'The whole file is one value'],
 ] as const
@@ -195,7 +196,9 @@ function useFile(topic: string, partition: number | undefined, partitionInput: C
           disabled={isBusy}
           onChange={event => choose(event.currentTarget.files?.[0])}
         />
-        {file === null && <div class="field-note">One value on each line, or JSON lines from an export.</div>}
+        {file === null && (
+          <div class="field-note">One value on each line, a JSON document, or JSON lines from an export.</div>
+        )}
       </div>
       {file !== null && (
         <div class="produce-format">

@@ -3,9 +3,13 @@
  * however an editor saved the text (byte order mark, CR LF, UTF-16).
  */
 import type { JsonBytes } from '../../wire/json-bytes.ts'
+import { isJson } from './json.ts'
 
-/** `lines`: each line is a value. `records`: JSON lines in the export format. `whole`: the whole file is one value. */
-export type FileFormat = 'lines' | 'records' | 'whole'
+/**
+ * `lines`: each line is a value. `json`: each JSON document is a value, however many lines it has. `records`: JSON lines
+ * in the export format. `whole`: the bytes of the file are one value.
+ */
+export type FileFormat = 'lines' | 'json' | 'records' | 'whole'
 
 export interface FileRecord {
   /** The line number, starting at 1. */
@@ -31,9 +35,7 @@ class RecordFileError extends Error {}
 /** How many lines are used to detect the format. Enough for a first record that a tool has pretty-printed. */
 const headLines = 12
 
-/**
- * Parses a file into records. If the user has chosen no format, the first lines decide between `lines` and `records`.
- */
+/** Parses a file into records. If the user has chosen no format, the first lines decide. */
 export function readRecordFile(bytes: Uint8Array, chosen: FileFormat | null): RecordFile {
   let format = chosen ?? 'lines'
   try {
@@ -47,8 +49,9 @@ export function readRecordFile(bytes: Uint8Array, chosen: FileFormat | null): Re
       )
     }
     const head = lines.filled.slice(0, headLines).map(({ text }) => text)
-    if (chosen === null && isExported(head.join())) format = 'records'
-    return { format, problem: null, ...(format === 'lines' ? valuesOf(lines) : recordsOf(lines)) }
+    format = chosen ?? (isExported(head.join()) ? 'records' : isIndented(head, lines) ? 'json' : 'lines')
+    const parse = format === 'records' ? recordsOf : format === 'json' ? documentsOf : valuesOf
+    return { format, problem: null, ...parse(lines) }
   } catch (error) {
     if (!(error instanceof RecordFileError)) throw error
     return { format, records: [], notes: [], problem: error.message }
@@ -120,6 +123,58 @@ function valuesOf({ filled, blank }: Lines) {
         'lines begin or end with spaces, which are kept.',
       ),
     ],
+  }
+}
+
+/**
+ * Whether the text is JSON that spans lines. A document with a mistake or a comment counts too, so that it gets an
+ * error instead of being produced line by line.
+ */
+function isIndented(head: readonly string[], lines: Lines): boolean {
+  const [first = '', second = ''] = head.filter(text => !/^\s*(?:\/[/*]|\*|#)/.test(text))
+  if (!/^\s*[[{]/.test(first) || head.every(isJson)) return false
+  if (/^[\s[{]+$/.test(first) || (/^[\s[]*\{\s*"/.test(first) && !isJson(first) && /^\s/.test(second))) return true
+  return splitDocuments(lines).every(({ value }) => isJson(value))
+}
+
+/** Joins lines until their brackets are closed. A JSON string has no line break, so changing CR LF to LF is safe. */
+function splitDocuments({ filled }: Lines): { line: number; value: string }[] {
+  const documents: { line: number; value: string }[] = []
+  let [depth, previous] = [0, 0]
+  for (const { line, text } of filled) {
+    const open = depth > 0 ? documents.at(-1) : undefined
+    if (open === undefined) documents.push({ line, value: text })
+    else open.value += '\n'.repeat(line - previous) + text
+    previous = line
+    for (let at = 0, isInString = false; at < text.length; at++) {
+      const char = text[at]
+      if (char === '\\') at++
+      else if (char === '"') isInString = !isInString
+      else if (!isInString && (char === '{' || char === '[')) depth++
+      else if (!isInString && (char === '}' || char === ']')) depth--
+    }
+  }
+  return documents
+}
+
+function documentsOf(lines: Lines) {
+  const records = splitDocuments(lines).map(({ line, value }) => {
+    try {
+      JSON.parse(value)
+    } catch (error) {
+      const cause = (error as Error).message
+      throw new RecordFileError(
+        `The JSON that begins in line ${line} is not valid (${cause}). Correct it, or choose another format.`,
+      )
+    }
+    return { line, key: null, value: value.trim(), headers: [] }
+  })
+  const isList = records.length === 1 && records[0]?.value.startsWith('[') === true
+  return {
+    records,
+    notes: isList
+      ? ['The array is one value. For a record of each item, put each on a line of its own, without commas.']
+      : [],
   }
 }
 

@@ -36,9 +36,14 @@ const topics: Column<Row> = { id: 'topics', label: 'Topics', wideOnly: true, cel
 
 const groupColumns: readonly Column<Row>[] = [
   name('Group'),
-  { id: 'type', label: 'Type', wideOnly: true, cell: ({ type }) => <span class="muted">{type}</span> },
-  { id: 'state', label: 'State', wideOnly: true, cell: ({ state }) => <State state={state} /> },
-  { id: 'members', label: 'Members', ...figure, wideOnly: true, cell: ({ members }) => <Figure value={members} /> },
+  {
+    id: 'type',
+    label: 'Type',
+    wideOnly: true,
+    cell: ({ type }) => <span class="muted">{type === 'share' ? 'queue' : type}</span>,
+  },
+  { id: 'state', label: 'State', wideOnly: true, cell: group => <State of={group} /> },
+  { id: 'members', label: 'Members', ...figure, wideOnly: true, cell: group => <Members of={group} /> },
   topics,
   { id: 'lag', label: 'Lag', ...figure, cell: group => <LagRecords of={group} /> },
   { id: 'lagSeconds', label: 'Behind', ...figure, cell: group => <LagTime of={group} /> },
@@ -129,11 +134,31 @@ function Groups(props: { noun: string; columns: readonly Column<Row>[]; query: Q
 const stateTones: Readonly<Record<string, Tone>> = { Stable: 'good', Empty: 'neutral', Dead: 'neutral' }
 
 /** Shows a group state in plain words: `PreparingRebalance` becomes "preparing rebalance". */
-export function State({ state }: { readonly state: string }) {
+export function State({ of: { type, state, jobs } }: { readonly of: Pick<Row, 'type' | 'state' | 'jobs'> }) {
+  if (type === 'share') return <QueueState jobs={jobs} />
   return (
     <Badge tone={stateTones[state] ?? 'warning'} dot>
       {state.replace(/(?<=[a-z])(?=[A-Z])/g, ' ').toLowerCase()}
     </Badge>
+  )
+}
+
+/** Kafka's state of a share group only says whether it has members, and most workers are none. Its jobs say more. */
+function QueueState({ jobs }: Pick<Row, 'jobs'>) {
+  if (jobs?.locked == null || jobs.ready === null) return <Figure value={null} />
+  return (
+    <Badge tone={jobs.locked > 0 ? 'good' : 'neutral'} dot>
+      {jobs.locked > 0 ? 'working' : jobs.ready > 0 ? 'jobs ready' : 'idle'}
+    </Badge>
+  )
+}
+
+export function Members({ of: { type, members } }: { readonly of: Row }) {
+  if (type !== 'share' || members !== 0) return <Figure value={members} />
+  return (
+    <span class="muted nowrap" title="Workers that use the library, HTTP or the text protocol do not join the group.">
+      not counted
+    </span>
   )
 }
 

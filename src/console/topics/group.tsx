@@ -15,8 +15,9 @@ import { Text } from '../ui/text.tsx'
 import { DeleteGroupDialog, type GroupDialogProps, ResetDialog } from './group-changes.tsx'
 import { State } from './group-list.tsx'
 import { DeadTab, JobFigures, jobColumns } from './jobs.tsx'
-import { behind, Figure, LagRecords, LagTime, LogBar, lagTone, longestOf, None } from './lag.tsx'
+import { behind, Figure, LagRecords, LagTime, LogBar, lagTone, longestOf, None, QueueBar } from './lag.tsx'
 import { Pages, usePage } from './listing.tsx'
+import { SettingsTab } from './queue-settings.tsx'
 
 interface Shown {
   readonly group: GroupDetails
@@ -27,6 +28,7 @@ const everyMs = 2_000
 const tabs = [
   { id: 'positions', label: 'Positions', component: PositionsTab },
   { id: 'dead', label: 'Dead jobs', component: DeadTab },
+  { id: 'settings', label: 'Settings', component: SettingsTab },
   { id: 'members', label: 'Members', component: MembersTab },
 ] as const
 
@@ -45,7 +47,11 @@ export function GroupPage({ params }: { readonly params: Params }) {
       </Page>
     )
   }
-  const offered = tabs.filter(tab => tab.id !== 'dead' || group?.type === 'share')
+  // Most workers of a queue are not members, so "no members" would mislead.
+  const hasMembers = group?.type !== 'share' || group.members.length > 0 || params['tab'] === 'members'
+  const offered = tabs.filter(({ id }) =>
+    id === 'members' ? hasMembers : id === 'positions' || group?.type === 'share',
+  )
   const current = offered.find(tab => tab.id === params['tab']) ?? tabs[0]
   return (
     <Page
@@ -77,12 +83,11 @@ export function GroupPage({ params }: { readonly params: Params }) {
   )
 }
 
-function Badges({ group: { type, state, members } }: Shown) {
-  // Hide the state of a queue without members. Most workers are not group members, so "empty" would mislead.
+function Badges({ group }: Shown) {
   return (
     <>
-      {(type !== 'share' || members.length > 0) && <State state={state} />}
-      <Badge>{type} group</Badge>
+      <State of={group} />
+      <Badge>{group.type} group</Badge>
     </>
   )
 }
@@ -153,6 +158,7 @@ function PositionsTab({ group }: Shown) {
 function Positions({ of, members }: { readonly of: TopicPositions; readonly members: readonly Member[] }) {
   const { topic, positions, jobs, problem } = of
   const longest = longestOf(positions)
+  const Bar = jobs === null ? LogBar : QueueBar
   const missed = positions.reduce((sum, { offset, start }) => sum + Math.max((start ?? 0) - (offset ?? Infinity), 0), 0)
   const owners = new Map(
     members.flatMap(member =>
@@ -181,7 +187,7 @@ function Positions({ of, members }: { readonly of: TopicPositions; readonly memb
   ]
   const columns: Column<Position>[] = [
     { id: 'partition', label: 'Partition', sortBy: row => row.partition, cell: row => row.partition },
-    { id: 'log', label: 'Log', grow: true, cell: row => <LogBar {...row} longest={longest} /> },
+    { id: 'log', label: 'Log', grow: true, cell: row => <Bar {...row} longest={longest} /> },
     {
       id: 'offset',
       label: jobs ? 'First unfinished' : 'Committed',
@@ -199,7 +205,7 @@ function Positions({ of, members }: { readonly of: TopicPositions; readonly memb
   const legend = (
     <span class="log-legend muted small">
       <span>{jobs ? 'finished' : 'read'}</span>
-      <span>{jobs ? 'from the first unfinished job' : 'lag'}</span>
+      <span>{jobs ? 'unfinished' : 'lag'}</span>
     </span>
   )
   return (

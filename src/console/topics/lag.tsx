@@ -1,6 +1,6 @@
 /** Shows a group's lag, as numbers and as a bar on a partition's log. */
 import type { Lag } from '../../broker/gateway/admin/types.ts'
-import { count, duration, unknown } from '../core/format.ts'
+import { count, duration, plural, unknown } from '../core/format.ts'
 import type { Tone } from '../ui/badge.tsx'
 import { classes } from '../ui/text.tsx'
 
@@ -41,15 +41,17 @@ export interface LogBarProps {
   readonly before?: 'read' | 'deleted'
   /** A second offset to mark, such as the position before a reset. */
   readonly former?: number | null
+  /** Replaces the words about `offset` in the bar's label. */
+  readonly note?: string
 }
 
-export function LogBar({ start, end, offset, longest, before = 'read', former = null }: LogBarProps) {
+export function LogBar({ start, end, offset, longest, before = 'read', former = null, note }: LogBarProps) {
   if (start === null || end === null) return <span class="muted">The leader does not respond</span>
   const records = end - start
   const share = (at: number) => (records === 0 ? '100%' : `${Math.min(Math.max((at - start) / records, 0), 1) * 100}%`)
   const range = `The log runs from offset ${count(start)} to ${count(end)}`
   const place = before === 'read' ? 'the position is' : 'records are deleted before'
-  const label = offset === null ? `${range}.` : `${range}; ${place} ${count(offset)}.`
+  const label = offset === null ? `${range}.` : `${range}; ${note ?? `${place} ${count(offset)}`}.`
   return (
     <span
       class={classes('log-bar', offset !== null && before, offset !== null && offset < end && 'has-rest')}
@@ -62,6 +64,16 @@ export function LogBar({ start, end, offset, longest, before = 'read', former = 
       {former !== null && <span class="log-former" style={{ left: share(former) }} />}
     </span>
   )
+}
+
+/**
+ * Jobs finish in any order, so the records after the first unfinished job are not all lag. The bar shows what share of
+ * the log is unfinished, and not where those jobs are.
+ */
+export function QueueBar({ start, end, lag, longest }: Pick<LogBarProps, 'start' | 'end' | 'longest'> & Lag) {
+  if (lag === null) return <span class="muted">The jobs are not counted</span>
+  const note = `${plural(lag, 'job is', 'jobs are')} unfinished`
+  return <LogBar {...{ start, end, longest, note }} offset={end === null ? null : end - lag} />
 }
 
 export function longestOf(logs: readonly Pick<LogBarProps, 'start' | 'end'>[]): number {

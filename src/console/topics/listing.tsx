@@ -9,7 +9,7 @@ import { SearchBox } from '../ui/form.tsx'
 import { type Column, Pager } from '../ui/table.tsx'
 
 export const everyMs = 5_000
-const pageSize = 50
+const rowsPerPage = 50
 
 /**
  * A `sortBy` for a column that the broker sorts. The column becomes sortable, but the browser keeps the rows in the
@@ -17,7 +17,7 @@ const pageSize = 50
  */
 export const sortedByNode = () => 0
 
-export function usePage(): { readonly skip: number; readonly limit: number } {
+export function usePage(pageSize = rowsPerPage): { readonly skip: number; readonly limit: number } {
   const page = Number(usePlace().query.get('page'))
   return { skip: Number.isInteger(page) && page > 1 && page < 1e9 ? (page - 1) * pageSize : 0, limit: pageSize }
 }
@@ -34,8 +34,8 @@ export function Filter({ label }: { readonly label: string }) {
   return <SearchBox label={label} value={value} onChange={q => setQuery({ q, page: null })} />
 }
 
-export function Pages({ total }: { readonly total: number }) {
-  const { skip } = usePage()
+export function Pages({ total, pageSize = rowsPerPage }: { readonly total: number; readonly pageSize?: number }) {
+  const { skip } = usePage(pageSize)
   if (total <= pageSize && skip === 0) return null
   const page = skip / pageSize + 1
   const turnTo = (next: number) => () => setQuery({ page: next > 1 && next }, { push: true })

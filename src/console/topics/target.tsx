@@ -27,7 +27,15 @@ export function useTarget(label: string, options: readonly (readonly [Kind, stri
   const choice = <Segmented label={label} options={options} value={to} onChange={setTo} />
   const fields = (
     <>
-      {to === 'time' && <Input label="Local time" type="datetime-local" step={1} value={time} onChange={setTime} />}
+      {to === 'time' && (
+        <Input
+          label={`Time in ${Intl.DateTimeFormat().resolvedOptions().timeZone}`}
+          type="datetime-local"
+          step={1}
+          value={time}
+          onChange={setTime}
+        />
+      )}
       {to === 'offset' && <Input label="Offset" type="number" min={0} value={offset} onChange={setOffset} />}
       {to === 'shift' && (
         <Input label="Number of records" type="number" placeholder="-100 goes back" value={shift} onChange={setShift} />

@@ -1,7 +1,7 @@
 /** The list of topics, with size, rates, last write, groups and lag in each row. */
 import { useState } from 'preact/hooks'
 import type { TopicSize, TopicSummaries, TopicSummary } from '../../broker/gateway/admin/types.ts'
-import { byteRate, bytes, compact, plural, rate } from '../core/format.ts'
+import { byteRate, bytes, compact, plural } from '../core/format.ts'
 import { href, navigate, setQuery, useParam } from '../core/router.ts'
 import { useMaySee } from '../core/session.ts'
 import { Badge } from '../ui/badge.tsx'
@@ -44,11 +44,11 @@ const columnsFor = (groupsComplete: boolean): readonly Column<TopicSummary>[] =>
   },
   { id: 'bytes', label: 'Size', ...figure, cell: topic => <Figure value={topic.bytes} as={bytes} /> },
   {
-    id: 'recordsInPerSecond',
+    id: 'bytesInPerSecond',
     label: 'In',
     ...figure,
     wideOnly: true,
-    cell: topic => <Figure value={topic.recordsInPerSecond} as={rate} />,
+    cell: topic => <Figure value={topic.bytesInPerSecond} as={byteRate} />,
   },
   {
     id: 'bytesOutPerSecond',

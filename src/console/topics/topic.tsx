@@ -2,7 +2,7 @@
 import type { ComponentType } from 'preact'
 import { useState } from 'preact/hooks'
 import type { TopicDetails } from '../../broker/gateway/admin/types.ts'
-import { ago, byteRate, bytes, count, dateTime, plural, rate } from '../core/format.ts'
+import { ago, byteRate, bytes, compact, count, dateTime, plural } from '../core/format.ts'
 import { useSummary } from '../core/load.ts'
 import { href, type Params } from '../core/router.ts'
 import { useMaySee } from '../core/session.ts'
@@ -68,7 +68,7 @@ export function TopicPage({ params }: { readonly params: Params }) {
 }
 
 function Figures({ topic }: { readonly topic: TopicDetails }) {
-  const { groupCount, groupsComplete, lastWriteMs } = topic
+  const { groupCount, groupsComplete, lastWriteMs, recordsInPerSecond: records } = topic
   const replicas = topic.diskless ? 'in the object store' : plural(topic.replicationFactor, 'replica')
   const none = `no groups${useMaySee()}`
   const readers = groupCount > 0 ? plural(groupCount, 'group') : groupsComplete ? none : 'groups not known'
@@ -77,7 +77,11 @@ function Figures({ topic }: { readonly topic: TopicDetails }) {
       <Stats>
         <Stat label="Records" value={recordCount(topic, count)} note={plural(topic.partitions, 'partition')} />
         <Stat label="Size" value={bytes(topic.bytes)} note={replicas} />
-        <Stat label="In" value={rate(topic.recordsInPerSecond)} note={byteRate(topic.bytesInPerSecond)} />
+        <Stat
+          label="In"
+          value={byteRate(topic.bytesInPerSecond)}
+          note={records !== null && `${compact(records)} records/s`}
+        />
         <Stat label="Out" value={byteRate(topic.bytesOutPerSecond)} note={readers} />
         <Stat
           label="Last write"

@@ -1,7 +1,7 @@
 /** A time series chart, with a text summary for screen readers. */
 import { useEffect, useRef, useState } from 'preact/hooks'
 import uPlot from 'uplot'
-import { byteRate, bytes, clockTime, compact } from '../core/format.ts'
+import { byteRate, bytes, clockTime, compact, zoneAt, zonedTime } from '../core/format.ts'
 import { useStore } from '../core/store.ts'
 import { theme } from '../core/theme.ts'
 
@@ -64,7 +64,7 @@ export function Chart({ label, timesMs, series, format = compact, height = 160, 
             {one.label} <strong>{format(one.values[at] ?? null)}</strong>
           </span>
         ))}
-        {pointed !== null && <span class="chart-time">{clockTime(timesMs[at])}</span>}
+        <span class="chart-time">{pointed === null ? zoneAt(timesMs[at]) : zonedTime(timesMs[at])}</span>
       </div>
       <div
         ref={element}

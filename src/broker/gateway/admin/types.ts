@@ -245,6 +245,18 @@ export const groupDetails = object({
   ...lag,
 })
 
+export type GroupConfigs = TypeOf<typeof groupConfigs>
+export const groupConfigs = object({
+  configs: array(
+    object({
+      name: string(),
+      value: nullable(string()),
+      isSet: boolean("False if the value is the broker's."),
+      help: string(),
+    }),
+  ),
+})
+
 /** The first bytes of a key or value: as text, or as hex digits if they are not UTF-8. */
 export type Excerpt = NonNullable<TypeOf<typeof excerpt>>
 const excerpt = nullable(

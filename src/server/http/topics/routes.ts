@@ -7,6 +7,7 @@ import { array, boolean, integer, map, object, oneOf, string } from '../../../ba
 import type { OpenRule } from '../../../broker/access/api-permissions.ts'
 import { deadJobs } from '../../../broker/gateway/admin/dead-jobs.ts'
 import { deleteGroup, previewReset, resetGroup } from '../../../broker/gateway/admin/group-changes.ts'
+import { groupConfigs } from '../../../broker/gateway/admin/group-configs.ts'
 import {
   createIfCurrent,
   deleteSeenTopic,
@@ -184,6 +185,14 @@ export const topicRoutes: Routes = {
     response: schemas.groupDetails,
     rule,
     run: (seen, { params }) => describeGroup(seen, params.name),
+  }),
+  'GET /api/v1/groups/:name/configs': read({
+    id: 'getGroupConfigs',
+    summary: "A group's configs, which include a queue's settings",
+    description: 'Needs DescribeConfigs on the group. As in Kafka, the group need not exist.',
+    response: schemas.groupConfigs,
+    rule,
+    run: (seen, { params }) => carryOut(seen.gateway(), context => groupConfigs(context, params.name)),
   }),
   'DELETE /api/v1/groups/:name': {
     id: 'deleteGroup',

@@ -31,6 +31,7 @@ export const topicOrders = bothWays([
   'bytes',
   'records',
   'recordsInPerSecond',
+  'bytesInPerSecond',
   'bytesOutPerSecond',
   'lastWriteMs',
   'lag',

@@ -1,0 +1,135 @@
+/** A queue's settings, each with its option of `queue()` and the config that stores it. */
+import type { ComponentChildren } from 'preact'
+import type { GroupConfigs, GroupDetails, TopicConfigs } from '../../broker/gateway/admin/types.ts'
+import { apiPath } from '../core/api.ts'
+import { bytes, count, duration } from '../core/format.ts'
+import { useApi } from '../core/load.ts'
+import { href } from '../core/router.ts'
+import { visible } from '../core/visible-text.ts'
+import { Card } from '../ui/page.tsx'
+import { Loaded } from '../ui/state.tsx'
+import { type Column, Table } from '../ui/table.tsx'
+import { Text } from '../ui/text.tsx'
+import { everyMs, Pages, usePage } from './listing.tsx'
+
+interface Setting {
+  readonly label: string
+  readonly config: string
+  readonly option?: string
+  readonly as: (value: string, isSet: boolean) => string
+}
+
+const asCount = (value: string) => count(Number(value))
+const asDuration = (value: string) => duration(Number(value))
+const limit = (as: (value: number) => string) => (value: string) => (Number(value) < 0 ? 'no limit' : as(Number(value)))
+
+const groupSettings: readonly Setting[] = [
+  { label: 'Attempts', config: 'share.delivery.count.limit', option: 'attempts', as: asCount },
+  { label: 'First backoff', config: 'tidelog.share.retry.backoff.ms', option: 'backoffMs', as: asDuration },
+  { label: 'Longest backoff', config: 'tidelog.share.retry.backoff.max.ms', option: 'backoffMsMax', as: asDuration },
+  { label: 'Lock duration', config: 'share.record.lock.duration.ms', option: 'lockMs', as: asDuration },
+  { label: 'Locks per partition', config: 'share.partition.max.record.locks', as: asCount },
+  {
+    label: 'Order',
+    config: 'tidelog.share.order',
+    option: 'order',
+    as: value => (value === 'key' ? 'per key' : 'none'),
+  },
+  {
+    label: 'Isolation',
+    config: 'share.isolation.level',
+    option: 'isolation',
+    as: (value, isSet) => (isSet ? value : 'read_committed, unless a Kafka share consumer began the queue'),
+  },
+  {
+    label: 'Dead letters',
+    config: 'errors.deadletterqueue.topic.name',
+    option: 'deadLetters',
+    as: name => name || 'none',
+  },
+]
+
+const topicSettings: readonly Setting[] = [
+  { label: 'Retention', config: 'retention.ms', as: limit(duration) },
+  { label: 'Size per partition', config: 'retention.bytes', as: limit(bytes) },
+  { label: 'Delays', config: 'tidelog.share.delay.enable', as: value => (/true/i.test(value) ? 'allowed' : 'refused') },
+]
+
+/** Each topic costs a request, so a page has few of them. */
+const topicsPerPage = 5
+
+export function SettingsTab({ group }: { readonly group: GroupDetails }) {
+  const loading = useApi<GroupConfigs>(apiPath(['groups', group.id, 'configs']), { everyMs })
+  const { skip, limit } = usePage(topicsPerPage)
+  return (
+    <>
+      <Card flush title="Queue">
+        <Loaded from={loading}>
+          {({ configs }) => <Settings label="Settings of the queue" settings={groupSettings} configs={configs} />}
+        </Loaded>
+      </Card>
+      {group.topics.slice(skip, skip + limit).map(({ topic }) => (
+        <TopicSettings key={topic} topic={topic} />
+      ))}
+      <Pages total={group.topics.length} pageSize={topicsPerPage} />
+    </>
+  )
+}
+
+function TopicSettings({ topic }: { readonly topic: string }) {
+  const loading = useApi<TopicConfigs>(apiPath(['topics', topic, 'configs']), { everyMs })
+  const title = (
+    <>
+      Topic <Text value={topic} />
+    </>
+  )
+  return (
+    <Card flush title={title} actions={<a href={href(['topics', topic, 'configs'])}>All configs</a>}>
+      <Loaded from={loading}>
+        {({ configs }) => (
+          <Settings
+            label={`Settings of the topic ${topic}`}
+            settings={topicSettings}
+            configs={configs.map(one => ({ ...one, isSet: one.source === 'topic' }))}
+          />
+        )}
+      </Loaded>
+    </Card>
+  )
+}
+
+type Row = Setting & GroupConfigs['configs'][number]
+
+function Settings(props: { label: string; settings: readonly Setting[]; configs: GroupConfigs['configs'] }) {
+  const rows = props.settings.flatMap(setting =>
+    props.configs.filter(({ name }) => name === setting.config).map(config => ({ ...setting, ...config })),
+  )
+  return <Table label={props.label} columns={columns} rows={rows} rowKey={({ name }) => name} />
+}
+
+const code = (text: ComponentChildren) => text && <code>{text}</code>
+
+const columns: readonly Column<Row>[] = [
+  {
+    id: 'setting',
+    label: 'Setting',
+    cell: ({ label, help }) => (
+      <span class="nowrap" title={help}>
+        {label}
+      </span>
+    ),
+  },
+  {
+    id: 'value',
+    label: 'Value',
+    grow: true,
+    cell: ({ as, value, isSet }) => (
+      <span title={isSet ? visible(value ?? '') : undefined}>
+        <Text value={as(value ?? '', isSet)} />
+        {!isSet && <span class="muted small"> default</span>}
+      </span>
+    ),
+  },
+  { id: 'option', label: 'Option of queue()', wideOnly: true, cell: ({ option }) => code(option) },
+  { id: 'config', label: 'Config', wideOnly: true, cell: ({ name }) => code(name) },
+]

@@ -1,0 +1,77 @@
+/** The screens of a queue whose workers use the library, in Chromium. */
+import assert from 'node:assert/strict'
+import { test } from 'node:test'
+import type { Page } from 'playwright-core'
+import { startBroker } from '../../src/index.ts'
+import { openConsole } from './browser.ts'
+import { logIn } from './login.ts'
+
+const configs = { 'offsets.topic.num.partitions': 1 }
+
+const rowOf = (page: Page, text: string) => page.getByRole('row').filter({ has: page.getByText(text, { exact: true }) })
+async function cellsOf(page: Page, text: string): Promise<string> {
+  await rowOf(page, text).waitFor()
+  return (await rowOf(page, text).getByRole('cell').allTextContents()).join('|')
+}
+
+/** A queue of 100 jobs, of which a worker holds the first and has finished the others. */
+async function busyQueue() {
+  const broker = await startBroker({ http: true, configs })
+  const mail = await broker.queue<number>('mail', { group: 'senders', partitions: 1, lockMs: 600_000 })
+  await mail.add(Array.from({ length: 100 }, (_, value) => ({ value })))
+  const jobs = await mail.take({ max: 100, waitMs: 10_000 })
+  assert.equal(jobs.length, 100)
+  await Promise.all(jobs.slice(1).map(job => job.accept()))
+  return broker
+}
+
+test('a queue whose workers are not members is not called empty, and has no count of members', async () => {
+  await using broker = await busyQueue()
+  await using tab = await openConsole(broker, '/groups')
+  const { page } = tab
+  assert.match(await cellsOf(page, 'senders'), /^senders\|queue\|working\|not counted\|mail\|1\|/)
+  await tab.go('/topics/mail/groups')
+  await page.getByRole('heading', { name: 'mail' }).waitFor()
+  assert.match(await cellsOf(page, 'senders'), /^senders\|queue\|working\|not counted\|1\|/)
+  await tab.go('/')
+  await page.getByText('Groups with the most lag').first().waitFor()
+  assert.match(await cellsOf(page, 'senders'), /^senders\|not counted\|1\|/)
+  await tab.go('/queues/senders')
+  await page.getByRole('link', { name: 'Positions' }).waitFor()
+  assert.doesNotMatch(String(await page.getByRole('main').textContent()), /empty|members/i)
+})
+
+test('finished jobs after the first unfinished one are not painted as lag', async () => {
+  await using broker = await busyQueue()
+  await using tab = await openConsole(broker, '/queues/senders')
+  const [bar, finished] = [tab.page.locator('.log-bar'), tab.page.locator('.log-before')]
+  const share = (await finished.boundingBox())!.width / (await bar.boundingBox())!.width
+  assert.ok(share > 0.9 && share < 1, `${share} of the bar is painted as finished`)
+  assert.equal(await bar.getAttribute('aria-label'), 'The log runs from offset 0 to 100; 1 job is unfinished.')
+})
+
+test("a queue's settings are shown to a user who may describe its configs", async () => {
+  await using broker = await startBroker({ http: true, configs })
+  const settings = { attempts: 3, backoffMs: 90_000, order: 'key', deadLetters: 'dlq.mail' } as const
+  await (await broker.queue('mail', settings)).take({ waitMs: 0 })
+  await broker.addUser('admin', 'admin-secret')
+  await broker.addUser('ada', 'ada-secret')
+  await broker.addRule({ user: 'ada', operations: 'describe', topic: 'mail', group: 'mail' })
+  await using tab = await openConsole(broker, '/queues/mail')
+  const { page } = tab
+  await logIn(tab, 'ada', 'ada-secret')
+  await page.getByRole('link', { name: 'Settings' }).click()
+  await page.getByText('DESCRIBE_CONFIGS').first().waitFor()
+  assert.doesNotMatch(String(await page.getByRole('main').textContent()), /dlq\.mail/)
+
+  await broker.addRule({ user: 'ada', operations: 'describe-configs', topic: 'mail', group: 'mail' })
+  await page.reload()
+  assert.equal(await cellsOf(page, 'Attempts'), 'Attempts|3|attempts|share.delivery.count.limit')
+  assert.match(await cellsOf(page, 'First backoff'), /\|1 min 30 s\|backoffMs\|/)
+  assert.match(await cellsOf(page, 'Lock duration'), /\|30 s default\|lockMs\|/)
+  assert.match(await cellsOf(page, 'Order'), /\|per key\|/)
+  assert.match(await cellsOf(page, 'Dead letters'), /\|dlq\.mail\|/)
+  assert.match(await cellsOf(page, 'Isolation'), /\|read_committed, unless a Kafka share consumer/)
+  assert.match(await cellsOf(page, 'Retention'), /\|7 d default\|/)
+  await tab.check('queue-settings')
+})
