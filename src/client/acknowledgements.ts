@@ -19,6 +19,7 @@ export class AcknowledgementBatcher {
   readonly #deps: QueueDeps
   readonly #retries: RetryBackoff
   #pending: Pending[] = []
+  #inFlight: readonly Pending[] = []
   #sending: Promise<void> | null = null
 
   constructor(deps: QueueDeps) {
@@ -31,7 +32,7 @@ export class AcknowledgementBatcher {
    */
   send(acknowledgement: Acknowledgement): Promise<number> {
     return new Promise((resolve, reject) => {
-      this.#pending.push({ acknowledgement, sinceMs: this.#deps.clock.monotonicMs(), resolve, reject })
+      this.#pending.push({ acknowledgement, sinceMs: this.#retries.stopwatch.elapsedMs, resolve, reject })
       this.#sending ??= this.#sendAll()
     })
   }
@@ -41,16 +42,28 @@ export class AcknowledgementBatcher {
   }
 
   async #sendAll(): Promise<void> {
+    this.#retries.stopwatch.start(() => this.#timeOut())
     do {
       await nextIteration()
-      const again = await this.#send(this.#pending.splice(0, batchMax))
+      this.#inFlight = this.#pending.splice(0, batchMax)
+      const again = await this.#send(this.#inFlight)
+      this.#inFlight = []
       if (again.length === 0) this.#retries.succeeded()
       else {
         this.#pending = again.concat(this.#pending)
         await this.#retries.backOff()
       }
     } while (this.#pending.length > 0)
+    this.#retries.stopwatch.stop()
     this.#sending = null
+  }
+
+  /** Ends the wait of overdue callers. Their acknowledgements get one more attempt, which can only help. */
+  #timeOut(): void {
+    for (const { sinceMs, reject } of [...this.#inFlight, ...this.#pending]) {
+      if (!this.#retries.isOverdue(sinceMs)) return
+      reject(this.#retries.timeoutError())
+    }
   }
 
   /** Sends one request, and returns the acknowledgements that must be retried. */

@@ -2,11 +2,14 @@
  * Sends JSON requests to one of a cluster's nodes. Handles credentials, keep-alive connections, timeouts and failover
  * to another node.
  */
-import type { Agent, ClientRequest, IncomingMessage, RequestOptions } from 'node:http'
+import type { Agent, ClientRequest, RequestOptions } from 'node:http'
+import type { Duplex } from 'node:stream'
 import type { ConnectionOptions } from 'node:tls'
 import { asError, TidelogError } from '../base/errors.ts'
 import { nodeClock } from '../platform/clock.ts'
+import { keepAlive } from '../platform/real-time.ts'
 import { checkOptions } from './arguments.ts'
+import { setWaitTimer } from './stopwatch.ts'
 
 export interface ConnectOptions {
   readonly user?: string
@@ -31,9 +34,21 @@ export interface JsonResponse {
   readonly body: unknown
 }
 
+/** The body of each error response of tidelog. */
+export interface Problem {
+  readonly code: string
+  readonly message: string
+  readonly hint: string
+}
+
+/** A proxy refused the size of a request. */
+export class RequestTooLarge extends TidelogError {}
+
 interface Node {
   readonly url: URL
   readonly agent: Agent
+  /** Connections that are closed when their request ends. */
+  readonly retired: WeakSet<Duplex>
   readonly request: (options: RequestOptions) => ClientRequest
 }
 
@@ -62,21 +77,26 @@ export class HttpClient {
   }
 
   /**
-   * Rejects with `OVERLOADED` or `TIMED_OUT` if the node gives no response. The next request then goes to another node.
+   * Resolves only with a response of tidelog. Rejects with `OVERLOADED` or `TIMED_OUT` if the node gives none. The next
+   * request then goes to another node, over a new connection.
    */
   async send(request: JsonRequest): Promise<JsonResponse> {
-    const authorization = await this.#authorization()
+    const given = this.#authorization()
+    const authorization = typeof given === 'object' ? await tokenInTime(given, request) : given
     if (this.#isClosed) throw new TidelogError('CLOSED', 'The connection is closed.')
     const index = this.#current
+    const node = this.#nodes[index] as Node
     const leave = () => {
-      if (this.#current === index && request.signal?.aborted !== true) this.#current = (index + 1) % this.#nodes.length
+      if (request.signal?.aborted === true) return
+      retireConnections(node)
+      if (this.#current === index) this.#current = (index + 1) % this.#nodes.length
     }
     try {
-      const response = await exchange(this.#nodes[index] as Node, request, authorization)
+      const response = await exchange(node, request, authorization)
       if (response.status >= 500) leave()
       return response
     } catch (error) {
-      leave()
+      if (!(error instanceof RequestTooLarge)) leave()
       throw error
     }
   }
@@ -85,6 +105,28 @@ export class HttpClient {
     this.#isClosed = true
     for (const { agent } of this.#nodes) agent.destroy()
   }
+}
+
+/** The program's token function may hang, so the request's timeout and signal apply to it. */
+function tokenInTime(token: Promise<string>, { timeoutMs, signal }: JsonRequest): Promise<string> {
+  const { promise, resolve, reject } = Promise.withResolvers<string>()
+  const giveUp = () => reject(new TidelogError('TIMED_OUT', 'The token function did not return in time.'))
+  const timer = setWaitTimer(nodeClock, timeoutMs, giveUp)
+  const release = keepAlive()
+  if (signal?.aborted === true) giveUp()
+  signal?.addEventListener('abort', giveUp)
+  token.then(resolve, reject)
+  return promise.finally(() => {
+    timer.cancel()
+    release()
+    signal?.removeEventListener('abort', giveUp)
+  })
+}
+
+/** A balancer or a Kubernetes Service ties each connection to one node, so only a new connection can reach another. */
+function retireConnections({ agent, retired }: Node): void {
+  for (const socket of Object.values(agent.freeSockets).flat()) socket?.destroy()
+  for (const socket of Object.values(agent.sockets).flat()) if (socket !== undefined) retired.add(socket)
 }
 
 function exchange(
@@ -101,14 +143,14 @@ function exchange(
     const host = url.hostname.replace(/^\[|\]$/g, '')
     const request = open({ agent, host, port: url.port, method, path: url.pathname + path, headers })
     const giveUp = () => request.destroy(new TidelogError('TIMED_OUT', `${url.origin} did not respond in time.`))
-    let timer = nodeClock.setTimer(timeoutMs, giveUp)
+    let timer = setWaitTimer(nodeClock, timeoutMs, giveUp)
     // Ends a long poll by half-closing the socket. The broker then has either responded already, or sees that the
     // client is gone and locks no jobs for it.
     const endWait = () => {
       if (request.socket?.connecting !== false) return void giveUp()
       request.socket.end()
       timer.cancel()
-      timer = nodeClock.setTimer(lastResponseMsMax, giveUp)
+      timer = setWaitTimer(nodeClock, lastResponseMsMax, giveUp)
     }
     const finish = () => {
       timer.cancel()
@@ -125,11 +167,9 @@ function exchange(
       response.on('data', chunk => chunks.push(chunk))
       response.on('end', () => {
         finish()
-        try {
-          resolve({ status: response.statusCode ?? 0, body: JSON.parse(Buffer.concat(chunks).toString()) })
-        } catch {
-          reject(notTidelog(response, url))
-        }
+        const [status, body] = [response.statusCode ?? 0, jsonIn(chunks)]
+        if (status === 200 ? body !== null : isProblem(body)) resolve({ status, body })
+        else reject(notTidelog(status, url))
       })
     })
     request.end(body)
@@ -146,13 +186,30 @@ function faultOf(error: Error, { origin }: URL): TidelogError {
   return new TidelogError(permanentFault.test(code) ? 'CONFIG' : 'OVERLOADED', message, error)
 }
 
+function jsonIn(chunks: readonly Buffer[]): unknown {
+  try {
+    return JSON.parse(Buffer.concat(chunks).toString())
+  } catch {
+    return null
+  }
+}
+
+/** Some proxies send their errors as JSON too, but not with these three fields. */
+function isProblem(body: unknown): body is Problem {
+  const { code, message, hint } = (body ?? {}) as Partial<Problem>
+  return [code, message, hint].every(field => typeof field === 'string')
+}
+
 /**
- * The error for a response that is not JSON. A 5xx or 429 status is retriable, because a proxy responds that way while
- * its node is down.
+ * The error for a response that is not tidelog's. A proxy responds with 404, 408, 429 or 5xx while it has no node or no
+ * route to one, so those are an outage.
  */
-function notTidelog({ statusCode = 0 }: IncomingMessage, { origin }: URL): TidelogError {
-  const message = `${origin} responded with status ${statusCode} and no JSON. Is it the HTTP port of tidelog?`
-  return new TidelogError(statusCode >= 500 || statusCode === 429 ? 'OVERLOADED' : 'REFUSED', message)
+function notTidelog(status: number, { origin }: URL): TidelogError {
+  if (status === 413) {
+    return new RequestTooLarge('TOO_LARGE', `A proxy at ${origin} refused the size of the request. Raise its limit.`)
+  }
+  const message = `${origin} responded with status ${status}, but not as tidelog does. Does it lead to the HTTP port?`
+  return new TidelogError(status >= 500 || [404, 408, 429].includes(status) ? 'OVERLOADED' : 'REFUSED', message)
 }
 
 /** Parses and validates a node's URL. Error messages never quote the given URL, because it may contain a password. */
@@ -178,7 +235,10 @@ function nodeAt(url: URL, { tls }: ConnectOptions): Node {
   const module =
     url.protocol === 'https:' ? process.getBuiltinModule('node:https') : process.getBuiltinModule('node:http')
   const agent = new module.Agent({ ...tls, keepAlive: true, timeout: idleMsMax })
-  return { url, agent, request: module.request }
+  const retired = new WeakSet<Duplex>()
+  const keep = agent.keepSocketAlive.bind(agent)
+  agent.keepSocketAlive = socket => !retired.has(socket) && keep(socket)
+  return { url, agent, retired, request: module.request }
 }
 
 function authorizationOf({ user, password, token }: ConnectOptions): () => string | undefined | Promise<string> {

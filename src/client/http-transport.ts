@@ -1,7 +1,7 @@
 /** Implements a queue's calls as requests to the HTTP API (docs/http.md). */
 import { type ErrorCode, TidelogError } from '../base/errors.ts'
 import { bodyBytesMax, type JsonBytes } from '../wire/json-bytes.ts'
-import type { HttpClient, JsonRequest, JsonResponse } from './http-client.ts'
+import { type HttpClient, type JsonRequest, type JsonResponse, type Problem, RequestTooLarge } from './http-client.ts'
 import {
   type Acknowledgement,
   type AcknowledgeResult,
@@ -17,12 +17,6 @@ import {
   type RetriedJobs,
   type Transport,
 } from './transport.ts'
-
-interface Problem {
-  readonly code?: string
-  readonly message?: string
-  readonly hint?: string
-}
 
 interface JsonDelivery extends Omit<Delivery, 'key' | 'value' | 'headers'> {
   readonly key: JsonBytes
@@ -47,10 +41,15 @@ const errorCodes: Readonly<Record<string, ErrorCode>> = {
   UNAVAILABLE: 'OVERLOADED',
 }
 
+/** A stray 413 for a small request must not make the client send each item alone from then on. */
+const listBytesMin = 4_096
+
 export class HttpTransport implements Transport {
   readonly #client: HttpClient
   /** The timeout of one request: half of the queue's timeout, which leaves time to try another node if one hangs. */
   readonly #timeoutMs: number
+  /** The limit for a request with several items. It starts below nginx's default, and falls when a proxy refuses less. */
+  #listBytesMax = 999_999
 
   constructor(client: HttpClient, timeoutMs: number) {
     this.#client = client
@@ -63,10 +62,21 @@ export class HttpTransport implements Transport {
 
   async add(topic: string, records: readonly OutgoingRecord[]): Promise<AddOutcome> {
     const path = `api/v1/topics/${encodeURIComponent(topic)}/records`
-    const response = await this.#post(path, { records: records.map(recordToJson) })
-    const places = (response.body as { records?: readonly (Added | null)[] } | null)?.records
+    const response = await this.#postList(path, { records: records.map(recordToJson) }, records.length)
+    if (response === null) return this.#addInHalves(topic, records)
+    const places = (response.body as { records?: readonly (Added | null)[] }).records
     if (response.status === 200 && places?.length === records.length) return { places, error: null }
     return { places: places?.length === records.length ? places : [], error: errorOf(response) }
+  }
+
+  async #addInHalves(topic: string, records: readonly OutgoingRecord[]): Promise<AddOutcome> {
+    const places: (Added | null)[] = []
+    for (const half of halvesOf(records)) {
+      const outcome = await this.add(topic, half).catch((error): AddOutcome => ({ places: [], error }))
+      places.push(...outcome.places)
+      if (outcome.error !== null) return { places, error: outcome.error }
+    }
+    return { places, error: null }
   }
 
   async take({ topic, group }: QueueName, max: number, waitMs: number, signal: AbortSignal): Promise<Delivery[]> {
@@ -80,14 +90,23 @@ export class HttpTransport implements Transport {
     }))
   }
 
-  async acknowledge(
-    { topic, group }: QueueName,
-    acknowledgements: readonly Acknowledgement[],
-  ): Promise<AcknowledgeResult[]> {
-    const response = await this.#post(groupPath(group, 'acknowledge'), { topic, acknowledgements })
-    const results = (response.body as { results?: readonly (Problem & { lockMs?: number })[] } | null)?.results
-    if (results?.length !== acknowledgements.length) throw errorOf(response)
-    return results.map(result => (result.code === 'OK' ? (result.lockMs ?? 0) : errorOf({ status: 0, body: result })))
+  async acknowledge(queue: QueueName, acknowledgements: readonly Acknowledgement[]): Promise<AcknowledgeResult[]> {
+    const { length } = acknowledgements
+    const body = { topic: queue.topic, acknowledgements }
+    const response = await this.#postList(groupPath(queue.group, 'acknowledge'), body, length)
+    if (response === null) {
+      const send = (half: readonly Acknowledgement[]) =>
+        this.acknowledge(queue, half).catch(error => half.map(() => error))
+      return (await Promise.all(halvesOf(acknowledgements).map(send))).flat()
+    }
+    const { results } = response.body as { results?: readonly (Problem & { lockMs?: number })[] }
+    if (results?.length === length) {
+      return results.map(result => (result.code === 'OK' ? (result.lockMs ?? 0) : errorOf({ status: 0, body: result })))
+    }
+    // A node of an earlier release refuses the whole request if it does not know a part of it, and changes nothing.
+    const older = acknowledgements.map(inOlderForm)
+    if (response.status !== 400 || older.every((one, at) => one === acknowledgements[at])) throw errorOf(response)
+    return this.acknowledge(queue, older)
   }
 
   async info({ topic, group }: QueueName): Promise<QueueInfo> {
@@ -98,8 +117,26 @@ export class HttpTransport implements Transport {
     return bodyOf(await this.#post(groupPath(group, 'retry'), {}))
   }
 
-  async #post(path: string, value: object, more?: Partial<JsonRequest>): Promise<JsonResponse> {
+  #post(path: string, value: object, more?: Partial<JsonRequest>): Promise<JsonResponse> {
+    return this.#send(path, JSON.stringify(value), more)
+  }
+
+  /** Posts a body that lists `count` items. Returns null if it is too large, and the caller must split the list. */
+  async #postList(path: string, value: object, count: number): Promise<JsonResponse | null> {
     const body = JSON.stringify(value)
+    if (count === 1) return this.#send(path, body)
+    const bytes = Buffer.byteLength(body)
+    if (bytes > this.#listBytesMax) return null
+    try {
+      return await this.#send(path, body)
+    } catch (error) {
+      if (!(error instanceof RequestTooLarge)) throw error
+      this.#listBytesMax = Math.min(this.#listBytesMax, Math.max(bytes / 2, listBytesMin))
+      return null
+    }
+  }
+
+  async #send(path: string, body: string, more?: Partial<JsonRequest>): Promise<JsonResponse> {
     // Check the size here. The broker would close the connection during the upload, which the client would mistake for
     // an outage.
     if (body.length > bodyBytesMax / 3 && Buffer.byteLength(body) > bodyBytesMax) {
@@ -111,13 +148,23 @@ export class HttpTransport implements Transport {
 
 const groupPath = (group: string, action: string) => `api/v1/groups/${encodeURIComponent(group)}/${action}`
 
+function halvesOf<T>(items: readonly T[]): (readonly T[])[] {
+  return [items.slice(0, items.length >> 1), items.slice(items.length >> 1)]
+}
+
+/** The nearest acknowledgement that release 001570d knows. */
+function inOlderForm(acknowledgement: Acknowledgement): Acknowledgement {
+  const { receipt, type } = acknowledgement
+  return type === 'giveBack' ? { receipt, type: 'release', delayMs: 0 } : acknowledgement
+}
+
 function bodyOf<T>(response: JsonResponse): T {
   if (response.status !== 200) throw errorOf(response)
   return response.body as T
 }
 
 function errorOf({ status, body }: JsonResponse): TidelogError {
-  const { code = `status ${status}`, message = 'The response is not from tidelog.', hint } = (body ?? {}) as Problem
+  const { code = `status ${status}`, message = 'The response is not from tidelog.', hint } = body as Partial<Problem>
   const advice = code === 'METHOD_NOT_ALLOWED' ? 'the node runs a release without queues' : hint
   const text = `${message.replace(/\.$/, '')}${advice === undefined ? '' : `; ${advice}`} (${code})`
   return new TidelogError(errorCodes[code] ?? (status > 500 ? 'OVERLOADED' : 'REFUSED'), text)

@@ -32,10 +32,10 @@ interface Batch {
 
 const recordsMax = 2_000
 /**
- * The limit on the records in one request, in characters of strings plus bytes of buffers. Even if JSON escapes each as
- * six bytes, the request fits the broker's limit.
+ * The limit on the records in one batch, in characters of strings plus bytes of buffers. As base64 they still fit into
+ * one HTTP request.
  */
-const sizeMax = 1 << 20
+const sizeMax = 700_000
 
 export class JobBatcher {
   readonly #deps: QueueDeps
@@ -58,7 +58,7 @@ export class JobBatcher {
   add(records: readonly OutgoingRecord[]): Promise<Added[]> {
     if (records.length === 0) return Promise.resolve([])
     return new Promise((resolve, reject) => {
-      const sinceMs = this.#deps.clock.monotonicMs()
+      const sinceMs = this.#retries.stopwatch.elapsedMs
       this.#calls.push({ records, places: [], sinceMs, resolve, reject, next: 0, isAlone: false, isDone: false })
       this.#sending ??= this.#sendAll()
     })
@@ -70,12 +70,14 @@ export class JobBatcher {
   }
 
   async #sendAll(): Promise<void> {
+    this.#retries.stopwatch.start(() => this.#timeOut())
     do {
       // Yield, so that callers whose `add` has just resolved can add their next jobs to this batch.
       await nextIteration()
       await this.#send(this.#nextBatch())
       this.#dropDone()
     } while (this.#first < this.#calls.length)
+    this.#retries.stopwatch.stop()
     this.#sending = null
   }
 
@@ -100,7 +102,8 @@ export class JobBatcher {
   }
 
   async #send({ records, calls, indexes }: Batch): Promise<void> {
-    const { transport, name, clock } = this.#deps
+    if (records.length === 0) return
+    const { transport, name } = this.#deps
     const { places, error } = await transport
       .add(name.topic, records)
       .catch((error): AddOutcome => ({ places: [], error }))
@@ -108,11 +111,12 @@ export class JobBatcher {
       if (place !== null) written(calls[at] as Call, indexes[at] as number, place)
     }
     if (error === null) {
-      this.#progressMs = clock.monotonicMs()
+      this.#progressMs = this.#retries.stopwatch.elapsedMs
       return this.#retries.succeeded()
     }
     if (isRetriable(error)) {
-      this.#timeOut(error)
+      this.#retries.failed(error)
+      this.#timeOut()
       return this.#retries.backOff()
     }
     const refused = new Set(calls.filter(call => !call.isDone))
@@ -122,12 +126,11 @@ export class JobBatcher {
     }
   }
 
-  #timeOut(error: unknown): void {
+  #timeOut(): void {
     for (let at = this.#first; at < this.#calls.length; at++) {
       const call = this.#calls[at] as Call
-      const final = this.#retries.finalError(error, Math.max(call.sinceMs, this.#progressMs))
-      if (final === null) return
-      fail(call, final)
+      if (!this.#retries.isOverdue(Math.max(call.sinceMs, this.#progressMs))) return
+      if (!call.isDone) fail(call, this.#retries.timeoutError())
     }
   }
 

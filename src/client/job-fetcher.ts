@@ -6,6 +6,7 @@
  */
 import { setImmediate } from '../platform/real-time.ts'
 import { type QueueDeps, RetryBackoff } from './retries.ts'
+import { setWaitTimer } from './stopwatch.ts'
 import type { Delivery } from './transport.ts'
 
 interface Taker {
@@ -16,7 +17,8 @@ interface Taker {
   readonly max: () => number
   /** When to stop waiting for jobs. Infinite for a worker. */
   readonly untilMs: number
-  readonly signal: AbortSignal
+  /** The taker's signal is aborted, or its call has timed out. */
+  isEnding: boolean
   readonly resolve: (deliveries: readonly Delivery[]) => void
   readonly reject: (error: unknown) => void
   /** When the taker's requests started to fail. Null after a successful request. */
@@ -33,6 +35,7 @@ export class JobFetcher {
   readonly #deps: QueueDeps
   readonly #retries: RetryBackoff
   #waiting: Taker[] = []
+  #takers = 0
   #isScheduled = false
   #isPollingForWorkers = false
 
@@ -41,24 +44,35 @@ export class JobFetcher {
     this.#retries = new RetryBackoff(deps)
   }
 
-  /** Resolves with at least one job, or with none once `waitMs` has passed or `signal` is aborted. */
+  /**
+   * Resolves with at least one job, or with none once `waitMs` has passed or `signal` is aborted. Rejects if the broker
+   * has not responded within the queue's timeout after that wait.
+   */
   async take(max: () => number, waitMs: number, signal: AbortSignal): Promise<readonly Delivery[]> {
     if (signal.aborted) return []
+    const { clock, timeoutMs } = this.#deps
     const { promise, resolve, reject } = Promise.withResolvers<readonly Delivery[]>()
-    const untilMs = this.#deps.clock.monotonicMs() + waitMs
-    const taker: Taker = { max, untilMs, signal, resolve, reject, failingSinceMs: null, request: null }
-    const onAbort = () => {
+    const untilMs = clock.monotonicMs() + waitMs
+    const taker: Taker = { max, untilMs, isEnding: false, resolve, reject, failingSinceMs: null, request: null }
+    const end = () => {
+      taker.isEnding = true
       if (taker.request !== null) return taker.request.abort()
       this.#waiting = this.#waiting.filter(other => other !== taker)
       resolve([])
     }
-    signal.addEventListener('abort', onAbort)
+    const timer = isWorker(taker) ? null : setWaitTimer(clock, Math.max(waitMs, 0) + timeoutMs, end)
+    signal.addEventListener('abort', end)
+    if (this.#takers++ === 0) this.#retries.stopwatch.start(() => {})
     this.#waiting.push(taker)
     this.#schedule()
     try {
-      return await promise
+      const deliveries = await promise
+      if (deliveries.length === 0 && taker.isEnding && !signal.aborted) throw this.#retries.timeoutError()
+      return deliveries
     } finally {
-      signal.removeEventListener('abort', onAbort)
+      if (--this.#takers === 0) this.#retries.stopwatch.stop()
+      timer?.cancel()
+      signal.removeEventListener('abort', end)
     }
   }
 
@@ -83,9 +97,9 @@ export class JobFetcher {
     if (isForWorkers) this.#isPollingForWorkers = false
     for (const taker of unserved) {
       taker.request = null
-      if (taker.signal.aborted) taker.resolve([])
+      if (taker.isEnding) taker.resolve([])
     }
-    this.#waiting = unserved.filter(({ signal }) => !signal.aborted).concat(this.#waiting)
+    this.#waiting = unserved.filter(({ isEnding }) => !isEnding).concat(this.#waiting)
     this.#schedule()
   }
 
@@ -93,6 +107,7 @@ export class JobFetcher {
   async #request(takers: readonly Taker[], signal: AbortSignal): Promise<readonly Taker[]> {
     const { transport, name, clock } = this.#deps
     const beganMs = clock.monotonicMs()
+    const sinceMs = this.#retries.stopwatch.elapsedMs
     const counts = takers.map(({ max }) => max())
     const total = counts.reduce((sum, count) => sum + count, 0)
     const untilMs = takers.reduce((least, taker) => Math.min(least, taker.untilMs), beganMs + pollMsMax)
@@ -102,7 +117,7 @@ export class JobFetcher {
       deliveries = await transport.take(name, Math.min(total, takeMax), waitMs, signal)
     } catch (error) {
       if (signal.aborted) return takers
-      const patient = takers.filter(taker => !this.#givesUp(taker, error, beganMs))
+      const patient = takers.filter(taker => !this.#givesUp(taker, error, sinceMs))
       if (patient.length > 0) await this.#retries.backOff(signal)
       return patient
     }
@@ -121,8 +136,8 @@ export class JobFetcher {
     })
   }
 
-  #givesUp(taker: Taker, error: unknown, beganMs: number): boolean {
-    taker.failingSinceMs ??= beganMs
+  #givesUp(taker: Taker, error: unknown, sinceMs: number): boolean {
+    taker.failingSinceMs ??= sinceMs
     const final = this.#retries.finalError(error, taker.failingSinceMs)
     if (final !== null) taker.reject(final)
     return final !== null

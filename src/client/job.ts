@@ -21,7 +21,10 @@ export interface Job<T> {
   readonly timestampMs: number
   /** 1 for the first delivery. */
   readonly attempt: number
-  /** Aborts when the job's lock is lost (another worker may then get the job), or when this worker is aborted. */
+  /**
+   * Aborts when the job's lock is lost (another worker may then get the job), when this worker is aborted, or at the
+   * handler's time limit.
+   */
   readonly signal: AbortSignal
   /**
    * Marks the job as done. Like `release`, `reject` and `renew`, this resolves when the broker has confirmed the call,
@@ -53,6 +56,7 @@ export class LockedJob<T> implements Job<T> {
   readonly #lock: JobLock
   readonly #locks: JobLockTracker
   #outcome: { readonly type: Acknowledgement['type']; readonly confirmed: Promise<void> } | null = null
+  #isAbandoned = false
 
   constructor(topic: string, value: T, lock: JobLock, locks: JobLockTracker) {
     const { key, partition, offset, timestampMs, deliveryCount } = lock.delivery
@@ -107,11 +111,24 @@ export class LockedJob<T> implements Job<T> {
     return this.#outcome?.confirmed ?? this.#finish(type)
   }
 
+  /** Called by the worker when it stops waiting for the handler. The handler can then no longer acknowledge the job. */
+  abandon(delayMs?: number): Promise<void> {
+    if (this.#outcome !== null) return this.#outcome.confirmed
+    const released = this.#finish('release', delayMs)
+    this.#isAbandoned = true
+    return released
+  }
+
   abort(reason: unknown): void {
     this.#lock.abort(reason)
   }
 
   #finish(type: Acknowledgement['type'], delayMs?: number): Promise<void> {
+    if (this.#isAbandoned) {
+      const tooLate = Promise.reject(new TidelogError('LOCK_LOST', 'The worker has released the job already.'))
+      tooLate.catch(nothing)
+      return tooLate
+    }
     if (this.#outcome?.type === type) return this.#outcome.confirmed
     if (this.#outcome !== null) throw usageError(`${type}() was called after ${this.#outcome.type}() of the same job.`)
     const { receipt } = this.#lock.delivery

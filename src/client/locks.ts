@@ -15,8 +15,8 @@ export class JobLock {
   readonly isRenewed: boolean
   lockMs: number
   sinceMs: number
-  /** A renewal is in flight, or the broker has refused one. */
-  isRenewing = false
+  /** The automatic renewal that is in flight, or that the broker has refused. */
+  renewal: Promise<void> | null = null
   /** Why the last renewal failed. */
   renewalError: unknown
   #controller: AbortController | null = null
@@ -39,6 +39,10 @@ export class JobLock {
     return this.#controller.signal
   }
 
+  get isAborted(): boolean {
+    return this.#abort !== null
+  }
+
   abort(reason: unknown): void {
     this.#abort ??= { reason }
     this.#controller?.abort(reason)
@@ -49,6 +53,8 @@ const checksPerLock = 10
 const checkMsMax = 1_000
 /** The fraction of a lock's duration after which it is renewed. The remaining time is for retries. */
 const renewAfter = 1 / 3
+/** The same before a handler that may block the event loop, and so may need nearly all of the lock. */
+const renewEarlyAfter = 1 / 10
 
 export class JobLockTracker {
   readonly #deps: QueueDeps
@@ -98,6 +104,21 @@ export class JobLockTracker {
     }
   }
 
+  /**
+   * Renews the locks that are not fresh, and waits for that and for the pending acknowledgements. The wait ends after
+   * `waitMs`, so that an outage does not stop a worker.
+   */
+  async catchUp(waitMs: number): Promise<void> {
+    const { clock } = this.#deps
+    const nowMs = clock.monotonicMs()
+    const aged = [...this.#held].filter(lock => lock.isRenewed && nowMs - lock.sinceMs >= lock.lockMs * renewEarlyAfter)
+    const sent = Promise.all([this.#acknowledgements.drained(), ...aged.map(lock => this.#keep(lock))])
+    const { promise: waited, resolve } = Promise.withResolvers<void>()
+    const timer = clock.setTimer(waitMs, resolve)
+    await Promise.race([sent, waited])
+    timer.cancel()
+  }
+
   /** Waits for the pending acknowledgements. The remaining locks expire at the broker. */
   async close(): Promise<void> {
     await this.#acknowledgements.drained()
@@ -111,33 +132,39 @@ export class JobLockTracker {
     if (this.#timer !== null && this.#checkMs <= checkMs) return
     this.#timer?.cancel()
     this.#checkMs = checkMs
-    this.#timer = this.#deps.clock.setTimer(checkMs, () => this.#check())
+    const { clock } = this.#deps
+    const lateMs = clock.monotonicMs() + 2 * checkMs
+    this.#timer = clock.setTimer(checkMs, () => this.#check(clock.monotonicMs() > lateMs))
   }
 
-  #check(): void {
+  /** After the event loop was blocked, the response to a renewal may have arrived unread. It gets one more check. */
+  #check(wasBlocked: boolean): void {
     this.#timer = null
     const nowMs = this.#deps.clock.monotonicMs()
     for (const lock of this.#held) {
       const ageMs = nowMs - lock.sinceMs
-      if (ageMs >= lock.lockMs) {
+      const mayBeRenewed = wasBlocked && lock.renewal !== null && ageMs < 2 * lock.lockMs
+      if (ageMs >= lock.lockMs && !mayBeRenewed) {
         const message = `The lock ran out after ${lock.lockMs} ms; the job may be delivered again.`
         this.#lose(lock, new TidelogError('LOCK_LOST', message, lock.renewalError))
         continue
       }
-      if (lock.isRenewed && !lock.isRenewing && ageMs >= lock.lockMs * renewAfter) void this.#keep(lock)
+      if (lock.isRenewed && ageMs >= lock.lockMs * renewAfter) void this.#keep(lock)
       this.#watch(lock)
     }
   }
 
-  async #keep(lock: JobLock): Promise<void> {
-    lock.isRenewing = true
-    try {
-      await this.renew(lock)
-      lock.isRenewing = false
-    } catch (error) {
-      lock.renewalError = error
-      lock.isRenewing = !(error instanceof TidelogError && error.code === 'TIMED_OUT')
-    }
+  #keep(lock: JobLock): Promise<void> {
+    lock.renewal ??= this.renew(lock).then(
+      () => {
+        lock.renewal = null
+      },
+      error => {
+        lock.renewalError = error
+        if (error instanceof TidelogError && error.code === 'TIMED_OUT') lock.renewal = null
+      },
+    )
+    return lock.renewal
   }
 
   /**

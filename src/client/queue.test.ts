@@ -1,6 +1,7 @@
 import assert from 'node:assert/strict'
-import { describe, it } from 'node:test'
+import { afterEach, describe, it } from 'node:test'
 import { TidelogError } from '../base/errors.ts'
+import type { Clock } from '../io/clock.ts'
 import { nextIteration } from '../platform/real-time.ts'
 import { ManualClock } from '../sim/testing/clock.ts'
 import type { Job } from './job.ts'
@@ -22,9 +23,22 @@ const down = new TidelogError('OVERLOADED', 'The node is down.')
 const lost = new TidelogError('LOCK_LOST', 'The lock is lost.')
 const lockMs = 3_000
 
+const cleanups: (() => Promise<unknown>)[] = []
+afterEach(() => Promise.all(cleanups.splice(0).map(cleanup => cleanup())))
+
 /** A queue whose requests the test answers one by one, on a clock that the test moves. */
 async function scripted(options: QueueOptions<unknown> = {}) {
   const clock = new ManualClock()
+  // While the event loop is blocked, time passes and no timer fires.
+  let blockedMs = 0
+  const blockable: Clock = {
+    nowMs: () => clock.nowMs(),
+    monotonicMs: () => clock.monotonicMs() + blockedMs,
+    setTimer: (delayMs, task) => clock.setTimer(delayMs, task),
+  }
+  const block = (ms: number) => {
+    blockedMs += ms
+  }
   const adds: Asked<readonly OutgoingRecord[], AddOutcome>[] = []
   const takes: Asked<{ max: number; waitMs: number; signal: AbortSignal }, readonly Delivery[]>[] = []
   const acknowledgements: Asked<readonly Acknowledgement[], readonly AcknowledgeResult[]>[] = []
@@ -39,16 +53,16 @@ async function scripted(options: QueueOptions<unknown> = {}) {
     add: (_topic, records) => ask(adds, records),
     take: (_queue, max, waitMs, signal) => ask(takes, { max, waitMs, signal }),
     acknowledge: (_queue, sent) => ask(acknowledgements, sent),
-    info: unused,
+    info: () => new Promise(() => {}),
     retryDead: unused,
   }
   const errors: unknown[] = []
-  const queue = await queueOpener({ transport: () => transport, clock })('t', {
+  const queue = await queueOpener({ transport: () => transport, clock: blockable })('t', {
     onError: error => void errors.push(error),
     ...options,
   })
   const pass = async (ms = 0) => {
-    for (let turn = 0; turn < 3; turn++) await nextIteration()
+    for (let turn = 0; turn < 4; turn++) await nextIteration()
     if (ms === 0) return
     await clock.run(ms)
     await pass()
@@ -63,7 +77,13 @@ async function scripted(options: QueueOptions<unknown> = {}) {
     resolve(request.map(({ type }) => (type === 'renew' ? lockMs : 0)))
     return request.map(({ type, receipt }) => `${type} ${receipt}`)
   }
-  return { queue, adds, takes, acknowledgements, errors, pass, next, confirm }
+  /** Starts a worker that is stopped after the test. */
+  const work: typeof queue.work = (...given) => {
+    const worker = queue.work(...given)
+    cleanups.push(() => Promise.all([worker.stop({ timeoutMs: 0 }), pass(1_000)]))
+    return worker
+  }
+  return { queue, work, adds, takes, acknowledgements, errors, clock, block, pass, next, confirm }
 }
 
 function delivery(offset: number, value = String(offset)): Delivery {
@@ -125,12 +145,41 @@ describe('add', () => {
     const outcomes = Promise.allSettled(Array.from({ length: 2_500 }, (_, value) => queue.add({ value })))
     const first = await next(adds)
     assert.equal(first.request.length, 2_000)
-    await pass(1_000)
     first.reject(down)
+    await pass(20)
+    const hanging = await next(adds)
+    await pass(1_000)
     const reasons = new Set((await outcomes).map(outcome => (outcome as PromiseRejectedResult).reason.message))
     assert.deepEqual([...reasons], ['Gave up after 1000 ms: The node is down.'])
-    await pass(20)
+    hanging.reject(down)
+    await pass(100)
     assert.equal(adds.length, 0)
+  })
+
+  it('does not take a blocked event loop for a silent broker', async () => {
+    const { queue, adds, block, next, pass } = await scripted({ timeoutMs: 1_000 })
+    const added = queue.add({ value: 1 })
+    const first = await next(adds)
+    block(5_000)
+    await pass(100)
+    first.reject(down)
+    await pass(20)
+    ;(await next(adds)).resolve({ places: [place(0)], error: null })
+    assert.deepEqual(await added, place(0))
+  })
+
+  it('turns a time into a delay, and a past time into none', async () => {
+    const { queue, adds, clock, next } = await scripted()
+    const inMs = (ms: number) => new Date(clock.nowMs() + ms)
+    const jobs = [{ value: 1 }, { value: 2, at: inMs(-5) }, { value: 3, delayMs: 7 }]
+    void queue.add(jobs, { at: inMs(60_000) })
+    assert.deepEqual(
+      (await next(adds)).request.map(({ delayMs }) => delayMs),
+      [60_000, 0, 7],
+    )
+    for (const options of [{ at: new Date('never') }, { at: 5 }, { at: inMs(1), delayMs: 1 }]) {
+      await assert.rejects(queue.add({ value: 1 }, options as never), { code: 'USAGE' })
+    }
   })
 
   it('refuses what is no job, and options that do not exist', async () => {
@@ -261,6 +310,122 @@ describe('a worker', () => {
     await stopping
     assert.deepEqual(reasons, ['SIGTERM', 'The worker had 500 ms to stop.'])
   })
+
+  it('runs a suspect alone, holds no other lock meanwhile, and runs other retries together', async () => {
+    const { work, takes, next, pass, confirm } = await scripted()
+    const { running, handler } = heldJobs()
+    work(handler, { concurrency: 5 })
+    const again = (offset: number, isSuspect = false) => ({ ...delivery(offset), deliveryCount: 5, isSuspect })
+    ;(await next(takes)).resolve([again(0), again(1)])
+    ;(await next(takes)).resolve([delivery(2), again(3, true), again(4, true)])
+    assert.deepEqual(await confirm(), ['giveBack r2', 'giveBack r4'])
+    for (const { end } of running.values()) end()
+    await pass()
+    assert.deepEqual([...running.keys()], [0, 1], 'the suspect waits for their acknowledgements too')
+    await confirm()
+    await pass()
+    assert.deepEqual([[...running.keys()], takes.length], [[0, 1, 3], 0])
+    running.get(3)?.end()
+    await confirm()
+    assert.equal((await next(takes)).request.max, 5)
+  })
+
+  it('acknowledges and renews between jobs that block the event loop', async () => {
+    const { work, takes, acknowledgements, block, next, pass } = await scripted()
+    const events: string[] = []
+    const handler = async ({ offset }: Job<unknown>) => {
+      await null
+      events.push(`run r${offset}`)
+      block(lockMs * 0.6)
+    }
+    work(handler, { concurrency: 3 })
+    ;(await next(takes)).resolve([0, 1, 2].map(offset => delivery(offset)))
+    while (!events.includes('accept r2')) {
+      await pass()
+      for (const { request, resolve } of acknowledgements.splice(0)) {
+        events.push(...request.map(({ type, receipt }) => `${type} ${receipt}`))
+        resolve(request.map(() => lockMs))
+      }
+    }
+    assert.equal(
+      events.join(', '),
+      'run r0, accept r0, renew r1, renew r2, run r1, accept r1, renew r2, run r2, accept r2',
+    )
+  })
+
+  it('reads the response to a renewal before it gives a lock up after a block', async () => {
+    const { work, takes, block, next, pass, confirm } = await scripted()
+    const { running, handler } = heldJobs()
+    work(handler)
+    ;(await next(takes)).resolve([delivery(0)])
+    await pass(1_200)
+    block(lockMs * 0.6)
+    await pass(300)
+    await confirm()
+    await pass(300)
+    assert.equal(running.get(0)?.job.signal.aborted, false)
+  })
+
+  it('gives back the jobs that it has not started when it is aborted', async () => {
+    const { queue, takes, next, confirm } = await scripted()
+    const controller = new AbortController()
+    const worker = queue.work(() => controller.abort(), { concurrency: 3, signal: controller.signal })
+    ;(await next(takes)).resolve([0, 1, 2].map(offset => delivery(offset)))
+    assert.deepEqual(await confirm(), ['accept r0', 'giveBack r1', 'giveBack r2'])
+    await worker.done
+  })
+
+  it('stops in time although its handler and its broker hang, and frees the job', async () => {
+    const { queue, takes, acknowledgements, next, pass } = await scripted()
+    const { running, handler } = heldJobs()
+    const worker = queue.work(handler)
+    ;(await next(takes)).resolve([delivery(0)])
+    await pass()
+    let isStopped = false
+    void Promise.all([worker.stop({ timeoutMs: 500 }), worker.done]).then(() => (isStopped = true))
+    await pass(1_500)
+    assert.ok(isStopped)
+    const { request, resolve } = await next(acknowledgements)
+    assert.deepEqual(
+      request.map(({ type, delayMs }) => [type, delayMs]),
+      [['release', 0]],
+    )
+    resolve([0])
+    await assert.rejects((running.get(0) as { job: Job<unknown> }).job.accept(), { code: 'LOCK_LOST' })
+    running.get(0)?.end()
+    await pass(lockMs)
+    assert.equal(acknowledgements.length, 0)
+  })
+
+  it('fails a job at its time limit, whether the handler then throws, returns or hangs', async () => {
+    const { work, takes, errors, next, pass, confirm } = await scripted()
+    const handler = ({ offset, signal }: Job<unknown>) =>
+      new Promise((resolve, reject) => {
+        if (offset < 2) signal.addEventListener('abort', () => (offset === 0 ? reject : resolve)(signal.reason))
+      })
+    work(handler, { concurrency: 3, timeoutMs: 400 })
+    ;(await next(takes)).resolve([0, 1, 2].map(offset => delivery(offset)))
+    await pass(400)
+    assert.deepEqual(await confirm(), ['release r0', 'release r1'])
+    await pass(250)
+    assert.deepEqual(await confirm(), ['release r2'])
+    assert.deepEqual(errors.map(String), Array(3).fill('TidelogError: The handler ran for more than 400 ms.'))
+  })
+})
+
+it('every call ends at its timeout while its request hangs', async () => {
+  const { queue, takes, next, pass } = await scripted({ timeoutMs: 1_000 })
+  const taking = queue.take()
+  ;(await next(takes)).resolve([delivery(0)])
+  const [job] = await taking
+  const codes: string[] = []
+  for (const call of [queue.add({ value: 1 }), queue.info(), job?.accept(), queue.take({ waitMs: 100 })]) {
+    call?.catch(error => codes.push(error.code))
+  }
+  const { request, reject } = await next(takes)
+  request.signal.addEventListener('abort', () => reject(down))
+  await pass(1_200)
+  assert.deepEqual(codes, Array(4).fill('TIMED_OUT'))
 })
 
 describe('take', () => {

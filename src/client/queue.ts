@@ -1,4 +1,5 @@
 /** The queue API for programs, over any transport. A queue is a share group on a topic. See docs/queues.md. */
+import { isDate } from 'node:util/types'
 import { TidelogError } from '../base/errors.ts'
 import type { Clock } from '../io/clock.ts'
 import { nodeClock } from '../platform/clock.ts'
@@ -7,18 +8,10 @@ import { type Codec, checkedBytes, codecOf, type ValueCodec } from './codec.ts'
 import { decodeValue, type Job, LockedJob } from './job.ts'
 import { JobBatcher } from './job-batcher.ts'
 import { JobFetcher, takeMax } from './job-fetcher.ts'
-import { JobLockTracker } from './locks.ts'
+import { type JobLock, JobLockTracker } from './locks.ts'
 import { type QueueDeps, retrying } from './retries.ts'
-import type {
-  Added,
-  Bytes,
-  Delivery,
-  OutgoingRecord,
-  QueueInfo,
-  QueueSettings,
-  RetriedJobs,
-  Transport,
-} from './transport.ts'
+import { withTraceHeaders } from './tracing.ts'
+import type { Added, Bytes, OutgoingRecord, QueueInfo, QueueSettings, RetriedJobs, Transport } from './transport.ts'
 import {
   type ErrorListener,
   type Handler,
@@ -53,6 +46,8 @@ export interface NewJob<T> extends AddOptions {
 export interface AddOptions {
   /** No worker gets the job before this time has passed. */
   readonly delayMs?: number
+  /** In place of `delayMs`: no worker gets the job before this time. A time in the past means now. */
+  readonly at?: Date
 }
 
 export interface TakeOptions {
@@ -108,8 +103,8 @@ const settingNames = [
   'deadLetters',
 ]
 const optionNames = ['group', 'codec', 'timeoutMs', 'onError', ...settingNames]
-const jobNames = ['value', 'key', 'headers', 'delayMs']
-const addNames = ['delayMs']
+const jobNames = ['value', 'key', 'headers', 'delayMs', 'at']
+const addNames = ['delayMs', 'at']
 
 export interface QueueHost {
   readonly transport: (timeoutMs: number) => Transport
@@ -163,8 +158,9 @@ class OpenedQueue<T> implements Queue<T> {
     this.#source = {
       clock: deps.clock,
       onError,
+      locks: this.#locks,
       take: (max, signal) => this.#takes.take(max, Number.POSITIVE_INFINITY, signal),
-      open: (delivery, report) => this.#open(delivery, true, report),
+      open: (lock, report) => this.#open(lock, report),
     }
   }
 
@@ -197,7 +193,7 @@ class OpenedQueue<T> implements Queue<T> {
     try {
       for (;;) {
         const deliveries = await this.#takes.take(() => max, untilMs - this.#deps.clock.monotonicMs(), signal)
-        const jobs = deliveries.flatMap(delivery => this.#open(delivery, false, report) ?? [])
+        const jobs = deliveries.flatMap(delivery => this.#open(this.#locks.hold(delivery, false), report) ?? [])
         if (jobs.length > 0 || deliveries.length === 0 || this.#deps.clock.monotonicMs() >= untilMs) return jobs
       }
     } finally {
@@ -237,23 +233,31 @@ class OpenedQueue<T> implements Queue<T> {
       throw usageError("A job is an object with a value, as in add({ value: 'hello' }).")
     }
     checkOptions(job, jobNames, 'A job')
-    const { key = null, value, headers, delayMs = options.delayMs ?? 0 } = job
+    const { key = null, value } = job
+    const headers = withTraceHeaders(job.headers)
     const headerOf = ([name, bytes]: [string, Bytes | null]) =>
       [name.toWellFormed(), bytes === null ? null : checkedBytes(bytes, `The header ${name}`)] as const
     return {
       key: key === null ? null : checkedBytes(key, 'The key of a job'),
       value: this.#codec.encode(value),
       headers: headers === undefined ? [] : Object.entries(headers).map(headerOf),
-      delayMs: wholeNumber('delayMs', delayMs, 0),
+      delayMs: this.#delayOf(job.delayMs === undefined && job.at === undefined ? options : job),
     }
   }
 
+  #delayOf({ delayMs, at }: AddOptions): number {
+    if (at === undefined) return wholeNumber('delayMs', delayMs ?? 0, 0)
+    if (delayMs !== undefined) throw usageError('Give either delayMs or at.')
+    if (!isDate(at) || Number.isNaN(at.getTime())) throw usageError('at must be a valid Date.')
+    return Math.max(at.getTime() - this.#deps.clock.nowMs(), 0)
+  }
+
   /**
-   * Turns a delivered record into a job, and starts tracking its lock. A record that cannot be decoded is released as a
-   * failed attempt, so that it eventually runs out of attempts.
+   * Turns a locked record into a job. A record that cannot be decoded is released as a failed attempt, so that it
+   * eventually runs out of attempts.
    */
-  #open(delivery: Delivery, isRenewed: boolean, report: (error: unknown) => void): LockedJob<T> | null {
-    const lock = this.#locks.hold(delivery, isRenewed)
+  #open(lock: JobLock, report: (error: unknown) => void): LockedJob<T> | null {
+    const { delivery } = lock
     try {
       return new LockedJob(this.topic, decodeValue(this.#codec, this.topic, delivery), lock, this.#locks)
     } catch (error) {

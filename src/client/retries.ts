@@ -3,6 +3,7 @@ import { backoffMs } from '../base/backoff.ts'
 import { TidelogError } from '../base/errors.ts'
 import type { Clock } from '../io/clock.ts'
 import { keepAlive } from '../platform/real-time.ts'
+import { Stopwatch } from './stopwatch.ts'
 import { isRetriable, type QueueName, type Transport } from './transport.ts'
 
 /** The dependencies that all parts of one queue share. */
@@ -18,21 +19,34 @@ const backoffMsMin = 20
 const backoffMsMax = 1_000
 
 export class RetryBackoff {
+  /** The time by which calls time out. It runs while its owner has calls that wait. */
+  readonly stopwatch: Stopwatch
   readonly #deps: Pick<QueueDeps, 'clock' | 'timeoutMs'>
   #failures = 0
+  #lastError: TidelogError | null = null
 
   constructor(deps: Pick<QueueDeps, 'clock' | 'timeoutMs'>) {
     this.#deps = deps
+    this.stopwatch = new Stopwatch(deps.clock, deps.timeoutMs)
   }
 
   /**
-   * Returns the error with which to fail a call that has been tried since `sinceMs`, or null if it should be retried.
+   * Returns the error with which to fail a call that has been tried since `sinceMs` of the stopwatch, or null if it
+   * should be retried.
    */
   finalError(error: unknown, sinceMs: number): unknown {
-    const { clock, timeoutMs } = this.#deps
     if (!isRetriable(error)) return error
-    if (clock.monotonicMs() - sinceMs < timeoutMs) return null
-    return new TidelogError('TIMED_OUT', `Gave up after ${timeoutMs} ms: ${error.message}`, error)
+    this.failed(error)
+    return this.isOverdue(sinceMs) ? this.timeoutError() : null
+  }
+
+  isOverdue(sinceMs: number): boolean {
+    return this.stopwatch.elapsedMs - sinceMs >= this.#deps.timeoutMs
+  }
+
+  timeoutError(): TidelogError {
+    const cause = this.#lastError ?? new TidelogError('TIMED_OUT', 'The broker did not respond.')
+    return new TidelogError('TIMED_OUT', `Gave up after ${this.#deps.timeoutMs} ms: ${cause.message}`, cause)
   }
 
   /** Waits longer after each failure, with jitter, so that workers do not return to a restarted node all at once. */
@@ -51,21 +65,33 @@ export class RetryBackoff {
     })
   }
 
+  failed(error: TidelogError): void {
+    this.#lastError = error
+  }
+
   succeeded(): void {
     this.#failures = 0
+    this.#lastError = null
   }
 }
 
-export async function retrying<T>(deps: QueueDeps, call: () => Promise<T>): Promise<T> {
+/** Repeats `call` until it succeeds or is refused. The timeout also ends an attempt that hangs. */
+export function retrying<T>(deps: QueueDeps, call: () => Promise<T>): Promise<T> {
   const retries = new RetryBackoff(deps)
-  const sinceMs = deps.clock.monotonicMs()
-  for (;;) {
-    try {
-      return await call()
-    } catch (error) {
-      const final = retries.finalError(error, sinceMs)
-      if (final !== null) throw final
-      await retries.backOff()
+  const attempts = async () => {
+    while (!retries.isOverdue(0)) {
+      try {
+        return await call()
+      } catch (error) {
+        const final = retries.finalError(error, 0)
+        if (final !== null) throw final
+        await retries.backOff()
+      }
     }
+    throw retries.timeoutError()
   }
+  return new Promise<T>((resolve, reject) => {
+    retries.stopwatch.start(() => retries.isOverdue(0) && reject(retries.timeoutError()))
+    attempts().then(resolve, reject)
+  }).finally(() => retries.stopwatch.stop())
 }

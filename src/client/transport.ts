@@ -69,8 +69,8 @@ export interface Added {
 
 export interface AddOutcome {
   /**
-   * Each record's partition and offset, or null for a record that is not known to be written. Empty if the broker
-   * refused all records.
+   * Each record's partition and offset, or null for a record that is not known to be written. The list may end
+   * early, and the remaining records are then not known to be written either.
    */
   readonly places: readonly (Added | null)[]
   readonly error: TidelogError | null
@@ -79,6 +79,8 @@ export interface AddOutcome {
 export interface Delivery extends Added {
   readonly receipt: string
   readonly deliveryCount: number
+  /** The job's earlier attempts ended without an acknowledgement, so it may be what crashes its workers. */
+  readonly isSuspect?: boolean | undefined
   readonly lockMs: number
   readonly timestampMs: number
   readonly key: Bytes | null
@@ -88,7 +90,8 @@ export interface Delivery extends Added {
 
 export interface Acknowledgement {
   readonly receipt: string
-  readonly type: 'accept' | 'release' | 'reject' | 'renew'
+  /** `giveBack` is for a job that was not started. It costs no attempt. */
+  readonly type: 'accept' | 'release' | 'reject' | 'renew' | 'giveBack'
   readonly delayMs?: number
 }
 

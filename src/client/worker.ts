@@ -1,14 +1,16 @@
 /**
  * A worker runs a handler for each job of a queue. It has `concurrency` slots, and takes a job only for a free slot. A
  * slot is free as soon as its handler has ended, so the next job is taken while the previous job's acknowledgement is
- * written.
+ * written. A suspect, which may crash the process, has all slots to itself (decision 77).
  */
 import { isClosed, TidelogError } from '../base/errors.ts'
-import type { Clock } from '../io/clock.ts'
-import { keepAlive } from '../platform/real-time.ts'
+import type { Clock, Timer } from '../io/clock.ts'
+import { keepAlive, nextIteration, setImmediate } from '../platform/real-time.ts'
 import { checkOptions, usageError, wholeNumber } from './arguments.ts'
 import type { Job, LockedJob } from './job.ts'
 import { takeMax } from './job-fetcher.ts'
+import type { JobLock, JobLockTracker } from './locks.ts'
+import { runInTrace } from './tracing.ts'
 import { type Delivery, isRetriable } from './transport.ts'
 
 /** Returning accepts the job, and throwing releases it for another attempt. */
@@ -20,6 +22,8 @@ export type ErrorListener<T> = (error: unknown, job: Job<T> | undefined) => void
 export interface WorkOptions<T> {
   /** How many jobs run at the same time. 1 by default. */
   readonly concurrency?: number
+  /** Aborts the `signal` of a job that runs longer than this, and counts a failed attempt. No limit by default. */
+  readonly timeoutMs?: number
   /** Stops the worker, and aborts the `signal` of each running job. */
   readonly signal?: AbortSignal
   /** Replaces the queue's `onError`. */
@@ -34,7 +38,7 @@ export interface Worker extends AsyncDisposable {
   readonly done: Promise<void>
   /**
    * Takes no more jobs, and resolves when the running jobs have ended and are acknowledged. After `timeoutMs`, their
-   * signals are aborted. A handler must not await this, because it would wait for itself.
+   * signals are aborted, and this resolves within one more second even if a handler hangs. A handler must not await this, because it would wait for itself.
    */
   stop(options?: { readonly timeoutMs?: number }): Promise<void>
 }
@@ -43,13 +47,19 @@ export interface Worker extends AsyncDisposable {
 export interface JobSource<T> {
   readonly clock: Clock
   readonly onError: ErrorListener<T> | undefined
+  readonly locks: JobLockTracker
   take(max: () => number, signal: AbortSignal): Promise<readonly Delivery[]>
   /**
    * Turns a delivered record into a job. If the record cannot be decoded, reports the error, releases the record and
    * returns null.
    */
-  open(delivery: Delivery, report: (error: unknown) => void): LockedJob<T> | null
+  open(lock: JobLock, report: (error: unknown) => void): LockedJob<T> | null
 }
+
+/** How long an aborted handler has to end before the worker releases its job. */
+const graceMs = 250
+/** How long a `stop` that has timed out then waits for the broker. */
+const lastAcknowledgementsMsMax = 750
 
 export class RunningWorker<T> implements Worker {
   readonly done: Promise<void>
@@ -58,8 +68,10 @@ export class RunningWorker<T> implements Worker {
   readonly #source: JobSource<T>
   readonly #handler: Handler<T>
   readonly #concurrency: number
+  readonly #timeoutMs: number | null
   readonly #onError: ErrorListener<T> | undefined
   readonly #stopping = new AbortController()
+  readonly #cutOff = Promise.withResolvers<void>()
   readonly #running = new Set<LockedJob<T>>()
   #unconfirmed = 0
   #abortReason: { readonly reason: unknown } | null = null
@@ -67,13 +79,14 @@ export class RunningWorker<T> implements Worker {
 
   constructor(source: JobSource<T>, handler: Handler<T>, options: WorkOptions<T>) {
     if (typeof handler !== 'function') throw usageError('work() needs a function that handles a job.')
-    checkOptions(options, ['concurrency', 'signal', 'onError'], 'work()')
-    const { concurrency = 1, signal, onError = source.onError } = options
+    checkOptions(options, ['concurrency', 'timeoutMs', 'signal', 'onError'], 'work()')
+    const { concurrency = 1, timeoutMs, signal, onError = source.onError } = options
     this.#source = source
     this.#handler = handler
     this.#concurrency = wholeNumber('concurrency', concurrency, 1, takeMax)
+    this.#timeoutMs = timeoutMs === undefined ? null : wholeNumber('timeoutMs', timeoutMs, 1)
     this.#onError = onError
-    const running = this.#run(signal)
+    const running = Promise.race([this.#run(signal), this.#cutOff.promise]).finally(keepAlive())
     this.ended = running.catch(() => {})
     // Without an `onError` listener, a fatal worker error becomes an unhandled rejection unless the program awaits
     // `done`.
@@ -83,12 +96,24 @@ export class RunningWorker<T> implements Worker {
   async stop(options: { readonly timeoutMs?: number } = {}): Promise<void> {
     checkOptions(options, ['timeoutMs'], 'stop()')
     const { timeoutMs } = options
-    const tooLate = () => this.#abort(new TidelogError('TIMED_OUT', `The worker had ${timeoutMs} ms to stop.`))
-    const { clock } = this.#source
-    const timer = timeoutMs === undefined ? null : clock.setTimer(wholeNumber('timeoutMs', timeoutMs, 0), tooLate)
+    const timer = timeoutMs === undefined ? null : this.#limitStop(wholeNumber('timeoutMs', timeoutMs, 0))
     this.#stopping.abort()
+    this.#wake?.()
     await this.ended
     timer?.cancel()
+  }
+
+  /** Each step starts the next one's timer, so that a handler which blocks the event loop takes no time from them. */
+  #limitStop(timeoutMs: number): Timer {
+    const { clock } = this.#source
+    let timer = clock.setTimer(timeoutMs, () => {
+      this.#abort(new TidelogError('TIMED_OUT', `The worker had ${timeoutMs} ms to stop.`))
+      timer = clock.setTimer(graceMs, () => {
+        for (const job of this.#running) this.#abandon(job, 0)
+        timer = clock.setTimer(lastAcknowledgementsMsMax, this.#cutOff.resolve)
+      })
+    })
+    return { cancel: () => timer.cancel() }
   }
 
   [Symbol.asyncDispose](): Promise<void> {
@@ -99,7 +124,6 @@ export class RunningWorker<T> implements Worker {
     const onAbort = () => this.#abort(signal?.reason)
     if (signal?.aborted === true) return
     signal?.addEventListener('abort', onAbort)
-    const release = keepAlive()
     try {
       while (!this.#stopping.signal.aborted) await (this.#freeSlots() > 0 ? this.#takeSome() : this.#change())
     } catch (error) {
@@ -108,9 +132,8 @@ export class RunningWorker<T> implements Worker {
       if (this.#onError !== undefined) this.#report(error)
       throw error
     } finally {
-      while (this.#running.size + this.#unconfirmed > 0) await this.#change()
+      while (this.#isBusy()) await this.#change()
       signal?.removeEventListener('abort', onAbort)
-      release()
     }
   }
 
@@ -121,6 +144,10 @@ export class RunningWorker<T> implements Worker {
    */
   #freeSlots(): number {
     return this.#concurrency - this.#running.size - Math.max(this.#unconfirmed - this.#concurrency, 0)
+  }
+
+  #isBusy(): boolean {
+    return this.#running.size + this.#unconfirmed > 0
   }
 
   #change(): Promise<void> {
@@ -139,29 +166,99 @@ export class RunningWorker<T> implements Worker {
       if (!isRetriable(error)) throw error
       this.#report(error)
     }
-    for (const delivery of deliveries) {
-      const job = this.#source.open(delivery, error => this.#report(error))
-      if (job !== null) void this.#handle(job)
+    const locks = deliveries.map(delivery => this.#source.locks.hold(delivery, true))
+    const suspect = locks.find(({ delivery }) => delivery.isSuspect)
+    if (suspect === undefined) return this.#startAll(locks)
+    for (const lock of locks) if (lock !== suspect) this.#giveBack(lock)
+    await this.#runAlone(suspect)
+  }
+
+  /** While the suspect runs, this worker holds no other lock that a crash could leave to run out. */
+  async #runAlone(suspect: JobLock): Promise<void> {
+    while (this.#isBusy() && !this.#stopping.signal.aborted) await this.#change()
+    if (this.#stopping.signal.aborted) return this.#giveBack(suspect)
+    await this.#startAll([suspect])
+    while (this.#isBusy()) await this.#change()
+  }
+
+  /**
+   * Starts the jobs in order, in one iteration of the event loop if their handlers do not block it. Once they have
+   * blocked it for a tenth of the lock, acknowledgements and renewals go first. Each start is a task of its own, so that
+   * a handler which blocks after its first `await` of a settled promise is measured too.
+   */
+  async #startAll(locks: readonly JobLock[]): Promise<void> {
+    const { clock } = this.#source
+    for (let started = 0, rounds = 0; started < locks.length; rounds++) {
+      const { lockMs } = locks[started] as JobLock
+      if (rounds > 0) await this.#source.locks.catchUp(Math.min(lockMs / 4, 1_000))
+      const [beganMs, first] = [clock.monotonicMs(), started]
+      const startNext = () => {
+        // The first job after a pause waits less readily, or other code that blocks could keep it from ever starting.
+        const blockedMsMax = rounds > 0 && started === first ? lockMs / 2 : lockMs / 10
+        const lock = locks[started] as JobLock
+        if (clock.monotonicMs() - beganMs >= blockedMsMax && this.#mayStart(lock)) return
+        started++
+        this.#start(lock)
+      }
+      for (let left = locks.length - started; left > 0; left--) setImmediate(startNext)
+      await nextIteration()
     }
   }
 
+  #mayStart(lock: JobLock): boolean {
+    return this.#abortReason === null && !lock.isAborted
+  }
+
+  #start(lock: JobLock): void {
+    if (!this.#mayStart(lock)) {
+      this.#giveBack(lock)
+      return
+    }
+    const job = this.#source.open(lock, error => this.#report(error))
+    if (job !== null) void this.#handle(job)
+  }
+
+  #giveBack(lock: JobLock): void {
+    void this.#confirm(this.#source.locks.finish(lock, { receipt: lock.delivery.receipt, type: 'giveBack' }))
+  }
+
   async #handle(job: LockedJob<T>): Promise<void> {
-    let type: 'accept' | 'release' = 'release'
-    let thrown: unknown
+    const { clock } = this.#source
+    let failure = null as { readonly error: unknown } | null
+    const fail = (error: unknown) => {
+      // A handler that ends because of its time limit throws the signal's reason, or an error with that cause.
+      if (failure === null || (error !== failure.error && (error as Error)?.cause !== failure.error))
+        this.#report(error, job)
+      failure ??= { error }
+    }
+    const overrun = () => {
+      fail(new TidelogError('TIMED_OUT', `The handler ran for more than ${this.#timeoutMs} ms.`))
+      job.abort(failure?.error)
+      timer = clock.setTimer(graceMs, () => this.#abandon(job))
+    }
+    let timer = this.#timeoutMs === null ? null : clock.setTimer(this.#timeoutMs, overrun)
     this.#running.add(job)
     try {
-      if (this.#abortReason !== null) void job.release({ delayMs: 0 })
-      else await this.#handler(job)
-      type = 'accept'
+      await runInTrace<Job<T>>(job, this.#handler)
     } catch (error) {
-      thrown = error
-      this.#report(error, job)
+      fail(error)
     }
-    this.#running.delete(job)
+    timer?.cancel()
+    if (this.#running.delete(job))
+      await this.#confirm(job.settle(failure === null ? 'accept' : 'release'), job, failure?.error)
+  }
+
+  /** Frees the job and its slot. Nothing can end the handler itself, which may still be running. */
+  #abandon(job: LockedJob<T>, delayMs?: number): void {
+    if (this.#running.delete(job)) void this.#confirm(job.abandon(delayMs), job)
+  }
+
+  /** Waits for an acknowledgement, and reports its failure unless the handler has `thrown` that already. */
+  async #confirm(acknowledged: Promise<unknown>, job?: Job<T>, thrown?: unknown): Promise<void> {
     this.#unconfirmed++
     this.#wake?.()
     try {
-      await job.settle(type)
+      await acknowledged
     } catch (error) {
       if (error !== thrown && !(isLockLost(error) && isLockLost(thrown))) this.#report(error, job)
     }
@@ -173,6 +270,7 @@ export class RunningWorker<T> implements Worker {
     this.#abortReason ??= { reason }
     this.#stopping.abort()
     for (const job of this.#running) job.abort(reason)
+    this.#wake?.()
   }
 
   #report(error: unknown, job?: Job<T>): void {

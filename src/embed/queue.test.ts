@@ -135,6 +135,21 @@ for (const way of ['in the program', 'over HTTP']) {
       }
     })
 
+    it('costs no attempt for the jobs that an aborted worker did not start', async () => {
+      await using queue = await open<number>('aborted', { attempts: 1 })
+      await queue.add([0, 1, 2].map(value => ({ value })))
+      const controller = new AbortController()
+      await queue.work(() => controller.abort(), { concurrency: 3, signal: controller.signal }).done
+      const left = await queue.take({ max: 3 })
+      assert.deepEqual(
+        left.map(({ value, attempt }) => [value, attempt]),
+        [
+          [1, 1],
+          [2, 1],
+        ],
+      )
+    })
+
     it('goes on after a reset, and ends a worker whose topic is deleted', async () => {
       await using queue = await open('kept')
       const snapshot = await broker.snapshot()

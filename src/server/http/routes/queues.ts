@@ -17,7 +17,7 @@ import {
   string,
   tuple,
 } from '../../../base/json-schema.ts'
-import { acknowledgementTypes } from '../../../broker/queues/api.ts'
+import { receiptActions } from '../../../broker/queues/messages.ts'
 import type { JsonBytes } from '../../../wire/json-bytes.ts'
 import type { Operation, WriteRoute } from '../route.ts'
 import { queueHandlers } from '../writes/queue-routes.ts'
@@ -102,13 +102,11 @@ const operations: Record<Key, Operation> = {
   },
   'POST /api/v1/groups/:name/acknowledge': {
     id: 'acknowledge',
-    summary: 'Accept, release, reject or renew taken records',
+    summary: 'Accept, release, reject, renew or give back taken records',
     description: needsRead,
     body: object({
       topic: string(),
-      acknowledgements: array(
-        object({ receipt: string(), type: oneOf(acknowledgementTypes) }, { delayMs: optionalCount }),
-      ),
+      acknowledgements: array(object({ receipt: string(), type: oneOf(receiptActions) }, { delayMs: optionalCount })),
     }),
     response: object({ results }),
     refusalFields: { results },

@@ -2,7 +2,8 @@
 
 import type { AddedRecord } from '../../../broker/gateway/add-records.ts'
 import { countQueue } from '../../../broker/gateway/queue-counts.ts'
-import { type Acknowledgement, acknowledgementTypes, type TakenRecord } from '../../../broker/queues/api.ts'
+import type { Acknowledgement, TakenRecord } from '../../../broker/queues/api.ts'
+import { receiptActions } from '../../../broker/queues/messages.ts'
 import type { Reply, WriteCall, WriteRoute } from '../route.ts'
 import { bytesIn, bytesToJson, headersIn, listIn, numberIn, objectIn, textIn, wrongField } from './fields.ts'
 import { problemOf, refusedReply } from './refusals.ts'
@@ -94,8 +95,8 @@ async function acknowledge({ gateway, name, body }: WriteCall): Promise<Reply> {
 function acknowledgementIn(given: unknown, index: number): Acknowledgement {
   const at = `acknowledgements[${index}]`
   const fields = objectIn(given, at, acknowledgementFields)
-  const type = acknowledgementTypes.find(known => known === fields.type)
-  if (type === undefined) throw wrongField(`${at}.type`, `must be one of ${acknowledgementTypes.join(', ')}`)
+  const type = receiptActions.find(known => known === fields.type)
+  if (type === undefined) throw wrongField(`${at}.type`, `must be one of ${receiptActions.join(', ')}`)
   const receipt = textIn(fields.receipt, `${at}.receipt`)
   const delayMs = numberIn(fields.delayMs, `${at}.delayMs`, 0)
   if (delayMs === undefined) return { receipt, type }

@@ -1,0 +1,41 @@
+/**
+ * Carries OpenTelemetry's context from `add` to the handler, in the job's headers. All copies of `@opentelemetry/api` 1.x
+ * in a process share one global object, so the client finds the program's propagator there and imports nothing.
+ */
+import type { Bytes } from './transport.ts'
+
+type Headers = Readonly<Record<string, Bytes | null>>
+
+interface Registered {
+  readonly context?: {
+    active(): unknown
+    with<T>(context: unknown, task: () => T): T
+  }
+  readonly propagation?: {
+    inject(context: unknown, carrier: Headers, by: typeof setter): void
+    extract(context: unknown, carrier: Headers, by: typeof getter): unknown
+  }
+}
+
+const registry = Symbol.for('opentelemetry.js.api.1')
+const registered = () => (globalThis as { [registry]?: Registered })[registry]
+
+const setter = {
+  set: (carrier: Record<string, string>, name: string, value: string) => Reflect.set(carrier, name, value),
+}
+const getter = { keys: Object.keys, get: (carrier: Headers, name: string) => carrier[name] ?? undefined }
+
+/** Adds the caller's context to a job's headers. The job's own headers win. */
+export function withTraceHeaders(headers: Headers | undefined): Headers | undefined {
+  const api = registered()
+  if (api?.context === undefined || api.propagation === undefined) return headers
+  const carrier = {}
+  api.propagation.inject(api.context.active(), carrier, setter)
+  return { ...carrier, ...headers }
+}
+
+export function runInTrace<J extends { readonly headers: Headers }>(job: J, handler: (job: J) => unknown): unknown {
+  const api = registered()
+  if (api?.context === undefined || api.propagation === undefined) return handler(job)
+  return api.context.with(api.propagation.extract(api.context.active(), job.headers, getter), () => handler(job))
+}

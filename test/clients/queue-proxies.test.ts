@@ -1,0 +1,216 @@
+/** `tidelog/queue` behind nginx, haproxy and gateways that speak for an absent broker, and against older brokers. */
+import assert from 'node:assert/strict'
+import { once } from 'node:events'
+import { readFileSync } from 'node:fs'
+import { createServer } from 'node:http'
+import type { AddressInfo } from 'node:net'
+import { join } from 'node:path'
+import { json } from 'node:stream/consumers'
+import { after, before, describe, it } from 'node:test'
+import { connect, type Queue } from '../../src/queue.ts'
+import { startHttpHaproxy } from '../support/haproxy.ts'
+import { startNginx } from '../support/nginx.ts'
+import { tempDir } from '../support/temp-dir.ts'
+import { steadyPort, Tidelog } from '../support/tidelog.ts'
+import { skipWithout } from '../support/tools.ts'
+import { eventually } from '../support/waiting.ts'
+
+const waitMsMax = 60_000
+const bulk = Array.from({ length: 300 }, (_, index) => ({ value: `${index} ${'ü"'.repeat(2_500)}` }))
+
+const owned = new AsyncDisposableStack()
+let address: string
+before(async () => {
+  const dataDir = owned.use(await tempDir()).path
+  const broker = owned.use(await Tidelog.start({ dataDir, flags: ['--http-writes', 'any'], httpPort: 0 }))
+  address = `127.0.0.1:${broker.httpPort}`
+})
+after(() => owned.disposeAsync())
+
+interface Proxy {
+  /** `bytesMax` limits the body of a request. */
+  start(dir: string, port: number, node: string, bytesMax?: number): Promise<AsyncDisposable>
+  startWithoutRoute(dir: string, port: number): Promise<AsyncDisposable>
+}
+
+const proxies: Record<string, Proxy> = {
+  nginx: {
+    start: (dir, port, node, bytesMax) =>
+      startNginx(dir, port, [
+        bytesMax === undefined ? '' : `client_max_body_size ${bytesMax};`,
+        `location / { proxy_pass http://${node}; }`,
+      ]),
+    startWithoutRoute: (dir, port) => startNginx(dir, port, ['return 404;']),
+  },
+  haproxy: {
+    start: (dir, port, node, bytesMax = 1_000_000) =>
+      startHttpHaproxy(dir, port, [
+        'option abortonclose',
+        `http-request deny deny_status 413 if { req.hdr_val(content-length) gt ${bytesMax} }`,
+        `server node ${node}`,
+      ]),
+    startWithoutRoute: (dir, port) => startHttpHaproxy(dir, port, ['http-request deny deny_status 404']),
+  },
+}
+
+for (const [name, proxy] of Object.entries(proxies)) {
+  describe(`a queue behind ${name}`, { skip: skipWithout(name) }, () => {
+    it('outlasts a missing route and a missing broker', async () => {
+      await using dir = await tempDir()
+      const port = await steadyPort()
+      await using connection = connect(`http://127.0.0.1:${port}`)
+      const [errors, seen]: [string[], unknown[]] = [[], []]
+      const onError = (error: unknown) => void errors.push(String(error))
+      const restart = (node = address) => proxy.start(dir.path, port, node)
+      let queue: Queue<string>
+      {
+        await using _ = await restart()
+        queue = await connection.queue(`outage-${name}`, { timeoutMs: 1_000, onError })
+      }
+      const worker = queue.work(job => void seen.push(job.value))
+      const closedPort = await steadyPort()
+      for (const [status, start] of [
+        [/status 404/, () => proxy.startWithoutRoute(dir.path, port)],
+        [/status 50[23]/, () => restart(`127.0.0.1:${closedPort}`)],
+      ] as const) {
+        await using _ = await start()
+        await eventually(waitMsMax, `an error with ${status}`, () => errors.some(error => status.test(error)))
+      }
+      await using _ = await restart()
+      await (await connection.queue(queue.topic)).add({ value: 'after' })
+      await Promise.race([worker.done, eventually(waitMsMax, 'that the job runs', () => seen.includes('after'))])
+      await worker.stop()
+    })
+
+    for (const bytesMax of [undefined, 64_000]) {
+      it(`adds megabytes once and in order, with a limit of ${bytesMax ?? 'a megabyte'}`, async () => {
+        await using dir = await tempDir()
+        const port = await steadyPort()
+        await using _ = await proxy.start(dir.path, port, address, bytesMax)
+        await using connection = connect(`http://127.0.0.1:${port}`)
+        const queue = await connection.queue(`bulk-${name}-${bytesMax}`, { codec: 'string' })
+        const places = await queue.add(bulk)
+        assert.deepEqual(
+          places.map(({ offset }) => offset),
+          [...bulk.keys()],
+        )
+        if (name === 'nginx' && bytesMax === undefined) {
+          assert.doesNotMatch(readFileSync(join(dir.path, 'access.log'), 'utf8'), /" 413 /)
+        }
+        const [large, small] = [queue.add({ value: '"'.repeat(600_000) }), queue.add({ value: 'small' })]
+        await assert.rejects(large, { code: 'TOO_LARGE', message: /proxy/ })
+        assert.equal((await small).offset, bulk.length)
+      })
+    }
+
+    it('locks no job for a worker that has stopped', async () => {
+      await using dir = await tempDir()
+      const port = await steadyPort()
+      await using _ = await proxy.start(dir.path, port, address)
+      await using connection = connect(`http://127.0.0.1:${port}`)
+      const queue = await connection.queue(`stopped-${name}`)
+      const worker = queue.work(() => {})
+      await eventually(waitMsMax, 'that the worker waits', async () => (await queue.info()).hasBegun)
+      await worker.stop()
+      await queue.add({ value: 1 })
+      assert.equal((await queue.take({ waitMs: 5_000 }))[0]?.attempt, 1)
+    })
+  })
+}
+
+interface Asked {
+  readonly action: string
+  readonly body: Record<string, unknown>
+  /** Counts the gateway's connections from 0. */
+  readonly connection: number
+}
+
+/** Passes requests on to the broker, unless `intercept` returns a status and a body for them. */
+async function startGateway(intercept: (asked: Asked) => readonly [number, unknown] | null | Promise<never>) {
+  const sockets: unknown[] = []
+  const server = createServer(async (request, response) => {
+    const body = (await json(request)) as Asked['body']
+    const action = request.url?.split('/').at(-1) ?? ''
+    let reply = await intercept({ action, body, connection: sockets.indexOf(request.socket) })
+    if (reply === null) {
+      const options = { method: 'POST', headers: { 'content-type': 'application/json' }, body: JSON.stringify(body) }
+      const passed = await fetch(`http://${address}${request.url}`, options)
+      reply = [passed.status, await passed.json()]
+    }
+    response.writeHead(reply[0], { 'content-type': 'application/json' }).end(JSON.stringify(reply[1]))
+  })
+  server.on('connection', socket => sockets.push(socket))
+  await once(server.listen(0, '127.0.0.1'), 'listening')
+  const connection = connect(`http://127.0.0.1:${(server.address() as AddressInfo).port}`)
+  return {
+    queue: connection.queue,
+    async [Symbol.asyncDispose]() {
+      await connection.close()
+      server.close().closeAllConnections()
+    },
+  }
+}
+
+const problem = (status: number, code: string, message: string) => [status, { code, message, hint: 'none' }] as const
+
+describe('a queue behind a gateway', () => {
+  it('takes its errors in JSON for an outage, and its refusal for a refusal', async () => {
+    const replies = [404, 429, 500, 200, 403].map(status => [status, { code: 'NO_ROUTE', message: 'No.' }] as const)
+    await using gateway = await startGateway(() => replies.shift() ?? null)
+    const queue = await gateway.queue('gateway')
+    await assert.rejects(queue.info(), { code: 'REFUSED', message: /status 403/ })
+  })
+
+  it('leaves all connections to a node that is not ready or hangs, as a Service needs', async () => {
+    let bad: Parameters<typeof startGateway>[0] = () => null
+    let opened = 0
+    await using gateway = await startGateway(asked => {
+      opened = Math.max(opened, asked.connection + 1)
+      return bad(asked)
+    })
+    const queue = await gateway.queue('service', { timeoutMs: 4_000 })
+    for (const fault of [() => problem(503, 'NOT_READY', 'stopping'), () => new Promise<never>(() => {})]) {
+      await Promise.all([queue.info(), queue.info(), queue.info()])
+      const tied = opened
+      let faults = 0
+      bad = ({ connection }) => (connection < tied && ++faults > 0 ? fault() : null)
+      await queue.info()
+      assert.equal(faults, 1)
+    }
+  })
+
+  it('does not wait for a token function beyond the timeout or the signal', async () => {
+    let token: Promise<string> = Promise.resolve('unused')
+    await using connection = connect(`http://${address}`, { token: () => token })
+    const [brief, patient] = [await connection.queue('token', { timeoutMs: 1_000 }), await connection.queue('token')]
+    token = new Promise(() => {})
+    const worker = patient.work(() => {})
+    assert.deepEqual(await patient.take({ waitMs: 600_000, signal: AbortSignal.timeout(20) }), [])
+    await worker.stop()
+    await assert.rejects(brief.add({ value: 1 }), { code: 'TIMED_OUT', message: /token function/ })
+  })
+})
+
+describe('a broker of release 001570d', () => {
+  const oldFields = ['receipt', 'type', 'delayMs']
+  /** Refuses what that release does not know, in its words. */
+  function asOld({ action, body }: Asked) {
+    for (const one of action === 'acknowledge' ? (body['acknowledgements'] as { type: string }[]) : []) {
+      const field = Object.keys(one).find(name => !oldFields.includes(name))
+      if (field !== undefined) return problem(400, 'BAD_REQUEST', `acknowledgements[0] has no field '${field}'`)
+      if (one.type === 'giveBack') return problem(400, 'BAD_REQUEST', 'acknowledgements[0].type must be one of …')
+    }
+    return null
+  }
+
+  it('gets a release for each job that an aborted worker did not start', async () => {
+    await using gateway = await startGateway(asOld)
+    const errors: unknown[] = []
+    const queue = await gateway.queue('old', { backoffMs: 60_000, onError: error => void errors.push(error) })
+    await queue.add([{ value: 0 }, { value: 1 }])
+    const controller = new AbortController()
+    await queue.work(() => controller.abort(), { concurrency: 2, signal: controller.signal }).done
+    const left = await queue.take({ max: 2 })
+    assert.deepEqual([left.map(({ value, attempt }) => [value, attempt]), errors], [[[1, 2]], []])
+  })
+})
