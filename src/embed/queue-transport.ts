@@ -67,7 +67,7 @@ function recordOf({ key, value, headers, delayMs }: OutgoingRecord): AddedRecord
 }
 
 function deliveryOf(record: TakenRecord): Delivery {
-  const { receipt, partition, offset, deliveryCount, lockMs, timestampMs, key, value } = record
+  const { receipt, partition, offset, deliveryCount, lockMs, timestampMs, key, value, isSuspect } = record
   const headers = record.headers.map(header => [header.key, header.value] as const)
-  return { receipt, partition, offset, deliveryCount, lockMs, timestampMs, key, value, headers }
+  return { receipt, partition, offset, deliveryCount, lockMs, timestampMs, key, value, headers, isSuspect }
 }

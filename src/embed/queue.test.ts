@@ -150,6 +150,25 @@ for (const way of ['in the program', 'over HTTP']) {
       )
     })
 
+    it('runs a job alone whose lock has run out, but not one that was released', async () => {
+      await using queue = await open<string>('suspects', { attempts: 2, lockMs: 100 })
+      await queue.add(['released', 'released', 'silent', 'silent'].map(value => ({ value })))
+      const jobs = await queue.take({ max: 4, waitMs })
+      await Promise.all(jobs.slice(0, 2).map(job => job.release()))
+      while ((await queue.info()).locked > 0) await pause(20)
+      await using patient = await open<string>('suspects', { lockMs: 30_000 })
+      const [events, together, all] = [[] as string[], Promise.withResolvers<void>(), Promise.withResolvers<void>()]
+      const handler = async ({ value }: Job<string>) => {
+        if (events.push(`+${value}`) === 2) together.resolve()
+        await together.promise
+        await patient.info()
+        if (events.push(`-${value}`) === 8) all.resolve()
+      }
+      patient.work(handler, { concurrency: 4 })
+      await all.promise
+      assert.equal(events.join(' '), '+released +released -released -released +silent -silent +silent -silent')
+    })
+
     it('goes on after a reset, and ends a worker whose topic is deleted', async () => {
       await using queue = await open('kept')
       const snapshot = await broker.snapshot()

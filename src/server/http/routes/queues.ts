@@ -86,17 +86,20 @@ const operations: Record<Key, Operation> = {
     ),
     response: object({
       records: array(
-        object({
-          receipt: string(),
-          partition: integer(),
-          offset: integer(),
-          deliveryCount: integer(),
-          lockMs: integer(),
-          timestampMs: integer(),
-          key: bytes,
-          value: bytes,
-          headers: array(header),
-        }),
+        object(
+          {
+            receipt: string(),
+            partition: integer(),
+            offset: integer(),
+            deliveryCount: integer(),
+            lockMs: integer(),
+            timestampMs: integer(),
+            key: bytes,
+            value: bytes,
+            headers: array(header),
+          },
+          { isSuspect: boolean('The record may be what crashes its workers. Process it alone.') },
+        ),
       ),
     }),
   },

@@ -76,7 +76,8 @@ function takenToJson(record: TakenRecord) {
   const { receipt, partition, offset, deliveryCount, lockMs, timestampMs } = record
   const headers = record.headers.map(({ key, value }) => [key, bytesToJson(value)])
   const [key, value] = [bytesToJson(record.key), bytesToJson(record.value)]
-  return { receipt, partition, offset, deliveryCount, lockMs, timestampMs, key, value, headers }
+  const json = { receipt, partition, offset, deliveryCount, lockMs, timestampMs, key, value, headers }
+  return record.isSuspect === true ? { ...json, isSuspect: true } : json
 }
 
 async function acknowledge({ gateway, name, body }: WriteCall): Promise<Reply> {
