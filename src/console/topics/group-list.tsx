@@ -5,12 +5,13 @@ import { plural } from '../core/format.ts'
 import { href, navigate, type Query, useParam } from '../core/router.ts'
 import { useMaySee } from '../core/session.ts'
 import { Badge, type Tone } from '../ui/badge.tsx'
+import { Figure, Members, None } from '../ui/figure.tsx'
 import { Card, Page } from '../ui/page.tsx'
 import { Empty, Loaded } from '../ui/state.tsx'
 import { type Column, Table } from '../ui/table.tsx'
 import { Text } from '../ui/text.tsx'
 import { jobColumns } from './jobs.tsx'
-import { Figure, LagRecords, LagTime, None } from './lag.tsx'
+import { LagRecords, LagTime } from './lag.tsx'
 import { Filter, Pages, sortedByNode, useListing } from './listing.tsx'
 import { GroupsMissing } from './topic-list.tsx'
 
@@ -150,15 +151,6 @@ function QueueState({ jobs }: Pick<Row, 'jobs'>) {
     <Badge tone={jobs.locked > 0 ? 'good' : 'neutral'} dot>
       {jobs.locked > 0 ? 'working' : jobs.ready > 0 ? 'jobs ready' : 'idle'}
     </Badge>
-  )
-}
-
-export function Members({ of: { type, members } }: { readonly of: Row }) {
-  if (type !== 'share' || members !== 0) return <Figure value={members} />
-  return (
-    <span class="muted nowrap" title="Workers that use the library, HTTP or the text protocol do not join the group.">
-      not counted
-    </span>
   )
 }
 

@@ -1,7 +1,8 @@
 /** Shows a group's lag, as numbers and as a bar on a partition's log. */
 import type { Lag } from '../../broker/gateway/admin/types.ts'
-import { count, duration, plural, unknown } from '../core/format.ts'
+import { count, duration, plural } from '../core/format.ts'
 import type { Tone } from '../ui/badge.tsx'
+import { Figure } from '../ui/figure.tsx'
 import { classes } from '../ui/text.tsx'
 
 /** A busy group always has some lag, so lag is highlighted only when the oldest unread record has waited this long. */
@@ -11,20 +12,6 @@ export const lagTone = ({ lagSeconds }: Lag): Tone | undefined =>
   (lagSeconds ?? 0) >= lateSeconds ? 'warning' : undefined
 
 export const behind = ({ lagSeconds }: Lag): string => duration(lagSeconds === null ? null : lagSeconds * 1000)
-
-/** Dims zero and unknown values, so that the other numbers of a column stand out. */
-export function Figure(props: {
-  readonly value: number | null | undefined
-  readonly as?: (value: number) => string
-  readonly tone?: Tone | undefined
-}) {
-  const { value, as = count, tone } = props
-  if (value == null) return <span class="muted">{unknown}</span>
-  return <span class={value === 0 ? 'muted' : tone && `toned tone-${tone}`}>{as(value)}</span>
-}
-
-/** Shows the word "none" for a value that is known to be absent. The console uses a dash for unknown values. */
-export const None = () => <span class="muted">none</span>
 
 export const LagRecords = ({ of }: { readonly of: Lag }) => <Figure value={of.lag} tone={lagTone(of)} />
 export const LagTime = ({ of }: { readonly of: Lag }) => (

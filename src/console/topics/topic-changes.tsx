@@ -9,11 +9,12 @@ import { bytes, plural } from '../core/format.ts'
 import { useApi } from '../core/load.ts'
 import { href, navigate } from '../core/router.ts'
 import { ConfirmDialog, FormDialog } from '../ui/dialog.tsx'
+import { Figure } from '../ui/figure.tsx'
 import { Input } from '../ui/form.tsx'
 import { Loaded, Notice } from '../ui/state.tsx'
 import { type Column, Table } from '../ui/table.tsx'
 import { toast } from '../ui/toast.tsx'
-import { Figure, LogBar, longestOf } from './lag.tsx'
+import { LogBar, longestOf } from './lag.tsx'
 import { useTarget } from './target.tsx'
 
 export interface TopicDialogProps {
