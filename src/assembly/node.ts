@@ -26,7 +26,10 @@ export interface NodeOptions {
   readonly hooks: Omit<EngineHooks, 'fail'>
   /** The node must stop: the disk failed, or an invariant is broken. Nothing is acknowledged after this. */
   readonly onFatal: (error: Error) => void
-  readonly broker?: Pick<BrokerOptions, 'access' | 'bounds' | 'intercept' | 'onFault' | 'onReport' | 'queueBytesMax'>
+  readonly broker?: Pick<
+    BrokerOptions,
+    'access' | 'bounds' | 'intercept' | 'onFault' | 'onReport' | 'queueBytesMax' | 'requestBytesMax'
+  >
   /** Omitted for a standalone node. */
   readonly cluster?: ClusterOptions | undefined
 }

@@ -148,19 +148,6 @@ test('headers that were copied from another job or topic keep no job out', async
   assert.deepEqual(await stored(world), ['a', 'child', 'copy'])
 })
 
-test('a named record is stored once, by two nodes at once, after growth, and a day later', async () => {
-  await using world = await QueueWorld.start(three)
-  const tickMs = world.clock.nowMs()
-  const tick = async (node: number, partition?: number) =>
-    ok(await gatewayOf(world, node).addOnce(topic, job('tick', { partition }), 'report 1', tickMs))
-  const [first, second] = await world.until(Promise.all([tick(1, 2), tick(2, 1)]))
-  assert.deepEqual(second, first)
-  await grow(world, 4)
-  await world.clock.run(24 * hourMs)
-  assert.deepEqual(await world.until(tick(3)), first)
-  assert.deepEqual(await stored(world), ['tick'])
-})
-
 test('a bad id, or one too many, is refused with nothing stored, and requests have no such limit', async () => {
   await using world = await QueueWorld.start({
     set: { 'tidelog.ids.max': '2' },

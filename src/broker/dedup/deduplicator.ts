@@ -20,7 +20,7 @@ import {
   type Once,
   type RecordPlace,
 } from '../gateway/add-records.ts'
-import type { Done, Refused } from '../gateway/outcomes.ts'
+import type { Refused } from '../gateway/outcomes.ts'
 import { errorOf, leaderOf } from '../gateway/requests.ts'
 import { aheadMsMax, DeduplicatingLeader, type DeduplicatingLeaderDeps, placeIn, respondMs } from './leader.ts'
 import { addHeader, idHeader, indexesText, markBytes, markedBatch, tokenOf } from './marks.ts'
@@ -33,10 +33,9 @@ interface Plan {
   readonly partitions: number
   /** Chooses the partition of the records without a key. */
   readonly turn: number
-  readonly isTopicWide: boolean
 }
 
-const deduplication: Feature = { level: jobs, name: 'Job ids and schedules' }
+const deduplication: Feature = { level: jobs, name: 'Job ids' }
 const idBytesMax = 256
 /** The size of a batch allows for this many digits for each record. */
 const indexMax = 999_999
@@ -101,13 +100,6 @@ export class Deduplicator implements Deduplicating {
     return { ...added, basis: { nowMs: Math.floor(clock.nowMs()), partitions } }
   }
 
-  async addNamed(topic: Topic, record: AddedRecord, name: string, sinceMs: number): Promise<Done<RecordPlace>> {
-    const token = tokenOf(`named ${name}`)
-    const plan = { token, sinceMs, partitions: topic.partitions.length, turn: turnOf(token), isTopicWide: true }
-    const { places, refusal } = await this.#add(topic, [{ ...record, id: undefined, index: 0 }], plan)
-    return refusal ?? { error: 'NONE', ...(places[0] as RecordPlace) }
-  }
-
   close(): void {
     this.leader.close()
   }
@@ -136,7 +128,7 @@ export class Deduplicator implements Deduplicating {
       reservedBytes: markBytes,
       partitionFor: key => (key === null ? plan.turn % plan.partitions : partitionOfKey(key, plan.partitions)),
       write: async (partition, batch, members) => {
-        const { token, sinceMs, isTopicWide } = plan
+        const { token, sinceMs } = plan
         const mark = { token, indexes: indexesText(members.map(at => indexes[at] as number)) }
         const hasIds = firstWith.size > 0 && members.some(at => records[at]?.id !== undefined)
         // A leader searches its log from `sinceMs`, so the batch must not be older, even if this node's clock is behind.
@@ -147,7 +139,6 @@ export class Deduplicator implements Deduplicating {
           partition,
           sinceMs,
           hasIds,
-          isTopicWide,
           batch: bytes,
         })
         if (response === null) return leaderless
@@ -176,11 +167,9 @@ export class Deduplicator implements Deduplicating {
 }
 
 function planOf({ client, sequence, sinceMs, partitions }: Once): Plan {
-  const turn = turnOf(client) + (sequence % 2 ** 31)
-  return { token: tokenOf(`request ${client} ${sequence}`), sinceMs, partitions, turn, isTopicWide: false }
+  const turn = partitionOfKey(Buffer.from(client), 2 ** 31) + (sequence % 2 ** 31)
+  return { token: tokenOf(`${client} ${sequence}`), sinceMs, partitions, turn }
 }
-
-const turnOf = (name: string) => partitionOfKey(Buffer.from(name), 2 ** 31)
 
 function problemIn(records: readonly AddedRecord[]): Refused | null {
   let last = -1

@@ -130,8 +130,8 @@ export class DeduplicatingLeader {
 
   async #claiming(attempt: Attempt): Promise<PlacesResponse> {
     const { request, idKeys } = attempt
-    const { partition, isTopicWide } = request
-    const keys = [claimKeyOf(request, isTopicWide ? null : partition), ...idKeys.filter(key => key !== null)]
+    const { topicId, partition, token } = request
+    const keys = [`${topicId} ${partition} ${token}`, ...idKeys.filter(key => key !== null)]
     for (let other = this.#claimOn(keys); other !== undefined; other = this.#claimOn(keys)) await other.released
     const { promise: released, resolve: release } = Promise.withResolvers<void>()
     const claim = { partition, released }
@@ -161,7 +161,7 @@ export class DeduplicatingLeader {
       const offset = offsets.get(index)
       if (offset !== undefined) places[at] = { partition, offset }
     }
-    const open = request.isTopicWide ? [0] : [...idKeys.keys()].filter(at => idKeys[at] !== null)
+    const open = [...idKeys.keys()].filter(at => idKeys[at] !== null)
     if (open.some(at => places[at] === null)) {
       const keys = Buffer.from(idKeys.join(''), 'latin1')
       for (const response of await this.#findEverywhere(request, keys, claim)) {
@@ -210,7 +210,7 @@ export class DeduplicatingLeader {
    * catches up with the metadata after the claim was made. A partition or a leader that is newer than that will ask
    * here before it stores the id, and find the claim.
    */
-  async #findEverywhere({ topicId, token, sinceMs, partition }: AppendOnceRequest, idKeys: Buffer, claim: Claim) {
+  async #findEverywhere({ topicId, partition }: AppendOnceRequest, idKeys: Buffer, claim: Claim) {
     const { storage, forwarder } = this.#deps
     const topic = (await storage.catchUp()) ? storage.topicById(topicId) : undefined
     if (topic === undefined) return [notLeader]
@@ -218,7 +218,7 @@ export class DeduplicatingLeader {
       Map.groupBy(topic.partitions, ({ leader }) => leader),
       async ([nodeId, led]) => {
         const partitions = led.map(({ index }) => index)
-        const request = { topicId, token, sinceMs, asker: partition, partitions, idKeys }
+        const request = { topicId, asker: partition, partitions, idKeys }
         if (nodeId === storage.nodeId || forwarder === null) return this.#findHere(request, claim)
         const leader = () => leaderOf(storage, topicId, partitions[0] as number)
         const ask = { api: findAddedApi, body: () => request, leader, hasMoved: () => false, waitMs: respondMs }
@@ -229,32 +229,27 @@ export class DeduplicatingLeader {
   }
 
   async #findHere(request: FindAddedRequest, own: Claim | null): Promise<PlacesResponse> {
-    const { topicId, token, idKeys, asker } = request
+    const { topicId, idKeys, asker } = request
     const memories = request.partitions.map(index => this.#memories.of(topicId, index))
     if (!memories.every(memory => memory !== null)) return notLeader
     const keyAt = (i: number) => idKeys.toString('latin1', i * idKeyBytes, (i + 1) * idKeyBytes)
     const keys = Array.from({ length: idKeys.length / idKeyBytes }, (_, i) => keyAt(i))
-    for (const key of keys.length === 0 ? [claimKeyOf(request, null)] : keys) {
+    for (const key of keys) {
       const rival = this.#claims.get(key)
       if (rival === undefined || rival === own) continue
       if (rival.partition <= asker) return mustYield
       await rival.released
     }
-    let ofToken: RecordPlace | null = null
-    for (const memory of memories) {
-      if (keys.length > 0) await memory.loadIds()
-      const [batch] = keys.length > 0 ? [] : await memory.batchesOf(token, this.#oldestMs(request))
-      if (batch !== undefined) ofToken = { partition: memory.partition.index, offset: batch.base }
-    }
+    for (const memory of memories) await memory.loadIds()
     if (!memories.every(memory => memory.isCurrent())) return notLeader
-    return responseOf(keys.length === 0 ? [ofToken] : keys.map(key => this.#memories.placeOf(key)))
+    return responseOf(keys.map(key => this.#memories.placeOf(key)))
   }
 
   /**
    * A batch's timestamp is at least its request's time, whatever the clocks say. Only with LogAppendTime does the
    * leader's clock replace it.
    */
-  #oldestMs({ topicId, sinceMs }: Pick<AppendOnceRequest, 'topicId' | 'sinceMs'>): number {
+  #oldestMs({ topicId, sinceMs }: AppendOnceRequest): number {
     const isStamped = this.#deps.storage.topicById(topicId)?.settings.timestampType === 'LogAppendTime'
     return isStamped ? sinceMs - 2 * aheadMsMax : sinceMs
   }
@@ -277,10 +272,6 @@ export class DeduplicatingLeader {
     return refused('UNKNOWN_SERVER_ERROR', 'The append failed.')
   }
 }
-
-/** Longer than the key of an id, so the two never collide. */
-const claimKeyOf = ({ topicId, token }: Pick<AppendOnceRequest, 'topicId' | 'token'>, partition: number | null) =>
-  `${topicId} ${partition} ${token}`
 
 const recordsOf = (batch: Buffer) => readRecords(readBatchHeader(batch), ropeOf(batch.subarray(batchHeaderBytes)))
 

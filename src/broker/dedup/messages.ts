@@ -5,8 +5,6 @@ import { outcome } from '../queues/messages.ts'
 
 /** The partition and offset of each record or key that the request had. Both are -1 for one that is not stored. */
 const places = { ...outcome, partitions: array(int32), offsets: array(int64) }
-/** A request's token, and a time that no record of that request is older than. */
-const request = { topicId: uuid, token: string, sinceMs: int64 }
 
 /** Appends those records of a marked batch that are not in the log yet. */
 export const appendOnceApi = peerApi(
@@ -15,12 +13,13 @@ export const appendOnceApi = peerApi(
     name: 'AppendOnceRequest',
     ...peerTable('appendOnce'),
     body: {
-      ...request,
+      topicId: uuid,
       partition: int32,
+      token: string,
+      /** No batch of the request has an earlier timestamp. */
+      sinceMs: int64,
       indexes: string,
       hasIds: bool,
-      /** The batch has one record, which an earlier attempt may have sent to another partition. */
-      isTopicWide: bool,
       batch: bytes,
     },
   }),
@@ -28,15 +27,15 @@ export const appendOnceApi = peerApi(
 )
 
 /**
- * Searches the partitions that one node leads, on behalf of the leader of the partition `asker`. It searches for
- * `idKeys`, or for the token if there are none. REBALANCE_IN_PROGRESS tells the asker to yield to a rival.
+ * Searches the partitions that one node leads for ids, on behalf of the leader of the partition `asker`.
+ * REBALANCE_IN_PROGRESS tells the asker to yield to a rival.
  */
 export const findAddedApi = peerApi(
   'FindAdded',
   message({
     name: 'FindAddedRequest',
     ...peerTable('findAdded'),
-    body: { ...request, asker: int32, partitions: array(int32), idKeys: bytes },
+    body: { topicId: uuid, asker: int32, partitions: array(int32), idKeys: bytes },
   }),
   message({ name: 'FindAddedResponse', ...peerTable('findAdded'), body: places }),
 )

@@ -58,7 +58,6 @@ export interface Deduplicating {
   /** Whether the records go through `add`. While a node runs an earlier release, `once` is ignored. */
   isFor(records: readonly AddedRecord[], once: Once | undefined): boolean
   add(topic: Topic, records: readonly AddedRecord[], once: Once | undefined): Promise<AddedRecords>
-  addNamed(topic: Topic, record: AddedRecord, name: string, sinceMs: number): Promise<Done<RecordPlace>>
   close(): void
 }
 

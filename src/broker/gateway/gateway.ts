@@ -33,7 +33,6 @@ import {
   type Deduplicating,
   type Once,
   plainWriter,
-  type RecordPlace,
 } from './add-records.ts'
 import { describeGroup } from './group-view.ts'
 import type { PartitionView } from './leader-offsets.ts'
@@ -292,28 +291,17 @@ export class Gateway {
    */
   async addRecords(topic: string, records: readonly AddedRecord[], once?: Once): Promise<AddedRecords> {
     const { deduplicator, clock } = this.#deps
-    const found = this.#isKnown(topic) ? this.#topic(accessRules.produce, topic) : await this.#writable(topic)
+    // Check the same permission for known and unknown topics, so that a refusal does not reveal whether a topic exists.
+    const find = () => this.#topic(accessRules.produce, topic)
+    const found = this.#isKnown(topic)
+      ? find()
+      : await this.#attempt('produce', async () => (await this.#refuseUnsure(topic)) ?? find())
     if (found.error !== 'NONE') return { places: [], refusal: found }
     if (!deduplicator.isFor(records, once))
       return addRecords(plainWriter(this, found.topic), found.topic, records, clock.nowMs())
     return deduplicator
       .add(found.topic, records, once)
       .catch(error => ({ places: [], refusal: this.#failed('add', error) }))
-  }
-
-  /** Stores the record unless a call with this `name` has done so. All such calls must have the same `sinceMs`. */
-  async addOnce(topic: string, record: AddedRecord, name: string, sinceMs: number): Promise<Done<RecordPlace>> {
-    const found = await this.#writable(topic)
-    if (found.error !== 'NONE') return found
-    return this.#attempt('add', () => this.#deps.deduplicator.addNamed(found.topic, record, name, sinceMs))
-  }
-
-  /** Checks the same permission for known and unknown topics, so that a refusal does not reveal whether one exists. */
-  #writable(topic: string): Promise<Done<{ readonly topic: Topic }>> {
-    return this.#attempt(
-      'produce',
-      async () => (await this.#refuseUnsure(topic)) ?? this.#topic(accessRules.produce, topic),
-    )
   }
 
   /** Reads records from an offset. If there are none yet, waits up to `waitMs` for some, and may return none. */

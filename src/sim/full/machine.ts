@@ -282,7 +282,9 @@ export class Machine {
       ? { rewriteBytesMin: tuning.offsetsRewriteBytesMin, rewriteBatchBytes: tuning.offsetsRewriteBatchBytes }
       : {}
     const sizes = { ...settingsOf(tuning, this.acceptsDataLoss), ...(scrub === null ? {} : { scrub }) }
-    const standalone = { io, configs, settings: sizes, hooks, onFatal: fail, broker: { bounds, onFault: fail } }
+    // A leader remembers only a few dozen adds, so that it must often search its log.
+    const broker = { bounds, requestBytesMax: 4096, onFault: fail }
+    const standalone = { io, configs, settings: sizes, hooks, onFatal: fail, broker }
     const assemble = (engine: Engine, options: NodeOptions) => {
       const node = new BrokerNode(engine, options)
       incarnation.engine = engine

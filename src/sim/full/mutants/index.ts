@@ -10,6 +10,7 @@ import { invariant } from '../../../base/invariant.ts'
 import type { Found } from '../../cores/mutants/mutants.ts'
 import type { Edit } from '../../single/mutant.ts'
 import { copyMutated } from '../../single/mutants.ts'
+import { addMutants } from './adds.ts'
 import { disklessMutants } from './diskless.ts'
 import { forwardingMutants } from './forwarding.ts'
 import { idlePartitionMutants } from './idle-partitions.ts'
@@ -287,6 +288,7 @@ export const nodesMutants: readonly NodesMutant[] = [
   ...lateRequestMutants,
   ...queueMutants,
   ...idlePartitionMutants,
+  ...addMutants,
 ]
 
 /** Runs seeds until one finds the bug. Returns null if none does. */

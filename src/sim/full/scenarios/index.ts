@@ -2,6 +2,7 @@
 
 import { anyFault, crash, partitionNetwork, slow, stop } from '../faults.ts'
 import type { NodesRun, NodesScenario } from '../run.ts'
+import { addScenarios } from './adds.ts'
 import { balanceScenarios } from './balance.ts'
 import { busyMetadata } from './busy-metadata.ts'
 import { disklessScenarios } from './diskless.ts'
@@ -105,6 +106,7 @@ export const nodesScenarios: readonly NodesScenario[] = [
   busyMetadata,
   longOutage,
   ...refusedDiskScenarios,
+  ...addScenarios,
 ]
 
 /** Injects a fault a random number of times, with a pause before each. */

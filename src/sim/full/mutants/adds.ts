@@ -1,0 +1,48 @@
+/** Planted bugs in the recognition of repeated adds and of job ids. */
+import type { NodesMutant } from './mutant.ts'
+
+function planted(name: string, file: string, find: string, replace: string): NodesMutant {
+  const edits = [{ file: `src/broker/dedup/${file}`, find, replace }]
+  return { name, scenario: 'adds-faults', seedsMax: 12, kinds: ['added twice'], edits }
+}
+
+export const addMutants = [
+  planted('a second attempt does not wait for the first', 'leader.ts', '[`${topicId} ${partition} ${token}`, ', '['),
+  planted(
+    'a leader believes that it remembers all requests',
+    'partition-memory.ts',
+    'sinceMs < this.#readSinceMs || sinceMs <= this.#forgottenMs',
+    'sinceMs <= this.#forgottenMs',
+  ),
+  planted(
+    'a leader does not notice that it has forgotten requests',
+    'partition-memory.ts',
+    'sinceMs < this.#readSinceMs || sinceMs <= this.#forgottenMs',
+    'sinceMs < this.#readSinceMs',
+  ),
+  planted('a new leader does not read the ids', 'partition-memory.ts', '#doubtsOfIds = -1', '#doubtsOfIds = 0'),
+  planted(
+    'a leader that returns keeps its memory',
+    'partition-memory.ts',
+    'this.#isRetired ||= !isLed || ',
+    'this.#isRetired ||= ',
+  ),
+  planted(
+    "a leader ignores another partition's claim on an id",
+    'leader.ts',
+    'if (rival === undefined || rival === own) continue',
+    'continue',
+  ),
+  planted(
+    'a retry uses partitions that its first attempt did not know',
+    'deduplicator.ts',
+    'Math.min(once.partitions, partitions) || partitions',
+    'partitions',
+  ),
+  planted(
+    "a batch has the time of a clock that is behind its request's",
+    'deduplicator.ts',
+    'Math.max(Math.floor(nowMs), sinceMs)',
+    'Math.floor(nowMs)',
+  ),
+]
