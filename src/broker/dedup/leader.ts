@@ -200,7 +200,7 @@ export class DeduplicatingLeader {
     for (const [i, at] of missing.entries()) {
       places[at] = { partition: partition.index, offset: base + i }
       const key = idKeys[at]
-      if (key != null && memory.isCurrent()) memory.noteId(key, base + i, timestampMs)
+      if (key != null) memory.noteId(key, base + i, timestampMs)
     }
     return null
   }

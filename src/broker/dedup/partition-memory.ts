@@ -113,7 +113,8 @@ export class PartitionMemory {
   noteId(key: string, offset: number, timestampMs: number): void {
     const expiresMs = timestampMs + (this.#windowMs ?? 0)
     const nowMs = this.clock.nowMs()
-    if (expiresMs > nowMs) this.#deps.ids.set(key, { owner: this.owner, offset, expiresMs }, nowMs)
+    // The entry of a retired memory would replace its successor's.
+    if (expiresMs > nowMs && !this.#isRetired) this.#deps.ids.set(key, { owner: this.owner, offset, expiresMs }, nowMs)
   }
 
   /** Notes that the log may have a batch at or after `from` that this memory lacks. */

@@ -19,7 +19,7 @@ import { handleHere } from './requests.ts'
 import type { NewTopic } from './topics.ts'
 
 /** Queue settings as supplied by a client, not yet validated. */
-export type QueueSettings = Readonly<Partial<Record<keyof typeof configNames | 'partitions', unknown>>>
+export type QueueSettings = Readonly<Partial<Record<keyof typeof configNames | 'partitions' | 'idWindowMs', unknown>>>
 
 /** The gateway's operations that the setup needs. */
 interface Gateway {
@@ -60,6 +60,7 @@ export async function setUpQueue(
   const refusal =
     (await setConfigs(context, resourceTypes.group, groupId, changes, true)) ??
     (await setUpTopic(gateway, context, topic, partitions, delayConfig)) ??
+    (await setIdWindow(context, topic, settings)) ??
     (deadLetters == null ? null : await setUpDeadLetters(gateway, context, deadLetters, changes)) ??
     (await setConfigs(context, resourceTypes.group, groupId, changes, false))
   return refusal ?? { error: 'NONE' }
@@ -75,6 +76,7 @@ function problemIn(settings: QueueSettings, topic: string, { deps }: RequestCont
   if (partitions != null && (partitions < 1 || partitions > partitionsMax)) {
     return `partitions must be from 1 to ${partitionsMax}.`
   }
+  if (Number(settings.idWindowMs ?? 1) < 1) return 'idWindowMs must be at least 1.'
   const wrongName = newTopicNameProblem(topic) ?? (deadLetters == null ? null : newTopicNameProblem(deadLetters))
   if (wrongName !== null || deadLetters == null) return wrongName
   if (deadLetters === topic) return "The dead-letter topic must not be the queue's own topic."
@@ -122,6 +124,11 @@ async function setUpTopic(
   // A client that may not enable delays can still use the queue. A delayed job is then refused with a message that
   // names the config.
   return flag === delayConfig && refusal?.error === 'TOPIC_AUTHORIZATION_FAILED' ? null : refusal
+}
+
+async function setIdWindow(context: RequestContext, topic: string, { idWindowMs }: QueueSettings) {
+  if (idWindowMs == null || idWindowMs === context.deps.storage.topicByName(topic)?.settings.idWindowMs) return null
+  return setConfigs(context, resourceTypes.topic, topic, [['tidelog.id.window.ms', String(idWindowMs)]], false)
 }
 
 async function findOrCreate(

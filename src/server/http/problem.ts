@@ -18,6 +18,7 @@ export const problemStatus = {
   TOO_SLOW: 408,
   LOCK_LOST: 409,
   CONFLICT: 409,
+  STALE_BASIS: 409,
   BODY_TOO_LARGE: 413,
   RECORD_TOO_LARGE: 413,
   NOT_JSON: 415,

@@ -54,6 +54,9 @@ const seeQueues = 'docs/queues.md lists the ACLs that it needs.'
 
 type Key = keyof typeof queueHandlers
 
+const once = object({ client: string(), sequence: integer(), sinceMs: integer(), partitions: integer(), isRetry: boolean() })
+const basis = object({ nowMs: integer(), partitions: integer() })
+
 const operations: Record<Key, Operation> = {
   'POST /api/v1/topics/:name/records': {
     id: 'produce',
@@ -69,12 +72,14 @@ const operations: Record<Key, Operation> = {
             partition: optionalCount,
             timestampMs: optionalCount,
             delayMs: optionalCount,
+            id: nullable(string('The record is not stored if the topic has one with this id within its window.')),
+            index: nullable(integer('In a retry with `once`: the position of the record in the first attempt.')),
           },
         ),
       ),
-    }),
-    response: object({ records: array(place) }),
-    refusalFields: { records: array(nullable(place), 'Null for each record that is not known to be written.') },
+    }, { once: nullable(once) }),
+    response: object({ records: array(place) }, { basis }),
+    refusalFields: { records: array(nullable(place), 'Null for each record that is not known to be written.'), basis },
   },
   'POST /api/v1/groups/:name/take': {
     id: 'take',
@@ -129,6 +134,7 @@ const operations: Record<Key, Operation> = {
         order: nullable(string()),
         isolation: nullable(string()),
         deadLetters: nullable(string('The name of the dead-letter topic.')),
+        idWindowMs: optionalCount,
       },
     ),
     response: object({}),

@@ -1,9 +1,11 @@
 /** The routes that produce records and work on queues. docs/http.md guarantees their formats. */
 
-import type { AddedRecord } from '../../../broker/gateway/add-records.ts'
+import { addHeader } from '../../../broker/dedup/marks.ts'
+import type { AddedRecord, Once } from '../../../broker/gateway/add-records.ts'
 import { countQueue } from '../../../broker/gateway/queue-counts.ts'
 import type { Acknowledgement, TakenRecord } from '../../../broker/queues/api.ts'
 import { receiptActions } from '../../../broker/queues/messages.ts'
+import { problem, problemStatus } from '../problem.ts'
 import type { Reply, WriteCall, WriteRoute } from '../route.ts'
 import { bytesIn, bytesToJson, headersIn, listIn, numberIn, objectIn, textIn, wrongField } from './fields.ts'
 import { problemOf, refusedReply } from './refusals.ts'
@@ -28,24 +30,40 @@ const recordsMax = 10_000
  * checked again.
  */
 const waitMsMax = 30_000
-const recordFields = ['key', 'value', 'headers', 'partition', 'timestampMs', 'delayMs'] as const
+const recordFields = ['key', 'value', 'headers', 'partition', 'timestampMs', 'delayMs', 'id', 'index'] as const
 const acknowledgementFields = ['receipt', 'type', 'delayMs'] as const
 const confirmed = { code: 'OK' }
 
 const ok = (body: object): Reply => ({ status: 200, body })
 
 async function produce({ gateway, name, body, bodyBytes }: WriteCall): Promise<Reply> {
-  const records = listIn(objectIn(body, 'the body', ['records']).records, 'records', recordsMax).map(recordIn)
+  const fields = objectIn(body, 'the body', ['records', 'once'])
+  const records = listIn(fields.records, 'records', recordsMax).map(recordIn)
+  const once = fields.once == null ? undefined : onceIn(fields.once)
   gateway.charge('producer_byte_rate', bodyBytes)
-  const { places, refusal } = await gateway.addRecords(name, records)
-  if (refusal === null) return { ...ok({ records: places }), logged: { records: places.length } }
-  if (places.length === 0) return refusedReply(refusal)
-  return { ...refusedReply(refusal, { records: places }), logged: { records: places.filter(Boolean).length } }
+  const { places, refusal, basis } = await gateway.addRecords(name, records, once)
+  if (refusal === null) return { ...ok({ records: places, basis }), logged: { records: places.length } }
+  if (refusal.error === 'STALE_MEMBER_EPOCH') {
+    const stale = problem('STALE_BASIS', refusal.message, 'send the records as a new request, with this basis')
+    return { status: problemStatus.STALE_BASIS, body: { ...stale, basis } }
+  }
+  if (places.length === 0) return refusedReply(refusal, { basis })
+  return { ...refusedReply(refusal, { records: places, basis }), logged: { records: places.filter(Boolean).length } }
 }
 
-function recordIn(given: unknown, index: number): AddedRecord {
-  const at = `records[${index}]`
-  const { key, value, headers, partition, timestampMs, delayMs } = objectIn(given, at, recordFields)
+function onceIn(given: unknown): Once {
+  const fields = objectIn(given, 'once', ['client', 'sequence', 'sinceMs', 'partitions', 'isRetry'])
+  const client = textIn(fields.client, 'once.client')
+  if (!/^[\w-]{16,64}$/.test(client)) throw wrongField('once.client', 'must have 16 to 64 letters, digits, - or _')
+  const count = (name: keyof typeof fields) => numberIn(fields[name] ?? -1, `once.${name}`, 0) as number
+  const { isRetry } = fields
+  if (typeof isRetry !== 'boolean') throw wrongField('once.isRetry', 'must be true or false')
+  return { client, sequence: count('sequence'), sinceMs: count('sinceMs'), partitions: count('partitions'), isRetry }
+}
+
+function recordIn(given: unknown, position: number): AddedRecord {
+  const at = `records[${position}]`
+  const { key, value, headers, partition, timestampMs, delayMs, id, index } = objectIn(given, at, recordFields)
   if (value === undefined) throw wrongField(at, 'needs a value; null is a tombstone')
   const time = numberIn(timestampMs, `${at}.timestampMs`, 0)
   return {
@@ -54,6 +72,8 @@ function recordIn(given: unknown, index: number): AddedRecord {
     headers: headers == null ? [] : headersIn(headers, `${at}.headers`),
     partition: numberIn(partition, `${at}.partition`, 0),
     delayMs: numberIn(delayMs, `${at}.delayMs`, 0),
+    id: id == null ? undefined : textIn(id, `${at}.id`),
+    index: index == null ? undefined : numberIn(index, `${at}.index`, 0),
     ...(time !== undefined && { timestampMs: time }),
   }
 }
@@ -74,7 +94,7 @@ async function take({ gateway, name, body, responseBytesMax, signal }: WriteCall
 
 function takenToJson(record: TakenRecord) {
   const { receipt, partition, offset, deliveryCount, lockMs, timestampMs } = record
-  const headers = record.headers.map(({ key, value }) => [key, bytesToJson(value)])
+  const headers = record.headers.filter(({ key }) => key !== addHeader).map(({ key, value }) => [key, bytesToJson(value)])
   const [key, value] = [bytesToJson(record.key), bytesToJson(record.value)]
   const json = { receipt, partition, offset, deliveryCount, lockMs, timestampMs, key, value, headers }
   return record.isSuspect === true ? { ...json, isSuspect: true } : json
@@ -116,6 +136,7 @@ async function setUp({ gateway, name, body }: WriteCall): Promise<Reply> {
     'order',
     'isolation',
     'deadLetters',
+    'idWindowMs',
   ]
   const { topic, ...settings } = objectIn(body, 'the body', known)
   const done = await gateway.setUpQueue(name, textIn(topic, 'topic'), settings)
