@@ -82,8 +82,9 @@ export class LegacySegmentTimestamps {
    */
   sealedAtMs(segment: SegmentReplica): number {
     const next = segment.end === null ? null : this.#log.replicaAt(segment.end)
-    // If this node lacks the next segment, the time is unknown, so the current time is used.
-    return next !== null && next.base === segment.end ? next.createdAtMs : this.#log.store.io.clock.nowMs()
+    // The time is unknown if this node lacks the next segment, or found it on disk before its metadata listed it.
+    const isKnown = next !== null && next.base === segment.end && next.createdAtMs > 0
+    return isKnown ? next.createdAtMs : this.#log.store.io.clock.nowMs()
   }
 
   /** Scans the whole segment for its records' true timestamps. Concurrent callers share one scan. */

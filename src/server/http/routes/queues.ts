@@ -54,7 +54,13 @@ const seeQueues = 'docs/queues.md lists the ACLs that it needs.'
 
 type Key = keyof typeof queueHandlers
 
-const once = object({ client: string(), sequence: integer(), sinceMs: integer(), partitions: integer(), isRetry: boolean() })
+const once = object({
+  client: string(),
+  sequence: integer(),
+  sinceMs: integer(),
+  partitions: integer(),
+  isRetry: boolean(),
+})
 const basis = object({ nowMs: integer(), partitions: integer() })
 
 const operations: Record<Key, Operation> = {
@@ -62,22 +68,25 @@ const operations: Record<Key, Operation> = {
     id: 'produce',
     summary: 'Produce records',
     description: 'Needs Write on the topic. Responds when all records are durable.',
-    body: object({
-      records: array(
-        object(
-          { value: bytes },
-          {
-            key: bytes,
-            headers: nullable(either(map(bytes), array(header))),
-            partition: optionalCount,
-            timestampMs: optionalCount,
-            delayMs: optionalCount,
-            id: nullable(string('The record is not stored if the topic has one with this id within its window.')),
-            index: nullable(integer('In a retry with `once`: the position of the record in the first attempt.')),
-          },
+    body: object(
+      {
+        records: array(
+          object(
+            { value: bytes },
+            {
+              key: bytes,
+              headers: nullable(either(map(bytes), array(header))),
+              partition: optionalCount,
+              timestampMs: optionalCount,
+              delayMs: optionalCount,
+              id: nullable(string('The record is not stored if the topic has one with this id within its window.')),
+              index: nullable(integer('In a retry with `once`: the position of the record in the first attempt.')),
+            },
+          ),
         ),
-      ),
-    }, { once: nullable(once) }),
+      },
+      { once: nullable(once) },
+    ),
     response: object({ records: array(place) }, { basis }),
     refusalFields: { records: array(nullable(place), 'Null for each record that is not known to be written.'), basis },
   },

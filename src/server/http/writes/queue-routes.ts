@@ -94,7 +94,9 @@ async function take({ gateway, name, body, responseBytesMax, signal }: WriteCall
 
 function takenToJson(record: TakenRecord) {
   const { receipt, partition, offset, deliveryCount, lockMs, timestampMs } = record
-  const headers = record.headers.filter(({ key }) => key !== addHeader).map(({ key, value }) => [key, bytesToJson(value)])
+  const headers = record.headers
+    .filter(({ key }) => key !== addHeader)
+    .map(({ key, value }) => [key, bytesToJson(value)])
   const [key, value] = [bytesToJson(record.key), bytesToJson(record.value)]
   const json = { receipt, partition, offset, deliveryCount, lockMs, timestampMs, key, value, headers }
   return record.isSuspect === true ? { ...json, isSuspect: true } : json

@@ -7,7 +7,12 @@ function planted(name: string, file: string, find: string, replace: string): Nod
 }
 
 export const addMutants = [
-  planted('a second attempt does not wait for the first', 'leader.ts', 'this.#claims.set(key, claim)', 'if (idKeys.includes(key)) this.#claims.set(key, claim)'),
+  planted(
+    'a second attempt does not wait for the first',
+    'leader.ts',
+    'this.#claims.set(key, claim)',
+    'if (idKeys.includes(key)) this.#claims.set(key, claim)',
+  ),
   planted(
     'a leader believes that it remembers all requests',
     'partition-memory.ts',
