@@ -7,6 +7,7 @@ import { machineClock, startNode, type TestNode } from '../../broker/testing/eng
 import { inlineCompute } from '../../broker/testing/inline-compute.ts'
 import type { ProduceResult } from '../../chain/events.ts'
 import type { Compute } from '../../io/compute.ts'
+import { SegmentReplica } from '../../log/segment-replica.ts'
 import { ProducedBatchPayload } from '../../node/local-replicas.ts'
 import { MemoryDisk } from '../../sim/testing/disk.ts'
 import { type BatchOptions, buildBatch, type RecordDraft } from '../../wire/build-batch.ts'
@@ -150,4 +151,34 @@ describe('a look-up by time asks the records of such a segment', () => {
     assert.equal((await partition.findByTime(now + 1))?.offset, 1)
     assert.equal(asked, 1)
   })
+})
+
+it('a lookup by time reads the seal of a segment that was opened before the metadata listed it as sealed', async () => {
+  const disk = new MemoryDisk()
+  const timestampMs = Date.now()
+  await leave(disk, [{ timestampMs }], {})
+  {
+    await using node = await startNode(disk, { compute: inlineCompute })
+    await partitionOf(node).seal()
+  }
+  await using node = await startNode(disk, { compute: inlineCompute })
+  const partition = partitionOf(node)
+  const [sealed, next] = partition.log.replicas
+  const { id, base, end, leaderEpoch, facts, logPath } = sealed!
+  // What `recordOfReplica` gives a node of a cluster whose metadata is behind its disk.
+  const record = {
+    id,
+    base,
+    end,
+    leaderEpoch,
+    facts,
+    state: 'sealed',
+    createdAtMs: 0,
+    bytes: 0,
+    maxTimestamp: -1,
+  } as const
+  const { descriptors } = partition.log.store
+  const unread = SegmentReplica.flushed({ record, path: logPath.slice(0, -'.log'.length), descriptors, seal: null })
+  Object.assign(partition.log.replicas, [unread, Object.assign(next!, { createdAtMs: 0 })])
+  assert.equal((await partition.findByTime(timestampMs))?.offset, 0)
 })
