@@ -29,6 +29,7 @@ import { recoverHandler, surveyHandler } from '../broker/internal/recover.ts'
 import { repairHandlers } from '../broker/internal/repair.ts'
 import { replicaReadHandlers } from '../broker/internal/replica-reads.ts'
 import { replicateTopicHandler } from '../broker/internal/replicate-topic.ts'
+import { scheduleHandlers, scheduleToolHandlers } from '../broker/internal/schedules.ts'
 import { sweepHandler } from '../broker/internal/sweep-store.ts'
 import { fatesHandler, outcomesHandler } from '../broker/internal/transaction-outcomes.ts'
 import { uploadOrderHandler } from '../broker/internal/upload-orders.ts'
@@ -45,6 +46,7 @@ import type { Handler } from '../broker/request/handler.ts'
 import type { Intercept } from '../broker/request/intercept.ts'
 import { ReadReplicaSelector } from '../broker/request/nearest-replica.ts'
 import { TopicCreator } from '../broker/request/topic-creation.ts'
+import { ScheduleSubsystem } from '../broker/schedules/node-schedules.ts'
 import { ConsoleSessions } from '../broker/sessions/console-sessions.ts'
 import { CoordinatorCursorServer } from '../broker/text/cursor-server.ts'
 import type { CursorGateway } from '../broker/text/partition-cursor.ts'
@@ -167,6 +169,16 @@ export function assembleBroker(given: BrokerOptions): Broker {
     onFault: error => onFault(error, { api: 'add', version: 0, clientId: null }),
     onFatal,
   })
+  const schedules = new ScheduleSubsystem({
+    storage,
+    clock,
+    configs,
+    forwarder,
+    rewriteBytesMin: options.bounds?.rewriteBytesMin,
+    report: what => options.onReport?.(what),
+    onFault: error => onFault(error, { api: 'schedules', version: 0, clientId: null }),
+    onFatal,
+  })
   const deps: BrokerDeps['deps'] = {
     relaying: relay,
     served,
@@ -190,6 +202,7 @@ export function assembleBroker(given: BrokerOptions): Broker {
     queues: queues.share,
     shareSessions: queues.shareSessions,
     nodeQueues: queues,
+    schedules,
     deduplicator,
     verifier,
     transactionalAppends: new TransactionalAppends({
@@ -229,6 +242,9 @@ export function assembleBroker(given: BrokerOptions): Broker {
     listNodesHandler,
     replicateTopicHandler,
     ...queueToolHandlers(({ principal, clientHost, alias }) => broker.gateway(principal, clientHost, alias).queues),
+    ...scheduleToolHandlers(
+      ({ principal, clientHost, alias }) => broker.gateway(principal, clientHost, alias).schedules,
+    ),
     sweepHandler(() => storage.sweeping()),
     recoverHandler(storage.recovery, forwarder),
   ]
@@ -239,6 +255,7 @@ export function assembleBroker(given: BrokerOptions): Broker {
     ...queueHandlers(queues),
     ...deduplicator.leader.handlers,
     ...queueStateHandlers(queueStore),
+    ...scheduleHandlers(schedules),
     ...(relay?.peerHandlers ?? []),
     ...(takes?.handlers ?? []),
     ...replicaReadHandlers(storage),
@@ -259,6 +276,7 @@ export function assembleBroker(given: BrokerOptions): Broker {
     peerHandlers: byKey(forPeers),
     relay,
     queues,
+    schedules,
     activity,
     sessions,
     quotas,

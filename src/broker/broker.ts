@@ -33,6 +33,7 @@ import type { Handler, HandlerResponse } from './request/handler.ts'
 import type { Intercept, Verdict } from './request/intercept.ts'
 import { RequestStats } from './request/request-stats.ts'
 import { unservedApi, unservedVersion } from './request/unserved.ts'
+import type { ScheduleSubsystem } from './schedules/node-schedules.ts'
 import type { ConsoleSessions } from './sessions/console-sessions.ts'
 import type { CoordinatorCursorServer } from './text/cursor-server.ts'
 
@@ -70,6 +71,7 @@ export interface BrokerDeps {
   readonly peerHandlers: ReadonlyMap<number, Handler>
   readonly relay: ClientRequestRelay | null
   readonly queues: QueueSubsystem
+  readonly schedules: ScheduleSubsystem
   readonly activity: ClusterMetricsCollector
   readonly sessions: ConsoleSessions
   readonly quotas: ClientQuotas
@@ -192,6 +194,7 @@ export class Broker implements AsyncDisposable {
     this.activity.stop()
     this.sessions.close()
     await this.handOver()
+    await this.#deps.schedules.close()
     await this.queues.close()
     this.#handlerDeps.deduplicator.close()
     await this.relay?.close()

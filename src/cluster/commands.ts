@@ -118,6 +118,7 @@ export const jobs = 13
 export const offsetsTopicName = '__consumer_offsets'
 /** No transaction can begin before this topic exists. */
 export const transactionTopicName = '__transaction_state'
+export const schedulesTopicName = '__queue_schedules'
 /** The highest feature level of which this release knows every command. */
 export const newestFeatureLevel = forwarding
 

@@ -18,7 +18,7 @@ import {
 } from '../chain/segment.ts'
 import { withReassignmentFinished } from './assignment.ts'
 import { givenUp } from './chain-changes.ts'
-import { type CommandOf, offsetsTopicName, shrinking, transactionTopicName } from './commands.ts'
+import { type CommandOf, offsetsTopicName, schedulesTopicName, shrinking, transactionTopicName } from './commands.ts'
 import { mayStore, mayVote, mayWrite } from './eligibility.ts'
 import { dependsOn, holdingsOf, neededCount, type SoleRange, soleRanges } from './holdings.ts'
 import { recoverPartition } from './losses.ts'
@@ -102,7 +102,7 @@ function whyTooFew({ nodes, topics }: Metadata, nodeId: NodeId, level: number): 
   const names = [...topics.values()]
     .filter(({ isDeleting, partitions }) => !isDeleting && partitions.some(one => nodesNeeded(one) > left))
     .map(({ name }) => name)
-    .filter(name => level < shrinking || (name !== offsetsTopicName && name !== transactionTopicName))
+    .filter(name => level < shrinking || ![offsetsTopicName, transactionTopicName, schedulesTopicName].includes(name))
     .sort()
   if (names.length === 0) return null
   const nodesLeft = left === 1 ? '1 node is' : `${left} nodes are`

@@ -1,12 +1,12 @@
 /** Validates topic names by Kafka's rules, which exist because the names become file names and metric names. */
-import { offsetsTopicName, transactionTopicName } from '../cluster/commands.ts'
+import { offsetsTopicName, schedulesTopicName, transactionTopicName } from '../cluster/commands.ts'
 
 export const topicNameLengthMax = 249
 
 /**
- * Kafka's internal topics, which the brokers create. Clients may read them, but neither write to them nor delete them.
+ * The internal topics, which the brokers create. Clients may read them, but neither write to them nor delete them.
  */
-const internalNames: ReadonlySet<string> = new Set([offsetsTopicName, transactionTopicName])
+const internalNames: ReadonlySet<string> = new Set([offsetsTopicName, transactionTopicName, schedulesTopicName])
 
 /**
  * Names that users cannot create: the internal topics, and others that tools would mistake for Kafka's internal state.

@@ -26,6 +26,8 @@ import { decodeRecords } from '../records/decode-records.ts'
 import type { ReadResult } from '../records/fetch-read.ts'
 import type { BrokerDeps, RequestContext } from '../request/context.ts'
 import { findTopic } from '../request/find-partition.ts'
+import type { Schedules } from '../schedules/api.ts'
+import type { ScheduleSubsystem } from '../schedules/node-schedules.ts'
 import {
   type AddedRecord,
   type AddedRecords,
@@ -52,6 +54,7 @@ export interface GatewayDeps extends BrokerDeps {
   readonly routing: Routing
   readonly nodeQueues: Pick<QueueSubsystem, 'serviceFor'>
   readonly deduplicator: Deduplicating
+  readonly schedules: Pick<ScheduleSubsystem, 'serviceFor'>
   /** Called when a request fails unexpectedly. The caller gets UNKNOWN_SERVER_ERROR. */
   readonly onFault: (error: unknown, what: string) => void
   readonly onFatal: (error: unknown) => void
@@ -123,6 +126,14 @@ export class Gateway {
       consumed: bytes => this.charge('consumer_byte_rate', bytes),
     })
     return this.#queues
+  }
+
+  /** The schedules of topics, subject to this caller's ACLs. */
+  get schedules(): Schedules {
+    return this.#deps.schedules.serviceFor({
+      refusal: (rule, name) => this.refusal(rule, name),
+      topic: async (rule, name) => (await this.#refuseUnsure(name)) ?? this.#topic(rule, name),
+    })
   }
 
   /** Charges bytes produced or consumed, or ms of event loop time, to the client's quota if it has one. */

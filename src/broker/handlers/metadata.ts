@@ -8,7 +8,7 @@
  * ids, and 12+ also accepts them.
  */
 import { noTopicId, type TopicId } from '../../base/ids.ts'
-import { transactionTopicName } from '../../cluster/commands.ts'
+import { schedulesTopicName, transactionTopicName } from '../../cluster/commands.ts'
 import { isInternalTopic, topicNameProblem } from '../../config/topic-names.ts'
 import { within } from '../../engine/api/deadline.ts'
 import type { CreateOutcome, Topic } from '../../engine/api/storage.ts'
@@ -159,6 +159,8 @@ class TopicAutoCreation {
    * such as Burrow request `__consumer_offsets` before any group exists.
    */
   async #makeInternal(name: string): Promise<TopicAnswer> {
+    // Only the first schedule creates this one, because it needs a feature level.
+    if (name === schedulesTopicName) return this.problem('UNKNOWN_TOPIC_OR_PARTITION', name)
     const { storage, groups, transactions, clock } = this.#context.deps
     const coordinator = name === transactionTopicName ? transactions : groups
     await within(clock, waitMsWithin(this.#context, makingMsMax), coordinator.find(''))

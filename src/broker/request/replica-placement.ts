@@ -3,10 +3,10 @@
  * the cluster's nodes.
  */
 import type { NodeId } from '../../base/ids.ts'
+import { transactionTopicName } from '../../cluster/commands.ts'
 import { hasStorageRole, stayingStorageCount } from '../../cluster/eligibility.ts'
 import { sharedBrokerId } from '../../cluster/shared-address.ts'
 import type { BrokerConfigs } from '../../config/configs.ts'
-import { offsetsTopicName } from '../../config/topic-names.ts'
 import type { Assignments, Storage } from '../../engine/api/storage.ts'
 
 /** If no default is configured, the replication factor is the number of nodes, up to this value. */
@@ -50,7 +50,7 @@ export function factorProblem(storage: Storage, factor: number): string | null {
 export function fewReplicasProblem(storage: Storage, name: string, replicationFactor: number): string | null {
   const due = storage.health.replicasDue({ name, replicationFactor })
   if (due === 0) return null
-  const config = name === offsetsTopicName ? 'offsets.topic' : 'transaction.state.log'
+  const config = name === transactionTopicName ? 'transaction.state.log' : 'offsets.topic'
   return `The brokers keep ${due} replicas of ${name}, by ${config}.replication.factor. A drain lowers that automatically.`
 }
 

@@ -29,6 +29,12 @@ export function define(program: Command): void {
   subcommand('retry <GROUP>', 'Deliver the dead records of a queue again, with all their attempts.')
     .addHelpText('after', retryHelp)
     .action(async (id, flags) => (await import('./retry.ts')).retryQueue(id, flags))
+  subcommand('schedules [TOPIC]', 'List the schedules of a topic, or of all topics.').action(async (topic, flags) =>
+    (await import('./schedules.ts')).listSchedules(topic, flags),
+  )
+  subcommand('unschedule <TOPIC> <NAME>', 'Remove a schedule. The jobs that it has added stay.')
+    .addOption(yesOption())
+    .action(async (topic, name, flags) => (await import('./schedules.ts')).removeSchedule(topic, name, flags))
   withSeekOptions(subcommand('reset <GROUP>', 'Reset the start offsets of a queue.'), 'all that the queue has used')
     .addHelpText('after', resetHelp)
     .action(async (id, flags) => (await import('../group/seek.ts')).seekGroup(id, flags, 'queue'))

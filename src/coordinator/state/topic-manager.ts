@@ -19,7 +19,7 @@ export interface LoadableShard extends StateShard {
   readonly isLoaded: boolean
   readonly isClosed: boolean
   /** Deletes state that has been unused for longer than its retention. */
-  expire(): void
+  expire?(): void
 }
 
 export interface StateTopicManagerDeps<P extends LoadableShard> {
@@ -37,8 +37,8 @@ export interface StateTopicManagerDeps<P extends LoadableShard> {
   readonly loadWaitMs: number
   /** The maximum number of requests that wait for a shard to load. Further requests fail without waiting. */
   readonly waitingMax: number
-  /** The interval between checks for expired state. */
-  readonly expiryCheckMs: number
+  /** The interval between checks for expired state. Null if nothing expires. */
+  readonly expiryCheckMs: number | null
   readonly fail: (error: unknown) => void
 }
 
@@ -296,10 +296,11 @@ export class StateTopicManager<P extends LoadableShard> {
 
   #scheduleExpiry(): void {
     const { clock, expiryCheckMs, fail } = this.#deps
+    if (expiryCheckMs === null) return
     this.#expiryTimer = clock.setTimer(expiryCheckMs, () => {
       try {
         this.follow()
-        for (const shard of this.all()) if (shard.isLoaded && mayDeleteByAge(clock)) shard.expire()
+        for (const shard of this.all()) if (shard.isLoaded && mayDeleteByAge(clock)) shard.expire?.()
       } catch (error) {
         fail(error)
       }

@@ -64,6 +64,11 @@ export const peerKeys = {
   appendOnce: 20_140,
   findAdded: 20_141,
   transactionFates: 20_150,
+  changeSchedule: 20_160,
+  readSchedules: 20_161,
+  appendTick: 20_162,
+  listSchedules: 20_163,
+  removeSchedule: 20_164,
 } as const
 
 export function peerTable(name: keyof typeof peerKeys) {

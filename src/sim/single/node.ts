@@ -17,6 +17,7 @@ import { ProduceOrderGuards } from '../../broker/records/produce-order.ts'
 import { TransactionalAppends } from '../../broker/records/transactional-appends.ts'
 import { ReadReplicaSelector } from '../../broker/request/nearest-replica.ts'
 import { TopicCreator } from '../../broker/request/topic-creation.ts'
+import { ScheduleSubsystem } from '../../broker/schedules/node-schedules.ts'
 import { TextService } from '../../broker/text/text-service.ts'
 import { compactionSettings } from '../../config/compaction-settings.ts'
 import { brokerConfigs, topicSettings } from '../../config/configs.ts'
@@ -166,6 +167,15 @@ function textService(
     queues: nodeQueues.share,
     shareSessions: nodeQueues.shareSessions,
     nodeQueues,
+    schedules: new ScheduleSubsystem({
+      storage: engine,
+      clock,
+      configs: defaults,
+      forwarder: null,
+      report: () => {},
+      onFault: fail,
+      onFatal: fail,
+    }),
     deduplicator: new Deduplicator({
       storage: engine,
       clock,

@@ -6,8 +6,13 @@ import type { Routes } from '../route.ts'
 import { listingRoutes, nodeRoutes } from './basic.ts'
 import { openApiDocument } from './openapi.ts'
 import { queueRoutes } from './queues.ts'
+import { scheduleRoutes } from './schedules.ts'
 
-const basicSubjects = { Node: nodeRoutes(openApi), Listings: listingRoutes, Queues: queueRoutes }
+const basicSubjects = {
+  Node: nodeRoutes(openApi),
+  Listings: listingRoutes,
+  Queues: { ...queueRoutes, ...scheduleRoutes },
+}
 
 async function loadSubjects(hasConsole: boolean): Promise<Readonly<Record<string, Routes>>> {
   return hasConsole ? { ...basicSubjects, ...(await import('./console.ts')).consoleSubjects } : basicSubjects

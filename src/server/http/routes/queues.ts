@@ -36,7 +36,7 @@ export const queueCounts = {
   deadLetterProblem: nullable(string()),
 }
 
-const bytes: Schema<JsonBytes> = named(
+export const bytes: Schema<JsonBytes> = named(
   'Bytes',
   either(nullable(string()), object({ base64: string() })),
   'A string for valid UTF-8, base64 for other bytes, or null.',

@@ -6,6 +6,7 @@ import type { WriteRoute } from '../route.ts'
 import type { Router } from '../router.ts'
 import type { WritePath, WritePaths } from '../server.ts'
 import { queueHandlers } from '../writes/queue-routes.ts'
+import { scheduleHandlers } from '../writes/schedule-routes.ts'
 
 export class RouteTable implements WritePaths {
   readonly #hasConsole: boolean
@@ -36,7 +37,7 @@ export class RouteTable implements WritePaths {
 
 const isReading = (method: string) => method === 'GET' || method === 'HEAD'
 
-const queueRoutes: ReadonlyMap<string, WriteRoute> = new Map(Object.entries(queueHandlers))
+const queueRoutes: ReadonlyMap<string, WriteRoute> = new Map(Object.entries({ ...queueHandlers, ...scheduleHandlers }))
 
 /** The paths of all queue routes have this one form, so finding them needs no router. */
 function queuePathAt(path: string): WritePath | null {

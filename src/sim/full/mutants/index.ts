@@ -21,6 +21,7 @@ import type { NodesMutant } from './mutant.ts'
 import { queueMutants } from './queues.ts'
 import { rackMutants } from './racks.ts'
 import { refusedDiskMutants } from './refused-disks.ts'
+import { scheduleMutants } from './schedules.ts'
 import { statelessMutants } from './stateless.ts'
 import { zoneMutants } from './zones.ts'
 
@@ -289,6 +290,7 @@ export const nodesMutants: readonly NodesMutant[] = [
   ...queueMutants,
   ...idlePartitionMutants,
   ...addMutants,
+  ...scheduleMutants,
 ]
 
 /** Runs seeds until one finds the bug. Returns null if none does. */

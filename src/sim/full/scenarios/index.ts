@@ -16,6 +16,7 @@ import { operatorScenarios } from './operators.ts'
 import { queueScenarios } from './queues.ts'
 import { rackScenarios } from './racks.ts'
 import { refusedDiskScenarios } from './refused-disks.ts'
+import { scheduleScenarios } from './schedules.ts'
 import { statelessScenarios } from './stateless.ts'
 import { volumeScenarios } from './volumes.ts'
 import { zoneScenarios } from './zones.ts'
@@ -107,6 +108,7 @@ export const nodesScenarios: readonly NodesScenario[] = [
   longOutage,
   ...refusedDiskScenarios,
   ...addScenarios,
+  ...scheduleScenarios,
 ]
 
 /** Injects a fault a random number of times, with a pause before each. */
