@@ -12,10 +12,10 @@ import { WireWriter } from '../wire/writer.ts'
 import { assignmentOf, dueMsMax, flagsMax, flagsOf, type RunVisitor } from './details.ts'
 import { pageSize } from './offset-set.ts'
 import { countOf, QueueState, uncovered } from './state.ts'
-import type { Assignment, Change, Range, Restart, Totals } from './types.ts'
+import type { Assignment, Change, Handover, JobError, PassedLock, Range, Restart, Totals } from './types.ts'
 
 const version = 1
-const kinds = { change: 0, head: 1, page: 2 } as const
+const kinds = { change: 0, head: 1, page: 2, handover: 3, error: 4 } as const
 const forms = { runs: 0, array: 1, bitmap: 2 } as const
 const bitmapBytes = pageSize / 8
 
@@ -50,6 +50,68 @@ export function decodeChange(bytes: Buffer): Change {
     )
     return { frontier, finished, assigned, totals }
   })
+}
+
+export function encodeHandover({ atMs, locks, errors }: Handover): Buffer {
+  return seal('handover', writer => {
+    writer.varlong(atMs)
+    writer.varlong(locks.length)
+    let end = 0
+    for (const lock of locks) {
+      end = writeRange(writer, lock, end)
+      for (const number of [lock.ownerEpoch, lock.lockId, lock.deliveryCount, lock.leftMs, lock.key ?? -1])
+        writer.varlong(number)
+    }
+    writer.varlong(errors.length)
+    for (const { offset, text } of errors) {
+      writer.varlong(offset)
+      writer.string(text, false)
+    }
+  })
+}
+
+export function decodeHandover(bytes: Buffer): Handover {
+  return open('handover', bytes, reader => {
+    const next = () => readNumber(reader)
+    const atMs = next()
+    const locks: PassedLock[] = []
+    for (let left = next(); left > 0; left--) {
+      const range = readRange(reader, locks.at(-1)?.to ?? 0, Number.MAX_SAFE_INTEGER)
+      const lock = { ...range, ownerEpoch: next(), lockId: next(), deliveryCount: next(), leftMs: next() }
+      const key = reader.varlong()
+      check(key < 0 || range.to === range.from + 1, 'a lock with a key has several offsets')
+      locks.push({ ...lock, key: key < 0 ? null : key })
+    }
+    const errors: Handover['errors'][number][] = []
+    for (let left = next(); left > 0; left--) errors.push({ offset: next(), text: readText(reader) })
+    return { atMs, locks, errors }
+  })
+}
+
+export function encodeJobError({ offset, atMs, text }: JobError): Buffer {
+  return seal('error', writer => {
+    writer.varlong(offset)
+    writer.varlong(atMs)
+    writer.string(text, false)
+  })
+}
+
+export function decodeJobError(bytes: Buffer): JobError {
+  return open('error', bytes, reader => ({
+    offset: readNumber(reader),
+    atMs: readNumber(reader),
+    text: readText(reader),
+  }))
+}
+
+/** Null if the bytes are corrupt or of an unknown version. */
+export function decoded<T>(decode: () => T): T | null {
+  try {
+    return decode()
+  } catch (error) {
+    if (error instanceof TidelogError) return null
+    throw error
+  }
 }
 
 /** Encodes a snapshot of the state: its header, then its pages of unfinished offsets in ascending order. */
@@ -234,6 +296,12 @@ function readNumber(reader: WireReader): number {
   const value = reader.varlong()
   check(value >= 0, 'a number is negative')
   return value
+}
+
+function readText(reader: WireReader): string {
+  const length = reader.int16()
+  check(length >= 0, 'a length is negative')
+  return reader.string(length)
 }
 
 function check(condition: boolean, problem: string): void {

@@ -1,6 +1,6 @@
 /**
  * Per-key ordering: the records of each key form a list, and only the first record of a list may be delivered. None of
- * this is persisted. A new leader reads the keys of the unfinished records again.
+ * this is in the stored state. A new leader reads the keys of the unfinished records again.
  */
 import { crc32c } from '../base/crc32c.ts'
 import { murmur2 } from '../base/murmur2.ts'
@@ -38,6 +38,12 @@ export class PerKeyOrdering {
   get memoryBytes(): number {
     const sets = this.unread.memoryBytes + this.listed.memoryBytes + this.blocked.memoryBytes + this.ended.memoryBytes
     return sets + this.#byOffset.size * entryBytes
+  }
+
+  /** The key of a record that is the first of its list, or else null. */
+  keyOfFirst(offset: number): number | null {
+    const entry = this.#byOffset.get(offset)
+    return entry?.previous === null ? entry.key : null
   }
 
   append(offset: number, key: number): void {

@@ -1,16 +1,18 @@
 /**
  * The acquisition locks of a queue, held as offset ranges and indexed by offset, by member and by expiry time. They are
- * never persisted.
+ * stored only for a handover to the next owner.
  */
-import { OffsetSet } from './offset-set.ts'
+import { none, OffsetSet } from './offset-set.ts'
 import { type Timed, TimeHeap } from './time-heap.ts'
-import type { Range } from './types.ts'
+import type { Holder, Range } from './types.ts'
 
 /** The fields shared by all locks that a member acquires in one `take` call. */
 export interface Grant {
   readonly lockId: number
   readonly member: string
   readonly lockMs: number | undefined
+  /** The owner epoch under which an inherited lock was granted. */
+  readonly formerOwner?: number
 }
 
 /** `timeMs` is the lock's expiry time on the monotonic clock. */
@@ -62,6 +64,30 @@ export class AcquisitionLocks {
     const bucket = this.#buckets.get(bucketOf(offset))
     const lock = bucket?.[positionOf(bucket, offset)]
     return lock !== undefined && lock.from <= offset ? lock : undefined
+  }
+
+  /** The locks that have not been abandoned, in offset order. */
+  *ascending(start = 0): Generator<Lock> {
+    for (let at = this.offsets.next(start); at !== none; ) {
+      const lock = this.at(at) as Lock
+      if (lock.timeMs !== abandonedMs) yield lock
+      at = this.offsets.next(lock.to)
+    }
+  }
+
+  /**
+   * Whether the holder has locked every offset of the range. Stops at the first offset without such a lock, so a huge
+   * range costs nothing extra.
+   */
+  areHeld(holder: Holder, { from, to }: Range): boolean {
+    for (let at = from; at < to; ) {
+      const lock = this.at(at)
+      if (lock === undefined || lock.timeMs === abandonedMs) return false
+      if ('member' in holder ? lock.grant.member !== holder.member : lock.grant.lockId !== holder.lockId) return false
+      if ('lockId' in holder && lock.grant.formerOwner !== holder.formerOwner) return false
+      at = lock.to
+    }
+    return true
   }
 
   /** Splits the lock that contains `from` at the bounds of the range, and returns the part inside the range. */

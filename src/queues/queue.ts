@@ -13,22 +13,25 @@
 import { unreachable } from '../base/invariant.ts'
 import type { Prng } from '../base/prng.ts'
 import type { Clock } from '../io/clock.ts'
-import { deliveryCountMax, dueMsMax, plain } from './details.ts'
+import { dueMsMax, plain } from './details.ts'
+import { inheritedLocks, passedLocks, receiptHolder } from './handover.ts'
 import { blockedMax, PerKeyOrdering } from './key-order.ts'
 import { AcquisitionLocks, abandonedMs, type Lock } from './locks.ts'
 import { none, OffsetSet, pageSize } from './offset-set.ts'
-import { backoffMs, takeLimit } from './retries.ts'
+import { areValid, choose } from './requests.ts'
+import { backoffMs } from './retries.ts'
 import { type QueueState, uncovered } from './state.ts'
 import type {
   Acknowledged,
   Acknowledgement,
-  Acquired,
   Change,
   DeadCause,
   DeadLetter,
   Details,
   Found,
+  Handover,
   Holder,
+  PassedLock,
   QueueConfig,
   Range,
   Read,
@@ -83,7 +86,7 @@ export class SharePartitionQueue {
   readonly #unsorted = new OffsetSet()
 
   /** `state` is the queue's state as loaded from the group coordinator. This object owns it from now on. */
-  constructor(state: QueueState, config: QueueConfig, clock: Clock, prng: Prng) {
+  constructor(state: QueueState, config: QueueConfig, clock: Clock, prng: Prng, handover: Handover | null = null) {
     this.#state = state
     this.#config = config
     this.#clock = clock
@@ -92,7 +95,33 @@ export class SharePartitionQueue {
     this.#unsorted.addAll(state.unfinished)
     for (const { from, to } of state.details.deadRanges()) this.#letters.add(from, to)
     if (config.order === 'key') this.#orderByKey()
+    for (const lock of handover === null ? [] : [...inheritedLocks(handover, state, clock.nowMs())]) this.#inherit(lock)
     this.tick()
+  }
+
+  #inherit({ from, to, ownerEpoch, lockId, deliveryCount, leftMs, key }: PassedLock): void {
+    const grant = { lockId, member: receiptHolder, lockMs: undefined, formerOwner: ownerEpoch }
+    this.#locks.add({ from, to }, grant, deliveryCount, this.#clock.monotonicMs() + leftMs)
+    // The stored due time has passed for the former owner, whatever this node's clock says.
+    this.#state.details.set(from, to, { deliveryCount: deliveryCount - 1, dueMs: 0, dead: null })
+    if (key === null) return
+    // The record stays the first of its key, even if a retried record has a lower offset or retention has deleted it.
+    this.#keys?.unread.delete(from, to)
+    this.#keys?.append(from, key)
+  }
+
+  /** The locks to pass to the next owner. */
+  passedLocks(ownerEpoch: number): PassedLock[] {
+    return passedLocks(this.#locks, this.#keys, ownerEpoch, this.#clock.monotonicMs())
+  }
+
+  /** Causes a write even if nothing has changed. It stores the frontier, beyond which no lock can be inherited. */
+  touch(): void {
+    this.#passEmpty(this.#state.frontier)
+  }
+
+  isUnfinished(offset: number): boolean {
+    return this.#state.unfinished.has(offset)
   }
 
   /** Applies a new config. Existing locks and due times are unchanged, and pending dead letters stay pending. */
@@ -248,31 +277,9 @@ export class SharePartitionQueue {
     return { lockId: ++this.#lastLockId, acquired, count, alone }
   }
 
-  #choose({ batches, countMax, wholeBatches }: Take): Omit<Taken, 'lockId'> {
-    const acquired: Acquired[] = []
-    let count = 0
-    let limit = Math.min(this.#lockRoom(), wholeBatches ? none : countMax)
-    let at = 0
-    for (const batch of batches) {
-      if (count >= countMax) break
-      for (at = this.#ready.next(Math.max(at, batch.from)); at < batch.to && count < limit; at = this.#ready.next(at)) {
-        const run = this.#state.details.runAt(at, this.#ready.nextAbsent(at, Math.min(batch.to, at + limit - count)))
-        const allowed = takeLimit(run.deliveryCount, this.#config.deliveryLimit, countMax)
-        // This record has failed often, so it may only be delivered with few others. Leave it to start a later, smaller
-        // `take`.
-        if (allowed !== none && count >= Math.max(allowed, 1)) return { acquired, count, alone: false }
-        limit = Math.min(limit, Math.max(allowed, 1))
-        const to = Math.min(run.to, at + limit - count)
-        const deliveryCount = Math.min(run.deliveryCount + 1, deliveryCountMax)
-        const last = acquired.at(-1)
-        if (last?.to === at && last.deliveryCount === deliveryCount) acquired[acquired.length - 1] = { ...last, to }
-        else acquired.push({ from: at, to, deliveryCount })
-        count += to - at
-        at = to
-        if (allowed === 0) return { acquired, count, alone: true }
-      }
-    }
-    return { acquired, count, alone: false }
+  #choose(take: Take): Omit<Taken, 'lockId'> {
+    const { deliveryLimit } = this.#config
+    return choose(take, { ready: this.#ready, details: this.#state.details, room: this.#lockRoom(), deliveryLimit })
   }
 
   /** Whether this delivery is of a record that may have crashed its earlier consumers, and so should run alone. */
@@ -300,7 +307,7 @@ export class SharePartitionQueue {
   /** Applies all acknowledgements or none. They must ascend without overlap. */
   acknowledge(holder: Holder, acknowledgements: readonly Acknowledgement[]): Acknowledged {
     if (!areValid(acknowledgements)) return { outcome: 'invalid' }
-    if (!acknowledgements.every(range => this.#holds(holder, range))) return { outcome: 'notLocked' }
+    if (!acknowledgements.every(range => this.#locks.areHeld(holder, range))) return { outcome: 'notLocked' }
     let mustWait = false
     for (const acknowledgement of acknowledgements) {
       mustWait ||= acknowledgement.type !== 'renew' && acknowledgement.type !== 'giveBack'
@@ -311,20 +318,6 @@ export class SharePartitionQueue {
       }
     }
     return { outcome: 'ok', version: mustWait ? this.version : 0 }
-  }
-
-  /**
-   * Whether the holder has locked every offset of the range. Stops at the first offset without such a lock, so a huge
-   * range costs nothing extra.
-   */
-  #holds(holder: Holder, { from, to }: Range): boolean {
-    for (let at = from; at < to; ) {
-      const lock = this.#locks.at(at)
-      if (lock === undefined || lock.timeMs === abandonedMs) return false
-      if ('member' in holder ? lock.grant.member !== holder.member : lock.grant.lockId !== holder.lockId) return false
-      at = lock.to
-    }
-    return true
   }
 
   #acknowledge(lock: Lock, { type, delayMs }: Acknowledgement): void {
@@ -491,10 +484,16 @@ export class SharePartitionQueue {
       const lock = this.#locks.first
       if (lock === undefined || lock.timeMs > nowMs) return
       this.#locks.delete(lock)
-      this.#unanswered.add(lock.from, lock.to)
-      this.#fail(lock, lock.timeMs === abandonedMs ? 0 : backoffMs(lock.deliveryCount, this.#config, this.#prng))
+      // The change of owner may have kept an inherited lock from reaching its worker, so that delivery does not count.
+      if (lock.grant.formerOwner !== undefined) this.#giveBack(lock)
+      else this.#failUnanswered(lock)
       left -= (lock.to - lock.from) >>> 4
     }
+  }
+
+  #failUnanswered(lock: Lock): void {
+    this.#unanswered.add(lock.from, lock.to)
+    this.#fail(lock, lock.timeMs === abandonedMs ? 0 : backoffMs(lock.deliveryCount, this.#config, this.#prng))
   }
 
   #freeKeys(): void {
@@ -620,16 +619,4 @@ export class SharePartitionQueue {
     const { totals } = this.#state
     this.#state.totals = { ...totals, [total]: totals[total] + count }
   }
-}
-
-const types: ReadonlySet<string> = new Set(['accept', 'release', 'reject', 'renew', 'gap', 'giveBack'])
-
-function areValid(acknowledgements: readonly Acknowledgement[]): boolean {
-  let end = 0
-  for (const { from, to, type, delayMs = 0 } of acknowledgements) {
-    if (!Number.isInteger(from) || !Number.isInteger(to) || from < end || to <= from) return false
-    if (!types.has(type) || !Number.isFinite(delayMs) || delayMs < 0) return false
-    end = to
-  }
-  return true
 }

@@ -132,7 +132,36 @@ export interface Taken {
 /**
  * The sender of an acknowledgement: a share group member, or a client that presents the lock id from a job's receipt.
  */
-export type Holder = { readonly member: string } | { readonly lockId: number }
+export type Holder =
+  | { readonly member: string }
+  /** `formerOwner` is the owner epoch in the receipt, if an earlier owner of the queue granted the lock. */
+  | { readonly lockId: number; readonly formerOwner?: number | undefined }
+
+/** A lock that an owner of the queue passes to the next one. */
+export interface PassedLock extends Acquired {
+  /** The owner epoch under which the lock was granted. */
+  readonly ownerEpoch: number
+  readonly lockId: number
+  readonly leftMs: number
+  /** The hash of the record's key, if the queue is ordered by key and the record is the first of its key. */
+  readonly key: number | null
+}
+
+/** What a queue's owner keeps only in memory, and passes on when it gives the queue up in a planned way. */
+export interface Handover {
+  /** The time, in ms since 1970, from which the locks' `leftMs` count. */
+  readonly atMs: number
+  /** Ascending, without overlap. */
+  readonly locks: readonly PassedLock[]
+  readonly errors: readonly Pick<JobError, 'offset' | 'text'>[]
+}
+
+/** The error that a worker reported for a failed delivery. */
+export interface JobError {
+  readonly offset: number
+  readonly atMs: number
+  readonly text: string
+}
 
 /** `giveBack` is for a record that never reached its consumer: there is no backoff, and the delivery does not count. */
 export type AcknowledgeType = 'accept' | 'release' | 'reject' | 'renew' | 'gap' | 'giveBack'

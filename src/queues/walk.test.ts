@@ -11,7 +11,7 @@ const firstSeed = Number(process.env['TEST_SEED'] ?? 1)
 const seeds = Number(process.env['QUEUE_WALKS'] ?? 15)
 const steps = 500
 
-type Edit = readonly [file: 'queue.ts' | 'unwritten.ts', from: string, to: string]
+type Edit = readonly [file: 'queue.ts' | 'unwritten.ts' | 'locks.ts', from: string, to: string]
 
 /** Bounds so small that every version takes several changes, and background work several ticks. */
 const smallBounds: readonly Edit[] = [
@@ -56,14 +56,26 @@ const plantedBugs: Readonly<Record<string, readonly [RegExp, ...Edit[]]>> = {
   ],
   'an old receipt is accepted': [
     /wrong outcome/,
-    ['queue.ts', 'lock.grant.lockId !== holder.lockId', 'lock.grant.lockId < holder.lockId'],
+    ['locks.ts', 'lock.grant.lockId !== holder.lockId', 'lock.grant.lockId < holder.lockId'],
+  ],
+  "a new owner's lock id opens an inherited lock": [
+    /wrong outcome/,
+    ['locks.ts', 'lock.grant.formerOwner !== holder.formerOwner', 'false'],
+  ],
+  'a handover does not store the frontier': [
+    /count of locks/,
+    ['queue.ts', 'this.#passEmpty(this.#state.frontier)', ''],
+  ],
+  'an inherited lock does not hold its key': [
+    /two locks|not durable/,
+    ['queue.ts', 'this.#keys?.append(from, key)', ''],
   ],
 }
 
 const folder = mkdtempSync(join(tmpdir(), 'tidelog-queue-walk-'))
 after(() => rmSync(folder, { recursive: true }))
 
-/** Loads edited copies of the two files. All other imports lead back to the sources. */
+/** Loads edited copies of the files. All other imports lead back to the sources. */
 async function editedQueue(edits: readonly Edit[]): Promise<typeof SharePartitionQueue> {
   const copy = mkdtempSync(join(folder, 'copy-'))
   const edited = new Set(['queue.ts', ...edits.map(([file]) => file)])
@@ -91,6 +103,7 @@ describe('a random walk of a queue', () => {
       'dead letter',
       'delivered after a wait',
       'delivered after its key',
+      'locks handed over',
       'notLocked',
       'ok',
       'retry',

@@ -1,10 +1,12 @@
 /** A queue's job counts (ready, locked, dead and so on), summed over the partitions of its topic. */
-import type { Outcome, QueueCounts, QueueDescription } from '../queues/api.ts'
+import type { LastError, Outcome, QueueCounts, QueueDescription } from '../queues/api.ts'
 import type { Gateway } from './gateway.ts'
 
-export type QueueTotals = Omit<QueueCounts, 'startOffset' | 'badDelayHeaders'>
+export type QueueTotals = Omit<QueueCounts, 'startOffset' | 'badDelayHeaders' | 'lastError'>
 
-type Counted = Outcome<{ readonly counts: QueueTotals & { readonly hasBegun: boolean } }>
+type Counted = Outcome<{
+  readonly counts: QueueTotals & { readonly hasBegun: boolean; readonly lastError: LastError | null }
+}>
 
 type Nullable<T> = { readonly [Name in keyof T]: T[Name] | null }
 
@@ -12,7 +14,8 @@ export type ShownCounts = Nullable<QueueTotals>
 
 export type ShownQueue = ShownCounts & {
   readonly topic: string
-  readonly partitions: readonly (Nullable<QueueCounts> & Pick<QueueDescription, 'partition' | 'problem'>)[]
+  readonly partitions: readonly (Nullable<Omit<QueueCounts, 'lastError'>> &
+    Pick<QueueDescription, 'partition' | 'problem'>)[]
 }
 
 const unknown: ShownCounts = {
@@ -43,13 +46,21 @@ export async function countQueue(gateway: Gateway, groupId: string, topic: strin
   }
   return {
     error: 'NONE',
-    counts: { ...totalsOf(described.partitions.flatMap(({ counts }) => counts ?? [])), hasBegun },
+    counts: {
+      ...totalsOf(described.partitions.flatMap(({ counts }) => counts ?? [])),
+      hasBegun,
+      lastError: lastErrorOf(described.partitions),
+    },
   }
+}
+
+export function lastErrorOf(described: readonly QueueDescription[]): LastError | null {
+  return described.flatMap(({ counts }) => counts?.lastError ?? []).sort((a, b) => b.atMs - a.atMs)[0] ?? null
 }
 
 /**
  * Groups the counts by topic, for `/api/v1` and the command line. A topic's sums are null unless all its partitions
- * have counts.
+ * have counts. The last error is left out, because it may quote a record.
  */
 export function shownQueues(described: readonly QueueDescription[]): ShownQueue[] {
   return Array.from(
@@ -58,11 +69,15 @@ export function shownQueues(described: readonly QueueDescription[]): ShownQueue[
       const known = ofTopic.flatMap(({ counts }) => counts ?? [])
       const totals = totalsOf(known)
       const { deadLetterProblem } = totals
-      const partitions = ofTopic.map(({ partition, counts, problem }) => ({
-        partition,
-        ...(counts ?? { startOffset: null, ...unknown, badDelayHeaders: null }),
-        problem,
-      }))
+      const partitions = ofTopic.map(({ partition, counts, problem }) => {
+        const { lastError: _, ...shown } = counts ?? {
+          startOffset: null,
+          ...unknown,
+          badDelayHeaders: null,
+          lastError: null,
+        }
+        return { partition, ...shown, problem }
+      })
       return { topic, ...(known.length === ofTopic.length ? totals : { ...unknown, deadLetterProblem }), partitions }
     },
   )
@@ -99,6 +114,6 @@ async function countRecords(gateway: Gateway, name: string): Promise<Counted> {
   const others = { locked: 0, delayed: 0, blocked: 0, dead: 0, expired: 0, oldestAgeMs: ready === 0 ? 0 : null }
   return {
     error: 'NONE',
-    counts: { ready, ...others, deadLettersWaiting: 0, deadLetterProblem: null, hasBegun: false },
+    counts: { ready, ...others, deadLettersWaiting: 0, deadLetterProblem: null, hasBegun: false, lastError: null },
   }
 }

@@ -1,5 +1,5 @@
 /**
- * Sets up a queue: its topic, its dead-letter topic and the configs of its group. Every client program does this at
+ * Sets up a queue: its topic, its dead-letter topic, the configs of its group and its state. Every client program does this at
  * every start, so only settings that differ are changed, and only those changes need an ACL. The settings are validated
  * before anything is created.
  */
@@ -13,8 +13,10 @@ import { type AccessRule, accessRules } from '../access/api-permissions.ts'
 import { configOperations } from '../admin/config-changes.ts'
 import { resourceTypes } from '../admin/config-resources.ts'
 import { incrementalAlterConfigs } from '../handlers/incremental-alter-configs.ts'
+import type { Queues } from '../queues/api.ts'
 import type { RequestContext } from '../request/context.ts'
 import type { Done, Refused } from './outcomes.ts'
+import { kindOfRefusal } from './refusal-kinds.ts'
 import { handleHere } from './requests.ts'
 import type { NewTopic } from './topics.ts'
 
@@ -23,6 +25,7 @@ export type QueueSettings = Readonly<Partial<Record<keyof typeof configNames | '
 
 /** The gateway's operations that the setup needs. */
 interface Gateway {
+  readonly queues: Pick<Queues, 'create'>
   find(name: string): Promise<Done<{ readonly topic: Topic }>>
   createTopic(name: string, options: NewTopic): Promise<Done<{ readonly topic: Topic }>>
   refusal(rule: AccessRule, name: string): Refused | null
@@ -63,7 +66,10 @@ export async function setUpQueue(
     (await setIdWindow(context, topic, settings)) ??
     (deadLetters == null ? null : await setUpDeadLetters(gateway, context, deadLetters, changes)) ??
     (await setConfigs(context, resourceTypes.group, groupId, changes, false))
-  return refusal ?? { error: 'NONE' }
+  if (refusal !== null || checked.error !== 'NONE') return refusal ?? { error: 'NONE' }
+  // A client that only adds jobs needs no ACL on the group, and no cluster that supports queues yet.
+  const created = await gateway.queues.create(groupId, topic)
+  return kindOfRefusal(created.error) === 'unavailable' ? created : { error: 'NONE' }
 }
 
 function problemIn(settings: QueueSettings, topic: string, { deps }: RequestContext): string | null {

@@ -43,8 +43,8 @@ export function queueStateHandlers(store: RoutedQueueStore): Handler[] {
     handler({
       api: summarizeQueuesApi,
       async handle({ groupId }) {
-        const { error, queues } = await local.summaries(groupId)
-        return { errorCode: kafkaErrors[error], queues }
+        const { error, ...found } = await local.summaries(groupId)
+        return { errorCode: kafkaErrors[error], ...found }
       },
       failed: (_request, error) => ({ errorCode: kafkaErrors[forLeader(error)], queues: [] }),
     }),

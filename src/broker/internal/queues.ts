@@ -1,6 +1,15 @@
 /** Handles other nodes' requests for the queue partitions that this node leads (`broker/queues/messages.ts`). */
 import { type KafkaErrorName, kafkaErrors } from '../../wire/kafka-errors.ts'
-import { acknowledgeApi, describeApi, lockApi, packLock, retryApi, watchApi } from '../queues/messages.ts'
+import {
+  acknowledgeApi,
+  describeApi,
+  handOverApi,
+  lockApi,
+  ok,
+  packLock,
+  retryApi,
+  watchApi,
+} from '../queues/messages.ts'
 import type { QueueSubsystem } from '../queues/node-queues.ts'
 import { noTrouble, queueTroubleApi } from '../queues/trouble.ts'
 import { type Handler, handler } from '../request/handler.ts'
@@ -32,6 +41,11 @@ export function queueHandlers({ receipts: leader, loaded }: QueueSubsystem): Han
       api: describeApi,
       handle: request => leader.describe(request),
       failed: (_, error) => ({ ...failed(error), partitions: [] }),
+    }),
+    handler({
+      api: handOverApi,
+      handle: request => loaded.handOverPartition(request).then(() => ok),
+      failed: (_, error) => failed(error),
     }),
     handler({
       api: retryApi,

@@ -4,10 +4,16 @@
  * violation or a disk failure.
  */
 import type { Offset } from '../../base/ids.ts'
+import type { JobError } from '../../queues/types.ts'
 import type { KafkaErrorName } from '../../wire/kafka-errors.ts'
 import type { KafkaRecord } from '../../wire/records.ts'
 
 export interface Queues {
+  /**
+   * Creates the queue if the group has no state for the topic, so that it is listed before a worker has used it. Needs
+   * READ or ALTER_CONFIGS on the group, and DESCRIBE on the topic.
+   */
+  create(groupId: string, topic: string): Promise<Outcome>
   /**
    * Locks records at one partition leader and returns them. Resolves as soon as a record is available, or with none
    * after `waitMs`. Needs READ on the group and on the topic. Charges `consumer_byte_rate`; as after a read, the caller
@@ -29,7 +35,7 @@ export interface Queues {
    *
    * With `scrape` (for metrics), the call waits at most `scrape.waitMs` for leaders, and a leader that is short of
    * memory does not load the queue just to count it. `hasBegun` is true if the group has stored state for one of the
-   * topics.
+   * topics, and a worker has asked it for a record.
    */
   describe(
     groupId: string,
@@ -113,6 +119,8 @@ export interface Acknowledgement {
   readonly type: AcknowledgementType | 'giveBack'
   /** With `release`: the delay before redelivery, instead of the group's backoff. */
   readonly delayMs?: number
+  /** With `release` or `reject`: why the job failed. It is cut to 2,048 bytes. */
+  readonly error?: string
 }
 
 export interface Acknowledged {
@@ -152,6 +160,12 @@ export interface QueueCounts {
   readonly deadLetterProblem: string | null
   /** Number of delay headers with a non-numeric value since the leader loaded the queue. */
   readonly badDelayHeaders: number
+  /** The newest error that a worker has reported. Null for a caller that may not read the topic. */
+  readonly lastError: LastError | null
+}
+
+export interface LastError extends JobError {
+  readonly partition: number
 }
 
 export interface Retried {

@@ -35,21 +35,23 @@ test('waiting takes share their requests, do not poll, and lock nothing that the
   assert.equal((await world.counts(1)).locked + (await world.counts(2)).locked, 100)
 })
 
-test('a new leader voids the locks, keeps what was accepted, and serves the takes that wait', async () => {
+test('a leader that replaces a silent one voids the locks, keeps what was accepted, and serves the takes that wait', async () => {
   await using world = await QueueWorld.start({ nodes: 3 })
+  world.cluster.lead(offsetsTopicName, 0, 3)
   await world.add(['a', 'b'])
   const [a, b] = await world.take({}, 3)
   await world.acknowledge([a!])
   const waiting = world.queues(3).take({ groupId, topic, waitMs: 20_000 })
   await world.clock.run(100)
+  world.silent.add(1)
   world.cluster.lead(topic, 0, -1)
   await world.clock.run(100)
   const brief = world.queues(3).take({ groupId, topic })
   await world.clock.run(500)
   world.cluster.lead(topic, 0, 2)
-  const outcomes = await world.until(Promise.all([waiting, brief]), 1000)
+  const outcomes = await world.until(Promise.all([waiting, brief]), 3000)
   assert.deepEqual(valuesOf(outcomes.flatMap(outcome => ok(outcome).records)), ['b'])
-  assert.deepEqual(await world.acknowledge([b!]), ['INVALID_RECORD_STATE'])
+  assert.deepEqual(await world.acknowledge([b!], 'accept', 3), ['INVALID_RECORD_STATE'])
   assert.equal(world.broker(1).queues.loaded.size, 0)
 })
 
@@ -202,4 +204,46 @@ test('a job whose locks run out is a suspect from its third delivery on, and one
     await world.clock.run(200)
   }
   assert.deepEqual(seen.flat(), [false, false, false, false, true, false])
+})
+
+test('locks, receipts and the order of a key survive planned moves and graceful restarts', async () => {
+  await using world = await QueueWorld.start({ nodes: 3, group: { 'tidelog.share.order': 'key' } })
+  await world.add(['first', 'second'].map(value => ({ key: 'k', value })))
+  const running = await world.take({}, 3)
+  const moves = [
+    () => world.cluster.lead(topic, 0, 2),
+    () => world.restart(2),
+    // The coordinator, which has to read the locks from its log.
+    () => world.restart(2).then(() => world.restart(1)),
+    () => world.cluster.lead(topic, 0, 3),
+  ]
+  for (const move of moves) {
+    await move()
+    assert.deepEqual(await world.take(), [])
+    assert.deepEqual(await world.acknowledge(running, 'renew'), ['NONE'])
+  }
+  world.cluster.lead(topic, 0, -1)
+  world.clock.setTimer(500, () => world.cluster.lead(topic, 0, 1))
+  assert.deepEqual(await world.acknowledge(running, 'accept', 2), ['NONE'])
+  assert.deepEqual(valuesOf(await world.take()), ['second'])
+})
+
+test('workers at three nodes get even shares of one partition, and a node without workers holds up no job', async () => {
+  await using world = await QueueWorld.start({ nodes: 3 })
+  const shares = [0, 0, 0]
+  const stops = shares.map(() => new AbortController())
+  const working = stops.map(async ({ signal }, at) => {
+    while (!signal.aborted)
+      shares[at]! += ok(await world.queues(at + 1).take({ groupId, topic, waitMs: 20_000, signal })).records.length
+  })
+  const add = async (count: number) => {
+    for (const job of numbered(count)) await world.add([job]).then(() => world.clock.run(30))
+  }
+  await world.clock.run(100)
+  await add(30)
+  assert.deepEqual(shares, [10, 10, 10])
+  for (const stop of stops.slice(1)) stop.abort()
+  for (let added = 1; added <= 3; added++) await add(1).then(() => assert.equal(shares[0], 10 + added))
+  stops[0]?.abort()
+  await world.until(Promise.all(working))
 })

@@ -19,6 +19,7 @@ import type { RecordDraft } from '../../wire/build-batch.ts'
 import { batchHeaderBytes } from '../../wire/record-batch.ts'
 import type { KafkaRecord } from '../../wire/records.ts'
 import type { Outcome } from './api.ts'
+import { errorHeader, errorText, type JobErrors } from './job-errors.ts'
 import type { QueueReader } from './queue-reader.ts'
 import { lettersRemedy } from './trouble.ts'
 
@@ -39,6 +40,7 @@ interface Source {
   readonly ownerEpoch: number
   readonly core: SharePartitionQueue
   readonly reader: QueueReader
+  readonly errors: JobErrors
   readonly config: ShareGroupConfig
   readonly isRetired: boolean
   settle(): void
@@ -121,7 +123,7 @@ export class DeadLetterWriter {
   }
 
   async #writeBatch(): Promise<string | null> {
-    const { core, partition, config } = this.#source
+    const { core, partition, config, errors } = this.#source
     if (config.deadLetters === null) return 'The group has no errors.deadletterqueue.topic.name.'
     const target = await this.#target(config.deadLetters)
     if (typeof target === 'string') return target
@@ -132,10 +134,15 @@ export class DeadLetterWriter {
     for (const letter of core.deadLetters(lettersPerBatch)) {
       const record = config.deadLetters.copiesRecord ? await this.#original(letter) : null
       if (typeof record === 'string') return `The record at offset ${letter.offset} cannot be read: ${record}.`
-      const copy = this.#draft(letter, record)
-      // If the copied record is too large, omit its content. The dead letter still identifies the record, which is all
-      // that a retry needs.
-      const draft = bytesOf(copy) > letterBytesMax ? this.#draft(letter, null) : copy
+      const error = errors.of(letter.offset)
+      const fitting = (draft: RecordDraft) => (bytesOf(draft) > letterBytesMax ? null : draft)
+      // If the copied record is too large, omit the error, or else the content. The dead letter still identifies the
+      // record, which is all that a retry needs while the record exists.
+      const draft =
+        fitting(this.#draft(letter, record, error)) ??
+        fitting(this.#draft(letter, record, null)) ??
+        fitting(this.#draft(letter, null, error)) ??
+        this.#draft(letter, null, null)
       bytes += bytesOf(draft)
       if (drafts.length > 0 && bytes > Math.min(letterBytesMax, batchBytesMax)) break
       drafts.push(draft)
@@ -146,6 +153,7 @@ export class DeadLetterWriter {
     const outcome = await this.#deps.append(target, targetPartition, drafts)
     if (outcome.error !== 'NONE') return `${target.name} refused them with ${outcome.error}: ${outcome.message}`
     core.deadLettersWritten(offsets)
+    for (const offset of offsets) errors.forget(offset)
     return null
   }
 
@@ -174,9 +182,9 @@ export class DeadLetterWriter {
       : `The topic ${name} lacks ${enableConfig}=true.`
   }
 
-  #draft({ offset, deliveryCount, cause }: DeadLetter, record: KafkaRecord | null): RecordDraft {
+  #draft({ offset, deliveryCount, cause }: DeadLetter, record: KafkaRecord | null, error: string | null): RecordDraft {
     const { groupId, partition, leaderEpoch, ownerEpoch } = this.#source
-    const own = record?.headers.filter(({ key }) => !key.startsWith(headerPrefix) && key !== originHeader) ?? []
+    const own = record === null ? [] : ownHeaders(record)
     const facts = {
       topic: this.#topicName,
       partition: partition.index,
@@ -193,9 +201,15 @@ export class DeadLetterWriter {
         ...own.map(({ key, value }) => [key, value] as const),
         ...Object.entries(facts).map(([name, value]) => [headerPrefix + name, String(value)] as const),
         [originHeader, `${partition.topicId}:${leaderEpoch}:${ownerEpoch}`],
+        ...(error === null ? [] : [[errorHeader, error] as const]),
       ],
     }
   }
+}
+
+/** A record's headers, without those that the broker adds to a dead letter. */
+export function ownHeaders({ headers }: KafkaRecord): KafkaRecord['headers'] {
+  return headers.filter(({ key }) => !key.startsWith(headerPrefix) && key !== originHeader && key !== errorHeader)
 }
 
 /** Parses a dead letter's headers. Returns null for a record that is not a dead letter. */
@@ -228,12 +242,14 @@ export function outdatedAmong(queues: readonly StoredSummary[]): (topic: Topic, 
   }
 }
 
-/** Returns the delivery count and the failure reason from a dead letter's headers. */
-export function causeOf({ headers }: KafkaRecord): { readonly deliveries: number | null; readonly reason: string } {
+/** Returns the delivery count, the failure reason and the worker's error from a dead letter's headers. */
+export function causeOf({ headers }: KafkaRecord) {
+  const error = headers.findLast(({ key }) => key === errorHeader)?.value?.toString()
   const count = factIn(headers, 'delivery.count')
   return {
     deliveries: /^\d{1,9}$/.test(count) ? Number(count) : null,
     reason: factIn(headers, 'message').slice(0, 500),
+    error: error === undefined ? null : errorText(error),
   }
 }
 

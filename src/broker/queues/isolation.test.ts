@@ -25,7 +25,9 @@ async function shareFetch(world: QueueWorld, partition: number): Promise<string[
 test('a group that a take begins reads committed records, also after a restart and a reset', async () => {
   await using world = await QueueWorld.start()
   await addTransactions(world)
-  assert.deepEqual(valuesOf(await world.take()), ['plain'])
+  const records = await world.take()
+  assert.deepEqual(valuesOf(records), ['plain'])
+  await world.acknowledge(records, 'giveBack')
   await world.restart()
   assert.deepEqual(await shareFetch(world, 0), ['2-2'])
   await world.reset(0)

@@ -2,8 +2,9 @@
 import type { NodeId, TopicId } from '../../base/ids.ts'
 import type { RequestForwarder } from '../../engine/api/forward.ts'
 import type { Storage, Topic } from '../../engine/api/storage.ts'
+import { type Clock, sleep } from '../../io/clock.ts'
 import type { Api } from '../../wire/api-keys.ts'
-import { kafkaErrorName } from '../../wire/kafka-errors.ts'
+import { kafkaErrorName, kafkaErrors } from '../../wire/kafka-errors.ts'
 import type { Body, Draft } from '../../wire/messages/schema.ts'
 import { type Failure, failure, type Scrape } from './api.ts'
 import { acknowledgeApi, describeApi, type LockResult, lockApi, retryApi, unpackLock, watchApi } from './messages.ts'
@@ -12,6 +13,8 @@ import type { GatewayQueueDelivery } from './receipt-delivery.ts'
 
 export interface QueueLeaderRouterDeps {
   readonly storage: Storage
+  readonly clock: Clock
+  readonly isClosed: () => boolean
   readonly local: GatewayQueueDelivery
   /** Null on a standalone node. */
   readonly forwarder: RequestForwarder | null
@@ -21,6 +24,10 @@ type Request<A extends Api> = Body<A['request']>
 
 /** Time allowed for the leader's response, in addition to the request's own maximum wait. */
 const responseMs = 10_000
+/** How long acknowledgements wait for a partition's next leader, which may first wait for the former one's lease. */
+const moveMsMax = 3_000
+const moveAgainMs = 50
+const moving = kafkaErrors.NOT_LEADER_OR_FOLLOWER
 const none = -1 as NodeId
 
 export const leaderSilent = failure('LEADER_NOT_AVAILABLE', "The partition's leader does not respond; try again.")
@@ -39,7 +46,7 @@ export class QueueLeaderRouter {
   async lock(request: Request<typeof lockApi>): Promise<LockResult | null> {
     const leader = this.#remote(request.topicId, request.partitions[0])
     if (leader === null) return this.#deps.local.lock(request)
-    const response = await this.#ask(leader, lockApi, request, responseMs)
+    const response = await this.#ask(this.#whileUp(leader), lockApi, request, responseMs)
     return response === null ? null : unpackLock(response)
   }
 
@@ -49,14 +56,34 @@ export class QueueLeaderRouter {
     return this.#ask(leader, watchApi, request, request.waitMs + responseMs)
   }
 
-  acknowledge(request: Request<typeof acknowledgeApi>) {
-    const leader = this.#remote(request.topicId, request.receipts[0]?.partition)
-    if (leader === null) return this.#deps.local.acknowledge(request)
-    return this.#ask(leader, acknowledgeApi, request, durableMsMax + responseMs)
+  /** Follows the partitions that are moving, because their locks move with them. */
+  async acknowledge(request: Request<typeof acknowledgeApi>) {
+    const { clock, isClosed } = this.#deps
+    const untilMs = clock.monotonicMs() + moveMsMax
+    const response = await this.#acknowledge(request)
+    if (response?.errorCodes.includes(moving) !== true) return response
+    const errorCodes = [...response.errorCodes]
+    const placed = request.receipts.map((receipt, place) => ({ ...receipt, place }))
+    while (errorCodes.includes(moving) && clock.monotonicMs() < untilMs && !isClosed()) {
+      await sleep(clock, moveAgainMs)
+      const left = placed.filter(({ place }) => errorCodes[place] === moving)
+      const sending = Array.from(Map.groupBy(left, ({ partition }) => partition).values(), async receipts => {
+        const again = await this.#acknowledge({ ...request, receipts })
+        for (const [i, { place }] of receipts.entries()) errorCodes[place] = again?.errorCodes[i] ?? moving
+      })
+      await Promise.all(sending)
+    }
+    return { ...response, errorCodes }
   }
 
-  describe(asked: Omit<Request<typeof describeApi>, 'isScrape'>, scrape?: Scrape) {
-    const request = { ...asked, isScrape: scrape !== undefined }
+  #acknowledge(request: Request<typeof acknowledgeApi>) {
+    const leader = this.#remote(request.topicId, request.receipts[0]?.partition)
+    if (leader === null) return this.#deps.local.acknowledge(request)
+    return this.#ask(this.#whileUp(leader), acknowledgeApi, request, durableMsMax + responseMs)
+  }
+
+  describe(asked: Omit<Request<typeof describeApi>, 'isScrape' | 'creates'>, scrape?: Scrape, creates = false) {
+    const request = { ...asked, creates, isScrape: scrape !== undefined }
     const leader = this.#remote(request.topicId, request.partitions[0]?.partition)
     return leader === null
       ? this.#deps.local.describe(request)
@@ -78,6 +105,16 @@ export class QueueLeaderRouter {
     const leader = () => storage.topicById(topicId)?.partitions[index]?.leader ?? none
     const now = forwarder === null ? none : leader()
     return now === none || now === storage.nodeId ? null : leader
+  }
+
+  /**
+   * Keeps a request at the present leader while that node is up. After a planned move its response still counts: it has
+   * handed over the locks that it granted, and stored the acknowledgements that it applied.
+   */
+  #whileUp(leader: () => NodeId): () => NodeId {
+    const first = leader()
+    const isUp = () => this.#deps.storage.nodes().some(({ nodeId, isUp }) => nodeId === first && isUp)
+    return () => (leader() === first || isUp() ? first : leader())
   }
 
   async #ask<A extends Api>(leader: () => NodeId, api: A, body: Draft<A['request']>, waitMs: number) {

@@ -14,6 +14,7 @@ import { retryGroupPrefix } from '../../coordinator/groups/model/internal-groups
 import type { FencedQueue, QueueId, QueueStore } from '../../coordinator/groups/share/queue-store.ts'
 import { within } from '../../engine/api/deadline.ts'
 import { canWait } from '../../engine/api/faults.ts'
+import type { RequestForwarder } from '../../engine/api/forward.ts'
 import { groupConfigOf, groupConfigsOf } from '../../engine/api/group-configs.ts'
 import type { PartitionStore } from '../../engine/api/storage.ts'
 import { sleep, type Timer } from '../../io/clock.ts'
@@ -22,6 +23,7 @@ import type { Random } from '../../io/random.ts'
 import { type Failure, failure } from './api.ts'
 import { BatchCache } from './batch-cache.ts'
 import type { DeadLetterDeps } from './dead-letters.ts'
+import { handOverApi, jobControls } from './messages.ts'
 import { QueueCounters, QueueDriver, type QueueHost, searchMsMax } from './queue-driver.ts'
 import { QueueStateBatcher } from './rounds.ts'
 import { memoryFullText, namedMax, type QueueTrouble } from './trouble.ts'
@@ -31,15 +33,18 @@ export interface LoadedQueuesDeps extends DeadLetterDeps {
   readonly random: Random
   readonly compute: Compute
   readonly store: QueueStore
+  /** Null on a standalone node. */
+  readonly forwarder: RequestForwarder | null
   /** Overrides the memory limit, for tests. Above the limit, queues do not read new records. */
   readonly memoryBytesMax?: number | undefined
 }
 
 /**
  * Where a queue without state starts if the group has no `share.auto.offset.reset`. With null, such a queue is not
- * started. Kafka's share consumers use `latest`, and tidelog's own interfaces use `earliest`.
+ * started. Kafka's share consumers use `latest`, and tidelog's own interfaces use `earliest`. `unused` is `earliest`
+ * for a caller that is not a worker.
  */
-export type Beginning = 'earliest' | 'latest' | null
+export type Beginning = 'earliest' | 'latest' | 'unused' | null
 
 interface Group {
   readonly queues: Map<PartitionStore, QueueDriver>
@@ -58,7 +63,8 @@ const reportFullMs = 300_000
 const flushMsMax = 2_000
 const never = Number.POSITIVE_INFINITY
 
-const starterOf = { earliest: 'tidelog', latest: 'kafka' } as const
+const starterOf = (beginning: Beginning) =>
+  beginning === 'earliest' ? 'tidelog' : beginning === 'latest' ? 'kafka' : 'nobody'
 
 const notLeader = failure('NOT_LEADER_OR_FOLLOWER', 'The partition has no leader at the moment; try again.')
 const crowded = failure('KAFKA_STORAGE_ERROR', `The leader has ${queuesMax} queues in use already; try again later.`)
@@ -69,6 +75,10 @@ export class LoadedQueues {
   readonly #host: QueueHost
   readonly #groups = new Map<string, Group>()
   readonly #loading = new Map<string, Promise<QueueDriver | Failure>>()
+  /** The last writes of retired queues that are not over yet. */
+  readonly #lastWrites = new WeakMap<PartitionStore, Set<Promise<unknown>>>()
+  /** For each partition, this node's request that the former leader hand its queues over. */
+  readonly #takeovers = new WeakMap<PartitionStore, { readonly leaderEpoch: number; readonly done: Promise<unknown> }>()
   readonly #unsubscribers: readonly (() => void)[]
   #count = 0
   #prng: Prng | null = null
@@ -89,9 +99,10 @@ export class LoadedQueues {
       cache: new BatchCache(clock, compute),
       rounds: new QueueStateBatcher({ store, clock, fail }),
       memory: { bytes: 0, bytesMax: deps.memoryBytesMax ?? withinBudget('ceiling', memoryBytesMaxDefault) },
+      errorMemory: { bytes: 0 },
       configOf: groupId => this.configOf(groupId),
       tickBy: atMs => this.#arm(atMs),
-      forget: queue => this.#forget(queue),
+      forget: (queue, lastWrite) => this.#forget(queue, lastWrite),
     }
     this.#unsubscribers = [
       storage.onChange(() => this.#retireMoved()),
@@ -153,7 +164,7 @@ export class LoadedQueues {
     return partition.leader === storage.nodeId && !this.#isClosed ? partition : notLeader
   }
 
-  /** Returns the queue if it is loaded. A queue that is not loaded has no locks. */
+  /** Returns the queue if it is loaded. */
   find(groupId: string, partition: PartitionStore): QueueDriver | undefined {
     const queue = this.#groups.get(groupId)?.queues.get(partition)
     if (queue !== undefined && !this.#isStillLed(queue)) queue.retire()
@@ -176,7 +187,7 @@ export class LoadedQueues {
     if (!isCurrent || this.#isStopping) return notLeader
     const queue = this.find(groupId, partition)
     if (queue === undefined) return this.#loadOnce(groupId, partition, beginning)
-    if (queue.starter === 'nobody' && beginning !== null) {
+    if (queue.starter === 'nobody' && starterOf(beginning) !== 'nobody') {
       // The queue was loaded only to count its jobs, so it has no locks. Reload it, so that the coordinator stores
       // whether a Kafka client or a tidelog client started the group.
       queue.retire()
@@ -198,7 +209,7 @@ export class LoadedQueues {
   }
 
   /** The offset at which a queue without state would begin now. */
-  async startOf(groupId: string, partition: PartitionStore, beginning: 'earliest' | 'latest'): Promise<Offset> {
+  async startOf(groupId: string, partition: PartitionStore, beginning: NonNullable<Beginning>): Promise<Offset> {
     const reset = this.#resetOf(groupId, beginning)
     if (reset.to !== 'duration') return reset.to === 'earliest' ? partition.logStartOffset : partition.highWatermark
     // Read the end offset before the search, so that records which arrive during the search are not skipped.
@@ -206,10 +217,48 @@ export class LoadedQueues {
     return (await partition.findByTime(Math.max(this.#deps.clock.nowMs() - reset.durationMs, 0)))?.offset ?? end
   }
 
-  /** Stops delivering records and flushes pending acknowledgements. New acknowledgements are still accepted. */
+  /** Stops delivering records, and stores locks and pending acknowledgements. New acknowledgements are still accepted. */
   async handOver(): Promise<void> {
+    // Store the locks now too, because no coordinator may be left when the partitions move.
+    if (!this.#isStopping) for (const queue of this.#all()) queue.handOver()
     this.#isStopping = true
     if (this.#host.rounds.isBusy) await within(this.#deps.clock, flushMsMax, this.#host.rounds.flushed())
+  }
+
+  /** Resolves when this node has stored what it holds of a partition's queues from before `leaderEpoch`. */
+  async handOverPartition({
+    topicId,
+    partition: index,
+    leaderEpoch,
+  }: QueueId & { leaderEpoch: number }): Promise<void> {
+    const { storage } = this.#deps
+    const partition = storage.topicById(topicId)?.partitions[index]
+    if (partition === undefined) return
+    if (partition.leader === storage.nodeId && partition.leaderEpoch < leaderEpoch) await storage.catchUp()
+    for (const groupId of [...this.#groups.keys()]) this.find(groupId, partition)
+    await this.#lastWritesOver(partition)
+  }
+
+  async #lastWritesOver(partition: PartitionStore): Promise<void> {
+    const writes = [...(this.#lastWrites.get(partition) ?? [])]
+    if (writes.length > 0) await within(this.#deps.clock, flushMsMax, Promise.all(writes))
+  }
+
+  /**
+   * Waits for the handover of a partition's former leader, because a claim would fence it. All nodes are asked, once
+   * for each leader epoch: the metadata does not keep a leader that appended nothing.
+   */
+  #takeOver(partition: PartitionStore): Promise<unknown> {
+    const { storage, forwarder } = this.#deps
+    const { topicId, index, leaderEpoch } = partition
+    const known = this.#takeovers.get(partition)
+    if (known?.leaderEpoch === leaderEpoch) return known.done
+    const mayHaveFormer = leaderEpoch > 0 && groupConfigsOf(storage).isSupported(jobControls)
+    const others = storage.nodes().filter(({ nodeId, isUp }) => mayHaveFormer && isUp && nodeId !== storage.nodeId)
+    const request = { topicId, partition: index, leaderEpoch }
+    const done = Promise.all(others.map(({ nodeId }) => forwarder?.askNode(nodeId, handOverApi, request, flushMsMax)))
+    this.#takeovers.set(partition, { leaderEpoch, done })
+    return done
   }
 
   async close(): Promise<void> {
@@ -240,7 +289,7 @@ export class LoadedQueues {
   async #load(groupId: string, partition: PartitionStore, beginning: Beginning): Promise<QueueDriver | Failure> {
     const { store, storage, clock } = this.#deps
     const { topicId, index, leaderEpoch } = partition
-    const starter = beginning === null ? 'nobody' : starterOf[beginning]
+    const starter = starterOf(beginning)
     const load = (start: Offset | null) =>
       store.load(groupId, { topicId, partition: index, leaderEpoch, start, starter })
     // Wait until the former leader's lease has expired. Locking a record writes nothing and so cannot be fenced: until
@@ -249,6 +298,7 @@ export class LoadedQueues {
     // Catch up with the metadata: the group's configs decide where a new queue begins, and may just have been set
     // through another node.
     if (!(await storage.catchUp())) return notLeader
+    await Promise.all([this.#takeOver(partition), this.#lastWritesOver(partition)])
     // Finding a start offset by time may need the object store, so first check whether the queue has stored state.
     const mayBeStored = beginning === null || this.#resetOf(groupId, beginning).to === 'duration'
     let loaded = mayBeStored ? await load(null) : null
@@ -283,9 +333,9 @@ export class LoadedQueues {
     return queue
   }
 
-  #resetOf(groupId: string, beginning: 'earliest' | 'latest'): ShareOffsetReset {
+  #resetOf(groupId: string, beginning: NonNullable<Beginning>): ShareOffsetReset {
     const isSet = groupConfigsOf(this.#deps.storage).overrides(groupId).has('share.auto.offset.reset')
-    return isSet ? this.configOf(groupId).offsetReset : { to: beginning }
+    return isSet ? this.configOf(groupId).offsetReset : { to: beginning === 'latest' ? 'latest' : 'earliest' }
   }
 
   #isStillLed({ partition, leaderEpoch }: { partition: PartitionStore; leaderEpoch: number }): boolean {
@@ -323,7 +373,10 @@ export class LoadedQueues {
     }
   }
 
-  #forget({ groupId, partition }: QueueDriver): void {
+  #forget({ groupId, partition }: QueueDriver, lastWrite: Promise<unknown>): void {
+    const writes = this.#lastWrites.get(partition) ?? new Set()
+    this.#lastWrites.set(partition, writes.add(lastWrite))
+    void lastWrite.then(() => writes.delete(lastWrite))
     const group = this.#groups.get(groupId)
     if (group?.queues.delete(partition) === true) this.#count--
     if (group?.queues.size === 0) this.#groups.delete(groupId)

@@ -9,6 +9,9 @@ const dlq = 'dlq.jobs'
 const allowsLetters = { 'errors.deadletterqueue.group.enable': 'true' }
 const group = { 'errors.deadletterqueue.topic.name': dlq }
 
+/** After this time, no owner inherits a lock. */
+const lockOverMs = 40_000
+
 async function loseTail(world: QueueWorld, from: number): Promise<void> {
   const other = await TestStorage.open(world.clock, world.cluster.configs)
   await world.partition().loseFrom(from, (await other.add(topic)).partitions[0]!)
@@ -22,11 +25,13 @@ test('records that get the offsets of lost ones are delivered, however late the 
   await world.acknowledge((await world.take()).filter(({ offset }) => offset !== 1))
   await loseTail(world, 2)
   await world.add(['x', 'y', 'z'])
+  await world.clock.run(lockOverMs)
   const records = await world.take({ waitMs: 1000 })
   assert.deepEqual(valuesOf(records), ['held', 'x', 'y', 'z'])
   await world.acknowledge([records[1]!])
   await world.restart()
   world.cluster.lead(topic, 0, 2)
+  await world.clock.run(lockOverMs)
   assert.deepEqual(valuesOf(await world.take({ waitMs: 1000 })), ['held', 'y', 'z'])
 })
 

@@ -3,6 +3,8 @@
  */
 import type { Offset } from '../../base/ids.ts'
 import { flattenRope, ropeOf } from '../../base/rope.ts'
+import { jobs } from '../../cluster/commands.ts'
+import type { Feature } from '../../engine/api/group-config-store.ts'
 import { peerApi, peerTable } from '../../engine/api/peer-api.ts'
 import { kafkaErrors } from '../../wire/kafka-errors.ts'
 import {
@@ -16,6 +18,7 @@ import {
   int64,
   message,
   nullableBytes,
+  nullableSince,
   nullableString,
   string,
   struct,
@@ -48,6 +51,12 @@ export const countFields = {
   deadLettersWaiting: int64,
   deadLetterProblem: nullableString,
   badDelayHeaders: int64,
+  lastError: tagged(
+    0,
+    0,
+    nullableSince(0, struct({ partition: int32, offset: int64, atMs: int64, text: string })),
+    null,
+  ),
 }
 
 /**
@@ -124,7 +133,15 @@ export const acknowledgeApi = peerApi(
     body: {
       ...queues,
       receipts: array(
-        struct({ partition: int32, offset: int64, ownerEpoch: int64, lockId: int64, action: int8, delayMs: int64 }),
+        struct({
+          partition: int32,
+          offset: int64,
+          ownerEpoch: int64,
+          lockId: int64,
+          action: int8,
+          delayMs: int64,
+          error: tagged(0, 0, nullableString, null),
+        }),
       ),
     },
   }),
@@ -136,14 +153,20 @@ export const acknowledgeApi = peerApi(
 )
 
 /**
- * Returns the job counts of queues. A queue without stored state is counted from where its first consumer would start.
+ * Returns the job counts of queues. A queue without stored state is counted from where its first consumer would start,
+ * and `creates` stores it.
  */
 export const describeApi = peerApi(
   'DescribeQueues',
   message({
     name: 'DescribeQueuesRequest',
     ...peerTable('describeQueues'),
-    body: { ...queues, isScrape: bool, partitions: array(struct({ partition: int32, isStored: bool })) },
+    body: {
+      ...queues,
+      isScrape: bool,
+      partitions: array(struct({ partition: int32, isStored: bool })),
+      creates: tagged(0, 0, bool, false),
+    },
   }),
   message({
     name: 'DescribeQueuesResponse',
@@ -176,6 +199,26 @@ export const retryApi = peerApi(
     body: { ...outcome, retried: int32 },
   }),
 )
+
+/**
+ * Sent by a partition's new leader to the other nodes before it loads a queue. A node responds when it has stored what
+ * it holds of that partition's queues from earlier leader epochs.
+ */
+export const handOverApi = peerApi(
+  'HandOverQueues',
+  message({
+    name: 'HandOverQueuesRequest',
+    ...peerTable('handOverQueues'),
+    body: { topicId: uuid, partition: int32, leaderEpoch: int32 },
+  }),
+  message({ name: 'HandOverQueuesResponse', ...peerTable('handOverQueues'), body: outcome }),
+)
+
+/**
+ * What the queues of release 001570d lack. Whatever that release safely ignores needs only the support of all nodes,
+ * and so does not prevent a downgrade.
+ */
+export const jobControls: Feature = { level: jobs, name: 'These functions of queues' }
 
 type SentLock = Body<(typeof lockApi)['response']>
 
@@ -246,5 +289,5 @@ export function parseReceipt(text: string): Receipt | null {
 
 /** Builds an item of an `acknowledgeApi` request for a record that a leader has delivered. */
 export function withAction({ receipt }: TakenRecord, action: (typeof receiptActions)[number]) {
-  return { ...(parseReceipt(receipt) as Receipt), action: receiptActions.indexOf(action), delayMs: -1 }
+  return { ...(parseReceipt(receipt) as Receipt), action: receiptActions.indexOf(action), delayMs: -1, error: null }
 }

@@ -3,7 +3,6 @@ import { isClosed } from '../../base/errors.ts'
 import type { TopicId } from '../../base/ids.ts'
 import type { RoutedQueueStore } from '../../coordinator/queues/routed-queue-store.ts'
 import { isFatal, isUndecided } from '../../engine/api/faults.ts'
-import type { RequestForwarder } from '../../engine/api/forward.ts'
 import { type Failure, failure, type Queues, type TakenRecord } from './api.ts'
 import { DeadLetterSweeper } from './dead-letter-sweeper.ts'
 import type { LeaderQueues } from './leader-api.ts'
@@ -18,8 +17,6 @@ import { type PooledTake, QueueLongPolls } from './waiting-takes.ts'
 
 export interface QueueSubsystemDeps extends Omit<LoadedQueuesDeps, 'fail'> {
   readonly store: RoutedQueueStore
-  /** Null on a standalone node. */
-  readonly forwarder: RequestForwarder | null
   /** Called on an unexpected error, which indicates a bug. The caller gets UNKNOWN_SERVER_ERROR. */
   readonly onFault: (error: unknown) => void
   readonly onFatal: (error: unknown) => void
@@ -72,7 +69,13 @@ export class QueueSubsystem {
       storage,
       clock,
       store,
-      leaders: new QueueLeaderRouter({ storage, forwarder, local: this.receipts }),
+      leaders: new QueueLeaderRouter({
+        storage,
+        clock,
+        forwarder,
+        local: this.receipts,
+        isClosed: () => this.#isClosed,
+      }),
       configOf: groupId => this.loaded.configOf(groupId),
       take: (...take) => this.#take(...take),
       giveBack: (...records) => this.#giveBack(...records),

@@ -8,14 +8,17 @@ import type { Prng } from '../../base/prng.ts'
 import type { ShareGroupConfig } from '../../config/group-configs.ts'
 import type { TopicSettings } from '../../config/topic-settings.ts'
 import type { LoadedQueue, QueueWrite, Starter } from '../../coordinator/groups/share/queue-store.ts'
+import { groupConfigsOf } from '../../engine/api/group-configs.ts'
 import type { PartitionStore, Storage, Topic } from '../../engine/api/storage.ts'
 import { type Clock, sleep } from '../../io/clock.ts'
-import { encodeChange } from '../../queues/encoding.ts'
+import { encodeChange, encodeHandover, encodeJobError } from '../../queues/encoding.ts'
 import { SharePartitionQueue } from '../../queues/queue.ts'
-import type { Acknowledgement, Holder, QueueConfig, Taken } from '../../queues/types.ts'
+import type { Acknowledgement, Handover, Holder, QueueConfig, Taken } from '../../queues/types.ts'
 import type { KafkaErrorName } from '../../wire/kafka-errors.ts'
 import type { BatchCache, ReadMiss } from './batch-cache.ts'
 import { type DeadLetterDeps, DeadLetterWriter } from './dead-letters.ts'
+import { JobErrors } from './job-errors.ts'
+import { jobControls } from './messages.ts'
 import { type Piece, QueueReader, type TakeLimits } from './queue-reader.ts'
 import type { ChangeSource, QueueStateBatcher } from './rounds.ts'
 
@@ -27,11 +30,15 @@ export interface QueueHost extends DeadLetterDeps {
   readonly cache: BatchCache
   readonly rounds: QueueStateBatcher
   readonly memory: { bytes: number; readonly bytesMax: number }
+  readonly errorMemory: { bytes: number }
   configOf(groupId: string): ShareGroupConfig
   /** Schedules a call of `tick` no later than `atMs`, in monotonic time. */
   tickBy(atMs: number): void
-  /** Removes a retired queue from the node's loaded queues. The next request loads it again from the coordinator. */
-  forget(queue: QueueDriver): void
+  /**
+   * Removes a retired queue from the node's loaded queues. The next request loads it again from the coordinator,
+   * once its last write is over.
+   */
+  forget(queue: QueueDriver, lastWrite: Promise<unknown>): void
 }
 
 export interface Locked {
@@ -62,6 +69,8 @@ export const durableMsMax = 20_000
 export const searchMsMax = 2_000
 const readAheadRecords = 10_000
 const lateAgainMs = 5
+/** How long the other nodes' watches wait for the node whose turn it is, which may have no waiting take any more. */
+const turnMs = 25
 const pauseMsMin = 20
 const pauseMsMax = 1_000
 /** Estimated memory of an empty queue. */
@@ -77,8 +86,12 @@ export class QueueDriver implements ChangeSource {
   readonly core: SharePartitionQueue
   readonly reader: QueueReader
   readonly letters: DeadLetterWriter
+  readonly errors: JobErrors
   readonly activity: QueueCounters
-  /** Callbacks of WatchQueues long polls, which lock no records. All are notified when records are available. */
+  /**
+   * Callbacks of WatchQueues long polls, which lock no records. They are notified in turn, because otherwise the nearest
+   * node would get every record.
+   */
   readonly watchers = new Set<() => void>()
   /**
    * Waiting share consumers. Only the first is notified when records are available; once it has locked its records, the
@@ -99,6 +112,9 @@ export class QueueDriver implements ChangeSource {
   #inLine = 0
   /** The backoff after a failed read, or null. */
   #pause: { untilMs: number; readonly lengthMs: number; readonly error: KafkaErrorName } | null = null
+  /** When the turn of the watch that was notified last ends, unless records are locked before. */
+  #turnEndMs = never
+  #isHandingOver = false
   #bytes = 0
   #isRetired = false
   #isRefused = false
@@ -122,7 +138,9 @@ export class QueueDriver implements ChangeSource {
     this.usedAtMs = clock.monotonicMs()
     this.#config = host.configOf(groupId)
     this.#settings = topic.settings
-    this.core = new SharePartitionQueue(loaded.state, coreConfig(this.#config, this.#settings), clock, prng())
+    const { state, handover, lastError } = loaded
+    this.core = new SharePartitionQueue(state, coreConfig(this.#config, this.#settings), clock, prng(), handover)
+    this.errors = new JobErrors(host.errorMemory, lastError, handover?.errors ?? [])
     this.reader = new QueueReader({ core: this.core, partition, cache, clock, activity })
     this.letters = new DeadLetterWriter(host, this, topic.name)
     this.#unsubscribe = partition.onChange(() => this.wake())
@@ -157,6 +175,7 @@ export class QueueDriver implements ChangeSource {
 
   /** Locks records for a member. Returns null if none are available now, or if a read failed (see `readError`). */
   lock(member: string, wanted: TakeLimits): Promise<Locked | null> {
+    this.#turnEndMs = never
     return this.#inTurn(() => this.#lock(member, wanted))
   }
 
@@ -231,19 +250,47 @@ export class QueueDriver implements ChangeSource {
   wake(): void {
     if (this.watchers.size + this.consumers.size === 0 || this.#inLine > 0 || !this.hasRecords) return
     this.consumers.values().next().value?.()
-    for (const watcher of this.watchers) watcher()
+    if (this.watchers.size === 0) return
+    const nowMs = this.#host.clock.monotonicMs()
+    if (this.#turnEndMs === never) {
+      this.#turnEndMs = nowMs + turnMs
+      this.watchers.values().next().value?.()
+    } else if (this.#turnEndMs <= nowMs) {
+      this.#turnEndMs = never
+      for (const watcher of this.watchers) watcher()
+    }
+    if (this.watchers.size === 0) return
+    this.tickAtMs = Math.min(this.tickAtMs, this.#turnEndMs)
+    this.#host.tickBy(this.tickAtMs)
+  }
+
+  /** Stores the locks and errors for the next owner, now and with every later change. */
+  handOver(): void {
+    this.#isHandingOver = !this.#isRefused && groupConfigsOf(this.#host.storage).isSupported(jobControls)
+    if (this.#handover() === null) return
+    this.core.touch()
+    this.settle()
+  }
+
+  #handover(): Handover | null {
+    if (!this.#isHandingOver) return null
+    const locks = this.core.passedLocks(this.ownerEpoch)
+    const errors = this.errors.passed(offset => this.core.isUnfinished(offset))
+    return locks.length + errors.length === 0 ? null : { atMs: Math.ceil(this.#host.clock.nowMs()), locks, errors }
   }
 
   /**
-   * Unloads the queue and invalidates its locks. Acknowledgements that were already applied are still sent to the
-   * coordinator; they take effect unless this node or the next leader loads the queue again first.
+   * Unloads the queue. Its locks, and the acknowledgements that were already applied, are still sent to the
+   * coordinator; they take effect unless the next owner loads the queue first.
    */
   retire(): void {
     if (this.#isRetired) return
     this.#isRetired = true
     this.#unsubscribe()
     this.#host.memory.bytes -= this.#bytes
-    this.#host.forget(this)
+    this.errors.retire()
+    this.handOver()
+    this.#host.forget(this, this.durable())
     for (const listener of [...this.watchers, ...this.consumers]) listener()
   }
 
@@ -251,7 +298,9 @@ export class QueueDriver implements ChangeSource {
     const change = this.#isRefused ? null : this.core.nextChange()
     if (change === null) return null
     const { topicId, index: partition } = this.partition
-    return { topicId, partition, ownerEpoch: this.ownerEpoch, change: encodeChange(change) }
+    const [handover, lastError] = [this.#handover(), this.errors.unwritten()]
+    const notes = { handover: handover && encodeHandover(handover), lastError: lastError && encodeJobError(lastError) }
+    return { topicId, partition, ownerEpoch: this.ownerEpoch, change: encodeChange(change), ...notes }
   }
 
   written(): void {

@@ -7,6 +7,7 @@ import type { Offset } from '../../base/ids.ts'
 import { canWait } from '../../engine/api/faults.ts'
 import type { PartitionStore } from '../../engine/api/storage.ts'
 import { type Clock, sleep } from '../../io/clock.ts'
+import { receiptHolder } from '../../queues/handover.ts'
 import { type KafkaErrorName, kafkaErrors } from '../../wire/kafka-errors.ts'
 import type { Body } from '../../wire/messages/schema.ts'
 import { type LookupBudget, RecordTimestampCache } from '../records/record-timestamp-cache.ts'
@@ -31,10 +32,17 @@ import { untilCalled } from './waits.ts'
 type Request<A extends { readonly request: unknown }> = Body<A['request']>
 type Response<A extends { readonly response: unknown }> = Body<A['response']>
 type Take = Request<typeof lockApi>['takes'][number]
+type Acknowledging = Request<typeof acknowledgeApi>['receipts'][number]
 type Described = Response<typeof describeApi>['partitions'][number]
 
-/** The member id under which receipt-based locks are held. No real member of a share group has this id. */
-const receiptHolder = ''
+/** The reasons for which a queue does not load that prove that it has no locks. */
+const withoutLocks: ReadonlySet<KafkaErrorName> = new Set([
+  'OFFSET_NOT_AVAILABLE',
+  'GROUP_ID_NOT_FOUND',
+  'INVALID_GROUP_ID',
+  'UNKNOWN_TOPIC_ID',
+  'UNKNOWN_TOPIC_OR_PARTITION',
+])
 /** Size limit of a response. The entry of `takes` that exceeds the limit is the last one served. */
 const responseBytesMax = 8 << 20
 const failedAgainMs = 250
@@ -91,48 +99,71 @@ export class GatewayQueueDelivery {
     receipts,
   }: Request<typeof acknowledgeApi>): Promise<Response<typeof acknowledgeApi>> {
     const { allowsRenewal, lockDurationMs } = this.#queues.configOf(groupId)
-    const used = new Map<number, QueueDriver | undefined>()
-    const queueOf = (index: number) => {
-      if (used.has(index)) return used.get(index)
+    const used = new Map<number, QueueDriver | KafkaErrorName>()
+    const indexes = [...new Set(receipts.map(({ partition }) => partition))]
+    const loadedOf = (index: number) => {
       const partition = this.#queues.led({ topicId, partition: index })
-      const queue = 'error' in partition ? undefined : this.#queues.find(groupId, partition)
+      return 'error' in partition ? undefined : this.#queues.find(groupId, partition)
+    }
+    // A queue that is not loaded may inherit locks from its former owner.
+    const loading = indexes
+      .flatMap(index => (loadedOf(index) === undefined ? index : []))
+      .map(async partition => {
+        const opened = await this.#queues.open(groupId, { topicId, partition }, null)
+        if ('error' in opened && withoutLocks.has(opened.error)) used.set(partition, 'INVALID_RECORD_STATE')
+      })
+    if (loading.length > 0) await Promise.all(loading)
+    for (const index of indexes) {
+      const queue = loadedOf(index)
       queue?.use()
-      used.set(index, queue)
-      return queue
+      used.set(index, queue ?? used.get(index) ?? 'NOT_LEADER_OR_FOLLOWER')
     }
     const changed = new Set<QueueDriver>()
-    const outcomes = receipts.map(({ partition, offset: from, ownerEpoch, lockId, action, delayMs }) => {
-      const queue = queueOf(partition)
-      const type = receiptActions[action]
+    const outcomes = receipts.map(receipt => {
+      const queue = used.get(receipt.partition) as QueueDriver | KafkaErrorName
+      const type = receiptActions[receipt.action]
       if (type === undefined || (type === 'renew' && !allowsRenewal)) return 'INVALID_REQUEST'
-      if (queue?.ownerEpoch !== ownerEpoch) return 'INVALID_RECORD_STATE'
-      const one = { from, to: from + 1, type }
-      const error = queue.acknowledge({ lockId }, [type === 'release' && delayMs >= 0 ? { ...one, delayMs } : one])
+      if (typeof queue === 'string') return queue
+      const error = this.#apply(queue, type, receipt)
       if (error !== 'NONE' || type === 'renew' || type === 'giveBack') return error
       changed.add(queue)
       return queue
     })
-    for (const queue of used.values()) queue?.settle()
+    for (const queue of used.values()) if (typeof queue !== 'string') queue.settle()
     const stored = new Map(await Promise.all([...changed].map(async queue => [queue, await queue.durable()] as const)))
-    const errorCodes = outcomes.map(outcome => {
-      const error = typeof outcome === 'string' ? outcome : (stored.get(outcome) as KafkaErrorName)
-      return kafkaErrors[error === 'NOT_LEADER_OR_FOLLOWER' ? 'INVALID_RECORD_STATE' : error]
-    })
+    const errorCodes = outcomes.map(
+      outcome => kafkaErrors[typeof outcome === 'string' ? outcome : (stored.get(outcome) as KafkaErrorName)],
+    )
     return { ...ok, lockMs: lockDurationMs, errorCodes }
+  }
+
+  #apply(queue: QueueDriver, type: (typeof receiptActions)[number], receipt: Acknowledging): KafkaErrorName {
+    const { offset, ownerEpoch, lockId, delayMs, error: text } = receipt
+    const holder = { lockId, formerOwner: ownerEpoch === queue.ownerEpoch ? undefined : ownerEpoch }
+    const one = { from: offset, to: offset + 1, type }
+    const error = queue.acknowledge(holder, [type === 'release' && delayMs >= 0 ? { ...one, delayMs } : one])
+    if (error !== 'NONE') return error
+    if (text !== null) queue.errors.note({ offset, atMs: Math.floor(this.#clock.nowMs()), text })
+    if (!queue.core.isUnfinished(offset)) queue.errors.forget(offset)
+    return error
   }
 
   async describe({
     groupId,
     topicId,
     isScrape,
+    creates,
     partitions,
   }: Request<typeof describeApi>): Promise<Response<typeof describeApi>> {
     const lookups = { left: isScrape ? scrapeLookupsMax : partitions.length }
     const describing = partitions.map(async ({ partition: index, isStored }): Promise<Described> => {
       const id = { topicId, partition: index }
-      const queue = !isStored
-        ? null
-        : await (isScrape ? this.#queues.observe(groupId, id) : this.#queues.open(groupId, id, null))
+      const queue =
+        !isStored && !creates
+          ? null
+          : await (isScrape
+              ? this.#queues.observe(groupId, id)
+              : this.#queues.open(groupId, id, creates ? 'unused' : null))
       if (queue instanceof QueueDriver) return this.#describe(queue, lookups)
       if (queue !== null && queue.error !== 'OFFSET_NOT_AVAILABLE') return { ...noCounts, ...coded(queue) }
       const partition = this.#queues.led(id)
@@ -220,6 +251,7 @@ export class GatewayQueueDelivery {
       deadLettersWaiting: summary.deadLettersPending,
       deadLetterProblem: queue.letters.problem,
       badDelayHeaders: queue.reader.badDelayHeaders,
+      lastError: queue.errors.last && { ...queue.errors.last, partition: queue.partition.index },
     }
   }
 
@@ -261,6 +293,7 @@ const noCounts: Described = {
   deadLettersWaiting: 0,
   deadLetterProblem: null,
   badDelayHeaders: 0,
+  lastError: null,
 }
 
 /**

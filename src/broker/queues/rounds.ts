@@ -109,7 +109,7 @@ function collect(queues: Set<ChangeSource>): Map<ChangeSource, QueueWrite> {
     const write = queue.nextWrite()
     if (write === null) continue
     writes.set(queue, write)
-    bytes += write.change.length
+    bytes += write.change.length + (write.handover?.length ?? 0) + (write.lastError?.length ?? 0)
   }
   return writes
 }

@@ -24,6 +24,7 @@ test('a record goes to one taker, and what was accepted does not come again afte
       value: Buffer.from('a'),
       headers: [{ key: 'h', value: Buffer.from('v') }],
       deliveryCount: 1,
+      isSuspect: false,
       lockMs: 30_000,
       receipt: '',
     },
@@ -33,6 +34,9 @@ test('a record goes to one taker, and what was accepted does not come again afte
   assert.deepEqual(await world.acknowledge([b!, b!]), ['NONE', 'INVALID_RECORD_STATE'])
   assert.deepEqual(await world.acknowledge([c!], 'release'), ['NONE'])
   await world.restart()
+  // The lock of `a` is inherited, and its end is no failed delivery.
+  assert.equal((await world.counts()).locked, 1)
+  await world.clock.run(30_000)
   const again = await world.take()
   assert.deepEqual(
     again.map(({ value, deliveryCount }) => `${value} ${deliveryCount}`),

@@ -9,7 +9,7 @@ import { retryGroupPrefix } from '../../coordinator/groups/model/internal-groups
 import type { QueueStore } from '../../coordinator/groups/share/queue-store.ts'
 import { groupConfigsOf } from '../../engine/api/group-configs.ts'
 import type { Storage, Topic } from '../../engine/api/storage.ts'
-import type { Clock } from '../../io/clock.ts'
+import { type Clock, sleep } from '../../io/clock.ts'
 import { type KafkaErrorName, kafkaErrorName } from '../../wire/kafka-errors.ts'
 import { type AccessRule, accessRules, topicRules } from '../access/api-permissions.ts'
 import {
@@ -26,8 +26,9 @@ import {
   type TakenRecord,
   type TakeRequest,
 } from './api.ts'
+import { errorText } from './job-errors.ts'
 import { byLeader, failureIn, type QueueLeaderRouter } from './leader-router.ts'
-import { itemsMax, parseReceipt, receiptActions } from './messages.ts'
+import { itemsMax, jobControls, parseReceipt, receiptActions } from './messages.ts'
 import { retryDeadLetters } from './retry.ts'
 import type { PooledTake } from './waiting-takes.ts'
 
@@ -59,6 +60,11 @@ const waitMsMax = 2 ** 31 - 1
 const groupIdCharsMax = 1_000
 const partitionsPerRequestMax = 1_000
 
+/** How long the creation of a queue waits for the leaders of a new topic. */
+const createMsMax = 2_000
+const createAgainMs = 20
+const alterGroupConfigs: AccessRule = { ...accessRules.offsetCommit, operation: 'ALTER_CONFIGS' }
+
 const lockLost = failure(
   'INVALID_RECORD_STATE',
   'The lock is lost: it has ended, or the record was acknowledged already.',
@@ -73,6 +79,10 @@ export class QueueService implements Queues {
   constructor(deps: QueueServiceDeps, caller: QueueCaller) {
     this.#deps = deps
     this.#caller = caller
+  }
+
+  create(groupId: string, topic: string): Promise<Outcome> {
+    return this.#create(groupId, topic).catch(this.#deps.failed)
   }
 
   take(request: TakeRequest): Promise<Outcome<Taken>> {
@@ -93,6 +103,34 @@ export class QueueService implements Queues {
 
   retry(groupId: string): Promise<Outcome<Retried>> {
     return this.#retry(groupId).catch(this.#deps.failed)
+  }
+
+  async #create(groupId: string, name: string): Promise<Outcome> {
+    const { storage, store, leaders, clock } = this.#deps
+    const refusal =
+      this.#refuseGroup(accessRules.offsetCommit, groupId) && this.#refuseGroup(alterGroupConfigs, groupId)
+    const found = refusal ?? (await this.#caller.topic(topicRules.describe, name))
+    if (found.error !== 'NONE') return found
+    const { topic } = found
+    const withoutLevel = await groupConfigsOf(storage).requireLevel()
+    if (withoutLevel !== null) return withoutLevel
+    const { queues } = await store.summaries(groupId)
+    if (queues.some(({ topicId }) => topicId === topic.id)) return done
+    const all = topic.partitions.map(({ index }) => ({ partition: index, isStored: false }))
+    for (const untilMs = clock.monotonicMs() + createMsMax; ; await sleep(clock, createAgainMs)) {
+      const asking = byLeader(topic, all, ({ partition }) => partition, partitionsPerRequestMax).map(
+        async partitions => {
+          const response = await leaders.describe({ groupId, topicId: topic.id, partitions }, undefined, true)
+          return partitions.map((_, i) => failureIn(response) ?? failureIn(response?.partitions[i] ?? null))
+        },
+      )
+      // One stored partition makes the queue known. The others are counted without state until a worker uses them.
+      const failures = (await Promise.all(asking)).flat()
+      if (failures.includes(null)) return done
+      const { error, message } = failures[0] as Failure
+      if (error === 'GROUP_ID_NOT_FOUND') return failure(error, message)
+      if (clock.monotonicMs() >= untilMs) return failure('LEADER_NOT_AVAILABLE', message)
+    }
   }
 
   async #take(request: TakeRequest): Promise<Outcome<Taken>> {
@@ -130,8 +168,9 @@ export class QueueService implements Queues {
     const { topic } = found
     const mayHaveLocks = groupConfigsOf(this.#deps.storage).hasLevel || (await this.#hasLevelByNow())
     const results: Outcome<Acknowledged>[] = []
+    const keepsErrors = acknowledgements.some(({ error }) => error) && this.#isUpgraded
     const asked = []
-    for (const [place, { receipt: text, type, delayMs }] of acknowledgements.entries()) {
+    for (const [place, { receipt: text, type, delayMs, error: given }] of acknowledgements.entries()) {
       const receipt = parseReceipt(text)
       const action = receiptActions.indexOf(type)
       if (receipt === null || receipt.partition >= topic.partitions.length) results[place] = noReceipt
@@ -141,7 +180,8 @@ export class QueueService implements Queues {
       else if (!mayHaveLocks) results[place] = lockLost
       else {
         const { partition, offset, ownerEpoch, lockId } = receipt
-        asked.push({ partition, offset, ownerEpoch, lockId, action, delayMs: Math.ceil(delayMs ?? -1), place })
+        const error = keepsErrors && given && (type === 'release' || type === 'reject') ? errorText(given) : null
+        asked.push({ partition, offset, ownerEpoch, lockId, action, delayMs: Math.ceil(delayMs ?? -1), error, place })
       }
     }
     const sending = byLeader(topic, asked, ({ partition }) => partition, itemsMax).map(async receipts => {
@@ -163,7 +203,7 @@ export class QueueService implements Queues {
     const named = name === undefined ? null : await this.#caller.topic(topicRules.describe, name)
     if (named !== null && named.error !== 'NONE') return named
     const noGroup = failure('GROUP_ID_NOT_FOUND', `There is no share group ${groupId}.`)
-    const { error, queues } = await store.summaries(groupId)
+    const { error, queues, isUnused } = await store.summaries(groupId)
     if (error === 'GROUP_ID_NOT_FOUND' && (named === null || !groupConfigsOf(storage).hasLevel)) return noGroup
     if (error !== 'NONE' && error !== 'GROUP_ID_NOT_FOUND') return noCoordinator(groupId, error)
     const stored = new Set(queues.map(({ topicId, partition }) => `${topicId} ${partition}`))
@@ -174,7 +214,7 @@ export class QueueService implements Queues {
     return {
       error: 'NONE',
       partitions: described.flat(),
-      hasBegun: topics.some(({ id }) => used.some(one => one.id === id)),
+      hasBegun: isUnused !== true && topics.some(({ id }) => used.some(one => one.id === id)),
     }
   }
 
@@ -189,13 +229,15 @@ export class QueueService implements Queues {
       isStored: stored.has(`${topic.id} ${index}`),
     }))
     const descriptions: QueueDescription[] = []
+    // An error may quote the record.
+    const mayRead = () => this.#caller.refusal(topicRules.read, topic.name) === null
     const asking = byLeader(topic, asked, ({ partition }) => partition, partitionsPerRequestMax).map(
       async partitions => {
         const response = await this.#deps.leaders.describe({ groupId, topicId: topic.id, partitions }, scrape)
         for (const [i, { partition }] of partitions.entries()) {
           const told = response?.partitions[i] ?? null
           const problem = (failureIn(response) ?? failureIn(told))?.message ?? null
-          const counts = told === null || problem !== null ? null : countsOf(told)
+          const counts = told === null || problem !== null ? null : countsOf(told, mayRead)
           descriptions[partition] = { topic: topic.name, partition, counts, problem }
         }
       },
@@ -216,6 +258,10 @@ export class QueueService implements Queues {
     if (found.error !== 'NONE') return found
     const refuseSource = (source: string) => this.#caller.refusal(topicRules.read, source)
     return retryDeadLetters({ ...this.#deps, refuseSource }, groupId, found.topic)
+  }
+
+  get #isUpgraded(): boolean {
+    return groupConfigsOf(this.#deps.storage).isSupported(jobControls)
   }
 
   #readable(groupId: string, topic: string): Failure | ReturnType<QueueCaller['topic']> {
@@ -245,6 +291,7 @@ function resultOf(error: KafkaErrorName, lockMs: number): Outcome<Acknowledged> 
   if (error === 'INVALID_RECORD_STATE') return lockLost
   if (error === 'INVALID_REQUEST')
     return failure(error, 'The group allows no renewals (share.renew.acknowledge.enable).')
+  if (error === 'NOT_LEADER_OR_FOLLOWER') return failure(error, 'The partition has no leader at the moment; try again.')
   return failure(error, 'The acknowledgement was not stored in time; it may still be.')
 }
 
@@ -254,7 +301,7 @@ function noCoordinator(groupId: string, error: KafkaErrorName): Failure {
 
 type Told = NonNullable<Awaited<ReturnType<QueueLeaderRouter['describe']>>>['partitions'][number]
 
-function countsOf(told: Told): QueueDescription['counts'] {
+function countsOf(told: Told, mayRead: () => boolean): QueueDescription['counts'] {
   const { ready, locked, delayed, blocked, dead, expired, deadLettersWaiting, deadLetterProblem, badDelayHeaders } =
     told
   return {
@@ -269,6 +316,7 @@ function countsOf(told: Told): QueueDescription['counts'] {
     deadLettersWaiting,
     deadLetterProblem,
     badDelayHeaders,
+    lastError: told.lastError !== null && mayRead() ? told.lastError : null,
   }
 }
 

@@ -1,6 +1,7 @@
 /** `queue ls` and `queue info`. A count that is not known is null, and a dash in a table. */
-import { type ShownCounts, type ShownQueue, shownQueues } from '../../broker/gateway/queue-counts.ts'
+import { lastErrorOf, type ShownCounts, type ShownQueue, shownQueues } from '../../broker/gateway/queue-counts.ts'
 import { countQueuesApi, groupsPerRequestMax, unpackDescription } from '../../broker/internal/queue-tools.ts'
+import type { LastError } from '../../broker/queues/api.ts'
 import { kafkaErrors } from '../../wire/kafka-errors.ts'
 import { type ClusterConnection, withCluster } from '../client/connection.ts'
 import { requireSuccess, sendDirectRequest } from '../client/direct-request.ts'
@@ -53,7 +54,11 @@ export async function describeQueue(id: string, flags: BrokerFlags & OutputFlags
     const doing = `describe queue ${id}`
     const groups = await count(cluster, doing, [id])
     requireSuccess(doing, groups)
-    const queues = shownQueues(groups.flatMap(({ partitions }) => partitions.map(unpackDescription)))
+    const described = groups.flatMap(({ partitions }) => partitions.map(unpackDescription))
+    const queues = shownQueues(described).map(queue => ({
+      ...queue,
+      lastError: lastErrorOf(described.filter(({ topic }) => topic === queue.topic)),
+    }))
     const rows = queues.flatMap(({ partitions, ...totals }): Row[] => [
       ...partitions.map(one => ({ topic: totals.topic, ...one })),
       ...(partitions.length > 1 ? [{ ...totals, partition: 'all' }] : []),
@@ -70,10 +75,17 @@ export async function describeQueue(id: string, flags: BrokerFlags & OutputFlags
       names: () =>
         queues.flatMap(({ topic, partitions }) => partitions.map(({ partition }) => `${topic}/${partition}`)),
       table: () =>
-        `${paint('bold', printable(id))}  ${counted(queues.length, 'topic')}${consumers}\n\n${tableOf(columns, rows)}`,
+        `${paint('bold', printable(id))}  ${counted(queues.length, 'topic')}${consumers}\n\n${tableOf(columns, rows)}${queues.map(lastErrorText).join('')}`,
     })
     noteProblems(id, queues)
   })
+}
+
+function lastErrorText({ topic, lastError }: { readonly topic: string; readonly lastError: LastError | null }): string {
+  if (lastError === null) return ''
+  const { partition, offset, atMs, text } = lastError
+  const lines = text.split('\n').map(line => `  ${printable(line)}\n`)
+  return `\nlast error, of ${topic}/${partition} at offset ${offset}, ${new Date(atMs).toISOString()}:\n${lines.join('')}`
 }
 
 async function count({ addresses }: ClusterConnection, doing: string, groupIds: readonly string[]) {

@@ -77,10 +77,11 @@ export class ShareQueueCoordinator {
   }
 
   async summaries(groupId: string): Promise<QueueSummaries> {
-    const found = await this.#groups.read(shareKind, groupId, ({ queues }) =>
-      Array.from(queues.states(), ({ state, ...summary }) => summary),
-    )
-    return isRefused(found) ? { error: found.error, queues: [] } : { error: 'NONE', queues: found }
+    const found = await this.#groups.read(shareKind, groupId, ({ queues }) => ({
+      queues: Array.from(queues.states(), ({ state, ...summary }) => summary),
+      isUnused: queues.isUnused,
+    }))
+    return isRefused(found) ? { error: found.error, queues: [] } : { error: 'NONE', ...found }
   }
 
   /**

@@ -2,12 +2,14 @@
 import { peerApi, peerTable } from '../../engine/api/peer-api.ts'
 import {
   array,
+  bool,
   bytes,
   int8,
   int16,
   int32,
   int64,
   message,
+  nullableBytes,
   nullableString,
   string,
   struct,
@@ -16,6 +18,8 @@ import {
 } from '../../wire/messages/schema.ts'
 
 const queueId = { topicId: uuid, partition: int32 } as const
+
+const notes = { handover: tagged(0, 0, nullableBytes, null), lastError: tagged(1, 0, nullableBytes, null) } as const
 
 /**
  * The response fields for one chunk of a queue's encoded state. `nextPage` is where the next chunk begins, or -1 in the
@@ -28,6 +32,7 @@ const portion = {
   starter: int8,
   parts: array(bytes),
   nextPage: int64,
+  ...notes,
 } as const
 
 /**
@@ -59,7 +64,11 @@ export const writeQueuesApi = peerApi(
   message({
     name: 'WriteQueuesRequest',
     ...peerTable('writeQueues'),
-    body: { groupId: string, round: int64, changes: array(struct({ ...queueId, ownerEpoch: int64, change: bytes })) },
+    body: {
+      groupId: string,
+      round: int64,
+      changes: array(struct({ ...queueId, ownerEpoch: int64, change: bytes, ...notes })),
+    },
   }),
   message({
     name: 'WriteQueuesResponse',
@@ -87,6 +96,7 @@ export const summarizeQueuesApi = peerApi(
           restarts: tagged(0, 0, array(struct({ ownerEpoch: int64, start: int64 })), []),
         }),
       ),
+      isUnused: tagged(0, 0, bool, false),
     },
   }),
 )

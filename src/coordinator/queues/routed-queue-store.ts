@@ -7,7 +7,7 @@ import type { RequestForwarder } from '../../engine/api/forward.ts'
 import { groupConfigsOf } from '../../engine/api/group-configs.ts'
 import type { Storage } from '../../engine/api/storage.ts'
 import { type Clock, sleep } from '../../io/clock.ts'
-import { decodeStateInSteps } from '../../queues/encoding.ts'
+import { decoded, decodeHandover, decodeJobError, decodeStateInSteps } from '../../queues/encoding.ts'
 import type { QueueState } from '../../queues/state.ts'
 import type { Api } from '../../wire/api-keys.ts'
 import { type KafkaErrorName, kafkaErrorName } from '../../wire/kafka-errors.ts'
@@ -64,10 +64,16 @@ export class RoutedQueueStore implements QueueStore {
     if (refused !== null) return refused
     const parts: Buffer[] = []
     let portion = await this.#claim(groupId, request)
+    if (isRefused(portion)) return portion
+    const { handover, lastError } = portion
+    const notes = {
+      handover: handover && decoded(() => decodeHandover(handover)),
+      lastError: lastError && decoded(() => decodeJobError(lastError)),
+    }
     while (!isRefused(portion)) {
-      const { ownerEpoch, starter, nextPage } = portion
+      const { ownerEpoch, starter, nextPage }: Portion = portion
       for (const part of portion.parts) parts.push(part)
-      if (nextPage < 0) return { error: 'NONE', ownerEpoch, starter, state: await this.#decode(parts) }
+      if (nextPage < 0) return { error: 'NONE', ownerEpoch, starter, ...notes, state: await this.#decode(parts) }
       portion = this.#isLocal(groupId)
         ? await this.local.portion(groupId, request, ownerEpoch, nextPage)
         : portionOf(await this.#ask(groupId, readQueueApi, { groupId, ...request, ownerEpoch, fromPage: nextPage }))
@@ -95,7 +101,8 @@ export class RoutedQueueStore implements QueueStore {
     if (this.#isLocal(groupId)) return this.local.summaries(groupId)
     const response = await this.#ask(groupId, summarizeQueuesApi, { groupId })
     if (response === null) return { error: unavailable, queues: [] }
-    return { error: kafkaErrorName(response.errorCode), queues: response.queues as readonly StoredSummary[] }
+    const { errorCode, queues, isUnused } = response
+    return { error: kafkaErrorName(errorCode), queues: queues as readonly StoredSummary[], isUnused }
   }
 
   onFenced(listener: Listener): () => void {

@@ -4,11 +4,12 @@
  */
 import assert from 'node:assert/strict'
 import { Prng } from '../../base/prng.ts'
-import { decodeChange, decodeState, encodeChange, encodeState } from '../encoding.ts'
+import { decodeChange, decodeHandover, decodeState, encodeChange, encodeHandover, encodeState } from '../encoding.ts'
+import { receiptHolder } from '../handover.ts'
 import { pageSize } from '../offset-set.ts'
 import { SharePartitionQueue } from '../queue.ts'
 import { QueueState } from '../state.ts'
-import type { Acknowledgement, Change, Found, Holder, QueueConfig, Range, Read } from '../types.ts'
+import type { Acknowledgement, Change, Found, Handover, Holder, QueueConfig, Range, Read } from '../types.ts'
 import { TestClock } from './harness.ts'
 import { mergeChanges } from './merge-changes.ts'
 
@@ -24,12 +25,12 @@ interface Entry {
   /** The record has ended by a consumer's or the driver's doing, since the last durable retry. */
   hasEnded: boolean
   wasRetried: boolean
-  lock: { member: string; lockId: number; endMs: number } | null
+  lock: { member: string; lockId: number; endMs: number; formerOwner?: number } | null
   failures: number
   notBeforeMs: number
 }
 
-const members = ['a', 'b', 'c']
+const members = [receiptHolder, receiptHolder, 'b', 'c']
 const lockMs = 100
 
 export function walk(seed: number, steps: number, QueueClass = SharePartitionQueue): ReadonlySet<string> {
@@ -55,6 +56,7 @@ class Walk {
   readonly #stored: QueueState
   /** Locks from before order per key was turned on. */
   readonly #unordered = new WeakSet<object>()
+  #ownerEpoch = 0
   #logStart: number
   #config: QueueConfig
   #queue: SharePartitionQueue
@@ -90,9 +92,10 @@ class Walk {
     }
   }
 
-  #load(): SharePartitionQueue {
+  #load(handover: Handover | null = null): SharePartitionQueue {
+    this.#ownerEpoch++
     const state = decodeState(encodeState(this.#stored))
-    const queue = new this.#QueueClass(state, this.#config, this.#clock, this.#prng.fork())
+    const queue = new this.#QueueClass(state, this.#config, this.#clock, this.#prng.fork(), handover)
     queue.expireBelow(this.#logStart)
     return queue
   }
@@ -102,10 +105,11 @@ class Walk {
     if (draw < 14) this.#produce()
     else if (draw < 65) this.#take()
     else if (draw < 115) this.#acknowledge()
-    else if (draw < 160) this.#write()
+    else if (draw < 156) this.#write()
+    else if (draw < 160) this.#handOver()
     else if (draw < 174) this.#pass(this.#prng.between(0, 60))
     else if (draw < 181) this.#writeLetters()
-    else if (draw < 184) this.#leave(this.#prng.pick(members))
+    else if (draw < 184) this.#leave(this.#prng.pick(['b', 'c']))
     else if (draw < 188) this.#crash()
     else if (draw < 191) this.#retry()
     else if (draw < 193) this.#compact()
@@ -124,7 +128,7 @@ class Walk {
       this.#pass(lockMs / 4)
       this.#take()
       for (const { offset, lock } of this.#entries)
-        if (lock !== null) this.#apply(lock, [{ from: offset, to: offset + 1, type: 'accept' }])
+        if (lock !== null) this.#apply({ member: lock.member }, [{ from: offset, to: offset + 1, type: 'accept' }])
       this.#writeLetters()
       this.#write()
       this.#write()
@@ -243,7 +247,10 @@ class Walk {
     if (locked.length === 0) return
     const { offset, lock } = prng.pick(locked)
     const member = prng.chance(0.9) ? (lock?.member as string) : prng.pick(members)
-    const holder = prng.chance(0.5) ? { member } : { lockId: (lock?.lockId as number) - prng.pick([0, 0, 0, 0, 1]) }
+    const lockId = (lock?.lockId as number) - prng.pick([0, 0, 0, 0, 1])
+    const holder = prng.chance(0.5)
+      ? { member }
+      : { lockId, formerOwner: prng.chance(0.8) ? lock?.formerOwner : undefined }
     const acknowledgements: Acknowledgement[] = []
     for (let from = offset, left = prng.pick([1, 1, 2]); left > 0; left--) {
       const to = from + prng.pick([1, 1, 1, 2, 4])
@@ -256,7 +263,9 @@ class Walk {
 
   #apply(holder: Holder, acknowledgements: readonly Acknowledgement[]): void {
     const holds = ({ lock }: Entry) =>
-      'member' in holder ? lock?.member === holder.member : lock?.lockId === holder.lockId
+      'member' in holder
+        ? lock?.member === holder.member
+        : lock?.lockId === holder.lockId && lock.formerOwner === holder.formerOwner
     const isHeld = acknowledgements.every(range => range.to <= this.#end && this.#entriesOf(range).every(holds))
     const result = this.#queue.acknowledge(holder, acknowledgements)
     assert.equal(result.outcome, isHeld ? 'ok' : 'notLocked', 'an acknowledgement has the wrong outcome')
@@ -309,7 +318,11 @@ class Walk {
       assert.ok(ticks < 1000, 'the ticks do not end')
       this.#queue.tick()
     }
-    for (const entry of this.#entries) if (entry.lock && entry.lock.endMs <= this.#clock.elapsedMs) this.#fail(entry)
+    for (const entry of this.#entries) {
+      if (entry.lock === null || entry.lock.endMs > this.#clock.elapsedMs) continue
+      if (entry.lock.formerOwner === undefined) this.#fail(entry)
+      else entry.lock = null
+    }
   }
 
   #leave(member: string): void {
@@ -392,7 +405,7 @@ class Walk {
   }
 
   /** The model forgets what the store lacks. The checks of each write have shown that the store has what was promised. */
-  #crash(): void {
+  #crash(handover: Handover | null = null): void {
     if (this.#inFlight !== null && this.#prng.chance(0.5)) this.#store(this.#inFlight)
     this.#inFlight = null
     this.#onDurable = []
@@ -402,8 +415,22 @@ class Walk {
       entry.status = entry.hasEnded ? 'finished' : dead === null ? 'open' : 'letterPending'
       Object.assign(entry, { lock: null, failures: deliveryCount, notBeforeMs: dueMs })
     }
-    this.#queue = this.#load()
+    this.#queue = this.#load(handover)
     this.seen.add('crash')
+  }
+
+  /** A planned change of leader. The locks that receipts identify go on, and all others end. */
+  #handOver(): void {
+    this.#queue.touch()
+    while (this.#queue.hasChange || this.#inFlight !== null) this.#write()
+    const locks = this.#queue.passedLocks(this.#ownerEpoch)
+    const kept = this.#entries.flatMap(entry =>
+      entry.lock?.member === receiptHolder ? { entry, lock: entry.lock } : [],
+    )
+    for (const { lock } of kept) lock.formerOwner ??= this.#ownerEpoch
+    this.#crash(decodeHandover(encodeHandover({ atMs: this.#clock.wallMs, locks, errors: [] })))
+    for (const { entry, lock } of kept) entry.lock = lock
+    if (kept.length > 0) this.seen.add('locks handed over')
   }
 
   #checkSummary(): void {

@@ -280,6 +280,7 @@ export const deadJobs = object({
       diedAtMs: number(),
       deliveries: count(),
       reason: string(),
+      error: nullable(string('The last error that a worker reported.')),
       key: excerpt,
       value: excerpt,
       /** Position of the job's record in the dead-letter topic. */

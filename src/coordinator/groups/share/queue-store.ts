@@ -6,7 +6,7 @@
  */
 import type { Offset, TopicId } from '../../../base/ids.ts'
 import type { QueueState } from '../../../queues/state.ts'
-import type { Restart } from '../../../queues/types.ts'
+import type { Handover, JobError, Restart } from '../../../queues/types.ts'
 import type { KafkaErrorName } from '../../../wire/kafka-errors.ts'
 
 export interface QueueStore {
@@ -72,6 +72,8 @@ export interface LoadedQueue {
   readonly starter: Starter
   /** The queue's state. It is a separate object, which the caller may modify. */
   readonly state: QueueState
+  readonly handover: Handover | null
+  readonly lastError: JobError | null
 }
 
 /**
@@ -86,7 +88,17 @@ export interface RefusedLoad {
   readonly message: string | null
 }
 
-export interface QueueWrite extends QueueId {
+/** What is stored beside a queue's state. Losing it loses no job, so a release that does not know it skips it. */
+export interface QueueNotes {
+  /** From `encodeHandover`. The next change removes it. */
+  readonly handover: Buffer | null
+  /** From `encodeJobError`. It stays until the next one, or until a reset. */
+  readonly lastError: Buffer | null
+}
+
+export const noNotes: QueueNotes = { handover: null, lastError: null }
+
+export interface QueueWrite extends QueueId, Partial<QueueNotes> {
   readonly ownerEpoch: number
   /** From `encodeChange`. */
   readonly change: Buffer
@@ -95,6 +107,8 @@ export interface QueueWrite extends QueueId {
 export interface QueueSummaries {
   readonly error: KafkaErrorName
   readonly queues: readonly StoredSummary[]
+  /** True if no worker of the group has asked for a record yet. */
+  readonly isUnused?: boolean
 }
 
 export interface StoredSummary extends QueueId {

@@ -5,9 +5,8 @@
  * A failed write may still have reached the log, where the next coordinator would find it. The next write of that queue
  * therefore begins with a snapshot, which makes the log agree with memory again.
  */
-import { TidelogError } from '../../../base/errors.ts'
 import type { Offset, TopicId } from '../../../base/ids.ts'
-import { decodeChange, encodeHead } from '../../../queues/encoding.ts'
+import { decodeChange, decoded, encodeHead } from '../../../queues/encoding.ts'
 import { withRestart } from '../../../queues/restarts.ts'
 import { QueueState } from '../../../queues/state.ts'
 import type { KafkaErrorName } from '../../../wire/kafka-errors.ts'
@@ -29,7 +28,16 @@ import {
   queueRecordType,
   splitParts,
 } from './queue-records.ts'
-import type { FencedQueue, LoadRequest, QueueId, QueueWrite, Starter, StoredSummary } from './queue-store.ts'
+import {
+  type FencedQueue,
+  type LoadRequest,
+  noNotes,
+  type QueueId,
+  type QueueNotes,
+  type QueueWrite,
+  type Starter,
+  type StoredSummary,
+} from './queue-store.ts'
 
 export interface ShareQueueStatesDeps {
   /**
@@ -46,9 +54,9 @@ export interface ShareQueueStatesDeps {
 
 /**
  * One chunk of a queue's encoded state, as sent to the partition leader. `parts` holds pages, each for a range of
- * offsets. The first chunk begins with the state's header.
+ * offsets. The first chunk begins with the state's header, and has the notes.
  */
-export interface Portion {
+export interface Portion extends QueueNotes {
   readonly ownerEpoch: number
   readonly starter: Starter
   readonly parts: readonly Buffer[]
@@ -74,6 +82,7 @@ interface Durable {
   readonly ownerEpoch: number
   readonly leaderEpoch: number
   round: number
+  notes?: QueueNotes
 }
 
 interface Slot extends QueueId {
@@ -126,6 +135,10 @@ export class ShareQueueStates {
     return this.#slots.size > 0
   }
 
+  get isUnused(): boolean {
+    return this.#starter === 'nobody'
+  }
+
   get isWriting(): boolean {
     return this.#writes > 0
   }
@@ -175,16 +188,16 @@ export class ShareQueueStates {
     const durable = this.#slots.get(nameOf(id))?.durable
     if (durable?.ownerEpoch !== ownerEpoch) return refusal(busy, 'The queue was loaded again, reset or deleted.')
     const parts = fromPage === null ? [encodeHead(durable.content.state)] : []
-    const starter = this.#starter
+    const head = { ownerEpoch, starter: this.#starter, ...noNotes, ...(fromPage === null ? durable.notes : {}) }
     let bytes = 0
     for (const page of durable.content.state.pageNumbers()) {
       if (page < (fromPage ?? 0)) continue
-      if (bytes >= portionBytes) return { ownerEpoch, starter, parts, nextPage: page }
+      if (bytes >= portionBytes) return { ...head, parts, nextPage: page }
       const part = durable.content.page(page)
       parts.push(part)
       bytes += part.length
     }
-    return { ownerEpoch, starter, parts, nextPage: -1 }
+    return { ...head, parts, nextPage: -1 }
   }
 
   /**
@@ -203,6 +216,7 @@ export class ShareQueueStates {
       if (decoded(() => decodeChange(change)) === null) return 'INVALID_REQUEST'
       if (slot.doubt !== false && slot.doubt !== round) append(records, this.#snapshot(slot, slot.durable))
       append(records, this.#records(slot, { type: 'change', ownerEpoch, round, ...notStored, payload: change }))
+      append(records, this.#notes(slot, { ownerEpoch, round }, write))
       slot.isChanging = true
       written.push({ slot, at })
       return 'NONE'
@@ -378,9 +392,19 @@ export class ShareQueueStates {
     return slot
   }
 
-  #snapshot(slot: Slot, { content, ...owner }: Durable): KindRecord[] {
+  #snapshot(slot: Slot, { content, notes = noNotes, ...owner }: Durable): KindRecord[] {
     const payload = joinParts(content.parts())
-    return this.#records(slot, { type: 'snapshot', ...owner, start: content.state.startOffset, payload })
+    const records = this.#records(slot, { type: 'snapshot', ...owner, start: content.state.startOffset, payload })
+    return records.concat(this.#notes(slot, owner, notes))
+  }
+
+  #notes(slot: Slot, { ownerEpoch, round }: Pick<Entry, 'ownerEpoch' | 'round'>, notes: Partial<QueueNotes>) {
+    const records: KindRecord[] = []
+    for (const type of ['handover', 'lastError'] as const) {
+      const payload = notes[type] ?? null
+      if (payload !== null) append(records, this.#records(slot, { type, ownerEpoch, round, ...notStored, payload }))
+    }
+    return records
   }
 
   #records(slot: Slot, entry: Omit<Entry, 'starter'>): KindRecord[] {
@@ -422,23 +446,21 @@ function applyEntry(slot: Slot, { type, ownerEpoch, leaderEpoch, round, payload 
   if (type === 'owner') {
     const end = decodeCut(payload)
     if (end !== null) durable.content.cutBack(end)
-    slot.durable = { content: durable.content, ownerEpoch, leaderEpoch, round }
+    // The notes stay, because this owner may never receive the response to its claim.
+    slot.durable = { ...durable, ownerEpoch, leaderEpoch, round }
+    return true
+  }
+  if (type !== 'change') {
+    if (ownerEpoch !== durable.ownerEpoch || round !== durable.round) return false
+    // Copied, because the payload may be a view of a much larger read.
+    durable.notes = { ...noNotes, ...durable.notes, [type]: Buffer.from(payload) }
     return true
   }
   if (ownerEpoch !== durable.ownerEpoch || round <= durable.round) return false
   if (decoded(() => durable.content.apply(decodeChange(payload))) === null) return false
   durable.round = round
+  if (durable.notes?.handover != null) durable.notes = { ...durable.notes, handover: null }
   return true
-}
-
-/** Null if the bytes are corrupt or of an unknown version. */
-function decoded<T>(decode: () => T): T | null {
-  try {
-    return decode()
-  } catch (error) {
-    if (error instanceof TidelogError) return null
-    throw error
-  }
 }
 
 /** Avoids `push(...more)`, because a snapshot can have more pieces than a call can have arguments. */

@@ -2,6 +2,7 @@
 const core = 'src/queues/queue.ts'
 const stored = 'src/coordinator/groups/share/stored-queues.ts'
 const cameAgain = ['finished job came again', 'failed delivery forgotten', 'retry too early']
+const twoLocks = ['two locks on a record', 'two locks on a key']
 const vanished = ['job vanished', 'key out of order']
 
 function planted(name: string, scenario: string, kinds: readonly string[], ...edits: [string, string, string][]) {
@@ -18,6 +19,11 @@ export const queueMutants = [
     stored,
     "if (slot?.durable?.ownerEpoch !== ownerEpoch) return 'FENCED_STATE_EPOCH'",
     "if (slot?.durable?.ownerEpoch !== ownerEpoch) return 'NONE'",
+  ]),
+  planted('a former leader keeps its locks to itself', 'queues-planned', twoLocks, [
+    'src/broker/queues/queue-driver.ts',
+    'if (!this.#isHandingOver) return null',
+    'return null',
   ]),
   planted('a rewrite drops the pages of a queue', 'queues-faults', vanished, [
     'src/coordinator/groups/share/encoded-state.ts',

@@ -61,6 +61,8 @@ export interface Revival {
 export interface QueueRules {
   readonly isOrdered: boolean
   readonly deliveryLimit: number
+  /** True if leaders change only by plan, so that every lock with a receipt must outlast its owner. */
+  readonly keepsLocks?: boolean
 }
 
 export interface Violation {
@@ -101,7 +103,7 @@ export class QueueOracle {
     }
     for (const delivery of this.deliveries) yield* this.#checkOne(delivery)
     for (const [former, later] of pairsOf(this.deliveries, nameOf)) {
-      if (isHeld(former, later)) yield violation('two locks on a record', former, later)
+      if (this.#isHeld(former, later)) yield violation('two locks on a record', former, later)
       if (!this.#mayBeRevived(diedMs(later), former.askedMs, later.lockedMs)) yield* checkRepeat(former, later)
       const acceptedMs = later.end?.type === 'accept' ? later.end.confirmedMs : null
       if (acceptedMs === null || acceptedMs >= former.askedMs) continue
@@ -109,6 +111,12 @@ export class QueueOracle {
         yield violation('former owner delivers an accepted job', later, former)
     }
     if (this.#rules.isOrdered) yield* this.#checkKeys(log, diedMs)
+  }
+
+  /** Whether `former` still held its lock when `later` was delivered. After a fault, a new owner may void all locks. */
+  #isHeld(former: Delivery, later: Delivery): boolean {
+    const isInherited = this.#rules.keepsLocks === true && former.lockId !== null
+    return (isInherited || former.ownerEpoch === later.ownerEpoch) && later.lockedMs < former.heldUntilMs
   }
 
   *#checkOne(delivery: Delivery): Generator<Violation> {
@@ -121,7 +129,8 @@ export class QueueOracle {
   *#checkKeys(log: readonly Stored[], diedMs: (record: Stored) => number): Generator<Violation> {
     const keyed = this.deliveries.filter(({ job }) => job.key !== null)
     for (const [former, later] of pairsOf(keyed, keyOf))
-      if (former.offset !== later.offset && isHeld(former, later)) yield violation('two locks on a key', former, later)
+      if (former.offset !== later.offset && this.#isHeld(former, later))
+        yield violation('two locks on a key', former, later)
     // Checks key order only among records still in the log, because a deleted record may have freed its key without any
     // worker.
     const byRecord = Map.groupBy(keyed, nameOf)
@@ -179,11 +188,6 @@ function isAfter(later: Delivery, former: Delivery): boolean {
   if (later.ownerEpoch !== former.ownerEpoch) return later.ownerEpoch > former.ownerEpoch
   if (later.lockId !== null && former.lockId !== null) return later.lockId > former.lockId
   return later.askedMs > former.lockedMs
-}
-
-/** Whether `former` still held its lock when `later` was delivered. A new owner epoch voids all locks. */
-function isHeld(former: Delivery, later: Delivery): boolean {
-  return former.ownerEpoch === later.ownerEpoch && later.lockedMs < former.heldUntilMs
 }
 
 function* pairsOf(deliveries: readonly Delivery[], groupOf: (one: Delivery) => string) {

@@ -4,7 +4,7 @@ import { compactionSettings } from '../../../config/compaction-settings.ts'
 import { offsetsTopicName } from '../../../config/topic-names.ts'
 import { isUndecided } from '../../../engine/api/faults.ts'
 import { startLimitMs } from '../cluster.ts'
-import { anyFault } from '../faults.ts'
+import { anyFault, stop } from '../faults.ts'
 import { replaceDisks } from '../operator.ts'
 import { drawQueuePlan, jobsTopic, type QueueContext, type QueuePlan } from '../queues/context.ts'
 import { Jobs } from '../queues/jobs.ts'
@@ -46,6 +46,12 @@ export const queueScenarios: readonly NodesScenario[] = [
     name: 'queues-faults',
     title: 'workers and share consumers, while leaders and coordinators are killed, cut off and moved',
     run: tell({ faults: ordinary }),
+  },
+  {
+    ...wishes,
+    name: 'queues-planned',
+    title: 'leaders and coordinators move and restart gracefully, and no worker loses a lock',
+    run: tell({ faults: [moveLeader, moveLeader, restartLeader], plan: () => ({ keepsLocks: true, lockMs: 3000 }) }),
   },
   {
     ...wishes,
@@ -173,6 +179,13 @@ async function hitLeader(run: NodesRun, ground: QueueContext): Promise<void> {
   ground.favorite = partitionOf(run, topic)?.partition.leader ?? null
   await hit(run, ground.favorite)
   ground.favorite = null
+}
+
+async function restartLeader(run: NodesRun): Promise<void> {
+  const leader = partitionOf(run, jobsTopic)?.partition.leader ?? -1
+  if (run.machines.has(leader)) await stop(run, leader)
+  await run.until(() => run.engines.length === run.nodeIds.length, startLimitMs)
+  await run.pass(2000)
 }
 
 function hitCoordinator(run: NodesRun): Promise<void> {

@@ -1,0 +1,53 @@
+/** The rules for a consumer's requests to a queue: which records a take gets, and which acknowledgements are valid. */
+import { type DeliveryStateTable, deliveryCountMax } from './details.ts'
+import { none, type OffsetSet } from './offset-set.ts'
+import { takeLimit } from './retries.ts'
+import type { Acknowledgement, Acquired, Take, Taken } from './types.ts'
+
+interface Supply {
+  readonly ready: OffsetSet
+  readonly details: DeliveryStateTable
+  /** How many more records may be locked. */
+  readonly room: number
+  readonly deliveryLimit: number
+}
+
+export function choose(take: Take, { ready, details, room, deliveryLimit }: Supply): Omit<Taken, 'lockId'> {
+  const { batches, countMax, wholeBatches } = take
+  const acquired: Acquired[] = []
+  let count = 0
+  let limit = Math.min(room, wholeBatches ? none : countMax)
+  let at = 0
+  for (const batch of batches) {
+    if (count >= countMax) break
+    for (at = ready.next(Math.max(at, batch.from)); at < batch.to && count < limit; at = ready.next(at)) {
+      const run = details.runAt(at, ready.nextAbsent(at, Math.min(batch.to, at + limit - count)))
+      const allowed = takeLimit(run.deliveryCount, deliveryLimit, countMax)
+      // This record has failed often, so it may only be delivered with few others. Leave it to start a later, smaller
+      // `take`.
+      if (allowed !== none && count >= Math.max(allowed, 1)) return { acquired, count, alone: false }
+      limit = Math.min(limit, Math.max(allowed, 1))
+      const to = Math.min(run.to, at + limit - count)
+      const deliveryCount = Math.min(run.deliveryCount + 1, deliveryCountMax)
+      const last = acquired.at(-1)
+      if (last?.to === at && last.deliveryCount === deliveryCount) acquired[acquired.length - 1] = { ...last, to }
+      else acquired.push({ from: at, to, deliveryCount })
+      count += to - at
+      at = to
+      if (allowed === 0) return { acquired, count, alone: true }
+    }
+  }
+  return { acquired, count, alone: false }
+}
+
+const types: ReadonlySet<string> = new Set(['accept', 'release', 'reject', 'renew', 'gap', 'giveBack'])
+
+export function areValid(acknowledgements: readonly Acknowledgement[]): boolean {
+  let end = 0
+  for (const { from, to, type, delayMs = 0 } of acknowledgements) {
+    if (!Number.isInteger(from) || !Number.isInteger(to) || from < end || to <= from) return false
+    if (!types.has(type) || !Number.isFinite(delayMs) || delayMs < 0) return false
+    end = to
+  }
+  return true
+}
