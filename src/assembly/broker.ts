@@ -172,6 +172,7 @@ export function assembleBroker(given: BrokerOptions): Broker {
   const schedules = new ScheduleSubsystem({
     storage,
     clock,
+    compute: options.compute,
     configs,
     forwarder,
     rewriteBytesMin: options.bounds?.rewriteBytesMin,

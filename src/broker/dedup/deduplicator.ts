@@ -32,7 +32,7 @@ interface Plan {
   readonly sinceMs: number
   readonly partitions: number
   /** Chooses the partition of the records without a key. */
-  readonly turn: number
+  readonly keylessSlot: number
 }
 
 const deduplication: Feature = { level: jobs, name: 'Job ids' }
@@ -126,7 +126,7 @@ export class Deduplicator implements Deduplicating {
     })
     const writer: BatchWriter = {
       reservedBytes: markBytes,
-      partitionFor: key => (key === null ? plan.turn % plan.partitions : partitionOfKey(key, plan.partitions)),
+      partitionFor: key => (key === null ? plan.keylessSlot % plan.partitions : partitionOfKey(key, plan.partitions)),
       write: async (partition, batch, members) => {
         const { token, sinceMs } = plan
         const mark = { token, indexes: indexesText(members.map(at => indexes[at] as number)) }
@@ -167,8 +167,8 @@ export class Deduplicator implements Deduplicating {
 }
 
 function planOf({ client, sequence, sinceMs, partitions }: Once): Plan {
-  const turn = partitionOfKey(Buffer.from(client), 2 ** 31) + (sequence % 2 ** 31)
-  return { token: tokenOf(`${client} ${sequence}`), sinceMs, partitions, turn }
+  const keylessSlot = partitionOfKey(Buffer.from(client), 2 ** 31) + (sequence % 2 ** 31)
+  return { token: tokenOf(`${client} ${sequence}`), sinceMs, partitions, keylessSlot }
 }
 
 function problemIn(records: readonly AddedRecord[]): Refused | null {

@@ -23,9 +23,10 @@ import type { RecordPlace } from '../gateway/add-records.ts'
 import { leaderOf } from '../gateway/requests.ts'
 import { appendBatch, rulesOf } from '../records/append.ts'
 import { type Handler, handler } from '../request/handler.ts'
+import type { AddCache } from './add-cache.ts'
+import { AddCaches, type AddCachesDeps } from './add-caches.ts'
 import { idKeyBytes } from './id-table.ts'
 import { idKeyIn, indexesIn, indexesText, markedBatch } from './marks.ts'
-import { Memories, type MemoriesDeps } from './memories.ts'
 import {
   type AppendOnceRequest,
   appendOnceApi,
@@ -33,9 +34,8 @@ import {
   findAddedApi,
   type PlacesResponse,
 } from './messages.ts'
-import type { PartitionMemory } from './partition-memory.ts'
 
-export interface DeduplicatingLeaderDeps extends MemoriesDeps {
+export interface DeduplicatingLeaderDeps extends AddCachesDeps {
   /** Null on a standalone node. */
   readonly forwarder: RequestForwarder | null
   readonly onFault: (error: unknown) => void
@@ -76,7 +76,7 @@ const mustYield = refused('REBALANCE_IN_PROGRESS', 'Another partition is about t
 
 export class DeduplicatingLeader {
   readonly #deps: DeduplicatingLeaderDeps
-  readonly #memories: Memories
+  readonly #caches: AddCaches
   readonly #claims = new Map<string, Claim>()
   #pendingBytes = 0
   /** The ids of the appends in flight, which count towards the limit. */
@@ -84,7 +84,7 @@ export class DeduplicatingLeader {
 
   constructor(deps: DeduplicatingLeaderDeps) {
     this.#deps = deps
-    this.#memories = new Memories(deps)
+    this.#caches = new AddCaches(deps)
   }
 
   get handlers(): Handler[] {
@@ -113,7 +113,7 @@ export class DeduplicatingLeader {
   }
 
   close(): void {
-    this.#memories.close()
+    this.#caches.close()
   }
 
   async #bounded({ length }: Buffer, work: () => Promise<PlacesResponse>): Promise<PlacesResponse> {
@@ -151,10 +151,10 @@ export class DeduplicatingLeader {
   async #appendClaimed(attempt: Attempt, claim: Claim): Promise<PlacesResponse> {
     const { request, indexes, idKeys, places } = attempt
     const { topicId, partition, token } = request
-    const memory = this.#memories.of(topicId, partition)
-    if (memory === null) return notLeader
+    const cache = this.#caches.of(topicId, partition)
+    if (cache === null) return notLeader
     const offsets = new Map<number, number>()
-    for (const batch of await memory.batchesOf(token, this.#oldestMs(request))) {
+    for (const batch of await cache.batchesOf(token, this.#oldestMs(request))) {
       for (const [at, index] of indexesIn(batch.indexes, batch.count).entries()) offsets.set(index, batch.base + at)
     }
     for (const [at, index] of offsets.size === 0 ? [] : indexes.entries()) {
@@ -169,20 +169,20 @@ export class DeduplicatingLeader {
         for (const [i, at] of open.entries()) places[at] ??= placeIn(response, i)
       }
     }
-    const refusal = places.includes(null) ? await this.#appendMissing(attempt, memory) : null
+    const refusal = places.includes(null) ? await this.#appendMissing(attempt, cache) : null
     return refusal ?? responseOf(places)
   }
 
-  async #appendMissing({ request, indexes, idKeys, places }: Attempt, memory: PartitionMemory) {
+  async #appendMissing({ request, indexes, idKeys, places }: Attempt, cache: AddCache) {
     const { storage, clock } = this.#deps
     const { topicId, token } = request
-    const { partition } = memory
+    const { partition } = cache
     const topic = storage.topicById(topicId)
     // What the search found holds only while no other leader has written.
-    if (topic === undefined || !memory.isCurrent()) return notLeader
+    if (topic === undefined || !cache.isCurrent()) return notLeader
     const missing = [...places.keys()].filter(at => places[at] === null)
     const newIds = idKeys.length === 0 ? 0 : missing.filter(at => idKeys[at] !== null).length
-    if (newIds > 0 && !this.#memories.hasRoomFor(this.#pendingIds + newIds)) return this.#tooManyIds(topic)
+    if (newIds > 0 && !this.#caches.hasCapacityFor(this.#pendingIds + newIds)) return this.#tooManyIds(topic)
     const { maxTimestamp } = readBatchHeader(request.batch)
     const isWhole = missing.length === places.length
     const mark = { token, indexes: isWhole ? request.indexes : indexesText(missing.map(at => indexes[at] as number)) }
@@ -192,15 +192,15 @@ export class DeduplicatingLeader {
     this.#pendingIds += newIds
     const outcome = await appendBatch(topic, partition, ropeOf(batch), -1, rules)
     this.#pendingIds -= newIds
-    if (outcome.error !== 'NONE' || !memory.isCurrent()) this.#memories.doubt(partition, from)
+    if (outcome.error !== 'NONE' || !cache.isCurrent()) this.#caches.noteUnknownOutcome(partition, from)
     if (outcome.error !== 'NONE') return refused(outcome.error, outcome.message)
     const { baseOffset: base, logAppendTimeMs } = outcome
     const timestampMs = logAppendTimeMs < 0 ? maxTimestamp : logAppendTimeMs
-    memory.noteBatch(token, { base, count: missing.length, indexes: mark.indexes }, timestampMs)
+    cache.noteBatch(token, { base, count: missing.length, indexes: mark.indexes }, timestampMs)
     for (const [i, at] of missing.entries()) {
       places[at] = { partition: partition.index, offset: base + i }
       const key = idKeys[at]
-      if (key != null) memory.noteId(key, base + i, timestampMs)
+      if (key != null) cache.noteId(key, base + i, timestampMs)
     }
     return null
   }
@@ -230,8 +230,8 @@ export class DeduplicatingLeader {
 
   async #findHere(request: FindAddedRequest, own: Claim | null): Promise<PlacesResponse> {
     const { topicId, idKeys, asker } = request
-    const memories = request.partitions.map(index => this.#memories.of(topicId, index))
-    if (!memories.every(memory => memory !== null)) return notLeader
+    const caches = request.partitions.map(index => this.#caches.of(topicId, index))
+    if (!caches.every(cache => cache !== null)) return notLeader
     const keyAt = (i: number) => idKeys.toString('latin1', i * idKeyBytes, (i + 1) * idKeyBytes)
     const keys = Array.from({ length: idKeys.length / idKeyBytes }, (_, i) => keyAt(i))
     for (const key of keys) {
@@ -240,9 +240,9 @@ export class DeduplicatingLeader {
       if (rival.partition <= asker) return mustYield
       await rival.released
     }
-    for (const memory of memories) await memory.loadIds()
-    if (!memories.every(memory => memory.isCurrent())) return notLeader
-    return responseOf(keys.map(key => this.#memories.placeOf(key)))
+    for (const cache of caches) await cache.loadIds()
+    if (!caches.every(cache => cache.isCurrent())) return notLeader
+    return responseOf(keys.map(key => this.#caches.placeOf(key)))
   }
 
   /**
@@ -255,7 +255,7 @@ export class DeduplicatingLeader {
   }
 
   #tooManyIds({ name }: Topic): PlacesResponse {
-    const limit = `Node ${this.#deps.storage.nodeId} remembers at most ${this.#memories.idsMax} job ids (tidelog.ids.max)`
+    const limit = `Node ${this.#deps.storage.nodeId} remembers at most ${this.#caches.idsMax} job ids (tidelog.ids.max)`
     return refused(
       'POLICY_VIOLATION',
       `${limit}. Wait until some expire, raise that limit, or lower tidelog.id.window.ms of ${name}.`,

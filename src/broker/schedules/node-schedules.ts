@@ -8,6 +8,7 @@ import { schedulesTopicName } from '../../cluster/commands.ts'
 import type { ClusterNote } from '../../engine/api/cluster-findings.ts'
 import { isFatal, isUndecided } from '../../engine/api/faults.ts'
 import type { RequestForwarder } from '../../engine/api/forward.ts'
+import type { Compute } from '../../io/compute.ts'
 import type { Api } from '../../wire/api-keys.ts'
 import { kafkaErrorName } from '../../wire/kafka-errors.ts'
 import type { Body, Draft } from '../../wire/messages/schema.ts'
@@ -20,6 +21,7 @@ import { type ScheduleCaller, ScheduleService, type ScheduleServiceDeps } from '
 import { TickAppender } from './tick-appender.ts'
 
 export interface ScheduleSubsystemDeps extends Omit<ScheduleCoordinatorDeps, 'appendTick' | 'fail'> {
+  readonly compute: Compute
   /** Null on a standalone node. */
   readonly forwarder: RequestForwarder | null
   /** Called on an unexpected error, which indicates a bug. */
@@ -40,7 +42,7 @@ export class ScheduleSubsystem {
   constructor(deps: ScheduleSubsystemDeps) {
     const { storage, clock } = deps
     this.#deps = deps
-    this.appender = new TickAppender(storage, clock)
+    this.appender = new TickAppender(storage, clock, deps.compute)
     this.coordinator = new ScheduleCoordinator({
       ...deps,
       appendTick: request => this.#appendTick(request),

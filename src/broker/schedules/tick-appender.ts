@@ -4,19 +4,20 @@
  * expires, so this holds after an outage of any length. Usually the search covers the last few milliseconds.
  */
 import type { Offset } from '../../base/ids.ts'
-import { peekRope, type Rope, ropeOf, sliceRope } from '../../base/rope.ts'
+import { ropeOf } from '../../base/rope.ts'
 import { within } from '../../engine/api/deadline.ts'
 import { endOfFormerEpoch } from '../../engine/api/epoch-end.ts'
+import { canWait } from '../../engine/api/faults.ts'
 import type { PartitionStore, Storage, Topic } from '../../engine/api/storage.ts'
 import { type Clock, sleep } from '../../io/clock.ts'
+import type { Compute } from '../../io/compute.ts'
 import { apis } from '../../wire/api-keys.ts'
 import { buildBatch } from '../../wire/build-batch.ts'
 import type { KafkaErrorName } from '../../wire/kafka-errors.ts'
-import { ProtocolError } from '../../wire/protocol-error.ts'
-import { type BatchHeader, batchHeaderBytes, codecMask, readBatchHeader } from '../../wire/record-batch.ts'
-import { type KafkaRecord, readRecords } from '../../wire/records.ts'
+import { copiedBatches } from '../dedup/added-batches.ts'
 import { failure } from '../queues/api.ts'
 import { coded, ok } from '../queues/messages.ts'
+import type { IndexedRecordBatch } from '../queues/queue-batch.ts'
 import { appendBatch, rulesOf } from '../records/append.ts'
 import { scheduleHeader, tickHeader } from './api.ts'
 import type { TickRequest, TickResponse } from './messages.ts'
@@ -42,12 +43,14 @@ const timedOut = refusedTick('REQUEST_TIMED_OUT', 'The partition did not commit 
 export class TickAppender {
   readonly #storage: Storage
   readonly #clock: Clock
+  readonly #compute: Compute
   /** A batch can wait for its offset, and no search would find it meanwhile. So a tick has one attempt at a time. */
   readonly #attempts = new Map<string, Promise<TickResponse>>()
 
-  constructor(storage: Storage, clock: Clock) {
+  constructor(storage: Storage, clock: Clock, compute: Compute) {
     this.#storage = storage
     this.#clock = clock
+    this.#compute = compute
   }
 
   async append({ topicId, partition: index, tick }: TickRequest): Promise<TickResponse> {
@@ -58,7 +61,10 @@ export class TickAppender {
     if (tick === null) return { ...ok, added: null, searched: { fromOffset, leaderEpoch } }
     const key = `${topicId} ${index} ${tick.tickMs} ${tick.name}`
     const attempt =
-      this.#attempts.get(key) ?? this.#attempt(topic, partition, tick).finally(() => this.#attempts.delete(key))
+      this.#attempts.get(key) ??
+      this.#attempt(topic, partition, tick)
+        .catch(refusalOf)
+        .finally(() => this.#attempts.delete(key))
     this.#attempts.set(key, attempt)
     return (await within(this.#clock, appendMsMax, attempt)) ?? timedOut
   }
@@ -84,9 +90,16 @@ export class TickAppender {
     for (let bytes = 0; Math.max(at, partition.logStartOffset) < end; ) {
       if (bytes >= searchBytesMax) return { ...searching, searched: searched() }
       const from = Math.max(at, partition.logStartOffset) as Offset
-      const { error, records, release } = await partition.read({ from, bytesMax: readBytesMax, minOne: true })
-      const { found, next } = search(records, tick)
+      const { error, records, release } = await partition.read({
+        from,
+        bytesMax: readBytesMax,
+        minOne: true,
+        isLookup: true,
+      })
+      const batches = copiedBatches(records)
       release?.()
+      const found = await findJob(batches, tick, this.#compute)
+      const next = batches.at(-1)?.end ?? null
       if (!isSameLeader()) return notLeader
       if (found !== null) return { ...ok, added: found, searched: null }
       if (error !== 'NONE' || next === null) return { ...unreadable(from, error), searched: searched() }
@@ -112,35 +125,27 @@ function unreadable(offset: number, error: KafkaErrorName): TickResponse {
   return refusedTick('KAFKA_STORAGE_ERROR', `The job may be at offset ${offset}, which cannot be read: ${why}.`)
 }
 
+/** The worker that decompresses may be overloaded. */
+function refusalOf(error: unknown): TickResponse {
+  if (!canWait(error)) throw error
+  return refusedTick('KAFKA_STORAGE_ERROR', 'The leader could not read its recent records.')
+}
+
 function batchOf({ name, tickMs, job }: Tick, timestampMs: number): Buffer {
   const own = job.headers.map(({ key, value }) => [key, value] as const)
   const headers = [...own, [scheduleHeader, name] as const, [tickHeader, String(tickMs)] as const]
   return buildBatch([{ key: job.key, value: job.value, headers, timestampMs }])
 }
 
-/** Searches whole batches. `next` is the offset after them, or null if there are none. */
-function search(batches: Rope, { name, tickMs }: Tick): { found: TickResponse['added']; next: number | null } {
-  let next: number | null = null
-  for (let at = 0; at + batchHeaderBytes <= batches.length; ) {
-    const header = readBatchHeader(peekRope(batches, at, at + batchHeaderBytes))
-    const record = soleRecord(header, sliceRope(batches, at + batchHeaderBytes, at + header.bytes))
+/** A tick's batch has one record and no producer id, so other batches are not opened. The topic may have compressed it. */
+async function findJob(batches: readonly IndexedRecordBatch[], { name, tickMs }: Tick, compute: Compute) {
+  for (const batch of batches) {
+    if (batch.header.recordCount !== 1 || batch.header.producerId !== -1) continue
+    if (!batch.isAtHand) await batch.decompress(compute)
+    const record = batch.record(batch.first, true)
     const text = (key: string) => record?.headers.findLast(one => one.key === key)?.value?.toString()
     if (record !== null && text(tickHeader) === String(tickMs) && text(scheduleHeader) === name)
-      return { found: { offset: record.offset, timestampMs: record.timestampMs }, next }
-    at += header.bytes
-    next = header.baseOffset + header.lastOffsetDelta + 1
+      return { offset: record.offset, timestampMs: record.timestampMs }
   }
-  return { found: null, next }
-}
-
-/** A tick's batch has one record, no producer id and no compression. Other batches are not opened. */
-function soleRecord(header: BatchHeader, records: Rope): KafkaRecord | null {
-  if (header.recordCount !== 1 || header.producerId !== -1 || (header.attributes & codecMask) !== 0) return null
-  try {
-    return readRecords(header, records)[0] ?? null
-  } catch (error) {
-    // A producer can store a malformed batch, unless the topic validates records.
-    if (error instanceof ProtocolError) return null
-    throw error
-  }
+  return null
 }

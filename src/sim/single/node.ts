@@ -170,6 +170,7 @@ function textService(
     schedules: new ScheduleSubsystem({
       storage: engine,
       clock,
+      compute: inlineCompute,
       configs: defaults,
       forwarder: null,
       report: () => {},

@@ -15,6 +15,14 @@ export const scheduleMutants: readonly NodesMutant[] = [
     'false',
   ),
   planted(
+    'a leader does not find a tick that the topic has compressed',
+    'schedules-outage',
+    ['tick doubled'],
+    'tick-appender.ts',
+    'await batch.decompress(compute)',
+    'continue',
+  ),
+  planted(
     'a new coordinator forgets the claim of a tick',
     'schedules-faults',
     ['tick doubled'],

@@ -5,6 +5,7 @@
  */
 import type { Offset } from '../../../base/ids.ts'
 import type { Prng } from '../../../base/prng.ts'
+import { aheadMsMax } from '../../../broker/dedup/leader.ts'
 import type { AddedRecords, Basis, Once, RecordPlace } from '../../../broker/gateway/add-records.ts'
 import { kindOfRefusal } from '../../../broker/gateway/refusal-kinds.ts'
 import type { Feature } from '../cluster.ts'
@@ -87,7 +88,8 @@ export class Adders implements Feature {
         )
         if (added?.basis !== undefined) {
           basis = added.basis
-          skewMs = basis.nowMs - run.scheduler.wallMs
+          // A client's estimate of the broker's time may be ahead of every node's clock.
+          skewMs = basis.nowMs - run.scheduler.wallMs + prng.pick([0, 0, 0, aheadMsMax / 2])
         }
         if (added?.refusal?.error === 'STALE_MEMBER_EPOCH' || once.partitions === 0) break
         if (added?.refusal !== null) await run.sleep(100 * prng.float())

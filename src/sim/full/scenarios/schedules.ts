@@ -69,6 +69,7 @@ function tell(climax: Fault): NodesScenario['run'] {
     const { prng } = run
     const ticks = new Ticks(run, {
       'retention.ms': '-1',
+      'compression.type': prng.pick(['producer', 'gzip']),
       'tidelog.segment.records': String(prng.pick([10, 1_000_000])),
       'tidelog.segment.writer': prng.pick(['sticky', 'rotate']),
     })

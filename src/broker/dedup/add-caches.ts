@@ -1,4 +1,4 @@
-/** The memories of the partitions that this node leads, and the bounds on their sum. */
+/** The caches of the partitions that this node leads, and the bounds on their sum. */
 import type { TopicId } from '../../base/ids.ts'
 import { withinBudget } from '../../base/memory-budget.ts'
 import type { BrokerConfigs } from '../../config/configs.ts'
@@ -6,10 +6,10 @@ import type { PartitionStore, Storage } from '../../engine/api/storage.ts'
 import type { Clock, Timer } from '../../io/clock.ts'
 import type { Compute } from '../../io/compute.ts'
 import type { RecordPlace } from '../gateway/add-records.ts'
+import { AddCache, type AddCacheDeps } from './add-cache.ts'
 import { IdTable } from './id-table.ts'
-import { PartitionMemory, type PartitionMemoryDeps } from './partition-memory.ts'
 
-export interface MemoriesDeps {
+export interface AddCachesDeps {
   readonly storage: Storage
   readonly clock: Clock
   readonly compute: Compute
@@ -27,11 +27,11 @@ const shards = 256
 /** A node that takes over partitions loads their ids even beyond its limit, up to this multiple of it. */
 const takeoverFactor = 4
 
-export class Memories {
-  readonly #deps: MemoriesDeps
-  readonly #shared: PartitionMemoryDeps
-  readonly #byPartition = new Map<PartitionStore, PartitionMemory>()
-  readonly #byOwner = new Map<number, PartitionMemory>()
+export class AddCaches {
+  readonly #deps: AddCachesDeps
+  readonly #shared: AddCacheDeps
+  readonly #byPartition = new Map<PartitionStore, AddCache>()
+  readonly #byOwner = new Map<number, AddCache>()
   readonly #ids = new IdTable(this.#byOwner)
   #lastOwner = 0
   #youngBytes = 0
@@ -41,12 +41,12 @@ export class Memories {
   #timer: Timer | null = null
   #isClosed = false
 
-  constructor(deps: MemoriesDeps) {
+  constructor(deps: AddCachesDeps) {
     this.#deps = deps
     this.#shared = {
       ...deps,
       ids: this.#ids,
-      mayLoadId: () => this.#hasRoom(1, takeoverFactor * this.idsMax),
+      mayLoadId: () => this.#hasCapacity(1, takeoverFactor * this.idsMax),
       onNoted: bytes => {
         this.#youngBytes += bytes
         if (this.#youngBytes > (deps.requestBytesMax ?? withinBudget('gateway', generationBytesMax))) this.#age()
@@ -59,7 +59,7 @@ export class Memories {
   }
 
   /** Returns null unless this node leads the partition and knows its end. */
-  of(topicId: TopicId, index: number): PartitionMemory | null {
+  of(topicId: TopicId, index: number): AddCache | null {
     const { storage } = this.#deps
     const partition = storage.topicById(topicId)?.partitions[index]
     if (partition?.leader !== storage.nodeId || !partition.isReady || this.#isClosed) return null
@@ -67,36 +67,36 @@ export class Memories {
     const known = this.#byPartition.get(partition)
     if (known?.isCurrent() === true) return known
     if (known !== undefined) this.#drop(known)
-    const memory = new PartitionMemory(this.#shared, partition, ++this.#lastOwner)
-    this.#byPartition.set(partition, memory)
-    this.#byOwner.set(memory.owner, memory)
-    return memory
+    const cache = new AddCache(this.#shared, partition, ++this.#lastOwner)
+    this.#byPartition.set(partition, cache)
+    this.#byOwner.set(cache.owner, cache)
+    return cache
   }
 
-  /** Passes an append's unknown outcome to whichever memory the partition has by now. */
-  doubt(partition: PartitionStore, from: number): void {
-    this.#byPartition.get(partition)?.doubt(from)
+  /** Passes an append's unknown outcome to whichever cache the partition has by now. */
+  noteUnknownOutcome(partition: PartitionStore, from: number): void {
+    this.#byPartition.get(partition)?.noteUnknownOutcome(from)
   }
 
   placeOf(idKey: string): RecordPlace | null {
     const entry = this.#ids.get(idKey, this.#deps.clock.nowMs())
-    const memory = this.#byOwner.get(entry?.owner ?? 0)
-    return entry !== null && memory?.isCurrent() === true
-      ? { partition: memory.partition.index, offset: entry.offset }
+    const cache = this.#byOwner.get(entry?.owner ?? 0)
+    return entry !== null && cache?.isCurrent() === true
+      ? { partition: cache.partition.index, offset: entry.offset }
       : null
   }
 
-  hasRoomFor(ids: number): boolean {
-    return this.#hasRoom(ids, this.idsMax)
+  hasCapacityFor(ids: number): boolean {
+    return this.#hasCapacity(ids, this.idsMax)
   }
 
   close(): void {
     this.#isClosed = true
     this.#timer?.cancel()
-    for (const memory of this.#byOwner.values()) this.#drop(memory)
+    for (const cache of this.#byOwner.values()) this.#drop(cache)
   }
 
-  #hasRoom(ids: number, limit: number): boolean {
+  #hasCapacity(ids: number, limit: number): boolean {
     if (this.#ids.size + ids <= limit) return true
     const nowMs = this.#deps.clock.monotonicMs()
     if (nowMs - this.#sweptMs < tickMs) return false
@@ -116,7 +116,7 @@ export class Memories {
   }
 
   #sweep(count: number): void {
-    for (const memory of this.#byOwner.values()) if (!memory.isCurrent()) this.#drop(memory)
+    for (const cache of this.#byOwner.values()) if (!cache.isCurrent()) this.#drop(cache)
     for (let i = 0; i < count; i++) {
       this.#ids.sweep(this.#nextShard, this.#deps.clock.nowMs())
       this.#nextShard = (this.#nextShard + 1) % shards
@@ -124,14 +124,14 @@ export class Memories {
   }
 
   #age(): void {
-    for (const memory of this.#byOwner.values()) memory.age()
+    for (const cache of this.#byOwner.values()) cache.age()
     this.#oldBytes = this.#youngBytes
     this.#youngBytes = 0
   }
 
-  #drop(memory: PartitionMemory): void {
-    memory.retire()
-    this.#byPartition.delete(memory.partition)
-    this.#byOwner.delete(memory.owner)
+  #drop(cache: AddCache): void {
+    cache.retire()
+    this.#byPartition.delete(cache.partition)
+    this.#byOwner.delete(cache.owner)
   }
 }

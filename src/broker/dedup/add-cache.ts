@@ -10,12 +10,12 @@ import { addedBatches } from './added-batches.ts'
 import type { IdTable } from './id-table.ts'
 import { idKeyIn, markIn } from './marks.ts'
 
-export interface PartitionMemoryDeps {
+export interface AddCacheDeps {
   readonly storage: Storage
   readonly clock: Clock
   readonly compute: Compute
   readonly ids: IdTable
-  /** Whether the node has room for an id that is in the log already. */
+  /** Whether the node has capacity for an id that is in the log already. */
   readonly mayLoadId: () => boolean
   /** Called with the size of each batch's entry, so that the node can bound their sum. */
   readonly onNoted: (bytes: number) => void
@@ -35,12 +35,12 @@ class Generation {
 
 const entryBytes = 256
 
-export class PartitionMemory {
+export class AddCache {
   readonly partition: PartitionStore
   readonly owner: number
   readonly clock: Clock
   readonly compute: Compute
-  readonly #deps: PartitionMemoryDeps
+  readonly #deps: AddCacheDeps
   readonly #leaderEpoch: number
   readonly #windowMs: number | undefined
   #young = new Generation()
@@ -49,16 +49,16 @@ export class PartitionMemory {
   #readSinceMs = Number.POSITIVE_INFINITY
   #forgottenMs = Number.NEGATIVE_INFINITY
   /** Counts the appends with an unknown outcome. A search proves nothing about those that end after it began. */
-  #doubts = 0
-  /** The table has all ids if this equals `#doubts`. Otherwise it has those below `#idsReadTo`. */
-  #doubtsOfIds = -1
+  #unknownOutcomes = 0
+  /** The table has all ids if this equals `#unknownOutcomes`. Otherwise it has those below `#idsReadTo`. */
+  #unknownOutcomesOfIds = -1
   #idsReadTo = 0
   /** Searches run one at a time, because the first usually reads what the others need. */
   #searching: Promise<unknown> = Promise.resolve()
   #loading: Promise<unknown> = Promise.resolve()
   #isRetired = false
 
-  constructor(deps: PartitionMemoryDeps, partition: PartitionStore, owner: number) {
+  constructor(deps: AddCacheDeps, partition: PartitionStore, owner: number) {
     this.#deps = deps
     this.clock = deps.clock
     this.compute = deps.compute
@@ -95,7 +95,7 @@ export class PartitionMemory {
 
   /** Resolves when the node's table has this partition's ids, from all appends that ended before the call. */
   async loadIds(): Promise<void> {
-    if (this.#doubtsOfIds === this.#doubts) return
+    if (this.#unknownOutcomesOfIds === this.#unknownOutcomes) return
     const load = this.#loading.then(() => this.#loadIds())
     this.#loading = load.catch(() => {})
     await load
@@ -113,13 +113,13 @@ export class PartitionMemory {
   noteId(key: string, offset: number, timestampMs: number): void {
     const expiresMs = timestampMs + (this.#windowMs ?? 0)
     const nowMs = this.clock.nowMs()
-    // The entry of a retired memory would replace its successor's.
+    // The entry of a retired cache would replace its successor's.
     if (expiresMs > nowMs && !this.#isRetired) this.#deps.ids.set(key, { owner: this.owner, offset, expiresMs }, nowMs)
   }
 
-  /** Notes that the log may have a batch at or after `from` that this memory lacks. */
-  doubt(from: number): void {
-    this.#doubts++
+  /** Notes that the log may have a batch at or after `from` that this cache lacks. */
+  noteUnknownOutcome(from: number): void {
+    this.#unknownOutcomes++
     this.#readSinceMs = Number.POSITIVE_INFINITY
     this.#idsReadTo = Math.min(this.#idsReadTo, from)
   }
@@ -137,7 +137,7 @@ export class PartitionMemory {
   }
 
   async #search(token: string, sinceMs: number): Promise<readonly StoredBatch[]> {
-    const doubts = this.#doubts
+    const unknownOutcomes = this.#unknownOutcomes
     const found: StoredBatch[] = []
     for await (const batch of addedBatches(this, sinceMs)) {
       const mark = markIn(this.partition.topicId, batch.record(batch.first, true))
@@ -148,16 +148,16 @@ export class PartitionMemory {
       if (maxTimestamp > this.#forgottenMs && maxTimestamp < this.#readSinceMs)
         this.noteBatch(mark.token, stored, maxTimestamp)
     }
-    if (doubts === this.#doubts) this.#readSinceMs = Math.min(this.#readSinceMs, sinceMs)
+    if (unknownOutcomes === this.#unknownOutcomes) this.#readSinceMs = Math.min(this.#readSinceMs, sinceMs)
     return found
   }
 
   async #loadIds(): Promise<void> {
-    const doubts = this.#doubts
-    if (this.#doubtsOfIds === doubts) return
+    const unknownOutcomes = this.#unknownOutcomes
+    if (this.#unknownOutcomesOfIds === unknownOutcomes) return
     const { topicId, highWatermark } = this.partition
     const readTo = (offset: number) => {
-      if (doubts === this.#doubts) this.#idsReadTo = Math.max(this.#idsReadTo, offset)
+      if (unknownOutcomes === this.#unknownOutcomes) this.#idsReadTo = Math.max(this.#idsReadTo, offset)
     }
     for await (const batch of addedBatches(this, this.clock.nowMs() - (this.#windowMs ?? 0), this.#idsReadTo)) {
       // An id counts only in a batch that was added here. Compaction may have removed the record with the mark.
@@ -165,18 +165,18 @@ export class PartitionMemory {
       for (const offset of (isOurs ? batch.offsets() : null) ?? []) {
         const key = idKeyIn(topicId, batch.record(offset, true))
         if (key === null) continue
-        if (!this.#deps.mayLoadId()) throw noRoom()
+        if (!this.#deps.mayLoadId()) throw noCapacity()
         this.noteId(key, offset, batch.header.maxTimestamp)
       }
       readTo(batch.end)
     }
     readTo(highWatermark)
-    this.#doubtsOfIds = doubts
+    this.#unknownOutcomesOfIds = unknownOutcomes
   }
 }
 
-const noRoom = () =>
+const noCapacity = () =>
   new TidelogError(
     'OVERLOADED',
-    "The leader has no room for its partitions' job ids until some expire (tidelog.ids.max).",
+    "The leader has no capacity for its partitions' job ids until some expire (tidelog.ids.max).",
   )
