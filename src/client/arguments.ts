@@ -20,3 +20,10 @@ export function nameOf(what: string, name: unknown): string {
   if (typeof name === 'string' && name !== '' && name.isWellFormed()) return name
   throw usageError(`The name of a ${what} must be a string that is not empty.`)
 }
+
+const idBytesMax = 256
+
+export function jobId(id: unknown): string {
+  if (typeof id === 'string' && id !== '' && id.isWellFormed() && Buffer.byteLength(id) <= idBytesMax) return id
+  throw usageError(`The id of a job must be a string of 1 to ${idBytesMax} bytes.`)
+}

@@ -1,5 +1,6 @@
 /** Implements a queue's calls as requests to the HTTP API (docs/http.md). */
 import { type ErrorCode, TidelogError } from '../base/errors.ts'
+import { nodeClock } from '../platform/clock.ts'
 import { bodyBytesMax, type JsonBytes } from '../wire/json-bytes.ts'
 import { type HttpClient, type JsonRequest, type JsonResponse, type Problem, RequestTooLarge } from './http-client.ts'
 import {
@@ -7,9 +8,11 @@ import {
   type AcknowledgeResult,
   type Added,
   type AddOutcome,
+  type Basis,
   type Bytes,
   bufferOf,
   type Delivery,
+  type Once,
   type OutgoingRecord,
   type QueueInfo,
   type QueueName,
@@ -38,11 +41,14 @@ const errorCodes: Readonly<Record<string, ErrorCode>> = {
   TOO_MANY: 'OVERLOADED',
   NOT_READY: 'OVERLOADED',
   BUSY: 'OVERLOADED',
+  STALE_BASIS: 'OVERLOADED',
   UNAVAILABLE: 'OVERLOADED',
 }
 
 /** A stray 413 for a small request must not make the client send each item alone from then on. */
 const listBytesMin = 4_096
+
+const unnamedMs = 10_000
 
 export class HttpTransport implements Transport {
   readonly #client: HttpClient
@@ -50,6 +56,8 @@ export class HttpTransport implements Transport {
   readonly #timeoutMs: number
   /** The limit for a request with several items. It starts below nginx's default, and falls when a proxy refuses less. */
   #listBytesMax = 999_999
+  /** Until this monotonic time, requests have no name, because a node of an earlier release has refused one. */
+  #unnamedUntilMs = 0
 
   constructor(client: HttpClient, timeoutMs: number) {
     this.#client = client
@@ -60,23 +68,27 @@ export class HttpTransport implements Transport {
     bodyOf(await this.#post(groupPath(group, 'setup'), { topic, ...settings }))
   }
 
-  async add(topic: string, records: readonly OutgoingRecord[]): Promise<AddOutcome> {
-    const path = `api/v1/topics/${encodeURIComponent(topic)}/records`
-    const response = await this.#postList(path, { records: records.map(recordToJson) }, records.length)
-    if (response === null) return this.#addInHalves(topic, records)
-    const places = (response.body as { records?: readonly (Added | null)[] }).records
-    if (response.status === 200 && places?.length === records.length) return { places, error: null }
-    return { places: places?.length === records.length ? places : [], error: errorOf(response) }
+  async add(topic: string, records: readonly OutgoingRecord[], once: Once): Promise<AddOutcome> {
+    const isNamed = nodeClock.monotonicMs() >= this.#unnamedUntilMs
+    const sent = { records: records.map(record => recordToJson(record, isNamed)), once: isNamed ? once : undefined }
+    const response = await this.#postList(topicPath(topic, 'records'), sent, records.length)
+    if (response === null) return this.#addInHalves(topic, records, once)
+    const body = response.body as Partial<Problem> & { records?: readonly (Added | null)[]; basis?: Basis }
+    if (isNamed && unknownFieldIn(response) === 'once') {
+      this.#unnamedUntilMs = nodeClock.monotonicMs() + unnamedMs
+      return this.add(topic, records, once)
+    }
+    const places = body.records?.length === records.length ? body.records : []
+    const error = response.status === 200 && places.length > 0 ? null : errorOf(response)
+    return { places, error, basis: body.basis, isStale: body.code === 'STALE_BASIS' }
   }
 
-  async #addInHalves(topic: string, records: readonly OutgoingRecord[]): Promise<AddOutcome> {
-    const places: (Added | null)[] = []
-    for (const half of halvesOf(records)) {
-      const outcome = await this.add(topic, half).catch((error): AddOutcome => ({ places: [], error }))
-      places.push(...outcome.places)
-      if (outcome.error !== null) return { places, error: outcome.error }
-    }
-    return { places, error: null }
+  async #addInHalves(topic: string, records: readonly OutgoingRecord[], once: Once): Promise<AddOutcome> {
+    const [first, second] = halvesOf(records.map((record, at) => ({ ...record, index: record.index ?? at })))
+    const before = await this.add(topic, first, once)
+    if (before.error !== null) return before
+    const after = await this.add(topic, second, once).catch((error): AddOutcome => ({ places: [], error }))
+    return { ...after, places: [...before.places, ...after.places] }
   }
 
   async take({ topic, group }: QueueName, max: number, waitMs: number, signal: AbortSignal): Promise<Delivery[]> {
@@ -146,9 +158,10 @@ export class HttpTransport implements Transport {
   }
 }
 
+const topicPath = (topic: string, action: string) => `api/v1/topics/${encodeURIComponent(topic)}/${action}`
 const groupPath = (group: string, action: string) => `api/v1/groups/${encodeURIComponent(group)}/${action}`
 
-function halvesOf<T>(items: readonly T[]): (readonly T[])[] {
+function halvesOf<T>(items: readonly T[]): [T[], T[]] {
   return [items.slice(0, items.length >> 1), items.slice(items.length >> 1)]
 }
 
@@ -165,17 +178,26 @@ function bodyOf<T>(response: JsonResponse): T {
 
 function errorOf({ status, body }: JsonResponse): TidelogError {
   const { code = `status ${status}`, message = 'The response is not from tidelog.', hint } = body as Partial<Problem>
-  const advice = code === 'METHOD_NOT_ALLOWED' ? 'the node runs a release without queues' : hint
+  const isUnknown =
+    code === 'METHOD_NOT_ALLOWED' || code === 'UNKNOWN_PATH' || unknownFieldIn({ status, body }) !== null
+  const advice = isUnknown ? 'the node runs an earlier release, which lacks this feature' : hint
   const text = `${message.replace(/\.$/, '')}${advice === undefined ? '' : `; ${advice}`} (${code})`
   return new TidelogError(errorCodes[code] ?? (status > 500 ? 'OVERLOADED' : 'REFUSED'), text)
 }
 
-function recordToJson({ key, value, headers, delayMs }: OutgoingRecord) {
+/** The field of the request that the node does not know, if that is why it refused. */
+function unknownFieldIn({ status, body }: JsonResponse): string | null {
+  return status === 400 ? (/ has no field '(\w+)'/.exec((body as Problem).message)?.[1] ?? null) : null
+}
+
+function recordToJson({ key, value, headers, delayMs, id, index }: OutgoingRecord, isNamed: boolean) {
   return {
     key: key === null ? undefined : bytesToJson(key),
     value: bytesToJson(value),
     headers: headers.length === 0 ? undefined : headers.map(([name, bytes]) => [name, bytesToJson(bytes)]),
     delayMs: delayMs === 0 ? undefined : delayMs,
+    id,
+    index: isNamed ? index : undefined,
   }
 }
 

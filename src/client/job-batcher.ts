@@ -1,10 +1,14 @@
 /**
  * Sends the jobs that a program adds to a queue. One request is in flight at a time, and jobs that are added meanwhile
  * share the next request. That also keeps jobs in the order of the `add` calls, across retries.
+ *
+ * Each request has a name, by which the broker recognizes its retries. So a retry takes no new jobs, and no new request
+ * begins until all jobs of the last one are written or their calls have failed.
  */
+import { randomBytes } from 'node:crypto'
 import { nextIteration } from '../platform/real-time.ts'
 import { type QueueDeps, RetryBackoff } from './retries.ts'
-import { type Added, type AddOutcome, isRetriable, type OutgoingRecord } from './transport.ts'
+import { type Added, type AddOutcome, type Basis, isRetriable, type Once, type OutgoingRecord } from './transport.ts'
 
 /** One call of `add`. */
 interface Call {
@@ -23,7 +27,9 @@ interface Call {
   isDone: boolean
 }
 
+/** The records of one request. */
 interface Batch {
+  once: Once
   readonly records: OutgoingRecord[]
   /** For each record, the call that it belongs to and its index within that call. */
   readonly calls: Call[]
@@ -49,6 +55,13 @@ export class JobBatcher {
    * make progress.
    */
   #progressMs = Number.NEGATIVE_INFINITY
+  readonly #client = randomBytes(16).toString('base64url')
+  #sequence = 0
+  /** The broker's latest basis, and when it arrived by the monotonic clock. */
+  #basis: Basis & { readonly arrivedMs: number } = { nowMs: 0, partitions: 0, arrivedMs: 0 }
+  /** The request that may be written in part. */
+  #batch: Batch | null = null
+  #wasStale = false
 
   constructor(deps: QueueDeps) {
     this.#deps = deps
@@ -74,15 +87,20 @@ export class JobBatcher {
     do {
       // Yield, so that callers whose `add` has just resolved can add their next jobs to this batch.
       await nextIteration()
-      await this.#send(this.#nextBatch())
+      if (this.#batch === null || unwrittenOf(this.#batch).length === 0) this.#batch = this.#nextBatch()
+      await this.#send(this.#batch)
       this.#dropDone()
     } while (this.#first < this.#calls.length)
     this.#retries.stopwatch.stop()
+    this.#batch = null
     this.#sending = null
   }
 
   #nextBatch(): Batch {
-    const batch: Batch = { records: [], calls: [], indexes: [] }
+    const { nowMs, partitions, arrivedMs } = this.#basis
+    const sinceMs = Math.floor(nowMs + this.#deps.clock.monotonicMs() - arrivedMs)
+    const once = { client: this.#client, sequence: this.#sequence++, sinceMs, partitions, isRetry: false }
+    const batch: Batch = { once, records: [], calls: [], indexes: [] }
     let size = 0
     for (let at = this.#first; at < this.#calls.length; at++) {
       const call = this.#calls[at] as Call
@@ -101,15 +119,32 @@ export class JobBatcher {
     return batch
   }
 
-  async #send({ records, calls, indexes }: Batch): Promise<void> {
-    if (records.length === 0) return
-    const { transport, name } = this.#deps
-    const { places, error } = await transport
-      .add(name.topic, records)
-      .catch((error): AddOutcome => ({ places: [], error }))
+  async #send(batch: Batch): Promise<void> {
+    const { transport, name, clock } = this.#deps
+    const { once } = batch
+    const members = unwrittenOf(batch)
+    if (members.length === 0) return
+    const isWhole = members.length === batch.records.length
+    const records = isWhole
+      ? batch.records
+      : members.map(index => ({ ...(batch.records[index] as OutgoingRecord), index }))
+    const {
+      places,
+      error,
+      basis,
+      isStale = false,
+    } = await transport.add(name.topic, records, once).catch((error): AddOutcome => ({ places: [], error }))
     for (const [at, place] of places.entries()) {
-      if (place !== null) written(calls[at] as Call, indexes[at] as number, place)
+      const member = members[at] as number
+      if (place !== null) written(batch.calls[member] as Call, batch.indexes[member] as number, place)
     }
+    if (basis !== undefined) this.#basis = { ...basis, arrivedMs: clock.monotonicMs() }
+    // No broker has stored a record under a name that is stale or had no basis.
+    if (error === null || isStale || once.partitions === 0) this.#batch = null
+    else batch.once = { ...once, isRetry: true }
+    const isRoutine = isStale && !this.#wasStale
+    this.#wasStale = isStale
+    if (isRoutine) return
     if (error === null) {
       this.#progressMs = this.#retries.stopwatch.elapsedMs
       return this.#retries.succeeded()
@@ -119,7 +154,7 @@ export class JobBatcher {
       this.#timeOut()
       return this.#retries.backOff()
     }
-    const refused = new Set(calls.filter(call => !call.isDone))
+    const refused = new Set(members.map(member => batch.calls[member] as Call).filter(call => !call.isDone))
     for (const call of refused) {
       if (refused.size === 1) fail(call, error)
       else call.isAlone = true
@@ -142,6 +177,18 @@ export class JobBatcher {
   }
 }
 
+/** Returns the positions of the records that the batch's next attempt sends. */
+function unwrittenOf({ calls, indexes }: Batch): number[] {
+  const members: number[] = []
+  for (const [at, call] of calls.entries()) {
+    if (call.isDone || call.places[indexes[at] as number] !== undefined) continue
+    const last = calls[members.at(-1) ?? at] as Call
+    if (last.isAlone && last !== call) break
+    members.push(at)
+  }
+  return members
+}
+
 function written(call: Call, index: number, place: Added): void {
   call.places[index] = place
   while (call.places[call.next] !== undefined) call.next++
@@ -155,8 +202,8 @@ function fail(call: Call, error: unknown): void {
   call.reject(error)
 }
 
-function sizeOf({ key, value, headers }: OutgoingRecord): number {
-  let size = (key?.length ?? 0) + value.length
+function sizeOf({ key, value, headers, id }: OutgoingRecord): number {
+  let size = (key?.length ?? 0) + value.length + (id?.length ?? 0)
   for (const [name, bytes] of headers) size += name.length + (bytes?.length ?? 0) + 64
   return size
 }

@@ -7,6 +7,8 @@ import { type Acknowledgement, type Bytes, bufferOf, type Delivery, textOf } fro
 
 export interface Job<T> {
   readonly value: T
+  /** The id that the job was added with. */
+  readonly id: string | null
   /** The record's key, as UTF-8 text. */
   readonly key: string | null
   /** The record's headers, as UTF-8 text. If a header name occurs more than once, the last value is used. */
@@ -69,6 +71,10 @@ export class LockedJob<T> implements Job<T> {
     this.attempt = deliveryCount
     this.#lock = lock
     this.#locks = locks
+  }
+
+  get id(): string | null {
+    return this.headers['tidelog-id'] ?? null
   }
 
   get headers(): Job<T>['headers'] {

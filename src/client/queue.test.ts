@@ -11,6 +11,7 @@ import type {
   AcknowledgeResult,
   AddOutcome,
   Delivery,
+  Once,
   OutgoingRecord,
   Transport,
 } from './transport.ts'
@@ -40,6 +41,7 @@ async function scripted(options: QueueOptions<unknown> = {}) {
     blockedMs += ms
   }
   const adds: Asked<readonly OutgoingRecord[], AddOutcome>[] = []
+  const names: Once[] = []
   const takes: Asked<{ max: number; waitMs: number; signal: AbortSignal }, readonly Delivery[]>[] = []
   const acknowledgements: Asked<readonly Acknowledgement[], readonly AcknowledgeResult[]>[] = []
   const ask = <Request, Response>(list: Asked<Request, Response>[], request: Request) => {
@@ -50,7 +52,10 @@ async function scripted(options: QueueOptions<unknown> = {}) {
   const unused = () => Promise.reject(new Error('not asked in these tests'))
   const transport: Transport = {
     setUp: async () => {},
-    add: (_topic, records) => ask(adds, records),
+    add: (_topic, records, once) => {
+      names.push(once)
+      return ask(adds, records)
+    },
     take: (_queue, max, waitMs, signal) => ask(takes, { max, waitMs, signal }),
     acknowledge: (_queue, sent) => ask(acknowledgements, sent),
     info: () => new Promise(() => {}),
@@ -83,7 +88,7 @@ async function scripted(options: QueueOptions<unknown> = {}) {
     cleanups.push(() => Promise.all([worker.stop({ timeoutMs: 0 }), pass(1_000)]))
     return worker
   }
-  return { queue, work, adds, takes, acknowledgements, errors, clock, block, pass, next, confirm }
+  return { queue, work, adds, names, takes, acknowledgements, errors, clock, block, pass, next, confirm }
 }
 
 function delivery(offset: number, value = String(offset)): Delivery {
@@ -123,6 +128,36 @@ describe('add', () => {
     assert.deepEqual(valuesOf(second), ['2', '4'])
     second.resolve({ places: [place(2), place(3)], error: null })
     assert.deepEqual(await Promise.all([...early, late]), [place(0), [place(2), place(1)], place(3)])
+  })
+
+  it('keeps the name of a request and the index of each job through its retries', async () => {
+    const { queue, adds, names, next, pass } = await scripted()
+    const stale = (nowMs: number) => ({ places: [], error: down, isStale: true, basis: { nowMs, partitions: 3 } })
+    const early = queue.add([1, 2, 3].map(value => ({ value })))
+    ;(await next(adds)).resolve(stale(5_000))
+    const first = await next(adds)
+    const late = queue.add({ value: 4 })
+    first.resolve({ places: [place(0), null, null], error: down })
+    await pass(20)
+    const second = await next(adds)
+    assert.deepEqual(
+      second.request.map(({ value, index }) => [value, index]),
+      [
+        ['2', 1],
+        ['3', 2],
+      ],
+    )
+    second.resolve({ places: [place(1), place(2)], error: null })
+    ;(await next(adds)).resolve({ places: [place(3)], error: null })
+    assert.deepEqual([await early, await late], [[0, 1, 2].map(place), place(3)])
+    assert.deepEqual(
+      names.slice(1).map(({ sequence, sinceMs, partitions, isRetry }) => [sequence, sinceMs, partitions, isRetry]),
+      [
+        [1, 5_000, 3, false],
+        [1, 5_000, 3, true],
+        [2, 5_020, 3, false],
+      ],
+    )
   })
 
   it('fails only the call whose job the broker refuses', async () => {

@@ -3,7 +3,7 @@ import { isDate } from 'node:util/types'
 import { TidelogError } from '../base/errors.ts'
 import type { Clock } from '../io/clock.ts'
 import { nodeClock } from '../platform/clock.ts'
-import { checkOptions, nameOf, usageError, wholeNumber } from './arguments.ts'
+import { checkOptions, jobId, nameOf, usageError, wholeNumber } from './arguments.ts'
 import { type Codec, checkedBytes, codecOf, type ValueCodec } from './codec.ts'
 import { decodeValue, type Job, LockedJob } from './job.ts'
 import { JobBatcher } from './job-batcher.ts'
@@ -44,6 +44,11 @@ export interface NewJob<T> extends AddOptions {
 }
 
 export interface AddOptions {
+  /**
+   * At most 256 bytes. If the topic has got a job with this id within its window, this job is not stored, and `add`
+   * returns the place of that one.
+   */
+  readonly id?: string
   /** No worker gets the job before this time has passed. */
   readonly delayMs?: number
   /** In place of `delayMs`: no worker gets the job before this time. A time in the past means now. */
@@ -75,7 +80,8 @@ export interface Queue<T> extends AsyncDisposable {
   /**
    * Resolves when the job is durable. Jobs with the same key are stored in the order of the calls.
    *
-   * If a response is lost, the job is sent again and may then be in the queue twice. After `TIMED_OUT`, it may or may not be there.
+   * One call stores the job once, however often the client has to send it. After `TIMED_OUT`, it may or may not be
+   * there; with an `id`, it is safe to add it again.
    */
   add(job: NewJob<T>, options?: AddOptions): Promise<Added>
   /** Adds many jobs. This is not atomic: after an error, some of them may be in the queue. */
@@ -103,8 +109,8 @@ const settingNames = [
   'deadLetters',
 ]
 const optionNames = ['group', 'codec', 'timeoutMs', 'onError', ...settingNames]
-const jobNames = ['value', 'key', 'headers', 'delayMs', 'at']
-const addNames = ['delayMs', 'at']
+const jobNames = ['value', 'key', 'headers', 'id', 'delayMs', 'at']
+const addNames = ['id', 'delayMs', 'at']
 
 export interface QueueHost {
   readonly transport: (timeoutMs: number) => Transport
@@ -169,6 +175,7 @@ class OpenedQueue<T> implements Queue<T> {
   async add(jobs: NewJob<T> | readonly NewJob<T>[], options: AddOptions = {}): Promise<Added | Added[]> {
     if (this.#isClosed) throw closed()
     checkOptions(options, addNames, 'add()')
+    if (Array.isArray(jobs) && options.id !== undefined) throw usageError('Give each job of a list its own id.')
     if (Array.isArray(jobs)) return this.#adds.add(jobs.map(job => this.#recordOf(job, options)))
     return (await this.#adds.add([this.#recordOf(jobs as NewJob<T>, options)]))[0] as Added
   }
@@ -233,7 +240,7 @@ class OpenedQueue<T> implements Queue<T> {
       throw usageError("A job is an object with a value, as in add({ value: 'hello' }).")
     }
     checkOptions(job, jobNames, 'A job')
-    const { key = null, value } = job
+    const { key = null, value, id = options.id } = job
     const headers = withTraceHeaders(job.headers)
     const headerOf = ([name, bytes]: [string, Bytes | null]) =>
       [name.toWellFormed(), bytes === null ? null : checkedBytes(bytes, `The header ${name}`)] as const
@@ -241,6 +248,7 @@ class OpenedQueue<T> implements Queue<T> {
       key: key === null ? null : checkedBytes(key, 'The key of a job'),
       value: this.#codec.encode(value),
       headers: headers === undefined ? [] : Object.entries(headers).map(headerOf),
+      id: id === undefined ? undefined : jobId(id),
       delayMs: this.#delayOf(job.delayMs === undefined && job.at === undefined ? options : job),
     }
   }

@@ -14,7 +14,7 @@ export interface Transport {
    * Appends records. Returns an error in the outcome instead of rejecting, because some of the records may have been
    * written.
    */
-  add(topic: string, records: readonly OutgoingRecord[]): Promise<AddOutcome>
+  add(topic: string, records: readonly OutgoingRecord[], once: Once): Promise<AddOutcome>
   /**
    * Fetches and locks up to `max` records. Aborting `signal` ends the wait, but records that are already locked are
    * still returned.
@@ -59,6 +59,26 @@ export interface OutgoingRecord {
   readonly headers: readonly (readonly [name: string, value: Bytes | null])[]
   /** 0 for no delay. */
   readonly delayMs: number
+  readonly id?: string | undefined
+  /** The record's position in the first attempt of its request, if this attempt leaves records out. */
+  readonly index?: number | undefined
+}
+
+/** Names a request, so that the broker stores its records once however often it comes (docs/http.md). */
+export interface Once {
+  readonly client: string
+  readonly sequence: number
+  /** The broker's time at the first attempt. */
+  readonly sinceMs: number
+  /** 0 if the client has no `Basis` yet. */
+  readonly partitions: number
+  readonly isRetry: boolean
+}
+
+/** What a client must know of the broker to name a request. */
+export interface Basis {
+  readonly nowMs: number
+  readonly partitions: number
 }
 
 /** Where a job is stored. */
@@ -74,6 +94,9 @@ export interface AddOutcome {
    */
   readonly places: readonly (Added | null)[]
   readonly error: TidelogError | null
+  readonly basis?: Basis | undefined
+  /** The request's basis was outdated. Records without a place are not written, and need a new request. */
+  readonly isStale?: boolean
 }
 
 export interface Delivery extends Added {

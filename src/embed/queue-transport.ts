@@ -1,5 +1,6 @@
 /** A queue transport that calls a broker in this process directly. */
 import { type ErrorCode, TidelogError } from '../base/errors.ts'
+import { addHeader } from '../broker/dedup/marks.ts'
 import type { AddedRecord } from '../broker/gateway/add-records.ts'
 import type { Gateway } from '../broker/gateway/gateway.ts'
 import type { Done, Refused } from '../broker/gateway/outcomes.ts'
@@ -31,9 +32,12 @@ export function embeddedTransport(withGateway: WithGateway): Transport {
     async setUp({ topic, group }, settings) {
       await ask(gateway => gateway.setUpQueue(group, topic, settings))
     },
-    async add(topic, records) {
-      const { places, refusal } = await withGateway(gateway => gateway.addRecords(topic, records.map(recordOf)))
-      return { places, error: refusal === null ? null : errorOf(refusal) }
+    async add(topic, records, once) {
+      const { places, refusal, basis } = await withGateway(gateway =>
+        gateway.addRecords(topic, records.map(recordOf), once),
+      )
+      if (refusal?.error !== 'STALE_MEMBER_EPOCH') return { places, basis, error: refusal && errorOf(refusal) }
+      return { places, basis, error: new TidelogError('OVERLOADED', refusal.message), isStale: true }
     },
     async take({ topic, group }, recordsMax, waitMs, signal) {
       const taken = await ask(({ queues }) => queues.take({ groupId: group, topic, recordsMax, waitMs, signal }))
@@ -57,17 +61,21 @@ function errorOf({ error, message }: Refused): TidelogError {
   return new TidelogError(codes[kindOfRefusal(error)], `${message} (${error})`)
 }
 
-function recordOf({ key, value, headers, delayMs }: OutgoingRecord): AddedRecord {
+function recordOf({ key, value, headers, delayMs, id, index }: OutgoingRecord): AddedRecord {
   return {
     key: key === null ? null : bufferOf(key),
     value: bufferOf(value),
     headers: headers.map(([name, bytes]) => [name, bytes === null ? null : bufferOf(bytes)]),
     delayMs: delayMs === 0 ? undefined : delayMs,
+    id,
+    index,
   }
 }
 
 function deliveryOf(record: TakenRecord): Delivery {
   const { receipt, partition, offset, deliveryCount, lockMs, timestampMs, key, value, isSuspect } = record
-  const headers = record.headers.map(header => [header.key, header.value] as const)
+  const headers = record.headers
+    .filter(({ key }) => key !== addHeader)
+    .map(header => [header.key, header.value] as const)
   return { receipt, partition, offset, deliveryCount, lockMs, timestampMs, key, value, headers, isSuspect }
 }

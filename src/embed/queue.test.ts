@@ -52,6 +52,20 @@ for (const way of ['in the program', 'over HTTP']) {
       assert.deepEqual([ready, locked, blocked, dead], [0, 0, 0, 0])
     })
 
+    it('stores one job for an id, whatever its key', async () => {
+      await using queue = await open<string>('ids', { partitions: 3 })
+      const place = await queue.add({ key: 'a', value: 'first' }, { id: 'order-17' })
+      assert.deepEqual(await queue.add(['b', 'c'].map(key => ({ key, value: 'again', id: 'order-17' }))), [
+        place,
+        place,
+      ])
+      for (const id of ['', 'ü'.repeat(129), 17])
+        await assert.rejects(queue.add({ value: 'x', id } as never), /1 to 256 bytes/)
+      await assert.rejects(queue.add([{ value: 'x' }], { id: 'all' }), { code: 'USAGE' })
+      const job = await one(queue)
+      assert.deepEqual([job.id, job.value, (await queue.info()).ready], ['order-17', 'first', 0])
+    })
+
     it('keeps text and bytes as they are', async () => {
       await using queue = await open('bytes', { codec: 'bytes', group: 'a/b ü' })
       const [binary, text] = [Buffer.from([0xff, 0, 0xc3]), '\ufeff"\\\n🌊']

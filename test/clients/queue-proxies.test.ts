@@ -125,8 +125,14 @@ interface Asked {
   readonly connection: number
 }
 
-/** Passes requests on to the broker, unless `intercept` returns a status and a body for them. */
-async function startGateway(intercept: (asked: Asked) => readonly [number, unknown] | null | Promise<never>) {
+/**
+ * Passes requests on to the broker, unless `intercept` returns a status and a body for them. `isLost` replaces the
+ * broker's response with a 502.
+ */
+async function startGateway(
+  intercept: (asked: Asked) => readonly [number, unknown] | null | Promise<never>,
+  isLost = () => false,
+) {
   const sockets: unknown[] = []
   const server = createServer(async (request, response) => {
     const body = (await json(request)) as Asked['body']
@@ -136,6 +142,7 @@ async function startGateway(intercept: (asked: Asked) => readonly [number, unkno
       const options = { method: 'POST', headers: { 'content-type': 'application/json' }, body: JSON.stringify(body) }
       const passed = await fetch(`http://${address}${request.url}`, options)
       reply = [passed.status, await passed.json()]
+      if (isLost()) reply = [502, 'Bad Gateway']
     }
     response.writeHead(reply[0], { 'content-type': 'application/json' }).end(JSON.stringify(reply[1]))
   })
@@ -159,6 +166,18 @@ describe('a queue behind a gateway', () => {
     await using gateway = await startGateway(() => replies.shift() ?? null)
     const queue = await gateway.queue('gateway')
     await assert.rejects(queue.info(), { code: 'REFUSED', message: /status 403/ })
+  })
+
+  it('stores each job once although responses are lost and requests are split', async () => {
+    let responses = 0
+    await using gateway = await startGateway(
+      ({ body }) => (JSON.stringify(body).length > 300_000 ? [413, 'Too large'] : null),
+      () => ++responses % 3 === 0,
+    )
+    const queue = await gateway.queue('lossy', { partitions: 3, codec: 'string' })
+    const places = await queue.add(bulk.map((job, index) => (index % 2 === 0 ? job : { ...job, key: `k${index}` })))
+    const distinct = new Set(places.map(({ partition, offset }) => `${partition} ${offset}`))
+    assert.deepEqual([distinct.size, (await queue.info()).ready], [bulk.length, bulk.length])
   })
 
   it('leaves all connections to a node that is not ready or hangs, as a Service needs', async () => {
@@ -200,8 +219,18 @@ describe('a broker of release 001570d', () => {
       if (field !== undefined) return problem(400, 'BAD_REQUEST', `acknowledgements[0] has no field '${field}'`)
       if (one.type === 'giveBack') return problem(400, 'BAD_REQUEST', 'acknowledgements[0].type must be one of …')
     }
-    return null
+    if (action !== 'records') return null
+    if ('once' in body) return problem(400, 'BAD_REQUEST', "the body has no field 'once'; it has records")
+    const field = ['id', 'index'].find(name => (body['records'] as object[]).some(record => name in record))
+    return field === undefined ? null : problem(400, 'BAD_REQUEST', `records[0] has no field '${field}'`)
   }
+
+  it('gets jobs as before, and the client says what it lacks', async () => {
+    await using gateway = await startGateway(asOld)
+    const queue = await gateway.queue('old-adds', { codec: 'string' })
+    assert.equal((await queue.add(bulk)).at(-1)?.offset, bulk.length - 1)
+    await assert.rejects(queue.add({ value: 'x', id: 'a' }), { code: 'REFUSED', message: /'id'.*earlier release/ })
+  })
 
   it('gets a release for each job that an aborted worker did not start', async () => {
     await using gateway = await startGateway(asOld)
