@@ -8,9 +8,9 @@ import './embed/check-node.ts'
 
 export { type ErrorCode, TidelogError } from './base/errors.ts'
 export type { Codec } from './client/codec.ts'
-export type { Job, RawRecord } from './client/job.ts'
-export type { AddOptions, NewJob, Queue, QueueOptions, TakeOptions } from './client/queue.ts'
-export type { Added, QueueInfo, RetriedJobs } from './client/transport.ts'
+export type { Job, RawRecord, ReleaseOptions } from './client/job.ts'
+export type { AddOptions, JobContent, NewJob, Queue, QueueOptions, TakeOptions } from './client/queue.ts'
+export type { Added, JobError, QueueInfo, RetriedJobs, Schedule, Scheduled, Timing } from './client/transport.ts'
 export type { ErrorListener, Handler, Worker, WorkOptions } from './client/worker.ts'
 export {
   type Appended,

@@ -17,7 +17,11 @@ import {
   type QueueInfo,
   type QueueName,
   type QueueSettings,
+  type RecordContent,
   type RetriedJobs,
+  type Schedule,
+  type Scheduled,
+  type Timing,
   type Transport,
 } from './transport.ts'
 
@@ -49,6 +53,9 @@ const errorCodes: Readonly<Record<string, ErrorCode>> = {
 const listBytesMin = 4_096
 
 const unnamedMs = 10_000
+
+/** The fields that a node of release 001570d leaves out. */
+const olderInfo: Partial<QueueInfo> = { lastError: null }
 
 export class HttpTransport implements Transport {
   readonly #client: HttpClient
@@ -121,12 +128,29 @@ export class HttpTransport implements Transport {
     return this.acknowledge(queue, older)
   }
 
+  async giveBack({ topic, group }: QueueName, receipts: readonly string[]): Promise<void> {
+    const acknowledgements = receipts.map(receipt => ({ receipt, type: 'giveBack' }))
+    bodyOf(await this.#post(groupPath(group, 'acknowledge'), { topic, acknowledgements }))
+  }
+
   async info({ topic, group }: QueueName): Promise<QueueInfo> {
-    return bodyOf(await this.#post(groupPath(group, 'info'), { topic }))
+    return { ...olderInfo, ...bodyOf<QueueInfo>(await this.#post(groupPath(group, 'info'), { topic })) }
   }
 
   async retryDead({ group }: QueueName): Promise<RetriedJobs> {
     return bodyOf(await this.#post(groupPath(group, 'retry'), {}))
+  }
+
+  async schedule(topic: string, name: string, timing: Timing, job: RecordContent): Promise<Scheduled> {
+    return bodyOf(await this.#post(topicPath(topic, 'schedule'), { name, ...timing, job: contentToJson(job) }))
+  }
+
+  async schedules(topic: string): Promise<Schedule[]> {
+    return bodyOf<{ schedules: Schedule[] }>(await this.#post(topicPath(topic, 'schedules'), {})).schedules
+  }
+
+  async unschedule(topic: string, name: string): Promise<boolean> {
+    return bodyOf<{ removed: boolean }>(await this.#post(topicPath(topic, 'unschedule'), { name })).removed
   }
 
   #post(path: string, value: object, more?: Partial<JsonRequest>): Promise<JsonResponse> {
@@ -167,8 +191,9 @@ function halvesOf<T>(items: readonly T[]): [T[], T[]] {
 
 /** The nearest acknowledgement that release 001570d knows. */
 function inOlderForm(acknowledgement: Acknowledgement): Acknowledgement {
-  const { receipt, type } = acknowledgement
-  return type === 'giveBack' ? { receipt, type: 'release', delayMs: 0 } : acknowledgement
+  const { error, ...known } = acknowledgement
+  if (known.type === 'giveBack') return { ...known, type: 'release', delayMs: 0 }
+  return error === undefined ? acknowledgement : known
 }
 
 function bodyOf<T>(response: JsonResponse): T {
@@ -190,15 +215,18 @@ function unknownFieldIn({ status, body }: JsonResponse): string | null {
   return status === 400 ? (/ has no field '(\w+)'/.exec((body as Problem).message)?.[1] ?? null) : null
 }
 
-function recordToJson({ key, value, headers, delayMs, id, index }: OutgoingRecord, isNamed: boolean) {
+function contentToJson({ key, value, headers }: RecordContent) {
   return {
     key: key === null ? undefined : bytesToJson(key),
     value: bytesToJson(value),
     headers: headers.length === 0 ? undefined : headers.map(([name, bytes]) => [name, bytesToJson(bytes)]),
-    delayMs: delayMs === 0 ? undefined : delayMs,
-    id,
-    index: isNamed ? index : undefined,
   }
+}
+
+function recordToJson(record: OutgoingRecord, isNamed: boolean) {
+  const { key, value, headers } = contentToJson(record)
+  const { delayMs, id, index } = record
+  return { key, value, headers, delayMs: delayMs === 0 ? undefined : delayMs, id, index: isNamed ? index : undefined }
 }
 
 function bytesToJson(bytes: Bytes | null): JsonBytes {

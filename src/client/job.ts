@@ -2,6 +2,7 @@
 import { asError, TidelogError } from '../base/errors.ts'
 import { checkOptions, usageError, wholeNumber } from './arguments.ts'
 import type { ValueCodec } from './codec.ts'
+import { errorText } from './error-text.ts'
 import type { JobLock, JobLockTracker } from './locks.ts'
 import { type Acknowledgement, type Bytes, bufferOf, type Delivery, textOf } from './transport.ts'
 
@@ -33,12 +34,26 @@ export interface Job<T> {
    * and may throw `LOCK_LOST`.
    */
   accept(): Promise<void>
-  /** Counts a failed attempt. The job is delivered again after `delayMs`, or else after the queue's backoff. */
-  release(options?: { readonly delayMs?: number }): Promise<void>
-  /** Marks the job as dead, without further attempts. */
-  reject(): Promise<void>
+  /**
+   * Counts a failed attempt. The job is delivered again after `delayMs`, or else after the queue's backoff. If the
+   * topic cannot keep the job for that long, this throws `REFUSED` and the job stays locked.
+   */
+  release(options?: ReleaseOptions): Promise<void>
+  /** Marks the job as dead, without further attempts. `error` says why, on the dead letter and in `info()`. */
+  reject(error?: unknown): Promise<void>
   /** Restarts the lock's timeout. A worker does this automatically. */
   renew(): Promise<void>
+}
+
+export interface ReleaseOptions {
+  readonly delayMs?: number
+  /** Why the attempt failed. A worker gives what its handler has thrown. */
+  readonly error?: unknown
+}
+
+/** A handler may throw any value, even undefined. */
+export interface Failure {
+  readonly error: unknown
 }
 
 export interface RawRecord {
@@ -58,6 +73,8 @@ export class LockedJob<T> implements Job<T> {
   readonly #lock: JobLock
   readonly #locks: JobLockTracker
   #outcome: { readonly type: Acknowledgement['type']; readonly confirmed: Promise<void> } | null = null
+  /** The broker's refusal of a release with a delay. */
+  #refusal: TidelogError | null = null
   #isAbandoned = false
 
   constructor(topic: string, value: T, lock: JobLock, locks: JobLockTracker) {
@@ -92,17 +109,17 @@ export class LockedJob<T> implements Job<T> {
   }
 
   accept(): Promise<void> {
-    return this.#finish('accept')
+    return this.#choose('accept', null)
   }
 
-  release(options: { readonly delayMs?: number } = {}): Promise<void> {
-    checkOptions(options, ['delayMs'], 'release()')
-    const { delayMs } = options
-    return this.#finish('release', delayMs === undefined ? undefined : wholeNumber('delayMs', delayMs, 0))
+  release(options: ReleaseOptions = {}): Promise<void> {
+    checkOptions(options, ['delayMs', 'error'], 'release()')
+    const delayMs = options.delayMs === undefined ? undefined : wholeNumber('delayMs', options.delayMs, 0)
+    return this.#choose('release', failureOf(options.error), delayMs)
   }
 
-  reject(): Promise<void> {
-    return this.#finish('reject')
+  reject(error?: unknown): Promise<void> {
+    return this.#choose('reject', failureOf(error))
   }
 
   renew(): Promise<void> {
@@ -111,25 +128,30 @@ export class LockedJob<T> implements Job<T> {
 
   /**
    * Called by the worker when the handler has ended. If the handler already accepted, released or rejected the job,
-   * that outcome stands.
+   * that outcome stands. A job whose delay was refused is not done, so it is released without the delay.
    */
-  settle(type: 'accept' | 'release'): Promise<void> {
-    return this.#outcome?.confirmed ?? this.#finish(type)
+  settle(failure: Failure | null, delayMs?: number): Promise<void> {
+    if (this.#outcome !== null) {
+      return this.#outcome.confirmed.catch(error =>
+        error === this.#refusal ? this.settle(failure, delayMs) : Promise.reject(error),
+      )
+    }
+    const refusal = this.#refusal
+    if (refusal === null) return this.#finish(failure === null ? 'accept' : 'release', failure, delayMs)
+    return this.#finish('release', failure ?? { error: refusal }).then(() => Promise.reject(refusal))
   }
 
   /** Called by the worker when it stops waiting for the handler. The handler can then no longer acknowledge the job. */
   abandon(delayMs?: number): Promise<void> {
-    if (this.#outcome !== null) return this.#outcome.confirmed
-    const released = this.#finish('release', delayMs)
-    this.#isAbandoned = true
-    return released
+    this.#isAbandoned = this.#outcome === null
+    return this.settle({ error: this.signal.reason }, delayMs)
   }
 
   abort(reason: unknown): void {
     this.#lock.abort(reason)
   }
 
-  #finish(type: Acknowledgement['type'], delayMs?: number): Promise<void> {
+  #choose(type: Acknowledgement['type'], failure: Failure | null, delayMs?: number): Promise<void> {
     if (this.#isAbandoned) {
       const tooLate = Promise.reject(new TidelogError('LOCK_LOST', 'The worker has released the job already.'))
       tooLate.catch(nothing)
@@ -137,14 +159,30 @@ export class LockedJob<T> implements Job<T> {
     }
     if (this.#outcome?.type === type) return this.#outcome.confirmed
     if (this.#outcome !== null) throw usageError(`${type}() was called after ${this.#outcome.type}() of the same job.`)
-    const { receipt } = this.#lock.delivery
-    const acknowledgement = delayMs === undefined ? { receipt, type } : { receipt, type, delayMs }
-    const confirmed = this.#locks.finish(this.#lock, acknowledgement).then(nothing)
+    return this.#finish(type, failure, delayMs)
+  }
+
+  #finish(type: Acknowledgement['type'], failure: Failure | null, delayMs?: number): Promise<void> {
+    let acknowledgement: Acknowledgement = { receipt: this.#lock.delivery.receipt, type }
+    if (delayMs !== undefined) acknowledgement = { ...acknowledgement, delayMs }
+    if (failure !== null) acknowledgement = { ...acknowledgement, error: errorText(failure.error) }
+    const onError = (delayMs ?? 0) > 0 ? (error: unknown) => this.#delayFailed(error) : null
+    const confirmed = this.#locks.finish(this.#lock, acknowledgement).then(nothing, onError)
     // Avoid an unhandled rejection if the handler does not await this promise. The worker awaits it and reports a
     // failure.
     if (this.#lock.isRenewed) confirmed.catch(nothing)
     this.#outcome = { type, confirmed }
     return confirmed
+  }
+
+  /** After a refusal the job is still locked, so the program may choose another outcome. */
+  #delayFailed(error: unknown): never {
+    if (error instanceof TidelogError && error.code === 'REFUSED') {
+      this.#refusal = error
+      this.#outcome = null
+      this.#locks.holdAgain(this.#lock)
+    }
+    throw error
   }
 }
 
@@ -159,6 +197,7 @@ export function decodeValue<T>(codec: ValueCodec<T>, topic: string, { value, par
   }
 }
 
+const failureOf = (error: unknown) => (error === undefined ? null : { error })
 const rawOf = (bytes: Bytes | null) => (bytes === null ? null : bufferOf(bytes))
 
 function nothing(): void {}

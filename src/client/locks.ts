@@ -1,6 +1,7 @@
 /** The job locks that a queue client holds. One timer renews them and detects those that have expired. */
 import { TidelogError } from '../base/errors.ts'
 import type { Timer } from '../io/clock.ts'
+import { keepAlive } from '../platform/real-time.ts'
 import { AcknowledgementBatcher } from './acknowledgements.ts'
 import type { QueueDeps } from './retries.ts'
 import type { Acknowledgement, Delivery } from './transport.ts'
@@ -56,6 +57,10 @@ const renewAfter = 1 / 3
 /** The same before a handler that may block the event loop, and so may need nearly all of the lock. */
 const renewEarlyAfter = 1 / 10
 
+/** How long closing waits for the broker to take jobs back, and how many jobs share a request. */
+const giveBackMsMax = 1_000
+const giveBackMax = 500
+
 export class JobLockTracker {
   readonly #deps: QueueDeps
   readonly #acknowledgements: AcknowledgementBatcher
@@ -76,9 +81,14 @@ export class JobLockTracker {
 
   hold(delivery: Delivery, isRenewed: boolean): JobLock {
     const lock = new JobLock(delivery, isRenewed, this.#deps.clock.monotonicMs())
+    this.holdAgain(lock)
+    return lock
+  }
+
+  /** Undoes `finish`, for an acknowledgement that the broker has refused. */
+  holdAgain(lock: JobLock): void {
     this.#held.add(lock)
     this.#watch(lock)
-    return lock
   }
 
   /**
@@ -109,22 +119,38 @@ export class JobLockTracker {
    * `waitMs`, so that an outage does not stop a worker.
    */
   async catchUp(waitMs: number): Promise<void> {
-    const { clock } = this.#deps
-    const nowMs = clock.monotonicMs()
+    const nowMs = this.#deps.clock.monotonicMs()
     const aged = [...this.#held].filter(lock => lock.isRenewed && nowMs - lock.sinceMs >= lock.lockMs * renewEarlyAfter)
     const sent = Promise.all([this.#acknowledgements.drained(), ...aged.map(lock => this.#keep(lock))])
-    const { promise: waited, resolve } = Promise.withResolvers<void>()
-    const timer = clock.setTimer(waitMs, resolve)
-    await Promise.race([sent, waited])
-    timer.cancel()
+    await this.#within(waitMs, sent)
   }
 
-  /** Waits for the pending acknowledgements. The remaining locks expire at the broker. */
-  async close(): Promise<void> {
+  /**
+   * Waits for the pending acknowledgements. Then gives back the jobs from `take()` that are still locked, also those
+   * of the calls that are `ending`. That gets one attempt and a short wait, because their locks expire in any case.
+   */
+  async close(ending: Promise<unknown>): Promise<void> {
     await this.#acknowledgements.drained()
+    const givenBack = Promise.all([this.#giveBackHeld(), ending.then(() => this.#giveBackHeld())])
+    await this.#within(giveBackMsMax, givenBack).finally(keepAlive())
+  }
+
+  async #giveBackHeld(): Promise<void> {
+    const { transport, name } = this.#deps
     this.#timer?.cancel()
     this.#timer = null
+    const receipts = [...this.#held].filter(lock => !lock.isRenewed).map(lock => lock.delivery.receipt)
     for (const lock of this.#held) this.#lose(lock, new TidelogError('CLOSED', 'The queue is closed.'))
+    const requests: Promise<void>[] = []
+    while (receipts.length > 0) requests.push(transport.giveBack(name, receipts.splice(0, giveBackMax)))
+    await Promise.allSettled(requests)
+  }
+
+  async #within(waitMs: number, work: Promise<unknown>): Promise<void> {
+    const { promise: waited, resolve } = Promise.withResolvers<void>()
+    const timer = this.#deps.clock.setTimer(waitMs, resolve)
+    await Promise.race([work, waited])
+    timer.cancel()
   }
 
   #watch({ lockMs }: JobLock): void {

@@ -59,7 +59,15 @@ async function scripted(options: QueueOptions<unknown> = {}) {
     take: (_queue, max, waitMs, signal) => ask(takes, { max, waitMs, signal }),
     acknowledge: (_queue, sent) => ask(acknowledgements, sent),
     info: () => new Promise(() => {}),
+    giveBack: async (queue, receipts) =>
+      void (await transport.acknowledge(
+        queue,
+        receipts.map(receipt => ({ receipt, type: 'giveBack' })),
+      )),
     retryDead: unused,
+    schedule: unused,
+    schedules: unused,
+    unschedule: unused,
   }
   const errors: unknown[] = []
   const queue = await queueOpener({ transport: () => transport, clock: blockable })('t', {
@@ -446,6 +454,75 @@ describe('a worker', () => {
     assert.deepEqual(await confirm(), ['release r2'])
     assert.deepEqual(errors.map(String), Array(3).fill('TidelogError: The handler ran for more than 400 ms.'))
   })
+})
+
+describe('a failed job', () => {
+  it('has its message and the start of its stack sent, whatever was thrown', async () => {
+    const { work, takes, acknowledgements, next } = await scripted()
+    const thrown = [new TypeError('🌊'.repeat(2_500_000)), 'text', undefined, Object.create(null), { message: 'plain' }]
+    work(({ offset }) => Promise.reject(thrown[offset]), { concurrency: 6 })
+    ;(await next(takes)).resolve([...thrown.map((_, offset) => delivery(offset)), delivery(5, '{')])
+    const { request } = await next(acknowledgements)
+    const [large = '', ...others] = request.map(({ error }) => error)
+    assert.match(large, /^TypeError: (🌊){253}\n {4}at .*queue\.test\.ts/)
+    assert.ok(Buffer.byteLength(large) <= 2_048)
+    assert.deepEqual(others.slice(0, 4), ['text', 'undefined', 'The error cannot be shown as text.', 'plain'])
+    assert.match(others[4] ?? '', /cannot be decoded/)
+  })
+
+  const refused = new TidelogError('REFUSED', 'The delay is too long.')
+  const handlers: Record<string, (job: Job<unknown>) => unknown> = {
+    throws: job => job.release({ delayMs: 9e9 }),
+    'ignores that': job => job.release({ delayMs: 9e9 }).catch(() => {}),
+    'does not wait': job => void job.release({ delayMs: 9e9 }),
+  }
+  for (const [what, handler] of Object.entries(handlers)) {
+    it(`is released without a delay that is refused, if its handler ${what}`, async () => {
+      const { work, takes, acknowledgements, errors, next, pass } = await scripted()
+      work(handler)
+      ;(await next(takes)).resolve([delivery(0)])
+      ;(await next(acknowledgements)).resolve([refused])
+      const { request, resolve } = await next(acknowledgements)
+      assert.deepEqual([request[0]?.type, request[0]?.delayMs], ['release', undefined])
+      assert.match(request[0]?.error ?? '', /The delay is too long/)
+      resolve([0])
+      await pass(lockMs)
+      assert.deepEqual([errors, acknowledgements], [[refused], []])
+    })
+  }
+
+  it('keeps its lock after a refused delay, and its handler may choose a shorter one', async () => {
+    const { work, takes, acknowledgements, errors, next, pass, confirm } = await scripted()
+    const thought = Promise.withResolvers<void>()
+    work(job => job.release({ delayMs: 9e9 }).catch(() => thought.promise.then(() => job.release({ delayMs: 5 }))))
+    ;(await next(takes)).resolve([delivery(0)])
+    ;(await next(acknowledgements)).resolve([refused])
+    await pass(1_200)
+    assert.deepEqual(await confirm(), ['renew r0'])
+    thought.resolve()
+    const { request, resolve } = await next(acknowledgements)
+    resolve([0])
+    await pass()
+    assert.deepEqual([request, errors], [[{ receipt: 'r0', type: 'release', delayMs: 5 }], []])
+  })
+})
+
+it('closing gives back what was taken or is still arriving, and waits a second at most', async () => {
+  const { queue, takes, acknowledgements, next, pass } = await scripted()
+  const early = queue.take()
+  ;(await next(takes)).resolve([delivery(0)])
+  const [job] = await early
+  const late = queue.take({ waitMs: 5_000 })
+  const inFlight = await next(takes)
+  let isClosed = false
+  void queue.close().then(() => (isClosed = true))
+  await pass()
+  inFlight.resolve([delivery(1)])
+  await pass(999)
+  const sent = acknowledgements.flatMap(({ request }) => request.map(({ type, receipt }) => `${type} ${receipt}`))
+  assert.deepEqual([sent, await late, isClosed], [['giveBack r0', 'giveBack r1'], [], false])
+  await pass(1)
+  assert.deepEqual([isClosed, job?.signal.reason.code], [true, 'CLOSED'])
 })
 
 it('every call ends at its timeout while its request hangs', async () => {

@@ -5,13 +5,26 @@ import type { Clock } from '../io/clock.ts'
 import { nodeClock } from '../platform/clock.ts'
 import { checkOptions, jobId, nameOf, usageError, wholeNumber } from './arguments.ts'
 import { type Codec, checkedBytes, codecOf, type ValueCodec } from './codec.ts'
+import { errorText } from './error-text.ts'
 import { decodeValue, type Job, LockedJob } from './job.ts'
 import { JobBatcher } from './job-batcher.ts'
 import { JobFetcher, takeMax } from './job-fetcher.ts'
 import { type JobLock, JobLockTracker } from './locks.ts'
 import { type QueueDeps, retrying } from './retries.ts'
 import { withTraceHeaders } from './tracing.ts'
-import type { Added, Bytes, OutgoingRecord, QueueInfo, QueueSettings, RetriedJobs, Transport } from './transport.ts'
+import type {
+  Added,
+  Bytes,
+  OutgoingRecord,
+  QueueInfo,
+  QueueSettings,
+  RecordContent,
+  RetriedJobs,
+  Schedule,
+  Scheduled,
+  Timing,
+  Transport,
+} from './transport.ts'
 import {
   type ErrorListener,
   type Handler,
@@ -36,7 +49,9 @@ export interface QueueOptions<T> extends QueueSettings {
   readonly onError?: ErrorListener<T>
 }
 
-export interface NewJob<T> extends AddOptions {
+export interface NewJob<T> extends JobContent<T>, AddOptions {}
+
+export interface JobContent<T> {
   readonly value: T
   /** Jobs with the same key go to the same partition. */
   readonly key?: Bytes | null
@@ -93,7 +108,19 @@ export interface Queue<T> extends AsyncDisposable {
   info(): Promise<QueueInfo>
   /** Puts the jobs in the group's dead-letter topic back into their queues, each with its full number of attempts. */
   retryDead(): Promise<RetriedJobs>
-  /** Stops the workers gracefully, and waits until pending `add` calls and acknowledgements have finished. */
+  /**
+   * Creates or replaces a schedule of the topic. The cluster adds the job at each tick, also while no program runs. Any
+   * number of programs may call this at each start.
+   */
+  schedule(name: string, timing: Timing, job: JobContent<T>): Promise<Scheduled>
+  /** The topic's schedules, by name. */
+  schedules(): Promise<Schedule[]>
+  /** Resolves with false if there is no such schedule. The jobs that it has added stay. */
+  unschedule(name: string): Promise<boolean>
+  /**
+   * Stops the workers gracefully, waits until pending `add` calls and acknowledgements have finished, and gives back
+   * the jobs from `take()` that are not acknowledged.
+   */
   close(): Promise<void>
 }
 
@@ -107,10 +134,12 @@ const settingNames = [
   'order',
   'isolation',
   'deadLetters',
+  'idWindowMs',
 ]
 const optionNames = ['group', 'codec', 'timeoutMs', 'onError', ...settingNames]
-const jobNames = ['value', 'key', 'headers', 'id', 'delayMs', 'at']
+const contentNames = ['value', 'key', 'headers']
 const addNames = ['id', 'delayMs', 'at']
+const jobNames = [...contentNames, ...addNames]
 
 export interface QueueHost {
   readonly transport: (timeoutMs: number) => Transport
@@ -143,8 +172,8 @@ class OpenedQueue<T> implements Queue<T> {
   readonly #locks: JobLockTracker
   readonly #source: JobSource<T>
   readonly #workers = new Set<RunningWorker<T>>()
-  /** One controller for each `take()` call that is waiting, so that `close()` can end the wait. */
-  readonly #waits = new Set<AbortController>()
+  /** The `take()` calls that are waiting, each with the controller by which `close()` ends the wait. */
+  readonly #waits = new Map<AbortController, Promise<unknown>>()
   #closing: Promise<void> | null = null
   /**
    * Set only after the workers have stopped, later than `#closing`, because handlers that are finishing may still add
@@ -195,27 +224,35 @@ class OpenedQueue<T> implements Queue<T> {
     const untilMs = this.#deps.clock.monotonicMs() + wholeNumber('waitMs', options.waitMs ?? 0, 0)
     const wait = new AbortController()
     const signal = options.signal === undefined ? wait.signal : AbortSignal.any([wait.signal, options.signal])
-    const report = (error: unknown) => reportError(this.#source.onError, error)
-    this.#waits.add(wait)
-    try {
-      for (;;) {
-        const deliveries = await this.#takes.take(() => max, untilMs - this.#deps.clock.monotonicMs(), signal)
-        const jobs = deliveries.flatMap(delivery => this.#open(this.#locks.hold(delivery, false), report) ?? [])
-        if (jobs.length > 0 || deliveries.length === 0 || this.#deps.clock.monotonicMs() >= untilMs) return jobs
-      }
-    } finally {
-      this.#waits.delete(wait)
-    }
+    const taking = this.#take(max, untilMs, signal)
+    this.#waits.set(wait, taking)
+    return taking.finally(() => this.#waits.delete(wait))
   }
 
-  async info(): Promise<QueueInfo> {
-    if (this.#isClosed) throw closed()
-    return retrying(this.#deps, () => this.#deps.transport.info(this.#deps.name))
+  info(): Promise<QueueInfo> {
+    return this.#call(transport => transport.info(this.#deps.name))
   }
 
-  async retryDead(): Promise<RetriedJobs> {
-    if (this.#isClosed) throw closed()
-    return retrying(this.#deps, () => this.#deps.transport.retryDead(this.#deps.name))
+  retryDead(): Promise<RetriedJobs> {
+    return this.#call(transport => transport.retryDead(this.#deps.name))
+  }
+
+  async schedule(name: string, timing: Timing, job: JobContent<T>): Promise<Scheduled> {
+    nameOf('schedule', name)
+    checkOptions(timing, ['cron', 'timeZone', 'everyMs'], 'The timing of a schedule')
+    checkJob(job, contentNames, 'The job of a schedule')
+    // Without the caller's trace, which every tick would continue.
+    const content = this.#contentOf(job, job.headers)
+    return this.#call(transport => transport.schedule(this.topic, name, timing, content))
+  }
+
+  schedules(): Promise<Schedule[]> {
+    return this.#call(transport => transport.schedules(this.topic))
+  }
+
+  async unschedule(name: string): Promise<boolean> {
+    nameOf('schedule', name)
+    return this.#call(transport => transport.unschedule(this.topic, name))
   }
 
   close(): Promise<void> {
@@ -228,28 +265,46 @@ class OpenedQueue<T> implements Queue<T> {
   }
 
   async #close(): Promise<void> {
-    for (const wait of this.#waits) wait.abort()
+    for (const wait of this.#waits.keys()) wait.abort()
     await Promise.all([...this.#workers].map(worker => worker.stop()))
     this.#isClosed = true
-    await Promise.all([this.#adds.drained(), this.#locks.close()])
+    await Promise.all([this.#adds.drained(), this.#locks.close(Promise.allSettled(this.#waits.values()))])
     this.#onClosed()
   }
 
-  #recordOf(job: NewJob<T>, options: AddOptions): OutgoingRecord {
-    if (typeof job !== 'object' || job === null || !('value' in job)) {
-      throw usageError("A job is an object with a value, as in add({ value: 'hello' }).")
+  async #call<R>(call: (transport: Transport) => Promise<R>): Promise<R> {
+    if (this.#isClosed) throw closed()
+    return retrying(this.#deps, () => call(this.#deps.transport))
+  }
+
+  async #take(max: number, untilMs: number, signal: AbortSignal): Promise<Job<T>[]> {
+    const { clock } = this.#deps
+    const report = (error: unknown) => reportError(this.#source.onError, error)
+    for (;;) {
+      const deliveries = await this.#takes.take(() => max, untilMs - clock.monotonicMs(), signal)
+      const locks = deliveries.map(delivery => this.#locks.hold(delivery, false))
+      // Closing gives these jobs back, so the caller must not start them.
+      if (this.#closing !== null) return []
+      const jobs = locks.flatMap(lock => this.#open(lock, report) ?? [])
+      if (jobs.length > 0 || deliveries.length === 0 || clock.monotonicMs() >= untilMs) return jobs
     }
-    checkOptions(job, jobNames, 'A job')
-    const { key = null, value, id = options.id } = job
-    const headers = withTraceHeaders(job.headers)
+  }
+
+  #recordOf(job: NewJob<T>, options: AddOptions): OutgoingRecord {
+    checkJob(job, jobNames, 'A job')
+    const { id = options.id } = job
+    const { key, value, headers } = this.#contentOf(job, withTraceHeaders(job.headers))
+    const delayMs = this.#delayOf(job.delayMs === undefined && job.at === undefined ? options : job)
+    return { key, value, headers, id: id === undefined ? undefined : jobId(id), delayMs }
+  }
+
+  #contentOf({ key = null, value }: JobContent<T>, headers: JobContent<T>['headers']): RecordContent {
     const headerOf = ([name, bytes]: [string, Bytes | null]) =>
       [name.toWellFormed(), bytes === null ? null : checkedBytes(bytes, `The header ${name}`)] as const
     return {
       key: key === null ? null : checkedBytes(key, 'The key of a job'),
       value: this.#codec.encode(value),
       headers: headers === undefined ? [] : Object.entries(headers).map(headerOf),
-      id: id === undefined ? undefined : jobId(id),
-      delayMs: this.#delayOf(job.delayMs === undefined && job.at === undefined ? options : job),
     }
   }
 
@@ -270,10 +325,17 @@ class OpenedQueue<T> implements Queue<T> {
       return new LockedJob(this.topic, decodeValue(this.#codec, this.topic, delivery), lock, this.#locks)
     } catch (error) {
       report(error)
-      this.#locks.finish(lock, { receipt: delivery.receipt, type: 'release' }).catch(report)
+      this.#locks.finish(lock, { receipt: delivery.receipt, type: 'release', error: errorText(error) }).catch(report)
       return null
     }
   }
+}
+
+function checkJob(job: unknown, names: readonly string[], owner: string): void {
+  if (typeof job !== 'object' || job === null || !('value' in job)) {
+    throw usageError("A job is an object with a value, as in { value: 'hello' }.")
+  }
+  checkOptions(job, names, owner)
 }
 
 const closed = () => new TidelogError('CLOSED', 'The queue is closed.')

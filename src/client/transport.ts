@@ -21,8 +21,13 @@ export interface Transport {
    */
   take(queue: QueueName, max: number, waitMs: number, signal: AbortSignal): Promise<readonly Delivery[]>
   acknowledge(queue: QueueName, acknowledgements: readonly Acknowledgement[]): Promise<readonly AcknowledgeResult[]>
+  /** Frees jobs at no cost of an attempt. A node that cannot do that leaves them locked. */
+  giveBack(queue: QueueName, receipts: readonly string[]): Promise<void>
   info(queue: QueueName): Promise<QueueInfo>
   retryDead(queue: QueueName): Promise<RetriedJobs>
+  schedule(topic: string, name: string, timing: Timing, job: RecordContent): Promise<Scheduled>
+  schedules(topic: string): Promise<Schedule[]>
+  unschedule(topic: string, name: string): Promise<boolean>
 }
 
 export interface QueueName {
@@ -51,12 +56,17 @@ export interface QueueSettings {
   readonly isolation?: 'read_committed' | 'read_uncommitted'
   /** The topic that receives dead jobs. Its name starts with `dlq.`, and it is created if necessary. */
   readonly deadLetters?: string
+  /** How long the topic remembers the id of a job. An hour by default. */
+  readonly idWindowMs?: number
 }
 
-export interface OutgoingRecord {
+export interface RecordContent {
   readonly key: Bytes | null
   readonly value: Bytes
   readonly headers: readonly (readonly [name: string, value: Bytes | null])[]
+}
+
+export interface OutgoingRecord extends RecordContent {
   /** 0 for no delay. */
   readonly delayMs: number
   readonly id?: string | undefined
@@ -116,6 +126,8 @@ export interface Acknowledgement {
   /** `giveBack` is for a job that was not started. It costs no attempt. */
   readonly type: 'accept' | 'release' | 'reject' | 'renew' | 'giveBack'
   readonly delayMs?: number
+  /** Why a job is released or rejected. */
+  readonly error?: string
 }
 
 /** The lock's duration after a renewal, 0 after any other successful acknowledgement, or the error. */
@@ -146,6 +158,38 @@ export interface QueueInfo {
   readonly deadLetterProblem: string | null
   /** False until a worker of the group has asked for a job of this topic. Until then, all its records count as ready. */
   readonly hasBegun: boolean
+  /** The newest error that a worker has reported. Null if there is none, or if the user may not read the topic. */
+  readonly lastError: JobError | null
+}
+
+export interface JobError extends Added {
+  /** The message and the start of the stack, in at most 2,048 bytes. */
+  readonly text: string
+  readonly atMs: number
+}
+
+/** A cron line, in UTC unless it has a zone, or an interval of at least a second. */
+export type Timing =
+  | { readonly cron: string; readonly timeZone?: string; readonly everyMs?: never }
+  | { readonly everyMs: number; readonly cron?: never; readonly timeZone?: never }
+
+export interface Scheduled {
+  /** The next tick, in milliseconds since 1970. */
+  readonly nextMs: number
+}
+
+export interface Schedule {
+  readonly topic: string
+  readonly name: string
+  readonly cron: string | null
+  readonly timeZone: string | null
+  readonly everyMs: number | null
+  /** The next tick. It is in the past while its job cannot be written, and null if there is no further tick. */
+  readonly nextMs: number | null
+  /** The latest job. */
+  readonly last: (Added & { readonly tickMs: number }) | null
+  /** Why the tick that is due has not added its job. */
+  readonly problem: string | null
 }
 
 export interface RetriedJobs {

@@ -7,7 +7,7 @@ import { isClosed, TidelogError } from '../base/errors.ts'
 import type { Clock, Timer } from '../io/clock.ts'
 import { keepAlive, nextIteration, setImmediate } from '../platform/real-time.ts'
 import { checkOptions, usageError, wholeNumber } from './arguments.ts'
-import type { Job, LockedJob } from './job.ts'
+import type { Failure, Job, LockedJob } from './job.ts'
 import { takeMax } from './job-fetcher.ts'
 import type { JobLock, JobLockTracker } from './locks.ts'
 import { runInTrace } from './tracing.ts'
@@ -38,7 +38,8 @@ export interface Worker extends AsyncDisposable {
   readonly done: Promise<void>
   /**
    * Takes no more jobs, and resolves when the running jobs have ended and are acknowledged. After `timeoutMs`, their
-   * signals are aborted, and this resolves within one more second even if a handler hangs. A handler must not await this, because it would wait for itself.
+   * signals are aborted, and this resolves within one more second even if a handler hangs. A handler must not await
+   * this, because it would wait for itself.
    */
   stop(options?: { readonly timeoutMs?: number }): Promise<void>
 }
@@ -224,7 +225,7 @@ export class RunningWorker<T> implements Worker {
 
   async #handle(job: LockedJob<T>): Promise<void> {
     const { clock } = this.#source
-    let failure = null as { readonly error: unknown } | null
+    let failure = null as Failure | null
     const fail = (error: unknown) => {
       // A handler that ends because of its time limit throws the signal's reason, or an error with that cause.
       if (failure === null || (error !== failure.error && (error as Error)?.cause !== failure.error))
@@ -244,8 +245,7 @@ export class RunningWorker<T> implements Worker {
       fail(error)
     }
     timer?.cancel()
-    if (this.#running.delete(job))
-      await this.#confirm(job.settle(failure === null ? 'accept' : 'release'), job, failure?.error)
+    if (this.#running.delete(job)) await this.#confirm(job.settle(failure), job, failure?.error)
   }
 
   /** Frees the job and its slot. Nothing can end the handler itself, which may still be running. */

@@ -7,7 +7,13 @@ import type { Done, Refused } from '../broker/gateway/outcomes.ts'
 import { countQueue } from '../broker/gateway/queue-counts.ts'
 import { kindOfRefusal, type RefusalKind } from '../broker/gateway/refusal-kinds.ts'
 import type { TakenRecord } from '../broker/queues/api.ts'
-import { bufferOf, type Delivery, type OutgoingRecord, type Transport } from '../client/transport.ts'
+import {
+  bufferOf,
+  type Delivery,
+  type OutgoingRecord,
+  type RecordContent,
+  type Transport,
+} from '../client/transport.ts'
 
 /** Runs `work` with the in-process API (`Gateway`) of a broker that is currently serving. */
 export type WithGateway = <T>(work: (gateway: Gateway) => Promise<T>) => Promise<T>
@@ -47,12 +53,26 @@ export function embeddedTransport(withGateway: WithGateway): Transport {
       const { results } = await ask(({ queues }) => queues.acknowledge(group, topic, acknowledgements))
       return results.map(result => (result.error === 'NONE' ? result.lockMs : errorOf(result)))
     },
+    async giveBack({ topic, group }, receipts) {
+      const acknowledgements = receipts.map(receipt => ({ receipt, type: 'giveBack' as const }))
+      await ask(({ queues }) => queues.acknowledge(group, topic, acknowledgements))
+    },
     async info({ topic, group }) {
       return (await ask(gateway => countQueue(gateway, group, topic))).counts
     },
     async retryDead({ group }) {
       const { retried, skipped } = await ask(({ queues }) => queues.retry(group))
       return { retried, skipped }
+    },
+    async schedule(topic, name, timing, job) {
+      const { nextMs } = await ask(({ schedules }) => schedules.set(topic, name, timing, contentOf(job)))
+      return { nextMs }
+    },
+    async schedules(topic) {
+      return [...(await ask(({ schedules }) => schedules.list(topic))).schedules]
+    },
+    async unschedule(topic, name) {
+      return (await ask(({ schedules }) => schedules.remove(topic, name))).removed
     },
   }
 }
@@ -61,15 +81,18 @@ function errorOf({ error, message }: Refused): TidelogError {
   return new TidelogError(codes[kindOfRefusal(error)], `${message} (${error})`)
 }
 
-function recordOf({ key, value, headers, delayMs, id, index }: OutgoingRecord): AddedRecord {
+function contentOf({ key, value, headers }: RecordContent) {
   return {
     key: key === null ? null : bufferOf(key),
     value: bufferOf(value),
-    headers: headers.map(([name, bytes]) => [name, bytes === null ? null : bufferOf(bytes)]),
-    delayMs: delayMs === 0 ? undefined : delayMs,
-    id,
-    index,
+    headers: headers.map(([name, bytes]) => [name, bytes === null ? null : bufferOf(bytes)] as const),
   }
+}
+
+function recordOf(record: OutgoingRecord): AddedRecord {
+  const { key, value, headers } = contentOf(record)
+  const { delayMs, id, index } = record
+  return { key, value, headers, delayMs: delayMs === 0 ? undefined : delayMs, id, index }
 }
 
 function deliveryOf(record: TakenRecord): Delivery {

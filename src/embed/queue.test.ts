@@ -66,6 +66,50 @@ for (const way of ['in the program', 'over HTTP']) {
       assert.deepEqual([job.id, job.value, (await queue.info()).ready], ['order-17', 'first', 0])
     })
 
+    it('stores an id again after its window', async () => {
+      await using queue = await open('window', { idWindowMs: 1 })
+      const add = () => queue.add({ value: 1, id: 'again' })
+      const first = await add()
+      while ((await add()).offset === first.offset) await pause(2)
+      await assert.rejects(open('window', { idWindowMs: 0 }), { code: 'REFUSED', message: /idWindowMs/ })
+    })
+
+    it('sets, lists and removes schedules, and stores none that is wrong', async () => {
+      await using queue = await open<string>('ticks')
+      const job = { key: 'k', value: 'tick', headers: { binary: Buffer.from([0xff]) } }
+      const { nextMs } = await queue.schedule('yearly', { cron: '0 9 1 7 *', timeZone: 'Asia/Tokyo' }, job)
+      assert.match(new Date(nextMs).toISOString(), /-07-01T00:00:00/)
+      await queue.schedule('often', { everyMs: 1_000 }, job)
+      const wrong = [
+        [{ cron: '0 0 30 2 *' }, job, 'REFUSED', /never/],
+        [{ cron: 'often' }, job, 'REFUSED', /cron/],
+        [{ cron: '@daily', timeZone: 'Mars/Olympus' }, job, 'REFUSED', /Mars\/Olympus/],
+        [{ everyMs: 5 }, job, 'REFUSED', /everyMs/],
+        [{ cron: '@daily', everyMs: 1_000 }, job, 'REFUSED', /everyMs/],
+        [{ cron: '@daily', tz: 'UTC' }, job, 'USAGE', /no option tz/],
+        [{ cron: '@daily' }, { ...job, id: 'a' }, 'USAGE', /no option id/],
+        [{ cron: '@daily' }, { value: 'x'.repeat(70_000) }, 'TOO_LARGE', /bytes/],
+      ] as const
+      for (const [timing, job, code, message] of wrong) {
+        await assert.rejects(queue.schedule('wrong', timing as never, job), { code, message })
+      }
+      const [often, yearly, ...others] = await queue.schedules()
+      assert.deepEqual([often?.everyMs, yearly?.timeZone, yearly?.nextMs, others], [1_000, 'Asia/Tokyo', nextMs, []])
+      const { key, value, headers, raw } = await one(queue)
+      assert.deepEqual([key, value, headers['tidelog-schedule']], ['k', 'tick', 'often'])
+      assert.deepEqual(raw.headers[0], ['binary', job.headers.binary])
+      assert.deepEqual([await queue.unschedule('often'), await queue.unschedule('often')], [true, false])
+    })
+
+    it('gives back at no cost what was taken when it is closed', async () => {
+      const closed = await open('closed', { attempts: 1, lockMs: 3_600_000 })
+      await closed.add({ value: 1 })
+      await one(closed)
+      await closed.close()
+      await using queue = await open('closed')
+      assert.equal((await queue.take())[0]?.attempt, 1)
+    })
+
     it('keeps text and bytes as they are', async () => {
       await using queue = await open('bytes', { codec: 'bytes', group: 'a/b ü' })
       const [binary, text] = [Buffer.from([0xff, 0, 0xc3]), '\ufeff"\\\n🌊']
@@ -208,13 +252,12 @@ it('a worker ends with its broker', async () => {
   await assert.rejects(queue.add({ value: 1 }), { code: 'CLOSED' })
 })
 
-it('opening a queue, adding and counting raise no feature level', async () => {
+it('a program that uses nothing new leaves the feature level where release 001570d can follow', async () => {
   await using broker = await startBroker()
-  const { metadata } = broker.engine.node
-  const level = metadata.featureLevel
   const queue = await broker.queue('mail')
-  await queue.add([{ value: 1 }, { value: 2, delayMs: 5 }])
-  assert.deepEqual([(await queue.info()).ready, metadata.featureLevel], [2, level])
-  await queue.take()
-  assert.ok(metadata.featureLevel > level)
+  await queue.add([{ value: 1 }, { value: 2, delayMs: 86_400_000 }])
+  await (await one(queue)).release({ error: new Error('failed') })
+  await (await one(queue)).reject('failed again')
+  assert.deepEqual([(await queue.info()).dead, await queue.schedules()], [1, []])
+  assert.equal(broker.engine.node.metadata.featureLevel, 12)
 })

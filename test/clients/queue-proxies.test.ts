@@ -232,6 +232,17 @@ describe('a broker of release 001570d', () => {
     await assert.rejects(queue.add({ value: 'x', id: 'a' }), { code: 'REFUSED', message: /'id'.*earlier release/ })
   })
 
+  it('gets a failed job back without its error, and no release when the queue closes', async () => {
+    await using gateway = await startGateway(asOld)
+    const queue = await gateway.queue('old-errors')
+    await queue.add({ value: 0 })
+    await (await queue.take())[0]?.release({ error: new Error('failed') })
+    assert.equal((await queue.take())[0]?.attempt, 2)
+    await queue.close()
+    const { locked, lastError } = await (await gateway.queue('old-errors')).info()
+    assert.deepEqual([locked, lastError], [1, null])
+  })
+
   it('gets a release for each job that an aborted worker did not start', async () => {
     await using gateway = await startGateway(asOld)
     const errors: unknown[] = []
