@@ -246,6 +246,7 @@ function serveRoutes(
     users: () => backend.engine.security.state.users,
     sessions: () => backend.broker.sessions,
     catchUp: () => backend.engine.catchUp(),
+    isCutOff: () => backend.engine.isCutOff,
   })
   const waits = new LongPolls()
   const writes = new HttpWriteService({

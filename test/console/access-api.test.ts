@@ -94,6 +94,18 @@ describe('a session', () => {
     assert.deepEqual(await everywhere(other), ['OK', 'OK', 'OK'])
   })
 
+  it('holds at every stateless node, also at one that was wiped, until the password changes', async () => {
+    await using cluster = await startCluster({ http: true, users, stateless: true })
+    const at = (id: number, headers: Record<string, string>) => apiAt(portOf(cluster.broker(id)), headers)
+    const ada = await sessionAt(portOf(cluster.broker(1)), asAda)
+    const everywhere = async () => String(await Promise.all([1, 2, 3].map(id => listing(at(id, ada)))))
+    await cluster.wipe(1)
+    assert.equal(await everywhere(), 'OK,OK,OK')
+    assert.equal(await outcome(at(2, asAdmin)('PUT', '/api/v1/users/ada/password', { password: 'new' })), 'OK')
+    const ended = 'LOGIN_REQUIRED,LOGIN_REQUIRED,LOGIN_REQUIRED'
+    await eventually(slowestMsMax, 'the end of the session', async () => (await everywhere()) === ended)
+  })
+
   it('begins and ends on both sides of a network partition, and the other side follows when it heals', async () => {
     await using cluster = await startCluster({ http: true, users })
     const [one, three] = [portOf(cluster.broker(1)), portOf(cluster.broker(3))]

@@ -45,6 +45,29 @@ describe('the login page', () => {
     assert.equal(await status(), 401)
   })
 
+  it('repeats a logout that a balancer has lost, and says so if no node confirms it', async () => {
+    await using broker = await startBroker({ http: true, users })
+    await using tab = await openConsole(broker, '/topics')
+    const { page } = tab
+    let lossesLeft = 0
+    await page.route('**/api/v1/session', route =>
+      route.request().method() === 'DELETE' && lossesLeft-- > 0 ? route.fulfill({ status: 502 }) : route.continue(),
+    )
+    const statusAfterLogout = async (losses: number) => {
+      await logIn(tab, 'admin', users.admin)
+      await page.getByRole('button', { name: 'Log out' }).waitFor()
+      const authorization = `Session ${await page.evaluate('localStorage["tidelog.session"]')}`
+      lossesLeft = losses
+      await Promise.all([page.waitForEvent('load'), page.getByRole('button', { name: 'Log out' }).click()])
+      await page.getByRole('heading', { name: 'Log in' }).waitFor()
+      return (await fetch(`http://${broker.http}/api/v1/topics`, { headers: { authorization } })).status
+    }
+    const warning = page.getByText('No node has confirmed the logout.')
+    assert.deepEqual([await statusAfterLogout(2), await warning.count()], [401, 0])
+    assert.deepEqual([await statusAfterLogout(Infinity), await warning.count()], [200, 1])
+    await tab.check('logout-unconfirmed')
+  })
+
   it('returns when the password is changed, and when the session expires', async () => {
     await using broker = await startBroker({ http: true, users })
     await using tab = await openConsole(broker, '/access')

@@ -1,18 +1,20 @@
-/** Console sessions while real processes go from release 001570d to today's program and back. */
+/** Console sessions with real processes: from release 001570d to today's program and back, and in a backup. */
 import assert from 'node:assert/strict'
-import { readdir, readFile } from 'node:fs/promises'
+import { readdir, readFile, writeFile } from 'node:fs/promises'
 import { join } from 'node:path'
 import { test } from 'node:test'
 import { sessionIdOf } from '../../src/security/sessions.ts'
 import type { NewSession } from '../../src/server/http/access/types.ts'
+import { Cli } from '../support/cli.ts'
 import { Machines } from '../support/machines.ts'
 import { apiAt, basic } from '../support/openapi.ts'
 import { isHistoryMissing, programOf } from '../support/released-program.ts'
 import { tempDir } from '../support/temp-dir.ts'
-import { program } from '../support/tidelog.ts'
+import { program, Tidelog } from '../support/tidelog.ts'
 import { eventually, slowestMsMax } from '../support/waiting.ts'
 
 const skip = isHistoryMissing('001570d')
+const env = { TIDELOG_FIRST_USER: 'admin:low water' }
 
 test('a login holds at the upgraded nodes, leaves nothing on a disk, and does not prevent a downgrade', {
   skip,
@@ -21,7 +23,6 @@ test('a login holds at the upgraded nodes, leaves nothing on a disk, and does no
   await using dir = await tempDir()
   const earlier = { program: programOf('001570d', source.path), under: [process.execPath] }
   const todays = { program, under: [] }
-  const env = { TIDELOG_FIRST_USER: 'admin:low water' }
   await using cluster = await Machines.layOut({ dir: dir.path, canBeCut: false, env })
   Object.assign(cluster.node(3).options, earlier)
   await cluster.startAll()
@@ -53,11 +54,38 @@ test('a login holds at the upgraded nodes, leaves nothing on a disk, and does no
   assert.deepEqual(await statuses(kept), [200, 200, 401])
 
   for (const node of cluster.nodes) await node.kill()
-  const traces = [atNew, kept].flatMap(secret => [secret, Buffer.from(secret, 'base64url'), sessionIdOf(secret)])
-  const files = (await readdir(dir.path, { recursive: true, withFileTypes: true })).filter(one => one.isFile())
+  await assertNoTrace(dir.path, [atNew, kept])
+})
+
+test('a backup has nothing of a session, and a broker that is restored from it accepts none', async () => {
+  await using dir = await tempDir()
+  const at = (name: string) => join(dir.path, name)
+  await using tidelog = await Tidelog.start({ dataDir: at('data'), httpPort: 0, env })
+  const statusAt = async ({ httpPort }: Tidelog, headers: Record<string, string>) =>
+    (await apiAt(httpPort, headers)('GET', '/api/v1/topics')).status
+  const admin = basic('admin', 'low water')
+  const { session } = (await apiAt(tidelog.httpPort, admin)<NewSession>('POST', '/api/v1/session', {})).body
+  const asSession = { authorization: `Session ${session}` }
+  const login = ['security.protocol=SASL_PLAINTEXT', 'sasl.mechanism=SCRAM-SHA-512', 'sasl.username=admin']
+  await writeFile(at('client.properties'), [...login, 'sasl.password=low water'].join('\n'))
+  const cli = new Cli(tidelog.address)
+  await cli.text(['backup', at('backups'), '--client-config', at('client.properties')])
+  assert.equal(await statusAt(tidelog, asSession), 200)
+  await assertNoTrace(at('backups'), [session])
+
+  await cli.text(['restore', at('backups'), '--data-dir', at('restored')])
+  await using restored = await Tidelog.start({ dataDir: at('restored'), httpPort: 0 })
+  assert.deepEqual([await statusAt(restored, admin), await statusAt(restored, asSession)], [200, 401])
+})
+
+/** No file below the folder has one of the secrets, or its hash. */
+async function assertNoTrace(folder: string, secrets: readonly string[]): Promise<void> {
+  const forms = secrets.flatMap(secret => [secret, sessionIdOf(secret)])
+  const traces = [...forms, ...forms.map(text => Buffer.from(text, 'base64'))]
+  const files = (await readdir(folder, { recursive: true, withFileTypes: true })).filter(one => one.isFile())
   assert.ok(files.some(({ name }) => name.endsWith('.journal')))
   for (const { parentPath, name } of files) {
     const bytes = await readFile(join(parentPath, name))
     assert.ok(!traces.some(trace => bytes.includes(trace)), `${name} has a trace of a session`)
   }
-})
+}

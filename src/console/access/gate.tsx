@@ -15,7 +15,15 @@ import { Icon, Logo } from '../ui/icon.tsx'
 import { useTitle } from '../ui/page.tsx'
 import { Notice, ProblemNotice } from '../ui/state.tsx'
 import { Text } from '../ui/text.tsx'
-import { hasExpired, loadSession, logInByPassword, logInByToken, logOut, sessionInfo } from './login.ts'
+import {
+  hasExpired,
+  isLogoutInDoubt,
+  loadSession,
+  logInByPassword,
+  logInByToken,
+  logOut,
+  sessionInfo,
+} from './login.ts'
 
 const checkMs = 30_000
 
@@ -78,6 +86,7 @@ function Login({ methods }: Pick<SessionInfo, 'methods'>) {
   const [token, setToken] = useState('')
   const { run, isBusy, problem } = useAction()
   const isAgain = useStore(hasExpired)
+  const isInDoubt = useStore(isLogoutInDoubt)
   const method = methods.includes(chosen) ? chosen : methods[0]
   useEffect(() => document.querySelector<HTMLElement>('.entrance .input')?.focus(), [])
   if (method === undefined) {
@@ -102,6 +111,11 @@ function Login({ methods }: Pick<SessionInfo, 'methods'>) {
   return (
     <Entrance title="Log in">
       {isAgain && problem === null && <Notice>Your session has ended. Log in again to continue.</Notice>}
+      {isInDoubt && (
+        <Notice tone="warning" title="No node has confirmed the logout.">
+          This browser has forgotten the session. A node may accept it until it has been unused for an hour.
+        </Notice>
+      )}
       <form class="stack" onSubmit={submit}>
         {methods.length > 1 && <Segmented label="Log in with" options={options} value={method} onChange={setChosen} />}
         {method === 'token' ? (

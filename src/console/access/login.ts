@@ -1,6 +1,6 @@
 /** Starts and ends the browser's session. */
 import type { NewSession, SessionInfo } from '../../server/http/access/types.ts'
-import { get, post, refresh } from '../core/api.ts'
+import { get, post, problemOf, refresh } from '../core/api.ts'
 import { sessionToken, setSession, setSessionToken } from '../core/session.ts'
 import { ObservableStore } from '../core/store.ts'
 
@@ -8,6 +8,13 @@ import { ObservableStore } from '../core/store.ts'
 export const sessionInfo = new ObservableStore<SessionInfo | null>(null)
 /** Whether the last session ended without a logout. */
 export const hasExpired = new ObservableStore(false)
+
+/** Whether no node has confirmed the logout before this page was loaded. The history keeps that across the reload. */
+export const isLogoutInDoubt = new ObservableStore(history.state === 'logout in doubt')
+if (isLogoutInDoubt.value) history.replaceState(null, '')
+
+const logoutAttemptsMax = 3
+const logoutPauseMs = 300
 
 export async function loadSession(signal: AbortSignal): Promise<SessionInfo> {
   const sent = sessionToken()
@@ -40,15 +47,31 @@ async function logIn(authorization: string): Promise<void> {
   const { session } = await post<NewSession>('session', {}, { authorization })
   setSessionToken(session)
   hasExpired.set(false)
+  isLogoutInDoubt.set(false)
 }
 
 /** Logs the user out. The browser forgets the session even if the node does not respond. */
 export async function logOut(): Promise<void> {
-  const ending = post('session', {}, { method: 'DELETE', timeoutMs: 3_000 })
+  const authorization = `Session ${sessionToken()}`
   setSessionToken(null)
-  await ending.catch(() => {})
+  if (!(await endSession(authorization))) history.replaceState('logout in doubt', '')
   // Reload, so that no data that the user has seen stays in the page.
   location.reload()
+}
+
+/** The session outlives the node that fails to respond, and a balancer may send the next attempt to another. */
+async function endSession(authorization: string): Promise<boolean> {
+  for (let attempt = 1; attempt <= logoutAttemptsMax; attempt++) {
+    try {
+      await post('session', {}, { method: 'DELETE', timeoutMs: 3_000, authorization })
+      return true
+    } catch (error) {
+      // After a failed attempt, the session may have ended only at the node that now refuses it.
+      if (problemOf(error).code === 'LOGIN_REQUIRED') return attempt === 1
+      await new Promise(resolve => setTimeout(resolve, logoutPauseMs))
+    }
+  }
+  return false
 }
 
 /** Refresh when another browser tab logs in or out. */

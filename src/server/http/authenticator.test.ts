@@ -13,7 +13,7 @@ async function withPassword(password: string): Promise<{ credentials: UserCreden
   return { credentials: Object.fromEntries((await keysOf(password, nodeRandom)).map(keys => [keys.mechanism, keys])) }
 }
 
-async function open(catchUp = async () => true) {
+async function open(catchUp = async () => true, isCutOff = () => false) {
   const known = new Map([['ada', await withPassword('old')]])
   const parts = { users: () => known, clock: nodeClock, random: nodeRandom }
   const authenticator = new UserAuthenticator({ ...parts, failureDelayMs: 0 })
@@ -21,7 +21,8 @@ async function open(catchUp = async () => true) {
   const alone = { storage, connected: () => [], askNode: async () => null, onFault: assert.ifError }
   const own = new ConsoleSessions({ ...parts, ...alone, reauthMs: 0 })
   const sessions = () => own
-  return { known, callers: new HttpAuthenticator({ authenticator, tls: null, users: parts.users, sessions, catchUp }) }
+  const deps = { authenticator, tls: null, users: parts.users, sessions, catchUp, isCutOff }
+  return { known, callers: new HttpAuthenticator(deps) }
 }
 
 const request = (authorization?: string, remoteAddress = '127.0.0.1') =>
@@ -55,12 +56,19 @@ it('keeps a session when the metadata is loaded again, and refuses it for a WebS
 it('catches up with the metadata before it ends a session for its password', async () => {
   const behind = await withPassword('older')
   let onCatchUp = () => false
-  const { known, callers } = await open(async () => onCatchUp())
+  let isCutOff = false
+  const { known, callers } = await open(
+    async () => onCatchUp(),
+    () => isCutOff,
+  )
   const current = known.get('ada')!
   const { secret } = await callers.sessions().begin((await callers.of(request(password))).proof!)
   const authenticationOf = async () => (await callers.identify(request(`Session ${secret}`))).authentication
   known.set('ada', behind)
+  await assert.rejects(authenticationOf(), /is behind/, 'a node that lags does not make the browser drop its session')
+  isCutOff = true
   assert.equal(await authenticationOf(), 'required')
+  isCutOff = false
   onCatchUp = () => known.set('ada', current).size > 0
   assert.equal(await authenticationOf(), 'session')
   known.set('ada', behind)

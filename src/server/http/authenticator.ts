@@ -46,18 +46,21 @@ export interface CallerDeps {
   readonly sessions: () => ConsoleSessions
   /** Brings `users` up to date. Returns false if that is not possible now. */
   readonly catchUp: () => Promise<boolean>
+  readonly isCutOff: () => boolean
 }
 
 export class HttpAuthenticator {
   readonly sessions: () => ConsoleSessions
   readonly #catchUp: () => Promise<boolean>
+  readonly #isCutOff: () => boolean
   readonly #users: () => Users
   readonly #authenticator: Authenticator
   readonly #tls: TlsSettings | null
 
-  constructor({ authenticator, tls, users, sessions, catchUp }: CallerDeps) {
+  constructor({ authenticator, tls, users, sessions, catchUp, isCutOff }: CallerDeps) {
     this.sessions = sessions
     this.#catchUp = catchUp
+    this.#isCutOff = isCutOff
     this.#users = users
     this.#authenticator = authenticator
     this.#tls = tls
@@ -146,7 +149,12 @@ export class HttpAuthenticator {
       throw new HttpProblem('UNAVAILABLE', 'the nodes that know the session do not respond', 'try again in a moment')
     if (session === null || this.#holds(session)) return session
     // The session may have begun at a node whose metadata is ahead, with a password that this node does not know yet.
-    if (session.keysHash === null || !(await this.#catchUp())) return null
+    if (session.keysHash === null) return null
+    if (!(await this.#catchUp())) {
+      // A browser drops a session that is refused. That is right only where waiting would keep the user from a login.
+      if (this.#isCutOff()) return null
+      throw new HttpProblem('UNAVAILABLE', 'this node is behind, and cannot check the session', 'try again in a moment')
+    }
     if (this.#holds(session)) return session
     await this.sessions().end(session)
     return null
