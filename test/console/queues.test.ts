@@ -1,18 +1,12 @@
 /** The screens of a queue whose workers use the library, in Chromium. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import type { Page } from 'playwright-core'
 import { startBroker } from '../../src/index.ts'
 import { openConsole } from './browser.ts'
 import { logIn } from './login.ts'
+import { cellsOf } from './rows.ts'
 
 const configs = { 'offsets.topic.num.partitions': 1 }
-
-const rowOf = (page: Page, text: string) => page.getByRole('row').filter({ has: page.getByText(text, { exact: true }) })
-async function cellsOf(page: Page, text: string): Promise<string> {
-  await rowOf(page, text).waitFor()
-  return (await rowOf(page, text).getByRole('cell').allTextContents()).join('|')
-}
 
 /** A queue of 100 jobs, of which a worker holds the first and has finished the others. */
 async function busyQueue() {

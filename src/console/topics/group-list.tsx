@@ -73,11 +73,12 @@ export function GroupList() {
 export function QueueList() {
   const empty = (
     <Empty icon="queues" title={`No queues${useMaySee() || ' yet'}`}>
-      A queue is a share group: each job goes to one of its workers. It appears when the first worker asks for jobs.
+      A queue is a share group: each job goes to one of its workers. It appears when a program calls{' '}
+      <code>queue()</code>, or a worker asks for jobs.
     </Empty>
   )
   return (
-    <Page title="Queues">
+    <Page title="Queues" actions={<a href={href(['schedules'])}>All schedules</a>}>
       <Groups noun="queue" columns={queueColumns} query={{ kind: 'queues' }} empty={empty} />
     </Page>
   )

@@ -19,6 +19,7 @@ import { DeadTab, JobFigures, jobColumns } from './jobs.tsx'
 import { behind, LagRecords, LagTime, LogBar, lagTone, longestOf, QueueBar } from './lag.tsx'
 import { Pages, usePage } from './listing.tsx'
 import { SettingsTab } from './queue-settings.tsx'
+import { SchedulesTab } from './schedules.tsx'
 
 interface Shown {
   readonly group: GroupDetails
@@ -29,6 +30,7 @@ const everyMs = 2_000
 const tabs = [
   { id: 'positions', label: 'Positions', component: PositionsTab },
   { id: 'dead', label: 'Dead jobs', component: DeadTab },
+  { id: 'schedules', label: 'Schedules', component: SchedulesTab },
   { id: 'settings', label: 'Settings', component: SettingsTab },
   { id: 'members', label: 'Members', component: MembersTab },
 ] as const

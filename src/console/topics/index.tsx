@@ -1,7 +1,8 @@
-/** Topics, groups and queues. */
+/** Topics, groups, queues and schedules. */
 import type { Subject } from '../core/subjects.ts'
 import { GroupPage } from './group.tsx'
 import { GroupList, QueueList } from './group-list.tsx'
+import { ScheduleListPage } from './schedules.tsx'
 import { TopicPage } from './topic.tsx'
 import { TopicList } from './topic-list.tsx'
 
@@ -13,6 +14,7 @@ export const topics: Subject = {
     { path: '/groups/:name/:tab?', component: GroupPage },
     { path: '/queues', component: QueueList },
     { path: '/queues/:name/:tab?', component: GroupPage },
+    { path: '/schedules', component: ScheduleListPage },
   ],
   nav: [
     { label: 'Topics', segment: 'topics', icon: 'topics', key: 't', order: 20 },

@@ -13,23 +13,12 @@ import {
   tuple,
 } from '../../../base/json-schema.ts'
 import type { ScheduleDescription } from '../../../broker/schedules/api.ts'
+import { scheduleFields } from '../../../broker/schedules/types.ts'
 import type { Operation, WriteRoute } from '../route.ts'
 import { scheduleHandlers } from '../writes/schedule-routes.ts'
 import { bytes } from './queues.ts'
 
-export const scheduleSchema: Schema<ScheduleDescription> = named(
-  'Schedule',
-  object({
-    topic: string(),
-    name: string(),
-    cron: nullable(string()),
-    timeZone: nullable(string()),
-    everyMs: nullable(integer()),
-    nextMs: nullable(integer('The next tick. It is in the past while its job cannot be written.')),
-    last: nullable(object({ tickMs: integer(), partition: integer(), offset: integer() })),
-    problem: nullable(string('Why the tick that is due has not added its job.')),
-  }),
-)
+export const scheduleSchema: Schema<ScheduleDescription> = named('Schedule', object(scheduleFields))
 
 type Key = keyof typeof scheduleHandlers
 

@@ -22,6 +22,7 @@ import type { Gateway } from '../../../broker/gateway/gateway.ts'
 import type { Done } from '../../../broker/gateway/outcomes.ts'
 import type { SeenTopic } from '../../../broker/gateway/requests.ts'
 import type { RequestContext } from '../../../broker/request/context.ts'
+import { scheduleList } from '../../../broker/schedules/types.ts'
 import { pageQuery } from '../paging.ts'
 import { integerIn, parametersIn } from '../query.ts'
 import { type ReadCall, type Reply, type Routes, read, type WriteCall } from '../route.ts'
@@ -36,6 +37,7 @@ import {
   lagDepsOf,
   listGroups,
   listPartitions,
+  listSchedules,
   listTopics,
   topicOrders,
 } from './summaries.ts'
@@ -238,6 +240,15 @@ export const topicRoutes: Routes = {
     rule,
     showsRecords: true,
     run: showDead,
+  }),
+  'GET /api/v1/summaries/schedules': read({
+    id: 'listScheduleSummaries',
+    summary: 'Schedules, by topic and name',
+    description: 'Only those of the topics that the client may describe are listed or counted.',
+    query: { contains, topic: string('Only the schedules of this topic.'), ...window },
+    response: scheduleList,
+    rule,
+    run: (seen, { query }) => listSchedules(seen, query),
   }),
 }
 

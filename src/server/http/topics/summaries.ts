@@ -16,6 +16,7 @@ import type {
 import { done } from '../../../broker/gateway/requests.ts'
 import { whyNotTrimmed } from '../../../broker/handlers/delete-records.ts'
 import type { RequestContext } from '../../../broker/request/context.ts'
+import type { ScheduleList } from '../../../broker/schedules/types.ts'
 import type { ListedGroup } from '../../../coordinator/groups/model/requests.ts'
 import { groupConfigOf } from '../../../engine/api/group-configs.ts'
 import type { Topic } from '../../../engine/api/storage.ts'
@@ -140,6 +141,15 @@ export async function describeGroup(seen: CallerView, id: string): Promise<Group
     delete: gateway.refusal(accessRules.deleteGroups, id) === null,
   }
   return { ...group, deadLetterTopic: isShown ? name : null, may }
+}
+
+export async function listSchedules(seen: CallerView, given: Query): Promise<ScheduleList> {
+  const query = parametersIn(given, ['contains', 'topic', 'skip', 'limit'])
+  const [window, matches] = [windowIn(query), matcherOf(query.contains)]
+  const gateway = seen.gateway()
+  const all = (await resultOf(gateway.schedules.list(query.topic))).schedules.filter(({ name }) => matches(name))
+  const mayRemove = (topic: string) => gateway.refusal(accessRules.produce, topic) === null
+  return { schedules: within(all, window).map(one => ({ ...one, mayRemove: mayRemove(one.topic) })), total: all.length }
 }
 
 async function summarize(seen: CallerView, topics: readonly Topic[], acceptsRecent: boolean) {
