@@ -219,7 +219,8 @@ for (const way of ['in the program', 'over HTTP']) {
       const handler = async ({ value }: Job<string>) => {
         if (events.push(`+${value}`) === 2) together.resolve()
         await together.promise
-        await patient.info()
+        // Time for the worker to start another job, if it wrongly would.
+        await pause(50)
         if (events.push(`-${value}`) === 8) all.resolve()
       }
       patient.work(handler, { concurrency: 4 })
