@@ -1,7 +1,6 @@
 /** Reads the batches of a partition that may have been added once, from a time on. */
 import { TidelogError } from '../../base/errors.ts'
 import type { Offset } from '../../base/ids.ts'
-import type { Rope } from '../../base/rope.ts'
 import type { PartitionStore } from '../../engine/api/storage.ts'
 import { type Clock, sleep } from '../../io/clock.ts'
 import type { Compute } from '../../io/compute.ts'
@@ -52,10 +51,13 @@ export async function* addedBatches(
       minOne: true,
       isLookup: true,
     })
-    const batches = copiedBatches(records)
+    // Copy the bytes, because the log reuses its memory.
+    const bytes = Buffer.concat(records.chunks, records.length)
     release?.()
-    for (const batch of batches) {
-      const { header } = batch
+    for (let at = 0; at + batchHeaderBytes <= bytes.length; ) {
+      const header = readBatchHeader(bytes, at)
+      const batch = new IndexedRecordBatch(header, bytes.subarray(at, at + header.bytes))
+      at += header.bytes
       next = Math.max(next, batch.end)
       if (header.producerId >= 0 || header.maxTimestamp < sinceMs) continue
       if (!batch.isAtHand) await batch.decompress(compute)
@@ -64,18 +66,6 @@ export async function* addedBatches(
     if (next < end)
       await pause(next > before ? null : `offset ${next} gives ${error === 'NONE' ? 'no records' : error}`)
   }
-}
-
-/** Splits the result of a read into batches. They are copies, because the log reuses its memory. */
-export function copiedBatches(records: Rope): IndexedRecordBatch[] {
-  const bytes = Buffer.concat(records.chunks, records.length)
-  const batches: IndexedRecordBatch[] = []
-  for (let at = 0; at + batchHeaderBytes <= bytes.length; ) {
-    const header = readBatchHeader(bytes, at)
-    batches.push(new IndexedRecordBatch(header, bytes.subarray(at, at + header.bytes)))
-    at += header.bytes
-  }
-  return batches
 }
 
 const unreadable = (why: string) =>

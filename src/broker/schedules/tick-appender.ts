@@ -14,10 +14,10 @@ import type { Compute } from '../../io/compute.ts'
 import { apis } from '../../wire/api-keys.ts'
 import { buildBatch } from '../../wire/build-batch.ts'
 import type { KafkaErrorName } from '../../wire/kafka-errors.ts'
-import { copiedBatches } from '../dedup/added-batches.ts'
+import { batchHeaderBytes, readBatchHeader } from '../../wire/record-batch.ts'
 import { failure } from '../queues/api.ts'
 import { coded, ok } from '../queues/messages.ts'
-import type { IndexedRecordBatch } from '../queues/queue-batch.ts'
+import { IndexedRecordBatch } from '../queues/queue-batch.ts'
 import { appendBatch, rulesOf } from '../records/append.ts'
 import { scheduleHeader, tickHeader } from './api.ts'
 import type { TickRequest, TickResponse } from './messages.ts'
@@ -96,10 +96,10 @@ export class TickAppender {
         minOne: true,
         isLookup: true,
       })
-      const batches = copiedBatches(records)
+      // Copy the bytes, because the log reuses its memory.
+      const batches = Buffer.concat(records.chunks, records.length)
       release?.()
-      const found = await findJob(batches, tick, this.#compute)
-      const next = batches.at(-1)?.end ?? null
+      const { found, next } = await search(batches, tick, this.#compute)
       if (!isSameLeader()) return notLeader
       if (found !== null) return { ...ok, added: found, searched: null }
       if (error !== 'NONE' || next === null) return { ...unreadable(from, error), searched: searched() }
@@ -137,15 +137,24 @@ function batchOf({ name, tickMs, job }: Tick, timestampMs: number): Buffer {
   return buildBatch([{ key: job.key, value: job.value, headers, timestampMs }])
 }
 
-/** A tick's batch has one record and no producer id, so other batches are not opened. The topic may have compressed it. */
-async function findJob(batches: readonly IndexedRecordBatch[], { name, tickMs }: Tick, compute: Compute) {
-  for (const batch of batches) {
-    if (batch.header.recordCount !== 1 || batch.header.producerId !== -1) continue
-    if (!batch.isAtHand) await batch.decompress(compute)
-    const record = batch.record(batch.first, true)
+/** Searches whole batches. `next` is the offset after them, or null if there are none. */
+async function search(batches: Buffer, { name, tickMs }: Tick, compute: Compute) {
+  let next: number | null = null
+  for (let at = 0; at + batchHeaderBytes <= batches.length; ) {
+    const header = readBatchHeader(batches, at)
+    const record = await soleRecord(new IndexedRecordBatch(header, batches.subarray(at, at + header.bytes)), compute)
     const text = (key: string) => record?.headers.findLast(one => one.key === key)?.value?.toString()
     if (record !== null && text(tickHeader) === String(tickMs) && text(scheduleHeader) === name)
-      return { offset: record.offset, timestampMs: record.timestampMs }
+      return { found: { offset: record.offset, timestampMs: record.timestampMs }, next }
+    at += header.bytes
+    next = header.baseOffset + header.lastOffsetDelta + 1
   }
-  return null
+  return { found: null, next }
+}
+
+/** A tick's batch has one record and no producer id, so other batches are not opened. The topic may have compressed it. */
+async function soleRecord(batch: IndexedRecordBatch, compute: Compute) {
+  if (batch.header.recordCount !== 1 || batch.header.producerId !== -1) return null
+  if (!batch.isAtHand) await batch.decompress(compute)
+  return batch.record(batch.first, true)
 }

@@ -20,7 +20,7 @@ export const scheduleMutants: readonly NodesMutant[] = [
     ['tick doubled'],
     'tick-appender.ts',
     'await batch.decompress(compute)',
-    'continue',
+    'return null',
   ),
   planted(
     'a new coordinator forgets the claim of a tick',
