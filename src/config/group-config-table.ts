@@ -154,6 +154,26 @@ const rows = [
     doc: 'With `key`, a share group receives a record only after it has finished all earlier records of that key in the partition.',
   },
   {
+    name: 'tidelog.share.paused',
+    type: 'boolean',
+    default: 'false',
+    doc: 'Whether a share group receives no records. Locked records can still be acknowledged.',
+  },
+  {
+    name: 'tidelog.share.rate.max',
+    type: 'int',
+    default: '0',
+    min: 0,
+    doc: 'The most deliveries that a share group gets from one topic within tidelog.share.rate.window.ms. 0 means no limit.',
+  },
+  {
+    name: 'tidelog.share.rate.window.ms',
+    type: 'int',
+    default: '1000',
+    min: 1,
+    doc: 'The period to which tidelog.share.rate.max applies.',
+  },
+  {
     name: 'tidelog.share.retry.backoff.max.ms',
     type: 'int',
     default: '900000',

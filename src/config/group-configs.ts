@@ -63,6 +63,9 @@ export interface ShareGroupConfig extends MembershipConfig {
   /** At least `backoffMs`. */
   readonly backoffMsMax: number
   readonly order: 'none' | 'key'
+  readonly isPaused: boolean
+  /** At most `max` deliveries from one topic within any `windowMs`. Null for no limit. */
+  readonly rate: { readonly max: number; readonly windowMs: number } | null
   /** Null for a group without a dead letter topic. */
   readonly deadLetters: DeadLetterConfig | null
   /** The broker's limit on share sessions, for all groups together. */
@@ -110,6 +113,7 @@ export function groupConfig(broker: BrokerLayers, overrides: Overrides = new Map
     }
   }
   const backoffMs = number('tidelog.share.retry.backoff.ms')
+  const rate = { max: number('tidelog.share.rate.max'), windowMs: number('tidelog.share.rate.window.ms') }
   const deadLetters = {
     topic: text('errors.deadletterqueue.topic.name'),
     copiesRecord: isTrue(text('errors.deadletterqueue.copy.record.enable')),
@@ -136,6 +140,8 @@ export function groupConfig(broker: BrokerLayers, overrides: Overrides = new Map
       backoffMs,
       backoffMsMax: Math.max(backoffMs, number('tidelog.share.retry.backoff.max.ms')),
       order: text('tidelog.share.order') === 'key' ? 'key' : 'none',
+      isPaused: isTrue(text('tidelog.share.paused')),
+      rate: rate.max > 0 ? rate : null,
       deadLetters: deadLetters.topic === '' ? null : deadLetters,
       sessionsMax: toNumber(brokerValue(broker, 'group.share.max.share.sessions')),
     },

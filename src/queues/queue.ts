@@ -16,6 +16,7 @@ import type { Clock } from '../io/clock.ts'
 import { dueMsMax, plain } from './details.ts'
 import { inheritedLocks, passedLocks, receiptHolder } from './handover.ts'
 import { blockedMax, PerKeyOrdering } from './key-order.ts'
+import { delayedFrom, lockedFrom } from './listing.ts'
 import { AcquisitionLocks, abandonedMs, type Lock } from './locks.ts'
 import { none, OffsetSet, pageSize } from './offset-set.ts'
 import { areValid, choose } from './requests.ts'
@@ -30,7 +31,9 @@ import type {
   Details,
   Found,
   Handover,
+  Held,
   Holder,
+  JobState,
   PassedLock,
   QueueConfig,
   Range,
@@ -122,6 +125,22 @@ export class SharePartitionQueue {
 
   isUnfinished(offset: number): boolean {
     return this.#state.unfinished.has(offset)
+  }
+
+  stateOf(offset: number): JobState {
+    const { frontier, unfinished, details } = this.#state
+    if (offset >= frontier) return 'unread'
+    if (this.#locks.offsets.has(offset)) return 'locked'
+    return unfinished.has(offset) && details.runAt(offset, offset + 1).dead === null ? 'waiting' : 'finished'
+  }
+
+  /** Finishes a record if it is waiting. */
+  cancel(offset: number): void {
+    if (this.stateOf(offset) === 'waiting') this.#finish({ from: offset, to: offset + 1 })
+  }
+
+  held(state: 'locked' | 'delayed', from: number): Iterable<Held> {
+    return state === 'locked' ? lockedFrom(this.#locks, from, this.#clock) : delayedFrom(this.#state, from)
   }
 
   /** Applies a new config. Existing locks and due times are unchanged, and pending dead letters stay pending. */
@@ -267,7 +286,7 @@ export class SharePartitionQueue {
   /** Acquires and locks ready records within the given batches. This needs no durable write. */
   take(take: Take): Taken | null {
     const grant = { lockId: this.#lastLockId + 1, member: take.member, lockMs: take.lockMs }
-    const { acquired, count, alone } = this.#choose(take)
+    const { acquired, count, alone } = this.choose(take)
     if (count === 0) return null
     const endMs = this.#clock.monotonicMs() + (take.lockMs ?? this.#config.lockMs)
     for (const range of acquired) {
@@ -277,7 +296,8 @@ export class SharePartitionQueue {
     return { lockId: ++this.#lastLockId, acquired, count, alone }
   }
 
-  #choose(take: Take): Omit<Taken, 'lockId'> {
+  /** What `take` would lock. */
+  choose(take: Take): Omit<Taken, 'lockId'> {
     const { deliveryLimit } = this.#config
     return choose(take, { ready: this.#ready, details: this.#state.details, room: this.#lockRoom(), deliveryLimit })
   }
@@ -288,7 +308,8 @@ export class SharePartitionQueue {
   }
 
   #lockRoom(): number {
-    return this.durableVersion < this.#requiredVersion ? 0 : this.#config.locksMax - this.#locks.offsets.size
+    if (this.#config.isPaused === true || this.durableVersion < this.#requiredVersion) return 0
+    return this.#config.locksMax - this.#locks.offsets.size
   }
 
   /**

@@ -16,7 +16,7 @@ export function choose(take: Take, { ready, details, room, deliveryLimit }: Supp
   const { batches, countMax, wholeBatches } = take
   const acquired: Acquired[] = []
   let count = 0
-  let limit = Math.min(room, wholeBatches ? none : countMax)
+  let limit = Math.min(room, take.permitted ?? none, wholeBatches ? none : countMax)
   let at = 0
   for (const batch of batches) {
     if (count >= countMax) break

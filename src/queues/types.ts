@@ -69,6 +69,8 @@ export interface QueueConfig {
   readonly delays: boolean
   /** Whether the queue writes a dead letter for a record that it gives up on. */
   readonly deadLetters: boolean
+  /** If true, nothing is delivered. */
+  readonly isPaused?: boolean
 }
 
 /** Records that a read found: a whole batch if its records were not decoded, or else a single record. */
@@ -106,6 +108,8 @@ export interface Take {
   readonly wholeBatches: boolean
   /** Replaces the configured lock duration, also for renewals. */
   readonly lockMs?: number
+  /** How many records a rate limit allows. Unlike `countMax`, this also holds within a batch. */
+  readonly permitted?: number
 }
 
 export interface Acquired extends Range {
@@ -179,6 +183,17 @@ export type Acknowledged =
    * for renewals.
    */
   { readonly outcome: 'ok'; readonly version: number } | { readonly outcome: 'invalid' | 'notLocked' }
+
+/** `waiting` is ready, delayed or blocked. A record whose dead letter is pending is `finished`. */
+export type JobState = 'unread' | 'waiting' | 'locked' | 'finished'
+
+/** Records that are locked or delayed. */
+export interface Held extends Range {
+  /** The deliveries so far, including the one that holds the lock. */
+  readonly deliveryCount: number
+  /** The end of the lock or the due time, in ms since 1970. */
+  readonly untilMs: number
+}
 
 export interface DeadLetter {
   readonly offset: number

@@ -66,6 +66,11 @@ const plantedBugs: Readonly<Record<string, readonly [RegExp, ...Edit[]]>> = {
     /count of locks/,
     ['queue.ts', 'this.#passEmpty(this.#state.frontier)', ''],
   ],
+  'a cancellation finishes a locked record': [
+    /vanished|behind|wrong/,
+    ['queue.ts', "this.stateOf(offset) === 'waiting'", "this.stateOf(offset) !== 'finished'"],
+  ],
+  'a paused queue delivers': [/paused/, ['queue.ts', 'this.#config.isPaused === true || ', '']],
   'an inherited lock does not hold its key': [
     /two locks|not durable/,
     ['queue.ts', 'this.#keys?.append(from, key)', ''],
@@ -99,6 +104,7 @@ describe('a random walk of a queue', () => {
     const seen = new Set<string>()
     for (let seed = firstSeed; seed < firstSeed + seeds; seed++) for (const what of walk(seed, steps)) seen.add(what)
     const expected = [
+      'cancelled',
       'crash',
       'dead letter',
       'delivered after a wait',

@@ -40,6 +40,9 @@ const bodiesFor = ({ topic, queue, topicId = 'AAAAAAAAAAAAAAAAAAAAAQ', receipt =
   'POST /api/v1/groups/{name}/take': { topic: queue, waitMs: 10_000 },
   'POST /api/v1/groups/{name}/acknowledge': { topic: queue, acknowledgements: [{ receipt, type: 'accept' }] },
   'POST /api/v1/groups/{name}/retry': {},
+  'POST /api/v1/groups/{name}/cancel': { topic: queue, partition: 0, offset: 0 },
+  'POST /api/v1/groups/{name}/pause': {},
+  'POST /api/v1/groups/{name}/resume': {},
   'POST /api/v1/topics/{name}/schedule': { name: 'leap', cron: '0 0 29 2 *', job: { value: 'v' } },
   'POST /api/v1/topics/{name}/schedules': {},
   'POST /api/v1/topics/{name}/unschedule': { name: 'leap' },
@@ -70,10 +73,10 @@ function requestsFor(names: Names): Request[] {
   assert.deepEqual(others.sort(), Object.keys(bodies).sort(), 'each route that is not a GET needs a body in this file')
   return [...reads, ...Object.keys(bodies)].flatMap(key => {
     const [method = '', template = ''] = key.split(' ')
-    const isOfQueue = /\/(setup|info|take|acknowledge|retry|dead)$/.test(template)
+    const isOfQueue = /\/(setup|info|take|acknowledge|retry|dead|jobs|cancel|pause|resume)$/.test(template)
     const isOfAnyGroup = method === 'GET' && template.endsWith('/groups/{name}')
     const groups = isOfAnyGroup ? [names.group, names.queue] : [isOfQueue ? names.queue : names.group]
-    const query = requiredQueries[key] ?? {}
+    const query = key.endsWith('/jobs') ? { topic: names.queue, state: 'locked' } : (requiredQueries[key] ?? {})
     const takesTopic = describedOperations.get(key)?.parameters?.some(({ name }) => name === 'topic')
     return groups.flatMap(group => {
       const path = template

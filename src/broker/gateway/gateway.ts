@@ -41,7 +41,7 @@ import type { PartitionView } from './leader-offsets.ts'
 import type { NewRecord, Produced } from './new-records.ts'
 import { commitOffset, committedOffsets, marksOf, offsetAt } from './offsets.ts'
 import { type Done, denied, type Refused, refuse, sentenceOf, unknownTopic } from './outcomes.ts'
-import { delayConfig, type QueueSettings, setUpQueue } from './queue-setup.ts'
+import { delayConfig, pauseQueue, type QueueSettings, setUpQueue } from './queue-setup.ts'
 import { timeoutMs } from './requests.ts'
 import type { FoundOffset, OffsetBounds, OffsetQuery, Routing, Voter } from './routing.ts'
 import type { TakeKind, Taken } from './take-messages.ts'
@@ -208,6 +208,10 @@ export class Gateway {
   /** Creates a queue's missing topics, and stores the group configs that differ from `settings`. */
   setUpQueue(groupId: string, topic: string, settings: QueueSettings): Promise<Done> {
     return this.#attempt('setUpQueue', () => setUpQueue(this, this.#context(), { groupId, topic, settings }))
+  }
+
+  pauseQueue(groupId: string, isPaused: boolean): Promise<Done> {
+    return this.#attempt('pauseQueue', () => pauseQueue(this, this.#context(), groupId, isPaused))
   }
 
   /**

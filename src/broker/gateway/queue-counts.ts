@@ -1,5 +1,5 @@
 /** A queue's job counts (ready, locked, dead and so on), summed over the partitions of its topic. */
-import type { LastError, Outcome, QueueCounts, QueueDescription } from '../queues/api.ts'
+import { type LastError, lastErrorOf, type Outcome, type QueueCounts, type QueueDescription } from '../queues/api.ts'
 import type { Gateway } from './gateway.ts'
 
 export type QueueTotals = Omit<QueueCounts, 'startOffset' | 'badDelayHeaders' | 'lastError'>
@@ -28,6 +28,8 @@ const unknown: ShownCounts = {
   oldestAgeMs: null,
   deadLettersWaiting: null,
   deadLetterProblem: null,
+  isPaused: null,
+  holdsLog: null,
 }
 
 /**
@@ -52,10 +54,6 @@ export async function countQueue(gateway: Gateway, groupId: string, topic: strin
       lastError: lastErrorOf(described.partitions),
     },
   }
-}
-
-export function lastErrorOf(described: readonly QueueDescription[]): LastError | null {
-  return described.flatMap(({ counts }) => counts?.lastError ?? []).sort((a, b) => b.atMs - a.atMs)[0] ?? null
 }
 
 /**
@@ -96,6 +94,8 @@ function totalsOf(all: readonly QueueCounts[]): QueueTotals {
     oldestAgeMs: ages.includes(null) ? null : Math.max(0, ...(ages as number[])),
     deadLettersWaiting: sum(({ deadLettersWaiting }) => deadLettersWaiting),
     deadLetterProblem: all.find(({ deadLetterProblem }) => deadLetterProblem !== null)?.deadLetterProblem ?? null,
+    isPaused: all.some(({ isPaused }) => isPaused),
+    holdsLog: all.some(({ holdsLog }) => holdsLog),
   }
 }
 
@@ -114,6 +114,15 @@ async function countRecords(gateway: Gateway, name: string): Promise<Counted> {
   const others = { locked: 0, delayed: 0, blocked: 0, dead: 0, expired: 0, oldestAgeMs: ready === 0 ? 0 : null }
   return {
     error: 'NONE',
-    counts: { ready, ...others, deadLettersWaiting: 0, deadLetterProblem: null, hasBegun: false, lastError: null },
+    counts: {
+      ready,
+      ...others,
+      deadLettersWaiting: 0,
+      deadLetterProblem: null,
+      isPaused: false,
+      holdsLog: false,
+      hasBegun: false,
+      lastError: null,
+    },
   }
 }

@@ -25,14 +25,15 @@ export type QueueSettings = Readonly<Partial<Record<keyof typeof configNames | '
 
 /** The gateway's operations that the setup needs. */
 interface Gateway {
-  readonly queues: Pick<Queues, 'create'>
+  readonly queues: Pick<Queues, 'create' | 'spreadConfigs'>
   find(name: string): Promise<Done<{ readonly topic: Topic }>>
   createTopic(name: string, options: NewTopic): Promise<Done<{ readonly topic: Topic }>>
   refusal(rule: AccessRule, name: string): Refused | null
   checkQueueGroup(groupId: string): Promise<Done>
 }
 
-type Configs = readonly (readonly [name: string, value: string])[]
+/** A null value removes the config. */
+type Configs = readonly (readonly [name: string, value: string | null, operation?: number])[]
 
 export const delayConfig = 'tidelog.share.delay.enable'
 const deadLetterTopicConfig = 'errors.deadletterqueue.group.enable'
@@ -44,6 +45,8 @@ const configNames = {
   order: 'tidelog.share.order',
   isolation: 'share.isolation.level',
   deadLetters: 'errors.deadletterqueue.topic.name',
+  rateMax: 'tidelog.share.rate.max',
+  ratePerMs: 'tidelog.share.rate.window.ms',
 } as const
 const partitionsMax = 10_000
 
@@ -70,6 +73,21 @@ export async function setUpQueue(
   // A client that only adds jobs needs no ACL on the group, and no cluster that supports queues yet.
   const created = await gateway.queues.create(groupId, topic)
   return kindOfRefusal(created.error) === 'unavailable' ? created : { error: 'NONE' }
+}
+
+/** When this resolves, the running leaders have applied the change. */
+export async function pauseQueue(
+  gateway: Gateway,
+  context: RequestContext,
+  groupId: string,
+  isPaused: boolean,
+): Promise<Done> {
+  const checked = await gateway.checkQueueGroup(groupId)
+  if (checked.error === 'GROUP_ID_NOT_FOUND') return checked
+  const changes = [['tidelog.share.paused', isPaused ? 'true' : null]] as const
+  const refusal = await setConfigs(context, resourceTypes.group, groupId, changes, false)
+  if (refusal === null) await gateway.queues.spreadConfigs(groupId)
+  return refusal ?? { error: 'NONE' }
 }
 
 function problemIn(settings: QueueSettings, topic: string, { deps }: RequestContext): string | null {
@@ -165,7 +183,13 @@ async function setConfigs(
   validateOnly: boolean,
 ): Promise<Refused | null> {
   if (changes.length === 0) return null
-  const configs = changes.map(([name, value]) => ({ name, value, configOperation: configOperations.set }))
+  const configs = changes.map(
+    ([name, value, configOperation = configOperations[value === null ? 'delete' : 'set']]) => ({
+      name,
+      value,
+      configOperation,
+    }),
+  )
   const body = { resources: [{ resourceType, resourceName, configs }], validateOnly }
   const request = { api: apis.incrementalAlterConfigs, handler: incrementalAlterConfigs, body }
   const { responses } = await handleHere(context, request)

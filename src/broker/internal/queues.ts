@@ -2,11 +2,15 @@
 import { type KafkaErrorName, kafkaErrors } from '../../wire/kafka-errors.ts'
 import {
   acknowledgeApi,
+  cancelApi,
   describeApi,
   handOverApi,
+  learnConfigsApi,
+  listApi,
   lockApi,
   ok,
   packLock,
+  permitApi,
   retryApi,
   watchApi,
 } from '../queues/messages.ts'
@@ -19,7 +23,7 @@ const failed = (error: KafkaErrorName) => ({
   message: `The request failed at the partition's leader: ${error}.`,
 })
 
-export function queueHandlers({ receipts: leader, loaded }: QueueSubsystem): Handler[] {
+export function queueHandlers({ receipts: leader, loaded, controls }: QueueSubsystem): Handler[] {
   return [
     handler({
       api: queueTroubleApi,
@@ -45,6 +49,26 @@ export function queueHandlers({ receipts: leader, loaded }: QueueSubsystem): Han
     handler({
       api: handOverApi,
       handle: request => loaded.handOverPartition(request).then(() => ok),
+      failed: (_, error) => failed(error),
+    }),
+    handler({
+      api: cancelApi,
+      handle: request => controls.cancel(request),
+      failed: (_, error) => ({ ...failed(error), states: [] }),
+    }),
+    handler({
+      api: listApi,
+      handle: request => controls.list(request),
+      failed: (_, error) => ({ ...failed(error), next: -1, jobs: [] }),
+    }),
+    handler({
+      api: permitApi,
+      handle: request => controls.permit(request),
+      failed: (_, error) => ({ ...failed(error), count: 0, waitMs: 0 }),
+    }),
+    handler({
+      api: learnConfigsApi,
+      handle: ({ groupId }) => loaded.learnConfigs(groupId).then(() => ok),
       failed: (_, error) => failed(error),
     }),
     handler({

@@ -7,6 +7,7 @@ import type { Offset } from '../../base/ids.ts'
 import type { JobError } from '../../queues/types.ts'
 import type { KafkaErrorName } from '../../wire/kafka-errors.ts'
 import type { KafkaRecord } from '../../wire/records.ts'
+import type { Excerpt } from './excerpts.ts'
 
 export interface Queues {
   /**
@@ -47,6 +48,66 @@ export interface Queues {
    * retried once. Needs READ on the group, on its dead-letter topic and on the records' topics.
    */
   retry(groupId: string): Promise<Outcome<Retried>>
+  /** Like `retry`, for the dead letter at `letter` if that refers to `job`. Both counts are 0 if it does not. */
+  retryOne(groupId: string, job: JobAddress, letter: JobPlace): Promise<Outcome<Retried>>
+  /** Returns those offsets in a partition of the group's dead-letter topic that are retried. Needs DESCRIBE on the group. */
+  retriedAmong(
+    groupId: string,
+    letterTopic: string,
+    partition: number,
+    offsets: readonly number[],
+  ): Promise<Outcome<{ readonly offsets: ReadonlySet<number> }>>
+  /** Finishes a job that no worker has locked. Resolves when that is durable. Needs READ on the group and on the topic. */
+  cancel(groupId: string, topic: string, job: JobPlace): Promise<Outcome<{ readonly outcome: CancelOutcome }>>
+  /** Lists jobs by partition and offset. Needs DESCRIBE on the group and READ on the topic. */
+  list(groupId: string, topic: string, page: JobPage): Promise<Outcome<JobList>>
+  /** Makes the running nodes apply the group's newest configs now. It waits two seconds at most for a node. */
+  spreadConfigs(groupId: string): Promise<void>
+}
+
+export interface JobPlace {
+  readonly partition: number
+  readonly offset: number
+}
+
+export interface JobAddress extends JobPlace {
+  readonly topic: string
+}
+
+/** `finished` is accepted, dead, expired or cancelled before. `unknown` is an offset that the partition has not reached. */
+export const cancelOutcomes = ['cancelled', 'locked', 'finished', 'unknown'] as const
+export type CancelOutcome = (typeof cancelOutcomes)[number]
+
+export const listedStates = ['locked', 'delayed'] as const
+
+export interface JobPage {
+  readonly state: (typeof listedStates)[number]
+  readonly limit: number
+  readonly resumeAt: JobPlace | null
+}
+
+export interface JobList {
+  readonly jobs: readonly ListedJob[]
+  /** `PARTITION-OFFSET` of the next page's start, or null on the last page. */
+  readonly next: string | null
+  readonly lastError: LastError | null
+}
+
+/** Parses the `next` of a list of jobs. Null if it is malformed. */
+export function placeIn(next: string): JobPlace | null {
+  const match = /^(\d{1,9})-(\d{1,15})$/.exec(next)
+  return match && { partition: Number(match[1]), offset: Number(match[2]) }
+}
+
+export interface ListedJob extends JobPlace {
+  readonly deliveries: number
+  /** The end of the lock, or the due time. */
+  readonly untilMs: number
+  /** Null if the record is deleted or does not decode. */
+  readonly timestampMs: number | null
+  readonly error: string | null
+  readonly key: Excerpt | null
+  readonly value: Excerpt | null
 }
 
 export interface Scrape {
@@ -160,12 +221,19 @@ export interface QueueCounts {
   readonly deadLetterProblem: string | null
   /** Number of delay headers with a non-numeric value since the leader loaded the queue. */
   readonly badDelayHeaders: number
+  readonly isPaused: boolean
+  /** Whether the job at `startOffset` keeps records in the partition that are older than `retention.ms`. */
+  readonly holdsLog: boolean
   /** The newest error that a worker has reported. Null for a caller that may not read the topic. */
   readonly lastError: LastError | null
 }
 
 export interface LastError extends JobError {
   readonly partition: number
+}
+
+export function lastErrorOf(described: readonly QueueDescription[]): LastError | null {
+  return described.flatMap(({ counts }) => counts?.lastError ?? []).sort((a, b) => b.atMs - a.atMs)[0] ?? null
 }
 
 export interface Retried {

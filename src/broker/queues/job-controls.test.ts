@@ -1,9 +1,9 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { deadJobs } from '../gateway/admin/dead-jobs.ts'
+import { deadJobs, retryDeadJob } from '../gateway/admin/dead-jobs.ts'
 import { countQueue } from '../gateway/queue-counts.ts'
-import type { Acknowledgement, TakenRecord } from './api.ts'
-import { groupId, numbered, ok, QueueWorld, topic } from './testing/queue-world.ts'
+import { type Acknowledgement, type JobPlace, placeIn, type TakenRecord } from './api.ts'
+import { groupId, numbered, ok, QueueWorld, topic, valuesOf } from './testing/queue-world.ts'
 
 const letters = 'dlq.jobs'
 
@@ -74,4 +74,127 @@ test("a job's last error is cut, reaches its dead letter through a move, and sta
   assert.deepEqual([lastError?.offset, lastError?.text], [1, cut])
   await world.reset(3)
   assert.equal((await info(world)).lastError, null)
+})
+
+const at = (offset: number, partition = 0) => ({ topic, partition, offset })
+
+async function cancel(world: QueueWorld, offset: number, partition = 0) {
+  return ok(await world.until(world.queues().cancel(groupId, topic, { partition, offset }))).outcome
+}
+
+test('a paused queue delivers nothing at any node, and a waiting take goes on as soon as it is resumed', async () => {
+  await using world = await QueueWorld.start({ nodes: 2 })
+  world.cluster.lead(topic, 0, 2)
+  await world.add(['running', 'waiting'])
+  const running = await world.take({ recordsMax: 1 })
+  ok(await world.until(gatewayOf(world).pauseQueue(groupId, true)))
+  assert.deepEqual(await world.take({ waitMs: 3000 }), [])
+  assert.deepEqual(await world.acknowledge(running), ['NONE'])
+  await world.restart(2)
+  const { isPaused, ready } = await info(world)
+  assert.deepEqual({ isPaused, ready }, { isPaused: true, ready: 1 })
+  const taking = world.queues().take({ groupId, topic, waitMs: 30_000 })
+  await world.clock.run(10)
+  ok(await world.until(gatewayOf(world).pauseQueue(groupId, false)))
+  assert.deepEqual(valuesOf(ok(await world.until(taking, 100)).records), ['waiting'])
+})
+
+test('a rate limit holds for all partitions together, is used up, and starves none', async () => {
+  await using world = await QueueWorld.start({ nodes: 3, partitions: 3 })
+  await setUp(world, { rateMax: 10, ratePerMs: 500 })
+  for (const index of [0, 1, 2]) {
+    world.cluster.lead(topic, index, index + 1)
+    await world.add(numbered(200), index)
+  }
+  const seen: { atMs: number; partition: number }[] = []
+  const stop = new AbortController()
+  const workers = [1, 2, 3].map(async node => {
+    while (!stop.signal.aborted) {
+      const request = { groupId, topic, recordsMax: node === 1 ? 50 : 3, waitMs: 5000, signal: stop.signal }
+      for (const { partition } of ok(await world.queues(node).take(request)).records)
+        seen.push({ atMs: world.clock.monotonicMs(), partition })
+    }
+  })
+  await world.clock.run(5000)
+  stop.abort()
+  await world.until(Promise.all(workers))
+  for (const [i, { atMs }] of seen.slice(10).entries())
+    assert.ok(atMs - seen[i]!.atMs >= 500, `delivery ${i + 10} is early`)
+  assert.ok(seen.length >= 90, `${seen.length} deliveries`)
+  for (const index of [0, 1, 2]) assert.ok(seen.filter(({ partition }) => partition === index).length >= 10)
+  await setUp(world, { rateMax: 0 })
+  await world.clock.run(1000)
+  assert.equal((await world.take()).length, 100)
+})
+
+test('a waiting job is cancelled for good, also far behind the frontier, and a locked one is not', async () => {
+  await using world = await QueueWorld.start({ nodes: 2 })
+  world.cluster.lead(topic, 0, 2)
+  await setUp(world)
+  for (let i = 0; i < 5; i++) await world.add(numbered(1000, i * 1000))
+  const [first, second] = await world.take({ recordsMax: 2 })
+  await send(world, second, { type: 'release', delayMs: 500 })
+  const outcomes = []
+  for (const offset of [0, 1, 1, 2, 4999, 5000]) outcomes.push(await cancel(world, offset))
+  assert.deepEqual(outcomes, ['locked', 'cancelled', 'finished', 'cancelled', 'cancelled', 'unknown'])
+  assert.equal(await cancel(world, 0, 7), 'unknown')
+  assert.equal(await send(world, first, { type: 'accept' }), 'NONE')
+  await world.restart(2)
+  await world.clock.run(1000)
+  assert.deepEqual(valuesOf(await world.take({ recordsMax: 1 })), ['job 3'])
+  assert.equal((await info(world)).ready, 4995)
+})
+
+test('one dead job is retried once, and leaves the list of dead jobs', async () => {
+  await using world = await QueueWorld.start({ nodes: 2 })
+  await setUp(world, { deadLetters: letters })
+  world.cluster.lead(letters, 0, 2)
+  await world.add(numbered(4))
+  await world.acknowledge(await world.take(), 'reject')
+  const listed = await dead(world)
+  const retry = async (offset: number, letter?: JobPlace) =>
+    ok(await retryDeadJob(gatewayOf(world), groupId, at(offset), letter)).retried
+  const twice = await world.until(Promise.all([retry(1, listed[1]?.letter), retry(1, listed[1]?.letter)]))
+  assert.deepEqual(twice.sort(), [0, 1])
+  assert.equal(await world.until(retry(3)), 1)
+  assert.equal(await world.until(retry(0, listed[2]?.letter)), 0)
+  const again = await world.take()
+  assert.deepEqual(valuesOf(again), ['job 1', 'job 3'])
+  await world.acknowledge(again)
+  assert.deepEqual(await world.until(Promise.all([retry(1, listed[1]?.letter), retry(3), retry(99)])), [0, 0, 0])
+  assert.deepEqual(
+    (await dead(world)).map(({ offset }) => offset),
+    [0, 2],
+  )
+  assert.equal(ok(await world.until(world.queues().retry(groupId))).retried, 2)
+  assert.deepEqual(valuesOf(await world.take()), ['job 0', 'job 2'])
+})
+
+test('locked and delayed jobs are listed in pages, with their times and errors', async () => {
+  await using world = await QueueWorld.start({ nodes: 2, partitions: 2 })
+  await setUp(world, { lockMs: 60_000 })
+  await world.add(numbered(3), 0)
+  await world.add(numbered(3, 3), 1)
+  const taken = [...(await world.take()), ...(await world.take())]
+  const nowMs = world.clock.nowMs()
+  await send(
+    world,
+    taken.find(({ value }) => String(value) === 'job 4'),
+    { type: 'release', delayMs: 9000, error: 'busy' },
+  )
+  const list = async (state: 'locked' | 'delayed', after: string | null) =>
+    ok(await world.until(world.queues().list(groupId, topic, { state, limit: 2, resumeAt: placeIn(after ?? '') })))
+  const pages = [await list('locked', null)]
+  while (pages.at(-1)?.next) pages.push(await list('locked', pages.at(-1)!.next))
+  assert.deepEqual(
+    pages.map(({ jobs }) => jobs.map(({ value }) => value?.text)),
+    [['job 0', 'job 1'], ['job 2', 'job 3'], ['job 5']],
+  )
+  assert.ok(Math.abs(pages[0]!.jobs[0]!.untilMs - nowMs - 60_000) < 100)
+  const { jobs, lastError } = await list('delayed', null)
+  assert.deepEqual(
+    jobs.map(job => [job.partition, job.offset, job.deliveries, job.untilMs - nowMs, job.error]),
+    [[1, 1, 1, 9000, 'busy']],
+  )
+  assert.equal(lastError?.text, 'busy')
 })

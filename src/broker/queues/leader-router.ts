@@ -7,15 +7,29 @@ import type { Api } from '../../wire/api-keys.ts'
 import { kafkaErrorName, kafkaErrors } from '../../wire/kafka-errors.ts'
 import type { Body, Draft } from '../../wire/messages/schema.ts'
 import { type Failure, failure, type Scrape } from './api.ts'
-import { acknowledgeApi, describeApi, type LockResult, lockApi, retryApi, unpackLock, watchApi } from './messages.ts'
+import type { JobControls } from './job-controls.ts'
+import {
+  acknowledgeApi,
+  cancelApi,
+  describeApi,
+  type LockResult,
+  learnConfigsApi,
+  listApi,
+  lockApi,
+  permitApi,
+  retryApi,
+  unpackLock,
+  watchApi,
+} from './messages.ts'
 import { durableMsMax } from './queue-driver.ts'
-import type { GatewayQueueDelivery } from './receipt-delivery.ts'
+import type { GatewayQueueDelivery, LockRequest } from './receipt-delivery.ts'
 
 export interface QueueLeaderRouterDeps {
   readonly storage: Storage
   readonly clock: Clock
   readonly isClosed: () => boolean
   readonly local: GatewayQueueDelivery
+  readonly controls: JobControls
   /** Null on a standalone node. */
   readonly forwarder: RequestForwarder | null
 }
@@ -27,6 +41,9 @@ const responseMs = 10_000
 /** How long acknowledgements wait for a partition's next leader, which may first wait for the former one's lease. */
 const moveMsMax = 3_000
 const moveAgainMs = 50
+/** A permit that arrives later would count for the wrong part of the rate limit's window. */
+const permitMsMax = 500
+const learnMsMax = 2_000
 const moving = kafkaErrors.NOT_LEADER_OR_FOLLOWER
 const none = -1 as NodeId
 
@@ -43,7 +60,7 @@ export class QueueLeaderRouter {
     this.#deps = deps
   }
 
-  async lock(request: Request<typeof lockApi>): Promise<LockResult | null> {
+  async lock(request: LockRequest): Promise<LockResult | null> {
     const leader = this.#remote(request.topicId, request.partitions[0])
     if (leader === null) return this.#deps.local.lock(request)
     const response = await this.#ask(this.#whileUp(leader), lockApi, request, responseMs)
@@ -94,6 +111,30 @@ export class QueueLeaderRouter {
     const leader = this.#remote(request.topicId, request.partition)
     if (leader === null) return this.#deps.local.retry(request)
     return this.#ask(leader, retryApi, request, durableMsMax + responseMs)
+  }
+
+  cancel(request: Request<typeof cancelApi>) {
+    const leader = this.#remote(request.topicId, request.partition)
+    if (leader === null) return this.#deps.controls.cancel(request)
+    return this.#ask(this.#whileUp(leader), cancelApi, request, durableMsMax + responseMs)
+  }
+
+  list(request: Request<typeof listApi>) {
+    const leader = this.#remote(request.topicId, request.partition)
+    return leader === null ? this.#deps.controls.list(request) : this.#ask(leader, listApi, request, responseMs)
+  }
+
+  /** Goes to the leader of partition 0, whichever partition asks. */
+  async permit(request: Request<typeof permitApi>) {
+    const leader = this.#remote(request.topicId, 0)
+    return leader === null ? this.#deps.controls.permit(request) : this.#ask(leader, permitApi, request, permitMsMax)
+  }
+
+  /** Goes to all other nodes that are up. */
+  async learnConfigs(groupId: string): Promise<void> {
+    const { storage, forwarder } = this.#deps
+    const others = storage.nodes().filter(({ nodeId, isUp }) => isUp && nodeId !== storage.nodeId)
+    await Promise.all(others.map(({ nodeId }) => forwarder?.askNode(nodeId, learnConfigsApi, { groupId }, learnMsMax)))
   }
 
   /**

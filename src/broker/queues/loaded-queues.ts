@@ -28,7 +28,7 @@ import { QueueCounters, QueueDriver, type QueueHost, searchMsMax } from './queue
 import { QueueStateBatcher } from './rounds.ts'
 import { memoryFullText, namedMax, type QueueTrouble } from './trouble.ts'
 
-export interface LoadedQueuesDeps extends DeadLetterDeps {
+export interface LoadedQueuesDeps extends DeadLetterDeps, Pick<QueueHost, 'permit'> {
   readonly configs: BrokerConfigs
   readonly random: Random
   readonly compute: Compute
@@ -151,6 +151,11 @@ export class LoadedQueues {
     // The internal group that retries dead letters has no delivery limit, so that a dead letter whose retry fails stays
     // available for the next retry.
     return groupId.startsWith(retryGroupPrefix) ? { ...share, deliveryCountLimit: Number.MAX_SAFE_INTEGER } : share
+  }
+
+  async learnConfigs(groupId: string): Promise<void> {
+    await this.#deps.storage.catchUp()
+    for (const queue of this.of(groupId)) queue.tick()
   }
 
   /** Returns the partition if this node leads it, otherwise a failure. */

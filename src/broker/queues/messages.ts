@@ -57,6 +57,8 @@ export const countFields = {
     nullableSince(0, struct({ partition: int32, offset: int64, atMs: int64, text: string })),
     null,
   ),
+  isPaused: tagged(1, 0, bool, false),
+  holdsLog: tagged(2, 0, bool, false),
 }
 
 /**
@@ -68,7 +70,13 @@ export const lockApi = peerApi(
   message({
     name: 'LockQueueRecordsRequest',
     ...peerTable('lockQueueRecords'),
-    body: { ...queues, partitions: array(int32), takes: array(struct({ recordsMax: int32, bytesMax: int32 })) },
+    body: {
+      ...queues,
+      partitions: array(int32),
+      takes: array(struct({ recordsMax: int32, bytesMax: int32 })),
+      /** The one offset to lock, in the one partition. `isDrained` then says that it is finished or has no record. */
+      only: tagged(0, 0, int64, -1),
+    },
   }),
   message({
     name: 'LockQueueRecordsResponse',
@@ -198,6 +206,73 @@ export const retryApi = peerApi(
     ...peerTable('retryQueueRecords'),
     body: { ...outcome, retried: int32 },
   }),
+)
+
+const excerpt = nullableSince(0, struct({ text: string, encoding: string, bytes: int32, truncated: bool }))
+
+/** In a response, a state is encoded as its index in this list. */
+export const jobStates = ['unread', 'waiting', 'locked', 'finished'] as const
+
+/** Returns the state that each offset had, after it is durable. With `cancels`, it finishes the waiting ones. */
+export const cancelApi = peerApi(
+  'CancelJobs',
+  message({
+    name: 'CancelJobsRequest',
+    ...peerTable('cancelJobs'),
+    body: { ...queues, partition: int32, offsets: array(int64), cancels: bool },
+  }),
+  message({ name: 'CancelJobsResponse', ...peerTable('cancelJobs'), body: { ...outcome, states: array(int8) } }),
+)
+
+/** Lists the locked or the delayed jobs of a partition. `next` is -1 at the end, and so is an unknown `timestampMs`. */
+export const listApi = peerApi(
+  'ListJobs',
+  message({
+    name: 'ListJobsRequest',
+    ...peerTable('listJobs'),
+    body: { ...queues, partition: int32, isLocked: bool, from: int64, limit: int32 },
+  }),
+  message({
+    name: 'ListJobsResponse',
+    ...peerTable('listJobs'),
+    body: {
+      ...outcome,
+      next: int64,
+      jobs: array(
+        struct({
+          offset: int64,
+          deliveries: int32,
+          untilMs: int64,
+          timestampMs: float64,
+          error: nullableString,
+          key: excerpt,
+          value: excerpt,
+        }),
+      ),
+    },
+  }),
+)
+
+/** Asks the leader of a topic's partition 0, which keeps the group's rate limit, how many records may be delivered. */
+export const permitApi = peerApi(
+  'PermitDeliveries',
+  message({
+    name: 'PermitDeliveriesRequest',
+    ...peerTable('permitDeliveries'),
+    body: { ...queues, partition: int32, wanted: int32 },
+  }),
+  message({
+    name: 'PermitDeliveriesResponse',
+    ...peerTable('permitDeliveries'),
+    body: { ...outcome, count: int32, waitMs: int32 },
+  }),
+)
+
+/** A node responds when its queues of the group follow the newest configs. */
+export const learnConfigsApi = peerApi(
+  'LearnQueueConfigs',
+  message({ name: 'LearnQueueConfigsRequest', ...peerTable('learnQueueConfigs'), body: { groupId: string } }),
+  message({ name: 'LearnQueueConfigsResponse', ...peerTable('learnQueueConfigs'), body: outcome }),
 )
 
 /**

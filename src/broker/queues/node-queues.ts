@@ -5,6 +5,7 @@ import type { RoutedQueueStore } from '../../coordinator/queues/routed-queue-sto
 import { isFatal, isUndecided } from '../../engine/api/faults.ts'
 import { type Failure, failure, type Queues, type TakenRecord } from './api.ts'
 import { DeadLetterSweeper } from './dead-letter-sweeper.ts'
+import { JobControls } from './job-controls.ts'
 import type { LeaderQueues } from './leader-api.ts'
 import { byLeader, QueueLeaderRouter } from './leader-router.ts'
 import { LoadedQueues, type LoadedQueuesDeps } from './loaded-queues.ts'
@@ -15,7 +16,7 @@ import { ShareFetchDelivery } from './share-fetch-delivery.ts'
 import { ShareSessions } from './share-sessions.ts'
 import { type PooledTake, QueueLongPolls } from './waiting-takes.ts'
 
-export interface QueueSubsystemDeps extends Omit<LoadedQueuesDeps, 'fail'> {
+export interface QueueSubsystemDeps extends Omit<LoadedQueuesDeps, 'fail' | 'permit'> {
   readonly store: RoutedQueueStore
   /** Called on an unexpected error, which indicates a bug. The caller gets UNKNOWN_SERVER_ERROR. */
   readonly onFault: (error: unknown) => void
@@ -39,6 +40,7 @@ export class QueueSubsystem {
    * others.
    */
   readonly receipts: GatewayQueueDelivery
+  readonly controls: JobControls
   readonly #deps: QueueSubsystemDeps
   readonly #service: QueueServiceDeps
   readonly #pools = new Map<string, QueueLongPolls>()
@@ -51,7 +53,15 @@ export class QueueSubsystem {
   constructor(deps: QueueSubsystemDeps) {
     const { storage, store, clock, forwarder } = deps
     this.#deps = deps
-    this.loaded = new LoadedQueues({ ...deps, fail: error => this.#report(error) })
+    this.loaded = new LoadedQueues({
+      ...deps,
+      fail: error => this.#report(error),
+      permit: async (groupId, { topicId, index }, wanted) => {
+        const response = await this.#service.leaders.permit({ groupId, topicId, partition: index, wanted })
+        return response?.errorCode === 0 ? response : null
+      },
+    })
+    this.controls = new JobControls(this.loaded, clock)
     this.share = new ShareFetchDelivery(this.loaded, clock)
     this.shareSessions = new ShareSessions({
       sessionsMax: groupId => this.loaded.configOf(groupId).sessionsMax,
@@ -74,9 +84,11 @@ export class QueueSubsystem {
         clock,
         forwarder,
         local: this.receipts,
+        controls: this.controls,
         isClosed: () => this.#isClosed,
       }),
       configOf: groupId => this.loaded.configOf(groupId),
+      learnConfigs: groupId => this.loaded.learnConfigs(groupId),
       take: (...take) => this.#take(...take),
       giveBack: (...records) => this.#giveBack(...records),
       failed: error => {

@@ -13,7 +13,8 @@ import type { PartitionStore, Storage, Topic } from '../../engine/api/storage.ts
 import { type Clock, sleep } from '../../io/clock.ts'
 import { encodeChange, encodeHandover, encodeJobError } from '../../queues/encoding.ts'
 import { SharePartitionQueue } from '../../queues/queue.ts'
-import type { Acknowledgement, Handover, Holder, QueueConfig, Taken } from '../../queues/types.ts'
+import type { Permit } from '../../queues/rate-limit.ts'
+import type { Acknowledgement, Handover, Holder, QueueConfig, Take, Taken } from '../../queues/types.ts'
 import type { KafkaErrorName } from '../../wire/kafka-errors.ts'
 import type { BatchCache, ReadMiss } from './batch-cache.ts'
 import { type DeadLetterDeps, DeadLetterWriter } from './dead-letters.ts'
@@ -32,6 +33,8 @@ export interface QueueHost extends DeadLetterDeps {
   readonly memory: { bytes: number; readonly bytesMax: number }
   readonly errorMemory: { bytes: number }
   configOf(groupId: string): ShareGroupConfig
+  /** Asks the group's rate limit for deliveries. Null if its node does not respond. */
+  permit(groupId: string, partition: PartitionStore, wanted: number): Promise<Permit | null>
   /** Schedules a call of `tick` no later than `atMs`, in monotonic time. */
   tickBy(atMs: number): void
   /**
@@ -110,7 +113,7 @@ export class QueueDriver implements ChangeSource {
   /** Serializes reading and locking, so that two consumers never read the same records. */
   #line: Promise<unknown> = Promise.resolve()
   #inLine = 0
-  /** The backoff after a failed read, or null. */
+  /** The wait after a failed read or a refusal by the rate limit, or null. */
   #pause: { untilMs: number; readonly lengthMs: number; readonly error: KafkaErrorName } | null = null
   /** When the turn of the watch that was notified last ends, unless records are locked before. */
   #turnEndMs = never
@@ -189,6 +192,18 @@ export class QueueDriver implements ChangeSource {
     while (!this.#isRetired && isBehind() && !isEnough() && this.#host.clock.monotonicMs() < untilMs) {
       if ((await this.#inTurn(() => this.reader.scan(readAheadRecords))) !== null) return
     }
+  }
+
+  /** Reads for a short time until the frontier has passed `offset`. Returns whether it has. */
+  async reach(offset: number): Promise<boolean> {
+    const { clock } = this.#host
+    const untilMs = clock.monotonicMs() + searchMsMax
+    while (this.core.stateOf(offset) === 'unread') {
+      if (this.#isRetired || clock.monotonicMs() >= untilMs) return false
+      const miss = await this.#inTurn(() => this.reader.scanTowards(offset))
+      if (this.core.stateOf(offset) === 'unread') await sleep(clock, miss === null ? 0 : pauseMsMin)
+    }
+    return true
   }
 
   /** Applies the acknowledgements atomically. Call `durable` to wait until they are stored. */
@@ -347,7 +362,10 @@ export class QueueDriver implements ChangeSource {
       if (this.#isRetired) return null
       if (typeof pieces !== 'string' && pieces.length > 0) {
         const wholeBatches = wanted.as === 'batches'
-        const taken = this.core.take({ member, countMax: wanted.recordsMax, batches: pieces, wholeBatches })
+        const asked = { member, countMax: wanted.recordsMax, batches: pieces, wholeBatches }
+        const take = this.#config.rate === null ? asked : await this.#withPermit(asked)
+        if (take === null || this.#isRetired) return null
+        const taken = this.core.take(take)
         this.#pause = null
         if (taken !== null) return { taken, pieces }
       }
@@ -360,6 +378,17 @@ export class QueueDriver implements ChangeSource {
       // The first ready record is larger than the space left in the response.
       else if (hadReady && !wanted.minOne) return null
     }
+    return null
+  }
+
+  /** Returns null, and pauses the queue, if the rate limit allows no delivery now. */
+  async #withPermit(take: Take): Promise<Take | null> {
+    const { count: wanted } = this.core.choose(take)
+    if (wanted === 0) return { ...take, permitted: 0 }
+    const permit = await this.#host.permit(this.groupId, this.partition, wanted)
+    if (permit === null) this.#pauseAfter('late')
+    else if (permit.count > 0) return { ...take, permitted: permit.count }
+    else this.#pause = { untilMs: this.#host.clock.monotonicMs() + permit.waitMs, lengthMs: 0, error: 'NONE' }
     return null
   }
 
@@ -403,5 +432,6 @@ function coreConfig(config: ShareGroupConfig, settings: TopicSettings): QueueCon
     order,
     delays: settings.allowsDelays,
     deadLetters: deadLetters !== null,
+    isPaused: config.isPaused,
   }
 }

@@ -93,6 +93,16 @@ export class QueueReader {
     return null
   }
 
+  /** Reads one step further towards `offset`, however many records are deliverable. */
+  async scanTowards(offset: number): Promise<ReadMiss | null> {
+    const from = this.#deps.core.scanFrom()
+    if (from === null || from >= this.end) return 'empty'
+    const count = Math.min(Math.max(offset + 1 - from, 1), recordsPerStep)
+    const range = this.#cached(from) ?? (await this.#read(from, count))
+    const told = typeof range === 'string' ? range : await this.#tell(range, from, count)
+    return typeof told === 'string' ? told : null
+  }
+
   /**
    * Returns the first deliverable records as offset ranges within their batches, up to the given limits. Returns a read
    * error only if the read failed before any record was found.

@@ -12,6 +12,7 @@ import { type KafkaErrorName, kafkaErrors } from '../../wire/kafka-errors.ts'
 import type { Body } from '../../wire/messages/schema.ts'
 import { type LookupBudget, RecordTimestampCache } from '../records/record-timestamp-cache.ts'
 import { type Failure, failure, type TakenRecord } from './api.ts'
+import { notReached, notStored } from './job-controls.ts'
 import type { LoadedQueues } from './loaded-queues.ts'
 import {
   type acknowledgeApi,
@@ -31,6 +32,7 @@ import { untilCalled } from './waits.ts'
 
 type Request<A extends { readonly request: unknown }> = Body<A['request']>
 type Response<A extends { readonly response: unknown }> = Body<A['response']>
+export type LockRequest = Omit<Request<typeof lockApi>, 'only'> & { readonly only?: number }
 type Take = Request<typeof lockApi>['takes'][number]
 type Acknowledging = Request<typeof acknowledgeApi>['receipts'][number]
 type Described = Response<typeof describeApi>['partitions'][number]
@@ -64,8 +66,9 @@ export class GatewayQueueDelivery {
     this.#clock = clock
   }
 
-  async lock({ takes, ...asked }: Request<typeof lockApi>): Promise<LockResult> {
+  async lock({ takes, only = -1, ...asked }: LockRequest): Promise<LockResult> {
     const { queues, failed } = await this.#open(asked)
+    if (only >= 0 && queues[0] !== undefined) return lockOne(queues[0], only)
     const untilMs = this.#clock.monotonicMs() + searchMsMax
     const served: TakenRecord[][] = []
     const filled = { records: 0, bytes: 0 }
@@ -194,7 +197,7 @@ export class GatewayQueueDelivery {
     return error === 'NONE' ? { ...ok, retried } : { ...coded(failure(error, notStored)), retried: 0 }
   }
 
-  async #open({ groupId, topicId, partitions }: Omit<Request<typeof lockApi>, 'takes'>) {
+  async #open({ groupId, topicId, partitions }: Omit<Request<typeof lockApi>, 'takes' | 'only'>) {
     const opened = await Promise.all(
       partitions.map(partition => this.#queues.open(groupId, { topicId, partition }, 'earliest')),
     )
@@ -252,6 +255,8 @@ export class GatewayQueueDelivery {
       deadLetterProblem: queue.letters.problem,
       badDelayHeaders: queue.reader.badDelayHeaders,
       lastError: queue.errors.last && { ...queue.errors.last, partition: queue.partition.index },
+      isPaused: queue.config.isPaused,
+      holdsLog: false,
     }
   }
 
@@ -262,7 +267,8 @@ export class GatewayQueueDelivery {
       const startOffset = await this.#queues.startOf(groupId, partition, 'earliest')
       const endOffset = partition.highWatermark
       const oldestAgeMs = await this.#ageOf(partition, startOffset < endOffset ? startOffset : null, lookups)
-      return { ...noCounts, startOffset, endOffset, ready: endOffset - startOffset, oldestAgeMs }
+      const { isPaused } = this.#queues.configOf(groupId)
+      return { ...noCounts, startOffset, endOffset, ready: endOffset - startOffset, oldestAgeMs, isPaused }
     } catch (error) {
       if (canWait(error)) return { ...noCounts, ...coded(unknown) }
       throw error
@@ -276,7 +282,6 @@ export class GatewayQueueDelivery {
   }
 }
 
-const notStored = 'The group coordinator did not store the change; try again.'
 const lettersInFlight = failure('REQUEST_TIMED_OUT', 'Some of the dead letters are still being written; try again.')
 
 const noCounts: Described = {
@@ -294,6 +299,25 @@ const noCounts: Described = {
   deadLetterProblem: null,
   badDelayHeaders: 0,
   lastError: null,
+  isPaused: false,
+  holdsLog: false,
+}
+
+async function lockOne(queue: QueueDriver, offset: number): Promise<LockResult> {
+  const without = (why: Failure | null) => ({ ...(why ? coded(why) : ok), isDrained: why === null, takes: [] })
+  if (offset >= queue.partition.highWatermark) return without(null)
+  const record = (await queue.reach(offset)) ? await queue.reader.record(offset) : 'late'
+  if (typeof record === 'string' || queue.isRetired) return without(notReached)
+  if (record === null || queue.core.stateOf(offset) === 'finished') return without(null)
+  const batches = [{ from: offset, to: offset + 1 }]
+  const taken = queue.core.take({ member: receiptHolder, countMax: 1, batches, wholeBatches: false })
+  queue.settle()
+  if (taken === null) return { ...ok, isDrained: false, takes: [] }
+  const { ownerEpoch, partition, config } = queue
+  const receipt = formatReceipt({ partition: partition.index, offset, ownerEpoch, lockId: taken.lockId })
+  const { deliveryCount } = taken.acquired[0]!
+  const delivery = { partition: partition.index, deliveryCount, isSuspect: false, lockMs: config.lockDurationMs }
+  return { ...ok, isDrained: false, takes: [[{ ...record, ...delivery, receipt }]] }
 }
 
 /**

@@ -11,7 +11,15 @@ import type { QueueStore } from '../../coordinator/groups/share/queue-store.ts'
 import type { Storage, Topic } from '../../engine/api/storage.ts'
 import { type Clock, sleep } from '../../io/clock.ts'
 import { kafkaErrorName } from '../../wire/kafka-errors.ts'
-import { type Failure, failure, type Outcome, type Retried, type TakenRecord } from './api.ts'
+import {
+  type Failure,
+  failure,
+  type JobAddress,
+  type JobPlace,
+  type Outcome,
+  type Retried,
+  type TakenRecord,
+} from './api.ts'
 import { addressOf, outdatedAmong } from './dead-letters.ts'
 import { failureIn, leaderSilent, type QueueLeaderRouter } from './leader-router.ts'
 import { withAction } from './messages.ts'
@@ -46,15 +54,19 @@ export async function retryDeadLetters(
   deps: DeadLetterRetryDeps,
   groupId: string,
   letterTopic: Topic,
+  one: { readonly job: JobAddress; readonly letter: JobPlace } | null,
 ): Promise<Outcome<Retried>> {
   const retry = new DeadLetterRetry(deps, groupId, letterTopic)
-  const failed = await retry.run()
+  const failed = await (one === null ? retry.run() : retry.runOne(one.job, one.letter))
   const { retried, skipped } = retry
   if (failed === null) return { error: 'NONE', retried, skipped }
   return retried === 0
     ? failed
     : failure(failed.error, `${failed.message} Before that, ${retried} records were retried.`)
 }
+
+export const isLetterOf = (job: JobAddress, address: JobAddress | null): boolean =>
+  address?.topic === job.topic && address.partition === job.partition && address.offset === job.offset
 
 class DeadLetterRetry {
   retried = 0
@@ -93,6 +105,24 @@ class DeadLetterRetry {
       if (failed !== null) return failed
     }
     return null
+  }
+
+  /** Locks the one letter, so that concurrent retries requeue its job once. */
+  async runOne(job: JobAddress, { partition, offset }: JobPlace): Promise<Failure | null> {
+    const { leaders, clock } = this.#deps
+    if (partition >= this.#letterTopic.partitions.length) return null
+    for (const untilMs = clock.monotonicMs() + lockedMsMax; ; await sleep(clock, lockedAgainMs)) {
+      const result = await leaders.lock({ ...this.#letterQueues, partitions: [partition], takes: [take], only: offset })
+      if (result === null || result.errorCode !== 0 || result.isDrained) return failureIn(result)
+      const records = result.takes[0] ?? []
+      if (records.length === 0 && clock.monotonicMs() >= untilMs) return lettersLocked
+      if (records.length === 0) continue
+      const handled = new Set<TakenRecord>()
+      const named = records.filter(letter => isLetterOf(job, addressOf(letter)))
+      const failed = await this.#revive(named, handled)
+      const notStored = await this.#acknowledge(records, handled)
+      return failed ?? notStored
+    }
   }
 
   /** Waits until other retries have finished the dead letters below `end`, and takes over any that they release. */

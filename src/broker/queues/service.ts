@@ -17,6 +17,11 @@ import {
   type Acknowledgement,
   type Failure,
   failure,
+  type JobAddress,
+  type JobPage,
+  type JobPlace,
+  type ListedJob,
+  lastErrorOf,
   type Outcome,
   type QueueDescription,
   type Queues,
@@ -26,9 +31,10 @@ import {
   type TakenRecord,
   type TakeRequest,
 } from './api.ts'
+import type { Excerpt } from './excerpts.ts'
 import { errorText } from './job-errors.ts'
 import { byLeader, failureIn, type QueueLeaderRouter } from './leader-router.ts'
-import { itemsMax, jobControls, parseReceipt, receiptActions } from './messages.ts'
+import { itemsMax, jobControls, jobStates, parseReceipt, receiptActions } from './messages.ts'
 import { retryDeadLetters } from './retry.ts'
 import type { PooledTake } from './waiting-takes.ts'
 
@@ -38,6 +44,7 @@ export interface QueueServiceDeps {
   readonly store: QueueStore
   readonly leaders: QueueLeaderRouter
   configOf(groupId: string): ShareGroupConfig
+  learnConfigs(groupId: string): Promise<void>
   take(groupId: string, topicId: TopicId, take: PooledTake): Promise<readonly TakenRecord[] | Failure>
   giveBack(groupId: string, topicId: TopicId, records: readonly TakenRecord[]): void
   /** Converts an exception to the failure to report. Rethrows fatal errors. */
@@ -70,6 +77,8 @@ const lockLost = failure(
   'The lock is lost: it has ended, or the record was acknowledged already.',
 )
 const noReceipt = failure('INVALID_REQUEST', 'This is not a receipt of the topic.')
+const noPlace = failure('INVALID_REQUEST', 'A partition and an offset must be whole numbers of at least 0.')
+const cancelOutcomeOf = { unread: 'unknown', waiting: 'cancelled', locked: 'locked', finished: 'finished' } as const
 const done = { error: 'NONE', lockMs: 0 } as const
 
 export class QueueService implements Queues {
@@ -102,7 +111,85 @@ export class QueueService implements Queues {
   }
 
   retry(groupId: string): Promise<Outcome<Retried>> {
-    return this.#retry(groupId).catch(this.#deps.failed)
+    return this.#retry(groupId, null).catch(this.#deps.failed)
+  }
+
+  async retryOne(groupId: string, job: JobAddress, letter: JobPlace): Promise<Outcome<Retried>> {
+    return isPlace(job) && isPlace(letter) ? this.#retry(groupId, { job, letter }).catch(this.#deps.failed) : noPlace
+  }
+
+  retriedAmong(...asked: Parameters<Queues['retriedAmong']>): ReturnType<Queues['retriedAmong']> {
+    return this.#retriedAmong(...asked).catch(this.#deps.failed)
+  }
+
+  cancel(groupId: string, topic: string, job: JobPlace): ReturnType<Queues['cancel']> {
+    return this.#cancel(groupId, topic, job).catch(this.#deps.failed)
+  }
+
+  list(groupId: string, topic: string, page: JobPage): ReturnType<Queues['list']> {
+    return this.#list(groupId, topic, page).catch(this.#deps.failed)
+  }
+
+  async spreadConfigs(groupId: string): Promise<void> {
+    const { learnConfigs, leaders, failed } = this.#deps
+    await Promise.all([learnConfigs(groupId), this.#isUpgraded && leaders.learnConfigs(groupId)]).catch(failed)
+  }
+
+  async #retriedAmong(groupId: string, name: string, partition: number, offsets: readonly number[]) {
+    const found =
+      this.#refuseGroup(accessRules.describeGroups, groupId) ?? (await this.#caller.topic(topicRules.read, name))
+    if (found.error !== 'NONE') return found
+    // Only this release retries single letters.
+    if (!this.#isUpgraded) return { error: 'NONE', offsets: new Set<number>() } as const
+    const request = { groupId: retryGroupPrefix + groupId, topicId: found.topic.id, partition, offsets, cancels: false }
+    const response = await this.#deps.leaders.cancel(request)
+    const retried = offsets.filter((_, i) => jobStates[response?.states[i] ?? 0] === 'finished')
+    return failureIn(response) ?? ({ error: 'NONE', offsets: new Set(retried) } as const)
+  }
+
+  async #cancel(groupId: string, name: string, job: JobPlace): ReturnType<Queues['cancel']> {
+    const found = isPlace(job) ? await this.#readable(groupId, name) : noPlace
+    if (found.error !== 'NONE') return found
+    const { partition, offset } = job
+    if (partition >= found.topic.partitions.length) return { error: 'NONE', outcome: 'unknown' }
+    const refusal = (await this.#refuseOutdated()) ?? (await groupConfigsOf(this.#deps.storage).requireLevel())
+    if (refusal !== null) return refusal
+    const request = { groupId, topicId: found.topic.id, partition, offsets: [offset], cancels: true }
+    const response = await this.#deps.leaders.cancel(request)
+    const state = jobStates[response?.states[0] ?? 0] ?? 'unread'
+    return failureIn(response) ?? { error: 'NONE', outcome: cancelOutcomeOf[state] }
+  }
+
+  async #list(groupId: string, name: string, { state, limit, resumeAt }: JobPage): ReturnType<Queues['list']> {
+    const found =
+      this.#refuseGroup(accessRules.describeGroups, groupId) ?? (await this.#caller.topic(topicRules.read, name))
+    if (found.error !== 'NONE') return found
+    const described = (await this.#refuseOutdated()) ?? (await this.#describe(groupId, name))
+    if (described.error !== 'NONE') return described
+    const jobs: ListedJob[] = []
+    const page = (next: string | null) =>
+      ({ error: 'NONE', jobs, next, lastError: lastErrorOf(described.partitions) }) as const
+    for (const { partition, counts, problem } of described.partitions.slice(resumeAt?.partition ?? 0)) {
+      if (counts === null) return failure('LEADER_NOT_AVAILABLE', `${name}-${partition} has no counts: ${problem}`)
+      if (counts[state] === 0) continue
+      const from = partition === resumeAt?.partition ? resumeAt.offset : 0
+      if (jobs.length >= limit) return page(`${partition}-${from}`)
+      const wanted = { partition, isLocked: state === 'locked', from, limit: limit - jobs.length }
+      const response = await this.#deps.leaders.list({ groupId, topicId: found.topic.id, ...wanted })
+      if (response === null || response.errorCode !== 0) return failureIn(response) as Failure
+      for (const { timestampMs, key, value, ...job } of response.jobs) {
+        const content = { key: key as Excerpt | null, value: value as Excerpt | null }
+        jobs.push({ partition, ...job, timestampMs: timestampMs < 0 ? null : timestampMs, ...content })
+      }
+      if (response.next >= 0) return page(`${partition}-${response.next}`)
+    }
+    return page(null)
+  }
+
+  /** For requests that earlier releases do not know, but that store nothing new and so need no higher level. */
+  async #refuseOutdated(): Promise<Failure | null> {
+    if (this.#isUpgraded || ((await this.#deps.storage.catchUp()) && this.#isUpgraded)) return null
+    return groupConfigsOf(this.#deps.storage).requireLevel(jobControls)
   }
 
   async #create(groupId: string, name: string): Promise<Outcome> {
@@ -246,8 +333,8 @@ export class QueueService implements Queues {
     return descriptions
   }
 
-  async #retry(groupId: string): Promise<Outcome<Retried>> {
-    const refusal = this.#refuseGroup(accessRules.offsetCommit, groupId)
+  async #retry(groupId: string, one: Parameters<typeof retryDeadLetters>[3]): Promise<Outcome<Retried>> {
+    const refusal = this.#refuseGroup(accessRules.offsetCommit, groupId) ?? (one && (await this.#refuseOutdated()))
     if (refusal !== null) return refusal
     // Catch up with the metadata: the group's dead-letter topic may just have been configured through another node.
     await this.#deps.storage.catchUp()
@@ -257,7 +344,7 @@ export class QueueService implements Queues {
     const found = await this.#caller.topic(topicRules.read, name)
     if (found.error !== 'NONE') return found
     const refuseSource = (source: string) => this.#caller.refusal(topicRules.read, source)
-    return retryDeadLetters({ ...this.#deps, refuseSource }, groupId, found.topic)
+    return retryDeadLetters({ ...this.#deps, refuseSource }, groupId, found.topic, one)
   }
 
   get #isUpgraded(): boolean {
@@ -285,6 +372,8 @@ export class QueueService implements Queues {
     return groupConfigsOf(this.#deps.storage).hasLevel
   }
 }
+
+const isPlace = ({ partition, offset }: JobPlace) => [partition, offset].every(n => Number.isSafeInteger(n) && n >= 0)
 
 function resultOf(error: KafkaErrorName, lockMs: number): Outcome<Acknowledged> {
   if (error === 'NONE') return lockMs === 0 ? done : { error, lockMs }
@@ -316,6 +405,8 @@ function countsOf(told: Told, mayRead: () => boolean): QueueDescription['counts'
     deadLettersWaiting,
     deadLetterProblem,
     badDelayHeaders,
+    isPaused: told.isPaused,
+    holdsLog: told.holdsLog,
     lastError: told.lastError !== null && mayRead() ? told.lastError : null,
   }
 }

@@ -3,7 +3,7 @@
  * consumer, share and streams groups need before they store anything. The configs are part of the cluster metadata, so
  * every node has the configs of all groups.
  */
-import { type Command, queues } from '../../cluster/commands.ts'
+import { type Command, jobs, queues } from '../../cluster/commands.ts'
 import { StoredGroupConfigs } from '../../cluster/group-configs.ts'
 import type { Metadata } from '../../cluster/metadata.ts'
 import type { Outcome } from '../../cluster/outcome.ts'
@@ -64,6 +64,12 @@ const newGroups: Feature = {
   level: queues,
   name: 'Queues, group configs and the consumer, share and streams group protocols',
 }
+
+const deliveryLimits: Feature = { level: jobs, name: 'Pauses and rate limits of queues' }
+
+/** A leader of an earlier release would ignore these configs, and go on delivering. */
+const limitsDeliveries = (configs: Configs) =>
+  configs.get('tidelog.share.paused')?.toLowerCase() === 'true' || Number(configs.get('tidelog.share.rate.max')) > 0
 
 const nothingStored = new StoredGroupConfigs(() => {})
 
@@ -149,9 +155,11 @@ export class GroupConfigStore {
       const after = apply(before)
       if ('error' in after) return after
       if (before.size === after.size && [...before].every(([name, value]) => after.get(name) === value)) return null
-      const refusal = (before.size === 0 ? this.#whyNoNewGroup(groupId) : null) ?? asConfigRefusal(this.#whyOutdated())
+      const feature = limitsDeliveries(after) ? deliveryLimits : newGroups
+      const refusal =
+        (before.size === 0 ? this.#whyNoNewGroup(groupId) : null) ?? asConfigRefusal(this.#whyOutdated(feature))
       if (refusal !== null || validateOnly) return refusal
-      const withoutLevel = asConfigRefusal(await this.requireLevel())
+      const withoutLevel = asConfigRefusal(await this.requireLevel(feature))
       if (withoutLevel !== null) return withoutLevel
       const configs = [...after].map(([name, value]) => ({ name, value }))
       const command = { do: 'configureGroup', groupId, version, configs, groupsMax: configuredGroupsMax } as const

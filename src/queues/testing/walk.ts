@@ -89,6 +89,7 @@ class Walk {
       order: prng.pick(['none', 'key']),
       delays,
       deadLetters: prng.chance(0.6),
+      isPaused: prng.chance(0.1),
     }
   }
 
@@ -104,6 +105,7 @@ class Walk {
     const draw = this.#prng.between(0, 200)
     if (draw < 14) this.#produce()
     else if (draw < 65) this.#take()
+    else if (draw < 69) this.#cancel()
     else if (draw < 115) this.#acknowledge()
     else if (draw < 156) this.#write()
     else if (draw < 160) this.#handOver()
@@ -123,6 +125,7 @@ class Walk {
   /** With working consumers and no faults, every record ends. */
   drain(): void {
     this.#queue.setMemoryFull(false)
+    this.#configure({ ...this.#config, isPaused: false })
     for (let round = 0; this.#queue.summary(this.#end).lag > 0 || this.#queue.hasChange || this.#inFlight; round++) {
       assert.ok(round < 2000, 'the queue does not drain')
       this.#pass(lockMs / 4)
@@ -195,7 +198,8 @@ class Walk {
     queue.read(read)
     if (prng.chance(0.1)) this.#staleRead = read
     const take = { member: prng.pick(members), countMax: prng.between(1, 9), batches, wholeBatches: prng.chance(0.5) }
-    const taken = queue.take(take)
+    const permitted = prng.pick([1, 3, 1000, 1000])
+    const taken = queue.take({ ...take, permitted })
     if (taken === null) return
     let count = 0
     let reached = range.from
@@ -212,6 +216,7 @@ class Walk {
       }
     }
     assert.equal(taken.count, count)
+    assert.ok(count <= permitted, 'the rate limit is passed')
     assert.ok(take.wholeBatches || count <= take.countMax)
     assert.ok(queue.summary(0).locked <= this.#config.locksMax, 'the lock limit is passed')
   }
@@ -221,6 +226,7 @@ class Walk {
     assert.ok(!entry.isDurablyFinished, 'a durably finished record comes again')
     assert.equal(entry.status, 'open', 'a record that has ended comes again')
     assert.equal(entry.lock, null, 'a record has two locks')
+    assert.ok(!this.#config.isPaused, 'a paused queue delivers')
     const dueMs = Math.max(entry.notBeforeMs, entry.wasRetried ? 0 : entry.headerDueMs)
     assert.ok(this.#clock.wallMs >= dueMs, 'a record is early')
     if (dueMs > 0) this.seen.add('delivered after a wait')
@@ -357,6 +363,19 @@ class Walk {
     }
     this.#onDurable.push({ version: this.#queue.version, run })
     this.seen.add('retry')
+  }
+
+  #cancel(): void {
+    if (this.#entries.length === 0) return
+    const entry = this.#prng.pick(this.#entries.slice(-20))
+    const state = this.#queue.stateOf(entry.offset)
+    if (state === 'unread' || !this.#isReadable(entry)) return
+    const expected = entry.lock !== null ? 'locked' : entry.status === 'open' ? 'waiting' : 'finished'
+    assert.equal(state, expected, 'a cancellation has the wrong outcome')
+    this.#queue.cancel(entry.offset)
+    if (state !== 'waiting') return
+    this.#finish(entry, this.#queue.version)
+    this.seen.add('cancelled')
   }
 
   #compact(): void {

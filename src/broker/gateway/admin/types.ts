@@ -267,6 +267,33 @@ const excerpt = nullable(
   ),
 )
 
+export const lastError = nullable(
+  named(
+    'LastError',
+    object({ text: string(), partition: integer(), offset: integer(), atMs: integer() }),
+    'The newest error that a worker has reported. Null without Read on the topic.',
+  ),
+)
+
+export type ListedJobs = TypeOf<typeof listedJobs>
+export type ListedJob = ListedJobs['jobs'][number]
+export const listedJobs = object({
+  jobs: array(
+    object({
+      partition: integer(),
+      offset: integer(),
+      deliveries: integer(),
+      untilMs: integer('The end of the lock, or the due time.'),
+      timestampMs: nullable(number('Null if the record is deleted or does not decode.')),
+      error: nullable(string('The last error that a worker reported.')),
+      key: excerpt,
+      value: excerpt,
+    }),
+  ),
+  next: nextPage,
+  lastError,
+})
+
 export type DeadJobs = TypeOf<typeof deadJobs>
 export type DeadJob = DeadJobs['jobs'][number]
 export const deadJobs = object({

@@ -17,6 +17,8 @@ import {
   string,
   tuple,
 } from '../../../base/json-schema.ts'
+import { lastError } from '../../../broker/gateway/admin/types.ts'
+import { cancelOutcomes } from '../../../broker/queues/api.ts'
 import { receiptActions } from '../../../broker/queues/messages.ts'
 import type { JsonBytes } from '../../../wire/json-bytes.ts'
 import type { Operation, WriteRoute } from '../route.ts'
@@ -34,6 +36,8 @@ export const queueCounts = {
   oldestAgeMs: nullable(number()),
   deadLettersWaiting: unknownCount,
   deadLetterProblem: nullable(string()),
+  isPaused: nullable(boolean()),
+  holdsLog: nullable(boolean('Whether an unfinished job keeps records that are older than retention.ms.')),
 }
 
 export const bytes: Schema<JsonBytes> = named(
@@ -45,6 +49,7 @@ export const bytes: Schema<JsonBytes> = named(
 const optionalCount = nullable(integer())
 const header = tuple(string(), bytes)
 const place = object({ partition: integer(), offset: integer() })
+const address = object({ topic: string(), partition: integer(), offset: integer() })
 const results = array(
   object({ code: string('`OK`, or an error code.') }, { lockMs: integer(), message: string(), hint: string() }),
   'One for each acknowledgement.',
@@ -123,7 +128,12 @@ const operations: Record<Key, Operation> = {
     description: needsRead,
     body: object({
       topic: string(),
-      acknowledgements: array(object({ receipt: string(), type: oneOf(receiptActions) }, { delayMs: optionalCount })),
+      acknowledgements: array(
+        object(
+          { receipt: string(), type: oneOf(receiptActions) },
+          { delayMs: optionalCount, error: nullable(string('Why the job failed. It is cut to 2,048 bytes.')) },
+        ),
+      ),
     }),
     response: object({ results }),
     refusalFields: { results },
@@ -144,6 +154,8 @@ const operations: Record<Key, Operation> = {
         isolation: nullable(string()),
         deadLetters: nullable(string('The name of the dead-letter topic.')),
         idWindowMs: optionalCount,
+        rateMax: nullable(integer('The most deliveries within `ratePerMs`. 0 removes the limit.')),
+        ratePerMs: optionalCount,
       },
     ),
     response: object({}),
@@ -153,14 +165,35 @@ const operations: Record<Key, Operation> = {
     summary: "Count a queue's records",
     description: seeQueues,
     body: object({ topic: string() }),
-    response: object({ ...queueCounts, hasBegun: boolean('False until a worker has asked for a record.') }),
+    response: object({ ...queueCounts, hasBegun: boolean('False until a worker has asked for a record.'), lastError }),
   },
   'POST /api/v1/groups/:name/retry': {
     id: 'retryDeadLetters',
-    summary: "Put a queue's dead letters back",
+    summary: "Put a queue's dead letters back, or that of one job",
     description: seeQueues,
-    body: object({}),
+    body: object({}, { job: address, letter: nullable(place) }),
     response: object({ retried: integer(), skipped: integer() }),
+  },
+  'POST /api/v1/groups/:name/cancel': {
+    id: 'cancelJob',
+    summary: 'Cancel a job that no worker has locked',
+    description: needsRead,
+    body: address,
+    response: object({ outcome: oneOf(cancelOutcomes) }),
+  },
+  'POST /api/v1/groups/:name/pause': {
+    id: 'pauseQueue',
+    summary: "Stop a queue's deliveries",
+    description: 'Needs AlterConfigs on the group.',
+    body: object({}),
+    response: object({}),
+  },
+  'POST /api/v1/groups/:name/resume': {
+    id: 'resumeQueue',
+    summary: "Resume a queue's deliveries",
+    description: 'Needs AlterConfigs on the group.',
+    body: object({}),
+    response: object({}),
   },
 }
 

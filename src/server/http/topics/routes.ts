@@ -21,6 +21,7 @@ import * as schemas from '../../../broker/gateway/admin/types.ts'
 import type { Gateway } from '../../../broker/gateway/gateway.ts'
 import type { Done } from '../../../broker/gateway/outcomes.ts'
 import type { SeenTopic } from '../../../broker/gateway/requests.ts'
+import { listedStates, placeIn } from '../../../broker/queues/api.ts'
 import type { RequestContext } from '../../../broker/request/context.ts'
 import { scheduleList } from '../../../broker/schedules/types.ts'
 import { pageQuery } from '../paging.ts'
@@ -56,6 +57,7 @@ const window = {
   skip: { ...integer('The number of entries before the page.'), minimum: 0, default: 0 },
   limit: { ...pageQuery.limit, maximum: 1_000, default: 100 },
 }
+const jobPageQuery = { ...pageQuery, limit: { ...pageQuery.limit, maximum: 500, default: 50 } }
 const contains = string('Only names that contain this text, in any case.')
 const recent = boolean('For polling: where there are many groups, their figures may be up to 30 seconds old.')
 const sortedBy = (names: readonly string[]) => oneOf(names, 'A minus sorts downwards. Unknown figures come last.')
@@ -235,11 +237,22 @@ export const topicRoutes: Routes = {
     summary: 'The dead jobs of a queue that have not been retried',
     description:
       'Needs Describe on the group and Read on its dead-letter topic. A page may be empty and still have a `next`.',
-    query: { ...pageQuery, limit: { ...pageQuery.limit, maximum: 500, default: 50 } },
+    query: jobPageQuery,
     response: schemas.deadJobs,
     rule,
     showsRecords: true,
     run: showDead,
+  }),
+  'GET /api/v1/groups/:name/jobs': read({
+    id: 'listJobs',
+    summary: 'The locked or the delayed jobs of a queue',
+    description: 'Needs Describe on the group and Read on the topic. A page may be short and still have a `next`.',
+    query: { topic: string(), state: oneOf(listedStates), ...jobPageQuery },
+    requiredQuery: ['topic', 'state'],
+    response: schemas.listedJobs,
+    rule,
+    showsRecords: true,
+    run: showJobs,
   }),
   'GET /api/v1/summaries/schedules': read({
     id: 'listScheduleSummaries',
@@ -269,12 +282,22 @@ function showReset(seen: CallerView, call: ReadCall) {
   return carryOut(seen.gateway(), context => previewReset(context, lagDepsOf(seen), call.params.name, asked))
 }
 
+function jobPageIn({ limit = '50', after }: { readonly limit?: string; readonly after?: string }) {
+  const resumeAt = after === undefined ? null : placeIn(after)
+  if (after !== undefined && resumeAt === null) throw wrongField('after', 'must be the `next` of the previous page')
+  return { limit: integerIn(limit, 'limit', 1, 500), resumeAt }
+}
+
+function showJobs(seen: CallerView, call: ReadCall) {
+  const query = parametersIn(call.query, ['topic', 'state', 'limit', 'after'])
+  const state = listedStates.find(known => known === query.state)
+  if (state === undefined) throw wrongField('state', `must be ${listedStates.join(' or ')}`)
+  const page = { state, ...jobPageIn(query) }
+  return resultOf(seen.gateway().queues.list(call.params.name, textIn(query.topic, 'topic'), page))
+}
+
 function showDead(seen: CallerView, call: ReadCall) {
-  const { limit = '50', after } = parametersIn(call.query, ['limit', 'after'])
-  const place = after === undefined ? undefined : /^(\d{1,9})-(\d{1,15})$/.exec(after)
-  if (place === null) throw wrongField('after', 'must be the `next` of the previous page')
-  const resumeAt = place === undefined ? null : { partition: Number(place[1]), offset: Number(place[2]) }
-  const page = { limit: integerIn(limit, 'limit', 1, 500), resumeAt }
+  const page = jobPageIn(parametersIn(call.query, ['limit', 'after']))
   const gateway = seen.gateway()
   return carryOut(gateway, context => deadJobs(context, gateway, call.params.name, page))
 }

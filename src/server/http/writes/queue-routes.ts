@@ -2,8 +2,9 @@
 
 import { addHeader } from '../../../broker/dedup/marks.ts'
 import type { AddedRecord, Once } from '../../../broker/gateway/add-records.ts'
+import { retryDeadJob } from '../../../broker/gateway/admin/dead-jobs.ts'
 import { countQueue } from '../../../broker/gateway/queue-counts.ts'
-import type { Acknowledgement, TakenRecord } from '../../../broker/queues/api.ts'
+import type { Acknowledgement, JobAddress, JobPlace, TakenRecord } from '../../../broker/queues/api.ts'
 import { receiptActions } from '../../../broker/queues/messages.ts'
 import { problem, problemStatus } from '../problem.ts'
 import type { Reply, WriteCall, WriteRoute } from '../route.ts'
@@ -22,6 +23,22 @@ export const queueHandlers = {
   'POST /api/v1/groups/:name/setup': { action: 'set up queue', quotas: ['request_percentage'], run: setUp },
   'POST /api/v1/groups/:name/info': { action: null, quotas: ['request_percentage'], run: info },
   'POST /api/v1/groups/:name/retry': { action: 'retry dead letters', quotas: ['request_percentage'], run: retry },
+  'POST /api/v1/groups/:name/cancel': {
+    action: 'cancel job',
+    isRoutine: true,
+    quotas: ['request_percentage'],
+    run: cancel,
+  },
+  'POST /api/v1/groups/:name/pause': {
+    action: 'pause queue',
+    quotas: ['request_percentage'],
+    run: call => pause(call, true),
+  },
+  'POST /api/v1/groups/:name/resume': {
+    action: 'resume queue',
+    quotas: ['request_percentage'],
+    run: call => pause(call, false),
+  },
 } satisfies Readonly<Record<string, WriteRoute>>
 
 const recordsMax = 10_000
@@ -31,7 +48,7 @@ const recordsMax = 10_000
  */
 const waitMsMax = 30_000
 const recordFields = ['key', 'value', 'headers', 'partition', 'timestampMs', 'delayMs', 'id', 'index'] as const
-const acknowledgementFields = ['receipt', 'type', 'delayMs'] as const
+const acknowledgementFields = ['receipt', 'type', 'delayMs', 'error'] as const
 const confirmed = { code: 'OK' }
 
 const ok = (body: object): Reply => ({ status: 200, body })
@@ -122,9 +139,13 @@ function acknowledgementIn(given: unknown, index: number): Acknowledgement {
   if (type === undefined) throw wrongField(`${at}.type`, `must be one of ${receiptActions.join(', ')}`)
   const receipt = textIn(fields.receipt, `${at}.receipt`)
   const delayMs = numberIn(fields.delayMs, `${at}.delayMs`, 0)
-  if (delayMs === undefined) return { receipt, type }
-  if (type !== 'release') throw wrongField(`${at}.delayMs`, 'is only for the type release')
-  return { receipt, type, delayMs }
+  const { error = null } = fields
+  if (delayMs === undefined && error === null) return { receipt, type }
+  if (delayMs !== undefined && type !== 'release') throw wrongField(`${at}.delayMs`, 'is only for the type release')
+  // Not `textIn`: a client may have cut the error within a character, which must not fail the acknowledgement.
+  if (error !== null && (typeof error !== 'string' || (type !== 'release' && type !== 'reject')))
+    throw wrongField(`${at}.error`, 'must be a string, and is only for the types release and reject')
+  return { receipt, type, ...(delayMs !== undefined && { delayMs }), ...(error !== null && { error }) }
 }
 
 async function setUp({ gateway, name, body }: WriteCall): Promise<Reply> {
@@ -139,6 +160,8 @@ async function setUp({ gateway, name, body }: WriteCall): Promise<Reply> {
     'isolation',
     'deadLetters',
     'idWindowMs',
+    'rateMax',
+    'ratePerMs',
   ]
   const { topic, ...settings } = objectIn(body, 'the body', known)
   const done = await gateway.setUpQueue(name, textIn(topic, 'topic'), settings)
@@ -151,7 +174,33 @@ async function info({ gateway, name, body }: WriteCall): Promise<Reply> {
 }
 
 async function retry({ gateway, name, body }: WriteCall): Promise<Reply> {
-  objectIn(body, 'the body', [])
-  const done = await gateway.queues.retry(name)
+  const { job, letter } = objectIn(body, 'the body', ['job', 'letter'])
+  // A null `job` is refused too: a client's mistake must not retry every job.
+  const place = letter == null ? undefined : placeIn(objectIn(letter, 'letter', ['partition', 'offset']), 'letter.')
+  const done = await (job === undefined && letter === undefined
+    ? gateway.queues.retry(name)
+    : retryDeadJob(gateway, name, addressIn(job, 'job', 'job.'), place))
   return done.error === 'NONE' ? ok({ retried: done.retried, skipped: done.skipped }) : refusedReply(done)
+}
+
+async function cancel({ gateway, name, body }: WriteCall): Promise<Reply> {
+  const { topic, ...place } = addressIn(body, 'the body', '')
+  const done = await gateway.queues.cancel(name, topic, place)
+  return done.error === 'NONE' ? ok({ outcome: done.outcome }) : refusedReply(done)
+}
+
+async function pause({ gateway, name, body }: WriteCall, isPaused: boolean): Promise<Reply> {
+  objectIn(body, 'the body', [])
+  const done = await gateway.pauseQueue(name, isPaused)
+  return done.error === 'NONE' ? ok({}) : refusedReply(done)
+}
+
+function addressIn(given: unknown, field: string, prefix: string): JobAddress {
+  const fields = objectIn(given, field, ['topic', 'partition', 'offset'])
+  return { topic: textIn(fields.topic, `${prefix}topic`), ...placeIn(fields, prefix) }
+}
+
+function placeIn(fields: Partial<Record<keyof JobPlace, unknown>>, prefix: string): JobPlace {
+  const whole = (name: keyof JobPlace) => numberIn(fields[name] ?? -1, prefix + name, 0) as number
+  return { partition: whole('partition'), offset: whole('offset') }
 }

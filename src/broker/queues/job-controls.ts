@@ -1,0 +1,102 @@
+/** The partition leader's side of cancelling and listing jobs, and of rate limits. The sender has authorized the client. */
+import { type Clock, sleep } from '../../io/clock.ts'
+import { RateLimit } from '../../queues/rate-limit.ts'
+import type { Body } from '../../wire/messages/schema.ts'
+import { failure } from './api.ts'
+import { excerptOf } from './excerpts.ts'
+import type { LoadedQueues } from './loaded-queues.ts'
+import { type cancelApi, coded, jobStates, type listApi, ok, type permitApi } from './messages.ts'
+import { QueueDriver, searchMsMax } from './queue-driver.ts'
+
+type Request<A extends { readonly request: unknown }> = Body<A['request']>
+type Response<A extends { readonly response: unknown }> = Body<A['response']>
+
+const lateAgainMs = 10
+/** Idle rate limits are dropped when there are this many, or twice as many as after the last sweep. */
+const limitsKept = 1_000
+
+export const notStored = 'The group coordinator did not store the change; try again.'
+export const notReached = failure(
+  'REQUEST_TIMED_OUT',
+  'The queue has not read up to this job yet: many jobs or an open transaction lie before it. Try again.',
+)
+
+export class JobControls {
+  readonly #queues: LoadedQueues
+  readonly #clock: Clock
+  readonly #limits = new Map<string, RateLimit>()
+  #sweepAtSize = limitsKept
+
+  constructor(queues: LoadedQueues, clock: Clock) {
+    this.#queues = queues
+    this.#clock = clock
+  }
+
+  async cancel({ groupId, offsets, cancels, ...id }: Request<typeof cancelApi>): Promise<Response<typeof cancelApi>> {
+    const queue = await this.#queues.open(groupId, id, 'unused')
+    if (!(queue instanceof QueueDriver)) return { ...coded(queue), states: [] }
+    const { core, partition } = queue
+    const last = Math.max(-1, ...offsets.filter(offset => offset < partition.highWatermark))
+    if (cancels && !(await queue.reach(last))) return { ...coded(notReached), states: [] }
+    // A retired queue has handed over its locks, and its changes may be fenced.
+    if (queue.isRetired) return { ...coded(failure('NOT_LEADER_OR_FOLLOWER', notStored)), states: [] }
+    queue.use()
+    const states = offsets.map(offset => jobStates.indexOf(core.stateOf(offset)))
+    for (const offset of cancels ? offsets : []) {
+      core.cancel(offset)
+      if (!core.isUnfinished(offset)) queue.errors.forget(offset)
+    }
+    const error = await queue.durable()
+    return error === 'NONE' ? { ...ok, states } : { ...coded(failure(error, notStored)), states: [] }
+  }
+
+  async list({ groupId, isLocked, from, limit, ...id }: Request<typeof listApi>): Promise<Response<typeof listApi>> {
+    const queue = await this.#queues.open(groupId, id, null)
+    if (!(queue instanceof QueueDriver)) return { ...coded(queue), next: -1, jobs: [] }
+    const found: { offset: number; deliveries: number; untilMs: number }[] = []
+    for (const { from: first, to, deliveryCount, untilMs } of queue.core.held(isLocked ? 'locked' : 'delayed', from)) {
+      for (let offset = first; offset < to && found.length <= limit; offset++)
+        found.push({ offset, deliveries: deliveryCount, untilMs })
+      if (found.length > limit) break
+    }
+    const jobs: Response<typeof listApi>['jobs'][number][] = []
+    const endMs = this.#clock.monotonicMs() + searchMsMax
+    for (const job of found.slice(0, limit)) {
+      let record = await queue.reader.record(job.offset)
+      for (; record === 'late' && this.#clock.monotonicMs() < endMs; record = await queue.reader.record(job.offset))
+        await sleep(this.#clock, lateAgainMs)
+      if (typeof record === 'string') {
+        if (jobs.length > 0) break
+        const message = `The job at offset ${job.offset} of partition ${id.partition} cannot be read: ${record}.`
+        return { ...coded(failure('KAFKA_STORAGE_ERROR', message)), next: -1, jobs }
+      }
+      const { timestampMs = -1, key = null, value = null } = record ?? {}
+      jobs.push({
+        ...job,
+        timestampMs,
+        error: queue.errors.of(job.offset),
+        key: excerptOf(key),
+        value: excerptOf(value),
+      })
+      if (this.#clock.monotonicMs() >= endMs) break
+    }
+    return { ...ok, jobs, next: found[jobs.length]?.offset ?? -1 }
+  }
+
+  permit({ groupId, topicId, partition, wanted }: Request<typeof permitApi>): Response<typeof permitApi> {
+    const first = this.#queues.led({ topicId, partition: 0 })
+    if ('error' in first) return { ...coded(first), count: 0, waitMs: 0 }
+    const { rate } = this.#queues.configOf(groupId)
+    // The asking leader has seen a limit, so one of the two nodes lags behind the metadata.
+    if (rate === null) return { ...ok, count: 0, waitMs: lateAgainMs }
+    const nowMs = this.#clock.monotonicMs()
+    if (this.#limits.size >= this.#sweepAtSize) {
+      for (const [key, { idleAtMs }] of this.#limits) if (idleAtMs <= nowMs) this.#limits.delete(key)
+      this.#sweepAtSize = Math.max(limitsKept, 2 * this.#limits.size)
+    }
+    const key = `${topicId} ${groupId}`
+    const limit = this.#limits.get(key) ?? new RateLimit()
+    this.#limits.set(key, limit)
+    return { ...ok, ...limit.ask(partition, wanted, rate, nowMs) }
+  }
+}

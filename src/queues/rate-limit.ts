@@ -1,0 +1,61 @@
+/**
+ * The rate limit of one group on one topic (decision 80): a sliding window of permits, for which the partitions'
+ * leaders ask. Refused partitions form a line, or the nearest leader would get every permit.
+ */
+export interface Rate {
+  readonly max: number
+  readonly windowMs: number
+}
+
+export interface Permit {
+  readonly count: number
+  /** With a count of 0: when to ask again. */
+  readonly waitMs: number
+}
+
+/** Permits expire in this many steps of a window, which bounds the memory and lengthens the window by one step. */
+const steps = 100
+/** A leader asks again at least this often, so that it notices a changed limit. */
+const waitMsMax = 1_000
+/** The wait while the free permits are kept for partitions further ahead. */
+const behindMs = 20
+/** How long a partition keeps its place in the line after it should have asked again. */
+const placeKeptMs = 250
+
+export class RateLimit {
+  /** Oldest first. */
+  readonly #granted: { readonly atMs: number; count: number }[] = []
+  readonly #line = new Map<number, { readonly wanted: number; readonly untilMs: number }>()
+  /** From this time on, the object holds nothing that matters. */
+  idleAtMs = 0
+
+  ask(partition: number, wanted: number, { max, windowMs }: Rate, nowMs: number): Permit {
+    const granted = this.#granted
+    const stepMs = windowMs / steps
+    const endOf = (first = granted[0]) => (first === undefined ? Number.POSITIVE_INFINITY : first.atMs + windowMs)
+    while (endOf() <= nowMs) granted.shift()
+    this.idleAtMs = nowMs + windowMs + stepMs + waitMsMax + placeKeptMs
+    const free = max - granted.reduce((sum, { count }) => sum + count, 0)
+    const count = Math.min(wanted, free - this.#wantedAhead(partition, nowMs))
+    if (count <= 0) {
+      const waitMs = Math.ceil(Math.min(endOf() - nowMs, free > 0 ? behindMs : waitMsMax))
+      this.#line.set(partition, { wanted, untilMs: nowMs + waitMs + placeKeptMs })
+      return { count: 0, waitMs }
+    }
+    this.#line.delete(partition)
+    const last = granted.at(-1)
+    if (last !== undefined && last.atMs >= nowMs) last.count += count
+    else granted.push({ atMs: nowMs + stepMs, count })
+    return { count, waitMs: 0 }
+  }
+
+  #wantedAhead(partition: number, nowMs: number): number {
+    let sum = 0
+    for (const [other, { wanted, untilMs }] of this.#line) {
+      if (other === partition) break
+      if (untilMs < nowMs) this.#line.delete(other)
+      else sum += wanted
+    }
+    return sum
+  }
+}
