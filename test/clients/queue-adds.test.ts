@@ -1,4 +1,4 @@
-/** Adds are stored once: over HTTP, and with real processes through rolling restarts and kills. */
+/** Adds over HTTP are stored once. test/operations/queue-restarts.test.ts has restarts and kills. */
 import assert from 'node:assert/strict'
 import { describe, it } from 'node:test'
 import { type EmbeddedBroker, startBroker } from '../../src/index.ts'
