@@ -10,7 +10,16 @@ export { type ErrorCode, TidelogError } from './base/errors.ts'
 export type { Codec } from './client/codec.ts'
 export type { Job, RawRecord, ReleaseOptions } from './client/job.ts'
 export type { AddOptions, JobContent, NewJob, Queue, QueueOptions, TakeOptions } from './client/queue.ts'
-export type { Added, JobError, QueueInfo, RetriedJobs, Schedule, Scheduled, Timing } from './client/transport.ts'
+export type {
+  Added,
+  CancelOutcome,
+  JobError,
+  QueueInfo,
+  RetriedJobs,
+  Schedule,
+  Scheduled,
+  Timing,
+} from './client/transport.ts'
 export type { ErrorListener, Handler, Worker, WorkOptions } from './client/worker.ts'
 export {
   type Appended,

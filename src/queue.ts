@@ -11,5 +11,14 @@ export { type Connection, connect } from './client/connection.ts'
 export type { ConnectOptions } from './client/http-client.ts'
 export type { Job, RawRecord, ReleaseOptions } from './client/job.ts'
 export type { AddOptions, JobContent, NewJob, Queue, QueueOptions, TakeOptions } from './client/queue.ts'
-export type { Added, JobError, QueueInfo, RetriedJobs, Schedule, Scheduled, Timing } from './client/transport.ts'
+export type {
+  Added,
+  CancelOutcome,
+  JobError,
+  QueueInfo,
+  RetriedJobs,
+  Schedule,
+  Scheduled,
+  Timing,
+} from './client/transport.ts'
 export type { ErrorListener, Handler, Worker, WorkOptions } from './client/worker.ts'

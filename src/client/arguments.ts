@@ -1,5 +1,6 @@
 /** Validates the arguments that a program passes to a queue. A misspelt option is an error, not a silent default. */
 import { TidelogError } from '../base/errors.ts'
+import type { Added } from './transport.ts'
 
 export const usageError = (message: string): TidelogError => new TidelogError('USAGE', message)
 
@@ -19,6 +20,16 @@ export function wholeNumber(name: string, value: number, min: number, max = Numb
 export function nameOf(what: string, name: unknown): string {
   if (typeof name === 'string' && name !== '' && name.isWellFormed()) return name
   throw usageError(`The name of a ${what} must be a string that is not empty.`)
+}
+
+/** Takes what `add` returned, or a job. A dead letter is refused, because its place would name another job. */
+export function placeIn(topic: string, job: unknown): Added {
+  const { partition, offset, topic: its = topic } = (job ?? {}) as Partial<Added & { topic: string }>
+  if (partition === undefined || offset === undefined) {
+    throw usageError('A job is named by its partition and offset, as add() returns them.')
+  }
+  if (its !== topic) throw usageError(`The job is of the topic ${its}, and this queue is on ${topic}.`)
+  return { partition: wholeNumber('partition', partition, 0, 2 ** 31 - 1), offset: wholeNumber('offset', offset, 0) }
 }
 
 const idBytesMax = 256

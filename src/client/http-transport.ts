@@ -11,6 +11,7 @@ import {
   type Basis,
   type Bytes,
   bufferOf,
+  type CancelOutcome,
   type Delivery,
   type Once,
   type OutgoingRecord,
@@ -55,7 +56,7 @@ const listBytesMin = 4_096
 const unnamedMs = 10_000
 
 /** The fields that a node of release 001570d leaves out. */
-const olderInfo: Partial<QueueInfo> = { lastError: null }
+const olderInfo: Partial<QueueInfo> = { lastError: null, isPaused: false }
 
 export class HttpTransport implements Transport {
   readonly #client: HttpClient
@@ -137,8 +138,16 @@ export class HttpTransport implements Transport {
     return { ...olderInfo, ...bodyOf<QueueInfo>(await this.#post(groupPath(group, 'info'), { topic })) }
   }
 
-  async retryDead({ group }: QueueName): Promise<RetriedJobs> {
-    return bodyOf(await this.#post(groupPath(group, 'retry'), {}))
+  async retryDead({ topic, group }: QueueName, job: Added | null): Promise<RetriedJobs> {
+    return bodyOf(await this.#post(groupPath(group, 'retry'), job === null ? {} : { job: { topic, ...job } }))
+  }
+
+  async cancel({ topic, group }: QueueName, job: Added): Promise<CancelOutcome> {
+    return bodyOf<{ outcome: CancelOutcome }>(await this.#post(groupPath(group, 'cancel'), { topic, ...job })).outcome
+  }
+
+  async pause({ group }: QueueName, isPaused: boolean): Promise<void> {
+    bodyOf(await this.#post(groupPath(group, isPaused ? 'pause' : 'resume'), {}))
   }
 
   async schedule(topic: string, name: string, timing: Timing, job: RecordContent): Promise<Scheduled> {

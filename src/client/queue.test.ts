@@ -65,6 +65,8 @@ async function scripted(options: QueueOptions<unknown> = {}) {
         receipts.map(receipt => ({ receipt, type: 'giveBack' })),
       )),
     retryDead: unused,
+    cancel: unused,
+    pause: unused,
     schedule: unused,
     schedules: unused,
     unschedule: unused,

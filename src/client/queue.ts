@@ -3,7 +3,7 @@ import { isDate } from 'node:util/types'
 import { TidelogError } from '../base/errors.ts'
 import type { Clock } from '../io/clock.ts'
 import { nodeClock } from '../platform/clock.ts'
-import { checkOptions, jobId, nameOf, usageError, wholeNumber } from './arguments.ts'
+import { checkOptions, jobId, nameOf, placeIn, usageError, wholeNumber } from './arguments.ts'
 import { type Codec, checkedBytes, codecOf, type ValueCodec } from './codec.ts'
 import { errorText } from './error-text.ts'
 import { decodeValue, type Job, LockedJob } from './job.ts'
@@ -15,6 +15,7 @@ import { withTraceHeaders } from './tracing.ts'
 import type {
   Added,
   Bytes,
+  CancelOutcome,
   OutgoingRecord,
   QueueInfo,
   QueueSettings,
@@ -108,6 +109,13 @@ export interface Queue<T> extends AsyncDisposable {
   info(): Promise<QueueInfo>
   /** Puts the jobs in the group's dead-letter topic back into their queues, each with its full number of attempts. */
   retryDead(): Promise<RetriedJobs>
+  /** Puts one dead job back. Both counts are 0 if there is no such dead job. */
+  retryDead(job: Added): Promise<RetriedJobs>
+  /** Finishes a waiting job without running it, for this group only. A running job goes on. */
+  cancel(job: Added): Promise<CancelOutcome>
+  /** Stops deliveries to all workers of the group until `resume()`. Running jobs go on, and jobs can still be added. */
+  pause(): Promise<void>
+  resume(): Promise<void>
   /**
    * Creates or replaces a schedule of the topic. The cluster adds the job at each tick, also while no program runs. Any
    * number of programs may call this at each start.
@@ -135,6 +143,8 @@ const settingNames = [
   'isolation',
   'deadLetters',
   'idWindowMs',
+  'rateMax',
+  'ratePerMs',
 ]
 const optionNames = ['group', 'codec', 'timeoutMs', 'onError', ...settingNames]
 const contentNames = ['value', 'key', 'headers']
@@ -233,8 +243,23 @@ class OpenedQueue<T> implements Queue<T> {
     return this.#call(transport => transport.info(this.#deps.name))
   }
 
-  retryDead(): Promise<RetriedJobs> {
-    return this.#call(transport => transport.retryDead(this.#deps.name))
+  async retryDead(...given: readonly Added[]): Promise<RetriedJobs> {
+    // A job that is undefined by mistake must not retry all the others.
+    const job = given.length === 0 ? null : placeIn(this.topic, given[0])
+    return this.#call(transport => transport.retryDead(this.#deps.name, job))
+  }
+
+  async cancel(job: Added): Promise<CancelOutcome> {
+    const place = placeIn(this.topic, job)
+    return this.#call(transport => transport.cancel(this.#deps.name, place))
+  }
+
+  pause(): Promise<void> {
+    return this.#call(transport => transport.pause(this.#deps.name, true))
+  }
+
+  resume(): Promise<void> {
+    return this.#call(transport => transport.pause(this.#deps.name, false))
   }
 
   async schedule(name: string, timing: Timing, job: JobContent<T>): Promise<Scheduled> {

@@ -24,7 +24,10 @@ export interface Transport {
   /** Frees jobs at no cost of an attempt. A node that cannot do that leaves them locked. */
   giveBack(queue: QueueName, receipts: readonly string[]): Promise<void>
   info(queue: QueueName): Promise<QueueInfo>
-  retryDead(queue: QueueName): Promise<RetriedJobs>
+  /** Retries one dead job, or all for null. */
+  retryDead(queue: QueueName, job: Added | null): Promise<RetriedJobs>
+  cancel(queue: QueueName, job: Added): Promise<CancelOutcome>
+  pause(queue: QueueName, isPaused: boolean): Promise<void>
   schedule(topic: string, name: string, timing: Timing, job: RecordContent): Promise<Scheduled>
   schedules(topic: string): Promise<Schedule[]>
   unschedule(topic: string, name: string): Promise<boolean>
@@ -58,6 +61,10 @@ export interface QueueSettings {
   readonly deadLetters?: string
   /** How long the topic remembers the id of a job. An hour by default. */
   readonly idWindowMs?: number
+  /** The most deliveries in `ratePerMs`, for all workers of the group together. 0 removes the limit. */
+  readonly rateMax?: number
+  /** The window of `rateMax`. A second by default. */
+  readonly ratePerMs?: number
 }
 
 export interface RecordContent {
@@ -160,6 +167,7 @@ export interface QueueInfo {
   readonly hasBegun: boolean
   /** The newest error that a worker has reported. Null if there is none, or if the user may not read the topic. */
   readonly lastError: JobError | null
+  readonly isPaused: boolean
 }
 
 export interface JobError extends Added {
@@ -191,6 +199,12 @@ export interface Schedule {
   /** Why the tick that is due has not added its job. */
   readonly problem: string | null
 }
+
+/**
+ * Only `cancelled` changes the job. A `locked` job is running. A `finished` one was accepted, is dead, has expired or
+ * was cancelled before, perhaps by an attempt of the same call whose response was lost. `unknown`: there is no such job.
+ */
+export type CancelOutcome = 'cancelled' | 'locked' | 'finished' | 'unknown'
 
 export interface RetriedJobs {
   /** Jobs that will be delivered again. */

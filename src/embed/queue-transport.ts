@@ -2,6 +2,7 @@
 import { type ErrorCode, TidelogError } from '../base/errors.ts'
 import { addHeader } from '../broker/dedup/marks.ts'
 import type { AddedRecord } from '../broker/gateway/add-records.ts'
+import { retryDeadJob } from '../broker/gateway/admin/dead-jobs.ts'
 import type { Gateway } from '../broker/gateway/gateway.ts'
 import type { Done, Refused } from '../broker/gateway/outcomes.ts'
 import { countQueue } from '../broker/gateway/queue-counts.ts'
@@ -60,9 +61,17 @@ export function embeddedTransport(withGateway: WithGateway): Transport {
     async info({ topic, group }) {
       return (await ask(gateway => countQueue(gateway, group, topic))).counts
     },
-    async retryDead({ group }) {
-      const { retried, skipped } = await ask(({ queues }) => queues.retry(group))
+    async retryDead({ topic, group }, job) {
+      const { retried, skipped } = await ask(gateway =>
+        job === null ? gateway.queues.retry(group) : retryDeadJob(gateway, group, { topic, ...job }),
+      )
       return { retried, skipped }
+    },
+    async cancel({ topic, group }, job) {
+      return (await ask(({ queues }) => queues.cancel(group, topic, job))).outcome
+    },
+    async pause({ group }, isPaused) {
+      await ask(gateway => gateway.pauseQueue(group, isPaused))
     },
     async schedule(topic, name, timing, job) {
       const { nextMs } = await ask(({ schedules }) => schedules.set(topic, name, timing, contentOf(job)))

@@ -101,6 +101,78 @@ for (const way of ['in the program', 'over HTTP']) {
       assert.deepEqual([await queue.unschedule('often'), await queue.unschedule('often')], [true, false])
     })
 
+    it('keeps why a job failed, on its letter and in the counts', async () => {
+      await using queue = await open<string>('why', { attempts: 1, deadLetters: 'dlq.why', onError: () => {} })
+      await using letters = await open<string>('dlq.why', { group: 'why-readers' })
+      assert.equal((await queue.info()).lastError, null)
+      const place = await queue.add({ value: 'thrown' })
+      const worker = queue.work(() => Promise.reject(new RangeError(`<b>${'ü'.repeat(5_000_000)}`)))
+      const text = (await one(letters)).headers['tidelog-error'] ?? ''
+      await worker.stop()
+      assert.match(text, /^RangeError: <b>ü+\n {4}at .*queue\.test\.ts/)
+      const { lastError } = await queue.info()
+      assert.deepEqual(lastError, { ...place, text, atMs: lastError?.atMs })
+      await queue.add({ value: 'rejected' })
+      await (await one(queue)).reject('No such address.')
+      assert.equal((await one(letters)).headers['tidelog-error'], 'No such address.')
+    })
+
+    it('cancels a job that waits, and no other', async () => {
+      await using queue = await open<string>('cancelled')
+      const [running, ready, delayed] = [
+        await queue.add({ value: 'running' }),
+        await queue.add({ value: 'ready' }),
+        await queue.add({ value: 'delayed', delayMs: 86_400_000 }),
+      ]
+      await queue.add({ value: 'kept' })
+      await one(queue)
+      const outcomes: string[] = []
+      for (const job of [running, ready, delayed, ready, { partition: 0, offset: 99 }])
+        outcomes.push(await queue.cancel(job))
+      assert.deepEqual(outcomes, ['locked', 'cancelled', 'cancelled', 'finished', 'unknown'])
+      const [{ value }, info] = [await one(queue), await queue.info()]
+      assert.deepEqual([value, info.ready, info.delayed, info.dead], ['kept', 0, 0, 0])
+      for (const job of [undefined, 'order-17', [ready], { partition: 0, offset: -1 }]) {
+        await assert.rejects(queue.cancel(job as never), { code: 'USAGE' })
+      }
+    })
+
+    it('retries one dead job', async () => {
+      await using queue = await open<string>('one', { deadLetters: 'dlq.one' })
+      await using letters = await open<string>('dlq.one', { group: 'one-readers' })
+      await queue.add({ value: 'left' })
+      const place = await queue.add({ value: 'retried' })
+      for (const job of [await one(queue), await one(queue)]) await job.reject()
+      while ((await queue.info()).deadLettersWaiting > 0) await pause(2)
+      for (const job of [undefined, await one(letters)]) {
+        await assert.rejects(queue.retryDead(job as never), { code: 'USAGE' })
+      }
+      assert.deepEqual(await queue.retryDead(place), { retried: 1, skipped: 0 })
+      const { value, attempt } = await one(queue)
+      assert.deepEqual([value, attempt, (await queue.info()).dead], ['retried', 1, 1])
+    })
+
+    it('delivers nothing while it is paused, also to a program that starts meanwhile', async () => {
+      await using queue = await open<number>('paused')
+      await queue.pause()
+      await queue.add({ value: 1 })
+      await using other = await open<number>('paused', { attempts: 3 })
+      assert.deepEqual([await other.take({ waitMs: 30 }), (await other.info()).isPaused], [[], true])
+      const waiting = one(other)
+      await queue.resume()
+      assert.deepEqual([(await waiting).value, (await queue.info()).isPaused], [1, false])
+    })
+
+    it('limits the rate of all partitions together', async () => {
+      await using queue = await open<number>('limited', { partitions: 2, rateMax: 3, ratePerMs: 3_600_000 })
+      await queue.add(Array.from({ length: 8 }, (_, value) => ({ key: `k${value}`, value })))
+      for (let taken = 0; taken < 3; taken++) await one(queue)
+      assert.deepEqual(await queue.take({ waitMs: 30 }), [])
+      await assert.rejects(open('limited', { rateMax: -1 }), { code: 'REFUSED', message: /rate/ })
+      await using free = await open<number>('limited', { rateMax: 0 })
+      await one(free)
+    })
+
     it('gives back at no cost what was taken when it is closed', async () => {
       const closed = await open('closed', { attempts: 1, lockMs: 3_600_000 })
       await closed.add({ value: 1 })
