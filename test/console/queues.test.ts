@@ -48,6 +48,7 @@ test("a queue's settings are shown to a user who may describe its configs", asyn
   await using broker = await startBroker({ http: true, configs })
   const settings = { attempts: 3, backoffMs: 90_000, order: 'key', deadLetters: 'dlq.mail' } as const
   await (await broker.queue('mail', settings)).take({ waitMs: 0 })
+  await broker.withGateway(gateway => gateway.setUpQueue('mail', 'mail', { rateMax: 5, ratePerMs: 60_000 }))
   await broker.addUser('admin', 'admin-secret')
   await broker.addUser('ada', 'ada-secret')
   await broker.addRule({ user: 'ada', operations: 'describe', topic: 'mail', group: 'mail' })
@@ -63,6 +64,8 @@ test("a queue's settings are shown to a user who may describe its configs", asyn
   assert.equal(await cellsOf(page, 'Attempts'), 'Attempts|3|attempts|share.delivery.count.limit')
   assert.match(await cellsOf(page, 'First backoff'), /\|1 min 30 s\|backoffMs\|/)
   assert.match(await cellsOf(page, 'Lock duration'), /\|30 s default\|lockMs\|/)
+  assert.match(await cellsOf(page, 'Rate limit'), /\|5 jobs in a window\|/)
+  assert.match(await cellsOf(page, 'Rate window'), /\|1 min\|/)
   assert.match(await cellsOf(page, 'Order'), /\|per key\|/)
   assert.match(await cellsOf(page, 'Dead letters'), /\|dlq\.mail\|/)
   assert.match(await cellsOf(page, 'Isolation'), /\|read_committed, unless a Kafka share consumer/)

@@ -33,6 +33,7 @@ const name = (label: string): Column<Row> => ({
     </a>
   ),
 })
+const state: Column<Row> = { id: 'state', label: 'State', wideOnly: true, cell: group => <State of={group} /> }
 const topics: Column<Row> = { id: 'topics', label: 'Topics', wideOnly: true, cell: group => <Topics of={group} /> }
 
 const groupColumns: readonly Column<Row>[] = [
@@ -43,7 +44,7 @@ const groupColumns: readonly Column<Row>[] = [
     wideOnly: true,
     cell: ({ type }) => <span class="muted">{type === 'share' ? 'queue' : type}</span>,
   },
-  { id: 'state', label: 'State', wideOnly: true, cell: group => <State of={group} /> },
+  state,
   { id: 'members', label: 'Members', ...figure, wideOnly: true, cell: group => <Members of={group} /> },
   topics,
   { id: 'lag', label: 'Lag', ...figure, cell: group => <LagRecords of={group} /> },
@@ -52,6 +53,7 @@ const groupColumns: readonly Column<Row>[] = [
 
 const queueColumns: readonly Column<Row>[] = [
   name('Queue'),
+  state,
   topics,
   ...jobColumns,
   { id: 'lagSeconds', label: 'Oldest job', ...figure, wideOnly: true, cell: group => <LagTime of={group} /> },
@@ -136,7 +138,14 @@ function Groups(props: { noun: string; columns: readonly Column<Row>[]; query: Q
 const stateTones: Readonly<Record<string, Tone>> = { Stable: 'good', Empty: 'neutral', Dead: 'neutral' }
 
 /** Shows a group state in plain words: `PreparingRebalance` becomes "preparing rebalance". */
-export function State({ of: { type, state, jobs } }: { readonly of: Pick<Row, 'type' | 'state' | 'jobs'> }) {
+export function State({ of }: { readonly of: Pick<Row, 'type' | 'state' | 'jobs' | 'isPaused'> }) {
+  const { type, state, jobs, isPaused } = of
+  if (isPaused)
+    return (
+      <Badge tone="warning" dot>
+        paused
+      </Badge>
+    )
   if (type === 'share') return <QueueState jobs={jobs} />
   return (
     <Badge tone={stateTones[state] ?? 'warning'} dot>

@@ -15,7 +15,9 @@ import { type Column, Table } from '../ui/table.tsx'
 import { Text } from '../ui/text.tsx'
 import { DeleteGroupDialog, type GroupDialogProps, ResetDialog } from './group-changes.tsx'
 import { State } from './group-list.tsx'
-import { DeadTab, JobFigures, jobColumns } from './jobs.tsx'
+import { PauseDialog, ResumeDialog } from './job-changes.tsx'
+import { DeadTab, DelayedTab, LockedTab } from './job-lists.tsx'
+import { JobFigures, jobColumns, LastError } from './jobs.tsx'
 import { behind, LagRecords, LagTime, LogBar, lagTone, longestOf, QueueBar } from './lag.tsx'
 import { Pages, usePage } from './listing.tsx'
 import { SettingsTab } from './queue-settings.tsx'
@@ -29,6 +31,8 @@ const everyMs = 2_000
 
 const tabs = [
   { id: 'positions', label: 'Positions', component: PositionsTab },
+  { id: 'locked', label: 'Locked jobs', component: LockedTab },
+  { id: 'delayed', label: 'Delayed jobs', component: DelayedTab },
   { id: 'dead', label: 'Dead jobs', component: DeadTab },
   { id: 'schedules', label: 'Schedules', component: SchedulesTab },
   { id: 'settings', label: 'Settings', component: SettingsTab },
@@ -69,6 +73,7 @@ export function GroupPage({ params }: { readonly params: Params }) {
             <div class="compact-stats">
               {group.jobs === null ? <Figures group={group} /> : <JobFigures group={group} jobs={group.jobs} />}
             </div>
+            {group.type === 'share' && <LastError group={group} />}
             <Tabs
               label="Group"
               tabs={offered.map(tab => ({
@@ -119,6 +124,16 @@ function Changes({ group }: Shown) {
   const [open, setOpen] = useState<{ Dialog: ComponentType<GroupDialogProps> } | null>(null)
   return (
     <>
+      {group.type === 'share' && group.may.pause && (
+        <Button
+          kind={group.isPaused ? 'primary' : 'plain'}
+          icon={group.isPaused ? 'play' : 'pause'}
+          changes
+          onClick={() => setOpen({ Dialog: group.isPaused ? ResumeDialog : PauseDialog })}
+        >
+          {group.isPaused ? 'Resume' : 'Pause'}
+        </Button>
+      )}
       {group.may.read && (
         <Button icon="clock" changes onClick={() => setOpen({ Dialog: ResetDialog })}>
           Reset

@@ -2,7 +2,7 @@
 import type { ComponentChildren } from 'preact'
 import type { GroupConfigs, GroupDetails, TopicConfigs } from '../../broker/gateway/admin/types.ts'
 import { apiPath } from '../core/api.ts'
-import { bytes, count, duration } from '../core/format.ts'
+import { bytes, count, duration, plural } from '../core/format.ts'
 import { useApi } from '../core/load.ts'
 import { href } from '../core/router.ts'
 import { visible } from '../core/visible-text.ts'
@@ -29,6 +29,13 @@ const groupSettings: readonly Setting[] = [
   { label: 'Longest backoff', config: 'tidelog.share.retry.backoff.max.ms', option: 'backoffMsMax', as: asDuration },
   { label: 'Lock duration', config: 'share.record.lock.duration.ms', option: 'lockMs', as: asDuration },
   { label: 'Locks per partition', config: 'share.partition.max.record.locks', as: asCount },
+  {
+    label: 'Rate limit',
+    config: 'tidelog.share.rate.max',
+    option: 'rateMax',
+    as: value => (Number(value) > 0 ? `${plural(Number(value), 'job')} in a window` : 'no limit'),
+  },
+  { label: 'Rate window', config: 'tidelog.share.rate.window.ms', option: 'ratePerMs', as: asDuration },
   {
     label: 'Order',
     config: 'tidelog.share.order',

@@ -32,12 +32,15 @@ export interface FormDialogProps extends DialogProps {
    * returns false.
    */
   readonly onSubmit: () => unknown
+  /** The text of the button that closes the dialog, where "Cancel" would be ambiguous. */
+  readonly dismissal?: string
   readonly danger?: boolean
   readonly disabled?: boolean
 }
 
 /** A dialog that submits a change. The screen's data is reloaded afterwards. */
-export function FormDialog({ action, onSubmit, danger, disabled = false, children, ...props }: FormDialogProps) {
+export function FormDialog(given: FormDialogProps) {
+  const { action, dismissal = 'Cancel', onSubmit, danger, disabled = false, children, ...props } = given
   const { run, isBusy, problem } = useAction()
   const submit = (event: Event) => {
     event.preventDefault()
@@ -58,7 +61,7 @@ export function FormDialog({ action, onSubmit, danger, disabled = false, childre
         <div class="dialog-body">{children}</div>
         <div class="dialog-foot">
           <ProblemNotice problem={problem} />
-          <Button onClick={props.onClose}>Cancel</Button>
+          <Button onClick={props.onClose}>{dismissal}</Button>
           <Button submit changes kind={danger ? 'danger' : 'primary'} busy={isBusy} disabled={disabled}>
             {action}
           </Button>

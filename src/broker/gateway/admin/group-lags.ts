@@ -76,7 +76,7 @@ export async function groupLags(deps: LagDeps, listed: readonly ListedGroup[]): 
 export async function groupPositions(
   deps: LagDeps,
   id: string,
-): Promise<Omit<GroupDetails, 'may' | 'deadLetterTopic'> | 'LOADING' | null> {
+): Promise<Omit<GroupDetails, 'may' | 'deadLetterTopic' | 'isPaused'> | 'LOADING' | null> {
   const reported = await report(deps, id, { left: lookupsMax })
   if (reported === null || reported === 'LOADING') return reported
   const { view, members } = reported

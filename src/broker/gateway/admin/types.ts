@@ -176,8 +176,10 @@ const jobs = nullable(
   ),
 )
 
+const isPaused = boolean('Whether the group is a queue whose deliveries are paused.')
+
 export type GroupSummaries = TypeOf<typeof groupSummaries>
-export type GroupLag = Omit<GroupSummaries['groups'][number], 'topicCount'>
+export type GroupLag = Omit<GroupSummaries['groups'][number], 'topicCount' | 'isPaused'>
 export const groupSummaries = object({
   groups: array(
     object({
@@ -188,6 +190,7 @@ export const groupSummaries = object({
       members: count('Null if the coordinator did not respond in time.'),
       topics: array(object({ topic: string(), ...lag }), 'The three with the most lag.'),
       topicCount: integer(),
+      isPaused,
       /** Null unless the group is a queue. */
       jobs,
       ...lag,
@@ -240,8 +243,9 @@ export const groupDetails = object({
   jobs,
   leftOut: integer('Positions after the first 10,000.'),
   deadLetterTopic: nullable(string()),
-  /** The operations that the caller's ACLs allow. `read` is needed to reset the group and to retry dead jobs. */
-  may: object({ read: boolean(), delete: boolean() }),
+  isPaused,
+  /** The operations that the caller's ACLs allow. `read` is needed to reset the group, and to cancel and retry jobs. */
+  may: object({ read: boolean(), pause: boolean(), delete: boolean() }),
   ...lag,
 })
 

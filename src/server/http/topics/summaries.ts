@@ -1,5 +1,6 @@
 /** The rows of the console's topic and group lists, and the summary at the top of each topic's or group's page. */
 import { accessRules, clusterResource, clusterRule } from '../../../broker/access/api-permissions.ts'
+import { accessRefusal, resourceTypes } from '../../../broker/admin/config-resources.ts'
 import type { Broker } from '../../../broker/broker.ts'
 import { extentsOf, sizeOf, summaryOf } from '../../../broker/gateway/admin/extents.ts'
 import { GroupLagCache } from '../../../broker/gateway/admin/group-lag-cache.ts'
@@ -114,13 +115,13 @@ export async function listGroups(seen: CallerView, given: Query): Promise<GroupS
   const isByName = order === 'name' || order === '-name'
   if (topic === undefined && isByName) {
     const page = await lagsOf(seen, within(byName(all, order), window), acceptsRecent)
-    return { groups: page.map(groupRow), total: all.length, complete: isComplete }
+    return { groups: await groupRows(seen, page), total: all.length, complete: isComplete }
   }
   const lags = await lagsOf(seen, all, acceptsRecent)
   const matching = topic === undefined ? lags : lags.flatMap(group => inTopic(group, topic) ?? [])
   const rows = isByName ? byName(matching, order) : matching.sort(byFigure(order))
   const complete = isComplete && (topic === undefined || lags.every(isReported))
-  return { groups: within(rows, window).map(groupRow), total: rows.length, complete }
+  return { groups: await groupRows(seen, within(rows, window)), total: rows.length, complete }
 }
 
 export async function describeGroup(seen: CallerView, id: string): Promise<GroupDetails> {
@@ -134,13 +135,18 @@ export async function describeGroup(seen: CallerView, id: string): Promise<Group
   if (group === null)
     throw new HttpProblem('UNKNOWN_GROUP', `there is no group '${id.slice(0, 250)}'`, '/api/v1/groups lists them all')
   const gateway = seen.gateway()
-  const { name } = await fromContext(seen, ({ deps }) => ({ name: groupConfigOf(deps, id).share.deadLetters?.topic }))
+  const { name, isPaused, pause } = await fromContext(seen, context => ({
+    name: groupConfigOf(context.deps, id).share.deadLetters?.topic,
+    isPaused: isPausedQueue(context, group),
+    pause: accessRefusal(context, resourceTypes.group, id, 'ALTER_CONFIGS') === null,
+  }))
   const isShown = group.type === 'share' && name !== undefined && gateway.refusal(accessRules.metadata, name) === null
   const may = {
     read: gateway.refusal(accessRules.offsetCommit, id) === null,
+    pause,
     delete: gateway.refusal(accessRules.deleteGroups, id) === null,
   }
-  return { ...group, deadLetterTopic: isShown ? name : null, may }
+  return { ...group, deadLetterTopic: isShown ? name : null, isPaused, may }
 }
 
 export async function listSchedules(seen: CallerView, given: Query): Promise<ScheduleList> {
@@ -211,10 +217,17 @@ function inTopic(group: GroupLag, name: string): GroupLag | null {
   return one === undefined ? null : { ...group, topics: [one], lag: one.lag, lagSeconds: one.lagSeconds }
 }
 
-function groupRow(group: GroupLag): GroupSummaries['groups'][number] {
-  const topics = group.topics.toSorted(byFigure<'lag'>('-lag')).slice(0, namedInRowMax)
-  return { ...group, topics, topicCount: group.topics.length }
+async function groupRows(seen: CallerView, groups: readonly GroupLag[]): Promise<GroupSummaries['groups']> {
+  const rowOf = (context: RequestContext, group: GroupLag) => {
+    const topics = group.topics.toSorted(byFigure<'lag'>('-lag')).slice(0, namedInRowMax)
+    return { ...group, topics, topicCount: group.topics.length, isPaused: isPausedQueue(context, group) }
+  }
+  return (await fromContext(seen, context => ({ rows: groups.map(group => rowOf(context, group)) }))).rows
 }
+
+/** Read from the metadata, so that a queue can be resumed while one of its leaders does not respond. */
+const isPausedQueue = ({ deps }: RequestContext, { id, type }: Pick<GroupLag, 'id' | 'type'>) =>
+  type === 'share' && groupConfigOf(deps, id).share.isPaused
 
 /** Each sort key, and its descending form with a leading minus. */
 function bothWays<const Name extends string>(names: readonly Name[]): readonly (Name | `-${Name}`)[] {

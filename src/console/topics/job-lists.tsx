@@ -1,0 +1,154 @@
+/** The tabs that list a queue's locked, delayed and dead jobs. */
+import { useState } from 'preact/hooks'
+import type { DeadJob, DeadJobs, GroupDetails, ListedJob, ListedJobs } from '../../broker/gateway/admin/types.ts'
+import { apiPath } from '../core/api.ts'
+import { dateTime, plural } from '../core/format.ts'
+import { useApi } from '../core/load.ts'
+import { href, useParam } from '../core/router.ts'
+import { Button } from '../ui/button.tsx'
+import { Card } from '../ui/page.tsx'
+import { Empty, Loaded } from '../ui/state.tsx'
+import type { Column } from '../ui/table.tsx'
+import { Ago, Text } from '../ui/text.tsx'
+import { CancelDialog, RetryAllDialog, RetryDialog } from './job-changes.tsx'
+import { ErrorLine, JobTable, nameOf, RecordLink } from './job-table.tsx'
+import { everyMs } from './listing.tsx'
+import { useQueueTopic } from './queue-topic.tsx'
+
+interface Shown {
+  readonly group: GroupDetails
+}
+
+export const LockedTab = ({ group }: Shown) => <Unfinished group={group} state="locked" />
+export const DelayedTab = ({ group }: Shown) => <Unfinished group={group} state="delayed" />
+
+const words = {
+  locked: { until: 'Lock ends', about: 'Jobs that a worker holds. A worker renews the lock while its handler runs.' },
+  delayed: { until: 'Due', about: 'Jobs that were added with a delay, or wait for their next attempt.' },
+}
+
+function Unfinished({ group, state }: Shown & { readonly state: keyof typeof words }) {
+  const { topic, choice } = useQueueTopic(group)
+  const [after] = useParam('after')
+  const [cancelling, setCancelling] = useState<(ListedJob & { topic: string }) | null>(null)
+  const loading = useApi<ListedJobs>(topic && apiPath(['groups', group.id, 'jobs'], { topic, state, after }), {
+    everyMs,
+  })
+  if (topic === null) return choice
+  const { until, about } = words[state]
+  const cancel = (job: ListedJob) =>
+    state === 'delayed' &&
+    group.may.read && (
+      <Button
+        kind="quiet"
+        small
+        changes
+        icon="trash"
+        label={`Cancel ${nameOf(job)}`}
+        onClick={() => setCancelling({ ...job, topic })}
+      />
+    )
+  return (
+    <>
+      <div class="toolbar">
+        {choice}
+        <span class="muted">{about}</span>
+      </div>
+      <Loaded from={loading}>
+        {page => (
+          <JobTable
+            state={state}
+            page={page}
+            time={{ id: 'until', label: until, cell: ({ untilMs }) => <Ago ms={untilMs} /> }}
+            facts={job => [
+              ['Job', <RecordLink key="job" topic={topic} at={job} />],
+              ['Added', dateTime(job.timestampMs)],
+              [until, dateTime(job.untilMs)],
+            ]}
+            action={cancel}
+          />
+        )}
+      </Loaded>
+      {cancelling && <CancelDialog queue={group.id} job={cancelling} onClose={() => setCancelling(null)} />}
+    </>
+  )
+}
+
+export function DeadTab({ group }: Shown) {
+  const { id, deadLetterTopic, may } = group
+  const [after] = useParam('after')
+  const [retrying, setRetrying] = useState<DeadJob | 'all' | null>(null)
+  const loading = useApi<DeadJobs>(deadLetterTopic && apiPath(['groups', id, 'dead'], { after }), { everyMs })
+  if (deadLetterTopic === null) {
+    return (
+      <Card>
+        <Empty icon="queues" title="Dead jobs are only counted">
+          This queue has no dead-letter topic that you may see. With the option <code>deadLetters</code>, or the group
+          config <code>errors.deadletterqueue.topic.name</code>, it keeps them for a retry.
+        </Empty>
+      </Card>
+    )
+  }
+  const retry = (job: DeadJob) =>
+    may.read && (
+      <Button kind="quiet" small changes icon="retry" label={`Retry ${nameOf(job)}`} onClick={() => setRetrying(job)} />
+    )
+  const close = () => setRetrying(null)
+  return (
+    <>
+      <div class="toolbar">
+        <span class="muted">
+          Dead jobs that were not retried. They are stored in{' '}
+          <a href={href(['topics', deadLetterTopic])}>
+            <Text value={deadLetterTopic} />
+          </a>
+          .
+        </span>
+        {may.read && (
+          <span class="push">
+            <Button kind="primary" icon="retry" changes onClick={() => setRetrying('all')}>
+              Retry dead jobs
+            </Button>
+          </span>
+        )}
+      </div>
+      <Loaded from={loading}>
+        {page => (
+          <JobTable
+            state="dead"
+            page={page}
+            time={died}
+            cause={cause}
+            placeOf={({ letter }) => letter}
+            facts={job => [
+              ['Job', <RecordLink key="job" topic={job.topic} at={job} />],
+              ['Letter', <RecordLink key="letter" topic={deadLetterTopic} at={job.letter} />],
+              [
+                'Died',
+                `${dateTime(job.diedAtMs)}${job.deliveries === null ? '' : `, after ${plural(job.deliveries, 'attempt')}`}`,
+              ],
+              ['Cause', <Text key="cause" value={causeOf(job.reason)} />],
+            ]}
+            action={retry}
+          />
+        )}
+      </Loaded>
+      {retrying === 'all' && <RetryAllDialog queue={id} onClose={close} />}
+      {retrying !== 'all' && retrying && <RetryDialog queue={id} job={retrying} onClose={close} />}
+    </>
+  )
+}
+
+const died: Column<DeadJob> = { id: 'died', label: 'Died', cell: ({ diedAtMs }) => <Ago ms={diedAtMs} /> }
+
+const cause: Column<DeadJob> = {
+  id: 'cause',
+  label: 'Cause',
+  wideOnly: true,
+  cell: ({ error, reason }) =>
+    error === null ? <Text value={causeOf(reason)} max={40} /> : <ErrorLine text={error} />,
+}
+
+/** Shortens the cause of a dead letter, which is stored in Kafka's wording. */
+const causeOf = (reason: string) =>
+  /rejected by client/.test(reason) ? 'rejected' : /delivery count exceeded/.test(reason) ? 'out of attempts' : reason

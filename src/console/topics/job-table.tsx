@@ -1,0 +1,138 @@
+/** What the lists of locked, delayed and dead jobs share: a table whose rows open, and which is paged by `after`. */
+import type { ComponentChildren } from 'preact'
+import type { DeadJob, Excerpt } from '../../broker/gateway/admin/types.ts'
+import { bytes } from '../core/format.ts'
+import { href, setQuery, useParam } from '../core/router.ts'
+import { Button } from '../ui/button.tsx'
+import { Figure, None } from '../ui/figure.tsx'
+import { Card, Facts } from '../ui/page.tsx'
+import { Empty } from '../ui/state.tsx'
+import { type Column, Table } from '../ui/table.tsx'
+import { Text } from '../ui/text.tsx'
+
+export type Place = Pick<DeadJob, 'partition' | 'offset'>
+type Shown = Place & Pick<DeadJob, 'deliveries' | 'error' | 'key' | 'value'>
+
+export interface JobTableProps<Job> {
+  readonly state: 'locked' | 'delayed' | 'dead'
+  readonly page: { readonly jobs: readonly Job[]; readonly next: string | null }
+  /** The first column. */
+  readonly time: Column<Job>
+  /** Replaces the column of the last error. */
+  readonly cause?: Column<Job>
+  /** The record that identifies a row. */
+  readonly placeOf?: (job: Job) => Place
+  /** The first lines of a row's details. */
+  readonly facts: (job: Job) => readonly (readonly [string, ComponentChildren])[]
+  readonly action?: (job: Job) => ComponentChildren
+}
+
+export function JobTable<Job extends Shown>(props: JobTableProps<Job>) {
+  const { state, page, time, cause = lastError, placeOf = job => job, facts, action } = props
+  const [after] = useParam('after')
+  const [opened, setOpened] = useParam('job')
+  const keyOf = (job: Job) => `${placeOf(job).partition}-${placeOf(job).offset}`
+  const toggle = (job: Job) => setOpened(opened === keyOf(job) ? '' : keyOf(job))
+  const buttons: Column<Job> = {
+    id: 'open',
+    label: 'Details',
+    hideLabel: true,
+    cell: job => (
+      <div class="chips">
+        {action?.(job)}
+        <Button
+          kind="quiet"
+          small
+          icon={opened === keyOf(job) ? 'up' : 'down'}
+          label={`Details of ${nameOf(job)}`}
+          onClick={() => toggle(job)}
+        />
+      </div>
+    ),
+  }
+  const detail = (job: Job) => opened === keyOf(job) && <Facts facts={[...facts(job), ...contentOf(job)]} />
+  const isPaged = page.next !== null || after !== ''
+  return (
+    <Card flush>
+      <Table
+        label={`${state} jobs`}
+        columns={[time, ...content, cause, attempts, buttons]}
+        rows={page.jobs}
+        rowKey={keyOf}
+        onRowClick={toggle}
+        detail={detail}
+        empty={
+          <Empty
+            icon={state === 'dead' ? 'good' : 'queues'}
+            title={`No ${state} jobs${isPaged ? ' on this page' : ''}`}
+          />
+        }
+      />
+      {isPaged && (
+        <div class="pager">
+          <Button small disabled={after === ''} onClick={() => setQuery({ after: null }, { push: true })}>
+            First page
+          </Button>
+          <Button small disabled={page.next === null} onClick={() => setQuery({ after: page.next }, { push: true })}>
+            Next page
+          </Button>
+        </div>
+      )}
+    </Card>
+  )
+}
+
+const content: readonly Column<Shown>[] = [
+  { id: 'key', label: 'Key', wideOnly: true, cell: ({ key }) => <Bytes of={key} max={24} /> },
+  { id: 'value', label: 'Value', grow: true, cell: ({ value }) => <Bytes of={value} /> },
+]
+
+const lastError: Column<Shown> = {
+  id: 'error',
+  label: 'Last error',
+  wideOnly: true,
+  cell: ({ error }) => (error === null ? <None /> : <ErrorLine text={error} />),
+}
+
+const attempts: Column<Shown> = {
+  id: 'deliveries',
+  label: 'Attempts',
+  numeric: true,
+  wideOnly: true,
+  cell: job => <Figure value={job.deliveries} />,
+}
+
+function contentOf({ error, key, value }: Shown): (readonly [string, ComponentChildren])[] {
+  return [
+    ['Last error', error === null ? <None key="error" /> : <Text key="error" value={error} mono multiline />],
+    ['Key', <Bytes key="key" of={key} whole />],
+    ['Value', <Bytes key="value" of={value} whole />],
+  ]
+}
+
+export const nameOf = ({ partition, offset }: Place) => `partition ${partition}, offset ${offset}`
+
+/** An error's message, without its stack. */
+export const firstLineOf = (text: string) => text.trimStart().replace(/[\r\n].*/s, '')
+
+export const ErrorLine = ({ text }: { readonly text: string }) => <Text value={firstLineOf(text)} mono clip max={36} />
+
+export function RecordLink({ topic, at }: { readonly topic: string; readonly at: Place }) {
+  return (
+    <a href={href(['topics', topic, 'records'], { record: `${at.partition}:${at.offset}` })}>
+      <Text value={topic} />, {nameOf(at)}
+    </a>
+  )
+}
+
+export function Bytes({ of, whole = false, max = 1_024 }: { of: Excerpt | null; whole?: boolean; max?: number }) {
+  if (of === null) return <None />
+  const text = of.encoding === 'hex' ? `0x${of.text}` : of.text
+  if (!whole) return <Text value={text} mono clip max={max} />
+  return (
+    <>
+      <Text value={text} mono multiline />
+      {of.truncated && <span class="muted small">The beginning of {bytes(of.bytes)}</span>}
+    </>
+  )
+}

@@ -1,0 +1,163 @@
+/** The lists of a queue's jobs, their errors, and the buttons that pause, cancel and retry, in Chromium. */
+import assert from 'node:assert/strict'
+import { test } from 'node:test'
+import type { Page } from 'playwright-core'
+import type { ClusterBroker } from '../../src/embed/cluster.ts'
+import { startBroker } from '../../src/index.ts'
+import { startCluster } from '../../src/testing.ts'
+import { openConsole } from './browser.ts'
+import { queueWithDead } from './groups.ts'
+import { logIn } from './login.ts'
+import { cellsOf, rowOf } from './rows.ts'
+
+const configs = { 'offsets.topic.num.partitions': 1 }
+const markup = '<img src=x onerror=alert(1)>'
+const hourMs = 3_600_000
+
+const button = (page: Page, name: string) => page.getByRole('button', { name, exact: true })
+const confirm = (page: Page, name: string) =>
+  page.getByRole('dialog').getByRole('button', { name, exact: true }).click()
+const mainText = async (page: Page) => String(await page.getByRole('main').textContent())
+
+const openMail = (broker: Pick<ClusterBroker, 'queue'>) =>
+  broker.queue<string>('mail', { partitions: 1, lockMs: 600_000, deadLetters: 'dlq.mail' })
+
+test('locked, delayed and dead jobs are listed at any node, with their errors as text', async () => {
+  await using cluster = await startCluster({ http: true, configs })
+  const mail = await openMail(cluster)
+  await mail.add(['held', 'again', 'broken'].map(value => ({ key: `key-${value}`, value })))
+  const [, again, broken] = await mail.take({ max: 3, waitMs: 10_000 })
+  await mail.add({ value: 'later', delayMs: 2.5 * hourMs })
+  await again!.release({ delayMs: 1.5 * hourMs, error: new Error('the server is busy') })
+  await broken!.reject(`${markup}\u202e\n${'<b>long</b>'.repeat(1_000_000)}`)
+  const leader = cluster.broker(1).engine.topicByName('mail')!.partitions[0]!.leader
+  await using tab = await openConsole(cluster.broker((leader % 3) + 1), '/queues/mail')
+  const { page } = tab
+  await page.locator('summary', { hasText: markup }).click()
+  await page.locator('.last-error').getByRole('link', { name: 'mail, partition 0, offset 2' }).waitFor()
+  await tab.check('queue-last-error')
+  await page.locator('summary').click()
+
+  await page.getByRole('link', { name: 'Locked jobs' }).click()
+  assert.match(await cellsOf(page, '"held"'), /^in \d+ min\|key-held\|"held"\|none\|1\|$/)
+  assert.equal(await page.locator('tbody tr').count(), 1)
+  await tab.check('queue-locked')
+
+  await page.getByRole('link', { name: 'Delayed jobs' }).click()
+  assert.match(await cellsOf(page, '"again"'), /^in 1 h\|key-again\|"again"\|Error: the server is busy\|1\|$/)
+  assert.equal(await cellsOf(page, '"later"'), 'in 2 h|none|"later"|none|0|')
+  await button(page, 'Details of partition 0, offset 1').click()
+  assert.match(String(await page.locator('.detail').textContent()), /Due[\d :-]+UTC.*busy\s+at .*jobs\.test\.ts/s)
+  await tab.check('queue-delayed')
+
+  await page.getByRole('link', { name: 'Dead jobs' }).click()
+  assert.ok((await cellsOf(page, '"broken"')).includes(`|${markup}RLO|`))
+  await button(page, 'Details of partition 0, offset 2').click()
+  const details = String(await page.locator('.detail').textContent())
+  assert.ok(details.includes('<b>long</b>') && details.length < 3_000)
+  assert.equal(await page.getByRole('main').locator('img, b').count(), 0)
+  await tab.check('queue-dead-error')
+})
+
+test('a long list has pages, and a group with two topics has a list for each', async () => {
+  await using broker = await startBroker({ http: true, configs })
+  const mail = await openMail(broker)
+  await mail.add(Array.from({ length: 60 }, (_, index) => ({ value: `mail ${index}`, delayMs: hourMs })))
+  await (await broker.queue<string>('texts', { group: 'mail' })).add({ value: 'text', delayMs: hourMs })
+  await using tab = await openConsole(broker, '/queues/mail/delayed')
+  const { page } = tab
+  await rowOf(page, '"mail 49"').waitFor()
+  await button(page, 'Next page').click()
+  await rowOf(page, '"mail 50"').waitFor()
+  assert.deepEqual([await page.locator('tbody tr').count(), await button(page, 'Next page').isDisabled()], [10, true])
+  await page.getByLabel('Topic').selectOption('texts')
+  await rowOf(page, '"text"').waitFor()
+  await tab.check('queue-two-topics')
+})
+
+test('one job is cancelled, and one is retried, and the others stay as they are', async () => {
+  await using broker = await startBroker({ http: true, configs })
+  const mail = await openMail(broker)
+  await mail.add([{ value: 'first' }, { value: 'second' }])
+  await Promise.all((await mail.take({ max: 2, waitMs: 10_000 })).map(job => job.reject()))
+  await mail.add(['unwanted', 'gone', 'wanted'].map(value => ({ value, delayMs: hourMs })))
+  await using tab = await openConsole(broker, '/queues/mail/delayed')
+  const { page } = tab
+  await button(page, 'Cancel partition 0, offset 2').click()
+  await tab.check('queue-cancel')
+  await confirm(page, 'Cancel job')
+  await rowOf(page, '"unwanted"').waitFor({ state: 'detached' })
+
+  await button(page, 'Cancel partition 0, offset 3').click()
+  await broker.withGateway(({ queues }) => queues.cancel('mail', 'mail', { partition: 0, offset: 3 }))
+  await confirm(page, 'Cancel job')
+  await page.getByText('The job is already finished or cancelled.').waitFor()
+  await confirm(page, 'Keep job')
+
+  await page.getByRole('link', { name: 'Dead jobs' }).click()
+  await button(page, 'Retry partition 0, offset 1').click()
+  await tab.check('queue-retry-one')
+  await confirm(page, 'Retry')
+  await rowOf(page, '"second"').waitFor({ state: 'detached' })
+  await rowOf(page, '"first"').waitFor()
+  assert.deepEqual(
+    (await mail.take({ max: 10, waitMs: 10_000 })).map(({ value }) => value),
+    ['second'],
+  )
+  assert.equal((await mail.info()).delayed, 1)
+})
+
+test('a paused queue says so, and delivers nothing until it is resumed', async () => {
+  await using broker = await startBroker({ http: true, configs })
+  const mail = await openMail(broker)
+  await using tab = await openConsole(broker, '/queues/mail')
+  const { page } = tab
+  await button(page, 'Pause').click()
+  await confirm(page, 'Pause')
+  await page.getByText('paused', { exact: true }).waitFor()
+  await mail.add({ value: 'waiting' })
+  assert.deepEqual(await mail.take({ waitMs: 200 }), [])
+  await tab.check('queue-paused')
+  await tab.go('/queues')
+  await page.getByRole('cell', { name: 'paused' }).click()
+  await button(page, 'Resume').click()
+  await confirm(page, 'Resume')
+  await button(page, 'Pause').waitFor()
+  assert.equal((await mail.take({ waitMs: 10_000 }))[0]?.value, 'waiting')
+})
+
+test('a read-only console lists the jobs, and can neither pause, cancel nor retry', async () => {
+  await using broker = await startBroker({ http: true, configs, console: 'read-only' })
+  await queueWithDead(broker, 'mail', ['dead'])
+  await using tab = await openConsole(broker, '/queues/mail/delayed')
+  const { page } = tab
+  const assertRefused = async (name: string) => {
+    assert.ok(await button(page, name).isDisabled())
+    assert.match(String(await button(page, name).getAttribute('title')), /--console read-only/)
+  }
+  await assertRefused('Pause')
+  await assertRefused('Cancel partition 0, offset 3')
+  await page.getByRole('link', { name: 'Dead jobs' }).click()
+  await assertRefused('Retry partition 0, offset 0')
+})
+
+test('a user who may only describe a queue sees its counts, and no job, error or change', async () => {
+  await using broker = await startBroker({ http: true, configs })
+  const mail = await openMail(broker)
+  await mail.add({ value: 'secret value' })
+  await (await mail.take({ waitMs: 10_000 }))[0]!.release({ delayMs: hourMs, error: 'secret error' })
+  await broker.addUser('admin', 'admin-secret')
+  await broker.addUser('ada', 'ada-secret')
+  await broker.addRule({ user: 'ada', operations: 'describe', topic: 'mail', group: 'mail' })
+  await using tab = await openConsole(broker, '/queues/mail/delayed')
+  const { page } = tab
+  await logIn(tab, 'ada', 'ada-secret')
+  await page.getByText('You may not see this').waitFor()
+  assert.match(await mainText(page), /Delayed1/)
+  assert.doesNotMatch(await mainText(page), /secret|Last error|Pause/)
+
+  await broker.addRule({ user: 'ada', operations: 'read', topic: 'mail' })
+  await page.reload()
+  assert.match(await cellsOf(page, '"secret value"'), /\|secret error\|/)
+  assert.equal(await page.getByRole('button', { name: /^Cancel/ }).count(), 0)
+})
