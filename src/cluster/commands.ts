@@ -584,6 +584,7 @@ const namesByType = new Map<number, CommandName>(
  * understand the command's content.
  */
 export function levelOf(command: Command): number {
+  if (holdsRetention(command)) return jobs
   if ('replication' in command && command.replication?.flush === 'store') return diskless
   if (isTieredTable(command)) return diskless
   if (hasAssignments(command)) return assignedReplicas
@@ -600,6 +601,11 @@ function isTieredTable(command: Command): boolean {
   const configOf = (name: string) => command.configs?.find(one => one.name === name)?.value.toLowerCase() ?? ''
   return configOf('remote.storage.enable') === 'true' && configOf('cleanup.policy').includes('compact')
 }
+
+/** Older releases would ignore the config, and delete unfinished jobs. */
+const holdsRetention = (command: Command) =>
+  (command.do === 'createTopic' || command.do === 'configureTopic') &&
+  command.configs?.some(({ name, value }) => name === 'tidelog.retention.share.groups' && value !== '') === true
 
 const hasAssignments = (command: Command) => 'assignments' in command && (command.assignments?.length ?? 0) > 0
 

@@ -268,6 +268,7 @@ export function topicSettings(broker: BrokerConfigs, overrides: ReadonlyMap<stri
     localRetentionMs: number('local.retention.ms'),
     localRetentionBytes: number('local.retention.bytes'),
     idWindowMs: number('tidelog.id.window.ms'),
+    keptFor: listItems(text('tidelog.retention.share.groups')).filter(groupId => groupId !== ''),
     allowsDelays: text('tidelog.share.delay.enable').toLowerCase() === 'true',
     acceptsDeadLetters: text('errors.deadletterqueue.group.enable').toLowerCase() === 'true',
   }

@@ -364,6 +364,13 @@ export const topicConfigTable = [
     doc: 'How long after a job with an id was added to a queue another job with that id is not stored.',
   },
   {
+    name: 'tidelog.retention.share.groups',
+    type: 'list',
+    default: '',
+    synonyms: [],
+    doc: 'The share groups whose unfinished records retention.ms does not delete. retention.bytes still applies.',
+  },
+  {
     name: 'tidelog.segment.records',
     type: 'int',
     default: '0',

@@ -54,6 +54,8 @@ export interface TopicSettings {
   readonly localRetentionBytes: number
   /** `tidelog.id.window.ms`: how long a job's id keeps other jobs with that id out. */
   readonly idWindowMs: number
+  /** `tidelog.retention.share.groups`: retention by time waits until these groups have finished a record. */
+  readonly keptFor: readonly string[]
   /** `tidelog.share.delay.enable`: share groups honor the header `tidelog-deliver-after`. */
   readonly allowsDelays: boolean
   /** `errors.deadletterqueue.group.enable`: share groups may write dead letters to the topic. */

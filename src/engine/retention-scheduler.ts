@@ -7,6 +7,7 @@ import { WorkSliceCounter } from '../io/steps.ts'
 import type { Node } from '../node/node.ts'
 import { type Moment, momentOf } from './api/deadline.ts'
 import type { BrokerEvent } from './api/events.ts'
+import type { RetentionHold } from './api/retention-holds.ts'
 import type { OpenTopic } from './open-topics.ts'
 import type { EngineSettings } from './settings.ts'
 
@@ -15,6 +16,7 @@ export interface RetentionSchedulerDeps {
   readonly settings: Pick<EngineSettings, 'retentionCheckMs' | 'producerIdExpirationMs'>
   readonly node: () => Node
   readonly topics: () => readonly OpenTopic[]
+  readonly hold: RetentionHold
   readonly onEvent: (event: BrokerEvent) => void
   readonly fail: (error: unknown) => void
 }
@@ -58,12 +60,16 @@ export class RetentionScheduler {
     const meter = new WorkSliceCounter()
     const expireBefore = this.#producersExpireBeforeMs()
     for (const topic of topics()) {
+      let held: ReturnType<RetentionHold> | undefined
       for (const partition of topic.partitions) {
         const segments = node().metadata.partition({ topicId: topic.id, index: partition.index })?.chain.length ?? 1
         if (meter.isFullWith(segments)) await sleep(clock, 0)
         if (this.#isStopped) return
         this.#expireProducers(topic, partition.index, expireBefore)
-        const retained = await partition.tick()
+        const retained = await partition.tick(async () => {
+          held ??= this.#deps.hold(topic)
+          return (await held)(partition.index)
+        })
         if (retained === null) continue
         onEvent({ event: 'retention', topic: topic.name, partition: partition.index, ...retained })
       }

@@ -18,6 +18,7 @@ import type { Node } from '../node/node.ts'
 import { ByteRateLimiter } from '../objects/byte-rate-limiter.ts'
 import type { BrokerEvent } from './api/events.ts'
 import { outdatedNodes } from './api/propose-at-level.ts'
+import { retentionHoldOf } from './api/retention-holds.ts'
 import type { RemoteReplicas } from './api/storage.ts'
 import { Compactor } from './compaction/compactor.ts'
 import { DisklessService } from './diskless/diskless.ts'
@@ -94,7 +95,15 @@ export class BackgroundServices {
       turns: backgroundIoOf(store),
       files: () => [...store.filesNow(), ...replicas.staged.filesNow()],
     })
-    this.retention = new RetentionScheduler({ clock, settings, node, topics: () => topics.all(), onEvent, fail })
+    this.retention = new RetentionScheduler({
+      clock,
+      settings,
+      node,
+      topics: () => topics.all(),
+      hold: topic => retentionHoldOf(storage)(topic),
+      onEvent,
+      fail,
+    })
     const waitsForStore = () => this.diskless?.isStalled === true
     const serviceFailures = () => [...(compute.failures ?? []), ...(this.tiering?.deps.lifetime.failures ?? [])]
     const isDiskFull = () => store.room.isFull

@@ -22,6 +22,8 @@ export interface RetentionRules {
   readonly retentionMs: number
   /** -1 for no limit. */
   readonly retentionBytes: number
+  /** Records from this offset on do not expire by age. */
+  readonly heldFrom?: number
 }
 
 /**
@@ -41,7 +43,8 @@ export function retainedFrom(
   for (const segment of sealed) bytes += segment.bytes
   for (const segment of sealed) {
     const newestMs = segment.maxTimestamp >= 0 ? segment.maxTimestamp : segment.sealedAtMs
-    const isOld = rules.retentionMs >= 0 && nowMs - newestMs > rules.retentionMs
+    const isHeld = segment.end > (rules.heldFrom ?? segment.end)
+    const isOld = !isHeld && rules.retentionMs >= 0 && nowMs - newestMs > rules.retentionMs
     const isOver = rules.retentionBytes >= 0 && bytes - segment.bytes >= rules.retentionBytes
     const isBelow = segment.end <= logStartOffset
     if (!isOld && !isOver && !isBelow) break

@@ -5,6 +5,7 @@
  */
 import { crc32c } from '../base/crc32c.ts'
 import { TidelogError } from '../base/errors.ts'
+import type { TopicId } from '../base/ids.ts'
 import { flattenRope, ropeOf } from '../base/rope.ts'
 import { ProtocolError } from '../wire/protocol-error.ts'
 import { WireReader } from '../wire/reader.ts'
@@ -12,10 +13,10 @@ import { WireWriter } from '../wire/writer.ts'
 import { assignmentOf, dueMsMax, flagsMax, flagsOf, type RunVisitor } from './details.ts'
 import { pageSize } from './offset-set.ts'
 import { countOf, QueueState, uncovered } from './state.ts'
-import type { Assignment, Change, Handover, JobError, PassedLock, Range, Restart, Totals } from './types.ts'
+import type { Assignment, Change, Handover, JobError, PassedLock, Range, Restart, Revived, Totals } from './types.ts'
 
 const version = 1
-const kinds = { change: 0, head: 1, page: 2, handover: 3, error: 4 } as const
+const kinds = { change: 0, head: 1, page: 2, handover: 3, error: 4, revived: 5 } as const
 const forms = { runs: 0, array: 1, bitmap: 2 } as const
 const bitmapBytes = pageSize / 8
 
@@ -102,6 +103,32 @@ export function decodeJobError(bytes: Buffer): JobError {
     atMs: readNumber(reader),
     text: readText(reader),
   }))
+}
+
+export function encodeRevived(records: readonly Revived[]): Buffer {
+  return seal('revived', writer => {
+    writer.varlong(records.length)
+    for (const { offset, key, letterTopicId, letterPartition, letterOffset } of records) {
+      for (const number of [offset, key ?? -1, letterPartition, letterOffset]) writer.varlong(number)
+      writer.uuid(letterTopicId as TopicId)
+    }
+  })
+}
+
+export function decodeRevived(bytes: Buffer): Revived[] {
+  return open('revived', bytes, reader => {
+    const records: Revived[] = []
+    for (let left = readNumber(reader); left > 0; left--) {
+      const [offset, key] = [readNumber(reader), reader.varlong()]
+      const letter = {
+        letterPartition: readNumber(reader),
+        letterOffset: readNumber(reader),
+        letterTopicId: reader.uuid(),
+      }
+      records.push({ offset, key: key < 0 ? null : key, ...letter })
+    }
+    return records
+  })
 }
 
 /** Null if the bytes are corrupt or of an unknown version. */

@@ -21,6 +21,7 @@ import { AcquisitionLocks, abandonedMs, type Lock } from './locks.ts'
 import { none, OffsetSet, pageSize } from './offset-set.ts'
 import { areValid, choose } from './requests.ts'
 import { backoffMs } from './retries.ts'
+import { RevivedRecords } from './revived.ts'
 import { type QueueState, uncovered } from './state.ts'
 import type {
   Acknowledged,
@@ -38,6 +39,7 @@ import type {
   QueueConfig,
   Range,
   Read,
+  Revived,
   Summary,
   Take,
   Taken,
@@ -56,6 +58,7 @@ const admittedMax = 64 * pageSize
 const dueWaitMsMax = 10_000
 
 export class SharePartitionQueue {
+  readonly revived: RevivedRecords
   readonly #state: QueueState
   readonly #clock: Clock
   readonly #prng: Prng
@@ -89,7 +92,15 @@ export class SharePartitionQueue {
   readonly #unsorted = new OffsetSet()
 
   /** `state` is the queue's state as loaded from the group coordinator. This object owns it from now on. */
-  constructor(state: QueueState, config: QueueConfig, clock: Clock, prng: Prng, handover: Handover | null = null) {
+  constructor(
+    state: QueueState,
+    config: QueueConfig,
+    clock: Clock,
+    prng: Prng,
+    handover: Handover | null = null,
+    revived: readonly Revived[] = [],
+  ) {
+    this.revived = new RevivedRecords(revived.filter(({ offset }) => state.unfinished.has(offset)))
     this.#state = state
     this.#config = config
     this.#clock = clock
@@ -99,6 +110,7 @@ export class SharePartitionQueue {
     for (const { from, to } of state.details.deadRanges()) this.#letters.add(from, to)
     if (config.order === 'key') this.#orderByKey()
     for (const lock of handover === null ? [] : [...inheritedLocks(handover, state, clock.nowMs())]) this.#inherit(lock)
+    this.#listRevived()
     this.tick()
   }
 
@@ -146,7 +158,10 @@ export class SharePartitionQueue {
   /** Applies a new config. Existing locks and due times are unchanged, and pending dead letters stay pending. */
   configure(config: QueueConfig): void {
     this.#config = config
-    if (config.order === 'key' && this.#keys === null) this.#orderByKey()
+    if (config.order === 'key' && this.#keys === null) {
+      this.#orderByKey()
+      this.#listRevived()
+    }
     if (config.order === 'none' && this.#keys !== null) {
       this.#unsorted.addAll(this.#keys.unread)
       this.#unsorted.addAll(this.#keys.blocked)
@@ -165,6 +180,15 @@ export class SharePartitionQueue {
     this.#requiredVersion = this.version
   }
 
+  /** The keys of revived records cannot be read from the partition. */
+  #listRevived(records = this.revived.all()): void {
+    for (const { offset, key } of records) {
+      this.#keys?.unread.delete(offset, offset + 1)
+      if (key !== null && this.#keys?.listed.has(offset) === false) this.#keys.append(offset, key)
+      this.#offerIfFree({ from: offset, to: offset + 1 })
+    }
+  }
+
   /**
    * While the node's queues use too much memory, this queue admits no new records from the log. All other work
    * continues, and frees memory.
@@ -176,7 +200,7 @@ export class SharePartitionQueue {
   get memoryBytes(): number {
     const sets = this.#ready.memoryBytes + this.#letters.memoryBytes + this.#unsorted.memoryBytes
     const parts = this.#state.memoryBytes + this.#locks.memoryBytes + this.#unwritten.memoryBytes
-    return sets + parts + this.#unanswered.memoryBytes + (this.#keys?.memoryBytes ?? 0)
+    return sets + parts + this.#unanswered.memoryBytes + this.revived.memoryBytes + (this.#keys?.memoryBytes ?? 0)
   }
 
   get opensBatches(): boolean {
@@ -230,7 +254,7 @@ export class SharePartitionQueue {
    */
   read(read: Read): void {
     for (const gap of uncovered({ from: read.from, to: Math.min(read.to, this.#state.frontier) }, read.found))
-      this.#finishEmpty(gap)
+      for (const part of this.revived.outside(gap)) this.#finishEmpty(part)
     if (this.opensBatches && !read.opened) return
     const frontierBefore = this.#state.frontier
     let admitted = 0
@@ -402,16 +426,21 @@ export class SharePartitionQueue {
 
   /**
    * Requeues finished offsets with a delivery count of 0, and returns how many. With key ordering, each waits behind
-   * the queued records with the same key.
+   * the queued records with the same key. A deleted record is requeued only if `copies` has it.
    */
-  retry(offsets: Iterable<number>): number {
-    const assigned = this.#state.retryChange(offsets).assigned.filter(({ from }) => from >= this.#logStart)
+  retry(offsets: Iterable<number>, copies: readonly Revived[] = []): number {
+    const deleted = new Map(copies.filter(({ offset }) => offset < this.#logStart).map(copy => [copy.offset, copy]))
+    const { assigned: wanted } = this.#state.retryChange(offsets)
+    const assigned = wanted.filter(({ from }) => from >= this.#logStart || deleted.has(from))
     for (const { from, to } of assigned) {
       this.#state.unfinished.add(from, to)
       this.#assign({ from, to }, plain)
       if (this.#keys?.listed.has(from)) this.#keys.ended.delete(from, to)
       else this.#keys?.unread.add(from, to)
-      this.#offer(from, to)
+      const copy = deleted.get(from)
+      if (copy !== undefined) this.revived.add(copy)
+      if (copy !== undefined) this.#listRevived([copy])
+      else this.#offer(from, to)
     }
     // Keep the `dead` counter from going negative. It does not include a retried dead letter that predates an offset
     // reset or is a duplicate.
@@ -426,12 +455,18 @@ export class SharePartitionQueue {
   expireBelow(logStart: number): void {
     if (logStart <= this.#logStart) return
     this.#logStart = logStart
-    this.#ready.delete(0, logStart)
+    for (const { from, to } of this.revived.outside({ from: 0, to: logStart })) this.#ready.delete(from, to)
     if (this.#state.frontier < logStart) {
       this.#count('expired', logStart - this.#state.frontier)
       this.#passEmpty(logStart)
     }
     this.#expire()
+  }
+
+  /** Expires a waiting revived record, because its dead letter is deleted too. */
+  letterLost(offset: number): void {
+    if (this.revived.offsets.has(offset) && this.stateOf(offset) === 'waiting')
+      this.#finish({ from: offset, to: offset + 1 }, 'expired')
   }
 
   /** Does a bounded amount of the background work that is due. */
@@ -493,7 +528,7 @@ export class SharePartitionQueue {
         return
       }
       const run = details.runAt(from, unfinished.nextAbsent(from, Math.min(from + pageSize, this.#logStart)))
-      if (run.dead === null) for (const part of this.#unlockedRuns(run)) this.#finish(part, 'expired')
+      if (run.dead === null) for (const part of this.#unlockedRuns(run)) this.#expirePart(part)
       this.#expiredTo = run.to
       left -= (run.to - from) >>> 6
     }
@@ -575,7 +610,11 @@ export class SharePartitionQueue {
     const locked = this.#locks.offsets.size
     const idle = unfinished.size - locked - details.timedCount - details.deadCount
     const ready = this.#keys === null ? idle : this.#ready.size
-    const oldest = Math.min(this.#ready.next(0), this.#locks.offsets.next(this.#logStart), unseen > 0 ? frontier : none)
+    const oldest = Math.min(
+      this.#ready.next(this.#logStart),
+      this.#locks.offsets.next(this.#logStart),
+      unseen > 0 ? frontier : none,
+    )
     return {
       ready: ready + unseen,
       locked,
@@ -594,9 +633,10 @@ export class SharePartitionQueue {
    * Makes offsets deliverable, except those that key ordering holds back. The offsets must be unfinished and have no
    * lock, due time or dead-letter mark.
    */
-  #offer(start: number, to: number): void {
-    const from = Math.max(start, this.#logStart)
-    this.#ready.add(from, to)
+  #offer(from: number, to: number): void {
+    this.#ready.add(Math.max(from, this.#logStart), to)
+    if (from < this.#logStart)
+      for (const range of this.revived.offsets.ranges(from, to)) this.#ready.add(range.from, range.to)
     if (this.#keys === null) return
     for (const held of [this.#keys.unread, this.#keys.blocked])
       for (const range of held.ranges(from, to)) this.#ready.delete(range.from, range.to)
@@ -613,9 +653,10 @@ export class SharePartitionQueue {
       yield* this.#state.details.runs(from, to)
   }
 
-  /** Expires the part of a range that retention deleted while the range was locked. */
+  /** Expires the part of an unlocked range that retention has deleted. */
   #expirePart({ from, to }: Range): void {
-    if (from < this.#logStart) this.#finish({ from, to: Math.min(to, this.#logStart) }, 'expired')
+    if (from >= this.#logStart) return
+    for (const part of this.revived.outside({ from, to: Math.min(to, this.#logStart) })) this.#finish(part, 'expired')
   }
 
   #assign({ from, to }: Range, details: Details): void {
@@ -632,6 +673,7 @@ export class SharePartitionQueue {
     this.#ready.delete(from, to)
     this.#letters.delete(from, to)
     this.#unanswered.delete(from, to)
+    this.revived.delete(from, to)
     this.#unwritten.note(from, to)
     if (total !== undefined) this.#count(total, to - from)
   }

@@ -184,6 +184,16 @@ export type Acknowledged =
    */
   { readonly outcome: 'ok'; readonly version: number } | { readonly outcome: 'invalid' | 'notLocked' }
 
+/** A retried record that retention has deleted. Its content is in its dead letter. */
+export interface Revived {
+  readonly offset: number
+  /** The hash of the record's key, or null if it has none. */
+  readonly key: number | null
+  readonly letterTopicId: string
+  readonly letterPartition: number
+  readonly letterOffset: number
+}
+
 /** `waiting` is ready, delayed or blocked. A record whose dead letter is pending is `finished`. */
 export type JobState = 'unread' | 'waiting' | 'locked' | 'finished'
 

@@ -68,7 +68,15 @@ const plantedBugs: Readonly<Record<string, readonly [RegExp, ...Edit[]]>> = {
   ],
   'a cancellation finishes a locked record': [
     /vanished|behind|wrong/,
-    ['queue.ts', "this.stateOf(offset) === 'waiting'", "this.stateOf(offset) !== 'finished'"],
+    ['queue.ts', "if (this.stateOf(offset) === 'waiting')", "if (this.stateOf(offset) !== 'finished')"],
+  ],
+  'a new owner expires the jobs that are delivered from their letters': [
+    /vanished|behind/,
+    ['queue.ts', 'revived.filter(({ offset }) => state.unfinished.has(offset))', '[]'],
+  ],
+  'a job that is delivered from its letter does not hold its key': [
+    /two locks/,
+    ['queue.ts', 'this.#keys.append(offset, key)', '{}'],
   ],
   'a paused queue delivers': [/paused/, ['queue.ts', 'this.#config.isPaused === true || ', '']],
   'an inherited lock does not hold its key': [
@@ -113,6 +121,7 @@ describe('a random walk of a queue', () => {
       'notLocked',
       'ok',
       'retry',
+      'revived',
     ]
     assert.deepEqual([...seen].sort(), expected)
   })

@@ -6,6 +6,7 @@
 import type { Topic } from '../../engine/api/storage.ts'
 import { batchHeaderBytes } from '../../wire/record-batch.ts'
 import { delayHeader } from '../queues/queue-reader.ts'
+import { delayAdvice, outlasts } from '../queues/retention.ts'
 import type { NewRecord, Produced } from './new-records.ts'
 import type { Done, Refused } from './outcomes.ts'
 
@@ -191,8 +192,10 @@ function refusalOf(record: AddedRecord, topic: Topic): Refused | null {
     return invalid(`The topic ${name} is compacted, so a record needs a key.`)
   if (delayMs === undefined) return null
   if (!settings.allowsDelays) return invalid(`The topic ${name} has no delays; set tidelog.share.delay.enable=true.`)
-  if (!settings.deletesOld || settings.retentionMs < 0 || delayMs < settings.retentionMs) return null
-  return invalid(`A delay of ${delayMs} ms outlasts the record; it must be less than retention.ms of ${name}.`)
+  if (outlasts(settings, settings.keptFor.length > 0, 0, delayMs)) return null
+  return invalid(
+    `A delay of ${delayMs} ms outlasts the record; it must be less than retention.ms of ${name}. ${delayAdvice}`,
+  )
 }
 
 const invalid = (message: string): Refused => ({ error: 'INVALID_RECORD', message })

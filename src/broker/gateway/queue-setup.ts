@@ -3,8 +3,10 @@
  * every start, so only settings that differ are changed, and only those changes need an ACL. The settings are validated
  * before anything is created.
  */
+import { jobs } from '../../cluster/commands.ts'
 import { groupConfig } from '../../config/group-configs.ts'
 import { newTopicNameProblem } from '../../config/topic-names.ts'
+import type { Feature } from '../../engine/api/group-config-store.ts'
 import { groupConfigsOf } from '../../engine/api/group-configs.ts'
 import type { Topic } from '../../engine/api/storage.ts'
 import { apis } from '../../wire/api-keys.ts'
@@ -21,7 +23,9 @@ import { handleHere } from './requests.ts'
 import type { NewTopic } from './topics.ts'
 
 /** Queue settings as supplied by a client, not yet validated. */
-export type QueueSettings = Readonly<Partial<Record<keyof typeof configNames | 'partitions' | 'idWindowMs', unknown>>>
+export type QueueSettings = Readonly<
+  Partial<Record<keyof typeof configNames | 'partitions' | 'idWindowMs' | 'retentionMs' | 'keepUnfinished', unknown>>
+>
 
 /** The gateway's operations that the setup needs. */
 interface Gateway {
@@ -37,6 +41,8 @@ type Configs = readonly (readonly [name: string, value: string | null, operation
 
 export const delayConfig = 'tidelog.share.delay.enable'
 const deadLetterTopicConfig = 'errors.deadletterqueue.group.enable'
+const keptForConfig = 'tidelog.retention.share.groups'
+const keepingJobs: Feature = { level: jobs, name: 'Queues with keepUnfinished' }
 const configNames = {
   attempts: 'share.delivery.count.limit',
   backoffMs: 'tidelog.share.retry.backoff.ms',
@@ -55,8 +61,13 @@ export async function setUpQueue(
   context: RequestContext,
   { groupId, topic, settings }: { readonly groupId: string; readonly topic: string; readonly settings: QueueSettings },
 ): Promise<Done> {
-  const problem = problemIn(settings, topic, context)
+  const problem = problemIn(settings, topic, context) ?? retentionProblemIn(settings, groupId)
   if (problem !== null) return { error: 'INVALID_CONFIG', message: problem }
+  const levels = groupConfigsOf(context.deps.storage)
+  // Only for the message, which names the outdated nodes. Storing the config raises the level.
+  const outdated =
+    settings.keepUnfinished === true && !levels.isSupported(keepingJobs) && (await levels.requireLevel(keepingJobs))
+  if (outdated) return outdated
   const changes = changesOfGroup(gateway, context, groupId, settings)
   const checked = await gateway.checkQueueGroup(groupId)
   // If no group config needs to change, ignore a failed check, so that a client can add jobs while the group has no
@@ -65,7 +76,14 @@ export async function setUpQueue(
   const { partitions, deadLetters } = settings as { partitions?: number; deadLetters?: string }
   const refusal =
     (await setConfigs(context, resourceTypes.group, groupId, changes, true)) ??
-    (await setUpTopic(gateway, context, topic, partitions, delayConfig)) ??
+    (await setUpTopic(gateway, context, topic, partitions, delayConfig, retentionChanges(groupId, settings))) ??
+    (await setConfigs(
+      context,
+      resourceTypes.topic,
+      topic,
+      retentionChanges(groupId, settings, context.deps.storage.topicByName(topic)),
+      false,
+    )) ??
     (await setIdWindow(context, topic, settings)) ??
     (deadLetters == null ? null : await setUpDeadLetters(gateway, context, deadLetters, changes)) ??
     (await setConfigs(context, resourceTypes.group, groupId, changes, false))
@@ -93,7 +111,12 @@ export async function pauseQueue(
 function problemIn(settings: QueueSettings, topic: string, { deps }: RequestContext): string | null {
   for (const [name, value] of Object.entries(settings)) {
     const isText = name === 'order' || name === 'isolation' || name === 'deadLetters'
-    if (value == null || (isText ? typeof value === 'string' : Number.isSafeInteger(value))) continue
+    if (
+      name === 'keepUnfinished' ||
+      value == null ||
+      (isText ? typeof value === 'string' : Number.isSafeInteger(value))
+    )
+      continue
     return `${name} must be a ${isText ? 'string' : 'whole number'}.`
   }
   const { partitions, deadLetters } = settings as { partitions?: number; deadLetters?: string }
@@ -108,6 +131,24 @@ function problemIn(settings: QueueSettings, topic: string, { deps }: RequestCont
   const prefix = groupConfig(deps.configs, overrides).share.deadLetters?.requiredPrefix ?? ''
   if (deadLetters.startsWith(prefix)) return null
   return `The name of a dead-letter topic must start with '${prefix}' (errors.deadletterqueue.topic.name.prefix).`
+}
+
+function retentionProblemIn({ retentionMs, keepUnfinished }: QueueSettings, groupId: string): string | null {
+  if (retentionMs != null && retentionMs !== -1 && Number(retentionMs) < 1)
+    return 'retentionMs must be at least 1, or -1 for no limit.'
+  if (keepUnfinished != null && typeof keepUnfinished !== 'boolean') return 'keepUnfinished must be true or false.'
+  const fitsList = !groupId.includes(',') && groupId === groupId.trim()
+  return keepUnfinished !== true || fitsList ? null : 'keepUnfinished needs a group id without commas or outer spaces.'
+}
+
+/** The changes that an existing topic needs, or without `topic` the configs of a new one. */
+function retentionChanges(groupId: string, { retentionMs, keepUnfinished }: QueueSettings, topic?: Topic): Configs {
+  const changes: Configs[number][] = []
+  if (retentionMs != null && String(retentionMs) !== topic?.configs.get('retention.ms'))
+    changes.push(['retention.ms', String(retentionMs)])
+  if (keepUnfinished != null && keepUnfinished !== (topic?.settings.keptFor.includes(groupId) ?? false))
+    changes.push([keptForConfig, groupId, keepUnfinished ? configOperations.append : configOperations.subtract])
+  return changes
 }
 
 function changesOfGroup(gateway: Gateway, context: RequestContext, groupId: string, settings: QueueSettings): Configs {
@@ -140,8 +181,9 @@ async function setUpTopic(
   name: string,
   partitions: number | undefined,
   flag: string,
+  ifNew: Configs = [],
 ): Promise<Refused | null> {
-  const found = await findOrCreate(gateway, name, partitions, flag)
+  const found = await findOrCreate(gateway, name, partitions, { ...Object.fromEntries(ifNew), [flag]: 'true' })
   if (found.error !== 'NONE') return found
   if (found.topic.configs.has(flag)) return null
   const refusal = await setConfigs(context, resourceTypes.topic, name, [[flag, 'true']], false)
@@ -159,11 +201,11 @@ async function findOrCreate(
   gateway: Gateway,
   name: string,
   partitions: number | undefined,
-  flag: string,
+  configs: Readonly<Record<string, string>>,
 ): Promise<Done<{ readonly topic: Topic }>> {
   const found = await gateway.find(name)
   if (found.error !== 'UNKNOWN_TOPIC_OR_PARTITION' && found.error !== 'TOPIC_AUTHORIZATION_FAILED') return found
-  const created = await gateway.createTopic(name, { partitions: partitions ?? -1, configs: { [flag]: 'true' } })
+  const created = await gateway.createTopic(name, { partitions: partitions ?? -1, configs })
   if (created.error === 'TOPIC_AUTHORIZATION_FAILED') {
     const needed =
       found.error === created.error ? 'DESCRIBE on the topic, and CREATE if it does not exist' : 'CREATE on the topic'

@@ -11,6 +11,7 @@ import {
   ok,
   packLock,
   permitApi,
+  readLetterApi,
   retryApi,
   watchApi,
 } from '../queues/messages.ts'
@@ -60,6 +61,11 @@ export function queueHandlers({ receipts: leader, loaded, controls }: QueueSubsy
       api: listApi,
       handle: request => controls.list(request),
       failed: (_, error) => ({ ...failed(error), next: -1, jobs: [] }),
+    }),
+    handler({
+      api: readLetterApi,
+      handle: request => controls.readLetter(request),
+      failed: (_, error) => ({ ...failed(error), batch: null }),
     }),
     handler({
       api: permitApi,

@@ -1,7 +1,7 @@
 /**
  * Makes partition leaders load the queues that have pending dead letters. A leader loads a queue only when a client
  * uses it, so after a restart or a leader change those dead letters could wait forever. The coordinator knows which
- * queues have them.
+ * queues have them. Expired jobs of a queue without workers are noticed in the same way.
  */
 import type { ShareQueueCoordinator } from '../../coordinator/queues/coordinated-queues.ts'
 import { groupConfigsOf } from '../../engine/api/group-configs.ts'
@@ -49,7 +49,7 @@ export class DeadLetterSweeper {
 
   async #sweep(): Promise<void> {
     const { coordinated, leaders } = this.#deps
-    const pending = (await coordinated.withPendingLetters()).values()
+    const pending = (await coordinated.needingLeader()).values()
     const describeNext = async () => {
       for (const { partition, ...queue } of pending)
         if (!this.#isClosed) await leaders.describe({ ...queue, partitions: [{ partition, isStored: true }] })

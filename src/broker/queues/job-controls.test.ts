@@ -1,9 +1,14 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
+import type { Offset } from '../../base/ids.ts'
+import type { Partition } from '../../engine/partition/partition.ts'
+import { ManualClock } from '../../sim/testing/clock.ts'
+import { MemoryDisk } from '../../sim/testing/disk.ts'
 import { deadJobs, retryDeadJob } from '../gateway/admin/dead-jobs.ts'
 import { countQueue } from '../gateway/queue-counts.ts'
+import { startNode } from '../testing/engine-broker.ts'
 import { type Acknowledgement, type JobPlace, placeIn, type TakenRecord } from './api.ts'
-import { groupId, numbered, ok, QueueWorld, topic, valuesOf } from './testing/queue-world.ts'
+import { groupId, numbered, ok, QueueWorld, topic, valuesOf, watched } from './testing/queue-world.ts'
 
 const letters = 'dlq.jobs'
 
@@ -197,4 +202,100 @@ test('locked and delayed jobs are listed in pages, with their times and errors',
     [[1, 1, 1, 9000, 'busy']],
   )
   assert.equal(lastError?.text, 'busy')
+})
+
+test('a dead job whose original has expired runs from its letter, through restarts, and no other group sees it', async () => {
+  await using world = await QueueWorld.start({ nodes: 2 })
+  await setUp(world, { deadLetters: letters, order: 'key' })
+  world.cluster.lead(letters, 0, 2)
+  const keyed = (value: string) => ({ key: 'k', value, headers: [['trace', 'abc'] as const] })
+  await world.add([keyed('old'), 'second'])
+  await world.acknowledge(await world.take(), 'reject')
+  await world.clock.run(100)
+  await world.partition().deleteRecords(2 as Offset)
+  const retryAll = async () => ok(await world.until(world.queues().retry(groupId)))
+  assert.deepEqual(await retryAll(), { error: 'NONE', retried: 2, skipped: 0 })
+  await world.add([keyed('new')])
+  await world.restart(1)
+  const [old, second, ...blocked] = await world.take()
+  assert.deepEqual(
+    [old?.offset, `${old?.key} ${old?.value}`, old?.headers.map(({ key }) => key), String(second?.value), blocked],
+    [0, 'k old', ['trace'], 'second', []],
+  )
+  assert.deepEqual(valuesOf(await world.take({ groupId: 'other' })), ['new'])
+  await send(world, old, { type: 'accept' })
+  await send(world, second, { type: 'reject' })
+  assert.deepEqual(valuesOf(await world.take({ waitMs: 100 })), ['new'])
+  assert.deepEqual(
+    (await dead(world)).map(({ value }) => value?.text),
+    ['second'],
+  )
+  assert.equal((await retryAll()).retried, 1)
+  await world.partition(0, letters).deleteRecords(3 as Offset)
+  assert.deepEqual(await world.take(), [])
+  const { expired, ready } = await info(world)
+  assert.deepEqual({ expired, ready }, { expired: 1, ready: 0 })
+})
+
+test('a delay that retention would cut short is refused and leaves the job locked, unless the queue keeps its jobs', async () => {
+  await using world = await QueueWorld.start()
+  const dayMs = 86_400_000
+  await setUp(world, { retentionMs: 7 * dayMs })
+  await world.add([{ value: 'aged', timestampMs: world.clock.nowMs() - 5 * dayMs }])
+  const add = async (delayMs: number) =>
+    (await world.until(gatewayOf(world).addRecords(topic, [{ value: Buffer.from('x'), delayMs }]))).refusal?.error
+  const [job] = await world.take()
+  assert.equal(await send(world, job, { type: 'release', delayMs: 3 * dayMs }), 'POLICY_VIOLATION')
+  assert.equal(await add(14 * dayMs), 'INVALID_RECORD')
+  await setUp(world, { keepUnfinished: true })
+  assert.deepEqual([await add(366 * dayMs), await add(367 * dayMs)], [undefined, 'INVALID_RECORD'])
+  assert.equal(await send(world, job, { type: 'release', delayMs: 367 * dayMs }), 'POLICY_VIOLATION')
+  assert.equal(await send(world, job, { type: 'release', delayMs: 300 * dayMs }), 'NONE')
+})
+
+test('jobs that expire in a queue without workers are a health note', async () => {
+  await using world = await QueueWorld.start({ nodes: 2 })
+  await setUp(world)
+  await world.add(numbered(3))
+  await world.restart()
+  const notes = () => world.until(world.broker(2).ownOverview().queueNotes())
+  assert.deepEqual(await notes(), [])
+  await world.partition().deleteRecords(2 as Offset)
+  await world.clock.run(11_000)
+  const [note] = await notes()
+  assert.equal(note?.code, 'JOBS_EXPIRING')
+  assert.match(note.message, /group workers on jobs/)
+})
+
+test('retention by time waits for the unfinished jobs of a group that keeps them, and retention by size does not', async () => {
+  const clock = new ManualClock()
+  const run = async <T>(work: Promise<T>) => {
+    for (const state = watched(work); !state.isOver; ) await clock.run(5)
+    return work
+  }
+  const node = await run(startNode(new MemoryDisk(), { clock, set: { 'offsets.topic.num.partitions': '1' } }))
+  await using _ = { [Symbol.asyncDispose]: () => run(Promise.resolve(node[Symbol.asyncDispose]())) }
+  const gateway = node.broker.gateway('User:ada')
+  ok(await run(gateway.setUpQueue(groupId, topic, { partitions: 1, retentionMs: 1000, keepUnfinished: true })))
+  assert.equal(node.engine.node.metadata.featureLevel, 13)
+  const partition = node.engine.topicByName(topic)!.partitions[0] as Partition
+  for (const value of numbered(4)) {
+    await run(gateway.addRecords(topic, [{ value: Buffer.from(value) }]))
+    await run(partition.seal())
+  }
+  const { records } = ok(await run(gateway.queues.take({ groupId, topic, recordsMax: 3 })))
+  const types = ['accept', 'release', 'accept'] as const
+  const acknowledgements = records.map(({ receipt }, i) => ({ receipt, type: types[i]! }))
+  ok(await run(gateway.queues.acknowledge(groupId, topic, acknowledgements)))
+  const afterRetention = async () => {
+    await clock.run(61_000)
+    const { holdsLog, expired } = ok(await run(countQueue(gateway, groupId, topic))).counts
+    return [partition.logStartOffset, holdsLog, expired]
+  }
+  assert.deepEqual(await afterRetention(), [1, true, 0])
+  const { id, version, configs } = node.engine.topicByName(topic)!
+  await run(node.engine.configureTopic(id, version, new Map(configs).set('retention.bytes', '1')))
+  assert.deepEqual(await afterRetention(), [3, true, 1])
+  ok(await run(gateway.setUpQueue(groupId, topic, { keepUnfinished: false })))
+  assert.deepEqual(await afterRetention(), [4, false, 2])
 })

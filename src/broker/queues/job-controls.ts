@@ -1,12 +1,14 @@
-/** The partition leader's side of cancelling and listing jobs, and of rate limits. The sender has authorized the client. */
+/** The partition leader's side of cancelling and listing jobs, of rate limits, and of reading a dead letter. */
 import { type Clock, sleep } from '../../io/clock.ts'
 import { RateLimit } from '../../queues/rate-limit.ts'
 import type { Body } from '../../wire/messages/schema.ts'
 import { failure } from './api.ts'
 import { excerptOf } from './excerpts.ts'
 import type { LoadedQueues } from './loaded-queues.ts'
-import { type cancelApi, coded, jobStates, type listApi, ok, type permitApi } from './messages.ts'
+import { type cancelApi, coded, jobStates, type listApi, ok, type permitApi, type readLetterApi } from './messages.ts'
 import { QueueDriver, searchMsMax } from './queue-driver.ts'
+import { readRecord } from './queue-reader.ts'
+import { batchOfLetter } from './revived-jobs.ts'
 
 type Request<A extends { readonly request: unknown }> = Body<A['request']>
 type Response<A extends { readonly response: unknown }> = Body<A['response']>
@@ -81,6 +83,24 @@ export class JobControls {
       if (this.#clock.monotonicMs() >= endMs) break
     }
     return { ...ok, jobs, next: found[jobs.length]?.offset ?? -1 }
+  }
+
+  async readLetter({
+    groupId,
+    offset,
+    jobOffset,
+    ...id
+  }: Request<typeof readLetterApi>): Promise<Response<typeof readLetterApi>> {
+    const partition = this.#queues.led(id)
+    if ('error' in partition) return { ...coded(partition), batch: null }
+    const isThere = offset >= partition.logStartOffset && offset < partition.highWatermark
+    const letter = !partition.isReady
+      ? 'late'
+      : isThere
+        ? await readRecord(this.#queues.cache, partition, false, offset)
+        : null
+    if (typeof letter === 'string') return { ...coded(failure('KAFKA_STORAGE_ERROR', letter)), batch: null }
+    return { ...ok, batch: letter && batchOfLetter(letter, groupId, jobOffset) }
   }
 
   permit({ groupId, topicId, partition, wanted }: Request<typeof permitApi>): Response<typeof permitApi> {

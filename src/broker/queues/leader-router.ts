@@ -17,11 +17,12 @@ import {
   listApi,
   lockApi,
   permitApi,
+  readLetterApi,
   retryApi,
   unpackLock,
   watchApi,
 } from './messages.ts'
-import { durableMsMax } from './queue-driver.ts'
+import { durableMsMax, searchMsMax } from './queue-driver.ts'
 import type { GatewayQueueDelivery, LockRequest } from './receipt-delivery.ts'
 
 export interface QueueLeaderRouterDeps {
@@ -122,6 +123,13 @@ export class QueueLeaderRouter {
   list(request: Request<typeof listApi>) {
     const leader = this.#remote(request.topicId, request.partition)
     return leader === null ? this.#deps.controls.list(request) : this.#ask(leader, listApi, request, responseMs)
+  }
+
+  readLetter(request: Request<typeof readLetterApi>) {
+    const leader = this.#remote(request.topicId, request.partition)
+    return leader === null
+      ? this.#deps.controls.readLetter(request)
+      : this.#ask(leader, readLetterApi, request, searchMsMax)
   }
 
   /** Goes to the leader of partition 0, whichever partition asks. */

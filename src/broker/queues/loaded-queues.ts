@@ -10,6 +10,7 @@ import { withinBudget } from '../../base/memory-budget.ts'
 import { Prng } from '../../base/prng.ts'
 import type { BrokerConfigs } from '../../config/configs.ts'
 import type { ShareGroupConfig, ShareOffsetReset } from '../../config/group-configs.ts'
+import type { TopicSettings } from '../../config/topic-settings.ts'
 import { retryGroupPrefix } from '../../coordinator/groups/model/internal-groups.ts'
 import type { FencedQueue, QueueId, QueueStore } from '../../coordinator/groups/share/queue-store.ts'
 import { within } from '../../engine/api/deadline.ts'
@@ -25,10 +26,11 @@ import { BatchCache } from './batch-cache.ts'
 import type { DeadLetterDeps } from './dead-letters.ts'
 import { handOverApi, jobControls } from './messages.ts'
 import { QueueCounters, QueueDriver, type QueueHost, searchMsMax } from './queue-driver.ts'
+import { ExpiredJobs } from './retention.ts'
 import { QueueStateBatcher } from './rounds.ts'
 import { memoryFullText, namedMax, type QueueTrouble } from './trouble.ts'
 
-export interface LoadedQueuesDeps extends DeadLetterDeps, Pick<QueueHost, 'permit'> {
+export interface LoadedQueuesDeps extends DeadLetterDeps, Pick<QueueHost, 'permit' | 'readLetter'> {
   readonly configs: BrokerConfigs
   readonly random: Random
   readonly compute: Compute
@@ -100,6 +102,7 @@ export class LoadedQueues {
       rounds: new QueueStateBatcher({ store, clock, fail }),
       memory: { bytes: 0, bytesMax: deps.memoryBytesMax ?? withinBudget('ceiling', memoryBytesMaxDefault) },
       errorMemory: { bytes: 0 },
+      expired: new ExpiredJobs(),
       configOf: groupId => this.configOf(groupId),
       tickBy: atMs => this.#arm(atMs),
       forget: (queue, lastWrite) => this.#forget(queue, lastWrite),
@@ -108,6 +111,10 @@ export class LoadedQueues {
       storage.onChange(() => this.#retireMoved()),
       store.onFenced((groupId, queues) => this.#fence(groupId, queues)),
     ]
+  }
+
+  get cache(): BatchCache {
+    return this.#host.cache
   }
 
   get size(): number {
@@ -137,6 +144,7 @@ export class LoadedQueues {
     return {
       isMemoryFull: this.memoryBytes > this.memoryBytesMax,
       stuckLetters: stuck.reduce((sum, { core }) => sum + core.summary(0).deadLettersPending, 0),
+      expiring: this.#host.expired.recent(this.#deps.clock.monotonicMs()),
       stuck: stuck.slice(0, namedMax).map(({ groupId, partition, letters }) => ({
         groupId,
         topic: this.#deps.storage.topicById(partition.topicId)?.name ?? '',
@@ -151,6 +159,10 @@ export class LoadedQueues {
     // The internal group that retries dead letters has no delivery limit, so that a dead letter whose retry fails stays
     // available for the next retry.
     return groupId.startsWith(retryGroupPrefix) ? { ...share, deliveryCountLimit: Number.MAX_SAFE_INTEGER } : share
+  }
+
+  settingsOf({ topicId }: PartitionStore): TopicSettings | undefined {
+    return this.#deps.storage.topicById(topicId)?.settings
   }
 
   async learnConfigs(groupId: string): Promise<void> {

@@ -199,12 +199,38 @@ export const retryApi = peerApi(
   message({
     name: 'RetryQueueRecordsRequest',
     ...peerTable('retryQueueRecords'),
-    body: { ...queues, partition: int32, offsets: array(int64) },
+    body: {
+      ...queues,
+      partition: int32,
+      offsets: array(int64),
+      /** The dead letters that have their record's content. `key` is its hash, or -1. */
+      letters: tagged(
+        0,
+        0,
+        array(struct({ offset: int64, key: int64, letterTopicId: uuid, letterPartition: int32, letterOffset: int64 })),
+        [],
+      ),
+    },
   }),
   message({
     name: 'RetryQueueRecordsResponse',
     ...peerTable('retryQueueRecords'),
     body: { ...outcome, retried: int32 },
+  }),
+)
+
+/** Reads a record for a queue that delivers a job from its dead letter. `batch` has that job alone, or is null if the letter is gone. */
+export const readLetterApi = peerApi(
+  'ReadDeadLetter',
+  message({
+    name: 'ReadDeadLetterRequest',
+    ...peerTable('readDeadLetter'),
+    body: { ...queues, partition: int32, offset: int64, jobOffset: int64 },
+  }),
+  message({
+    name: 'ReadDeadLetterResponse',
+    ...peerTable('readDeadLetter'),
+    body: { ...outcome, batch: nullableBytes },
   }),
 )
 

@@ -3,20 +3,22 @@ import { isClosed } from '../../base/errors.ts'
 import type { TopicId } from '../../base/ids.ts'
 import type { RoutedQueueStore } from '../../coordinator/queues/routed-queue-store.ts'
 import { isFatal, isUndecided } from '../../engine/api/faults.ts'
+import { setRetentionHold } from '../../engine/api/retention-holds.ts'
 import { type Failure, failure, type Queues, type TakenRecord } from './api.ts'
 import { DeadLetterSweeper } from './dead-letter-sweeper.ts'
 import { JobControls } from './job-controls.ts'
 import type { LeaderQueues } from './leader-api.ts'
 import { byLeader, QueueLeaderRouter } from './leader-router.ts'
 import { LoadedQueues, type LoadedQueuesDeps } from './loaded-queues.ts'
-import { itemsMax, withAction } from './messages.ts'
+import { itemsMax, ok, withAction } from './messages.ts'
 import { GatewayQueueDelivery } from './receipt-delivery.ts'
+import { holdForQueues } from './retention.ts'
 import { type QueueCaller, QueueService, type QueueServiceDeps } from './service.ts'
 import { ShareFetchDelivery } from './share-fetch-delivery.ts'
 import { ShareSessions } from './share-sessions.ts'
 import { type PooledTake, QueueLongPolls } from './waiting-takes.ts'
 
-export interface QueueSubsystemDeps extends Omit<LoadedQueuesDeps, 'fail' | 'permit'> {
+export interface QueueSubsystemDeps extends Omit<LoadedQueuesDeps, 'fail' | 'permit' | 'readLetter'> {
   readonly store: RoutedQueueStore
   /** Called on an unexpected error, which indicates a bug. The caller gets UNKNOWN_SERVER_ERROR. */
   readonly onFault: (error: unknown) => void
@@ -56,11 +58,24 @@ export class QueueSubsystem {
     this.loaded = new LoadedQueues({
       ...deps,
       fail: error => this.#report(error),
+      readLetter: async (groupId, { offset: jobOffset, letterTopicId, letterPartition, letterOffset }) => {
+        const topicId = letterTopicId as TopicId
+        const isDeleted = () => storage.topicById(topicId) === undefined
+        if (isDeleted() && (await storage.catchUp()) && isDeleted()) return { ...ok, batch: null }
+        return this.#service.leaders.readLetter({
+          groupId,
+          topicId,
+          partition: letterPartition,
+          offset: letterOffset,
+          jobOffset,
+        })
+      },
       permit: async (groupId, { topicId, index }, wanted) => {
         const response = await this.#service.leaders.permit({ groupId, topicId, partition: index, wanted })
         return response?.errorCode === 0 ? response : null
       },
     })
+    setRetentionHold(storage, holdForQueues(store))
     this.controls = new JobControls(this.loaded, clock)
     this.share = new ShareFetchDelivery(this.loaded, clock)
     this.shareSessions = new ShareSessions({

@@ -4,14 +4,16 @@
  * carries out the core's effects: it writes state, sets a timer, writes dead letters or wakes a waiting consumer.
  */
 import { nextBackoffMs } from '../../base/backoff.ts'
+import type { TopicId } from '../../base/ids.ts'
 import type { Prng } from '../../base/prng.ts'
 import type { ShareGroupConfig } from '../../config/group-configs.ts'
 import type { TopicSettings } from '../../config/topic-settings.ts'
+import { retryGroupPrefix } from '../../coordinator/groups/model/internal-groups.ts'
 import type { LoadedQueue, QueueWrite, Starter } from '../../coordinator/groups/share/queue-store.ts'
 import { groupConfigsOf } from '../../engine/api/group-configs.ts'
 import type { PartitionStore, Storage, Topic } from '../../engine/api/storage.ts'
 import { type Clock, sleep } from '../../io/clock.ts'
-import { encodeChange, encodeHandover, encodeJobError } from '../../queues/encoding.ts'
+import { encodeChange, encodeHandover, encodeJobError, encodeRevived } from '../../queues/encoding.ts'
 import { SharePartitionQueue } from '../../queues/queue.ts'
 import type { Permit } from '../../queues/rate-limit.ts'
 import type { Acknowledgement, Handover, Holder, QueueConfig, Take, Taken } from '../../queues/types.ts'
@@ -21,10 +23,12 @@ import { type DeadLetterDeps, DeadLetterWriter } from './dead-letters.ts'
 import { JobErrors } from './job-errors.ts'
 import { jobControls } from './messages.ts'
 import { type Piece, QueueReader, type TakeLimits } from './queue-reader.ts'
+import { type ExpiredJobs, expiresByTime, keptDelayMsMax, outlasts } from './retention.ts'
+import { RevivedJobs, type RevivedJobsDeps } from './revived-jobs.ts'
 import type { ChangeSource, QueueStateBatcher } from './rounds.ts'
 
 /** Resources shared by all queues of a node. */
-export interface QueueHost extends DeadLetterDeps {
+export interface QueueHost extends DeadLetterDeps, RevivedJobsDeps {
   readonly storage: Storage
   readonly clock: Clock
   readonly prng: () => Prng
@@ -32,6 +36,7 @@ export interface QueueHost extends DeadLetterDeps {
   readonly rounds: QueueStateBatcher
   readonly memory: { bytes: number; readonly bytesMax: number }
   readonly errorMemory: { bytes: number }
+  readonly expired: ExpiredJobs
   configOf(groupId: string): ShareGroupConfig
   /** Asks the group's rate limit for deliveries. Null if its node does not respond. */
   permit(groupId: string, partition: PartitionStore, wanted: number): Promise<Permit | null>
@@ -90,6 +95,7 @@ export class QueueDriver implements ChangeSource {
   readonly reader: QueueReader
   readonly letters: DeadLetterWriter
   readonly errors: JobErrors
+  readonly revived: RevivedJobs
   readonly activity: QueueCounters
   /**
    * Callbacks of WatchQueues long polls, which lock no records. They are notified in turn, because otherwise the nearest
@@ -118,6 +124,8 @@ export class QueueDriver implements ChangeSource {
   /** When the turn of the watch that was notified last ends, unless records are locked before. */
   #turnEndMs = never
   #isHandingOver = false
+  /** The total of expired records in the last change. */
+  #expired: number
   #bytes = 0
   #isRetired = false
   #isRefused = false
@@ -141,10 +149,20 @@ export class QueueDriver implements ChangeSource {
     this.usedAtMs = clock.monotonicMs()
     this.#config = host.configOf(groupId)
     this.#settings = topic.settings
-    const { state, handover, lastError } = loaded
-    this.core = new SharePartitionQueue(state, coreConfig(this.#config, this.#settings), clock, prng(), handover)
+    const { state, handover, lastError, revived } = loaded
+    this.#expired = state.totals.expired
+    this.core = new SharePartitionQueue(
+      state,
+      coreConfig(this.#config, this.#settings),
+      clock,
+      prng(),
+      handover,
+      revived,
+    )
     this.errors = new JobErrors(host.errorMemory, lastError, handover?.errors ?? [])
-    this.reader = new QueueReader({ core: this.core, partition, cache, clock, activity })
+    this.revived = new RevivedJobs(host, groupId, partition, this.core)
+    const revivedBatch = (offset: number) => this.revived.batch(offset)
+    this.reader = new QueueReader({ core: this.core, partition, cache, clock, activity, revivedBatch })
     this.letters = new DeadLetterWriter(host, this, topic.name)
     this.#unsubscribe = partition.onChange(() => this.wake())
     this.#refresh()
@@ -204,6 +222,22 @@ export class QueueDriver implements ChangeSource {
       if (this.core.stateOf(offset) === 'unread') await sleep(clock, miss === null ? 0 : pauseMsMin)
     }
     return true
+  }
+
+  /** The error for the release of a locked job with this delay, or null if the job's record is sure to outlast it. */
+  async refuseDelay(offset: number, delayMs: number): Promise<KafkaErrorName | null> {
+    const { storage, clock } = this.#host
+    const letterTopicId = this.core.revived.at(offset)?.letterTopicId as TopicId | undefined
+    const settings = storage.topicById(letterTopicId ?? this.partition.topicId)?.settings
+    if (settings === undefined || !expiresByTime(settings) || this.core.stateOf(offset) !== 'locked') return null
+    const isKept = letterTopicId === undefined && settings.keptFor.includes(this.groupId)
+    if (isKept && offset >= this.partition.logStartOffset && delayMs <= keptDelayMsMax) return null
+    const record = await this.reader.record(offset)
+    if (typeof record === 'string') return 'KAFKA_STORAGE_ERROR'
+    if (record === null) return 'POLICY_VIOLATION'
+    // A record without a timestamp ages from the end of its segment.
+    const ageMs = record.timestampMs < 0 ? 0 : Math.max(clock.nowMs() - record.timestampMs, 0)
+    return outlasts(settings, isKept, ageMs, delayMs) ? null : 'POLICY_VIOLATION'
   }
 
   /** Applies the acknowledgements atomically. Call `durable` to wait until they are stored. */
@@ -313,9 +347,22 @@ export class QueueDriver implements ChangeSource {
     const change = this.#isRefused ? null : this.core.nextChange()
     if (change === null) return null
     const { topicId, index: partition } = this.partition
-    const [handover, lastError] = [this.#handover(), this.errors.unwritten()]
-    const notes = { handover: handover && encodeHandover(handover), lastError: lastError && encodeJobError(lastError) }
+    this.#noteExpired(change.totals.expired)
+    const [handover, lastError, revived] = [this.#handover(), this.errors.unwritten(), this.core.revived.unwritten()]
+    const notes = {
+      handover: handover && encodeHandover(handover),
+      lastError: lastError && encodeJobError(lastError),
+      revived: revived && encodeRevived(revived),
+    }
     return { topicId, partition, ownerEpoch: this.ownerEpoch, change: encodeChange(change), ...notes }
+  }
+
+  #noteExpired(total: number): void {
+    const { storage, expired, clock } = this.#host
+    const topic = total > this.#expired ? storage.topicById(this.partition.topicId) : undefined
+    if (topic !== undefined && !this.groupId.startsWith(retryGroupPrefix))
+      expired.note(this.groupId, topic.name, clock.monotonicMs())
+    this.#expired = total
   }
 
   written(): void {

@@ -39,6 +39,8 @@ export interface QueueReaderDeps {
   readonly cache: BatchCache
   readonly activity: { badDelayHeaders: number }
   readonly clock: Clock
+  /** Reads a job that is delivered from its dead letter. */
+  readonly revivedBatch: (offset: number) => Promise<IndexedRecordBatch | null | ReadMiss>
 }
 
 /** After this many records, a scan yields to the event loop. */
@@ -116,11 +118,13 @@ export class QueueReader {
     for (const ready of this.#deps.core.readyRanges(recordsMax)) {
       const to = Math.min(ready.to, end)
       for (from = Math.max(from, ready.from); from < to; ) {
-        const range = this.#cached(from) ?? (await this.#read(from, to - from))
+        const range = this.#deps.core.revived.offsets.has(from)
+          ? await this.#revived(from)
+          : (this.#cached(from) ?? (await this.#read(from, to - from)))
         if (typeof range === 'string') return or(range)
         const batch = batchFrom(range, from)
         const isInGap = batch === undefined || batch.first > from
-        if (isInGap || batch.isSparse) {
+        if ((isInGap || batch.isSparse) && from >= this.#deps.partition.logStartOffset) {
           // Compaction may have removed the record since the queue first read it, so report this range to the queue
           // again.
           const told = await this.#tell(range, from, 1)
@@ -146,12 +150,15 @@ export class QueueReader {
 
   /** Reads the record at `offset`. Returns null if the record is deleted or does not decode. */
   async record(offset: number): Promise<KafkaRecord | null | ReadMiss> {
-    if (offset < this.#deps.partition.logStartOffset) return null
-    const range = this.#cached(offset) ?? (await this.#read(offset, 1))
-    if (typeof range === 'string') return range
-    const batch = batchFrom(range, offset)
-    if (batch === undefined || batch.first > offset) return null
-    return (batch.isAtHand ? null : await this.#decompress(range, batch)) ?? batch.record(offset)
+    const { cache, partition, revivedBatch } = this.#deps
+    if (offset >= partition.logStartOffset) return readRecord(cache, partition, this.isCommitted, offset)
+    const batch = await revivedBatch(offset)
+    return batch === null || typeof batch === 'string' ? batch : batch.record(offset)
+  }
+
+  async #revived(offset: number): Promise<BatchRange | ReadMiss> {
+    const batch = await this.#deps.revivedBatch(offset)
+    return typeof batch === 'string' ? batch : { from: offset, to: offset + 1, batches: batch === null ? [] : [batch] }
   }
 
   /**
@@ -219,6 +226,22 @@ export class QueueReader {
   #decompress(range: BatchRange, batch: IndexedRecordBatch): Promise<ReadMiss | null> {
     return this.#deps.cache.decompress(range, batch).then(() => null, asMiss)
   }
+}
+
+/** Returns null if there is no record at `offset`, or if it does not decode. */
+export async function readRecord(
+  cache: BatchCache,
+  partition: PartitionStore,
+  isCommitted: boolean,
+  offset: number,
+): Promise<KafkaRecord | null | ReadMiss> {
+  const range =
+    cache.find(partition, isCommitted, offset) ??
+    (await cache.read(partition, isCommitted, offset, readBytesMin).catch(asMiss))
+  if (typeof range === 'string') return range
+  const batch = batchFrom(range, offset)
+  if (batch === undefined || batch.first > offset) return null
+  return (batch.isAtHand ? null : await cache.decompress(range, batch).then(() => null, asMiss)) ?? batch.record(offset)
 }
 
 const wholly = (batch: IndexedRecordBatch, from: number): Piece => ({ from, to: batch.end, batch })

@@ -28,6 +28,8 @@ import {
   type watchApi,
 } from './messages.ts'
 import { type Locked, QueueDriver, searchMsMax } from './queue-driver.ts'
+import { expiresByTime } from './retention.ts'
+import { revivedOf } from './revived-jobs.ts'
 import { untilCalled } from './waits.ts'
 
 type Request<A extends { readonly request: unknown }> = Body<A['request']>
@@ -116,6 +118,12 @@ export class GatewayQueueDelivery {
         if ('error' in opened && withoutLocks.has(opened.error)) used.set(partition, 'INVALID_RECORD_STATE')
       })
     if (loading.length > 0) await Promise.all(loading)
+    const unkept = new Map<Acknowledging, KafkaErrorName>()
+    for (const receipt of receipts) {
+      if (receipt.delayMs <= 0 || receiptActions[receipt.action] !== 'release') continue
+      const refusal = (await loadedOf(receipt.partition)?.refuseDelay(receipt.offset, receipt.delayMs)) ?? null
+      if (refusal !== null) unkept.set(receipt, refusal)
+    }
     for (const index of indexes) {
       const queue = loadedOf(index)
       queue?.use()
@@ -127,7 +135,7 @@ export class GatewayQueueDelivery {
       const type = receiptActions[receipt.action]
       if (type === undefined || (type === 'renew' && !allowsRenewal)) return 'INVALID_REQUEST'
       if (typeof queue === 'string') return queue
-      const error = this.#apply(queue, type, receipt)
+      const error = unkept.get(receipt) ?? this.#apply(queue, type, receipt)
       if (error !== 'NONE' || type === 'renew' || type === 'giveBack') return error
       changed.add(queue)
       return queue
@@ -177,7 +185,7 @@ export class GatewayQueueDelivery {
     return { ...ok, partitions: await Promise.all(describing) }
   }
 
-  async retry({ groupId, offsets, ...id }: Request<typeof retryApi>): Promise<Response<typeof retryApi>> {
+  async retry({ groupId, offsets, letters, ...id }: Request<typeof retryApi>): Promise<Response<typeof retryApi>> {
     const queue = await this.#queues.open(groupId, id, null)
     if (!(queue instanceof QueueDriver))
       return { ...(queue.error === 'OFFSET_NOT_AVAILABLE' ? ok : coded(queue)), retried: 0 }
@@ -192,7 +200,10 @@ export class GatewayQueueDelivery {
       if (waitedMs >= searchMsMax || queue.isRetired) return { ...coded(lettersInFlight), retried: 0 }
       await sleep(this.#clock, letterAgainMs)
     }
-    const retried = queue.core.retry(named)
+    queue.use()
+    const refusal = queue.revived.refusal(letters)
+    if (refusal !== null) return { ...coded(refusal), retried: 0 }
+    const retried = queue.core.retry(named, letters.map(revivedOf))
     const error = await queue.durable()
     return error === 'NONE' ? { ...ok, retried } : { ...coded(failure(error, notStored)), retried: 0 }
   }
@@ -256,7 +267,7 @@ export class GatewayQueueDelivery {
       badDelayHeaders: queue.reader.badDelayHeaders,
       lastError: queue.errors.last && { ...queue.errors.last, partition: queue.partition.index },
       isPaused: queue.config.isPaused,
-      holdsLog: false,
+      holdsLog: await this.#holdsLog(queue.groupId, queue.partition, summary.startOffset, lookups),
     }
   }
 
@@ -268,11 +279,18 @@ export class GatewayQueueDelivery {
       const endOffset = partition.highWatermark
       const oldestAgeMs = await this.#ageOf(partition, startOffset < endOffset ? startOffset : null, lookups)
       const { isPaused } = this.#queues.configOf(groupId)
-      return { ...noCounts, startOffset, endOffset, ready: endOffset - startOffset, oldestAgeMs, isPaused }
+      const holdsLog = await this.#holdsLog(groupId, partition, partition.logStartOffset, lookups)
+      return { ...noCounts, startOffset, endOffset, ready: endOffset - startOffset, oldestAgeMs, isPaused, holdsLog }
     } catch (error) {
       if (canWait(error)) return { ...noCounts, ...coded(unknown) }
       throw error
     }
+  }
+
+  async #holdsLog(groupId: string, partition: PartitionStore, start: number, lookups: LookupBudget): Promise<boolean> {
+    const settings = this.#queues.settingsOf(partition)
+    if (settings?.keptFor.includes(groupId) !== true || !expiresByTime(settings)) return false
+    return start < partition.highWatermark && (await this.#ageOf(partition, start, lookups)) > settings.retentionMs
   }
 
   async #ageOf(partition: PartitionStore, offset: number | null, lookups: LookupBudget): Promise<number> {

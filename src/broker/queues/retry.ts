@@ -1,15 +1,21 @@
 /**
  * Retries dead letters by requeuing their original offsets. No record is copied, so other groups see no duplicates.
+ * A job that retention has deleted is delivered from its letter (`revived-jobs.ts`).
  *
  * An internal group consumes the dead-letter topic as a queue. That group's state shows durably which dead letters were
  * retried, and lets two retries run concurrently. A dead letter is acknowledged only after its record is requeued, so a
  * crash in between repeats its retry. A retry succeeds only when no earlier dead letter remains; a previous, failed
  * retry may still hold locks on some.
  */
+
+import { jobs } from '../../cluster/commands.ts'
 import { retryGroupPrefix } from '../../coordinator/groups/model/internal-groups.ts'
 import type { QueueStore } from '../../coordinator/groups/share/queue-store.ts'
+import type { Feature } from '../../engine/api/group-config-store.ts'
+import { groupConfigsOf } from '../../engine/api/group-configs.ts'
 import type { Storage, Topic } from '../../engine/api/storage.ts'
 import { type Clock, sleep } from '../../io/clock.ts'
+import { keyHash } from '../../queues/key-order.ts'
 import { kafkaErrorName } from '../../wire/kafka-errors.ts'
 import {
   type Failure,
@@ -23,6 +29,7 @@ import {
 import { addressOf, outdatedAmong } from './dead-letters.ts'
 import { failureIn, leaderSilent, type QueueLeaderRouter } from './leader-router.ts'
 import { withAction } from './messages.ts'
+import type { NamedLetter } from './revived-jobs.ts'
 
 export interface DeadLetterRetryDeps {
   readonly storage: Storage
@@ -41,6 +48,7 @@ interface Named {
   readonly letters: TakenRecord[]
 }
 
+const expiredRetries: Feature = { level: jobs, name: 'Retries of jobs that retention has deleted' }
 const take = { recordsMax: 1_000, bytesMax: 4 << 20 }
 /** How long to wait for a concurrent retry to finish the dead letters that it has locked. */
 const lockedMsMax = 2_000
@@ -200,7 +208,17 @@ class DeadLetterRetry {
     }
     const failures = await Promise.all(
       [...named.values()].map(async ({ topic, partition, offsets, letters }) => {
-        const response = await leaders.retry({ groupId: this.#groupId, topicId: topic.id, partition, offsets })
+        const copies = letters.flatMap((letter, i) => this.#copyIn(letter, offsets[i] as number))
+        const isDeleted = ({ offset }: NamedLetter) => offset < (topic.partitions[partition]?.logStartOffset ?? 0)
+        const refusal = copies.some(isDeleted) ? await groupConfigsOf(storage).requireLevel(expiredRetries) : null
+        if (refusal !== null) return refusal
+        const response = await leaders.retry({
+          groupId: this.#groupId,
+          topicId: topic.id,
+          partition,
+          offsets,
+          letters: copies,
+        })
         if (response === null || response.errorCode !== 0) return failureIn(response)
         this.retried += response.retried
         this.skipped += letters.length - response.retried
@@ -209,6 +227,23 @@ class DeadLetterRetry {
       }),
     )
     return failures.find(failed => failed !== null) ?? null
+  }
+
+  /** A letter without a key and a value may have been written without its record's content. */
+  #copyIn(
+    { key, value, partition: letterPartition, offset: letterOffset }: TakenRecord,
+    offset: number,
+  ): NamedLetter[] {
+    if (key === null && value === null) return []
+    return [
+      {
+        offset,
+        key: key === null ? -1 : keyHash(key),
+        letterTopicId: this.#letterTopic.id,
+        letterPartition,
+        letterOffset,
+      },
+    ]
   }
 
   async #acknowledge(records: readonly TakenRecord[], handled: ReadonlySet<TakenRecord>): Promise<Failure | null> {

@@ -109,7 +109,10 @@ function collect(queues: Set<ChangeSource>): Map<ChangeSource, QueueWrite> {
     const write = queue.nextWrite()
     if (write === null) continue
     writes.set(queue, write)
-    bytes += write.change.length + (write.handover?.length ?? 0) + (write.lastError?.length ?? 0)
+    bytes += [write.change, write.handover, write.lastError, write.revived].reduce(
+      (sum, part) => sum + (part?.length ?? 0),
+      0,
+    )
   }
   return writes
 }

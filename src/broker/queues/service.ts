@@ -35,6 +35,7 @@ import type { Excerpt } from './excerpts.ts'
 import { errorText } from './job-errors.ts'
 import { byLeader, failureIn, type QueueLeaderRouter } from './leader-router.ts'
 import { itemsMax, jobControls, jobStates, parseReceipt, receiptActions } from './messages.ts'
+import { delayAdvice } from './retention.ts'
 import { retryDeadLetters } from './retry.ts'
 import type { PooledTake } from './waiting-takes.ts'
 
@@ -380,6 +381,11 @@ function resultOf(error: KafkaErrorName, lockMs: number): Outcome<Acknowledged> 
   if (error === 'INVALID_RECORD_STATE') return lockLost
   if (error === 'INVALID_REQUEST')
     return failure(error, 'The group allows no renewals (share.renew.acknowledge.enable).')
+  if (error === 'POLICY_VIOLATION')
+    return failure(
+      error,
+      `Retention would delete the job before the delay ends. The job is still locked. ${delayAdvice}`,
+    )
   if (error === 'NOT_LEADER_OR_FOLLOWER') return failure(error, 'The partition has no leader at the moment; try again.')
   return failure(error, 'The acknowledgement was not stored in time; it may still be.')
 }

@@ -1,11 +1,22 @@
 /**
- * Turns problems of the queues that a node leads (full memory, unwritable dead letters) into notes in the cluster's
+ * Turns problems of the queues that a node leads (full memory, unwritable dead letters, expired jobs) into notes in the cluster's
  * health report. Only the partition leader knows these problems.
  */
 import type { NodeId } from '../../base/ids.ts'
 import { type ClusterNote, nodesText } from '../../engine/api/cluster-findings.ts'
 import { peerApi, peerTable } from '../../engine/api/peer-api.ts'
-import { array, type Body, bool, int16, int32, int64, message, string, struct } from '../../wire/messages/schema.ts'
+import {
+  array,
+  type Body,
+  bool,
+  int16,
+  int32,
+  int64,
+  message,
+  string,
+  struct,
+  tagged,
+} from '../../wire/messages/schema.ts'
 
 /** Maximum number of queues with unwritable dead letters that one node lists. */
 export const namedMax = 100
@@ -22,14 +33,14 @@ export const queueTroubleApi = peerApi(
       /** The number of dead letters that cannot be written. `stuck` lists the first queues that have any. */
       stuckLetters: int64,
       stuck: array(struct({ groupId: string, topic: string, partition: int32, problem: string })),
+      expiring: tagged(0, 0, array(struct({ groupId: string, topic: string })), []),
     },
   }),
 )
 
 export type QueueTrouble = Omit<Body<typeof queueTroubleApi.response>, 'errorCode'>
-type Stuck = QueueTrouble['stuck'][number]
 
-export const noTrouble: QueueTrouble = { isMemoryFull: false, stuckLetters: 0, stuck: [] }
+export const noTrouble: QueueTrouble = { isMemoryFull: false, stuckLetters: 0, stuck: [], expiring: [] }
 
 export const lettersRemedy = 'Nothing is lost: the broker writes them once the dead-letter topic accepts them'
 
@@ -42,8 +53,8 @@ export const memoryFullText =
  */
 export function troubleNotes(
   byNode: ReadonlyMap<NodeId, QueueTrouble>,
-  mayName: (queue: Stuck) => boolean,
-): (ClusterNote & { readonly code: 'DEAD_LETTERS_STUCK' | 'QUEUE_MEMORY_FULL' })[] {
+  mayName: (queue: QueueTrouble['expiring'][number]) => boolean,
+): (ClusterNote & { readonly code: 'DEAD_LETTERS_STUCK' | 'QUEUE_MEMORY_FULL' | 'JOBS_EXPIRING' })[] {
   const notes: ReturnType<typeof troubleNotes> = []
   const all = [...byNode.values()]
   const letters = all.reduce((sum, { stuckLetters }) => sum + stuckLetters, 0)
@@ -61,5 +72,12 @@ export function troubleNotes(
       code: 'QUEUE_MEMORY_FULL',
       message: `the memory for queues is full on ${nodesText(full)}: ${memoryFullText}`,
     })
+  const expiring = all.flatMap(trouble => trouble.expiring)
+  if (expiring.length > 0) {
+    const first = expiring.find(mayName)
+    const example = first === undefined ? '' : `, such as those of group ${first.groupId} on ${first.topic}`
+    const message = `unfinished jobs were deleted from their topic in the last hour${example}. Add workers, raise the topic's retention, or set keepUnfinished; 'tidelog queue ls' counts the expired jobs`
+    notes.push({ code: 'JOBS_EXPIRING', message })
+  }
   return notes
 }

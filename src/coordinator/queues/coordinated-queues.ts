@@ -86,15 +86,17 @@ export class ShareQueueCoordinator {
 
   /**
    * Returns the queues, in the share groups that this node coordinates, that have dead records not yet written to the
-   * dead-letter topic.
+   * dead-letter topic, or unfinished records that retention has deleted.
    */
-  async withPendingLetters(): Promise<(QueueId & { readonly groupId: string })[]> {
+  async needingLeader(): Promise<(QueueId & { readonly groupId: string })[]> {
     const pending = []
     for (const { groupId, type } of (await this.#groups.list()).groups) {
       if (type !== shareKind.type) continue
       const found = await this.#groups.read(shareKind, groupId, ({ queues }) => [...queues.states()])
-      for (const { topicId, partition, state } of isRefused(found) ? [] : found)
-        if (state.details.deadCount > 0) pending.push({ groupId, topicId, partition })
+      for (const { topicId, partition, state, start } of isRefused(found) ? [] : found) {
+        const logStart = this.#storage.topicById(topicId)?.partitions[partition]?.logStartOffset ?? 0
+        if (state.details.deadCount > 0 || start < logStart) pending.push({ groupId, topicId, partition })
+      }
     }
     return pending
   }

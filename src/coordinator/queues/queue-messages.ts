@@ -19,7 +19,11 @@ import {
 
 const queueId = { topicId: uuid, partition: int32 } as const
 
-const notes = { handover: tagged(0, 0, nullableBytes, null), lastError: tagged(1, 0, nullableBytes, null) } as const
+const notes = {
+  handover: tagged(0, 0, nullableBytes, null),
+  lastError: tagged(1, 0, nullableBytes, null),
+  revived: tagged(2, 0, nullableBytes, null),
+} as const
 
 /**
  * The response fields for one chunk of a queue's encoded state. `nextPage` is where the next chunk begins, or -1 in the

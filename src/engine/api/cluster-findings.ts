@@ -80,6 +80,7 @@ export interface ClusterNote {
     | 'FOREIGN_CLUSTER'
     | 'DEAD_LETTERS_STUCK'
     | 'QUEUE_MEMORY_FULL'
+    | 'JOBS_EXPIRING'
     | 'SCHEDULES_STUCK'
   readonly message: string
 }

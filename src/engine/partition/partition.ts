@@ -346,9 +346,9 @@ export class Partition implements PartitionStore {
   }
 
   /** The leader's periodic check: rolls an old segment and applies retention. Returns the amount deleted, or null. */
-  async tick(): Promise<Retained | null> {
+  async tick(heldFrom = async () => 0): Promise<Retained | null> {
     const { open, isClosed } = this.#state
-    return isClosed || open === null || !this.isReady ? null : this.#retention.check(open, this.#rolls)
+    return isClosed || open === null || !this.isReady ? null : this.#retention.check(open, this.#rolls, heldFrom)
   }
 
   deleteRecords(before: Offset): ReturnType<PartitionStore['deleteRecords']> {

@@ -25,7 +25,7 @@ export class PartitionRetention {
   }
 
   /** The leader's periodic check: rolls the open segment if it is old enough, then applies retention. Returns what was deleted. */
-  async check(open: SegmentReplica, rolls: SegmentRoller): Promise<Retained | null> {
+  async check(open: SegmentReplica, rolls: SegmentRoller, heldFrom: () => Promise<number>): Promise<Retained | null> {
     const { settings, clock } = this.#state.deps
     const rules = retentionRules(settings())
     const now = deletionTimeMs(clock)
@@ -33,7 +33,8 @@ export class PartitionRetention {
     // Wait for the roll, so that this check also deletes the expired records of the open segment.
     if (expiring !== null) await expiring
     try {
-      return await this.#retain(rules, now)
+      const mayBeHeld = settings().keptFor.length > 0 && this.#retainedFrom(rules, now) > this.#state.logStartOffset
+      return await this.#retain(mayBeHeld ? { ...rules, heldFrom: await heldFrom() } : rules, now)
     } catch (error) {
       // Advancing the log start offset had an unknown outcome, or records could not be read. The next retention check
       // retries.

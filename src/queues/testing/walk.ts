@@ -4,12 +4,21 @@
  */
 import assert from 'node:assert/strict'
 import { Prng } from '../../base/prng.ts'
-import { decodeChange, decodeHandover, decodeState, encodeChange, encodeHandover, encodeState } from '../encoding.ts'
+import {
+  decodeChange,
+  decodeHandover,
+  decodeRevived,
+  decodeState,
+  encodeChange,
+  encodeHandover,
+  encodeRevived,
+  encodeState,
+} from '../encoding.ts'
 import { receiptHolder } from '../handover.ts'
 import { pageSize } from '../offset-set.ts'
 import { SharePartitionQueue } from '../queue.ts'
 import { QueueState } from '../state.ts'
-import type { Acknowledgement, Change, Found, Handover, Holder, QueueConfig, Range, Read } from '../types.ts'
+import type { Acknowledgement, Change, Found, Handover, Holder, QueueConfig, Range, Read, Revived } from '../types.ts'
 import { TestClock } from './harness.ts'
 import { mergeChanges } from './merge-changes.ts'
 
@@ -25,6 +34,8 @@ interface Entry {
   /** The record has ended by a consumer's or the driver's doing, since the last durable retry. */
   hasEnded: boolean
   wasRetried: boolean
+  /** It was retried after retention had deleted it, and has not been finished since. */
+  isRevived: boolean
   lock: { member: string; lockId: number; endMs: number; formerOwner?: number } | null
   failures: number
   notBeforeMs: number
@@ -61,9 +72,12 @@ class Walk {
   #config: QueueConfig
   #queue: SharePartitionQueue
   #inFlight: Change | null = null
+  #lastSent: Change | null = null
   /** All changes that were applied, merged. */
   #merged: Change
   #staleRead: Read | null = null
+  #storedRevived: readonly Revived[] = []
+  #revivedInFlight: readonly Revived[] | null = null
   #onDurable: { version: number; run: () => void }[] = []
 
   constructor(seed: number, QueueClass: typeof SharePartitionQueue) {
@@ -96,7 +110,14 @@ class Walk {
   #load(handover: Handover | null = null): SharePartitionQueue {
     this.#ownerEpoch++
     const state = decodeState(encodeState(this.#stored))
-    const queue = new this.#QueueClass(state, this.#config, this.#clock, this.#prng.fork(), handover)
+    const queue = new this.#QueueClass(
+      state,
+      this.#config,
+      this.#clock,
+      this.#prng.fork(),
+      handover,
+      this.#storedRevived,
+    )
     queue.expireBelow(this.#logStart)
     return queue
   }
@@ -151,7 +172,7 @@ class Walk {
   }
 
   #isReadable(entry: Entry): boolean {
-    return entry.exists && entry.offset >= this.#logStart
+    return entry.isRevived || (entry.exists && entry.offset >= this.#logStart)
   }
 
   #isFinishedInStore({ offset }: Entry): boolean {
@@ -172,6 +193,7 @@ class Walk {
         isDurablyFinished: false,
         hasEnded: false,
         wasRetried: false,
+        isRevived: false,
         lock: null,
         failures: 0,
         notBeforeMs: 0,
@@ -184,7 +206,7 @@ class Walk {
     const queue = this.#queue
     const at = queue.nextRead()
     if (at === null || at >= this.#end) return
-    assert.ok(at >= this.#logStart, 'the queue wants a deleted record')
+    assert.ok(at >= this.#logStart || queue.revived.offsets.has(at), 'the queue wants a deleted record')
     const batches = this.#batches.filter(({ to }) => to > at).slice(0, prng.between(1, 4))
     const range = { from: batches[0]?.from ?? 0, to: batches.at(-1)?.to ?? 0 }
     const opened = queue.opensBatches
@@ -309,6 +331,7 @@ class Walk {
     entry.lock = null
     entry.status = 'finished'
     entry.hasEnded = true
+    entry.isRevived = false
     const { wasRetried } = entry
     const run = () => {
       if (!wasRetried && !entry.wasRetried) entry.isDurablyFinished = true
@@ -354,9 +377,14 @@ class Walk {
   #retry(): void {
     if (this.#entries.length === 0) return
     const entry = this.#prng.pick(this.#entries)
-    if (!this.#isReadable(entry)) return
-    assert.equal(this.#queue.retry([entry.offset, entry.offset]), entry.status === 'finished' ? 1 : 0)
+    const { offset, key } = entry
+    const isDeleted = offset < this.#logStart && entry.status === 'finished' && !this.#queue.isUnfinished(offset)
+    if (!this.#isReadable(entry) && !isDeleted) return
+    const copy = { offset, key, letterTopicId: '0'.repeat(32), letterPartition: 0, letterOffset: 0 }
+    assert.equal(this.#queue.retry([offset, offset], [copy]), entry.status === 'finished' ? 1 : 0)
     if (entry.status !== 'finished') return
+    entry.isRevived = isDeleted
+    if (isDeleted) this.seen.add('revived')
     Object.assign(entry, { status: 'open', isDurablyFinished: false, wasRetried: true, failures: 0, notBeforeMs: 0 })
     const run = () => {
       if (entry.status !== 'finished') entry.hasEnded = this.#isFinishedInStore(entry) && entry.hasEnded
@@ -391,6 +419,9 @@ class Walk {
   #write(): void {
     const change = this.#inFlight
     this.#inFlight = this.#queue.nextChange()
+    if (this.#inFlight !== null && this.#inFlight !== this.#lastSent)
+      this.#revivedInFlight = this.#queue.revived.unwritten()
+    this.#lastSent = this.#inFlight ?? this.#lastSent
     if (change === null) return
     assert.equal(this.#inFlight, null, 'two changes are in flight')
     const fails = this.#prng.chance(0.2)
@@ -404,6 +435,7 @@ class Walk {
   }
 
   #store(change: Change): void {
+    if (this.#revivedInFlight !== null) this.#storedRevived = decodeRevived(encodeRevived(this.#revivedInFlight))
     this.#stored.apply(decodeChange(encodeChange(change)))
     this.#merged = mergeChanges(this.#merged, change)
     for (const entry of this.#entries)
@@ -430,9 +462,13 @@ class Walk {
     this.#onDurable = []
     for (const entry of this.#entries) {
       const { deliveryCount, dueMs, dead } = this.#stored.details.runAt(entry.offset, entry.offset + 1)
+      const wasEnding = entry.hasEnded
       entry.hasEnded = this.#isFinishedInStore(entry)
       entry.status = entry.hasEnded ? 'finished' : dead === null ? 'open' : 'letterPending'
       Object.assign(entry, { lock: null, failures: deliveryCount, notBeforeMs: dueMs })
+      // A job whose end is not durable may have left the stored list, and then expires.
+      const isListed = this.#storedRevived.some(({ offset }) => offset === entry.offset)
+      entry.isRevived = !entry.hasEnded && (isListed || (entry.isRevived && !wasEnding))
     }
     this.#queue = this.#load(handover)
     this.seen.add('crash')

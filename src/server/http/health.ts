@@ -13,6 +13,7 @@ export interface Reason {
     | 'STORE_FAILING'
     | 'DEAD_LETTERS_STUCK'
     | 'QUEUE_MEMORY_FULL'
+    | 'JOBS_EXPIRING'
     | ClusterProblem['code']
   readonly message: string
 }

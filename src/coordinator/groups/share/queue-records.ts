@@ -18,13 +18,13 @@ import { type QueueId, type Starter, starters } from './queue-store.ts'
 export const queueRecordType = 20_000
 
 const version = 0
-const entryTypes = ['snapshot', 'owner', 'change', 'handover', 'lastError'] as const
+const entryTypes = ['snapshot', 'owner', 'change', 'handover', 'lastError', 'revived'] as const
 const queueIdBytes = 20
 
 export interface Entry {
   /**
    * `snapshot` replaces the queue's state. `owner` records that a partition leader has taken over the queue. `change`
-   * is one round (a numbered write) of that leader's changes. The other types are the `QueueNotes` of the entry before.
+   * is one round (a numbered write) of that leader's changes. The other types are `QueueNotes`.
    */
   readonly type: (typeof entryTypes)[number]
   readonly ownerEpoch: number

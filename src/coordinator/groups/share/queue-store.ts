@@ -6,7 +6,7 @@
  */
 import type { Offset, TopicId } from '../../../base/ids.ts'
 import type { QueueState } from '../../../queues/state.ts'
-import type { Handover, JobError, Restart } from '../../../queues/types.ts'
+import type { Handover, JobError, Restart, Revived } from '../../../queues/types.ts'
 import type { KafkaErrorName } from '../../../wire/kafka-errors.ts'
 
 export interface QueueStore {
@@ -74,6 +74,7 @@ export interface LoadedQueue {
   readonly state: QueueState
   readonly handover: Handover | null
   readonly lastError: JobError | null
+  readonly revived: readonly Revived[]
 }
 
 /**
@@ -88,15 +89,17 @@ export interface RefusedLoad {
   readonly message: string | null
 }
 
-/** What is stored beside a queue's state. Losing it loses no job, so a release that does not know it skips it. */
+/** What is stored beside a queue's state. A release that does not know a note skips it. */
 export interface QueueNotes {
   /** From `encodeHandover`. The next change removes it. */
   readonly handover: Buffer | null
   /** From `encodeJobError`. It stays until the next one, or until a reset. */
   readonly lastError: Buffer | null
+  /** From `encodeRevived`. It stays until the next one, or until a reset. Jobs depend on it, so it needs level 13. */
+  readonly revived: Buffer | null
 }
 
-export const noNotes: QueueNotes = { handover: null, lastError: null }
+export const noNotes: QueueNotes = { handover: null, lastError: null, revived: null }
 
 export interface QueueWrite extends QueueId, Partial<QueueNotes> {
   readonly ownerEpoch: number

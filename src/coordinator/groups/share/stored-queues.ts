@@ -215,8 +215,10 @@ export class ShareQueueStates {
       if (slot.isChanging || slot.isFencing) return busy
       if (decoded(() => decodeChange(change)) === null) return 'INVALID_REQUEST'
       if (slot.doubt !== false && slot.doubt !== round) append(records, this.#snapshot(slot, slot.durable))
+      // Before the change, so that no prefix of the log has a revived job without the place of its letter.
+      append(records, this.#notes(slot, { ownerEpoch, round }, { revived: write.revived ?? null }))
       append(records, this.#records(slot, { type: 'change', ownerEpoch, round, ...notStored, payload: change }))
-      append(records, this.#notes(slot, { ownerEpoch, round }, write))
+      append(records, this.#notes(slot, { ownerEpoch, round }, { ...write, revived: null }))
       slot.isChanging = true
       written.push({ slot, at })
       return 'NONE'
@@ -400,7 +402,7 @@ export class ShareQueueStates {
 
   #notes(slot: Slot, { ownerEpoch, round }: Pick<Entry, 'ownerEpoch' | 'round'>, notes: Partial<QueueNotes>) {
     const records: KindRecord[] = []
-    for (const type of ['handover', 'lastError'] as const) {
+    for (const type of ['revived', 'handover', 'lastError'] as const) {
       const payload = notes[type] ?? null
       if (payload !== null) append(records, this.#records(slot, { type, ownerEpoch, round, ...notStored, payload }))
     }
@@ -439,7 +441,9 @@ function applyEntry(slot: Slot, { type, ownerEpoch, leaderEpoch, round, payload 
   const { durable } = slot
   if (type === 'snapshot') {
     const content = decoded(() => EncodedQueueState.decode(splitParts(payload)))
-    if (content !== null) slot.durable = { content, ownerEpoch, leaderEpoch, round }
+    // The snapshot's own notes follow it, and may be missing at the end of the log. A reset has a new epoch.
+    const revived = durable?.ownerEpoch === ownerEpoch ? (durable.notes?.revived ?? null) : null
+    if (content !== null) slot.durable = { content, ownerEpoch, leaderEpoch, round, notes: { ...noNotes, revived } }
     return content !== null
   }
   if (durable === null) return false
@@ -451,7 +455,7 @@ function applyEntry(slot: Slot, { type, ownerEpoch, leaderEpoch, round, payload 
     return true
   }
   if (type !== 'change') {
-    if (ownerEpoch !== durable.ownerEpoch || round !== durable.round) return false
+    if (ownerEpoch !== durable.ownerEpoch || (round !== durable.round && type !== 'revived')) return false
     // Copied, because the payload may be a view of a much larger read.
     durable.notes = { ...noNotes, ...durable.notes, [type]: Buffer.from(payload) }
     return true

@@ -156,6 +156,8 @@ const operations: Record<Key, Operation> = {
         idWindowMs: optionalCount,
         rateMax: nullable(integer('The most deliveries within `ratePerMs`. 0 removes the limit.')),
         ratePerMs: optionalCount,
+        retentionMs: nullable(integer("The topic's retention.ms. -1 for no limit.")),
+        keepUnfinished: nullable(boolean("Whether retention by time waits for this queue's unfinished jobs.")),
       },
     ),
     response: object({}),

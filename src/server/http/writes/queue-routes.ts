@@ -162,6 +162,8 @@ async function setUp({ gateway, name, body }: WriteCall): Promise<Reply> {
     'idWindowMs',
     'rateMax',
     'ratePerMs',
+    'retentionMs',
+    'keepUnfinished',
   ]
   const { topic, ...settings } = objectIn(body, 'the body', known)
   const done = await gateway.setUpQueue(name, textIn(topic, 'topic'), settings)

@@ -1,0 +1,77 @@
+/**
+ * Delivers retried jobs from their dead letters, after retention has deleted the original (decision 82). Such a job
+ * keeps its offset, and nothing is appended to its topic, so other groups do not see it again.
+ */
+import { groupConfigsOf } from '../../engine/api/group-configs.ts'
+import type { PartitionStore, Storage } from '../../engine/api/storage.ts'
+import type { SharePartitionQueue } from '../../queues/queue.ts'
+import { revivedMax } from '../../queues/revived.ts'
+import type { Revived } from '../../queues/types.ts'
+import { buildBatch } from '../../wire/build-batch.ts'
+import type { Body } from '../../wire/messages/schema.ts'
+import { readBatchHeader } from '../../wire/record-batch.ts'
+import type { KafkaRecord } from '../../wire/records.ts'
+import { type Failure, failure } from './api.ts'
+import type { ReadMiss } from './batch-cache.ts'
+import { addressOf, ownHeaders } from './dead-letters.ts'
+import { jobControls, type readLetterApi, type retryApi } from './messages.ts'
+import { IndexedRecordBatch } from './queue-batch.ts'
+
+export type NamedLetter = Body<typeof retryApi.request>['letters'][number]
+
+export const revivedOf = ({ key, ...rest }: NamedLetter): Revived => ({ ...rest, key: key < 0 ? null : key })
+
+export interface RevivedJobsDeps {
+  readonly storage: Storage
+  /** Null if the letter's leader does not respond. */
+  readLetter(groupId: string, job: Revived): Promise<Body<typeof readLetterApi.response> | null>
+}
+
+const justExpired = failure('REQUEST_TIMED_OUT', 'Retention has just deleted some of the jobs; try again.')
+const tooMany = failure(
+  'POLICY_VIOLATION',
+  `At most ${revivedMax} retried jobs of a partition can wait after retention has deleted them. Retry the others when workers have finished these.`,
+)
+
+export class RevivedJobs {
+  readonly #deps: RevivedJobsDeps
+  readonly #groupId: string
+  readonly #partition: PartitionStore
+  readonly #core: SharePartitionQueue
+
+  constructor(deps: RevivedJobsDeps, groupId: string, partition: PartitionStore, core: SharePartitionQueue) {
+    this.#deps = deps
+    this.#groupId = groupId
+    this.#partition = partition
+    this.#core = core
+  }
+
+  /** Why the jobs of these letters cannot be retried now. The letters then stay for the next retry. */
+  refusal(letters: readonly NamedLetter[]): Failure | null {
+    const { length } = letters.filter(({ offset }) => offset < this.#partition.logStartOffset)
+    if (length === 0) return null
+    if (!groupConfigsOf(this.#deps.storage).has(jobControls)) return justExpired
+    return this.#core.revived.offsets.size + length > revivedMax ? tooMany : null
+  }
+
+  /** Returns a batch with the job alone. Null if it is not revived, or if its letter is gone, which expires it. */
+  async batch(offset: number): Promise<IndexedRecordBatch | null | ReadMiss> {
+    const job = this.#core.revived.at(offset)
+    if (job === undefined) return null
+    const response = await this.#deps.readLetter(this.#groupId, job)
+    if (response?.errorCode !== 0) return 'KAFKA_STORAGE_ERROR'
+    if (response.batch !== null)
+      return new IndexedRecordBatch(readBatchHeader(response.batch), Buffer.from(response.batch))
+    if (this.#core.revived.at(offset) === job) this.#core.letterLost(offset)
+    return null
+  }
+}
+
+/** Rebuilds a job from its letter. Null for another record, which can have the offset of a letter that was lost. */
+export function batchOfLetter(letter: KafkaRecord, groupId: string, jobOffset: number): Buffer | null {
+  const address = addressOf(letter)
+  if (address?.groupId !== groupId || address.offset !== jobOffset) return null
+  const headers = ownHeaders(letter).map(({ key, value }) => [key, value] as const)
+  const { key, value, timestampMs } = letter
+  return buildBatch([{ key, value, timestampMs, headers }], { baseOffset: jobOffset })
+}
