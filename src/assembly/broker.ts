@@ -242,7 +242,7 @@ export function assembleBroker(given: BrokerOptions): Broker {
     changeNodeHandler,
     listNodesHandler,
     replicateTopicHandler,
-    ...queueToolHandlers(({ principal, clientHost, alias }) => broker.gateway(principal, clientHost, alias).queues),
+    ...queueToolHandlers(({ principal, clientHost, alias }) => broker.gateway(principal, clientHost, alias)),
     ...scheduleToolHandlers(
       ({ principal, clientHost, alias }) => broker.gateway(principal, clientHost, alias).schedules,
     ),

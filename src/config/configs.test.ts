@@ -78,6 +78,7 @@ test("a topic without overrides has Kafka's defaults", () => {
     localRetentionMs: -2,
     localRetentionBytes: -2,
     idWindowMs: 3_600_000,
+    keptFor: [],
     allowsDelays: false,
     acceptsDeadLetters: false,
   })

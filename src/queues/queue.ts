@@ -463,6 +463,14 @@ export class SharePartitionQueue {
     this.#expire()
   }
 
+  /** Saves retried records from expiry. Call it before `expireBelow` passes them. */
+  revive(copies: readonly Revived[]): void {
+    const saved = copies.filter(({ offset }) => offset >= this.#logStart && this.isUnfinished(offset))
+    for (const copy of saved) this.revived.add(copy)
+    this.#listRevived(saved)
+    if (saved.length > 0) this.touch()
+  }
+
   /** Expires a waiting revived record, because its dead letter is deleted too. */
   letterLost(offset: number): void {
     if (this.revived.offsets.has(offset) && this.stateOf(offset) === 'waiting')

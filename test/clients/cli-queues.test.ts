@@ -42,7 +42,11 @@ describe('the command line', () => {
     const { oldestAgeMs } = (list as [{ queues: [{ oldestAgeMs: number }] }])[0].queues[0]
     assert.ok(oldestAgeMs > 0)
     assert.deepEqual(list, [
-      { id: 'senders', problem: null, queues: [{ topic: 'mail', ...counts, oldestAgeMs, deadLetterProblem: null }] },
+      {
+        id: 'senders',
+        problem: null,
+        queues: [{ topic: 'mail', ...counts, oldestAgeMs, deadLetterProblem: null, isPaused: false, holdsLog: false }],
+      },
     ])
     assert.match(info, /^TOPIC +PARTITION +START +READY +LOCKED +DELAYED +BLOCKED +DEAD +EXPIRED +OLDEST$/m)
     assert.match(info, /^mail +all +- +0 +1 +1 +2 +1 +0 +\w+s$/m)
@@ -63,6 +67,34 @@ describe('the command line', () => {
     await mail.close()
     await cli.text(['queue', 'rm', 'senders', '--yes'])
     assert.deepEqual(await cli.json(['group', 'ls', '-o', 'json']), [])
+  })
+
+  it('pauses a queue, lists its jobs, cancels one and retries one', async () => {
+    const print = await cluster.queue<string>('print', { group: 'printers', partitions: 1, deadLetters: 'dlq.print' })
+    await print.add(['jams', 'tears', 'runs'].map(value => ({ value })))
+    await print.add({ value: 'later' }, { delayMs: 3_600_000 })
+    for (const job of await print.take({ max: 3, waitMs: 30_000 })) if (job.value !== 'runs') await job.reject()
+    while ((await print.info()).dead < 2) await pause(20)
+    assert.equal(await cli.text(['queue', 'pause', 'printers']), 'paused queue printers\n')
+    const [info, locked, delayed, dead, refused, malformed] = await Promise.all([
+      cli.run(['queue', 'info', 'printers']),
+      ...['locked', 'delayed', 'dead'].map(state => cli.run(['queue', 'jobs', 'printers', 'print', '--state', state])),
+      cli.run(['queue', 'cancel', 'printers', 'print/0/2', '--yes']),
+      cli.run(['queue', 'cancel', 'printers', 'print/2', '--yes']),
+    ])
+    assert.match(info.stderr, /printers on print: paused/)
+    assert.match(String(locked?.stdout), /^print\/0\/2 +1 +\S+Z +"runs"/m)
+    assert.match(String(delayed?.stdout), /^print\/0\/3 +0 +\S+Z +"later"/m)
+    assert.match(String(dead?.stdout), /^print\/0\/0 .*"jams".*\nprint\/0\/1 .*"tears"/m)
+    assert.deepEqual([refused?.code, malformed?.code], [1, 2])
+    assert.match(await cli.text(['queue', 'cancel', 'printers', 'print/0/3', '--yes']), /^cancelled job print\/0\/3/)
+    assert.equal(await cli.text(['queue', 'retry', 'printers', '--job', 'print/0/1']), 'retried 1 record\n')
+    assert.deepEqual(await print.take(), [])
+    await cli.text(['queue', 'resume', 'printers'])
+    assert.equal((await print.take({ waitMs: 30_000 }))[0]?.value, 'tears')
+    assert.equal((await print.info()).delayed, 0)
+    await print.close()
+    await cli.text(['queue', 'rm', 'printers', '--yes'])
   })
 
   it('shows the members of share and streams groups, and says what does not apply to them', async () => {

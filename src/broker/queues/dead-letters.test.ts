@@ -127,16 +127,16 @@ test("a retry brings back the group's own dead records, each letter once", async
   denied.add(topic)
   assert.equal((await retry()).error, 'TOPIC_AUTHORIZATION_FAILED')
   denied.clear()
-  assert.deepEqual(await retry(), { error: 'NONE', retried: 2, skipped: 1 })
+  assert.deepEqual(await retry(), { error: 'NONE', retried: 3, skipped: 0 })
   const again = [...(await world.take()), ...(await world.take())].sort((a, b) => a.partition - b.partition)
   assert.deepEqual(
     again.map(({ value, deliveryCount }) => `${value} ${deliveryCount}`),
-    ['a 1', 'b 1'],
+    ['deleted 1', 'a 1', 'b 1'],
   )
-  await world.acknowledge([again[0]!])
+  await world.acknowledge(again.slice(0, 2))
   await world.restart(1)
   assert.deepEqual(await retry(2), { error: 'NONE', retried: 0, skipped: 0 })
-  await world.acknowledge([again[1]!], 'reject')
+  await world.acknowledge([again[2]!], 'reject')
   await letters(world, 1)
   assert.deepEqual(await retry(), { error: 'NONE', retried: 1, skipped: 0 })
   assert.equal((await world.until(world.queues().retry('plain'))).error, 'INVALID_CONFIG')

@@ -237,6 +237,19 @@ test('a dead job whose original has expired runs from its letter, through restar
   assert.deepEqual({ expired, ready }, { expired: 1, ready: 0 })
 })
 
+test('a retried job that retention deletes a moment later still runs', async () => {
+  await using world = await QueueWorld.start()
+  await setUp(world, { deadLetters: letters, keepUnfinished: true })
+  await world.add(['old'])
+  await world.acknowledge(await world.take(), 'reject')
+  await world.clock.run(100)
+  ok(await world.until(world.queues().retry(groupId)))
+  await world.partition().deleteRecords(1 as Offset)
+  await world.clock.run(1100)
+  await world.restart()
+  assert.deepEqual(valuesOf(await world.take()), ['old'])
+})
+
 test('a delay that retention would cut short is refused and leaves the job locked, unless the queue keeps its jobs', async () => {
   await using world = await QueueWorld.start()
   const dayMs = 86_400_000

@@ -234,7 +234,7 @@ export const readLetterApi = peerApi(
   }),
 )
 
-const excerpt = nullableSince(0, struct({ text: string, encoding: string, bytes: int32, truncated: bool }))
+export const excerpt = nullableSince(0, struct({ text: string, encoding: string, bytes: int32, truncated: bool }))
 
 /** In a response, a state is encoded as its index in this list. */
 export const jobStates = ['unread', 'waiting', 'locked', 'finished'] as const

@@ -464,7 +464,7 @@ export class QueueDriver implements ChangeSource {
     this.reader.isCommitted = config.readsCommitted ?? this.starter === 'tidelog'
     this.reader.hasDelays = settings.allowsDelays
     this.core.setMemoryFull(memory.bytes > memory.bytesMax)
-    this.core.expireBelow(this.partition.logStartOffset)
+    this.revived.followLogStart()
   }
 }
 

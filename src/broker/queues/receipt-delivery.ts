@@ -29,7 +29,6 @@ import {
 } from './messages.ts'
 import { type Locked, QueueDriver, searchMsMax } from './queue-driver.ts'
 import { expiresByTime } from './retention.ts'
-import { revivedOf } from './revived-jobs.ts'
 import { untilCalled } from './waits.ts'
 
 type Request<A extends { readonly request: unknown }> = Body<A['request']>
@@ -203,7 +202,7 @@ export class GatewayQueueDelivery {
     queue.use()
     const refusal = queue.revived.refusal(letters)
     if (refusal !== null) return { ...coded(refusal), retried: 0 }
-    const retried = queue.core.retry(named, letters.map(revivedOf))
+    const retried = queue.revived.retry(named, letters)
     const error = await queue.durable()
     return error === 'NONE' ? { ...ok, retried } : { ...coded(failure(error, notStored)), retried: 0 }
   }

@@ -19,7 +19,7 @@ import { IndexedRecordBatch } from './queue-batch.ts'
 
 export type NamedLetter = Body<typeof retryApi.request>['letters'][number]
 
-export const revivedOf = ({ key, ...rest }: NamedLetter): Revived => ({ ...rest, key: key < 0 ? null : key })
+const revivedOf = ({ key, ...rest }: NamedLetter): Revived => ({ ...rest, key: key < 0 ? null : key })
 
 export interface RevivedJobsDeps {
   readonly storage: Storage
@@ -38,6 +38,9 @@ export class RevivedJobs {
   readonly #groupId: string
   readonly #partition: PartitionStore
   readonly #core: SharePartitionQueue
+  /** The letters of the newest retried jobs whose originals still exist, by offset. Retention may be about to delete them. */
+  readonly #spare = new Map<number, Revived>()
+  #logStart = 0
 
   constructor(deps: RevivedJobsDeps, groupId: string, partition: PartitionStore, core: SharePartitionQueue) {
     this.#deps = deps
@@ -52,6 +55,28 @@ export class RevivedJobs {
     if (length === 0) return null
     if (!groupConfigsOf(this.#deps.storage).has(jobControls)) return justExpired
     return this.#core.revived.offsets.size + length > revivedMax ? tooMany : null
+  }
+
+  /** Requeues finished jobs, and returns how many. */
+  retry(offsets: Iterable<number>, letters: readonly NamedLetter[]): number {
+    const copies = letters.map(revivedOf)
+    const retried = this.#core.retry(offsets, copies)
+    for (const copy of copies) if (copy.offset >= this.#logStart) this.#spare.set(copy.offset, copy)
+    for (const offset of this.#spare.keys())
+      if (this.#spare.size > revivedMax || !this.#core.isUnfinished(offset)) this.#spare.delete(offset)
+    return retried
+  }
+
+  /** Tells the core which records retention has deleted. */
+  followLogStart(): void {
+    const { logStartOffset } = this.#partition
+    if (logStartOffset <= this.#logStart) return
+    this.#logStart = logStartOffset
+    const deleted = [...this.#spare.values()].filter(({ offset }) => offset < logStartOffset)
+    for (const { offset } of deleted) this.#spare.delete(offset)
+    const room = groupConfigsOf(this.#deps.storage).has(jobControls) ? revivedMax - this.#core.revived.offsets.size : 0
+    this.#core.revive(deleted.sort((a, b) => a.offset - b.offset).slice(0, room))
+    this.#core.expireBelow(logStartOffset)
   }
 
   /** Returns a batch with the job alone. Null if it is not revived, or if its letter is gone, which expires it. */

@@ -2,7 +2,7 @@
  * Defines the subcommands of `tidelog queue`. A queue is a share group, so `reset` and `rm` reuse the code of `tidelog
  * group`.
  */
-import { type Command, Option } from 'commander'
+import { type Command, InvalidArgumentError, Option } from 'commander'
 import { withSeekOptions } from '../group/command.ts'
 import { brokersOption, outputOption, verb, yesOption } from '../terminal/options.ts'
 
@@ -13,8 +13,21 @@ const resetHelp = `
 The command shows each start offset and its new value; --yes applies the change. All records from the new offset on are
 delivered, including those that were accepted already. --to-latest discards the backlog. Stop the workers first.`
 
+function jobIn(text: string) {
+  const [, topic, partition, offset] = /^([^/]+)\/(\d{1,9})\/(\d{1,15})$/.exec(text) ?? []
+  if (topic === undefined) throw new InvalidArgumentError('Name a job as TOPIC/PARTITION/OFFSET.')
+  return { topic, partition: Number(partition), offset: Number(offset) }
+}
+
+function limitIn(text: string): number {
+  if (!/^[1-9]\d{0,5}$/.test(text)) throw new InvalidArgumentError('Give a number from 1 to 999999.')
+  return Number(text)
+}
+
 export function define(program: Command): void {
-  const queue = program.command('queue').description('List, describe, reset and delete queues, and retry dead letters.')
+  const queue = program
+    .command('queue')
+    .description('List, pause, reset and delete queues; list, cancel and retry their jobs.')
   const subcommand = (usage: string, description: string) =>
     verb(queue, usage, description)
       .addOption(brokersOption())
@@ -26,7 +39,22 @@ export function define(program: Command): void {
   subcommand('info <GROUP>', 'Show the counts of a queue by topic and partition.').action(async (id, flags) =>
     (await import('./show.ts')).describeQueue(id, flags),
   )
+  subcommand('jobs <GROUP> <TOPIC>', 'List the locked, delayed or dead jobs of a queue.')
+    .addOption(new Option('--state <STATE>', 'which jobs').choices(['locked', 'delayed', 'dead']).default('locked'))
+    .addOption(new Option('--limit <N>', 'the most jobs to list').argParser(limitIn).default(50))
+    .action(async (id, topic, flags) => (await import('./jobs.ts')).listJobs(id, topic, flags))
+  subcommand('pause <GROUP>', 'Stop the deliveries of a queue. Running jobs go on, and jobs can be added.').action(
+    async (id, flags) => (await import('./jobs.ts')).pauseQueue(id, true, flags),
+  )
+  subcommand('resume <GROUP>', 'Resume the deliveries of a paused queue.').action(async (id, flags) =>
+    (await import('./jobs.ts')).pauseQueue(id, false, flags),
+  )
+  subcommand('cancel <GROUP>', 'Cancel a job that no worker has locked.')
+    .argument('<JOB>', 'the job, as TOPIC/PARTITION/OFFSET', jobIn)
+    .addOption(yesOption())
+    .action(async (id, job, flags) => (await import('./jobs.ts')).cancelJob(id, job, flags))
   subcommand('retry <GROUP>', 'Deliver the dead records of a queue again, with all their attempts.')
+    .addOption(new Option('--job <JOB>', 'only this job, as TOPIC/PARTITION/OFFSET').argParser(jobIn))
     .addHelpText('after', retryHelp)
     .action(async (id, flags) => (await import('./retry.ts')).retryQueue(id, flags))
   subcommand('schedules [TOPIC]', 'List the schedules of a topic, or of all topics.').action(async (topic, flags) =>

@@ -1,7 +1,8 @@
 /** `queue retry`: redelivers a queue's dead letters. */
 
 import { exitCodes } from '../../base/errors.ts'
-import { retryDeadLettersApi } from '../../broker/internal/queue-tools.ts'
+import { retryDeadJobApi, retryDeadLettersApi } from '../../broker/internal/queue-tools.ts'
+import type { JobAddress } from '../../broker/queues/api.ts'
 import { kafkaErrors } from '../../wire/kafka-errors.ts'
 import { withCluster } from '../client/connection.ts'
 import { requireSuccess, sendDirectRequest } from '../client/direct-request.ts'
@@ -9,22 +10,24 @@ import { requireQueue } from '../group/describe.ts'
 import { CliError } from '../terminal/failure.ts'
 import type { BrokerFlags, OutputFlags } from '../terminal/options.ts'
 import { counted, show } from '../terminal/output.ts'
+import { jobText } from './jobs.ts'
 
 /** Retrying millions of dead letters takes minutes. */
 const waitMs = 3_600_000
 
-export async function retryQueue(id: string, flags: BrokerFlags & OutputFlags): Promise<void> {
+export async function retryQueue(
+  id: string,
+  flags: BrokerFlags & OutputFlags & { readonly job?: JobAddress },
+): Promise<void> {
   await withCluster(flags.brokers, async cluster => {
     const { coordinator } = await requireQueue(cluster, id)
     const doing = `retry the dead letters of queue ${id}`
     // Send the request to one node only, without a fallback. A second request would also retry the records that have
     // failed again meanwhile.
-    const response = await sendDirectRequest([coordinator], {
-      doing,
-      api: retryDeadLettersApi,
-      body: { groupId: id },
-      waitMs,
-    })
+    const { job } = flags
+    const response = await (job === undefined
+      ? sendDirectRequest([coordinator], { doing, api: retryDeadLettersApi, body: { groupId: id }, waitMs })
+      : sendDirectRequest([coordinator], { doing, api: retryDeadJobApi, body: { groupId: id, ...job }, waitMs }))
     if (response.errorCode === kafkaErrors.INVALID_CONFIG) {
       const remedy = `'tidelog queue reset' delivers records again from an offset`
       throw new CliError(
@@ -34,10 +37,15 @@ export async function retryQueue(id: string, flags: BrokerFlags & OutputFlags): 
     }
     requireSuccess(doing, [response])
     const { retried, skipped } = response
+    if (job !== undefined && retried + skipped === 0)
+      throw new CliError(
+        exitCodes.notFound,
+        `queue ${id} has no dead job ${jobText(job)}; 'tidelog queue jobs --state dead' lists them`,
+      )
     const rest =
       skipped === 0
         ? ''
-        : `; skipped ${counted(skipped, 'letter')} whose record is deleted, unfinished or was delivered again by a reset`
+        : `; skipped ${counted(skipped, 'letter')} whose record is deleted without a copy, unfinished or was delivered again by a reset`
     await show(flags.output, {
       data: { id, retried, skipped },
       names: () => [id],

@@ -8,6 +8,7 @@ import { requireSuccess, sendDirectRequest } from '../client/direct-request.ts'
 import { knownGroups, requireQueue } from '../group/describe.ts'
 import type { BrokerFlags, OutputFlags } from '../terminal/options.ts'
 import { type Column, counted, type Json, note, paint, printable, show, tableOf } from '../terminal/output.ts'
+import { jobText } from './jobs.ts'
 
 interface Listed {
   readonly id: string
@@ -111,11 +112,19 @@ const countColumns: readonly Column<Row>[] = [
 ]
 
 function noteProblems(id: string, queues: readonly ShownQueue[]): void {
-  for (const { topic, partitions, deadLetterProblem } of queues) {
+  for (const { topic, partitions, deadLetterProblem, isPaused } of queues) {
     const say = (text: string) => note(printable(`${id} on ${topic}: ${text}`))
     const sum = (of: 'deadLettersWaiting' | 'badDelayHeaders') => partitions.reduce((n, one) => n + (one[of] ?? 0), 0)
     const unknown = partitions.filter(({ problem }) => problem !== null)
     if (unknown.length > 0) say(`no counts of ${counted(unknown.length, 'partition')}. ${unknown[0]?.problem}`)
+    if (isPaused === true) say(`paused; 'tidelog queue resume' lets it deliver again`)
+    const holding = partitions.flatMap(one =>
+      one.holdsLog ? jobText({ topic, ...one, offset: one.startOffset ?? 0 }) : [],
+    )
+    if (holding.length > 0)
+      say(
+        `unfinished jobs keep records beyond retention.ms in ${counted(holding.length, 'partition')}, from ${holding.slice(0, 3).join(', ')} on`,
+      )
     if (deadLetterProblem !== null)
       say(`${counted(sum('deadLettersWaiting'), 'dead letter')} cannot be written. ${deadLetterProblem}`)
     if (sum('badDelayHeaders') > 0)

@@ -36,6 +36,8 @@ interface Entry {
   wasRetried: boolean
   /** It was retried after retention had deleted it, and has not been finished since. */
   isRevived: boolean
+  /** Retention deleted it after its retry. */
+  isSavedLate?: boolean
   lock: { member: string; lockId: number; endMs: number; formerOwner?: number } | null
   failures: number
   notBeforeMs: number
@@ -43,6 +45,13 @@ interface Entry {
 
 const members = [receiptHolder, receiptHolder, 'b', 'c']
 const lockMs = 100
+const copyOf = ({ offset, key }: Entry) => ({
+  offset,
+  key,
+  letterTopicId: '0'.repeat(32),
+  letterPartition: 0,
+  letterOffset: 0,
+})
 
 export function walk(seed: number, steps: number, QueueClass = SharePartitionQueue): ReadonlySet<string> {
   const run = new Walk(seed, QueueClass)
@@ -377,13 +386,13 @@ class Walk {
   #retry(): void {
     if (this.#entries.length === 0) return
     const entry = this.#prng.pick(this.#entries)
-    const { offset, key } = entry
+    const { offset } = entry
     const isDeleted = offset < this.#logStart && entry.status === 'finished' && !this.#queue.isUnfinished(offset)
     if (!this.#isReadable(entry) && !isDeleted) return
-    const copy = { offset, key, letterTopicId: '0'.repeat(32), letterPartition: 0, letterOffset: 0 }
-    assert.equal(this.#queue.retry([offset, offset], [copy]), entry.status === 'finished' ? 1 : 0)
+    assert.equal(this.#queue.retry([offset, offset], [copyOf(entry)]), entry.status === 'finished' ? 1 : 0)
     if (entry.status !== 'finished') return
     entry.isRevived = isDeleted
+    entry.isSavedLate = false
     if (isDeleted) this.seen.add('revived')
     Object.assign(entry, { status: 'open', isDurablyFinished: false, wasRetried: true, failures: 0, notBeforeMs: 0 })
     const run = () => {
@@ -411,7 +420,14 @@ class Walk {
   }
 
   #retain(): void {
+    const former = this.#logStart
     this.#logStart = Math.min(this.#logStart + this.#prng.between(0, 25), this.#end)
+    const saved = this.#entriesOf({ from: former, to: this.#logStart }).filter(
+      entry => entry.wasRetried && entry.exists && entry.status !== 'finished',
+    )
+    this.#queue.revive(saved.map(copyOf))
+    // The model counts on it only in this owner, or once the list is stored.
+    for (const entry of saved) Object.assign(entry, { isRevived: true, isSavedLate: true })
     this.#queue.expireBelow(this.#logStart)
   }
 
@@ -468,7 +484,7 @@ class Walk {
       Object.assign(entry, { lock: null, failures: deliveryCount, notBeforeMs: dueMs })
       // A job whose end is not durable may have left the stored list, and then expires.
       const isListed = this.#storedRevived.some(({ offset }) => offset === entry.offset)
-      entry.isRevived = !entry.hasEnded && (isListed || (entry.isRevived && !wasEnding))
+      entry.isRevived = !entry.hasEnded && (isListed || (entry.isRevived && !wasEnding && !entry.isSavedLate))
     }
     this.#queue = this.#load(handover)
     this.seen.add('crash')

@@ -25,6 +25,18 @@ export const queueMutants = [
     'if (!this.#isHandingOver) return null',
     'return null',
   ]),
+  planted(
+    'a cancellation is confirmed without effect',
+    'queues-controls',
+    ['cancelled job delivered'],
+    ['src/broker/queues/job-controls.ts', 'core.cancel(offset)', ''],
+  ),
+  planted(
+    'retention does not wait for a queue',
+    'queues-retention',
+    ['kept job expired'],
+    ['src/log/retention.ts', '!isHeld && ', ''],
+  ),
   planted('a rewrite drops the pages of a queue', 'queues-faults', vanished, [
     'src/coordinator/groups/share/encoded-state.ts',
     'return [encodeHead(this.state), ...this.state.pageNumbers().map(number => this.page(number))]',

@@ -64,6 +64,8 @@ export class Jobs implements Feature {
       for (const { kind, text } of oracle.violations(this.#log, this.#letters)) run.broken(kind, text)
     if (left !== null) run.broken(left?.kind ?? 'stuck queue', left?.text ?? 'a request waits for ever')
     ground.count('dead letters', this.#letters.length)
+    if (run.engines[0]?.topicByName(jobsTopic)?.partitions.some(one => one.logStartOffset > 0))
+      ground.count('runs with deleted jobs')
     const offsets = run.engines[0]?.topicByName(offsetsTopicName)?.partitions[0]
     if ((offsets?.logStartOffset ?? 0) > 0) ground.count('runs with a rewrite')
   }
@@ -117,6 +119,9 @@ export class Jobs implements Feature {
     const described = await this.ground.throughGateway('describe', ({ queues }) => queues.describe(groupId, jobsTopic))
     if (described === null) return 'no response'
     if (described.error !== 'NONE') return described.message
+    const expired = described.partitions.find(({ counts }) => (counts?.expired ?? 0) > 0)
+    if (expired !== undefined && 'tidelog.retention.share.groups' in this.ground.plan.topicConfigs)
+      this.ground.run.broken('kept job expired', JSON.stringify(expired))
     const busy = described.partitions.find(
       ({ counts: c }) => c === null || c.ready + c.locked + c.delayed + c.blocked + c.deadLettersWaiting > 0,
     )

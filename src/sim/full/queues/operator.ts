@@ -1,7 +1,10 @@
 /** What an operator does to a queue while its workers run and nodes fail. */
 import type { Offset } from '../../../base/ids.ts'
 import type { Prng } from '../../../base/prng.ts'
+import { retryDeadJob } from '../../../broker/gateway/admin/dead-jobs.ts'
+import { brokerConfigs } from '../../../config/configs.ts'
 import { isUndecided } from '../../../engine/api/faults.ts'
+import { type GroupConfigValues, setGroupConfigs } from '../../../engine/api/group-configs.ts'
 import type { Engine } from '../../../engine/engine.ts'
 import { apis } from '../../../wire/api-keys.ts'
 import { groupKeys, orNull } from '../kafka-client.ts'
@@ -22,6 +25,40 @@ export async function retryLetters(ground: QueueContext): Promise<number | null>
   if (outcome?.error !== 'NONE') return null
   ground.count('dead jobs retried', outcome.retried)
   return outcome.retried
+}
+
+/** Retries the newest rejected job, if it is still dead. */
+export async function retryOneLetter(ground: QueueContext): Promise<void> {
+  const last = ground.oracle.deliveries.findLast(({ end }) => end?.type === 'reject')
+  if (last === undefined) return
+  const job = { topic: jobsTopic, partition: last.partition, offset: last.offset }
+  const ended = beginRevival(ground, 'dead')
+  const outcome = await ground.throughGateway('retry one', gateway => retryDeadJob(gateway, groupId, job))
+  ended(outcome?.error === 'NONE')
+  if (outcome?.error === 'NONE') ground.count('single dead jobs retried', outcome.retried)
+}
+
+/** Pauses the queue until a backlog has grown, and cancels jobs while that drains under a rate limit. */
+export async function pauseAndCancel(ground: QueueContext, prng: Prng): Promise<void> {
+  const configure = (values: GroupConfigValues) =>
+    retryUntilConfirmed(
+      ground,
+      async storage => (await setGroupConfigs({ storage, configs: brokerConfigs({}) }, groupId, values)) === null,
+    )
+  await configure({ 'tidelog.share.paused': true })
+  await ground.run.sleep(1000 * prng.float())
+  await configure({ 'tidelog.share.paused': null, 'tidelog.share.rate.max': 3, 'tidelog.share.rate.window.ms': 200 })
+  for (let left = 6; left > 0; left--) {
+    const { partition, offset: delivered } = ground.oracle.deliveries.at(-1) ?? { partition: 0, offset: 0 }
+    const place = { partition, offset: delivered + prng.between(0, 6) }
+    const done = await ground.throughGateway('cancel', ({ queues }) => queues.cancel(groupId, jobsTopic, place))
+    const outcome = done?.error === 'NONE' ? done.outcome : 'not known'
+    ground.count(`cancel: ${outcome}`)
+    if (outcome !== 'locked' && outcome !== 'unknown')
+      ground.oracle.cancellations.push({ ...place, confirmedMs: outcome === 'cancelled' ? ground.nowMs : null })
+    await ground.run.sleep(100 * prng.float())
+  }
+  await configure({ 'tidelog.share.rate.max': null })
 }
 
 /** Resets the group's start offset in one partition to 0, so that no job is skipped. */

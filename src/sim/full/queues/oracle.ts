@@ -58,6 +58,14 @@ export interface Revival {
   endedMs: number
 }
 
+/** A request to cancel the record at an offset, which may have taken effect. */
+export interface Cancellation {
+  readonly partition: number
+  readonly offset: number
+  /** When the queue confirmed that it has cancelled the record. */
+  readonly confirmedMs: number | null
+}
+
 export interface QueueRules {
   readonly isOrdered: boolean
   readonly deliveryLimit: number
@@ -77,6 +85,7 @@ export class QueueOracle {
   readonly jobs: Job[] = []
   readonly deliveries: Delivery[] = []
   readonly revivals: Revival[] = []
+  readonly cancellations: Cancellation[] = []
   /** A restore may have lost the dead letters written before this time. */
   lettersLostMs = Number.NEGATIVE_INFINITY
   readonly #rules: QueueRules
@@ -90,6 +99,7 @@ export class QueueOracle {
     const byRecord = Map.groupBy(this.deliveries, nameOf)
     return log.filter(record => {
       const all = byRecord.get(nameOf(record)) ?? []
+      if (this.#cancellationsOf(record).length > 0) return false
       return !all.some(one => one.end?.type === 'accept' && !all.some(other => isAfter(other, one)))
     })
   }
@@ -101,7 +111,12 @@ export class QueueOracle {
       const own = lettersAt.get(`${partition} ${offset}`)?.filter(({ serial }) => (serial ?? job.serial) === job.serial)
       return Math.min(...(own ?? []).map(({ writtenMs }) => writtenMs))
     }
-    for (const delivery of this.deliveries) yield* this.#checkOne(delivery)
+    for (const delivery of this.deliveries) {
+      yield* this.#checkOne(delivery)
+      const cancelledMs = Math.min(...this.#cancellationsOf(delivery).flatMap(({ confirmedMs }) => confirmedMs ?? []))
+      if (cancelledMs < delivery.askedMs && !this.#mayBeRevived(diedMs(delivery), 0, delivery.lockedMs))
+        yield violation('cancelled job delivered', delivery)
+    }
     for (const [former, later] of pairsOf(this.deliveries, nameOf)) {
       if (this.#isHeld(former, later)) yield violation('two locks on a record', former, later)
       if (!this.#mayBeRevived(diedMs(later), former.askedMs, later.lockedMs)) yield* checkRepeat(former, later)
@@ -111,6 +126,10 @@ export class QueueOracle {
         yield violation('former owner delivers an accepted job', later, former)
     }
     if (this.#rules.isOrdered) yield* this.#checkKeys(log, diedMs)
+  }
+
+  #cancellationsOf({ partition, offset }: Stored): Cancellation[] {
+    return this.cancellations.filter(one => one.partition === partition && one.offset === offset)
   }
 
   /** Whether `former` still held its lock when `later` was delivered. After a fault, a new owner may void all locks. */
@@ -142,7 +161,9 @@ export class QueueOracle {
         const deadMs = Math.min(diedMs(previous), diedMs(next))
         const earlier = deliveriesOf(previous)
         for (const delivery of deliveriesOf(next)) {
-          const hasEnded = earlier.some(one => this.#mayHaveEnded(one, delivery.lockedMs))
+          const hasEnded =
+            this.#cancellationsOf(previous).length > 0 ||
+            earlier.some(one => this.#mayHaveEnded(one, delivery.lockedMs))
           if (!hasEnded && diedMs(previous) > delivery.lockedMs + roundingMs)
             yield violation('key out of order', delivery)
           for (const again of earlier.filter(one => isAfter(one, delivery)))

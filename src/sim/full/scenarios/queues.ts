@@ -6,7 +6,7 @@ import { isUndecided } from '../../../engine/api/faults.ts'
 import { startLimitMs } from '../cluster.ts'
 import { anyFault, stop } from '../faults.ts'
 import { replaceDisks } from '../operator.ts'
-import { drawQueuePlan, jobsTopic, type QueueContext, type QueuePlan } from '../queues/context.ts'
+import { drawQueuePlan, groupId, jobsTopic, type QueueContext, type QueuePlan } from '../queues/context.ts'
 import { Jobs } from '../queues/jobs.ts'
 import { Members, memberConfigs } from '../queues/members.ts'
 import {
@@ -14,10 +14,12 @@ import {
   beginRevival,
   deleteGroup,
   deleteRecords,
+  pauseAndCancel,
   refuseLetters,
   replaceTopic,
   resetPartition,
   retryLetters,
+  retryOneLetter,
 } from '../queues/operator.ts'
 import type { Delivery } from '../queues/oracle.ts'
 import { restoreFromBackups } from '../restore.ts'
@@ -65,6 +67,24 @@ export const queueScenarios: readonly NodesScenario[] = [
         const nodeId = run.prng.pick(run.nodeIds)
         return run.nodeIds.length > 3 ? retire(run, nodeId) : replaceDisks(run, [nodeId])
       },
+    }),
+  },
+  {
+    ...wishes,
+    name: 'queues-controls',
+    title: 'an operator pauses a queue, limits its rate, and cancels and retries single jobs, while leaders fail',
+    run: tell({ faults: ordinary, actions: [pauseAndCancel, pauseAndCancel, retryOneLetter] }),
+  },
+  {
+    ...wishes,
+    name: 'queues-retention',
+    title: 'retention of a second waits for unfinished jobs, and dead jobs run again from their letters',
+    run: tell({
+      faults: ordinary,
+      actions: [retryLetters, retryOneLetter],
+      plan: () => ({
+        topicConfigs: { 'retention.ms': '1000', 'segment.ms': '500', 'tidelog.retention.share.groups': groupId },
+      }),
     }),
   },
   {

@@ -1,0 +1,103 @@
+/** `queue jobs`, `queue cancel`, `queue pause` and `queue resume`. */
+import { exitCodes } from '../../base/errors.ts'
+import { cancelJobApi, listQueueJobsApi, pauseQueueApi } from '../../broker/internal/queue-tools.ts'
+import type { JobAddress } from '../../broker/queues/api.ts'
+import type { Body } from '../../wire/messages/schema.ts'
+import { withCluster } from '../client/connection.ts'
+import { requireSuccess, sendDirectRequest } from '../client/direct-request.ts'
+import { requireQueue } from '../group/describe.ts'
+import { CliError } from '../terminal/failure.ts'
+import type { BrokerFlags, OutputFlags } from '../terminal/options.ts'
+import { type Column, type Json, note, printable, show, tableOf } from '../terminal/output.ts'
+
+type Flags = BrokerFlags & OutputFlags
+type Job = Body<typeof listQueueJobsApi.response>['jobs'][number]
+
+const timeTitles = { locked: 'until', delayed: 'due', dead: 'died' } as const
+const cellCharsMax = 60
+/** Longer than the broker waits for a cancellation to become durable. */
+const cancelMsMax = 35_000
+
+export const jobText = ({ topic, partition, offset }: JobAddress) => `${topic}/${partition}/${offset}`
+
+export async function listJobs(
+  groupId: string,
+  topic: string,
+  flags: Flags & { readonly state: keyof typeof timeTitles; readonly limit: number },
+): Promise<void> {
+  const { state, limit } = flags
+  await withCluster(flags.brokers, async cluster => {
+    await requireQueue(cluster, groupId)
+    const doing = `list the ${state} jobs of queue ${groupId}`
+    const jobs: Job[] = []
+    let after: string | null = null
+    do {
+      const body = { groupId, topic, state, limit: Math.min(limit - jobs.length, 500), after }
+      const page: Body<typeof listQueueJobsApi.response> = await sendDirectRequest(cluster.addresses, {
+        doing,
+        api: listQueueJobsApi,
+        body,
+      })
+      requireSuccess(doing, [page])
+      jobs.push(...page.jobs)
+      after = page.next
+    } while (after !== null && jobs.length < limit)
+    const cell = (text: string | null) => text?.split('\n')[0]?.slice(0, cellCharsMax) ?? null
+    const columns: Column<Job>[] = [
+      { title: 'job', of: job => jobText({ topic, ...job }) },
+      { title: 'deliveries', of: ({ deliveries }) => (deliveries < 0 ? null : deliveries), right: true },
+      { title: timeTitles[state], of: job => new Date(job.timeMs).toISOString() },
+      { title: 'value', of: job => cell(job.value?.text ?? null) },
+      { title: 'error', of: job => cell(job.error) },
+    ]
+    await show(flags.output, {
+      data: jobs.map(job => ({
+        topic,
+        ...job,
+        deliveries: job.deliveries < 0 ? null : job.deliveries,
+      })) as unknown as Json,
+      names: () => jobs.map(job => jobText({ topic, ...job })),
+      table: () => tableOf(columns, jobs),
+    })
+    if (after !== null) note('there may be more; raise --limit to see them')
+  })
+}
+
+export async function cancelJob(
+  groupId: string,
+  job: JobAddress,
+  flags: Flags & { readonly yes?: boolean },
+): Promise<void> {
+  await withCluster(flags.brokers, async cluster => {
+    const { coordinator } = await requireQueue(cluster, groupId)
+    const what = printable(`job ${jobText(job)} of queue ${groupId}`)
+    if (flags.yes !== true) return note(`nothing was cancelled; add --yes to cancel ${what}`)
+    const doing = `cancel ${what}`
+    const request = { doing, api: cancelJobApi, body: { groupId, ...job }, waitMs: cancelMsMax }
+    const response = await sendDirectRequest([coordinator], request)
+    requireSuccess(doing, [response])
+    const { outcome } = response
+    if (outcome === 'unknown') throw new CliError(exitCodes.notFound, `there is no ${what}`)
+    if (outcome === 'locked') throw new CliError(exitCodes.runtime, `${what} is not cancelled: a worker has locked it`)
+    await show(flags.output, {
+      data: { id: groupId, ...job, outcome },
+      names: () => [jobText(job)],
+      table: () => (outcome === 'cancelled' ? `cancelled ${what}\n` : `${what} was finished already\n`),
+    })
+  })
+}
+
+export async function pauseQueue(groupId: string, isPaused: boolean, flags: Flags): Promise<void> {
+  await withCluster(flags.brokers, async cluster => {
+    // A deleted queue keeps its configs, so resuming needs no queue.
+    if (isPaused) await requireQueue(cluster, groupId)
+    const doing = `${isPaused ? 'pause' : 'resume'} queue ${groupId}`
+    const request = { doing, api: pauseQueueApi, body: { groupId, isPaused } }
+    requireSuccess(doing, [await sendDirectRequest(cluster.addresses, request)])
+    await show(flags.output, {
+      data: { id: groupId, isPaused },
+      names: () => [groupId],
+      table: () => `${isPaused ? 'paused' : 'resumed'} queue ${printable(groupId)}\n`,
+    })
+  })
+}
