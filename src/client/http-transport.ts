@@ -56,7 +56,7 @@ const listBytesMin = 4_096
 const unnamedMs = 10_000
 
 /** The fields that a node of release 001570d leaves out. */
-const olderInfo: Partial<QueueInfo> = { lastError: null, isPaused: false }
+const olderInfo: Partial<QueueInfo> = { lastError: null, isPaused: false, holdsLog: false }
 
 export class HttpTransport implements Transport {
   readonly #client: HttpClient

@@ -143,6 +143,8 @@ const settingNames = [
   'isolation',
   'deadLetters',
   'idWindowMs',
+  'retentionMs',
+  'keepUnfinished',
   'rateMax',
   'ratePerMs',
 ]

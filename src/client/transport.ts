@@ -61,6 +61,10 @@ export interface QueueSettings {
   readonly deadLetters?: string
   /** How long the topic remembers the id of a job. An hour by default. */
   readonly idWindowMs?: number
+  /** The topic's `retention.ms`: seven days by default, -1 for no limit. It also deletes unfinished jobs. */
+  readonly retentionMs?: number
+  /** Makes retention by time wait for the group's unfinished jobs, and allows delays of up to a year. */
+  readonly keepUnfinished?: boolean
   /** The most deliveries in `ratePerMs`, for all workers of the group together. 0 removes the limit. */
   readonly rateMax?: number
   /** The window of `rateMax`. A second by default. */
@@ -168,6 +172,8 @@ export interface QueueInfo {
   /** The newest error that a worker has reported. Null if there is none, or if the user may not read the topic. */
   readonly lastError: JobError | null
   readonly isPaused: boolean
+  /** Whether an unfinished job keeps records that are older than the topic's retention. */
+  readonly holdsLog: boolean
 }
 
 export interface JobError extends Added {
@@ -210,8 +216,7 @@ export interface RetriedJobs {
   /** Jobs that will be delivered again. */
   readonly retried: number
   /**
-   * Dead letters that were not retried, because retention has deleted their job or the job is back in the queue
-   * already.
+   * Dead letters that were not retried, because their job cannot be restored or is back in the queue already.
    */
   readonly skipped: number
 }

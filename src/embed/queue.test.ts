@@ -217,6 +217,36 @@ for (const way of ['in the program', 'over HTTP']) {
       await assert.rejects(plain.add({ value: 'x'.repeat(2 << 20) }), { code: 'TOO_LARGE' })
     })
 
+    it('refuses a release past the retention, unless the queue keeps unfinished jobs', async () => {
+      const dayMs = 86_400_000
+      await using queue = await open<string>('kept-long', { retentionMs: dayMs })
+      await assert.rejects(queue.add({ value: 'x', delayMs: 2 * dayMs }), { code: 'REFUSED', message: /retention/ })
+      await queue.add({ value: 'later' })
+      const job = await one(queue)
+      await assert.rejects(job.release({ delayMs: 2 * dayMs }), { code: 'REFUSED', message: /retention/ })
+      await using keeping = await open<string>('kept-long', { keepUnfinished: true })
+      await job.release({ delayMs: 365 * dayMs })
+      await keeping.add({ value: 'next year', at: new Date(Date.now() + 365 * dayMs) })
+      await assert.rejects(keeping.add({ value: 'x', delayMs: 400 * dayMs }), { code: 'REFUSED' })
+      assert.deepEqual(await keeping.take(), [])
+      const { delayed, locked, holdsLog } = await keeping.info()
+      assert.deepEqual([delayed, locked, holdsLog], [2, 0, false])
+      for (const options of [{ retentionMs: -2 }, { keepUnfinished: 'yes' }]) {
+        await assert.rejects(open('kept-long', options as never), {
+          code: 'REFUSED',
+          message: /retention|keepUnfinished/,
+        })
+      }
+    })
+
+    it('does not lose a job whose handler asks for a delay that is refused', async () => {
+      await using queue = await open('too-long', { attempts: 2, onError: () => {} })
+      await queue.add({ value: 1 })
+      const worker = queue.work(job => void (job.attempt === 1 ? job.release({ delayMs: 9e9 }) : worker.stop()))
+      await worker.done
+      assert.match((await queue.info()).lastError?.text ?? '', /retention/)
+    })
+
     it('writes dead letters, and retries them', async () => {
       await using queue = await open<string>('failing', { attempts: 2, deadLetters: 'dlq.failing' })
       await queue.add({ value: 'hard' })
