@@ -13,6 +13,7 @@ import { type Added, connect, type Job, type Queue } from '../../src/queue.ts'
 import { apis } from '../../src/wire/api-keys.ts'
 import { smallInternalTopics } from '../support/js-producers.ts'
 import { KafkaClient } from '../support/kafka-client.ts'
+import { Link } from '../support/link.ts'
 import { type Machine, Machines } from '../support/machines.ts'
 import { tempDir } from '../support/temp-dir.ts'
 import { eventually } from '../support/waiting.ts'
@@ -26,6 +27,7 @@ const longJobsPerFault = 24
 interface Run {
   readonly name: string
   readonly partition: number
+  readonly offset: number
   readonly worker: WorkerProcess
 }
 
@@ -42,8 +44,8 @@ class WorkerProcess {
     this.#closed = once(this.#child, 'close')
     this.#child.stderr.on('data', text => (this.#errors += text))
     createInterface(this.#child.stdout).on('line', line => {
-      const [name = '', partition] = line.split(' ')
-      runs.push({ name, partition: Number(partition), worker: this })
+      const [name = '', partition, offset] = line.split(' ')
+      runs.push({ name, partition: Number(partition), offset: Number(offset), worker: this })
     })
   }
 
@@ -148,6 +150,7 @@ class Load implements AsyncDisposable {
   }
 }
 
+const urlOf = (port: number) => `http://127.0.0.1:${port}`
 const placeOf = ({ partition, offset }: Added) => `${partition}/${offset}`
 const rotated = <T>(items: readonly T[], by: number) => items.map((_, at) => items[(at + by) % items.length] as T)
 
@@ -184,7 +187,7 @@ function ledBy(cluster: Machines, { nodeId }: Machine): Promise<number[]> {
   return eventually(waitMsMax, `the return of the partitions of node ${nodeId}`, probe, 200)
 }
 
-function faultsOf(cluster: Machines, load: Load): [string, Fault][] {
+function faultsOf(cluster: Machines, links: readonly Link[], load: Load): [string, Fault][] {
   const settle = async () => {
     await cluster.whole(waitMsMax)
     for (const node of cluster.nodes) await ledBy(cluster, node)
@@ -204,8 +207,19 @@ function faultsOf(cluster: Machines, load: Load): [string, Fault][] {
   const kill =
     (nodes: readonly Machine[]): Fault =>
     async () => {
+      // On slow links, some adds are stored and lose their responses. Their retries then meet a new leader.
+      for (const link of links) link.oneWayMs = 200
+      const slowUntil = load.places.size + 30
+      await eventually(waitMsMax, 'adds over slow links', () => load.places.size > slowUntil)
       const led = (await Promise.all(nodes.map(node => ledBy(cluster, node)))).flat()
+      for (const link of links) link.cut('broken')
+      // The requests that are on their way still arrive.
+      await sleep(400)
       await Promise.all(nodes.map(node => node.kill()))
+      for (const link of links) {
+        link.oneWayMs = 0
+        link.heal()
+      }
       await Promise.all(nodes.map(node => node.start()))
       await settle()
       return ({ partition }) => led.includes(partition)
@@ -228,21 +242,24 @@ it('20,000 jobs with ids and a schedule of every second are added once, and run 
   await using cluster = await Machines.start({ dir: dir.path, canBeCut: false, set: smallInternalTopics })
   await cluster.whole()
   await createTopic(cluster)
-  const urls = cluster.nodes.map(({ httpPort }) => `http://127.0.0.1:${httpPort}`)
+  const urls = cluster.nodes.map(({ httpPort }) => urlOf(httpPort))
   await using stack = new AsyncDisposableStack()
+  const links = await Promise.all(cluster.nodes.map(async ({ httpPort }) => stack.use(await Link.to(httpPort))))
+  const linkUrls = links.map(({ port }) => urlOf(port))
   const open = (at: number, more: object) =>
-    stack.use(connect(rotated(urls, at))).queue<string>('jobs', { timeoutMs: waitMsMax, ...more })
+    stack.use(connect(rotated(linkUrls, at))).queue<string>('jobs', { timeoutMs: waitMsMax, ...more })
   const producers = await Promise.all(urls.map((_, at) => open(at, { lockMs: 20_000 })))
   const queue = producers[0] as Queue<string>
   await using load = new Load(urls, producers)
 
-  for (const [what, fault] of faultsOf(cluster, load)) {
+  for (const [what, fault] of faultsOf(cluster, links, load)) {
     const sinceMs = Date.now()
     const { repeated, unjustified, isKill } = await load.through(fault)
     t.diagnostic(`${what}: ${repeated.length} runs were repeated, ${Date.now() - sinceMs} ms`)
-    const names = unjustified.map(({ name, partition }) => `${name} in partition ${partition}`)
+    const placesOf = (name: string) => load.runs.filter(run => run.name === name).map(placeOf)
+    const names = unjustified.map(({ name }) => `${name} at ${placesOf(name).join(' and ')}`)
     assert.deepEqual(names, [], `${what}, and these ran twice: ${names.slice(0, 30)}`)
-    assert.equal(repeated.length > 0, isKill, `${what}, and that has cut no job short`)
+    assert.equal(repeated.length > 0, isKill, `${what}, and that must cut jobs short exactly if it is a kill`)
     const overMs = Date.now()
     const hasTicked = async () => ((await queue.schedules())[0]?.last?.tickMs ?? 0) > overMs
     await eventually(waitMsMax, `a tick after ${what}`, hasTicked, 200)

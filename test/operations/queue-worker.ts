@@ -14,9 +14,9 @@ await using tidelog = connect(process.argv.slice(2))
 const jobs = await tidelog.queue<string>('jobs', { timeoutMs: 120_000 })
 await jobs.schedule('each-second', { cron: '* * * * * *' }, { value: 'tick' })
 await using _worker = jobs.work(
-  async ({ value, headers, partition, signal }) => {
+  async ({ value, headers, partition, offset, signal }) => {
     const name = value === 'tick' ? `tick-${headers['tidelog-tick']}` : value
-    writeSync(1, `${name} ${partition}\n`)
+    writeSync(1, `${name} ${partition} ${offset}\n`)
     // The test decides when a long job ends, so that it spans a fault.
     await (name.startsWith('long') ? once(input, 'finish', { signal }) : sleep(20))
   },
