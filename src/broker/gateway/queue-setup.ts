@@ -65,9 +65,8 @@ export async function setUpQueue(
   if (problem !== null) return { error: 'INVALID_CONFIG', message: problem }
   const levels = groupConfigsOf(context.deps.storage)
   // Only for the message, which names the outdated nodes. Storing the config raises the level.
-  const outdated =
-    settings.keepUnfinished === true && !levels.isSupported(keepingJobs) && (await levels.requireLevel(keepingJobs))
-  if (outdated) return outdated
+  const outdated = settings.keepUnfinished === true ? await levels.requireSupport(keepingJobs) : null
+  if (outdated !== null) return outdated
   const changes = changesOfGroup(gateway, context, groupId, settings)
   const checked = await gateway.checkQueueGroup(groupId)
   // If no group config needs to change, ignore a failed check, so that a client can add jobs while the group has no

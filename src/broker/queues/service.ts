@@ -188,9 +188,8 @@ export class QueueService implements Queues {
   }
 
   /** For requests that earlier releases do not know, but that store nothing new and so need no higher level. */
-  async #refuseOutdated(): Promise<Failure | null> {
-    if (this.#isUpgraded || ((await this.#deps.storage.catchUp()) && this.#isUpgraded)) return null
-    return groupConfigsOf(this.#deps.storage).requireLevel(jobControls)
+  #refuseOutdated(): Promise<Failure | null> {
+    return groupConfigsOf(this.#deps.storage).requireSupport(jobControls)
   }
 
   async #create(groupId: string, name: string): Promise<Outcome> {

@@ -123,6 +123,12 @@ export class GroupConfigStore {
     return this.#deps.metadata() !== null && this.#whyOutdated(feature) === null
   }
 
+  /** Returns null if every registered node runs a release with the feature. It never raises the level. */
+  async requireSupport(feature: Feature): Promise<LevelRefusal | null> {
+    if (this.isSupported(feature)) return null
+    return this.#deps.metadata() !== null && (await this.#deps.catchUp()) ? this.#whyOutdated(feature) : noController
+  }
+
   /**
    * Must be awaited before a consumer, share or streams group stores anything, because earlier releases would drop such
    * records. Raises the feature level if all nodes support it, which prevents a downgrade. Returns null once the
