@@ -48,7 +48,8 @@ test("a queue's settings are shown to a user who may describe its configs", asyn
   await using broker = await startBroker({ http: true, configs })
   const settings = { attempts: 3, backoffMs: 90_000, order: 'key', deadLetters: 'dlq.mail' } as const
   await (await broker.queue('mail', settings)).take({ waitMs: 0 })
-  await broker.withGateway(gateway => gateway.setUpQueue('mail', 'mail', { rateMax: 5, ratePerMs: 60_000 }))
+  const more = { rateMax: 5, ratePerMs: 60_000, keepUnfinished: true }
+  await broker.withGateway(gateway => gateway.setUpQueue('mail', 'mail', more))
   await broker.addUser('admin', 'admin-secret')
   await broker.addUser('ada', 'ada-secret')
   await broker.addRule({ user: 'ada', operations: 'describe', topic: 'mail', group: 'mail' })
@@ -70,5 +71,7 @@ test("a queue's settings are shown to a user who may describe its configs", asyn
   assert.match(await cellsOf(page, 'Dead letters'), /\|dlq\.mail\|/)
   assert.match(await cellsOf(page, 'Isolation'), /\|read_committed, unless a Kafka share consumer/)
   assert.match(await cellsOf(page, 'Retention'), /\|7 d default\|/)
+  assert.match(await cellsOf(page, 'Retention waits for'), /\|mail\|keepUnfinished\|/)
+  assert.match(await cellsOf(page, 'Job ids are kept'), /\|1 h default\|idWindowMs\|/)
   await tab.check('queue-settings')
 })

@@ -24,8 +24,8 @@ export function PauseDialog({ group: { id }, onClose }: GroupDialogProps) {
   return (
     <FormDialog title={`Pause ${id}?`} action="Pause" onSubmit={pause} onClose={onClose}>
       <p>
-        Workers get no more jobs, and can finish those that they hold. Programs can still add jobs, and retention still
-        deletes old ones.
+        Workers get no more jobs, and can finish those that they hold. Programs can still add jobs, and the topic's
+        retention still applies.
       </p>
     </FormDialog>
   )

@@ -57,8 +57,15 @@ const groupSettings: readonly Setting[] = [
 ]
 
 const topicSettings: readonly Setting[] = [
-  { label: 'Retention', config: 'retention.ms', as: limit(duration) },
+  { label: 'Retention', config: 'retention.ms', option: 'retentionMs', as: limit(duration) },
+  {
+    label: 'Retention waits for',
+    config: 'tidelog.retention.share.groups',
+    option: 'keepUnfinished',
+    as: groups => groups.replaceAll(',', ', ') || 'no queue',
+  },
   { label: 'Size per partition', config: 'retention.bytes', as: limit(bytes) },
+  { label: 'Job ids are kept', config: 'tidelog.id.window.ms', option: 'idWindowMs', as: asDuration },
   { label: 'Delays', config: 'tidelog.share.delay.enable', as: value => (/true/i.test(value) ? 'allowed' : 'refused') },
 ]
 
