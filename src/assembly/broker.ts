@@ -8,6 +8,7 @@ import { type Access, allowAll } from '../broker/access/api-permissions.ts'
 import { ClientQuotas } from '../broker/access/client-quotas.ts'
 import { ClusterMetricsCollector } from '../broker/activity/activity.ts'
 import { Broker, type BrokerDeps, type RequestFacts } from '../broker/broker.ts'
+import { Deduplicator } from '../broker/dedup/deduplicator.ts'
 import { ClusterRouting } from '../broker/gateway/cluster-routing.ts'
 import { Gateway, type GatewayDeps } from '../broker/gateway/gateway.ts'
 import { factsHandler } from '../broker/gateway/leader-offsets.ts'
@@ -28,6 +29,7 @@ import { recoverHandler, surveyHandler } from '../broker/internal/recover.ts'
 import { repairHandlers } from '../broker/internal/repair.ts'
 import { replicaReadHandlers } from '../broker/internal/replica-reads.ts'
 import { replicateTopicHandler } from '../broker/internal/replicate-topic.ts'
+import { scheduleHandlers, scheduleToolHandlers } from '../broker/internal/schedules.ts'
 import { sweepHandler } from '../broker/internal/sweep-store.ts'
 import { fatesHandler, outcomesHandler } from '../broker/internal/transaction-outcomes.ts'
 import { uploadOrderHandler } from '../broker/internal/upload-orders.ts'
@@ -44,6 +46,8 @@ import type { Handler } from '../broker/request/handler.ts'
 import type { Intercept } from '../broker/request/intercept.ts'
 import { ReadReplicaSelector } from '../broker/request/nearest-replica.ts'
 import { TopicCreator } from '../broker/request/topic-creation.ts'
+import { ScheduleSubsystem } from '../broker/schedules/node-schedules.ts'
+import { ConsoleSessions } from '../broker/sessions/console-sessions.ts'
 import { CoordinatorCursorServer } from '../broker/text/cursor-server.ts'
 import type { CursorGateway } from '../broker/text/partition-cursor.ts'
 import type { BrokerConfigs } from '../config/configs.ts'
@@ -80,6 +84,8 @@ export interface BrokerOptions {
   readonly calls?: Calls | null
   /** Overrides the memory limit of queues, for tests. */
   readonly queueBytesMax?: number
+  /** Overrides how much a leader remembers of recent adds, for the simulator. */
+  readonly requestBytesMax?: number
   /** Overrides the coordinators' default limits, for the simulator. */
   readonly bounds?: Partial<CoordinatorBounds & TransactionBounds>
   /** Called for logging when a handler throws. The client gets UNKNOWN_SERVER_ERROR. */
@@ -157,6 +163,23 @@ export function assembleBroker(given: BrokerOptions): Broker {
     onFault: error => onFault(error, { api: 'queues', version: 0, clientId: null }),
     onFatal,
   })
+  const deduplicator = new Deduplicator({
+    ...options,
+    forwarder,
+    onFault: error => onFault(error, { api: 'add', version: 0, clientId: null }),
+    onFatal,
+  })
+  const schedules = new ScheduleSubsystem({
+    storage,
+    clock,
+    compute: options.compute,
+    configs,
+    forwarder,
+    rewriteBytesMin: options.bounds?.rewriteBytesMin,
+    report: what => options.onReport?.(what),
+    onFault: error => onFault(error, { api: 'schedules', version: 0, clientId: null }),
+    onFatal,
+  })
   const deps: BrokerDeps['deps'] = {
     relaying: relay,
     served,
@@ -180,6 +203,8 @@ export function assembleBroker(given: BrokerOptions): Broker {
     queues: queues.share,
     shareSessions: queues.shareSessions,
     nodeQueues: queues,
+    schedules,
+    deduplicator,
     verifier,
     transactionalAppends: new TransactionalAppends({
       verifier,
@@ -203,12 +228,24 @@ export function assembleBroker(given: BrokerOptions): Broker {
     ...deps,
     onFault: error => deps.onFault(error, 'activity'),
   })
+  const sessions = new ConsoleSessions({
+    storage,
+    clock,
+    random,
+    connected: () => activity.peers(),
+    askNode: async (nodeId, api, body, waitMs) => forwarder?.askNode(nodeId, api, body, waitMs) ?? null,
+    reauthMs: configs.settings.sessionMsMax,
+    onFault: error => deps.onFault(error, 'sessions'),
+  })
   const forTools = [
     giveUpHandler,
     changeNodeHandler,
     listNodesHandler,
     replicateTopicHandler,
-    ...queueToolHandlers(({ principal, clientHost, alias }) => broker.gateway(principal, clientHost, alias).queues),
+    ...queueToolHandlers(({ principal, clientHost, alias }) => broker.gateway(principal, clientHost, alias)),
+    ...scheduleToolHandlers(
+      ({ principal, clientHost, alias }) => broker.gateway(principal, clientHost, alias).schedules,
+    ),
     sweepHandler(() => storage.sweeping()),
     recoverHandler(storage.recovery, forwarder),
   ]
@@ -217,7 +254,9 @@ export function assembleBroker(given: BrokerOptions): Broker {
     outcomesHandler(transactions),
     fatesHandler(transactions),
     ...queueHandlers(queues),
+    ...deduplicator.leader.handlers,
     ...queueStateHandlers(queueStore),
+    ...scheduleHandlers(schedules),
     ...(relay?.peerHandlers ?? []),
     ...(takes?.handlers ?? []),
     ...replicaReadHandlers(storage),
@@ -226,6 +265,7 @@ export function assembleBroker(given: BrokerOptions): Broker {
     uploadOrderHandler(() => storage.tiering?.uploader),
     nodeHealthHandler(storage),
     ...activity.peerHandlers,
+    sessions.peerHandler,
     factsHandler(storage, recordTimes),
     nearOffsetHandler(storage),
     viewGroupHandler(new BrokerOverview(deps, recordTimes, peerConnection.principal)),
@@ -237,7 +277,9 @@ export function assembleBroker(given: BrokerOptions): Broker {
     peerHandlers: byKey(forPeers),
     relay,
     queues,
+    schedules,
     activity,
+    sessions,
     quotas,
     accessFrom,
     recordTimes,

@@ -1,28 +1,30 @@
 /** Implements a queue's calls as requests to the HTTP API (docs/http.md). */
 import { type ErrorCode, TidelogError } from '../base/errors.ts'
+import { nodeClock } from '../platform/clock.ts'
 import { bodyBytesMax, type JsonBytes } from '../wire/json-bytes.ts'
-import type { HttpClient, JsonRequest, JsonResponse } from './http-client.ts'
+import { type HttpClient, type JsonRequest, type JsonResponse, type Problem, RequestTooLarge } from './http-client.ts'
 import {
   type Acknowledgement,
   type AcknowledgeResult,
   type Added,
   type AddOutcome,
+  type Basis,
   type Bytes,
   bufferOf,
+  type CancelOutcome,
   type Delivery,
+  type Once,
   type OutgoingRecord,
   type QueueInfo,
   type QueueName,
   type QueueSettings,
+  type RecordContent,
   type RetriedJobs,
+  type Schedule,
+  type Scheduled,
+  type Timing,
   type Transport,
 } from './transport.ts'
-
-interface Problem {
-  readonly code?: string
-  readonly message?: string
-  readonly hint?: string
-}
 
 interface JsonDelivery extends Omit<Delivery, 'key' | 'value' | 'headers'> {
   readonly key: JsonBytes
@@ -44,13 +46,26 @@ const errorCodes: Readonly<Record<string, ErrorCode>> = {
   TOO_MANY: 'OVERLOADED',
   NOT_READY: 'OVERLOADED',
   BUSY: 'OVERLOADED',
+  STALE_BASIS: 'OVERLOADED',
   UNAVAILABLE: 'OVERLOADED',
 }
+
+/** A stray 413 for a small request must not make the client send each item alone from then on. */
+const listBytesMin = 4_096
+
+const unnamedMs = 10_000
+
+/** The fields that a node of release 001570d leaves out. */
+const olderInfo: Partial<QueueInfo> = { lastError: null, isPaused: false, holdsLog: false }
 
 export class HttpTransport implements Transport {
   readonly #client: HttpClient
   /** The timeout of one request: half of the queue's timeout, which leaves time to try another node if one hangs. */
   readonly #timeoutMs: number
+  /** The limit for a request with several items. It starts below nginx's default, and falls when a proxy refuses less. */
+  #listBytesMax = 999_999
+  /** Until this monotonic time, requests have no name, because a node of an earlier release has refused one. */
+  #unnamedUntilMs = 0
 
   constructor(client: HttpClient, timeoutMs: number) {
     this.#client = client
@@ -61,12 +76,27 @@ export class HttpTransport implements Transport {
     bodyOf(await this.#post(groupPath(group, 'setup'), { topic, ...settings }))
   }
 
-  async add(topic: string, records: readonly OutgoingRecord[]): Promise<AddOutcome> {
-    const path = `api/v1/topics/${encodeURIComponent(topic)}/records`
-    const response = await this.#post(path, { records: records.map(recordToJson) })
-    const places = (response.body as { records?: readonly (Added | null)[] } | null)?.records
-    if (response.status === 200 && places?.length === records.length) return { places, error: null }
-    return { places: places?.length === records.length ? places : [], error: errorOf(response) }
+  async add(topic: string, records: readonly OutgoingRecord[], once: Once): Promise<AddOutcome> {
+    const isNamed = nodeClock.monotonicMs() >= this.#unnamedUntilMs
+    const sent = { records: records.map(record => recordToJson(record, isNamed)), once: isNamed ? once : undefined }
+    const response = await this.#postList(topicPath(topic, 'records'), sent, records.length)
+    if (response === null) return this.#addInHalves(topic, records, once)
+    const body = response.body as Partial<Problem> & { records?: readonly (Added | null)[]; basis?: Basis }
+    if (isNamed && unknownFieldIn(response) === 'once') {
+      this.#unnamedUntilMs = nodeClock.monotonicMs() + unnamedMs
+      return this.add(topic, records, once)
+    }
+    const places = body.records?.length === records.length ? body.records : []
+    const error = response.status === 200 && places.length > 0 ? null : errorOf(response)
+    return { places, error, basis: body.basis, isStale: body.code === 'STALE_BASIS' }
+  }
+
+  async #addInHalves(topic: string, records: readonly OutgoingRecord[], once: Once): Promise<AddOutcome> {
+    const [first, second] = halvesOf(records.map((record, at) => ({ ...record, index: record.index ?? at })))
+    const before = await this.add(topic, first, once)
+    if (before.error !== null) return before
+    const after = await this.add(topic, second, once).catch((error): AddOutcome => ({ places: [], error }))
+    return { ...after, places: [...before.places, ...after.places] }
   }
 
   async take({ topic, group }: QueueName, max: number, waitMs: number, signal: AbortSignal): Promise<Delivery[]> {
@@ -80,26 +110,78 @@ export class HttpTransport implements Transport {
     }))
   }
 
-  async acknowledge(
-    { topic, group }: QueueName,
-    acknowledgements: readonly Acknowledgement[],
-  ): Promise<AcknowledgeResult[]> {
-    const response = await this.#post(groupPath(group, 'acknowledge'), { topic, acknowledgements })
-    const results = (response.body as { results?: readonly (Problem & { lockMs?: number })[] } | null)?.results
-    if (results?.length !== acknowledgements.length) throw errorOf(response)
-    return results.map(result => (result.code === 'OK' ? (result.lockMs ?? 0) : errorOf({ status: 0, body: result })))
+  async acknowledge(queue: QueueName, acknowledgements: readonly Acknowledgement[]): Promise<AcknowledgeResult[]> {
+    const { length } = acknowledgements
+    const body = { topic: queue.topic, acknowledgements }
+    const response = await this.#postList(groupPath(queue.group, 'acknowledge'), body, length)
+    if (response === null) {
+      const send = (half: readonly Acknowledgement[]) =>
+        this.acknowledge(queue, half).catch(error => half.map(() => error))
+      return (await Promise.all(halvesOf(acknowledgements).map(send))).flat()
+    }
+    const { results } = response.body as { results?: readonly (Problem & { lockMs?: number })[] }
+    if (results?.length === length) {
+      return results.map(result => (result.code === 'OK' ? (result.lockMs ?? 0) : errorOf({ status: 0, body: result })))
+    }
+    // A node of an earlier release refuses the whole request if it does not know a part of it, and changes nothing.
+    const older = acknowledgements.map(inOlderForm)
+    if (response.status !== 400 || older.every((one, at) => one === acknowledgements[at])) throw errorOf(response)
+    return this.acknowledge(queue, older)
+  }
+
+  async giveBack({ topic, group }: QueueName, receipts: readonly string[]): Promise<void> {
+    const acknowledgements = receipts.map(receipt => ({ receipt, type: 'giveBack' }))
+    bodyOf(await this.#post(groupPath(group, 'acknowledge'), { topic, acknowledgements }))
   }
 
   async info({ topic, group }: QueueName): Promise<QueueInfo> {
-    return bodyOf(await this.#post(groupPath(group, 'info'), { topic }))
+    return { ...olderInfo, ...bodyOf<QueueInfo>(await this.#post(groupPath(group, 'info'), { topic })) }
   }
 
-  async retryDead({ group }: QueueName): Promise<RetriedJobs> {
-    return bodyOf(await this.#post(groupPath(group, 'retry'), {}))
+  async retryDead({ topic, group }: QueueName, job: Added | null): Promise<RetriedJobs> {
+    return bodyOf(await this.#post(groupPath(group, 'retry'), job === null ? {} : { job: { topic, ...job } }))
   }
 
-  async #post(path: string, value: object, more?: Partial<JsonRequest>): Promise<JsonResponse> {
+  async cancel({ topic, group }: QueueName, job: Added): Promise<CancelOutcome> {
+    return bodyOf<{ outcome: CancelOutcome }>(await this.#post(groupPath(group, 'cancel'), { topic, ...job })).outcome
+  }
+
+  async pause({ group }: QueueName, isPaused: boolean): Promise<void> {
+    bodyOf(await this.#post(groupPath(group, isPaused ? 'pause' : 'resume'), {}))
+  }
+
+  async schedule(topic: string, name: string, timing: Timing, job: RecordContent): Promise<Scheduled> {
+    return bodyOf(await this.#post(topicPath(topic, 'schedule'), { name, ...timing, job: contentToJson(job) }))
+  }
+
+  async schedules(topic: string): Promise<Schedule[]> {
+    return bodyOf<{ schedules: Schedule[] }>(await this.#post(topicPath(topic, 'schedules'), {})).schedules
+  }
+
+  async unschedule(topic: string, name: string): Promise<boolean> {
+    return bodyOf<{ removed: boolean }>(await this.#post(topicPath(topic, 'unschedule'), { name })).removed
+  }
+
+  #post(path: string, value: object, more?: Partial<JsonRequest>): Promise<JsonResponse> {
+    return this.#send(path, JSON.stringify(value), more)
+  }
+
+  /** Posts a body that lists `count` items. Returns null if it is too large, and the caller must split the list. */
+  async #postList(path: string, value: object, count: number): Promise<JsonResponse | null> {
     const body = JSON.stringify(value)
+    if (count === 1) return this.#send(path, body)
+    const bytes = Buffer.byteLength(body)
+    if (bytes > this.#listBytesMax) return null
+    try {
+      return await this.#send(path, body)
+    } catch (error) {
+      if (!(error instanceof RequestTooLarge)) throw error
+      this.#listBytesMax = Math.min(this.#listBytesMax, Math.max(bytes / 2, listBytesMin))
+      return null
+    }
+  }
+
+  async #send(path: string, body: string, more?: Partial<JsonRequest>): Promise<JsonResponse> {
     // Check the size here. The broker would close the connection during the upload, which the client would mistake for
     // an outage.
     if (body.length > bodyBytesMax / 3 && Buffer.byteLength(body) > bodyBytesMax) {
@@ -109,7 +191,19 @@ export class HttpTransport implements Transport {
   }
 }
 
+const topicPath = (topic: string, action: string) => `api/v1/topics/${encodeURIComponent(topic)}/${action}`
 const groupPath = (group: string, action: string) => `api/v1/groups/${encodeURIComponent(group)}/${action}`
+
+function halvesOf<T>(items: readonly T[]): [T[], T[]] {
+  return [items.slice(0, items.length >> 1), items.slice(items.length >> 1)]
+}
+
+/** The nearest acknowledgement that release 001570d knows. */
+function inOlderForm(acknowledgement: Acknowledgement): Acknowledgement {
+  const { error, ...known } = acknowledgement
+  if (known.type === 'giveBack') return { ...known, type: 'release', delayMs: 0 }
+  return error === undefined ? acknowledgement : known
+}
 
 function bodyOf<T>(response: JsonResponse): T {
   if (response.status !== 200) throw errorOf(response)
@@ -117,19 +211,31 @@ function bodyOf<T>(response: JsonResponse): T {
 }
 
 function errorOf({ status, body }: JsonResponse): TidelogError {
-  const { code = `status ${status}`, message = 'The response is not from tidelog.', hint } = (body ?? {}) as Problem
-  const advice = code === 'METHOD_NOT_ALLOWED' ? 'the node runs a release without queues' : hint
+  const { code = `status ${status}`, message = 'The response is not from tidelog.', hint } = body as Partial<Problem>
+  const isUnknown =
+    code === 'METHOD_NOT_ALLOWED' || code === 'UNKNOWN_PATH' || unknownFieldIn({ status, body }) !== null
+  const advice = isUnknown ? 'the node runs an earlier release, which lacks this feature' : hint
   const text = `${message.replace(/\.$/, '')}${advice === undefined ? '' : `; ${advice}`} (${code})`
   return new TidelogError(errorCodes[code] ?? (status > 500 ? 'OVERLOADED' : 'REFUSED'), text)
 }
 
-function recordToJson({ key, value, headers, delayMs }: OutgoingRecord) {
+/** The field of the request that the node does not know, if that is why it refused. */
+function unknownFieldIn({ status, body }: JsonResponse): string | null {
+  return status === 400 ? (/ has no field '(\w+)'/.exec((body as Problem).message)?.[1] ?? null) : null
+}
+
+function contentToJson({ key, value, headers }: RecordContent) {
   return {
     key: key === null ? undefined : bytesToJson(key),
     value: bytesToJson(value),
     headers: headers.length === 0 ? undefined : headers.map(([name, bytes]) => [name, bytesToJson(bytes)]),
-    delayMs: delayMs === 0 ? undefined : delayMs,
   }
+}
+
+function recordToJson(record: OutgoingRecord, isNamed: boolean) {
+  const { key, value, headers } = contentToJson(record)
+  const { delayMs, id, index } = record
+  return { key, value, headers, delayMs: delayMs === 0 ? undefined : delayMs, id, index: isNamed ? index : undefined }
 }
 
 function bytesToJson(bytes: Bytes | null): JsonBytes {

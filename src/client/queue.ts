@@ -1,22 +1,29 @@
 /** The queue API for programs, over any transport. A queue is a share group on a topic. See docs/queues.md. */
+import { isDate } from 'node:util/types'
 import { TidelogError } from '../base/errors.ts'
 import type { Clock } from '../io/clock.ts'
 import { nodeClock } from '../platform/clock.ts'
-import { checkOptions, nameOf, usageError, wholeNumber } from './arguments.ts'
+import { checkOptions, jobId, nameOf, placeIn, usageError, wholeNumber } from './arguments.ts'
 import { type Codec, checkedBytes, codecOf, type ValueCodec } from './codec.ts'
+import { errorText } from './error-text.ts'
 import { decodeValue, type Job, LockedJob } from './job.ts'
 import { JobBatcher } from './job-batcher.ts'
 import { JobFetcher, takeMax } from './job-fetcher.ts'
-import { JobLockTracker } from './locks.ts'
+import { type JobLock, JobLockTracker } from './locks.ts'
 import { type QueueDeps, retrying } from './retries.ts'
+import { withTraceHeaders } from './tracing.ts'
 import type {
   Added,
   Bytes,
-  Delivery,
+  CancelOutcome,
   OutgoingRecord,
   QueueInfo,
   QueueSettings,
+  RecordContent,
   RetriedJobs,
+  Schedule,
+  Scheduled,
+  Timing,
   Transport,
 } from './transport.ts'
 import {
@@ -43,7 +50,9 @@ export interface QueueOptions<T> extends QueueSettings {
   readonly onError?: ErrorListener<T>
 }
 
-export interface NewJob<T> extends AddOptions {
+export interface NewJob<T> extends JobContent<T>, AddOptions {}
+
+export interface JobContent<T> {
   readonly value: T
   /** Jobs with the same key go to the same partition. */
   readonly key?: Bytes | null
@@ -51,8 +60,15 @@ export interface NewJob<T> extends AddOptions {
 }
 
 export interface AddOptions {
+  /**
+   * At most 256 bytes. If the topic has got a job with this id within its window, this job is not stored, and `add`
+   * returns the place of that one.
+   */
+  readonly id?: string
   /** No worker gets the job before this time has passed. */
   readonly delayMs?: number
+  /** In place of `delayMs`: no worker gets the job before this time. A time in the past means now. */
+  readonly at?: Date
 }
 
 export interface TakeOptions {
@@ -80,7 +96,8 @@ export interface Queue<T> extends AsyncDisposable {
   /**
    * Resolves when the job is durable. Jobs with the same key are stored in the order of the calls.
    *
-   * If a response is lost, the job is sent again and may then be in the queue twice. After `TIMED_OUT`, it may or may not be there.
+   * One call stores the job once, however often the client has to send it. After `TIMED_OUT`, it may or may not be
+   * there; with an `id`, it is safe to add it again.
    */
   add(job: NewJob<T>, options?: AddOptions): Promise<Added>
   /** Adds many jobs. This is not atomic: after an error, some of them may be in the queue. */
@@ -92,7 +109,26 @@ export interface Queue<T> extends AsyncDisposable {
   info(): Promise<QueueInfo>
   /** Puts the jobs in the group's dead-letter topic back into their queues, each with its full number of attempts. */
   retryDead(): Promise<RetriedJobs>
-  /** Stops the workers gracefully, and waits until pending `add` calls and acknowledgements have finished. */
+  /** Puts one dead job back. Both counts are 0 if there is no such dead job. */
+  retryDead(job: Added): Promise<RetriedJobs>
+  /** Finishes a waiting job without running it, for this group only. A running job goes on. */
+  cancel(job: Added): Promise<CancelOutcome>
+  /** Stops deliveries to all workers of the group until `resume()`. Running jobs go on, and jobs can still be added. */
+  pause(): Promise<void>
+  resume(): Promise<void>
+  /**
+   * Creates or replaces a schedule of the topic. The cluster adds the job at each tick, also while no program runs. Any
+   * number of programs may call this at each start.
+   */
+  schedule(name: string, timing: Timing, job: JobContent<T>): Promise<Scheduled>
+  /** The topic's schedules, by name. */
+  schedules(): Promise<Schedule[]>
+  /** Resolves with false if there is no such schedule. The jobs that it has added stay. */
+  unschedule(name: string): Promise<boolean>
+  /**
+   * Stops the workers gracefully, waits until pending `add` calls and acknowledgements have finished, and gives back
+   * the jobs from `take()` that are not acknowledged.
+   */
   close(): Promise<void>
 }
 
@@ -106,10 +142,16 @@ const settingNames = [
   'order',
   'isolation',
   'deadLetters',
+  'idWindowMs',
+  'retentionMs',
+  'keepUnfinished',
+  'rateMax',
+  'ratePerMs',
 ]
 const optionNames = ['group', 'codec', 'timeoutMs', 'onError', ...settingNames]
-const jobNames = ['value', 'key', 'headers', 'delayMs']
-const addNames = ['delayMs']
+const contentNames = ['value', 'key', 'headers']
+const addNames = ['id', 'delayMs', 'at']
+const jobNames = [...contentNames, ...addNames]
 
 export interface QueueHost {
   readonly transport: (timeoutMs: number) => Transport
@@ -142,8 +184,8 @@ class OpenedQueue<T> implements Queue<T> {
   readonly #locks: JobLockTracker
   readonly #source: JobSource<T>
   readonly #workers = new Set<RunningWorker<T>>()
-  /** One controller for each `take()` call that is waiting, so that `close()` can end the wait. */
-  readonly #waits = new Set<AbortController>()
+  /** The `take()` calls that are waiting, each with the controller by which `close()` ends the wait. */
+  readonly #waits = new Map<AbortController, Promise<unknown>>()
   #closing: Promise<void> | null = null
   /**
    * Set only after the workers have stopped, later than `#closing`, because handlers that are finishing may still add
@@ -163,8 +205,9 @@ class OpenedQueue<T> implements Queue<T> {
     this.#source = {
       clock: deps.clock,
       onError,
+      locks: this.#locks,
       take: (max, signal) => this.#takes.take(max, Number.POSITIVE_INFINITY, signal),
-      open: (delivery, report) => this.#open(delivery, true, report),
+      open: (lock, report) => this.#open(lock, report),
     }
   }
 
@@ -173,6 +216,7 @@ class OpenedQueue<T> implements Queue<T> {
   async add(jobs: NewJob<T> | readonly NewJob<T>[], options: AddOptions = {}): Promise<Added | Added[]> {
     if (this.#isClosed) throw closed()
     checkOptions(options, addNames, 'add()')
+    if (Array.isArray(jobs) && options.id !== undefined) throw usageError('Give each job of a list its own id.')
     if (Array.isArray(jobs)) return this.#adds.add(jobs.map(job => this.#recordOf(job, options)))
     return (await this.#adds.add([this.#recordOf(jobs as NewJob<T>, options)]))[0] as Added
   }
@@ -192,27 +236,50 @@ class OpenedQueue<T> implements Queue<T> {
     const untilMs = this.#deps.clock.monotonicMs() + wholeNumber('waitMs', options.waitMs ?? 0, 0)
     const wait = new AbortController()
     const signal = options.signal === undefined ? wait.signal : AbortSignal.any([wait.signal, options.signal])
-    const report = (error: unknown) => reportError(this.#source.onError, error)
-    this.#waits.add(wait)
-    try {
-      for (;;) {
-        const deliveries = await this.#takes.take(() => max, untilMs - this.#deps.clock.monotonicMs(), signal)
-        const jobs = deliveries.flatMap(delivery => this.#open(delivery, false, report) ?? [])
-        if (jobs.length > 0 || deliveries.length === 0 || this.#deps.clock.monotonicMs() >= untilMs) return jobs
-      }
-    } finally {
-      this.#waits.delete(wait)
-    }
+    const taking = this.#take(max, untilMs, signal)
+    this.#waits.set(wait, taking)
+    return taking.finally(() => this.#waits.delete(wait))
   }
 
-  async info(): Promise<QueueInfo> {
-    if (this.#isClosed) throw closed()
-    return retrying(this.#deps, () => this.#deps.transport.info(this.#deps.name))
+  info(): Promise<QueueInfo> {
+    return this.#call(transport => transport.info(this.#deps.name))
   }
 
-  async retryDead(): Promise<RetriedJobs> {
-    if (this.#isClosed) throw closed()
-    return retrying(this.#deps, () => this.#deps.transport.retryDead(this.#deps.name))
+  async retryDead(...given: readonly Added[]): Promise<RetriedJobs> {
+    // A job that is undefined by mistake must not retry all the others.
+    const job = given.length === 0 ? null : placeIn(this.topic, given[0])
+    return this.#call(transport => transport.retryDead(this.#deps.name, job))
+  }
+
+  async cancel(job: Added): Promise<CancelOutcome> {
+    const place = placeIn(this.topic, job)
+    return this.#call(transport => transport.cancel(this.#deps.name, place))
+  }
+
+  pause(): Promise<void> {
+    return this.#call(transport => transport.pause(this.#deps.name, true))
+  }
+
+  resume(): Promise<void> {
+    return this.#call(transport => transport.pause(this.#deps.name, false))
+  }
+
+  async schedule(name: string, timing: Timing, job: JobContent<T>): Promise<Scheduled> {
+    nameOf('schedule', name)
+    checkOptions(timing, ['cron', 'timeZone', 'everyMs'], 'The timing of a schedule')
+    checkJob(job, contentNames, 'The job of a schedule')
+    // Without the caller's trace, which every tick would continue.
+    const content = this.#contentOf(job, job.headers)
+    return this.#call(transport => transport.schedule(this.topic, name, timing, content))
+  }
+
+  schedules(): Promise<Schedule[]> {
+    return this.#call(transport => transport.schedules(this.topic))
+  }
+
+  async unschedule(name: string): Promise<boolean> {
+    nameOf('schedule', name)
+    return this.#call(transport => transport.unschedule(this.topic, name))
   }
 
   close(): Promise<void> {
@@ -225,43 +292,77 @@ class OpenedQueue<T> implements Queue<T> {
   }
 
   async #close(): Promise<void> {
-    for (const wait of this.#waits) wait.abort()
+    for (const wait of this.#waits.keys()) wait.abort()
     await Promise.all([...this.#workers].map(worker => worker.stop()))
     this.#isClosed = true
-    await Promise.all([this.#adds.drained(), this.#locks.close()])
+    await Promise.all([this.#adds.drained(), this.#locks.close(Promise.allSettled(this.#waits.values()))])
     this.#onClosed()
   }
 
-  #recordOf(job: NewJob<T>, options: AddOptions): OutgoingRecord {
-    if (typeof job !== 'object' || job === null || !('value' in job)) {
-      throw usageError("A job is an object with a value, as in add({ value: 'hello' }).")
+  async #call<R>(call: (transport: Transport) => Promise<R>): Promise<R> {
+    if (this.#isClosed) throw closed()
+    return retrying(this.#deps, () => call(this.#deps.transport))
+  }
+
+  async #take(max: number, untilMs: number, signal: AbortSignal): Promise<Job<T>[]> {
+    const { clock } = this.#deps
+    const report = (error: unknown) => reportError(this.#source.onError, error)
+    for (;;) {
+      const deliveries = await this.#takes.take(() => max, untilMs - clock.monotonicMs(), signal)
+      const locks = deliveries.map(delivery => this.#locks.hold(delivery, false))
+      // Closing gives these jobs back, so the caller must not start them.
+      if (this.#closing !== null) return []
+      const jobs = locks.flatMap(lock => this.#open(lock, report) ?? [])
+      if (jobs.length > 0 || deliveries.length === 0 || clock.monotonicMs() >= untilMs) return jobs
     }
-    checkOptions(job, jobNames, 'A job')
-    const { key = null, value, headers, delayMs = options.delayMs ?? 0 } = job
+  }
+
+  #recordOf(job: NewJob<T>, options: AddOptions): OutgoingRecord {
+    checkJob(job, jobNames, 'A job')
+    const { id = options.id } = job
+    const { key, value, headers } = this.#contentOf(job, withTraceHeaders(job.headers))
+    const delayMs = this.#delayOf(job.delayMs === undefined && job.at === undefined ? options : job)
+    return { key, value, headers, id: id === undefined ? undefined : jobId(id), delayMs }
+  }
+
+  #contentOf({ key = null, value }: JobContent<T>, headers: JobContent<T>['headers']): RecordContent {
     const headerOf = ([name, bytes]: [string, Bytes | null]) =>
       [name.toWellFormed(), bytes === null ? null : checkedBytes(bytes, `The header ${name}`)] as const
     return {
       key: key === null ? null : checkedBytes(key, 'The key of a job'),
       value: this.#codec.encode(value),
       headers: headers === undefined ? [] : Object.entries(headers).map(headerOf),
-      delayMs: wholeNumber('delayMs', delayMs, 0),
     }
   }
 
+  #delayOf({ delayMs, at }: AddOptions): number {
+    if (at === undefined) return wholeNumber('delayMs', delayMs ?? 0, 0)
+    if (delayMs !== undefined) throw usageError('Give either delayMs or at.')
+    if (!isDate(at) || Number.isNaN(at.getTime())) throw usageError('at must be a valid Date.')
+    return Math.max(at.getTime() - this.#deps.clock.nowMs(), 0)
+  }
+
   /**
-   * Turns a delivered record into a job, and starts tracking its lock. A record that cannot be decoded is released as a
-   * failed attempt, so that it eventually runs out of attempts.
+   * Turns a locked record into a job. A record that cannot be decoded is released as a failed attempt, so that it
+   * eventually runs out of attempts.
    */
-  #open(delivery: Delivery, isRenewed: boolean, report: (error: unknown) => void): LockedJob<T> | null {
-    const lock = this.#locks.hold(delivery, isRenewed)
+  #open(lock: JobLock, report: (error: unknown) => void): LockedJob<T> | null {
+    const { delivery } = lock
     try {
       return new LockedJob(this.topic, decodeValue(this.#codec, this.topic, delivery), lock, this.#locks)
     } catch (error) {
       report(error)
-      this.#locks.finish(lock, { receipt: delivery.receipt, type: 'release' }).catch(report)
+      this.#locks.finish(lock, { receipt: delivery.receipt, type: 'release', error: errorText(error) }).catch(report)
       return null
     }
   }
+}
+
+function checkJob(job: unknown, names: readonly string[], owner: string): void {
+  if (typeof job !== 'object' || job === null || !('value' in job)) {
+    throw usageError("A job is an object with a value, as in { value: 'hello' }.")
+  }
+  checkOptions(job, names, owner)
 }
 
 const closed = () => new TidelogError('CLOSED', 'The queue is closed.')

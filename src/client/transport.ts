@@ -14,15 +14,23 @@ export interface Transport {
    * Appends records. Returns an error in the outcome instead of rejecting, because some of the records may have been
    * written.
    */
-  add(topic: string, records: readonly OutgoingRecord[]): Promise<AddOutcome>
+  add(topic: string, records: readonly OutgoingRecord[], once: Once): Promise<AddOutcome>
   /**
    * Fetches and locks up to `max` records. Aborting `signal` ends the wait, but records that are already locked are
    * still returned.
    */
   take(queue: QueueName, max: number, waitMs: number, signal: AbortSignal): Promise<readonly Delivery[]>
   acknowledge(queue: QueueName, acknowledgements: readonly Acknowledgement[]): Promise<readonly AcknowledgeResult[]>
+  /** Frees jobs at no cost of an attempt. A node that cannot do that leaves them locked. */
+  giveBack(queue: QueueName, receipts: readonly string[]): Promise<void>
   info(queue: QueueName): Promise<QueueInfo>
-  retryDead(queue: QueueName): Promise<RetriedJobs>
+  /** Retries one dead job, or all for null. */
+  retryDead(queue: QueueName, job: Added | null): Promise<RetriedJobs>
+  cancel(queue: QueueName, job: Added): Promise<CancelOutcome>
+  pause(queue: QueueName, isPaused: boolean): Promise<void>
+  schedule(topic: string, name: string, timing: Timing, job: RecordContent): Promise<Scheduled>
+  schedules(topic: string): Promise<Schedule[]>
+  unschedule(topic: string, name: string): Promise<boolean>
 }
 
 export interface QueueName {
@@ -51,14 +59,47 @@ export interface QueueSettings {
   readonly isolation?: 'read_committed' | 'read_uncommitted'
   /** The topic that receives dead jobs. Its name starts with `dlq.`, and it is created if necessary. */
   readonly deadLetters?: string
+  /** How long the topic remembers the id of a job. An hour by default. */
+  readonly idWindowMs?: number
+  /** The topic's `retention.ms`: seven days by default, -1 for no limit. It also deletes unfinished jobs. */
+  readonly retentionMs?: number
+  /** Makes retention by time wait for the group's unfinished jobs, and allows delays of up to a year. */
+  readonly keepUnfinished?: boolean
+  /** The most deliveries in `ratePerMs`, for all workers of the group together. 0 removes the limit. */
+  readonly rateMax?: number
+  /** The window of `rateMax`. A second by default. */
+  readonly ratePerMs?: number
 }
 
-export interface OutgoingRecord {
+export interface RecordContent {
   readonly key: Bytes | null
   readonly value: Bytes
   readonly headers: readonly (readonly [name: string, value: Bytes | null])[]
+}
+
+export interface OutgoingRecord extends RecordContent {
   /** 0 for no delay. */
   readonly delayMs: number
+  readonly id?: string | undefined
+  /** The record's position in the first attempt of its request, if this attempt leaves records out. */
+  readonly index?: number | undefined
+}
+
+/** Names a request, so that the broker stores its records once however often it comes (docs/http.md). */
+export interface Once {
+  readonly client: string
+  readonly sequence: number
+  /** The broker's time at the first attempt. */
+  readonly sinceMs: number
+  /** 0 if the client has no `Basis` yet. */
+  readonly partitions: number
+  readonly isRetry: boolean
+}
+
+/** What a client must know of the broker to name a request. */
+export interface Basis {
+  readonly nowMs: number
+  readonly partitions: number
 }
 
 /** Where a job is stored. */
@@ -69,16 +110,21 @@ export interface Added {
 
 export interface AddOutcome {
   /**
-   * Each record's partition and offset, or null for a record that is not known to be written. Empty if the broker
-   * refused all records.
+   * Each record's partition and offset, or null for a record that is not known to be written. The list may end
+   * early, and the remaining records are then not known to be written either.
    */
   readonly places: readonly (Added | null)[]
   readonly error: TidelogError | null
+  readonly basis?: Basis | undefined
+  /** The request's basis was outdated. Records without a place are not written, and need a new request. */
+  readonly isStale?: boolean
 }
 
 export interface Delivery extends Added {
   readonly receipt: string
   readonly deliveryCount: number
+  /** The job's earlier attempts ended without an acknowledgement, so it may be what crashes its workers. */
+  readonly isSuspect?: boolean | undefined
   readonly lockMs: number
   readonly timestampMs: number
   readonly key: Bytes | null
@@ -88,8 +134,11 @@ export interface Delivery extends Added {
 
 export interface Acknowledgement {
   readonly receipt: string
-  readonly type: 'accept' | 'release' | 'reject' | 'renew'
+  /** `giveBack` is for a job that was not started. It costs no attempt. */
+  readonly type: 'accept' | 'release' | 'reject' | 'renew' | 'giveBack'
   readonly delayMs?: number
+  /** Why a job is released or rejected. */
+  readonly error?: string
 }
 
 /** The lock's duration after a renewal, 0 after any other successful acknowledgement, or the error. */
@@ -120,14 +169,54 @@ export interface QueueInfo {
   readonly deadLetterProblem: string | null
   /** False until a worker of the group has asked for a job of this topic. Until then, all its records count as ready. */
   readonly hasBegun: boolean
+  /** The newest error that a worker has reported. Null if there is none, or if the user may not read the topic. */
+  readonly lastError: JobError | null
+  readonly isPaused: boolean
+  /** Whether an unfinished job keeps records that are older than the topic's retention. */
+  readonly holdsLog: boolean
 }
+
+export interface JobError extends Added {
+  /** The message and the start of the stack, in at most 2,048 bytes. */
+  readonly text: string
+  readonly atMs: number
+}
+
+/** A cron line, in UTC unless it has a zone, or an interval of at least a second. */
+export type Timing =
+  | { readonly cron: string; readonly timeZone?: string; readonly everyMs?: never }
+  | { readonly everyMs: number; readonly cron?: never; readonly timeZone?: never }
+
+export interface Scheduled {
+  /** The next tick, in milliseconds since 1970. */
+  readonly nextMs: number
+}
+
+export interface Schedule {
+  readonly topic: string
+  readonly name: string
+  readonly cron: string | null
+  readonly timeZone: string | null
+  readonly everyMs: number | null
+  /** The next tick. It is in the past while its job cannot be written, and null if there is no further tick. */
+  readonly nextMs: number | null
+  /** The latest job. */
+  readonly last: (Added & { readonly tickMs: number }) | null
+  /** Why the tick that is due has not added its job. */
+  readonly problem: string | null
+}
+
+/**
+ * Only `cancelled` changes the job. A `locked` job is running. A `finished` one was accepted, is dead, has expired or
+ * was cancelled before, perhaps by an attempt of the same call whose response was lost. `unknown`: there is no such job.
+ */
+export type CancelOutcome = 'cancelled' | 'locked' | 'finished' | 'unknown'
 
 export interface RetriedJobs {
   /** Jobs that will be delivered again. */
   readonly retried: number
   /**
-   * Dead letters that were not retried, because retention has deleted their job or the job is back in the queue
-   * already.
+   * Dead letters that were not retried, because their job cannot be restored or is back in the queue already.
    */
   readonly skipped: number
 }

@@ -1,12 +1,20 @@
 /** A queue transport that calls a broker in this process directly. */
 import { type ErrorCode, TidelogError } from '../base/errors.ts'
+import { addHeader } from '../broker/dedup/marks.ts'
 import type { AddedRecord } from '../broker/gateway/add-records.ts'
+import { retryDeadJob } from '../broker/gateway/admin/dead-jobs.ts'
 import type { Gateway } from '../broker/gateway/gateway.ts'
 import type { Done, Refused } from '../broker/gateway/outcomes.ts'
 import { countQueue } from '../broker/gateway/queue-counts.ts'
 import { kindOfRefusal, type RefusalKind } from '../broker/gateway/refusal-kinds.ts'
 import type { TakenRecord } from '../broker/queues/api.ts'
-import { bufferOf, type Delivery, type OutgoingRecord, type Transport } from '../client/transport.ts'
+import {
+  bufferOf,
+  type Delivery,
+  type OutgoingRecord,
+  type RecordContent,
+  type Transport,
+} from '../client/transport.ts'
 
 /** Runs `work` with the in-process API (`Gateway`) of a broker that is currently serving. */
 export type WithGateway = <T>(work: (gateway: Gateway) => Promise<T>) => Promise<T>
@@ -31,9 +39,12 @@ export function embeddedTransport(withGateway: WithGateway): Transport {
     async setUp({ topic, group }, settings) {
       await ask(gateway => gateway.setUpQueue(group, topic, settings))
     },
-    async add(topic, records) {
-      const { places, refusal } = await withGateway(gateway => gateway.addRecords(topic, records.map(recordOf)))
-      return { places, error: refusal === null ? null : errorOf(refusal) }
+    async add(topic, records, once) {
+      const { places, refusal, basis } = await withGateway(gateway =>
+        gateway.addRecords(topic, records.map(recordOf), once),
+      )
+      if (refusal?.error !== 'STALE_MEMBER_EPOCH') return { places, basis, error: refusal && errorOf(refusal) }
+      return { places, basis, error: new TidelogError('OVERLOADED', refusal.message), isStale: true }
     },
     async take({ topic, group }, recordsMax, waitMs, signal) {
       const taken = await ask(({ queues }) => queues.take({ groupId: group, topic, recordsMax, waitMs, signal }))
@@ -43,12 +54,34 @@ export function embeddedTransport(withGateway: WithGateway): Transport {
       const { results } = await ask(({ queues }) => queues.acknowledge(group, topic, acknowledgements))
       return results.map(result => (result.error === 'NONE' ? result.lockMs : errorOf(result)))
     },
+    async giveBack({ topic, group }, receipts) {
+      const acknowledgements = receipts.map(receipt => ({ receipt, type: 'giveBack' as const }))
+      await ask(({ queues }) => queues.acknowledge(group, topic, acknowledgements))
+    },
     async info({ topic, group }) {
       return (await ask(gateway => countQueue(gateway, group, topic))).counts
     },
-    async retryDead({ group }) {
-      const { retried, skipped } = await ask(({ queues }) => queues.retry(group))
+    async retryDead({ topic, group }, job) {
+      const { retried, skipped } = await ask(gateway =>
+        job === null ? gateway.queues.retry(group) : retryDeadJob(gateway, group, { topic, ...job }),
+      )
       return { retried, skipped }
+    },
+    async cancel({ topic, group }, job) {
+      return (await ask(({ queues }) => queues.cancel(group, topic, job))).outcome
+    },
+    async pause({ group }, isPaused) {
+      await ask(gateway => gateway.pauseQueue(group, isPaused))
+    },
+    async schedule(topic, name, timing, job) {
+      const { nextMs } = await ask(({ schedules }) => schedules.set(topic, name, timing, contentOf(job)))
+      return { nextMs }
+    },
+    async schedules(topic) {
+      return [...(await ask(({ schedules }) => schedules.list(topic))).schedules]
+    },
+    async unschedule(topic, name) {
+      return (await ask(({ schedules }) => schedules.remove(topic, name))).removed
     },
   }
 }
@@ -57,17 +90,24 @@ function errorOf({ error, message }: Refused): TidelogError {
   return new TidelogError(codes[kindOfRefusal(error)], `${message} (${error})`)
 }
 
-function recordOf({ key, value, headers, delayMs }: OutgoingRecord): AddedRecord {
+function contentOf({ key, value, headers }: RecordContent) {
   return {
     key: key === null ? null : bufferOf(key),
     value: bufferOf(value),
-    headers: headers.map(([name, bytes]) => [name, bytes === null ? null : bufferOf(bytes)]),
-    delayMs: delayMs === 0 ? undefined : delayMs,
+    headers: headers.map(([name, bytes]) => [name, bytes === null ? null : bufferOf(bytes)] as const),
   }
 }
 
+function recordOf(record: OutgoingRecord): AddedRecord {
+  const { key, value, headers } = contentOf(record)
+  const { delayMs, id, index } = record
+  return { key, value, headers, delayMs: delayMs === 0 ? undefined : delayMs, id, index }
+}
+
 function deliveryOf(record: TakenRecord): Delivery {
-  const { receipt, partition, offset, deliveryCount, lockMs, timestampMs, key, value } = record
-  const headers = record.headers.map(header => [header.key, header.value] as const)
-  return { receipt, partition, offset, deliveryCount, lockMs, timestampMs, key, value, headers }
+  const { receipt, partition, offset, deliveryCount, lockMs, timestampMs, key, value, isSuspect } = record
+  const headers = record.headers
+    .filter(({ key }) => key !== addHeader)
+    .map(header => [header.key, header.value] as const)
+  return { receipt, partition, offset, deliveryCount, lockMs, timestampMs, key, value, headers, isSuspect }
 }

@@ -52,6 +52,136 @@ for (const way of ['in the program', 'over HTTP']) {
       assert.deepEqual([ready, locked, blocked, dead], [0, 0, 0, 0])
     })
 
+    it('stores one job for an id, whatever its key', async () => {
+      await using queue = await open<string>('ids', { partitions: 3 })
+      const place = await queue.add({ key: 'a', value: 'first' }, { id: 'order-17' })
+      assert.deepEqual(await queue.add(['b', 'c'].map(key => ({ key, value: 'again', id: 'order-17' }))), [
+        place,
+        place,
+      ])
+      for (const id of ['', 'ü'.repeat(129), 17])
+        await assert.rejects(queue.add({ value: 'x', id } as never), /1 to 256 bytes/)
+      await assert.rejects(queue.add([{ value: 'x' }], { id: 'all' }), { code: 'USAGE' })
+      const job = await one(queue)
+      assert.deepEqual([job.id, job.value, (await queue.info()).ready], ['order-17', 'first', 0])
+    })
+
+    it('stores an id again after its window', async () => {
+      await using queue = await open('window', { idWindowMs: 1 })
+      const add = () => queue.add({ value: 1, id: 'again' })
+      const first = await add()
+      while ((await add()).offset === first.offset) await pause(2)
+      await assert.rejects(open('window', { idWindowMs: 0 }), { code: 'REFUSED', message: /idWindowMs/ })
+    })
+
+    it('sets, lists and removes schedules, and stores none that is wrong', async () => {
+      await using queue = await open<string>('ticks')
+      const job = { key: 'k', value: 'tick', headers: { binary: Buffer.from([0xff]) } }
+      const { nextMs } = await queue.schedule('yearly', { cron: '0 9 1 7 *', timeZone: 'Asia/Tokyo' }, job)
+      assert.match(new Date(nextMs).toISOString(), /-07-01T00:00:00/)
+      await queue.schedule('often', { everyMs: 1_000 }, job)
+      const wrong = [
+        [{ cron: '0 0 30 2 *' }, job, 'REFUSED', /never/],
+        [{ cron: 'often' }, job, 'REFUSED', /cron/],
+        [{ cron: '@daily', timeZone: 'Mars/Olympus' }, job, 'REFUSED', /Mars\/Olympus/],
+        [{ everyMs: 5 }, job, 'REFUSED', /everyMs/],
+        [{ cron: '@daily', everyMs: 1_000 }, job, 'REFUSED', /everyMs/],
+        [{ cron: '@daily', tz: 'UTC' }, job, 'USAGE', /no option tz/],
+        [{ cron: '@daily' }, { ...job, id: 'a' }, 'USAGE', /no option id/],
+        [{ cron: '@daily' }, { value: 'x'.repeat(70_000) }, 'TOO_LARGE', /bytes/],
+      ] as const
+      for (const [timing, job, code, message] of wrong) {
+        await assert.rejects(queue.schedule('wrong', timing as never, job), { code, message })
+      }
+      const [often, yearly, ...others] = await queue.schedules()
+      assert.deepEqual([often?.everyMs, yearly?.timeZone, yearly?.nextMs, others], [1_000, 'Asia/Tokyo', nextMs, []])
+      const { key, value, headers, raw } = await one(queue)
+      assert.deepEqual([key, value, headers['tidelog-schedule']], ['k', 'tick', 'often'])
+      assert.deepEqual(raw.headers[0], ['binary', job.headers.binary])
+      assert.deepEqual([await queue.unschedule('often'), await queue.unschedule('often')], [true, false])
+    })
+
+    it('keeps why a job failed, on its letter and in the counts', async () => {
+      await using queue = await open<string>('why', { attempts: 1, deadLetters: 'dlq.why', onError: () => {} })
+      await using letters = await open<string>('dlq.why', { group: 'why-readers' })
+      assert.equal((await queue.info()).lastError, null)
+      const place = await queue.add({ value: 'thrown' })
+      const worker = queue.work(() => Promise.reject(new RangeError(`<b>${'ü'.repeat(5_000_000)}`)))
+      const text = (await one(letters)).headers['tidelog-error'] ?? ''
+      await worker.stop()
+      assert.match(text, /^RangeError: <b>ü+\n {4}at .*queue\.test\.ts/)
+      const { lastError } = await queue.info()
+      assert.deepEqual(lastError, { ...place, text, atMs: lastError?.atMs })
+      await queue.add({ value: 'rejected' })
+      await (await one(queue)).reject('No such address.')
+      assert.equal((await one(letters)).headers['tidelog-error'], 'No such address.')
+    })
+
+    it('cancels a job that waits, and no other', async () => {
+      await using queue = await open<string>('cancelled')
+      const [running, ready, delayed] = [
+        await queue.add({ value: 'running' }),
+        await queue.add({ value: 'ready' }),
+        await queue.add({ value: 'delayed', delayMs: 86_400_000 }),
+      ]
+      await queue.add({ value: 'kept' })
+      await one(queue)
+      const outcomes: string[] = []
+      for (const job of [running, ready, delayed, ready, { partition: 0, offset: 99 }])
+        outcomes.push(await queue.cancel(job))
+      assert.deepEqual(outcomes, ['locked', 'cancelled', 'cancelled', 'finished', 'unknown'])
+      const [{ value }, info] = [await one(queue), await queue.info()]
+      assert.deepEqual([value, info.ready, info.delayed, info.dead], ['kept', 0, 0, 0])
+      for (const job of [undefined, 'order-17', [ready], { partition: 0, offset: -1 }]) {
+        await assert.rejects(queue.cancel(job as never), { code: 'USAGE' })
+      }
+    })
+
+    it('retries one dead job', async () => {
+      await using queue = await open<string>('one', { deadLetters: 'dlq.one' })
+      await using letters = await open<string>('dlq.one', { group: 'one-readers' })
+      await queue.add({ value: 'left' })
+      const place = await queue.add({ value: 'retried' })
+      for (const job of [await one(queue), await one(queue)]) await job.reject()
+      while ((await queue.info()).deadLettersWaiting > 0) await pause(2)
+      for (const job of [undefined, await one(letters)]) {
+        await assert.rejects(queue.retryDead(job as never), { code: 'USAGE' })
+      }
+      assert.deepEqual(await queue.retryDead(place), { retried: 1, skipped: 0 })
+      const { value, attempt } = await one(queue)
+      assert.deepEqual([value, attempt, (await queue.info()).dead], ['retried', 1, 1])
+    })
+
+    it('delivers nothing while it is paused, also to a program that starts meanwhile', async () => {
+      await using queue = await open<number>('paused')
+      await queue.pause()
+      await queue.add({ value: 1 })
+      await using other = await open<number>('paused', { attempts: 3 })
+      assert.deepEqual([await other.take({ waitMs: 30 }), (await other.info()).isPaused], [[], true])
+      const waiting = one(other)
+      await queue.resume()
+      assert.deepEqual([(await waiting).value, (await queue.info()).isPaused], [1, false])
+    })
+
+    it('limits the rate of all partitions together', async () => {
+      await using queue = await open<number>('limited', { partitions: 2, rateMax: 3, ratePerMs: 3_600_000 })
+      await queue.add(Array.from({ length: 8 }, (_, value) => ({ key: `k${value}`, value })))
+      for (let taken = 0; taken < 3; taken++) await one(queue)
+      assert.deepEqual(await queue.take({ waitMs: 30 }), [])
+      await assert.rejects(open('limited', { rateMax: -1 }), { code: 'REFUSED', message: /rate/ })
+      await using free = await open<number>('limited', { rateMax: 0 })
+      await one(free)
+    })
+
+    it('gives back at no cost what was taken when it is closed', async () => {
+      const closed = await open('closed', { attempts: 1, lockMs: 3_600_000 })
+      await closed.add({ value: 1 })
+      await one(closed)
+      await closed.close()
+      await using queue = await open('closed')
+      assert.equal((await queue.take())[0]?.attempt, 1)
+    })
+
     it('keeps text and bytes as they are', async () => {
       await using queue = await open('bytes', { codec: 'bytes', group: 'a/b ü' })
       const [binary, text] = [Buffer.from([0xff, 0, 0xc3]), '\ufeff"\\\n🌊']
@@ -85,6 +215,36 @@ for (const way of ['in the program', 'over HTTP']) {
       await using plain = await open('plain')
       await assert.rejects(plain.add({ value: 1 }, { delayMs: 1 }), /tidelog\.share\.delay\.enable/)
       await assert.rejects(plain.add({ value: 'x'.repeat(2 << 20) }), { code: 'TOO_LARGE' })
+    })
+
+    it('refuses a release past the retention, unless the queue keeps unfinished jobs', async () => {
+      const dayMs = 86_400_000
+      await using queue = await open<string>('kept-long', { retentionMs: dayMs })
+      await assert.rejects(queue.add({ value: 'x', delayMs: 2 * dayMs }), { code: 'REFUSED', message: /retention/ })
+      await queue.add({ value: 'later' })
+      const job = await one(queue)
+      await assert.rejects(job.release({ delayMs: 2 * dayMs }), { code: 'REFUSED', message: /retention/ })
+      await using keeping = await open<string>('kept-long', { keepUnfinished: true })
+      await job.release({ delayMs: 365 * dayMs })
+      await keeping.add({ value: 'next year', at: new Date(Date.now() + 365 * dayMs) })
+      await assert.rejects(keeping.add({ value: 'x', delayMs: 400 * dayMs }), { code: 'REFUSED' })
+      assert.deepEqual(await keeping.take(), [])
+      const { delayed, locked, holdsLog } = await keeping.info()
+      assert.deepEqual([delayed, locked, holdsLog], [2, 0, false])
+      for (const options of [{ retentionMs: -2 }, { keepUnfinished: 'yes' }]) {
+        await assert.rejects(open('kept-long', options as never), {
+          code: 'REFUSED',
+          message: /retention|keepUnfinished/,
+        })
+      }
+    })
+
+    it('does not lose a job whose handler asks for a delay that is refused', async () => {
+      await using queue = await open('too-long', { attempts: 2, onError: () => {} })
+      await queue.add({ value: 1 })
+      const worker = queue.work(job => void (job.attempt === 1 ? job.release({ delayMs: 9e9 }) : worker.stop()))
+      await worker.done
+      assert.match((await queue.info()).lastError?.text ?? '', /retention/)
     })
 
     it('writes dead letters, and retries them', async () => {
@@ -135,6 +295,41 @@ for (const way of ['in the program', 'over HTTP']) {
       }
     })
 
+    it('costs no attempt for the jobs that an aborted worker did not start', async () => {
+      await using queue = await open<number>('aborted', { attempts: 1 })
+      await queue.add([0, 1, 2].map(value => ({ value })))
+      const controller = new AbortController()
+      await queue.work(() => controller.abort(), { concurrency: 3, signal: controller.signal }).done
+      const left = await queue.take({ max: 3 })
+      assert.deepEqual(
+        left.map(({ value, attempt }) => [value, attempt]),
+        [
+          [1, 1],
+          [2, 1],
+        ],
+      )
+    })
+
+    it('runs a job alone whose lock has run out, but not one that was released', async () => {
+      await using queue = await open<string>('suspects', { attempts: 2, lockMs: 100 })
+      await queue.add(['released', 'released', 'silent', 'silent'].map(value => ({ value })))
+      const jobs = await queue.take({ max: 4, waitMs })
+      await Promise.all(jobs.slice(0, 2).map(job => job.release()))
+      while ((await queue.info()).locked > 0) await pause(20)
+      await using patient = await open<string>('suspects', { lockMs: 30_000 })
+      const [events, together, all] = [[] as string[], Promise.withResolvers<void>(), Promise.withResolvers<void>()]
+      const handler = async ({ value }: Job<string>) => {
+        if (events.push(`+${value}`) === 2) together.resolve()
+        await together.promise
+        // Time for the worker to start another job, if it wrongly would.
+        await pause(50)
+        if (events.push(`-${value}`) === 8) all.resolve()
+      }
+      patient.work(handler, { concurrency: 4 })
+      await all.promise
+      assert.equal(events.join(' '), '+released +released -released -released +silent -silent +silent -silent')
+    })
+
     it('goes on after a reset, and ends a worker whose topic is deleted', async () => {
       await using queue = await open('kept')
       const snapshot = await broker.snapshot()
@@ -160,13 +355,12 @@ it('a worker ends with its broker', async () => {
   await assert.rejects(queue.add({ value: 1 }), { code: 'CLOSED' })
 })
 
-it('opening a queue, adding and counting raise no feature level', async () => {
+it('a program that uses nothing new leaves the feature level where release 001570d can follow', async () => {
   await using broker = await startBroker()
-  const { metadata } = broker.engine.node
-  const level = metadata.featureLevel
   const queue = await broker.queue('mail')
-  await queue.add([{ value: 1 }, { value: 2, delayMs: 5 }])
-  assert.deepEqual([(await queue.info()).ready, metadata.featureLevel], [2, level])
-  await queue.take()
-  assert.ok(metadata.featureLevel > level)
+  await queue.add([{ value: 1 }, { value: 2, delayMs: 86_400_000 }])
+  await (await one(queue)).release({ error: new Error('failed') })
+  await (await one(queue)).reject('failed again')
+  assert.deepEqual([(await queue.info()).dead, await queue.schedules()], [1, []])
+  assert.equal(broker.engine.node.metadata.featureLevel, 12)
 })

@@ -13,25 +13,33 @@
 import { unreachable } from '../base/invariant.ts'
 import type { Prng } from '../base/prng.ts'
 import type { Clock } from '../io/clock.ts'
-import { deliveryCountMax, dueMsMax, plain } from './details.ts'
+import { dueMsMax, plain } from './details.ts'
+import { inheritedLocks, passedLocks, receiptHolder } from './handover.ts'
 import { blockedMax, PerKeyOrdering } from './key-order.ts'
+import { delayedFrom, lockedFrom } from './listing.ts'
 import { AcquisitionLocks, abandonedMs, type Lock } from './locks.ts'
 import { none, OffsetSet, pageSize } from './offset-set.ts'
-import { backoffMs, takeLimit } from './retries.ts'
+import { areValid, choose } from './requests.ts'
+import { backoffMs } from './retries.ts'
+import { RevivedRecords } from './revived.ts'
 import { type QueueState, uncovered } from './state.ts'
 import type {
   Acknowledged,
   Acknowledgement,
-  Acquired,
   Change,
   DeadCause,
   DeadLetter,
   Details,
   Found,
+  Handover,
+  Held,
   Holder,
+  JobState,
+  PassedLock,
   QueueConfig,
   Range,
   Read,
+  Revived,
   Summary,
   Take,
   Taken,
@@ -50,6 +58,7 @@ const admittedMax = 64 * pageSize
 const dueWaitMsMax = 10_000
 
 export class SharePartitionQueue {
+  readonly revived: RevivedRecords
   readonly #state: QueueState
   readonly #clock: Clock
   readonly #prng: Prng
@@ -63,6 +72,8 @@ export class SharePartitionQueue {
   readonly #ready = new OffsetSet()
   /** Offsets that are ready to be written to the dead-letter topic, because their dead-letter mark is durable. */
   readonly #letters = new OffsetSet()
+  /** Offsets whose last failed delivery may have ended without an acknowledgement. */
+  readonly #unanswered = new OffsetSet()
   #keys: PerKeyOrdering | null = null
   /** The queue reads and delivers nothing until this version of its state is durable. */
   #requiredVersion = 0
@@ -81,7 +92,15 @@ export class SharePartitionQueue {
   readonly #unsorted = new OffsetSet()
 
   /** `state` is the queue's state as loaded from the group coordinator. This object owns it from now on. */
-  constructor(state: QueueState, config: QueueConfig, clock: Clock, prng: Prng) {
+  constructor(
+    state: QueueState,
+    config: QueueConfig,
+    clock: Clock,
+    prng: Prng,
+    handover: Handover | null = null,
+    revived: readonly Revived[] = [],
+  ) {
+    this.revived = new RevivedRecords(revived.filter(({ offset }) => state.unfinished.has(offset)))
     this.#state = state
     this.#config = config
     this.#clock = clock
@@ -90,13 +109,59 @@ export class SharePartitionQueue {
     this.#unsorted.addAll(state.unfinished)
     for (const { from, to } of state.details.deadRanges()) this.#letters.add(from, to)
     if (config.order === 'key') this.#orderByKey()
+    for (const lock of handover === null ? [] : [...inheritedLocks(handover, state, clock.nowMs())]) this.#inherit(lock)
+    this.#listRevived()
     this.tick()
+  }
+
+  #inherit({ from, to, ownerEpoch, lockId, deliveryCount, leftMs, key }: PassedLock): void {
+    const grant = { lockId, member: receiptHolder, lockMs: undefined, formerOwner: ownerEpoch }
+    this.#locks.add({ from, to }, grant, deliveryCount, this.#clock.monotonicMs() + leftMs)
+    // The stored due time has passed for the former owner, whatever this node's clock says.
+    this.#state.details.set(from, to, { deliveryCount: deliveryCount - 1, dueMs: 0, dead: null })
+    if (key === null) return
+    // The record stays the first of its key, even if a retried record has a lower offset or retention has deleted it.
+    this.#keys?.unread.delete(from, to)
+    this.#keys?.append(from, key)
+  }
+
+  /** The locks to pass to the next owner. */
+  passedLocks(ownerEpoch: number): PassedLock[] {
+    return passedLocks(this.#locks, this.#keys, ownerEpoch, this.#clock.monotonicMs())
+  }
+
+  /** Causes a write even if nothing has changed. It stores the frontier, beyond which no lock can be inherited. */
+  touch(): void {
+    this.#passEmpty(this.#state.frontier)
+  }
+
+  isUnfinished(offset: number): boolean {
+    return this.#state.unfinished.has(offset)
+  }
+
+  stateOf(offset: number): JobState {
+    const { frontier, unfinished, details } = this.#state
+    if (offset >= frontier) return 'unread'
+    if (this.#locks.offsets.has(offset)) return 'locked'
+    return unfinished.has(offset) && details.runAt(offset, offset + 1).dead === null ? 'waiting' : 'finished'
+  }
+
+  /** Finishes a record if it is waiting. */
+  cancel(offset: number): void {
+    if (this.stateOf(offset) === 'waiting') this.#finish({ from: offset, to: offset + 1 })
+  }
+
+  held(state: 'locked' | 'delayed', from: number): Iterable<Held> {
+    return state === 'locked' ? lockedFrom(this.#locks, from, this.#clock) : delayedFrom(this.#state, from)
   }
 
   /** Applies a new config. Existing locks and due times are unchanged, and pending dead letters stay pending. */
   configure(config: QueueConfig): void {
     this.#config = config
-    if (config.order === 'key' && this.#keys === null) this.#orderByKey()
+    if (config.order === 'key' && this.#keys === null) {
+      this.#orderByKey()
+      this.#listRevived()
+    }
     if (config.order === 'none' && this.#keys !== null) {
       this.#unsorted.addAll(this.#keys.unread)
       this.#unsorted.addAll(this.#keys.blocked)
@@ -115,6 +180,15 @@ export class SharePartitionQueue {
     this.#requiredVersion = this.version
   }
 
+  /** The keys of revived records cannot be read from the partition. */
+  #listRevived(records = this.revived.all()): void {
+    for (const { offset, key } of records) {
+      this.#keys?.unread.delete(offset, offset + 1)
+      if (key !== null && this.#keys?.listed.has(offset) === false) this.#keys.append(offset, key)
+      this.#offerIfFree({ from: offset, to: offset + 1 })
+    }
+  }
+
   /**
    * While the node's queues use too much memory, this queue admits no new records from the log. All other work
    * continues, and frees memory.
@@ -126,7 +200,7 @@ export class SharePartitionQueue {
   get memoryBytes(): number {
     const sets = this.#ready.memoryBytes + this.#letters.memoryBytes + this.#unsorted.memoryBytes
     const parts = this.#state.memoryBytes + this.#locks.memoryBytes + this.#unwritten.memoryBytes
-    return sets + parts + (this.#keys?.memoryBytes ?? 0)
+    return sets + parts + this.#unanswered.memoryBytes + this.revived.memoryBytes + (this.#keys?.memoryBytes ?? 0)
   }
 
   get opensBatches(): boolean {
@@ -180,7 +254,7 @@ export class SharePartitionQueue {
    */
   read(read: Read): void {
     for (const gap of uncovered({ from: read.from, to: Math.min(read.to, this.#state.frontier) }, read.found))
-      this.#finishEmpty(gap)
+      for (const part of this.revived.outside(gap)) this.#finishEmpty(part)
     if (this.opensBatches && !read.opened) return
     const frontierBefore = this.#state.frontier
     let admitted = 0
@@ -229,13 +303,14 @@ export class SharePartitionQueue {
     const keys = this.#keys as PerKeyOrdering
     keys.unread.delete(offset, offset + 1)
     if (typeof found.key === 'number') keys.append(offset, found.key)
+    this.#suspect(this.#state.details.runAt(offset, offset + 1))
     this.#offerIfFree({ from: offset, to: offset + 1 })
   }
 
   /** Acquires and locks ready records within the given batches. This needs no durable write. */
   take(take: Take): Taken | null {
     const grant = { lockId: this.#lastLockId + 1, member: take.member, lockMs: take.lockMs }
-    const { acquired, count, alone } = this.#choose(take)
+    const { acquired, count, alone } = this.choose(take)
     if (count === 0) return null
     const endMs = this.#clock.monotonicMs() + (take.lockMs ?? this.#config.lockMs)
     for (const range of acquired) {
@@ -245,35 +320,20 @@ export class SharePartitionQueue {
     return { lockId: ++this.#lastLockId, acquired, count, alone }
   }
 
-  #choose({ batches, countMax, wholeBatches }: Take): Omit<Taken, 'lockId'> {
-    const acquired: Acquired[] = []
-    let count = 0
-    let limit = Math.min(this.#lockRoom(), wholeBatches ? none : countMax)
-    let at = 0
-    for (const batch of batches) {
-      if (count >= countMax) break
-      for (at = this.#ready.next(Math.max(at, batch.from)); at < batch.to && count < limit; at = this.#ready.next(at)) {
-        const run = this.#state.details.runAt(at, this.#ready.nextAbsent(at, Math.min(batch.to, at + limit - count)))
-        const allowed = takeLimit(run.deliveryCount, this.#config.deliveryLimit, countMax)
-        // This record has failed often, so it may only be delivered with few others. Leave it to start a later, smaller
-        // `take`.
-        if (allowed !== none && count >= Math.max(allowed, 1)) return { acquired, count, alone: false }
-        limit = Math.min(limit, Math.max(allowed, 1))
-        const to = Math.min(run.to, at + limit - count)
-        const deliveryCount = Math.min(run.deliveryCount + 1, deliveryCountMax)
-        const last = acquired.at(-1)
-        if (last?.to === at && last.deliveryCount === deliveryCount) acquired[acquired.length - 1] = { ...last, to }
-        else acquired.push({ from: at, to, deliveryCount })
-        count += to - at
-        at = to
-        if (allowed === 0) return { acquired, count, alone: true }
-      }
-    }
-    return { acquired, count, alone: false }
+  /** What `take` would lock. */
+  choose(take: Take): Omit<Taken, 'lockId'> {
+    const { deliveryLimit } = this.#config
+    return choose(take, { ready: this.#ready, details: this.#state.details, room: this.#lockRoom(), deliveryLimit })
+  }
+
+  /** Whether this delivery is of a record that may have crashed its earlier consumers, and so should run alone. */
+  isSuspect(offset: number, deliveryCount: number): boolean {
+    return deliveryCount > Math.min(2, this.#config.deliveryLimit - 1) && this.#unanswered.has(offset)
   }
 
   #lockRoom(): number {
-    return this.durableVersion < this.#requiredVersion ? 0 : this.#config.locksMax - this.#locks.offsets.size
+    if (this.#config.isPaused === true || this.durableVersion < this.#requiredVersion) return 0
+    return this.#config.locksMax - this.#locks.offsets.size
   }
 
   /**
@@ -292,7 +352,7 @@ export class SharePartitionQueue {
   /** Applies all acknowledgements or none. They must ascend without overlap. */
   acknowledge(holder: Holder, acknowledgements: readonly Acknowledgement[]): Acknowledged {
     if (!areValid(acknowledgements)) return { outcome: 'invalid' }
-    if (!acknowledgements.every(range => this.#holds(holder, range))) return { outcome: 'notLocked' }
+    if (!acknowledgements.every(range => this.#locks.areHeld(holder, range))) return { outcome: 'notLocked' }
     let mustWait = false
     for (const acknowledgement of acknowledgements) {
       mustWait ||= acknowledgement.type !== 'renew' && acknowledgement.type !== 'giveBack'
@@ -305,26 +365,13 @@ export class SharePartitionQueue {
     return { outcome: 'ok', version: mustWait ? this.version : 0 }
   }
 
-  /**
-   * Whether the holder has locked every offset of the range. Stops at the first offset without such a lock, so a huge
-   * range costs nothing extra.
-   */
-  #holds(holder: Holder, { from, to }: Range): boolean {
-    for (let at = from; at < to; ) {
-      const lock = this.#locks.at(at)
-      if (lock === undefined || lock.timeMs === abandonedMs) return false
-      if ('member' in holder ? lock.grant.member !== holder.member : lock.grant.lockId !== holder.lockId) return false
-      at = lock.to
-    }
-    return true
-  }
-
   #acknowledge(lock: Lock, { type, delayMs }: Acknowledgement): void {
     if (type === 'renew') {
       this.#locks.renew(lock, this.#clock.monotonicMs() + (lock.grant.lockMs ?? this.#config.lockMs))
       return
     }
     this.#locks.delete(lock)
+    if (type === 'release') this.#unanswered.delete(lock.from, lock.to)
     if (type === 'accept' || type === 'gap') this.#finish(lock)
     else if (type === 'release') this.#fail(lock, delayMs ?? backoffMs(lock.deliveryCount, this.#config, this.#prng))
     else if (type === 'reject') this.#giveUp(lock, 'rejected')
@@ -379,16 +426,21 @@ export class SharePartitionQueue {
 
   /**
    * Requeues finished offsets with a delivery count of 0, and returns how many. With key ordering, each waits behind
-   * the queued records with the same key.
+   * the queued records with the same key. A deleted record is requeued only if `copies` has it.
    */
-  retry(offsets: Iterable<number>): number {
-    const assigned = this.#state.retryChange(offsets).assigned.filter(({ from }) => from >= this.#logStart)
+  retry(offsets: Iterable<number>, copies: readonly Revived[] = []): number {
+    const deleted = new Map(copies.filter(({ offset }) => offset < this.#logStart).map(copy => [copy.offset, copy]))
+    const { assigned: wanted } = this.#state.retryChange(offsets)
+    const assigned = wanted.filter(({ from }) => from >= this.#logStart || deleted.has(from))
     for (const { from, to } of assigned) {
       this.#state.unfinished.add(from, to)
       this.#assign({ from, to }, plain)
       if (this.#keys?.listed.has(from)) this.#keys.ended.delete(from, to)
       else this.#keys?.unread.add(from, to)
-      this.#offer(from, to)
+      const copy = deleted.get(from)
+      if (copy !== undefined) this.revived.add(copy)
+      if (copy !== undefined) this.#listRevived([copy])
+      else this.#offer(from, to)
     }
     // Keep the `dead` counter from going negative. It does not include a retried dead letter that predates an offset
     // reset or is a duplicate.
@@ -403,12 +455,26 @@ export class SharePartitionQueue {
   expireBelow(logStart: number): void {
     if (logStart <= this.#logStart) return
     this.#logStart = logStart
-    this.#ready.delete(0, logStart)
+    for (const { from, to } of this.revived.outside({ from: 0, to: logStart })) this.#ready.delete(from, to)
     if (this.#state.frontier < logStart) {
       this.#count('expired', logStart - this.#state.frontier)
       this.#passEmpty(logStart)
     }
     this.#expire()
+  }
+
+  /** Saves retried records from expiry. Call it before `expireBelow` passes them. */
+  revive(copies: readonly Revived[]): void {
+    const saved = copies.filter(({ offset }) => offset >= this.#logStart && this.isUnfinished(offset))
+    for (const copy of saved) this.revived.add(copy)
+    this.#listRevived(saved)
+    if (saved.length > 0) this.touch()
+  }
+
+  /** Expires a waiting revived record, because its dead letter is deleted too. */
+  letterLost(offset: number): void {
+    if (this.revived.offsets.has(offset) && this.stateOf(offset) === 'waiting')
+      this.#finish({ from: offset, to: offset + 1 }, 'expired')
   }
 
   /** Does a bounded amount of the background work that is due. */
@@ -450,9 +516,15 @@ export class SharePartitionQueue {
       const from = this.#unsorted.next(0)
       const run = this.#state.details.runAt(from, this.#unsorted.nextAbsent(from, from + pageSize))
       this.#unsorted.delete(from, run.to)
+      this.#suspect(run)
       this.#offerIfFree(run)
       left -= (run.to - from) >>> 6
     }
+  }
+
+  /** The stored state does not say why deliveries failed, so a loaded record's last attempt counts as a suspect. */
+  #suspect({ from, to, deliveryCount }: Range & Details): void {
+    if (deliveryCount >= Math.max(this.#config.deliveryLimit - 1, 1)) this.#unanswered.add(from, to)
   }
 
   #expire(): void {
@@ -464,7 +536,7 @@ export class SharePartitionQueue {
         return
       }
       const run = details.runAt(from, unfinished.nextAbsent(from, Math.min(from + pageSize, this.#logStart)))
-      if (run.dead === null) for (const part of this.#unlockedRuns(run)) this.#finish(part, 'expired')
+      if (run.dead === null) for (const part of this.#unlockedRuns(run)) this.#expirePart(part)
       this.#expiredTo = run.to
       left -= (run.to - from) >>> 6
     }
@@ -476,9 +548,16 @@ export class SharePartitionQueue {
       const lock = this.#locks.first
       if (lock === undefined || lock.timeMs > nowMs) return
       this.#locks.delete(lock)
-      this.#fail(lock, lock.timeMs === abandonedMs ? 0 : backoffMs(lock.deliveryCount, this.#config, this.#prng))
+      // The change of owner may have kept an inherited lock from reaching its worker, so that delivery does not count.
+      if (lock.grant.formerOwner !== undefined) this.#giveBack(lock)
+      else this.#failUnanswered(lock)
       left -= (lock.to - lock.from) >>> 4
     }
+  }
+
+  #failUnanswered(lock: Lock): void {
+    this.#unanswered.add(lock.from, lock.to)
+    this.#fail(lock, lock.timeMs === abandonedMs ? 0 : backoffMs(lock.deliveryCount, this.#config, this.#prng))
   }
 
   #freeKeys(): void {
@@ -539,7 +618,11 @@ export class SharePartitionQueue {
     const locked = this.#locks.offsets.size
     const idle = unfinished.size - locked - details.timedCount - details.deadCount
     const ready = this.#keys === null ? idle : this.#ready.size
-    const oldest = Math.min(this.#ready.next(0), this.#locks.offsets.next(this.#logStart), unseen > 0 ? frontier : none)
+    const oldest = Math.min(
+      this.#ready.next(this.#logStart),
+      this.#locks.offsets.next(this.#logStart),
+      unseen > 0 ? frontier : none,
+    )
     return {
       ready: ready + unseen,
       locked,
@@ -558,9 +641,10 @@ export class SharePartitionQueue {
    * Makes offsets deliverable, except those that key ordering holds back. The offsets must be unfinished and have no
    * lock, due time or dead-letter mark.
    */
-  #offer(start: number, to: number): void {
-    const from = Math.max(start, this.#logStart)
-    this.#ready.add(from, to)
+  #offer(from: number, to: number): void {
+    this.#ready.add(Math.max(from, this.#logStart), to)
+    if (from < this.#logStart)
+      for (const range of this.revived.offsets.ranges(from, to)) this.#ready.add(range.from, range.to)
     if (this.#keys === null) return
     for (const held of [this.#keys.unread, this.#keys.blocked])
       for (const range of held.ranges(from, to)) this.#ready.delete(range.from, range.to)
@@ -577,9 +661,10 @@ export class SharePartitionQueue {
       yield* this.#state.details.runs(from, to)
   }
 
-  /** Expires the part of a range that retention deleted while the range was locked. */
+  /** Expires the part of an unlocked range that retention has deleted. */
   #expirePart({ from, to }: Range): void {
-    if (from < this.#logStart) this.#finish({ from, to: Math.min(to, this.#logStart) }, 'expired')
+    if (from >= this.#logStart) return
+    for (const part of this.revived.outside({ from, to: Math.min(to, this.#logStart) })) this.#finish(part, 'expired')
   }
 
   #assign({ from, to }: Range, details: Details): void {
@@ -595,6 +680,8 @@ export class SharePartitionQueue {
     this.#state.finish(from, to)
     this.#ready.delete(from, to)
     this.#letters.delete(from, to)
+    this.#unanswered.delete(from, to)
+    this.revived.delete(from, to)
     this.#unwritten.note(from, to)
     if (total !== undefined) this.#count(total, to - from)
   }
@@ -603,16 +690,4 @@ export class SharePartitionQueue {
     const { totals } = this.#state
     this.#state.totals = { ...totals, [total]: totals[total] + count }
   }
-}
-
-const types: ReadonlySet<string> = new Set(['accept', 'release', 'reject', 'renew', 'gap', 'giveBack'])
-
-function areValid(acknowledgements: readonly Acknowledgement[]): boolean {
-  let end = 0
-  for (const { from, to, type, delayMs = 0 } of acknowledgements) {
-    if (!Number.isInteger(from) || !Number.isInteger(to) || from < end || to <= from) return false
-    if (!types.has(type) || !Number.isFinite(delayMs) || delayMs < 0) return false
-    end = to
-  }
-  return true
 }

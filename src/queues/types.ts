@@ -69,6 +69,8 @@ export interface QueueConfig {
   readonly delays: boolean
   /** Whether the queue writes a dead letter for a record that it gives up on. */
   readonly deadLetters: boolean
+  /** If true, nothing is delivered. */
+  readonly isPaused?: boolean
 }
 
 /** Records that a read found: a whole batch if its records were not decoded, or else a single record. */
@@ -106,6 +108,8 @@ export interface Take {
   readonly wholeBatches: boolean
   /** Replaces the configured lock duration, also for renewals. */
   readonly lockMs?: number
+  /** How many records a rate limit allows. Unlike `countMax`, this also holds within a batch. */
+  readonly permitted?: number
 }
 
 export interface Acquired extends Range {
@@ -132,7 +136,36 @@ export interface Taken {
 /**
  * The sender of an acknowledgement: a share group member, or a client that presents the lock id from a job's receipt.
  */
-export type Holder = { readonly member: string } | { readonly lockId: number }
+export type Holder =
+  | { readonly member: string }
+  /** `formerOwner` is the owner epoch in the receipt, if an earlier owner of the queue granted the lock. */
+  | { readonly lockId: number; readonly formerOwner?: number | undefined }
+
+/** A lock that an owner of the queue passes to the next one. */
+export interface PassedLock extends Acquired {
+  /** The owner epoch under which the lock was granted. */
+  readonly ownerEpoch: number
+  readonly lockId: number
+  readonly leftMs: number
+  /** The hash of the record's key, if the queue is ordered by key and the record is the first of its key. */
+  readonly key: number | null
+}
+
+/** What a queue's owner keeps only in memory, and passes on when it gives the queue up in a planned way. */
+export interface Handover {
+  /** The time, in ms since 1970, from which the locks' `leftMs` count. */
+  readonly atMs: number
+  /** Ascending, without overlap. */
+  readonly locks: readonly PassedLock[]
+  readonly errors: readonly Pick<JobError, 'offset' | 'text'>[]
+}
+
+/** The error that a worker reported for a failed delivery. */
+export interface JobError {
+  readonly offset: number
+  readonly atMs: number
+  readonly text: string
+}
 
 /** `giveBack` is for a record that never reached its consumer: there is no backoff, and the delivery does not count. */
 export type AcknowledgeType = 'accept' | 'release' | 'reject' | 'renew' | 'gap' | 'giveBack'
@@ -150,6 +183,27 @@ export type Acknowledged =
    * for renewals.
    */
   { readonly outcome: 'ok'; readonly version: number } | { readonly outcome: 'invalid' | 'notLocked' }
+
+/** A retried record that retention has deleted. Its content is in its dead letter. */
+export interface Revived {
+  readonly offset: number
+  /** The hash of the record's key, or null if it has none. */
+  readonly key: number | null
+  readonly letterTopicId: string
+  readonly letterPartition: number
+  readonly letterOffset: number
+}
+
+/** `waiting` is ready, delayed or blocked. A record whose dead letter is pending is `finished`. */
+export type JobState = 'unread' | 'waiting' | 'locked' | 'finished'
+
+/** Records that are locked or delayed. */
+export interface Held extends Range {
+  /** The deliveries so far, including the one that holds the lock. */
+  readonly deliveryCount: number
+  /** The end of the lock or the due time, in ms since 1970. */
+  readonly untilMs: number
+}
 
 export interface DeadLetter {
   readonly offset: number

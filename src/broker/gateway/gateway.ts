@@ -26,13 +26,22 @@ import { decodeRecords } from '../records/decode-records.ts'
 import type { ReadResult } from '../records/fetch-read.ts'
 import type { BrokerDeps, RequestContext } from '../request/context.ts'
 import { findTopic } from '../request/find-partition.ts'
-import { type AddedRecord, type AddedRecords, addRecords } from './add-records.ts'
+import type { Schedules } from '../schedules/api.ts'
+import type { ScheduleSubsystem } from '../schedules/node-schedules.ts'
+import {
+  type AddedRecord,
+  type AddedRecords,
+  addRecords,
+  type Deduplicating,
+  type Once,
+  plainWriter,
+} from './add-records.ts'
 import { describeGroup } from './group-view.ts'
 import type { PartitionView } from './leader-offsets.ts'
 import type { NewRecord, Produced } from './new-records.ts'
 import { commitOffset, committedOffsets, marksOf, offsetAt } from './offsets.ts'
 import { type Done, denied, type Refused, refuse, sentenceOf, unknownTopic } from './outcomes.ts'
-import { delayConfig, type QueueSettings, setUpQueue } from './queue-setup.ts'
+import { delayConfig, pauseQueue, type QueueSettings, setUpQueue } from './queue-setup.ts'
 import { timeoutMs } from './requests.ts'
 import type { FoundOffset, OffsetBounds, OffsetQuery, Routing, Voter } from './routing.ts'
 import type { TakeKind, Taken } from './take-messages.ts'
@@ -44,6 +53,8 @@ export interface GatewayDeps extends BrokerDeps {
   readonly compute: Compute
   readonly routing: Routing
   readonly nodeQueues: Pick<QueueSubsystem, 'serviceFor'>
+  readonly deduplicator: Deduplicating
+  readonly schedules: Pick<ScheduleSubsystem, 'serviceFor'>
   /** Called when a request fails unexpectedly. The caller gets UNKNOWN_SERVER_ERROR. */
   readonly onFault: (error: unknown, what: string) => void
   readonly onFatal: (error: unknown) => void
@@ -115,6 +126,14 @@ export class Gateway {
       consumed: bytes => this.charge('consumer_byte_rate', bytes),
     })
     return this.#queues
+  }
+
+  /** The schedules of topics, subject to this caller's ACLs. */
+  get schedules(): Schedules {
+    return this.#deps.schedules.serviceFor({
+      refusal: (rule, name) => this.refusal(rule, name),
+      topic: async (rule, name) => (await this.#refuseUnsure(name)) ?? this.#topic(rule, name),
+    })
   }
 
   /** Charges bytes produced or consumed, or ms of event loop time, to the client's quota if it has one. */
@@ -189,6 +208,10 @@ export class Gateway {
   /** Creates a queue's missing topics, and stores the group configs that differ from `settings`. */
   setUpQueue(groupId: string, topic: string, settings: QueueSettings): Promise<Done> {
     return this.#attempt('setUpQueue', () => setUpQueue(this, this.#context(), { groupId, topic, settings }))
+  }
+
+  pauseQueue(groupId: string, isPaused: boolean): Promise<Done> {
+    return this.#attempt('pauseQueue', () => pauseQueue(this, this.#context(), groupId, isPaused))
   }
 
   /**
@@ -277,15 +300,23 @@ export class Gateway {
     })
   }
 
-  /** Appends records that may belong to several partitions and may have delivery delays; see `add-records.ts`. */
-  async addRecords(topic: string, records: readonly AddedRecord[]): Promise<AddedRecords> {
+  /**
+   * Appends records that may belong to several partitions and may have delivery delays; see `add-records.ts`. With
+   * `once` or with ids, none is stored twice.
+   */
+  async addRecords(topic: string, records: readonly AddedRecord[], once?: Once): Promise<AddedRecords> {
+    const { deduplicator, clock } = this.#deps
     // Check the same permission for known and unknown topics, so that a refusal does not reveal whether a topic exists.
     const find = () => this.#topic(accessRules.produce, topic)
     const found = this.#isKnown(topic)
       ? find()
       : await this.#attempt('produce', async () => (await this.#refuseUnsure(topic)) ?? find())
     if (found.error !== 'NONE') return { places: [], refusal: found }
-    return addRecords(this, found.topic, records, this.#deps.clock.nowMs())
+    if (!deduplicator.isFor(records, once))
+      return addRecords(plainWriter(this, found.topic), found.topic, records, clock.nowMs())
+    return deduplicator
+      .add(found.topic, records, once)
+      .catch(error => ({ places: [], refusal: this.#failed('add', error) }))
   }
 
   /** Reads records from an offset. If there are none yet, waits up to `waitMs` for some, and may return none. */

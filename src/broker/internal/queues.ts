@@ -1,6 +1,20 @@
 /** Handles other nodes' requests for the queue partitions that this node leads (`broker/queues/messages.ts`). */
 import { type KafkaErrorName, kafkaErrors } from '../../wire/kafka-errors.ts'
-import { acknowledgeApi, describeApi, lockApi, packLock, retryApi, watchApi } from '../queues/messages.ts'
+import {
+  acknowledgeApi,
+  cancelApi,
+  describeApi,
+  handOverApi,
+  learnConfigsApi,
+  listApi,
+  lockApi,
+  ok,
+  packLock,
+  permitApi,
+  readLetterApi,
+  retryApi,
+  watchApi,
+} from '../queues/messages.ts'
 import type { QueueSubsystem } from '../queues/node-queues.ts'
 import { noTrouble, queueTroubleApi } from '../queues/trouble.ts'
 import { type Handler, handler } from '../request/handler.ts'
@@ -10,7 +24,7 @@ const failed = (error: KafkaErrorName) => ({
   message: `The request failed at the partition's leader: ${error}.`,
 })
 
-export function queueHandlers({ receipts: leader, loaded }: QueueSubsystem): Handler[] {
+export function queueHandlers({ receipts: leader, loaded, controls }: QueueSubsystem): Handler[] {
   return [
     handler({
       api: queueTroubleApi,
@@ -32,6 +46,36 @@ export function queueHandlers({ receipts: leader, loaded }: QueueSubsystem): Han
       api: describeApi,
       handle: request => leader.describe(request),
       failed: (_, error) => ({ ...failed(error), partitions: [] }),
+    }),
+    handler({
+      api: handOverApi,
+      handle: request => loaded.handOverPartition(request).then(() => ok),
+      failed: (_, error) => failed(error),
+    }),
+    handler({
+      api: cancelApi,
+      handle: request => controls.cancel(request),
+      failed: (_, error) => ({ ...failed(error), states: [] }),
+    }),
+    handler({
+      api: listApi,
+      handle: request => controls.list(request),
+      failed: (_, error) => ({ ...failed(error), next: -1, jobs: [] }),
+    }),
+    handler({
+      api: readLetterApi,
+      handle: request => controls.readLetter(request),
+      failed: (_, error) => ({ ...failed(error), batch: null }),
+    }),
+    handler({
+      api: permitApi,
+      handle: request => controls.permit(request),
+      failed: (_, error) => ({ ...failed(error), count: 0, waitMs: 0 }),
+    }),
+    handler({
+      api: learnConfigsApi,
+      handle: ({ groupId }) => loaded.learnConfigs(groupId).then(() => ok),
+      failed: (_, error) => failed(error),
     }),
     handler({
       api: retryApi,

@@ -4,10 +4,17 @@
  * violation or a disk failure.
  */
 import type { Offset } from '../../base/ids.ts'
+import type { JobError } from '../../queues/types.ts'
 import type { KafkaErrorName } from '../../wire/kafka-errors.ts'
 import type { KafkaRecord } from '../../wire/records.ts'
+import type { Excerpt } from './excerpts.ts'
 
 export interface Queues {
+  /**
+   * Creates the queue if the group has no state for the topic, so that it is listed before a worker has used it. Needs
+   * READ or ALTER_CONFIGS on the group, and DESCRIBE on the topic.
+   */
+  create(groupId: string, topic: string): Promise<Outcome>
   /**
    * Locks records at one partition leader and returns them. Resolves as soon as a record is available, or with none
    * after `waitMs`. Needs READ on the group and on the topic. Charges `consumer_byte_rate`; as after a read, the caller
@@ -29,7 +36,7 @@ export interface Queues {
    *
    * With `scrape` (for metrics), the call waits at most `scrape.waitMs` for leaders, and a leader that is short of
    * memory does not load the queue just to count it. `hasBegun` is true if the group has stored state for one of the
-   * topics.
+   * topics, and a worker has asked it for a record.
    */
   describe(
     groupId: string,
@@ -41,6 +48,66 @@ export interface Queues {
    * retried once. Needs READ on the group, on its dead-letter topic and on the records' topics.
    */
   retry(groupId: string): Promise<Outcome<Retried>>
+  /** Like `retry`, for the dead letter at `letter` if that refers to `job`. Both counts are 0 if it does not. */
+  retryOne(groupId: string, job: JobAddress, letter: JobPlace): Promise<Outcome<Retried>>
+  /** Returns those offsets in a partition of the group's dead-letter topic that are retried. Needs DESCRIBE on the group. */
+  retriedAmong(
+    groupId: string,
+    letterTopic: string,
+    partition: number,
+    offsets: readonly number[],
+  ): Promise<Outcome<{ readonly offsets: ReadonlySet<number> }>>
+  /** Finishes a job that no worker has locked. Resolves when that is durable. Needs READ on the group and on the topic. */
+  cancel(groupId: string, topic: string, job: JobPlace): Promise<Outcome<{ readonly outcome: CancelOutcome }>>
+  /** Lists jobs by partition and offset. Needs DESCRIBE on the group and READ on the topic. */
+  list(groupId: string, topic: string, page: JobPage): Promise<Outcome<JobList>>
+  /** Makes the running nodes apply the group's newest configs now. It waits two seconds at most for a node. */
+  spreadConfigs(groupId: string): Promise<void>
+}
+
+export interface JobPlace {
+  readonly partition: number
+  readonly offset: number
+}
+
+export interface JobAddress extends JobPlace {
+  readonly topic: string
+}
+
+/** `finished` is accepted, dead, expired or cancelled before. `unknown` is an offset that the partition has not reached. */
+export const cancelOutcomes = ['cancelled', 'locked', 'finished', 'unknown'] as const
+export type CancelOutcome = (typeof cancelOutcomes)[number]
+
+export const listedStates = ['locked', 'delayed'] as const
+
+export interface JobPage {
+  readonly state: (typeof listedStates)[number]
+  readonly limit: number
+  readonly resumeAt: JobPlace | null
+}
+
+export interface JobList {
+  readonly jobs: readonly ListedJob[]
+  /** `PARTITION-OFFSET` of the next page's start, or null on the last page. */
+  readonly next: string | null
+  readonly lastError: LastError | null
+}
+
+/** Parses the `next` of a list of jobs. Null if it is malformed. */
+export function placeIn(next: string): JobPlace | null {
+  const match = /^(\d{1,9})-(\d{1,15})$/.exec(next)
+  return match && { partition: Number(match[1]), offset: Number(match[2]) }
+}
+
+export interface ListedJob extends JobPlace {
+  readonly deliveries: number
+  /** The end of the lock, or the due time. */
+  readonly untilMs: number
+  /** Null if the record is deleted or does not decode. */
+  readonly timestampMs: number | null
+  readonly error: string | null
+  readonly key: Excerpt | null
+  readonly value: Excerpt | null
 }
 
 export interface Scrape {
@@ -87,6 +154,8 @@ export interface TakenRecord extends KafkaRecord {
   readonly partition: number
   /** 1 for the first delivery. */
   readonly deliveryCount: number
+  /** True if earlier deliveries ended without an acknowledgement, so that the job may be crashing its workers. */
+  readonly isSuspect: boolean
   readonly lockMs: number
   /**
    * Token for acknowledging this delivery, made of letters, digits and hyphens. Valid at any node and on any connection
@@ -111,6 +180,8 @@ export interface Acknowledgement {
   readonly type: AcknowledgementType | 'giveBack'
   /** With `release`: the delay before redelivery, instead of the group's backoff. */
   readonly delayMs?: number
+  /** With `release` or `reject`: why the job failed. It is cut to 2,048 bytes. */
+  readonly error?: string
 }
 
 export interface Acknowledged {
@@ -150,6 +221,19 @@ export interface QueueCounts {
   readonly deadLetterProblem: string | null
   /** Number of delay headers with a non-numeric value since the leader loaded the queue. */
   readonly badDelayHeaders: number
+  readonly isPaused: boolean
+  /** Whether the job at `startOffset` keeps records in the partition that are older than `retention.ms`. */
+  readonly holdsLog: boolean
+  /** The newest error that a worker has reported. Null for a caller that may not read the topic. */
+  readonly lastError: LastError | null
+}
+
+export interface LastError extends JobError {
+  readonly partition: number
+}
+
+export function lastErrorOf(described: readonly QueueDescription[]): LastError | null {
+  return described.flatMap(({ counts }) => counts?.lastError ?? []).sort((a, b) => b.atMs - a.atMs)[0] ?? null
 }
 
 export interface Retried {

@@ -3,6 +3,8 @@
  */
 import type { Offset } from '../../base/ids.ts'
 import { flattenRope, ropeOf } from '../../base/rope.ts'
+import { jobs } from '../../cluster/commands.ts'
+import type { Feature } from '../../engine/api/group-config-store.ts'
 import { peerApi, peerTable } from '../../engine/api/peer-api.ts'
 import { kafkaErrors } from '../../wire/kafka-errors.ts'
 import {
@@ -16,9 +18,11 @@ import {
   int64,
   message,
   nullableBytes,
+  nullableSince,
   nullableString,
   string,
   struct,
+  tagged,
   uuid,
 } from '../../wire/messages/schema.ts'
 import { WireReader } from '../../wire/reader.ts'
@@ -47,6 +51,14 @@ export const countFields = {
   deadLettersWaiting: int64,
   deadLetterProblem: nullableString,
   badDelayHeaders: int64,
+  lastError: tagged(
+    0,
+    0,
+    nullableSince(0, struct({ partition: int32, offset: int64, atMs: int64, text: string })),
+    null,
+  ),
+  isPaused: tagged(1, 0, bool, false),
+  holdsLog: tagged(2, 0, bool, false),
 }
 
 /**
@@ -58,7 +70,13 @@ export const lockApi = peerApi(
   message({
     name: 'LockQueueRecordsRequest',
     ...peerTable('lockQueueRecords'),
-    body: { ...queues, partitions: array(int32), takes: array(struct({ recordsMax: int32, bytesMax: int32 })) },
+    body: {
+      ...queues,
+      partitions: array(int32),
+      takes: array(struct({ recordsMax: int32, bytesMax: int32 })),
+      /** The one offset to lock, in the one partition. `isDrained` then says that it is finished or has no record. */
+      only: tagged(0, 0, int64, -1),
+    },
   }),
   message({
     name: 'LockQueueRecordsResponse',
@@ -86,6 +104,7 @@ export const lockApi = peerApi(
               value: nullableBytes,
               /** All headers of the record, encoded by `packHeaders`. Null if it has none. */
               headers: nullableBytes,
+              isSuspect: tagged(0, 0, bool, false),
             }),
           ),
         }),
@@ -122,7 +141,15 @@ export const acknowledgeApi = peerApi(
     body: {
       ...queues,
       receipts: array(
-        struct({ partition: int32, offset: int64, ownerEpoch: int64, lockId: int64, action: int8, delayMs: int64 }),
+        struct({
+          partition: int32,
+          offset: int64,
+          ownerEpoch: int64,
+          lockId: int64,
+          action: int8,
+          delayMs: int64,
+          error: tagged(0, 0, nullableString, null),
+        }),
       ),
     },
   }),
@@ -134,14 +161,20 @@ export const acknowledgeApi = peerApi(
 )
 
 /**
- * Returns the job counts of queues. A queue without stored state is counted from where its first consumer would start.
+ * Returns the job counts of queues. A queue without stored state is counted from where its first consumer would start,
+ * and `creates` stores it.
  */
 export const describeApi = peerApi(
   'DescribeQueues',
   message({
     name: 'DescribeQueuesRequest',
     ...peerTable('describeQueues'),
-    body: { ...queues, isScrape: bool, partitions: array(struct({ partition: int32, isStored: bool })) },
+    body: {
+      ...queues,
+      isScrape: bool,
+      partitions: array(struct({ partition: int32, isStored: bool })),
+      creates: tagged(0, 0, bool, false),
+    },
   }),
   message({
     name: 'DescribeQueuesResponse',
@@ -166,7 +199,18 @@ export const retryApi = peerApi(
   message({
     name: 'RetryQueueRecordsRequest',
     ...peerTable('retryQueueRecords'),
-    body: { ...queues, partition: int32, offsets: array(int64) },
+    body: {
+      ...queues,
+      partition: int32,
+      offsets: array(int64),
+      /** The dead letters that have their record's content. `key` is its hash, or -1. */
+      letters: tagged(
+        0,
+        0,
+        array(struct({ offset: int64, key: int64, letterTopicId: uuid, letterPartition: int32, letterOffset: int64 })),
+        [],
+      ),
+    },
   }),
   message({
     name: 'RetryQueueRecordsResponse',
@@ -174,6 +218,108 @@ export const retryApi = peerApi(
     body: { ...outcome, retried: int32 },
   }),
 )
+
+/** Reads a record for a queue that delivers a job from its dead letter. `batch` has that job alone, or is null if the letter is gone. */
+export const readLetterApi = peerApi(
+  'ReadDeadLetter',
+  message({
+    name: 'ReadDeadLetterRequest',
+    ...peerTable('readDeadLetter'),
+    body: { ...queues, partition: int32, offset: int64, jobOffset: int64 },
+  }),
+  message({
+    name: 'ReadDeadLetterResponse',
+    ...peerTable('readDeadLetter'),
+    body: { ...outcome, batch: nullableBytes },
+  }),
+)
+
+export const excerpt = nullableSince(0, struct({ text: string, encoding: string, bytes: int32, truncated: bool }))
+
+/** In a response, a state is encoded as its index in this list. */
+export const jobStates = ['unread', 'waiting', 'locked', 'finished'] as const
+
+/** Returns the state that each offset had, after it is durable. With `cancels`, it finishes the waiting ones. */
+export const cancelApi = peerApi(
+  'CancelJobs',
+  message({
+    name: 'CancelJobsRequest',
+    ...peerTable('cancelJobs'),
+    body: { ...queues, partition: int32, offsets: array(int64), cancels: bool },
+  }),
+  message({ name: 'CancelJobsResponse', ...peerTable('cancelJobs'), body: { ...outcome, states: array(int8) } }),
+)
+
+/** Lists the locked or the delayed jobs of a partition. `next` is -1 at the end, and so is an unknown `timestampMs`. */
+export const listApi = peerApi(
+  'ListJobs',
+  message({
+    name: 'ListJobsRequest',
+    ...peerTable('listJobs'),
+    body: { ...queues, partition: int32, isLocked: bool, from: int64, limit: int32 },
+  }),
+  message({
+    name: 'ListJobsResponse',
+    ...peerTable('listJobs'),
+    body: {
+      ...outcome,
+      next: int64,
+      jobs: array(
+        struct({
+          offset: int64,
+          deliveries: int32,
+          untilMs: int64,
+          timestampMs: float64,
+          error: nullableString,
+          key: excerpt,
+          value: excerpt,
+        }),
+      ),
+    },
+  }),
+)
+
+/** Asks the leader of a topic's partition 0, which keeps the group's rate limit, how many records may be delivered. */
+export const permitApi = peerApi(
+  'PermitDeliveries',
+  message({
+    name: 'PermitDeliveriesRequest',
+    ...peerTable('permitDeliveries'),
+    body: { ...queues, partition: int32, wanted: int32 },
+  }),
+  message({
+    name: 'PermitDeliveriesResponse',
+    ...peerTable('permitDeliveries'),
+    body: { ...outcome, count: int32, waitMs: int32 },
+  }),
+)
+
+/** A node responds when its queues of the group follow the newest configs. */
+export const learnConfigsApi = peerApi(
+  'LearnQueueConfigs',
+  message({ name: 'LearnQueueConfigsRequest', ...peerTable('learnQueueConfigs'), body: { groupId: string } }),
+  message({ name: 'LearnQueueConfigsResponse', ...peerTable('learnQueueConfigs'), body: outcome }),
+)
+
+/**
+ * Sent by a partition's new leader to the other nodes before it loads a queue. A node responds when it has stored what
+ * it holds of that partition's queues from earlier leader epochs.
+ */
+export const handOverApi = peerApi(
+  'HandOverQueues',
+  message({
+    name: 'HandOverQueuesRequest',
+    ...peerTable('handOverQueues'),
+    body: { topicId: uuid, partition: int32, leaderEpoch: int32 },
+  }),
+  message({ name: 'HandOverQueuesResponse', ...peerTable('handOverQueues'), body: outcome }),
+)
+
+/**
+ * What the queues of release 001570d lack. Whatever that release safely ignores needs only the support of all nodes,
+ * and so does not prevent a downgrade.
+ */
+export const jobControls: Feature = { level: jobs, name: 'These functions of queues' }
 
 type SentLock = Body<(typeof lockApi)['response']>
 
@@ -244,5 +390,5 @@ export function parseReceipt(text: string): Receipt | null {
 
 /** Builds an item of an `acknowledgeApi` request for a record that a leader has delivered. */
 export function withAction({ receipt }: TakenRecord, action: (typeof receiptActions)[number]) {
-  return { ...(parseReceipt(receipt) as Receipt), action: receiptActions.indexOf(action), delayMs: -1 }
+  return { ...(parseReceipt(receipt) as Receipt), action: receiptActions.indexOf(action), delayMs: -1, error: null }
 }

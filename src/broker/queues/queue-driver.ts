@@ -4,34 +4,49 @@
  * carries out the core's effects: it writes state, sets a timer, writes dead letters or wakes a waiting consumer.
  */
 import { nextBackoffMs } from '../../base/backoff.ts'
+import type { TopicId } from '../../base/ids.ts'
 import type { Prng } from '../../base/prng.ts'
 import type { ShareGroupConfig } from '../../config/group-configs.ts'
 import type { TopicSettings } from '../../config/topic-settings.ts'
+import { retryGroupPrefix } from '../../coordinator/groups/model/internal-groups.ts'
 import type { LoadedQueue, QueueWrite, Starter } from '../../coordinator/groups/share/queue-store.ts'
+import { groupConfigsOf } from '../../engine/api/group-configs.ts'
 import type { PartitionStore, Storage, Topic } from '../../engine/api/storage.ts'
 import { type Clock, sleep } from '../../io/clock.ts'
-import { encodeChange } from '../../queues/encoding.ts'
+import { encodeChange, encodeHandover, encodeJobError, encodeRevived } from '../../queues/encoding.ts'
 import { SharePartitionQueue } from '../../queues/queue.ts'
-import type { Acknowledgement, Holder, QueueConfig, Taken } from '../../queues/types.ts'
+import type { Permit } from '../../queues/rate-limit.ts'
+import type { Acknowledgement, Handover, Holder, QueueConfig, Take, Taken } from '../../queues/types.ts'
 import type { KafkaErrorName } from '../../wire/kafka-errors.ts'
 import type { BatchCache, ReadMiss } from './batch-cache.ts'
 import { type DeadLetterDeps, DeadLetterWriter } from './dead-letters.ts'
+import { JobErrors } from './job-errors.ts'
+import { jobControls } from './messages.ts'
 import { type Piece, QueueReader, type TakeLimits } from './queue-reader.ts'
+import { type ExpiredJobs, expiresByTime, keptDelayMsMax, outlasts } from './retention.ts'
+import { RevivedJobs, type RevivedJobsDeps } from './revived-jobs.ts'
 import type { ChangeSource, QueueStateBatcher } from './rounds.ts'
 
 /** Resources shared by all queues of a node. */
-export interface QueueHost extends DeadLetterDeps {
+export interface QueueHost extends DeadLetterDeps, RevivedJobsDeps {
   readonly storage: Storage
   readonly clock: Clock
   readonly prng: () => Prng
   readonly cache: BatchCache
   readonly rounds: QueueStateBatcher
   readonly memory: { bytes: number; readonly bytesMax: number }
+  readonly errorMemory: { bytes: number }
+  readonly expired: ExpiredJobs
   configOf(groupId: string): ShareGroupConfig
+  /** Asks the group's rate limit for deliveries. Null if its node does not respond. */
+  permit(groupId: string, partition: PartitionStore, wanted: number): Promise<Permit | null>
   /** Schedules a call of `tick` no later than `atMs`, in monotonic time. */
   tickBy(atMs: number): void
-  /** Removes a retired queue from the node's loaded queues. The next request loads it again from the coordinator. */
-  forget(queue: QueueDriver): void
+  /**
+   * Removes a retired queue from the node's loaded queues. The next request loads it again from the coordinator,
+   * once its last write is over.
+   */
+  forget(queue: QueueDriver, lastWrite: Promise<unknown>): void
 }
 
 export interface Locked {
@@ -62,6 +77,8 @@ export const durableMsMax = 20_000
 export const searchMsMax = 2_000
 const readAheadRecords = 10_000
 const lateAgainMs = 5
+/** How long the other nodes' watches wait for the node whose turn it is, which may have no waiting take any more. */
+const turnMs = 25
 const pauseMsMin = 20
 const pauseMsMax = 1_000
 /** Estimated memory of an empty queue. */
@@ -77,8 +94,13 @@ export class QueueDriver implements ChangeSource {
   readonly core: SharePartitionQueue
   readonly reader: QueueReader
   readonly letters: DeadLetterWriter
+  readonly errors: JobErrors
+  readonly revived: RevivedJobs
   readonly activity: QueueCounters
-  /** Callbacks of WatchQueues long polls, which lock no records. All are notified when records are available. */
+  /**
+   * Callbacks of WatchQueues long polls, which lock no records. They are notified in turn, because otherwise the nearest
+   * node would get every record.
+   */
   readonly watchers = new Set<() => void>()
   /**
    * Waiting share consumers. Only the first is notified when records are available; once it has locked its records, the
@@ -97,8 +119,13 @@ export class QueueDriver implements ChangeSource {
   /** Serializes reading and locking, so that two consumers never read the same records. */
   #line: Promise<unknown> = Promise.resolve()
   #inLine = 0
-  /** The backoff after a failed read, or null. */
+  /** The wait after a failed read or a refusal by the rate limit, or null. */
   #pause: { untilMs: number; readonly lengthMs: number; readonly error: KafkaErrorName } | null = null
+  /** When the turn of the watch that was notified last ends, unless records are locked before. */
+  #turnEndMs = never
+  #isHandingOver = false
+  /** The total of expired records in the last change. */
+  #expired: number
   #bytes = 0
   #isRetired = false
   #isRefused = false
@@ -122,8 +149,20 @@ export class QueueDriver implements ChangeSource {
     this.usedAtMs = clock.monotonicMs()
     this.#config = host.configOf(groupId)
     this.#settings = topic.settings
-    this.core = new SharePartitionQueue(loaded.state, coreConfig(this.#config, this.#settings), clock, prng())
-    this.reader = new QueueReader({ core: this.core, partition, cache, clock, activity })
+    const { state, handover, lastError, revived } = loaded
+    this.#expired = state.totals.expired
+    this.core = new SharePartitionQueue(
+      state,
+      coreConfig(this.#config, this.#settings),
+      clock,
+      prng(),
+      handover,
+      revived,
+    )
+    this.errors = new JobErrors(host.errorMemory, lastError, handover?.errors ?? [])
+    this.revived = new RevivedJobs(host, groupId, partition, this.core)
+    const revivedBatch = (offset: number) => this.revived.batch(offset)
+    this.reader = new QueueReader({ core: this.core, partition, cache, clock, activity, revivedBatch })
     this.letters = new DeadLetterWriter(host, this, topic.name)
     this.#unsubscribe = partition.onChange(() => this.wake())
     this.#refresh()
@@ -157,6 +196,7 @@ export class QueueDriver implements ChangeSource {
 
   /** Locks records for a member. Returns null if none are available now, or if a read failed (see `readError`). */
   lock(member: string, wanted: TakeLimits): Promise<Locked | null> {
+    this.#turnEndMs = never
     return this.#inTurn(() => this.#lock(member, wanted))
   }
 
@@ -170,6 +210,34 @@ export class QueueDriver implements ChangeSource {
     while (!this.#isRetired && isBehind() && !isEnough() && this.#host.clock.monotonicMs() < untilMs) {
       if ((await this.#inTurn(() => this.reader.scan(readAheadRecords))) !== null) return
     }
+  }
+
+  /** Reads for a short time until the frontier has passed `offset`. Returns whether it has. */
+  async reach(offset: number): Promise<boolean> {
+    const { clock } = this.#host
+    const untilMs = clock.monotonicMs() + searchMsMax
+    while (this.core.stateOf(offset) === 'unread') {
+      if (this.#isRetired || clock.monotonicMs() >= untilMs) return false
+      const miss = await this.#inTurn(() => this.reader.scanTowards(offset))
+      if (this.core.stateOf(offset) === 'unread') await sleep(clock, miss === null ? 0 : pauseMsMin)
+    }
+    return true
+  }
+
+  /** The error for the release of a locked job with this delay, or null if the job's record is sure to outlast it. */
+  async refuseDelay(offset: number, delayMs: number): Promise<KafkaErrorName | null> {
+    const { storage, clock } = this.#host
+    const letterTopicId = this.core.revived.at(offset)?.letterTopicId as TopicId | undefined
+    const settings = storage.topicById(letterTopicId ?? this.partition.topicId)?.settings
+    if (settings === undefined || !expiresByTime(settings) || this.core.stateOf(offset) !== 'locked') return null
+    const isKept = letterTopicId === undefined && settings.keptFor.includes(this.groupId)
+    if (isKept && offset >= this.partition.logStartOffset && delayMs <= keptDelayMsMax) return null
+    const record = await this.reader.record(offset)
+    if (typeof record === 'string') return 'KAFKA_STORAGE_ERROR'
+    if (record === null) return 'POLICY_VIOLATION'
+    // A record without a timestamp ages from the end of its segment.
+    const ageMs = record.timestampMs < 0 ? 0 : Math.max(clock.nowMs() - record.timestampMs, 0)
+    return outlasts(settings, isKept, ageMs, delayMs) ? null : 'POLICY_VIOLATION'
   }
 
   /** Applies the acknowledgements atomically. Call `durable` to wait until they are stored. */
@@ -231,19 +299,47 @@ export class QueueDriver implements ChangeSource {
   wake(): void {
     if (this.watchers.size + this.consumers.size === 0 || this.#inLine > 0 || !this.hasRecords) return
     this.consumers.values().next().value?.()
-    for (const watcher of this.watchers) watcher()
+    if (this.watchers.size === 0) return
+    const nowMs = this.#host.clock.monotonicMs()
+    if (this.#turnEndMs === never) {
+      this.#turnEndMs = nowMs + turnMs
+      this.watchers.values().next().value?.()
+    } else if (this.#turnEndMs <= nowMs) {
+      this.#turnEndMs = never
+      for (const watcher of this.watchers) watcher()
+    }
+    if (this.watchers.size === 0) return
+    this.tickAtMs = Math.min(this.tickAtMs, this.#turnEndMs)
+    this.#host.tickBy(this.tickAtMs)
+  }
+
+  /** Stores the locks and errors for the next owner, now and with every later change. */
+  handOver(): void {
+    this.#isHandingOver = !this.#isRefused && groupConfigsOf(this.#host.storage).isSupported(jobControls)
+    if (this.#handover() === null) return
+    this.core.touch()
+    this.settle()
+  }
+
+  #handover(): Handover | null {
+    if (!this.#isHandingOver) return null
+    const locks = this.core.passedLocks(this.ownerEpoch)
+    const errors = this.errors.passed(offset => this.core.isUnfinished(offset))
+    return locks.length + errors.length === 0 ? null : { atMs: Math.ceil(this.#host.clock.nowMs()), locks, errors }
   }
 
   /**
-   * Unloads the queue and invalidates its locks. Acknowledgements that were already applied are still sent to the
-   * coordinator; they take effect unless this node or the next leader loads the queue again first.
+   * Unloads the queue. Its locks, and the acknowledgements that were already applied, are still sent to the
+   * coordinator; they take effect unless the next owner loads the queue first.
    */
   retire(): void {
     if (this.#isRetired) return
     this.#isRetired = true
     this.#unsubscribe()
     this.#host.memory.bytes -= this.#bytes
-    this.#host.forget(this)
+    this.errors.retire()
+    this.handOver()
+    this.#host.forget(this, this.durable())
     for (const listener of [...this.watchers, ...this.consumers]) listener()
   }
 
@@ -251,7 +347,22 @@ export class QueueDriver implements ChangeSource {
     const change = this.#isRefused ? null : this.core.nextChange()
     if (change === null) return null
     const { topicId, index: partition } = this.partition
-    return { topicId, partition, ownerEpoch: this.ownerEpoch, change: encodeChange(change) }
+    this.#noteExpired(change.totals.expired)
+    const [handover, lastError, revived] = [this.#handover(), this.errors.unwritten(), this.core.revived.unwritten()]
+    const notes = {
+      handover: handover && encodeHandover(handover),
+      lastError: lastError && encodeJobError(lastError),
+      revived: revived && encodeRevived(revived),
+    }
+    return { topicId, partition, ownerEpoch: this.ownerEpoch, change: encodeChange(change), ...notes }
+  }
+
+  #noteExpired(total: number): void {
+    const { storage, expired, clock } = this.#host
+    const topic = total > this.#expired ? storage.topicById(this.partition.topicId) : undefined
+    if (topic !== undefined && !this.groupId.startsWith(retryGroupPrefix))
+      expired.note(this.groupId, topic.name, clock.monotonicMs())
+    this.#expired = total
   }
 
   written(): void {
@@ -298,7 +409,10 @@ export class QueueDriver implements ChangeSource {
       if (this.#isRetired) return null
       if (typeof pieces !== 'string' && pieces.length > 0) {
         const wholeBatches = wanted.as === 'batches'
-        const taken = this.core.take({ member, countMax: wanted.recordsMax, batches: pieces, wholeBatches })
+        const asked = { member, countMax: wanted.recordsMax, batches: pieces, wholeBatches }
+        const take = this.#config.rate === null ? asked : await this.#withPermit(asked)
+        if (take === null || this.#isRetired) return null
+        const taken = this.core.take(take)
         this.#pause = null
         if (taken !== null) return { taken, pieces }
       }
@@ -311,6 +425,17 @@ export class QueueDriver implements ChangeSource {
       // The first ready record is larger than the space left in the response.
       else if (hadReady && !wanted.minOne) return null
     }
+    return null
+  }
+
+  /** Returns null, and pauses the queue, if the rate limit allows no delivery now. */
+  async #withPermit(take: Take): Promise<Take | null> {
+    const { count: wanted } = this.core.choose(take)
+    if (wanted === 0) return { ...take, permitted: 0 }
+    const permit = await this.#host.permit(this.groupId, this.partition, wanted)
+    if (permit === null) this.#pauseAfter('late')
+    else if (permit.count > 0) return { ...take, permitted: permit.count }
+    else this.#pause = { untilMs: this.#host.clock.monotonicMs() + permit.waitMs, lengthMs: 0, error: 'NONE' }
     return null
   }
 
@@ -339,7 +464,7 @@ export class QueueDriver implements ChangeSource {
     this.reader.isCommitted = config.readsCommitted ?? this.starter === 'tidelog'
     this.reader.hasDelays = settings.allowsDelays
     this.core.setMemoryFull(memory.bytes > memory.bytesMax)
-    this.core.expireBelow(this.partition.logStartOffset)
+    this.revived.followLogStart()
   }
 }
 
@@ -354,5 +479,6 @@ function coreConfig(config: ShareGroupConfig, settings: TopicSettings): QueueCon
     order,
     delays: settings.allowsDelays,
     deadLetters: deadLetters !== null,
+    isPaused: config.isPaused,
   }
 }

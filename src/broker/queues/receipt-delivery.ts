@@ -7,10 +7,12 @@ import type { Offset } from '../../base/ids.ts'
 import { canWait } from '../../engine/api/faults.ts'
 import type { PartitionStore } from '../../engine/api/storage.ts'
 import { type Clock, sleep } from '../../io/clock.ts'
+import { receiptHolder } from '../../queues/handover.ts'
 import { type KafkaErrorName, kafkaErrors } from '../../wire/kafka-errors.ts'
 import type { Body } from '../../wire/messages/schema.ts'
 import { type LookupBudget, RecordTimestampCache } from '../records/record-timestamp-cache.ts'
 import { type Failure, failure, type TakenRecord } from './api.ts'
+import { notReached, notStored } from './job-controls.ts'
 import type { LoadedQueues } from './loaded-queues.ts'
 import {
   type acknowledgeApi,
@@ -26,15 +28,24 @@ import {
   type watchApi,
 } from './messages.ts'
 import { type Locked, QueueDriver, searchMsMax } from './queue-driver.ts'
+import { expiresByTime } from './retention.ts'
 import { untilCalled } from './waits.ts'
 
 type Request<A extends { readonly request: unknown }> = Body<A['request']>
 type Response<A extends { readonly response: unknown }> = Body<A['response']>
+export type LockRequest = Omit<Request<typeof lockApi>, 'only'> & { readonly only?: number }
 type Take = Request<typeof lockApi>['takes'][number]
+type Acknowledging = Request<typeof acknowledgeApi>['receipts'][number]
 type Described = Response<typeof describeApi>['partitions'][number]
 
-/** The member id under which receipt-based locks are held. No real member of a share group has this id. */
-const receiptHolder = ''
+/** The reasons for which a queue does not load that prove that it has no locks. */
+const withoutLocks: ReadonlySet<KafkaErrorName> = new Set([
+  'OFFSET_NOT_AVAILABLE',
+  'GROUP_ID_NOT_FOUND',
+  'INVALID_GROUP_ID',
+  'UNKNOWN_TOPIC_ID',
+  'UNKNOWN_TOPIC_OR_PARTITION',
+])
 /** Size limit of a response. The entry of `takes` that exceeds the limit is the last one served. */
 const responseBytesMax = 8 << 20
 const failedAgainMs = 250
@@ -56,8 +67,9 @@ export class GatewayQueueDelivery {
     this.#clock = clock
   }
 
-  async lock({ takes, ...asked }: Request<typeof lockApi>): Promise<LockResult> {
+  async lock({ takes, only = -1, ...asked }: LockRequest): Promise<LockResult> {
     const { queues, failed } = await this.#open(asked)
+    if (only >= 0 && queues[0] !== undefined) return lockOne(queues[0], only)
     const untilMs = this.#clock.monotonicMs() + searchMsMax
     const served: TakenRecord[][] = []
     const filled = { records: 0, bytes: 0 }
@@ -91,48 +103,77 @@ export class GatewayQueueDelivery {
     receipts,
   }: Request<typeof acknowledgeApi>): Promise<Response<typeof acknowledgeApi>> {
     const { allowsRenewal, lockDurationMs } = this.#queues.configOf(groupId)
-    const used = new Map<number, QueueDriver | undefined>()
-    const queueOf = (index: number) => {
-      if (used.has(index)) return used.get(index)
+    const used = new Map<number, QueueDriver | KafkaErrorName>()
+    const indexes = [...new Set(receipts.map(({ partition }) => partition))]
+    const loadedOf = (index: number) => {
       const partition = this.#queues.led({ topicId, partition: index })
-      const queue = 'error' in partition ? undefined : this.#queues.find(groupId, partition)
+      return 'error' in partition ? undefined : this.#queues.find(groupId, partition)
+    }
+    // A queue that is not loaded may inherit locks from its former owner.
+    const loading = indexes
+      .flatMap(index => (loadedOf(index) === undefined ? index : []))
+      .map(async partition => {
+        const opened = await this.#queues.open(groupId, { topicId, partition }, null)
+        if ('error' in opened && withoutLocks.has(opened.error)) used.set(partition, 'INVALID_RECORD_STATE')
+      })
+    if (loading.length > 0) await Promise.all(loading)
+    const unkept = new Map<Acknowledging, KafkaErrorName>()
+    for (const receipt of receipts) {
+      if (receipt.delayMs <= 0 || receiptActions[receipt.action] !== 'release') continue
+      const refusal = (await loadedOf(receipt.partition)?.refuseDelay(receipt.offset, receipt.delayMs)) ?? null
+      if (refusal !== null) unkept.set(receipt, refusal)
+    }
+    for (const index of indexes) {
+      const queue = loadedOf(index)
       queue?.use()
-      used.set(index, queue)
-      return queue
+      used.set(index, queue ?? used.get(index) ?? 'NOT_LEADER_OR_FOLLOWER')
     }
     const changed = new Set<QueueDriver>()
-    const outcomes = receipts.map(({ partition, offset: from, ownerEpoch, lockId, action, delayMs }) => {
-      const queue = queueOf(partition)
-      const type = receiptActions[action]
+    const outcomes = receipts.map(receipt => {
+      const queue = used.get(receipt.partition) as QueueDriver | KafkaErrorName
+      const type = receiptActions[receipt.action]
       if (type === undefined || (type === 'renew' && !allowsRenewal)) return 'INVALID_REQUEST'
-      if (queue?.ownerEpoch !== ownerEpoch) return 'INVALID_RECORD_STATE'
-      const one = { from, to: from + 1, type }
-      const error = queue.acknowledge({ lockId }, [type === 'release' && delayMs >= 0 ? { ...one, delayMs } : one])
+      if (typeof queue === 'string') return queue
+      const error = unkept.get(receipt) ?? this.#apply(queue, type, receipt)
       if (error !== 'NONE' || type === 'renew' || type === 'giveBack') return error
       changed.add(queue)
       return queue
     })
-    for (const queue of used.values()) queue?.settle()
+    for (const queue of used.values()) if (typeof queue !== 'string') queue.settle()
     const stored = new Map(await Promise.all([...changed].map(async queue => [queue, await queue.durable()] as const)))
-    const errorCodes = outcomes.map(outcome => {
-      const error = typeof outcome === 'string' ? outcome : (stored.get(outcome) as KafkaErrorName)
-      return kafkaErrors[error === 'NOT_LEADER_OR_FOLLOWER' ? 'INVALID_RECORD_STATE' : error]
-    })
+    const errorCodes = outcomes.map(
+      outcome => kafkaErrors[typeof outcome === 'string' ? outcome : (stored.get(outcome) as KafkaErrorName)],
+    )
     return { ...ok, lockMs: lockDurationMs, errorCodes }
+  }
+
+  #apply(queue: QueueDriver, type: (typeof receiptActions)[number], receipt: Acknowledging): KafkaErrorName {
+    const { offset, ownerEpoch, lockId, delayMs, error: text } = receipt
+    const holder = { lockId, formerOwner: ownerEpoch === queue.ownerEpoch ? undefined : ownerEpoch }
+    const one = { from: offset, to: offset + 1, type }
+    const error = queue.acknowledge(holder, [type === 'release' && delayMs >= 0 ? { ...one, delayMs } : one])
+    if (error !== 'NONE') return error
+    if (text !== null) queue.errors.note({ offset, atMs: Math.floor(this.#clock.nowMs()), text })
+    if (!queue.core.isUnfinished(offset)) queue.errors.forget(offset)
+    return error
   }
 
   async describe({
     groupId,
     topicId,
     isScrape,
+    creates,
     partitions,
   }: Request<typeof describeApi>): Promise<Response<typeof describeApi>> {
     const lookups = { left: isScrape ? scrapeLookupsMax : partitions.length }
     const describing = partitions.map(async ({ partition: index, isStored }): Promise<Described> => {
       const id = { topicId, partition: index }
-      const queue = !isStored
-        ? null
-        : await (isScrape ? this.#queues.observe(groupId, id) : this.#queues.open(groupId, id, null))
+      const queue =
+        !isStored && !creates
+          ? null
+          : await (isScrape
+              ? this.#queues.observe(groupId, id)
+              : this.#queues.open(groupId, id, creates ? 'unused' : null))
       if (queue instanceof QueueDriver) return this.#describe(queue, lookups)
       if (queue !== null && queue.error !== 'OFFSET_NOT_AVAILABLE') return { ...noCounts, ...coded(queue) }
       const partition = this.#queues.led(id)
@@ -143,7 +184,7 @@ export class GatewayQueueDelivery {
     return { ...ok, partitions: await Promise.all(describing) }
   }
 
-  async retry({ groupId, offsets, ...id }: Request<typeof retryApi>): Promise<Response<typeof retryApi>> {
+  async retry({ groupId, offsets, letters, ...id }: Request<typeof retryApi>): Promise<Response<typeof retryApi>> {
     const queue = await this.#queues.open(groupId, id, null)
     if (!(queue instanceof QueueDriver))
       return { ...(queue.error === 'OFFSET_NOT_AVAILABLE' ? ok : coded(queue)), retried: 0 }
@@ -158,12 +199,15 @@ export class GatewayQueueDelivery {
       if (waitedMs >= searchMsMax || queue.isRetired) return { ...coded(lettersInFlight), retried: 0 }
       await sleep(this.#clock, letterAgainMs)
     }
-    const retried = queue.core.retry(named)
+    queue.use()
+    const refusal = queue.revived.refusal(letters)
+    if (refusal !== null) return { ...coded(refusal), retried: 0 }
+    const retried = queue.revived.retry(named, letters)
     const error = await queue.durable()
     return error === 'NONE' ? { ...ok, retried } : { ...coded(failure(error, notStored)), retried: 0 }
   }
 
-  async #open({ groupId, topicId, partitions }: Omit<Request<typeof lockApi>, 'takes'>) {
+  async #open({ groupId, topicId, partitions }: Omit<Request<typeof lockApi>, 'takes' | 'only'>) {
     const opened = await Promise.all(
       partitions.map(partition => this.#queues.open(groupId, { topicId, partition }, 'earliest')),
     )
@@ -220,6 +264,9 @@ export class GatewayQueueDelivery {
       deadLettersWaiting: summary.deadLettersPending,
       deadLetterProblem: queue.letters.problem,
       badDelayHeaders: queue.reader.badDelayHeaders,
+      lastError: queue.errors.last && { ...queue.errors.last, partition: queue.partition.index },
+      isPaused: queue.config.isPaused,
+      holdsLog: await this.#holdsLog(queue.groupId, queue.partition, summary.startOffset, lookups),
     }
   }
 
@@ -230,11 +277,19 @@ export class GatewayQueueDelivery {
       const startOffset = await this.#queues.startOf(groupId, partition, 'earliest')
       const endOffset = partition.highWatermark
       const oldestAgeMs = await this.#ageOf(partition, startOffset < endOffset ? startOffset : null, lookups)
-      return { ...noCounts, startOffset, endOffset, ready: endOffset - startOffset, oldestAgeMs }
+      const { isPaused } = this.#queues.configOf(groupId)
+      const holdsLog = await this.#holdsLog(groupId, partition, partition.logStartOffset, lookups)
+      return { ...noCounts, startOffset, endOffset, ready: endOffset - startOffset, oldestAgeMs, isPaused, holdsLog }
     } catch (error) {
       if (canWait(error)) return { ...noCounts, ...coded(unknown) }
       throw error
     }
+  }
+
+  async #holdsLog(groupId: string, partition: PartitionStore, start: number, lookups: LookupBudget): Promise<boolean> {
+    const settings = this.#queues.settingsOf(partition)
+    if (settings?.keptFor.includes(groupId) !== true || !expiresByTime(settings)) return false
+    return start < partition.highWatermark && (await this.#ageOf(partition, start, lookups)) > settings.retentionMs
   }
 
   async #ageOf(partition: PartitionStore, offset: number | null, lookups: LookupBudget): Promise<number> {
@@ -244,7 +299,6 @@ export class GatewayQueueDelivery {
   }
 }
 
-const notStored = 'The group coordinator did not store the change; try again.'
 const lettersInFlight = failure('REQUEST_TIMED_OUT', 'Some of the dead letters are still being written; try again.')
 
 const noCounts: Described = {
@@ -261,6 +315,26 @@ const noCounts: Described = {
   deadLettersWaiting: 0,
   deadLetterProblem: null,
   badDelayHeaders: 0,
+  lastError: null,
+  isPaused: false,
+  holdsLog: false,
+}
+
+async function lockOne(queue: QueueDriver, offset: number): Promise<LockResult> {
+  const without = (why: Failure | null) => ({ ...(why ? coded(why) : ok), isDrained: why === null, takes: [] })
+  if (offset >= queue.partition.highWatermark) return without(null)
+  const record = (await queue.reach(offset)) ? await queue.reader.record(offset) : 'late'
+  if (typeof record === 'string' || queue.isRetired) return without(notReached)
+  if (record === null || queue.core.stateOf(offset) === 'finished') return without(null)
+  const batches = [{ from: offset, to: offset + 1 }]
+  const taken = queue.core.take({ member: receiptHolder, countMax: 1, batches, wholeBatches: false })
+  queue.settle()
+  if (taken === null) return { ...ok, isDrained: false, takes: [] }
+  const { ownerEpoch, partition, config } = queue
+  const receipt = formatReceipt({ partition: partition.index, offset, ownerEpoch, lockId: taken.lockId })
+  const { deliveryCount } = taken.acquired[0]!
+  const delivery = { partition: partition.index, deliveryCount, isSuspect: false, lockMs: config.lockDurationMs }
+  return { ...ok, isDrained: false, takes: [[{ ...record, ...delivery, receipt }]] }
 }
 
 /**
@@ -286,7 +360,8 @@ function decode(queue: QueueDriver, { taken, pieces }: Locked, records: TakenRec
       }
       const { offset, timestampMs, key, value, headers } = record
       const receipt = formatReceipt({ partition, offset, ownerEpoch, lockId })
-      records.push({ partition, offset, timestampMs, key, value, headers, deliveryCount, lockMs, receipt })
+      const isSuspect = queue.core.isSuspect(offset, deliveryCount)
+      records.push({ partition, offset, timestampMs, key, value, headers, deliveryCount, isSuspect, lockMs, receipt })
       bytes += batch.bytesIn(at, at + 1)
     }
   }

@@ -1,20 +1,35 @@
 /**
  * Retries dead letters by requeuing their original offsets. No record is copied, so other groups see no duplicates.
+ * A job that retention has deleted is delivered from its letter (`revived-jobs.ts`).
  *
  * An internal group consumes the dead-letter topic as a queue. That group's state shows durably which dead letters were
  * retried, and lets two retries run concurrently. A dead letter is acknowledged only after its record is requeued, so a
  * crash in between repeats its retry. A retry succeeds only when no earlier dead letter remains; a previous, failed
  * retry may still hold locks on some.
  */
+
+import { jobs } from '../../cluster/commands.ts'
 import { retryGroupPrefix } from '../../coordinator/groups/model/internal-groups.ts'
 import type { QueueStore } from '../../coordinator/groups/share/queue-store.ts'
+import type { Feature } from '../../engine/api/group-config-store.ts'
+import { groupConfigsOf } from '../../engine/api/group-configs.ts'
 import type { Storage, Topic } from '../../engine/api/storage.ts'
 import { type Clock, sleep } from '../../io/clock.ts'
+import { keyHash } from '../../queues/key-order.ts'
 import { kafkaErrorName } from '../../wire/kafka-errors.ts'
-import { type Failure, failure, type Outcome, type Retried, type TakenRecord } from './api.ts'
+import {
+  type Failure,
+  failure,
+  type JobAddress,
+  type JobPlace,
+  type Outcome,
+  type Retried,
+  type TakenRecord,
+} from './api.ts'
 import { addressOf, outdatedAmong } from './dead-letters.ts'
 import { failureIn, leaderSilent, type QueueLeaderRouter } from './leader-router.ts'
 import { withAction } from './messages.ts'
+import type { NamedLetter } from './revived-jobs.ts'
 
 export interface DeadLetterRetryDeps {
   readonly storage: Storage
@@ -33,6 +48,7 @@ interface Named {
   readonly letters: TakenRecord[]
 }
 
+const expiredRetries: Feature = { level: jobs, name: 'Retries of jobs that retention has deleted' }
 const take = { recordsMax: 1_000, bytesMax: 4 << 20 }
 /** How long to wait for a concurrent retry to finish the dead letters that it has locked. */
 const lockedMsMax = 2_000
@@ -46,15 +62,19 @@ export async function retryDeadLetters(
   deps: DeadLetterRetryDeps,
   groupId: string,
   letterTopic: Topic,
+  one: { readonly job: JobAddress; readonly letter: JobPlace } | null,
 ): Promise<Outcome<Retried>> {
   const retry = new DeadLetterRetry(deps, groupId, letterTopic)
-  const failed = await retry.run()
+  const failed = await (one === null ? retry.run() : retry.runOne(one.job, one.letter))
   const { retried, skipped } = retry
   if (failed === null) return { error: 'NONE', retried, skipped }
   return retried === 0
     ? failed
     : failure(failed.error, `${failed.message} Before that, ${retried} records were retried.`)
 }
+
+export const isLetterOf = (job: JobAddress, address: JobAddress | null): boolean =>
+  address?.topic === job.topic && address.partition === job.partition && address.offset === job.offset
 
 class DeadLetterRetry {
   retried = 0
@@ -93,6 +113,24 @@ class DeadLetterRetry {
       if (failed !== null) return failed
     }
     return null
+  }
+
+  /** Locks the one letter, so that concurrent retries requeue its job once. */
+  async runOne(job: JobAddress, { partition, offset }: JobPlace): Promise<Failure | null> {
+    const { leaders, clock } = this.#deps
+    if (partition >= this.#letterTopic.partitions.length) return null
+    for (const untilMs = clock.monotonicMs() + lockedMsMax; ; await sleep(clock, lockedAgainMs)) {
+      const result = await leaders.lock({ ...this.#letterQueues, partitions: [partition], takes: [take], only: offset })
+      if (result === null || result.errorCode !== 0 || result.isDrained) return failureIn(result)
+      const records = result.takes[0] ?? []
+      if (records.length === 0 && clock.monotonicMs() >= untilMs) return lettersLocked
+      if (records.length === 0) continue
+      const handled = new Set<TakenRecord>()
+      const named = records.filter(letter => isLetterOf(job, addressOf(letter)))
+      const failed = await this.#revive(named, handled)
+      const notStored = await this.#acknowledge(records, handled)
+      return failed ?? notStored
+    }
   }
 
   /** Waits until other retries have finished the dead letters below `end`, and takes over any that they release. */
@@ -170,7 +208,17 @@ class DeadLetterRetry {
     }
     const failures = await Promise.all(
       [...named.values()].map(async ({ topic, partition, offsets, letters }) => {
-        const response = await leaders.retry({ groupId: this.#groupId, topicId: topic.id, partition, offsets })
+        const copies = letters.flatMap((letter, i) => this.#copyIn(letter, offsets[i] as number))
+        const isDeleted = ({ offset }: NamedLetter) => offset < (topic.partitions[partition]?.logStartOffset ?? 0)
+        const refusal = copies.some(isDeleted) ? await groupConfigsOf(storage).requireLevel(expiredRetries) : null
+        if (refusal !== null) return refusal
+        const response = await leaders.retry({
+          groupId: this.#groupId,
+          topicId: topic.id,
+          partition,
+          offsets,
+          letters: copies,
+        })
         if (response === null || response.errorCode !== 0) return failureIn(response)
         this.retried += response.retried
         this.skipped += letters.length - response.retried
@@ -179,6 +227,23 @@ class DeadLetterRetry {
       }),
     )
     return failures.find(failed => failed !== null) ?? null
+  }
+
+  /** A letter without a key and a value may have been written without its record's content. */
+  #copyIn(
+    { key, value, partition: letterPartition, offset: letterOffset }: TakenRecord,
+    offset: number,
+  ): NamedLetter[] {
+    if (key === null && value === null) return []
+    return [
+      {
+        offset,
+        key: key === null ? -1 : keyHash(key),
+        letterTopicId: this.#letterTopic.id,
+        letterPartition,
+        letterOffset,
+      },
+    ]
   }
 
   async #acknowledge(records: readonly TakenRecord[], handled: ReadonlySet<TakenRecord>): Promise<Failure | null> {

@@ -9,7 +9,7 @@ import { retryGroupPrefix } from '../../coordinator/groups/model/internal-groups
 import type { QueueStore } from '../../coordinator/groups/share/queue-store.ts'
 import { groupConfigsOf } from '../../engine/api/group-configs.ts'
 import type { Storage, Topic } from '../../engine/api/storage.ts'
-import type { Clock } from '../../io/clock.ts'
+import { type Clock, sleep } from '../../io/clock.ts'
 import { type KafkaErrorName, kafkaErrorName } from '../../wire/kafka-errors.ts'
 import { type AccessRule, accessRules, topicRules } from '../access/api-permissions.ts'
 import {
@@ -17,6 +17,11 @@ import {
   type Acknowledgement,
   type Failure,
   failure,
+  type JobAddress,
+  type JobPage,
+  type JobPlace,
+  type ListedJob,
+  lastErrorOf,
   type Outcome,
   type QueueDescription,
   type Queues,
@@ -26,8 +31,11 @@ import {
   type TakenRecord,
   type TakeRequest,
 } from './api.ts'
+import type { Excerpt } from './excerpts.ts'
+import { errorText } from './job-errors.ts'
 import { byLeader, failureIn, type QueueLeaderRouter } from './leader-router.ts'
-import { itemsMax, parseReceipt, receiptActions } from './messages.ts'
+import { itemsMax, jobControls, jobStates, parseReceipt, receiptActions } from './messages.ts'
+import { delayAdvice } from './retention.ts'
 import { retryDeadLetters } from './retry.ts'
 import type { PooledTake } from './waiting-takes.ts'
 
@@ -37,6 +45,7 @@ export interface QueueServiceDeps {
   readonly store: QueueStore
   readonly leaders: QueueLeaderRouter
   configOf(groupId: string): ShareGroupConfig
+  learnConfigs(groupId: string): Promise<void>
   take(groupId: string, topicId: TopicId, take: PooledTake): Promise<readonly TakenRecord[] | Failure>
   giveBack(groupId: string, topicId: TopicId, records: readonly TakenRecord[]): void
   /** Converts an exception to the failure to report. Rethrows fatal errors. */
@@ -59,11 +68,18 @@ const waitMsMax = 2 ** 31 - 1
 const groupIdCharsMax = 1_000
 const partitionsPerRequestMax = 1_000
 
+/** How long the creation of a queue waits for the leaders of a new topic. */
+const createMsMax = 2_000
+const createAgainMs = 20
+const alterGroupConfigs: AccessRule = { ...accessRules.offsetCommit, operation: 'ALTER_CONFIGS' }
+
 const lockLost = failure(
   'INVALID_RECORD_STATE',
   'The lock is lost: it has ended, or the record was acknowledged already.',
 )
 const noReceipt = failure('INVALID_REQUEST', 'This is not a receipt of the topic.')
+const noPlace = failure('INVALID_REQUEST', 'A partition and an offset must be whole numbers of at least 0.')
+const cancelOutcomeOf = { unread: 'unknown', waiting: 'cancelled', locked: 'locked', finished: 'finished' } as const
 const done = { error: 'NONE', lockMs: 0 } as const
 
 export class QueueService implements Queues {
@@ -73,6 +89,10 @@ export class QueueService implements Queues {
   constructor(deps: QueueServiceDeps, caller: QueueCaller) {
     this.#deps = deps
     this.#caller = caller
+  }
+
+  create(groupId: string, topic: string): Promise<Outcome> {
+    return this.#create(groupId, topic).catch(this.#deps.failed)
   }
 
   take(request: TakeRequest): Promise<Outcome<Taken>> {
@@ -92,7 +112,112 @@ export class QueueService implements Queues {
   }
 
   retry(groupId: string): Promise<Outcome<Retried>> {
-    return this.#retry(groupId).catch(this.#deps.failed)
+    return this.#retry(groupId, null).catch(this.#deps.failed)
+  }
+
+  async retryOne(groupId: string, job: JobAddress, letter: JobPlace): Promise<Outcome<Retried>> {
+    return isPlace(job) && isPlace(letter) ? this.#retry(groupId, { job, letter }).catch(this.#deps.failed) : noPlace
+  }
+
+  retriedAmong(...asked: Parameters<Queues['retriedAmong']>): ReturnType<Queues['retriedAmong']> {
+    return this.#retriedAmong(...asked).catch(this.#deps.failed)
+  }
+
+  cancel(groupId: string, topic: string, job: JobPlace): ReturnType<Queues['cancel']> {
+    return this.#cancel(groupId, topic, job).catch(this.#deps.failed)
+  }
+
+  list(groupId: string, topic: string, page: JobPage): ReturnType<Queues['list']> {
+    return this.#list(groupId, topic, page).catch(this.#deps.failed)
+  }
+
+  async spreadConfigs(groupId: string): Promise<void> {
+    const { learnConfigs, leaders, failed } = this.#deps
+    await Promise.all([learnConfigs(groupId), this.#isUpgraded && leaders.learnConfigs(groupId)]).catch(failed)
+  }
+
+  async #retriedAmong(groupId: string, name: string, partition: number, offsets: readonly number[]) {
+    const found =
+      this.#refuseGroup(accessRules.describeGroups, groupId) ?? (await this.#caller.topic(topicRules.read, name))
+    if (found.error !== 'NONE') return found
+    // Only this release retries single letters.
+    if (!this.#isUpgraded) return { error: 'NONE', offsets: new Set<number>() } as const
+    const request = { groupId: retryGroupPrefix + groupId, topicId: found.topic.id, partition, offsets, cancels: false }
+    const response = await this.#deps.leaders.cancel(request)
+    const retried = offsets.filter((_, i) => jobStates[response?.states[i] ?? 0] === 'finished')
+    return failureIn(response) ?? ({ error: 'NONE', offsets: new Set(retried) } as const)
+  }
+
+  async #cancel(groupId: string, name: string, job: JobPlace): ReturnType<Queues['cancel']> {
+    const found = isPlace(job) ? await this.#readable(groupId, name) : noPlace
+    if (found.error !== 'NONE') return found
+    const { partition, offset } = job
+    if (partition >= found.topic.partitions.length) return { error: 'NONE', outcome: 'unknown' }
+    const refusal = (await this.#refuseOutdated()) ?? (await groupConfigsOf(this.#deps.storage).requireLevel())
+    if (refusal !== null) return refusal
+    const request = { groupId, topicId: found.topic.id, partition, offsets: [offset], cancels: true }
+    const response = await this.#deps.leaders.cancel(request)
+    const state = jobStates[response?.states[0] ?? 0] ?? 'unread'
+    return failureIn(response) ?? { error: 'NONE', outcome: cancelOutcomeOf[state] }
+  }
+
+  async #list(groupId: string, name: string, { state, limit, resumeAt }: JobPage): ReturnType<Queues['list']> {
+    const found =
+      this.#refuseGroup(accessRules.describeGroups, groupId) ?? (await this.#caller.topic(topicRules.read, name))
+    if (found.error !== 'NONE') return found
+    const described = (await this.#refuseOutdated()) ?? (await this.#describe(groupId, name))
+    if (described.error !== 'NONE') return described
+    const jobs: ListedJob[] = []
+    const page = (next: string | null) =>
+      ({ error: 'NONE', jobs, next, lastError: lastErrorOf(described.partitions) }) as const
+    for (const { partition, counts, problem } of described.partitions.slice(resumeAt?.partition ?? 0)) {
+      if (counts === null) return failure('LEADER_NOT_AVAILABLE', `${name}-${partition} has no counts: ${problem}`)
+      if (counts[state] === 0) continue
+      const from = partition === resumeAt?.partition ? resumeAt.offset : 0
+      if (jobs.length >= limit) return page(`${partition}-${from}`)
+      const wanted = { partition, isLocked: state === 'locked', from, limit: limit - jobs.length }
+      const response = await this.#deps.leaders.list({ groupId, topicId: found.topic.id, ...wanted })
+      if (response === null || response.errorCode !== 0) return failureIn(response) as Failure
+      for (const { timestampMs, key, value, ...job } of response.jobs) {
+        const content = { key: key as Excerpt | null, value: value as Excerpt | null }
+        jobs.push({ partition, ...job, timestampMs: timestampMs < 0 ? null : timestampMs, ...content })
+      }
+      if (response.next >= 0) return page(`${partition}-${response.next}`)
+    }
+    return page(null)
+  }
+
+  /** For requests that earlier releases do not know, but that store nothing new and so need no higher level. */
+  #refuseOutdated(): Promise<Failure | null> {
+    return groupConfigsOf(this.#deps.storage).requireSupport(jobControls)
+  }
+
+  async #create(groupId: string, name: string): Promise<Outcome> {
+    const { storage, store, leaders, clock } = this.#deps
+    const refusal =
+      this.#refuseGroup(accessRules.offsetCommit, groupId) && this.#refuseGroup(alterGroupConfigs, groupId)
+    const found = refusal ?? (await this.#caller.topic(topicRules.describe, name))
+    if (found.error !== 'NONE') return found
+    const { topic } = found
+    const withoutLevel = await groupConfigsOf(storage).requireLevel()
+    if (withoutLevel !== null) return withoutLevel
+    const { queues } = await store.summaries(groupId)
+    if (queues.some(({ topicId }) => topicId === topic.id)) return done
+    const all = topic.partitions.map(({ index }) => ({ partition: index, isStored: false }))
+    for (const untilMs = clock.monotonicMs() + createMsMax; ; await sleep(clock, createAgainMs)) {
+      const asking = byLeader(topic, all, ({ partition }) => partition, partitionsPerRequestMax).map(
+        async partitions => {
+          const response = await leaders.describe({ groupId, topicId: topic.id, partitions }, undefined, true)
+          return partitions.map((_, i) => failureIn(response) ?? failureIn(response?.partitions[i] ?? null))
+        },
+      )
+      // One stored partition makes the queue known. The others are counted without state until a worker uses them.
+      const failures = (await Promise.all(asking)).flat()
+      if (failures.includes(null)) return done
+      const { error, message } = failures[0] as Failure
+      if (error === 'GROUP_ID_NOT_FOUND') return failure(error, message)
+      if (clock.monotonicMs() >= untilMs) return failure('LEADER_NOT_AVAILABLE', message)
+    }
   }
 
   async #take(request: TakeRequest): Promise<Outcome<Taken>> {
@@ -130,8 +255,9 @@ export class QueueService implements Queues {
     const { topic } = found
     const mayHaveLocks = groupConfigsOf(this.#deps.storage).hasLevel || (await this.#hasLevelByNow())
     const results: Outcome<Acknowledged>[] = []
+    const keepsErrors = acknowledgements.some(({ error }) => error) && this.#isUpgraded
     const asked = []
-    for (const [place, { receipt: text, type, delayMs }] of acknowledgements.entries()) {
+    for (const [place, { receipt: text, type, delayMs, error: given }] of acknowledgements.entries()) {
       const receipt = parseReceipt(text)
       const action = receiptActions.indexOf(type)
       if (receipt === null || receipt.partition >= topic.partitions.length) results[place] = noReceipt
@@ -141,7 +267,8 @@ export class QueueService implements Queues {
       else if (!mayHaveLocks) results[place] = lockLost
       else {
         const { partition, offset, ownerEpoch, lockId } = receipt
-        asked.push({ partition, offset, ownerEpoch, lockId, action, delayMs: Math.ceil(delayMs ?? -1), place })
+        const error = keepsErrors && given && (type === 'release' || type === 'reject') ? errorText(given) : null
+        asked.push({ partition, offset, ownerEpoch, lockId, action, delayMs: Math.ceil(delayMs ?? -1), error, place })
       }
     }
     const sending = byLeader(topic, asked, ({ partition }) => partition, itemsMax).map(async receipts => {
@@ -163,7 +290,7 @@ export class QueueService implements Queues {
     const named = name === undefined ? null : await this.#caller.topic(topicRules.describe, name)
     if (named !== null && named.error !== 'NONE') return named
     const noGroup = failure('GROUP_ID_NOT_FOUND', `There is no share group ${groupId}.`)
-    const { error, queues } = await store.summaries(groupId)
+    const { error, queues, isUnused } = await store.summaries(groupId)
     if (error === 'GROUP_ID_NOT_FOUND' && (named === null || !groupConfigsOf(storage).hasLevel)) return noGroup
     if (error !== 'NONE' && error !== 'GROUP_ID_NOT_FOUND') return noCoordinator(groupId, error)
     const stored = new Set(queues.map(({ topicId, partition }) => `${topicId} ${partition}`))
@@ -174,7 +301,7 @@ export class QueueService implements Queues {
     return {
       error: 'NONE',
       partitions: described.flat(),
-      hasBegun: topics.some(({ id }) => used.some(one => one.id === id)),
+      hasBegun: isUnused !== true && topics.some(({ id }) => used.some(one => one.id === id)),
     }
   }
 
@@ -189,13 +316,15 @@ export class QueueService implements Queues {
       isStored: stored.has(`${topic.id} ${index}`),
     }))
     const descriptions: QueueDescription[] = []
+    // An error may quote the record.
+    const mayRead = () => this.#caller.refusal(topicRules.read, topic.name) === null
     const asking = byLeader(topic, asked, ({ partition }) => partition, partitionsPerRequestMax).map(
       async partitions => {
         const response = await this.#deps.leaders.describe({ groupId, topicId: topic.id, partitions }, scrape)
         for (const [i, { partition }] of partitions.entries()) {
           const told = response?.partitions[i] ?? null
           const problem = (failureIn(response) ?? failureIn(told))?.message ?? null
-          const counts = told === null || problem !== null ? null : countsOf(told)
+          const counts = told === null || problem !== null ? null : countsOf(told, mayRead)
           descriptions[partition] = { topic: topic.name, partition, counts, problem }
         }
       },
@@ -204,8 +333,8 @@ export class QueueService implements Queues {
     return descriptions
   }
 
-  async #retry(groupId: string): Promise<Outcome<Retried>> {
-    const refusal = this.#refuseGroup(accessRules.offsetCommit, groupId)
+  async #retry(groupId: string, one: Parameters<typeof retryDeadLetters>[3]): Promise<Outcome<Retried>> {
+    const refusal = this.#refuseGroup(accessRules.offsetCommit, groupId) ?? (one && (await this.#refuseOutdated()))
     if (refusal !== null) return refusal
     // Catch up with the metadata: the group's dead-letter topic may just have been configured through another node.
     await this.#deps.storage.catchUp()
@@ -215,7 +344,11 @@ export class QueueService implements Queues {
     const found = await this.#caller.topic(topicRules.read, name)
     if (found.error !== 'NONE') return found
     const refuseSource = (source: string) => this.#caller.refusal(topicRules.read, source)
-    return retryDeadLetters({ ...this.#deps, refuseSource }, groupId, found.topic)
+    return retryDeadLetters({ ...this.#deps, refuseSource }, groupId, found.topic, one)
+  }
+
+  get #isUpgraded(): boolean {
+    return groupConfigsOf(this.#deps.storage).isSupported(jobControls)
   }
 
   #readable(groupId: string, topic: string): Failure | ReturnType<QueueCaller['topic']> {
@@ -240,11 +373,19 @@ export class QueueService implements Queues {
   }
 }
 
+const isPlace = ({ partition, offset }: JobPlace) => [partition, offset].every(n => Number.isSafeInteger(n) && n >= 0)
+
 function resultOf(error: KafkaErrorName, lockMs: number): Outcome<Acknowledged> {
   if (error === 'NONE') return lockMs === 0 ? done : { error, lockMs }
   if (error === 'INVALID_RECORD_STATE') return lockLost
   if (error === 'INVALID_REQUEST')
     return failure(error, 'The group allows no renewals (share.renew.acknowledge.enable).')
+  if (error === 'POLICY_VIOLATION')
+    return failure(
+      error,
+      `Retention would delete the job before the delay ends. The job is still locked. ${delayAdvice}`,
+    )
+  if (error === 'NOT_LEADER_OR_FOLLOWER') return failure(error, 'The partition has no leader at the moment; try again.')
   return failure(error, 'The acknowledgement was not stored in time; it may still be.')
 }
 
@@ -254,7 +395,7 @@ function noCoordinator(groupId: string, error: KafkaErrorName): Failure {
 
 type Told = NonNullable<Awaited<ReturnType<QueueLeaderRouter['describe']>>>['partitions'][number]
 
-function countsOf(told: Told): QueueDescription['counts'] {
+function countsOf(told: Told, mayRead: () => boolean): QueueDescription['counts'] {
   const { ready, locked, delayed, blocked, dead, expired, deadLettersWaiting, deadLetterProblem, badDelayHeaders } =
     told
   return {
@@ -269,6 +410,9 @@ function countsOf(told: Told): QueueDescription['counts'] {
     deadLettersWaiting,
     deadLetterProblem,
     badDelayHeaders,
+    isPaused: told.isPaused,
+    holdsLog: told.holdsLog,
+    lastError: told.lastError !== null && mayRead() ? told.lastError : null,
   }
 }
 

@@ -1,12 +1,14 @@
 /** `queue ls` and `queue info`. A count that is not known is null, and a dash in a table. */
 import { type ShownCounts, type ShownQueue, shownQueues } from '../../broker/gateway/queue-counts.ts'
 import { countQueuesApi, groupsPerRequestMax, unpackDescription } from '../../broker/internal/queue-tools.ts'
+import { type LastError, lastErrorOf } from '../../broker/queues/api.ts'
 import { kafkaErrors } from '../../wire/kafka-errors.ts'
 import { type ClusterConnection, withCluster } from '../client/connection.ts'
 import { requireSuccess, sendDirectRequest } from '../client/direct-request.ts'
 import { knownGroups, requireQueue } from '../group/describe.ts'
 import type { BrokerFlags, OutputFlags } from '../terminal/options.ts'
 import { type Column, counted, type Json, note, paint, printable, show, tableOf } from '../terminal/output.ts'
+import { jobText } from './jobs.ts'
 
 interface Listed {
   readonly id: string
@@ -53,7 +55,11 @@ export async function describeQueue(id: string, flags: BrokerFlags & OutputFlags
     const doing = `describe queue ${id}`
     const groups = await count(cluster, doing, [id])
     requireSuccess(doing, groups)
-    const queues = shownQueues(groups.flatMap(({ partitions }) => partitions.map(unpackDescription)))
+    const described = groups.flatMap(({ partitions }) => partitions.map(unpackDescription))
+    const queues = shownQueues(described).map(queue => ({
+      ...queue,
+      lastError: lastErrorOf(described.filter(({ topic }) => topic === queue.topic)),
+    }))
     const rows = queues.flatMap(({ partitions, ...totals }): Row[] => [
       ...partitions.map(one => ({ topic: totals.topic, ...one })),
       ...(partitions.length > 1 ? [{ ...totals, partition: 'all' }] : []),
@@ -70,10 +76,17 @@ export async function describeQueue(id: string, flags: BrokerFlags & OutputFlags
       names: () =>
         queues.flatMap(({ topic, partitions }) => partitions.map(({ partition }) => `${topic}/${partition}`)),
       table: () =>
-        `${paint('bold', printable(id))}  ${counted(queues.length, 'topic')}${consumers}\n\n${tableOf(columns, rows)}`,
+        `${paint('bold', printable(id))}  ${counted(queues.length, 'topic')}${consumers}\n\n${tableOf(columns, rows)}${queues.map(lastErrorText).join('')}`,
     })
     noteProblems(id, queues)
   })
+}
+
+function lastErrorText({ topic, lastError }: { readonly topic: string; readonly lastError: LastError | null }): string {
+  if (lastError === null) return ''
+  const { partition, offset, atMs, text } = lastError
+  const lines = text.split('\n').map(line => `  ${printable(line)}\n`)
+  return `\nlast error, of ${topic}/${partition} at offset ${offset}, ${new Date(atMs).toISOString()}:\n${lines.join('')}`
 }
 
 async function count({ addresses }: ClusterConnection, doing: string, groupIds: readonly string[]) {
@@ -99,11 +112,19 @@ const countColumns: readonly Column<Row>[] = [
 ]
 
 function noteProblems(id: string, queues: readonly ShownQueue[]): void {
-  for (const { topic, partitions, deadLetterProblem } of queues) {
+  for (const { topic, partitions, deadLetterProblem, isPaused } of queues) {
     const say = (text: string) => note(printable(`${id} on ${topic}: ${text}`))
     const sum = (of: 'deadLettersWaiting' | 'badDelayHeaders') => partitions.reduce((n, one) => n + (one[of] ?? 0), 0)
     const unknown = partitions.filter(({ problem }) => problem !== null)
     if (unknown.length > 0) say(`no counts of ${counted(unknown.length, 'partition')}. ${unknown[0]?.problem}`)
+    if (isPaused === true) say(`paused; 'tidelog queue resume' lets it deliver again`)
+    const holding = partitions.flatMap(one =>
+      one.holdsLog ? jobText({ topic, ...one, offset: one.startOffset ?? 0 }) : [],
+    )
+    if (holding.length > 0)
+      say(
+        `unfinished jobs keep records beyond retention.ms in ${counted(holding.length, 'partition')}, from ${holding.slice(0, 3).join(', ')} on`,
+      )
     if (deadLetterProblem !== null)
       say(`${counted(sum('deadLettersWaiting'), 'dead letter')} cannot be written. ${deadLetterProblem}`)
     if (sum('badDelayHeaders') > 0)

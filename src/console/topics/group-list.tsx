@@ -5,12 +5,13 @@ import { plural } from '../core/format.ts'
 import { href, navigate, type Query, useParam } from '../core/router.ts'
 import { useMaySee } from '../core/session.ts'
 import { Badge, type Tone } from '../ui/badge.tsx'
+import { Figure, Members, None } from '../ui/figure.tsx'
 import { Card, Page } from '../ui/page.tsx'
 import { Empty, Loaded } from '../ui/state.tsx'
 import { type Column, Table } from '../ui/table.tsx'
 import { Text } from '../ui/text.tsx'
 import { jobColumns } from './jobs.tsx'
-import { Figure, LagRecords, LagTime, None } from './lag.tsx'
+import { LagRecords, LagTime } from './lag.tsx'
 import { Filter, Pages, sortedByNode, useListing } from './listing.tsx'
 import { GroupsMissing } from './topic-list.tsx'
 
@@ -32,13 +33,19 @@ const name = (label: string): Column<Row> => ({
     </a>
   ),
 })
+const state: Column<Row> = { id: 'state', label: 'State', wideOnly: true, cell: group => <State of={group} /> }
 const topics: Column<Row> = { id: 'topics', label: 'Topics', wideOnly: true, cell: group => <Topics of={group} /> }
 
 const groupColumns: readonly Column<Row>[] = [
   name('Group'),
-  { id: 'type', label: 'Type', wideOnly: true, cell: ({ type }) => <span class="muted">{type}</span> },
-  { id: 'state', label: 'State', wideOnly: true, cell: ({ state }) => <State state={state} /> },
-  { id: 'members', label: 'Members', ...figure, wideOnly: true, cell: ({ members }) => <Figure value={members} /> },
+  {
+    id: 'type',
+    label: 'Type',
+    wideOnly: true,
+    cell: ({ type }) => <span class="muted">{type === 'share' ? 'queue' : type}</span>,
+  },
+  state,
+  { id: 'members', label: 'Members', ...figure, wideOnly: true, cell: group => <Members of={group} /> },
   topics,
   { id: 'lag', label: 'Lag', ...figure, cell: group => <LagRecords of={group} /> },
   { id: 'lagSeconds', label: 'Behind', ...figure, cell: group => <LagTime of={group} /> },
@@ -46,6 +53,7 @@ const groupColumns: readonly Column<Row>[] = [
 
 const queueColumns: readonly Column<Row>[] = [
   name('Queue'),
+  state,
   topics,
   ...jobColumns,
   { id: 'lagSeconds', label: 'Oldest job', ...figure, wideOnly: true, cell: group => <LagTime of={group} /> },
@@ -67,11 +75,12 @@ export function GroupList() {
 export function QueueList() {
   const empty = (
     <Empty icon="queues" title={`No queues${useMaySee() || ' yet'}`}>
-      A queue is a share group: each job goes to one of its workers. It appears when the first worker asks for jobs.
+      A queue is a share group: each job goes to one of its workers. It appears when a program calls{' '}
+      <code>queue()</code>, or a worker asks for jobs.
     </Empty>
   )
   return (
-    <Page title="Queues">
+    <Page title="Queues" actions={<a href={href(['schedules'])}>All schedules</a>}>
       <Groups noun="queue" columns={queueColumns} query={{ kind: 'queues' }} empty={empty} />
     </Page>
   )
@@ -129,10 +138,28 @@ function Groups(props: { noun: string; columns: readonly Column<Row>[]; query: Q
 const stateTones: Readonly<Record<string, Tone>> = { Stable: 'good', Empty: 'neutral', Dead: 'neutral' }
 
 /** Shows a group state in plain words: `PreparingRebalance` becomes "preparing rebalance". */
-export function State({ state }: { readonly state: string }) {
+export function State({ of }: { readonly of: Pick<Row, 'type' | 'state' | 'jobs' | 'isPaused'> }) {
+  const { type, state, jobs, isPaused } = of
+  if (isPaused)
+    return (
+      <Badge tone="warning" dot>
+        paused
+      </Badge>
+    )
+  if (type === 'share') return <QueueState jobs={jobs} />
   return (
     <Badge tone={stateTones[state] ?? 'warning'} dot>
       {state.replace(/(?<=[a-z])(?=[A-Z])/g, ' ').toLowerCase()}
+    </Badge>
+  )
+}
+
+/** Kafka's state of a share group only says whether it has members, and most workers are none. Its jobs say more. */
+function QueueState({ jobs }: Pick<Row, 'jobs'>) {
+  if (jobs?.locked == null || jobs.ready === null) return <Figure value={null} />
+  return (
+    <Badge tone={jobs.locked > 0 ? 'good' : 'neutral'} dot>
+      {jobs.locked > 0 ? 'working' : jobs.ready > 0 ? 'jobs ready' : 'idle'}
     </Badge>
   )
 }

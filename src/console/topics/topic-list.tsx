@@ -1,18 +1,19 @@
 /** The list of topics, with size, rates, last write, groups and lag in each row. */
 import { useState } from 'preact/hooks'
 import type { TopicSize, TopicSummaries, TopicSummary } from '../../broker/gateway/admin/types.ts'
-import { byteRate, bytes, compact, plural, rate } from '../core/format.ts'
+import { byteRate, bytes, compact, plural } from '../core/format.ts'
 import { href, navigate, setQuery, useParam } from '../core/router.ts'
 import { useMaySee } from '../core/session.ts'
 import { Badge } from '../ui/badge.tsx'
 import { Button } from '../ui/button.tsx'
+import { Figure, None } from '../ui/figure.tsx'
 import { Checkbox } from '../ui/form.tsx'
 import { Card, Page } from '../ui/page.tsx'
 import { Empty, Loaded, Notice } from '../ui/state.tsx'
 import { type Column, Table } from '../ui/table.tsx'
 import { Ago, Text } from '../ui/text.tsx'
 import { CreateTopicDialog } from './create-topic.tsx'
-import { Figure, LagRecords, None } from './lag.tsx'
+import { LagRecords } from './lag.tsx'
 import { Filter, Pages, sortedByNode, useListing } from './listing.tsx'
 
 export const isUnwritten = ({ lastWriteMs, records }: TopicSummary) => lastWriteMs === null && records === 0
@@ -44,11 +45,11 @@ const columnsFor = (groupsComplete: boolean): readonly Column<TopicSummary>[] =>
   },
   { id: 'bytes', label: 'Size', ...figure, cell: topic => <Figure value={topic.bytes} as={bytes} /> },
   {
-    id: 'recordsInPerSecond',
+    id: 'bytesInPerSecond',
     label: 'In',
     ...figure,
     wideOnly: true,
-    cell: topic => <Figure value={topic.recordsInPerSecond} as={rate} />,
+    cell: topic => <Figure value={topic.bytesInPerSecond} as={byteRate} />,
   },
   {
     id: 'bytesOutPerSecond',

@@ -3,7 +3,7 @@
  * consumer, share and streams groups need before they store anything. The configs are part of the cluster metadata, so
  * every node has the configs of all groups.
  */
-import { type Command, queues } from '../../cluster/commands.ts'
+import { type Command, jobs, queues } from '../../cluster/commands.ts'
 import { StoredGroupConfigs } from '../../cluster/group-configs.ts'
 import type { Metadata } from '../../cluster/metadata.ts'
 import type { Outcome } from '../../cluster/outcome.ts'
@@ -54,13 +54,30 @@ export interface GroupConfigStoreDeps {
   readonly catchUp: () => Promise<boolean>
 }
 
+/** Something that needs a feature level. `name` is in the plural, and begins the message of a refusal. */
+export interface Feature {
+  readonly level: number
+  readonly name: string
+}
+
+const newGroups: Feature = {
+  level: queues,
+  name: 'Queues, group configs and the consumer, share and streams group protocols',
+}
+
+const deliveryLimits: Feature = { level: jobs, name: 'Pauses and rate limits of queues' }
+
+/** A leader of an earlier release would ignore these configs, and go on delivering. */
+const limitsDeliveries = (configs: Configs) =>
+  configs.get('tidelog.share.paused')?.toLowerCase() === 'true' || Number(configs.get('tidelog.share.rate.max')) > 0
+
 const nothingStored = new StoredGroupConfigs(() => {})
 
 export class GroupConfigStore {
   readonly #deps: GroupConfigStoreDeps
   readonly #listeners = new Set<() => void>()
   #followed = { stored: nothingStored, changes: 0 }
-  #raising: Promise<LevelRefusal | null> | null = null
+  readonly #raising = new Map<Feature, Promise<LevelRefusal | null>>()
 
   constructor(deps: GroupConfigStoreDeps) {
     this.#deps = deps
@@ -94,20 +111,34 @@ export class GroupConfigStore {
    * Whether the cluster has the feature level that consumer, share and streams groups need. The level is never lowered.
    */
   get hasLevel(): boolean {
-    return (this.#deps.metadata()?.featureLevel ?? 0) >= queues
+    return this.has(newGroups)
+  }
+
+  has({ level }: Feature): boolean {
+    return (this.#deps.metadata()?.featureLevel ?? 0) >= level
+  }
+
+  /** Whether every registered node runs a release with the feature, even if the cluster has not raised its level. */
+  isSupported(feature: Feature): boolean {
+    return this.#deps.metadata() !== null && this.#whyOutdated(feature) === null
+  }
+
+  /** Returns null if every registered node runs a release with the feature. It never raises the level. */
+  async requireSupport(feature: Feature): Promise<LevelRefusal | null> {
+    if (this.isSupported(feature)) return null
+    return this.#deps.metadata() !== null && (await this.#deps.catchUp()) ? this.#whyOutdated(feature) : noController
   }
 
   /**
    * Must be awaited before a consumer, share or streams group stores anything, because earlier releases would drop such
    * records. Raises the feature level if all nodes support it, which prevents a downgrade. Returns null once the
-   * cluster is at that level.
+   * cluster is at that level. Another `feature` must be a constant, so that concurrent calls share one proposal.
    */
-  async requireLevel(): Promise<LevelRefusal | null> {
-    if (this.hasLevel) return null
-    this.#raising ??= this.#raiseLevel().finally(() => {
-      this.#raising = null
-    })
-    return this.#raising
+  async requireLevel(feature = newGroups): Promise<LevelRefusal | null> {
+    if (this.has(feature)) return null
+    const raising = this.#raising.get(feature) ?? this.#raiseLevel(feature).finally(() => this.#raising.delete(feature))
+    this.#raising.set(feature, raising)
+    return raising
   }
 
   /**
@@ -130,9 +161,11 @@ export class GroupConfigStore {
       const after = apply(before)
       if ('error' in after) return after
       if (before.size === after.size && [...before].every(([name, value]) => after.get(name) === value)) return null
-      const refusal = (before.size === 0 ? this.#whyNoNewGroup(groupId) : null) ?? asConfigRefusal(this.#whyOutdated())
+      const feature = limitsDeliveries(after) ? deliveryLimits : newGroups
+      const refusal =
+        (before.size === 0 ? this.#whyNoNewGroup(groupId) : null) ?? asConfigRefusal(this.#whyOutdated(feature))
       if (refusal !== null || validateOnly) return refusal
-      const withoutLevel = asConfigRefusal(await this.requireLevel())
+      const withoutLevel = asConfigRefusal(await this.requireLevel(feature))
       if (withoutLevel !== null) return withoutLevel
       const configs = [...after].map(([name, value]) => ({ name, value }))
       const command = { do: 'configureGroup', groupId, version, configs, groupsMax: configuredGroupsMax } as const
@@ -151,25 +184,25 @@ export class GroupConfigStore {
     return this.#deps.metadata()?.groupConfigs ?? nothingStored
   }
 
-  async #raiseLevel(): Promise<LevelRefusal | null> {
+  async #raiseLevel(feature: Feature): Promise<LevelRefusal | null> {
     // Catch up with the cluster metadata first, because the last outdated node may just have been upgraded. Checking
     // the nodes' releases before proposing the new level also keeps retrying clients from filling the metadata log.
     if (this.#deps.metadata() === null || !(await this.#deps.catchUp())) return noController
-    if (this.hasLevel) return null
-    const outdated = this.#whyOutdated()
+    if (this.has(feature)) return null
+    const outdated = this.#whyOutdated(feature)
     if (outdated !== null) return outdated
-    await this.#decide({ do: 'setFeatureLevel', level: queues })
-    return this.hasLevel ? null : (this.#whyOutdated() ?? noController)
+    await this.#decide({ do: 'setFeatureLevel', level: feature.level })
+    return this.has(feature) ? null : (this.#whyOutdated(feature) ?? noController)
   }
 
-  #whyOutdated(): LevelRefusal | null {
+  #whyOutdated({ level, name } = newGroups): LevelRefusal | null {
     const metadata = this.#deps.metadata()
-    const outdated = metadata === null ? [] : outdatedNodes(metadata, queues)
+    const outdated = metadata === null ? [] : outdatedNodes(metadata, level)
     if (outdated.length === 0) return null
     const nodes = outdated.length === 1 ? `node ${outdated[0]} runs` : `nodes ${outdated.join(', ')} run`
     return {
       error: 'UNSUPPORTED_VERSION',
-      message: `Queues, group configs and the consumer, share and streams group protocols are not available while ${nodes} an earlier release of tidelog. Finish the upgrade of all nodes first.`,
+      message: `${name} are not available while ${nodes} an earlier release of tidelog. Finish the upgrade of all nodes first.`,
     }
   }
 

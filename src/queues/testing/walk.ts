@@ -4,11 +4,21 @@
  */
 import assert from 'node:assert/strict'
 import { Prng } from '../../base/prng.ts'
-import { decodeChange, decodeState, encodeChange, encodeState } from '../encoding.ts'
+import {
+  decodeChange,
+  decodeHandover,
+  decodeRevived,
+  decodeState,
+  encodeChange,
+  encodeHandover,
+  encodeRevived,
+  encodeState,
+} from '../encoding.ts'
+import { receiptHolder } from '../handover.ts'
 import { pageSize } from '../offset-set.ts'
 import { SharePartitionQueue } from '../queue.ts'
 import { QueueState } from '../state.ts'
-import type { Acknowledgement, Change, Found, Holder, QueueConfig, Range, Read } from '../types.ts'
+import type { Acknowledgement, Change, Found, Handover, Holder, QueueConfig, Range, Read, Revived } from '../types.ts'
 import { TestClock } from './harness.ts'
 import { mergeChanges } from './merge-changes.ts'
 
@@ -24,13 +34,24 @@ interface Entry {
   /** The record has ended by a consumer's or the driver's doing, since the last durable retry. */
   hasEnded: boolean
   wasRetried: boolean
-  lock: { member: string; lockId: number; endMs: number } | null
+  /** It was retried after retention had deleted it, and has not been finished since. */
+  isRevived: boolean
+  /** Retention deleted it after its retry. */
+  isSavedLate?: boolean
+  lock: { member: string; lockId: number; endMs: number; formerOwner?: number } | null
   failures: number
   notBeforeMs: number
 }
 
-const members = ['a', 'b', 'c']
+const members = [receiptHolder, receiptHolder, 'b', 'c']
 const lockMs = 100
+const copyOf = ({ offset, key }: Entry) => ({
+  offset,
+  key,
+  letterTopicId: '0'.repeat(32),
+  letterPartition: 0,
+  letterOffset: 0,
+})
 
 export function walk(seed: number, steps: number, QueueClass = SharePartitionQueue): ReadonlySet<string> {
   const run = new Walk(seed, QueueClass)
@@ -55,13 +76,17 @@ class Walk {
   readonly #stored: QueueState
   /** Locks from before order per key was turned on. */
   readonly #unordered = new WeakSet<object>()
+  #ownerEpoch = 0
   #logStart: number
   #config: QueueConfig
   #queue: SharePartitionQueue
   #inFlight: Change | null = null
+  #lastSent: Change | null = null
   /** All changes that were applied, merged. */
   #merged: Change
   #staleRead: Read | null = null
+  #storedRevived: readonly Revived[] = []
+  #revivedInFlight: readonly Revived[] | null = null
   #onDurable: { version: number; run: () => void }[] = []
 
   constructor(seed: number, QueueClass: typeof SharePartitionQueue) {
@@ -87,12 +112,21 @@ class Walk {
       order: prng.pick(['none', 'key']),
       delays,
       deadLetters: prng.chance(0.6),
+      isPaused: prng.chance(0.1),
     }
   }
 
-  #load(): SharePartitionQueue {
+  #load(handover: Handover | null = null): SharePartitionQueue {
+    this.#ownerEpoch++
     const state = decodeState(encodeState(this.#stored))
-    const queue = new this.#QueueClass(state, this.#config, this.#clock, this.#prng.fork())
+    const queue = new this.#QueueClass(
+      state,
+      this.#config,
+      this.#clock,
+      this.#prng.fork(),
+      handover,
+      this.#storedRevived,
+    )
     queue.expireBelow(this.#logStart)
     return queue
   }
@@ -101,11 +135,13 @@ class Walk {
     const draw = this.#prng.between(0, 200)
     if (draw < 14) this.#produce()
     else if (draw < 65) this.#take()
+    else if (draw < 69) this.#cancel()
     else if (draw < 115) this.#acknowledge()
-    else if (draw < 160) this.#write()
+    else if (draw < 156) this.#write()
+    else if (draw < 160) this.#handOver()
     else if (draw < 174) this.#pass(this.#prng.between(0, 60))
     else if (draw < 181) this.#writeLetters()
-    else if (draw < 184) this.#leave(this.#prng.pick(members))
+    else if (draw < 184) this.#leave(this.#prng.pick(['b', 'c']))
     else if (draw < 188) this.#crash()
     else if (draw < 191) this.#retry()
     else if (draw < 193) this.#compact()
@@ -119,12 +155,13 @@ class Walk {
   /** With working consumers and no faults, every record ends. */
   drain(): void {
     this.#queue.setMemoryFull(false)
+    this.#configure({ ...this.#config, isPaused: false })
     for (let round = 0; this.#queue.summary(this.#end).lag > 0 || this.#queue.hasChange || this.#inFlight; round++) {
       assert.ok(round < 2000, 'the queue does not drain')
       this.#pass(lockMs / 4)
       this.#take()
       for (const { offset, lock } of this.#entries)
-        if (lock !== null) this.#apply(lock, [{ from: offset, to: offset + 1, type: 'accept' }])
+        if (lock !== null) this.#apply({ member: lock.member }, [{ from: offset, to: offset + 1, type: 'accept' }])
       this.#writeLetters()
       this.#write()
       this.#write()
@@ -144,7 +181,7 @@ class Walk {
   }
 
   #isReadable(entry: Entry): boolean {
-    return entry.exists && entry.offset >= this.#logStart
+    return entry.isRevived || (entry.exists && entry.offset >= this.#logStart)
   }
 
   #isFinishedInStore({ offset }: Entry): boolean {
@@ -165,6 +202,7 @@ class Walk {
         isDurablyFinished: false,
         hasEnded: false,
         wasRetried: false,
+        isRevived: false,
         lock: null,
         failures: 0,
         notBeforeMs: 0,
@@ -177,7 +215,7 @@ class Walk {
     const queue = this.#queue
     const at = queue.nextRead()
     if (at === null || at >= this.#end) return
-    assert.ok(at >= this.#logStart, 'the queue wants a deleted record')
+    assert.ok(at >= this.#logStart || queue.revived.offsets.has(at), 'the queue wants a deleted record')
     const batches = this.#batches.filter(({ to }) => to > at).slice(0, prng.between(1, 4))
     const range = { from: batches[0]?.from ?? 0, to: batches.at(-1)?.to ?? 0 }
     const opened = queue.opensBatches
@@ -191,7 +229,8 @@ class Walk {
     queue.read(read)
     if (prng.chance(0.1)) this.#staleRead = read
     const take = { member: prng.pick(members), countMax: prng.between(1, 9), batches, wholeBatches: prng.chance(0.5) }
-    const taken = queue.take(take)
+    const permitted = prng.pick([1, 3, 1000, 1000])
+    const taken = queue.take({ ...take, permitted })
     if (taken === null) return
     let count = 0
     let reached = range.from
@@ -208,6 +247,7 @@ class Walk {
       }
     }
     assert.equal(taken.count, count)
+    assert.ok(count <= permitted, 'the rate limit is passed')
     assert.ok(take.wholeBatches || count <= take.countMax)
     assert.ok(queue.summary(0).locked <= this.#config.locksMax, 'the lock limit is passed')
   }
@@ -217,6 +257,7 @@ class Walk {
     assert.ok(!entry.isDurablyFinished, 'a durably finished record comes again')
     assert.equal(entry.status, 'open', 'a record that has ended comes again')
     assert.equal(entry.lock, null, 'a record has two locks')
+    assert.ok(!this.#config.isPaused, 'a paused queue delivers')
     const dueMs = Math.max(entry.notBeforeMs, entry.wasRetried ? 0 : entry.headerDueMs)
     assert.ok(this.#clock.wallMs >= dueMs, 'a record is early')
     if (dueMs > 0) this.seen.add('delivered after a wait')
@@ -243,7 +284,10 @@ class Walk {
     if (locked.length === 0) return
     const { offset, lock } = prng.pick(locked)
     const member = prng.chance(0.9) ? (lock?.member as string) : prng.pick(members)
-    const holder = prng.chance(0.5) ? { member } : { lockId: (lock?.lockId as number) - prng.pick([0, 0, 0, 0, 1]) }
+    const lockId = (lock?.lockId as number) - prng.pick([0, 0, 0, 0, 1])
+    const holder = prng.chance(0.5)
+      ? { member }
+      : { lockId, formerOwner: prng.chance(0.8) ? lock?.formerOwner : undefined }
     const acknowledgements: Acknowledgement[] = []
     for (let from = offset, left = prng.pick([1, 1, 2]); left > 0; left--) {
       const to = from + prng.pick([1, 1, 1, 2, 4])
@@ -256,7 +300,9 @@ class Walk {
 
   #apply(holder: Holder, acknowledgements: readonly Acknowledgement[]): void {
     const holds = ({ lock }: Entry) =>
-      'member' in holder ? lock?.member === holder.member : lock?.lockId === holder.lockId
+      'member' in holder
+        ? lock?.member === holder.member
+        : lock?.lockId === holder.lockId && lock.formerOwner === holder.formerOwner
     const isHeld = acknowledgements.every(range => range.to <= this.#end && this.#entriesOf(range).every(holds))
     const result = this.#queue.acknowledge(holder, acknowledgements)
     assert.equal(result.outcome, isHeld ? 'ok' : 'notLocked', 'an acknowledgement has the wrong outcome')
@@ -294,6 +340,7 @@ class Walk {
     entry.lock = null
     entry.status = 'finished'
     entry.hasEnded = true
+    entry.isRevived = false
     const { wasRetried } = entry
     const run = () => {
       if (!wasRetried && !entry.wasRetried) entry.isDurablyFinished = true
@@ -309,7 +356,11 @@ class Walk {
       assert.ok(ticks < 1000, 'the ticks do not end')
       this.#queue.tick()
     }
-    for (const entry of this.#entries) if (entry.lock && entry.lock.endMs <= this.#clock.elapsedMs) this.#fail(entry)
+    for (const entry of this.#entries) {
+      if (entry.lock === null || entry.lock.endMs > this.#clock.elapsedMs) continue
+      if (entry.lock.formerOwner === undefined) this.#fail(entry)
+      else entry.lock = null
+    }
   }
 
   #leave(member: string): void {
@@ -335,9 +386,14 @@ class Walk {
   #retry(): void {
     if (this.#entries.length === 0) return
     const entry = this.#prng.pick(this.#entries)
-    if (!this.#isReadable(entry)) return
-    assert.equal(this.#queue.retry([entry.offset, entry.offset]), entry.status === 'finished' ? 1 : 0)
+    const { offset } = entry
+    const isDeleted = offset < this.#logStart && entry.status === 'finished' && !this.#queue.isUnfinished(offset)
+    if (!this.#isReadable(entry) && !isDeleted) return
+    assert.equal(this.#queue.retry([offset, offset], [copyOf(entry)]), entry.status === 'finished' ? 1 : 0)
     if (entry.status !== 'finished') return
+    entry.isRevived = isDeleted
+    entry.isSavedLate = false
+    if (isDeleted) this.seen.add('revived')
     Object.assign(entry, { status: 'open', isDurablyFinished: false, wasRetried: true, failures: 0, notBeforeMs: 0 })
     const run = () => {
       if (entry.status !== 'finished') entry.hasEnded = this.#isFinishedInStore(entry) && entry.hasEnded
@@ -346,12 +402,32 @@ class Walk {
     this.seen.add('retry')
   }
 
+  #cancel(): void {
+    if (this.#entries.length === 0) return
+    const entry = this.#prng.pick(this.#entries.slice(-20))
+    const state = this.#queue.stateOf(entry.offset)
+    if (state === 'unread' || !this.#isReadable(entry)) return
+    const expected = entry.lock !== null ? 'locked' : entry.status === 'open' ? 'waiting' : 'finished'
+    assert.equal(state, expected, 'a cancellation has the wrong outcome')
+    this.#queue.cancel(entry.offset)
+    if (state !== 'waiting') return
+    this.#finish(entry, this.#queue.version)
+    this.seen.add('cancelled')
+  }
+
   #compact(): void {
     if (this.#entries.length > 0) this.#prng.pick(this.#entries).exists = false
   }
 
   #retain(): void {
+    const former = this.#logStart
     this.#logStart = Math.min(this.#logStart + this.#prng.between(0, 25), this.#end)
+    const saved = this.#entriesOf({ from: former, to: this.#logStart }).filter(
+      entry => entry.wasRetried && entry.exists && entry.status !== 'finished',
+    )
+    this.#queue.revive(saved.map(copyOf))
+    // The model counts on it only in this owner, or once the list is stored.
+    for (const entry of saved) Object.assign(entry, { isRevived: true, isSavedLate: true })
     this.#queue.expireBelow(this.#logStart)
   }
 
@@ -359,6 +435,9 @@ class Walk {
   #write(): void {
     const change = this.#inFlight
     this.#inFlight = this.#queue.nextChange()
+    if (this.#inFlight !== null && this.#inFlight !== this.#lastSent)
+      this.#revivedInFlight = this.#queue.revived.unwritten()
+    this.#lastSent = this.#inFlight ?? this.#lastSent
     if (change === null) return
     assert.equal(this.#inFlight, null, 'two changes are in flight')
     const fails = this.#prng.chance(0.2)
@@ -372,6 +451,7 @@ class Walk {
   }
 
   #store(change: Change): void {
+    if (this.#revivedInFlight !== null) this.#storedRevived = decodeRevived(encodeRevived(this.#revivedInFlight))
     this.#stored.apply(decodeChange(encodeChange(change)))
     this.#merged = mergeChanges(this.#merged, change)
     for (const entry of this.#entries)
@@ -392,18 +472,36 @@ class Walk {
   }
 
   /** The model forgets what the store lacks. The checks of each write have shown that the store has what was promised. */
-  #crash(): void {
+  #crash(handover: Handover | null = null): void {
     if (this.#inFlight !== null && this.#prng.chance(0.5)) this.#store(this.#inFlight)
     this.#inFlight = null
     this.#onDurable = []
     for (const entry of this.#entries) {
       const { deliveryCount, dueMs, dead } = this.#stored.details.runAt(entry.offset, entry.offset + 1)
+      const wasEnding = entry.hasEnded
       entry.hasEnded = this.#isFinishedInStore(entry)
       entry.status = entry.hasEnded ? 'finished' : dead === null ? 'open' : 'letterPending'
       Object.assign(entry, { lock: null, failures: deliveryCount, notBeforeMs: dueMs })
+      // A job whose end is not durable may have left the stored list, and then expires.
+      const isListed = this.#storedRevived.some(({ offset }) => offset === entry.offset)
+      entry.isRevived = !entry.hasEnded && (isListed || (entry.isRevived && !wasEnding && !entry.isSavedLate))
     }
-    this.#queue = this.#load()
+    this.#queue = this.#load(handover)
     this.seen.add('crash')
+  }
+
+  /** A planned change of leader. The locks that receipts identify go on, and all others end. */
+  #handOver(): void {
+    this.#queue.touch()
+    while (this.#queue.hasChange || this.#inFlight !== null) this.#write()
+    const locks = this.#queue.passedLocks(this.#ownerEpoch)
+    const kept = this.#entries.flatMap(entry =>
+      entry.lock?.member === receiptHolder ? { entry, lock: entry.lock } : [],
+    )
+    for (const { lock } of kept) lock.formerOwner ??= this.#ownerEpoch
+    this.#crash(decodeHandover(encodeHandover({ atMs: this.#clock.wallMs, locks, errors: [] })))
+    for (const { entry, lock } of kept) entry.lock = lock
+    if (kept.length > 0) this.seen.add('locks handed over')
   }
 
   #checkSummary(): void {

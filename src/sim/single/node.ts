@@ -7,6 +7,7 @@ import { TidelogError } from '../../base/errors.ts'
 import { flattenRope, ropeOf } from '../../base/rope.ts'
 import { AclAuthorizer } from '../../broker/access/acl-authorizer.ts'
 import { allowAll } from '../../broker/access/api-permissions.ts'
+import { Deduplicator } from '../../broker/dedup/deduplicator.ts'
 import { Gateway, type GatewayDeps } from '../../broker/gateway/gateway.ts'
 import { StandaloneRouting } from '../../broker/gateway/local-routing.ts'
 import { QueueSubsystem } from '../../broker/queues/node-queues.ts'
@@ -16,6 +17,7 @@ import { ProduceOrderGuards } from '../../broker/records/produce-order.ts'
 import { TransactionalAppends } from '../../broker/records/transactional-appends.ts'
 import { ReadReplicaSelector } from '../../broker/request/nearest-replica.ts'
 import { TopicCreator } from '../../broker/request/topic-creation.ts'
+import { ScheduleSubsystem } from '../../broker/schedules/node-schedules.ts'
 import { TextService } from '../../broker/text/text-service.ts'
 import { compactionSettings } from '../../config/compaction-settings.ts'
 import { brokerConfigs, topicSettings } from '../../config/configs.ts'
@@ -165,6 +167,26 @@ function textService(
     queues: nodeQueues.share,
     shareSessions: nodeQueues.shareSessions,
     nodeQueues,
+    schedules: new ScheduleSubsystem({
+      storage: engine,
+      clock,
+      compute: inlineCompute,
+      configs: defaults,
+      forwarder: null,
+      report: () => {},
+      onFault: fail,
+      onFatal: fail,
+    }),
+    deduplicator: new Deduplicator({
+      storage: engine,
+      clock,
+      random,
+      compute: inlineCompute,
+      configs: defaults,
+      forwarder: null,
+      onFault: fail,
+      onFatal: fail,
+    }),
     forwarder: null,
     served: [],
     storage: engine,

@@ -176,8 +176,10 @@ const jobs = nullable(
   ),
 )
 
+const isPaused = boolean('Whether the group is a queue whose deliveries are paused.')
+
 export type GroupSummaries = TypeOf<typeof groupSummaries>
-export type GroupLag = Omit<GroupSummaries['groups'][number], 'topicCount'>
+export type GroupLag = Omit<GroupSummaries['groups'][number], 'topicCount' | 'isPaused'>
 export const groupSummaries = object({
   groups: array(
     object({
@@ -188,6 +190,7 @@ export const groupSummaries = object({
       members: count('Null if the coordinator did not respond in time.'),
       topics: array(object({ topic: string(), ...lag }), 'The three with the most lag.'),
       topicCount: integer(),
+      isPaused,
       /** Null unless the group is a queue. */
       jobs,
       ...lag,
@@ -240,9 +243,22 @@ export const groupDetails = object({
   jobs,
   leftOut: integer('Positions after the first 10,000.'),
   deadLetterTopic: nullable(string()),
-  /** The operations that the caller's ACLs allow. `read` is needed to reset the group and to retry dead jobs. */
-  may: object({ read: boolean(), delete: boolean() }),
+  isPaused,
+  /** The operations that the caller's ACLs allow. `read` is needed to reset the group, and to cancel and retry jobs. */
+  may: object({ read: boolean(), pause: boolean(), delete: boolean() }),
   ...lag,
+})
+
+export type GroupConfigs = TypeOf<typeof groupConfigs>
+export const groupConfigs = object({
+  configs: array(
+    object({
+      name: string(),
+      value: nullable(string()),
+      isSet: boolean("False if the value is the broker's."),
+      help: string(),
+    }),
+  ),
 })
 
 /** The first bytes of a key or value: as text, or as hex digits if they are not UTF-8. */
@@ -254,6 +270,33 @@ const excerpt = nullable(
     'The first 512 bytes.',
   ),
 )
+
+export const lastError = nullable(
+  named(
+    'LastError',
+    object({ text: string(), partition: integer(), offset: integer(), atMs: integer() }),
+    'The newest error that a worker has reported. Null without Read on the topic.',
+  ),
+)
+
+export type ListedJobs = TypeOf<typeof listedJobs>
+export type ListedJob = ListedJobs['jobs'][number]
+export const listedJobs = object({
+  jobs: array(
+    object({
+      partition: integer(),
+      offset: integer(),
+      deliveries: integer(),
+      untilMs: integer('The end of the lock, or the due time.'),
+      timestampMs: nullable(number('Null if the record is deleted or does not decode.')),
+      error: nullable(string('The last error that a worker reported.')),
+      key: excerpt,
+      value: excerpt,
+    }),
+  ),
+  next: nextPage,
+  lastError,
+})
 
 export type DeadJobs = TypeOf<typeof deadJobs>
 export type DeadJob = DeadJobs['jobs'][number]
@@ -268,6 +311,7 @@ export const deadJobs = object({
       diedAtMs: number(),
       deliveries: count(),
       reason: string(),
+      error: nullable(string('The last error that a worker reported.')),
       key: excerpt,
       value: excerpt,
       /** Position of the job's record in the dead-letter topic. */

@@ -6,7 +6,7 @@
  */
 import type { Offset, TopicId } from '../../../base/ids.ts'
 import type { QueueState } from '../../../queues/state.ts'
-import type { Restart } from '../../../queues/types.ts'
+import type { Handover, JobError, Restart, Revived } from '../../../queues/types.ts'
 import type { KafkaErrorName } from '../../../wire/kafka-errors.ts'
 
 export interface QueueStore {
@@ -72,6 +72,9 @@ export interface LoadedQueue {
   readonly starter: Starter
   /** The queue's state. It is a separate object, which the caller may modify. */
   readonly state: QueueState
+  readonly handover: Handover | null
+  readonly lastError: JobError | null
+  readonly revived: readonly Revived[]
 }
 
 /**
@@ -86,7 +89,19 @@ export interface RefusedLoad {
   readonly message: string | null
 }
 
-export interface QueueWrite extends QueueId {
+/** What is stored beside a queue's state. A release that does not know a note skips it. */
+export interface QueueNotes {
+  /** From `encodeHandover`. The next change removes it. */
+  readonly handover: Buffer | null
+  /** From `encodeJobError`. It stays until the next one, or until a reset. */
+  readonly lastError: Buffer | null
+  /** From `encodeRevived`. It stays until the next one, or until a reset. Jobs depend on it, so it needs level 13. */
+  readonly revived: Buffer | null
+}
+
+export const noNotes: QueueNotes = { handover: null, lastError: null, revived: null }
+
+export interface QueueWrite extends QueueId, Partial<QueueNotes> {
   readonly ownerEpoch: number
   /** From `encodeChange`. */
   readonly change: Buffer
@@ -95,6 +110,8 @@ export interface QueueWrite extends QueueId {
 export interface QueueSummaries {
   readonly error: KafkaErrorName
   readonly queues: readonly StoredSummary[]
+  /** True if no worker of the group has asked for a record yet. */
+  readonly isUnused?: boolean
 }
 
 export interface StoredSummary extends QueueId {

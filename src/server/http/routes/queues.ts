@@ -17,7 +17,9 @@ import {
   string,
   tuple,
 } from '../../../base/json-schema.ts'
-import { acknowledgementTypes } from '../../../broker/queues/api.ts'
+import { lastError } from '../../../broker/gateway/admin/types.ts'
+import { cancelOutcomes } from '../../../broker/queues/api.ts'
+import { receiptActions } from '../../../broker/queues/messages.ts'
 import type { JsonBytes } from '../../../wire/json-bytes.ts'
 import type { Operation, WriteRoute } from '../route.ts'
 import { queueHandlers } from '../writes/queue-routes.ts'
@@ -34,9 +36,11 @@ export const queueCounts = {
   oldestAgeMs: nullable(number()),
   deadLettersWaiting: unknownCount,
   deadLetterProblem: nullable(string()),
+  isPaused: nullable(boolean()),
+  holdsLog: nullable(boolean('Whether an unfinished job keeps records that are older than retention.ms.')),
 }
 
-const bytes: Schema<JsonBytes> = named(
+export const bytes: Schema<JsonBytes> = named(
   'Bytes',
   either(nullable(string()), object({ base64: string() })),
   'A string for valid UTF-8, base64 for other bytes, or null.',
@@ -45,6 +49,7 @@ const bytes: Schema<JsonBytes> = named(
 const optionalCount = nullable(integer())
 const header = tuple(string(), bytes)
 const place = object({ partition: integer(), offset: integer() })
+const address = object({ topic: string(), partition: integer(), offset: integer() })
 const results = array(
   object({ code: string('`OK`, or an error code.') }, { lockMs: integer(), message: string(), hint: string() }),
   'One for each acknowledgement.',
@@ -54,27 +59,41 @@ const seeQueues = 'docs/queues.md lists the ACLs that it needs.'
 
 type Key = keyof typeof queueHandlers
 
+const once = object({
+  client: string(),
+  sequence: integer(),
+  sinceMs: integer(),
+  partitions: integer(),
+  isRetry: boolean(),
+})
+const basis = object({ nowMs: integer(), partitions: integer() })
+
 const operations: Record<Key, Operation> = {
   'POST /api/v1/topics/:name/records': {
     id: 'produce',
     summary: 'Produce records',
     description: 'Needs Write on the topic. Responds when all records are durable.',
-    body: object({
-      records: array(
-        object(
-          { value: bytes },
-          {
-            key: bytes,
-            headers: nullable(either(map(bytes), array(header))),
-            partition: optionalCount,
-            timestampMs: optionalCount,
-            delayMs: optionalCount,
-          },
+    body: object(
+      {
+        records: array(
+          object(
+            { value: bytes },
+            {
+              key: bytes,
+              headers: nullable(either(map(bytes), array(header))),
+              partition: optionalCount,
+              timestampMs: optionalCount,
+              delayMs: optionalCount,
+              id: nullable(string('The record is not stored if the topic has one with this id within its window.')),
+              index: nullable(integer('In a retry with `once`: the position of the record in the first attempt.')),
+            },
+          ),
         ),
-      ),
-    }),
-    response: object({ records: array(place) }),
-    refusalFields: { records: array(nullable(place), 'Null for each record that is not known to be written.') },
+      },
+      { once: nullable(once) },
+    ),
+    response: object({ records: array(place) }, { basis }),
+    refusalFields: { records: array(nullable(place), 'Null for each record that is not known to be written.'), basis },
   },
   'POST /api/v1/groups/:name/take': {
     id: 'take',
@@ -86,28 +105,34 @@ const operations: Record<Key, Operation> = {
     ),
     response: object({
       records: array(
-        object({
-          receipt: string(),
-          partition: integer(),
-          offset: integer(),
-          deliveryCount: integer(),
-          lockMs: integer(),
-          timestampMs: integer(),
-          key: bytes,
-          value: bytes,
-          headers: array(header),
-        }),
+        object(
+          {
+            receipt: string(),
+            partition: integer(),
+            offset: integer(),
+            deliveryCount: integer(),
+            lockMs: integer(),
+            timestampMs: integer(),
+            key: bytes,
+            value: bytes,
+            headers: array(header),
+          },
+          { isSuspect: boolean('The record may be what crashes its workers. Process it alone.') },
+        ),
       ),
     }),
   },
   'POST /api/v1/groups/:name/acknowledge': {
     id: 'acknowledge',
-    summary: 'Accept, release, reject or renew taken records',
+    summary: 'Accept, release, reject, renew or give back taken records',
     description: needsRead,
     body: object({
       topic: string(),
       acknowledgements: array(
-        object({ receipt: string(), type: oneOf(acknowledgementTypes) }, { delayMs: optionalCount }),
+        object(
+          { receipt: string(), type: oneOf(receiptActions) },
+          { delayMs: optionalCount, error: nullable(string('Why the job failed. It is cut to 2,048 bytes.')) },
+        ),
       ),
     }),
     response: object({ results }),
@@ -128,6 +153,11 @@ const operations: Record<Key, Operation> = {
         order: nullable(string()),
         isolation: nullable(string()),
         deadLetters: nullable(string('The name of the dead-letter topic.')),
+        idWindowMs: optionalCount,
+        rateMax: nullable(integer('The most deliveries within `ratePerMs`. 0 removes the limit.')),
+        ratePerMs: optionalCount,
+        retentionMs: nullable(integer("The topic's retention.ms. -1 for no limit.")),
+        keepUnfinished: nullable(boolean("Whether retention by time waits for this queue's unfinished jobs.")),
       },
     ),
     response: object({}),
@@ -137,14 +167,35 @@ const operations: Record<Key, Operation> = {
     summary: "Count a queue's records",
     description: seeQueues,
     body: object({ topic: string() }),
-    response: object({ ...queueCounts, hasBegun: boolean('False until a worker has asked for a record.') }),
+    response: object({ ...queueCounts, hasBegun: boolean('False until a worker has asked for a record.'), lastError }),
   },
   'POST /api/v1/groups/:name/retry': {
     id: 'retryDeadLetters',
-    summary: "Put a queue's dead letters back",
+    summary: "Put a queue's dead letters back, or that of one job",
     description: seeQueues,
-    body: object({}),
+    body: object({}, { job: address, letter: nullable(place) }),
     response: object({ retried: integer(), skipped: integer() }),
+  },
+  'POST /api/v1/groups/:name/cancel': {
+    id: 'cancelJob',
+    summary: 'Cancel a job that no worker has locked',
+    description: needsRead,
+    body: address,
+    response: object({ outcome: oneOf(cancelOutcomes) }),
+  },
+  'POST /api/v1/groups/:name/pause': {
+    id: 'pauseQueue',
+    summary: "Stop a queue's deliveries",
+    description: 'Needs AlterConfigs on the group.',
+    body: object({}),
+    response: object({}),
+  },
+  'POST /api/v1/groups/:name/resume': {
+    id: 'resumeQueue',
+    summary: "Resume a queue's deliveries",
+    description: 'Needs AlterConfigs on the group.',
+    body: object({}),
+    response: object({}),
   },
 }
 

@@ -7,6 +7,7 @@ import { array, boolean, integer, map, object, oneOf, string } from '../../../ba
 import type { OpenRule } from '../../../broker/access/api-permissions.ts'
 import { deadJobs } from '../../../broker/gateway/admin/dead-jobs.ts'
 import { deleteGroup, previewReset, resetGroup } from '../../../broker/gateway/admin/group-changes.ts'
+import { groupConfigs } from '../../../broker/gateway/admin/group-configs.ts'
 import {
   createIfCurrent,
   deleteSeenTopic,
@@ -20,7 +21,9 @@ import * as schemas from '../../../broker/gateway/admin/types.ts'
 import type { Gateway } from '../../../broker/gateway/gateway.ts'
 import type { Done } from '../../../broker/gateway/outcomes.ts'
 import type { SeenTopic } from '../../../broker/gateway/requests.ts'
+import { listedStates, placeIn } from '../../../broker/queues/api.ts'
 import type { RequestContext } from '../../../broker/request/context.ts'
+import { scheduleList } from '../../../broker/schedules/types.ts'
 import { pageQuery } from '../paging.ts'
 import { integerIn, parametersIn } from '../query.ts'
 import { type ReadCall, type Reply, type Routes, read, type WriteCall } from '../route.ts'
@@ -35,6 +38,7 @@ import {
   lagDepsOf,
   listGroups,
   listPartitions,
+  listSchedules,
   listTopics,
   topicOrders,
 } from './summaries.ts'
@@ -53,6 +57,7 @@ const window = {
   skip: { ...integer('The number of entries before the page.'), minimum: 0, default: 0 },
   limit: { ...pageQuery.limit, maximum: 1_000, default: 100 },
 }
+const jobPageQuery = { ...pageQuery, limit: { ...pageQuery.limit, maximum: 500, default: 50 } }
 const contains = string('Only names that contain this text, in any case.')
 const recent = boolean('For polling: where there are many groups, their figures may be up to 30 seconds old.')
 const sortedBy = (names: readonly string[]) => oneOf(names, 'A minus sorts downwards. Unknown figures come last.')
@@ -185,6 +190,14 @@ export const topicRoutes: Routes = {
     rule,
     run: (seen, { params }) => describeGroup(seen, params.name),
   }),
+  'GET /api/v1/groups/:name/configs': read({
+    id: 'getGroupConfigs',
+    summary: "A group's configs, which include a queue's settings",
+    description: 'Needs DescribeConfigs on the group. As in Kafka, the group need not exist.',
+    response: schemas.groupConfigs,
+    rule,
+    run: (seen, { params }) => carryOut(seen.gateway(), context => groupConfigs(context, params.name)),
+  }),
   'DELETE /api/v1/groups/:name': {
     id: 'deleteGroup',
     summary: 'Delete a group or queue',
@@ -224,11 +237,31 @@ export const topicRoutes: Routes = {
     summary: 'The dead jobs of a queue that have not been retried',
     description:
       'Needs Describe on the group and Read on its dead-letter topic. A page may be empty and still have a `next`.',
-    query: { ...pageQuery, limit: { ...pageQuery.limit, maximum: 500, default: 50 } },
+    query: jobPageQuery,
     response: schemas.deadJobs,
     rule,
     showsRecords: true,
     run: showDead,
+  }),
+  'GET /api/v1/groups/:name/jobs': read({
+    id: 'listJobs',
+    summary: 'The locked or the delayed jobs of a queue',
+    description: 'Needs Describe on the group and Read on the topic. A page may be short and still have a `next`.',
+    query: { topic: string(), state: oneOf(listedStates), ...jobPageQuery },
+    requiredQuery: ['topic', 'state'],
+    response: schemas.listedJobs,
+    rule,
+    showsRecords: true,
+    run: showJobs,
+  }),
+  'GET /api/v1/summaries/schedules': read({
+    id: 'listScheduleSummaries',
+    summary: 'Schedules, by topic and name',
+    description: 'Only those of the topics that the client may describe are listed or counted.',
+    query: { contains, topic: string('Only the schedules of this topic.'), ...window },
+    response: scheduleList,
+    rule,
+    run: (seen, { query }) => listSchedules(seen, query),
   }),
 }
 
@@ -249,12 +282,22 @@ function showReset(seen: CallerView, call: ReadCall) {
   return carryOut(seen.gateway(), context => previewReset(context, lagDepsOf(seen), call.params.name, asked))
 }
 
+function jobPageIn({ limit = '50', after }: { readonly limit?: string; readonly after?: string }) {
+  const resumeAt = after === undefined ? null : placeIn(after)
+  if (after !== undefined && resumeAt === null) throw wrongField('after', 'must be the `next` of the previous page')
+  return { limit: integerIn(limit, 'limit', 1, 500), resumeAt }
+}
+
+function showJobs(seen: CallerView, call: ReadCall) {
+  const query = parametersIn(call.query, ['topic', 'state', 'limit', 'after'])
+  const state = listedStates.find(known => known === query.state)
+  if (state === undefined) throw wrongField('state', `must be ${listedStates.join(' or ')}`)
+  const page = { state, ...jobPageIn(query) }
+  return resultOf(seen.gateway().queues.list(call.params.name, textIn(query.topic, 'topic'), page))
+}
+
 function showDead(seen: CallerView, call: ReadCall) {
-  const { limit = '50', after } = parametersIn(call.query, ['limit', 'after'])
-  const place = after === undefined ? undefined : /^(\d{1,9})-(\d{1,15})$/.exec(after)
-  if (place === null) throw wrongField('after', 'must be the `next` of the previous page')
-  const resumeAt = place === undefined ? null : { partition: Number(place[1]), offset: Number(place[2]) }
-  const page = { limit: integerIn(limit, 'limit', 1, 500), resumeAt }
+  const page = jobPageIn(parametersIn(call.query, ['limit', 'after']))
   const gateway = seen.gateway()
   return carryOut(gateway, context => deadJobs(context, gateway, call.params.name, page))
 }

@@ -1,8 +1,12 @@
 /** The routes that produce records and work on queues. docs/http.md guarantees their formats. */
 
-import type { AddedRecord } from '../../../broker/gateway/add-records.ts'
+import { addHeader } from '../../../broker/dedup/marks.ts'
+import type { AddedRecord, Once } from '../../../broker/gateway/add-records.ts'
+import { retryDeadJob } from '../../../broker/gateway/admin/dead-jobs.ts'
 import { countQueue } from '../../../broker/gateway/queue-counts.ts'
-import { type Acknowledgement, acknowledgementTypes, type TakenRecord } from '../../../broker/queues/api.ts'
+import type { Acknowledgement, JobAddress, JobPlace, TakenRecord } from '../../../broker/queues/api.ts'
+import { receiptActions } from '../../../broker/queues/messages.ts'
+import { problem, problemStatus } from '../problem.ts'
 import type { Reply, WriteCall, WriteRoute } from '../route.ts'
 import { bytesIn, bytesToJson, headersIn, listIn, numberIn, objectIn, textIn, wrongField } from './fields.ts'
 import { problemOf, refusedReply } from './refusals.ts'
@@ -19,6 +23,22 @@ export const queueHandlers = {
   'POST /api/v1/groups/:name/setup': { action: 'set up queue', quotas: ['request_percentage'], run: setUp },
   'POST /api/v1/groups/:name/info': { action: null, quotas: ['request_percentage'], run: info },
   'POST /api/v1/groups/:name/retry': { action: 'retry dead letters', quotas: ['request_percentage'], run: retry },
+  'POST /api/v1/groups/:name/cancel': {
+    action: 'cancel job',
+    isRoutine: true,
+    quotas: ['request_percentage'],
+    run: cancel,
+  },
+  'POST /api/v1/groups/:name/pause': {
+    action: 'pause queue',
+    quotas: ['request_percentage'],
+    run: call => pause(call, true),
+  },
+  'POST /api/v1/groups/:name/resume': {
+    action: 'resume queue',
+    quotas: ['request_percentage'],
+    run: call => pause(call, false),
+  },
 } satisfies Readonly<Record<string, WriteRoute>>
 
 const recordsMax = 10_000
@@ -27,24 +47,40 @@ const recordsMax = 10_000
  * checked again.
  */
 const waitMsMax = 30_000
-const recordFields = ['key', 'value', 'headers', 'partition', 'timestampMs', 'delayMs'] as const
-const acknowledgementFields = ['receipt', 'type', 'delayMs'] as const
+const recordFields = ['key', 'value', 'headers', 'partition', 'timestampMs', 'delayMs', 'id', 'index'] as const
+const acknowledgementFields = ['receipt', 'type', 'delayMs', 'error'] as const
 const confirmed = { code: 'OK' }
 
 const ok = (body: object): Reply => ({ status: 200, body })
 
 async function produce({ gateway, name, body, bodyBytes }: WriteCall): Promise<Reply> {
-  const records = listIn(objectIn(body, 'the body', ['records']).records, 'records', recordsMax).map(recordIn)
+  const fields = objectIn(body, 'the body', ['records', 'once'])
+  const records = listIn(fields.records, 'records', recordsMax).map(recordIn)
+  const once = fields.once == null ? undefined : onceIn(fields.once)
   gateway.charge('producer_byte_rate', bodyBytes)
-  const { places, refusal } = await gateway.addRecords(name, records)
-  if (refusal === null) return { ...ok({ records: places }), logged: { records: places.length } }
-  if (places.length === 0) return refusedReply(refusal)
-  return { ...refusedReply(refusal, { records: places }), logged: { records: places.filter(Boolean).length } }
+  const { places, refusal, basis } = await gateway.addRecords(name, records, once)
+  if (refusal === null) return { ...ok({ records: places, basis }), logged: { records: places.length } }
+  if (refusal.error === 'STALE_MEMBER_EPOCH') {
+    const stale = problem('STALE_BASIS', refusal.message, 'send the records as a new request, with this basis')
+    return { status: problemStatus.STALE_BASIS, body: { ...stale, basis } }
+  }
+  if (places.length === 0) return refusedReply(refusal, { basis })
+  return { ...refusedReply(refusal, { records: places, basis }), logged: { records: places.filter(Boolean).length } }
 }
 
-function recordIn(given: unknown, index: number): AddedRecord {
-  const at = `records[${index}]`
-  const { key, value, headers, partition, timestampMs, delayMs } = objectIn(given, at, recordFields)
+function onceIn(given: unknown): Once {
+  const fields = objectIn(given, 'once', ['client', 'sequence', 'sinceMs', 'partitions', 'isRetry'])
+  const client = textIn(fields.client, 'once.client')
+  if (!/^[\w-]{16,64}$/.test(client)) throw wrongField('once.client', 'must have 16 to 64 letters, digits, - or _')
+  const count = (name: keyof typeof fields) => numberIn(fields[name] ?? -1, `once.${name}`, 0) as number
+  const { isRetry } = fields
+  if (typeof isRetry !== 'boolean') throw wrongField('once.isRetry', 'must be true or false')
+  return { client, sequence: count('sequence'), sinceMs: count('sinceMs'), partitions: count('partitions'), isRetry }
+}
+
+function recordIn(given: unknown, position: number): AddedRecord {
+  const at = `records[${position}]`
+  const { key, value, headers, partition, timestampMs, delayMs, id, index } = objectIn(given, at, recordFields)
   if (value === undefined) throw wrongField(at, 'needs a value; null is a tombstone')
   const time = numberIn(timestampMs, `${at}.timestampMs`, 0)
   return {
@@ -53,6 +89,8 @@ function recordIn(given: unknown, index: number): AddedRecord {
     headers: headers == null ? [] : headersIn(headers, `${at}.headers`),
     partition: numberIn(partition, `${at}.partition`, 0),
     delayMs: numberIn(delayMs, `${at}.delayMs`, 0),
+    id: id == null ? undefined : textIn(id, `${at}.id`),
+    index: index == null ? undefined : numberIn(index, `${at}.index`, 0),
     ...(time !== undefined && { timestampMs: time }),
   }
 }
@@ -73,9 +111,12 @@ async function take({ gateway, name, body, responseBytesMax, signal }: WriteCall
 
 function takenToJson(record: TakenRecord) {
   const { receipt, partition, offset, deliveryCount, lockMs, timestampMs } = record
-  const headers = record.headers.map(({ key, value }) => [key, bytesToJson(value)])
+  const headers = record.headers
+    .filter(({ key }) => key !== addHeader)
+    .map(({ key, value }) => [key, bytesToJson(value)])
   const [key, value] = [bytesToJson(record.key), bytesToJson(record.value)]
-  return { receipt, partition, offset, deliveryCount, lockMs, timestampMs, key, value, headers }
+  const json = { receipt, partition, offset, deliveryCount, lockMs, timestampMs, key, value, headers }
+  return record.isSuspect === true ? { ...json, isSuspect: true } : json
 }
 
 async function acknowledge({ gateway, name, body }: WriteCall): Promise<Reply> {
@@ -94,13 +135,17 @@ async function acknowledge({ gateway, name, body }: WriteCall): Promise<Reply> {
 function acknowledgementIn(given: unknown, index: number): Acknowledgement {
   const at = `acknowledgements[${index}]`
   const fields = objectIn(given, at, acknowledgementFields)
-  const type = acknowledgementTypes.find(known => known === fields.type)
-  if (type === undefined) throw wrongField(`${at}.type`, `must be one of ${acknowledgementTypes.join(', ')}`)
+  const type = receiptActions.find(known => known === fields.type)
+  if (type === undefined) throw wrongField(`${at}.type`, `must be one of ${receiptActions.join(', ')}`)
   const receipt = textIn(fields.receipt, `${at}.receipt`)
   const delayMs = numberIn(fields.delayMs, `${at}.delayMs`, 0)
-  if (delayMs === undefined) return { receipt, type }
-  if (type !== 'release') throw wrongField(`${at}.delayMs`, 'is only for the type release')
-  return { receipt, type, delayMs }
+  const { error = null } = fields
+  if (delayMs === undefined && error === null) return { receipt, type }
+  if (delayMs !== undefined && type !== 'release') throw wrongField(`${at}.delayMs`, 'is only for the type release')
+  // Not `textIn`: a client may have cut the error within a character, which must not fail the acknowledgement.
+  if (error !== null && (typeof error !== 'string' || (type !== 'release' && type !== 'reject')))
+    throw wrongField(`${at}.error`, 'must be a string, and is only for the types release and reject')
+  return { receipt, type, ...(delayMs !== undefined && { delayMs }), ...(error !== null && { error }) }
 }
 
 async function setUp({ gateway, name, body }: WriteCall): Promise<Reply> {
@@ -114,6 +159,11 @@ async function setUp({ gateway, name, body }: WriteCall): Promise<Reply> {
     'order',
     'isolation',
     'deadLetters',
+    'idWindowMs',
+    'rateMax',
+    'ratePerMs',
+    'retentionMs',
+    'keepUnfinished',
   ]
   const { topic, ...settings } = objectIn(body, 'the body', known)
   const done = await gateway.setUpQueue(name, textIn(topic, 'topic'), settings)
@@ -126,7 +176,33 @@ async function info({ gateway, name, body }: WriteCall): Promise<Reply> {
 }
 
 async function retry({ gateway, name, body }: WriteCall): Promise<Reply> {
-  objectIn(body, 'the body', [])
-  const done = await gateway.queues.retry(name)
+  const { job, letter } = objectIn(body, 'the body', ['job', 'letter'])
+  // A null `job` is refused too: a client's mistake must not retry every job.
+  const place = letter == null ? undefined : placeIn(objectIn(letter, 'letter', ['partition', 'offset']), 'letter.')
+  const done = await (job === undefined && letter === undefined
+    ? gateway.queues.retry(name)
+    : retryDeadJob(gateway, name, addressIn(job, 'job', 'job.'), place))
   return done.error === 'NONE' ? ok({ retried: done.retried, skipped: done.skipped }) : refusedReply(done)
+}
+
+async function cancel({ gateway, name, body }: WriteCall): Promise<Reply> {
+  const { topic, ...place } = addressIn(body, 'the body', '')
+  const done = await gateway.queues.cancel(name, topic, place)
+  return done.error === 'NONE' ? ok({ outcome: done.outcome }) : refusedReply(done)
+}
+
+async function pause({ gateway, name, body }: WriteCall, isPaused: boolean): Promise<Reply> {
+  objectIn(body, 'the body', [])
+  const done = await gateway.pauseQueue(name, isPaused)
+  return done.error === 'NONE' ? ok({}) : refusedReply(done)
+}
+
+function addressIn(given: unknown, field: string, prefix: string): JobAddress {
+  const fields = objectIn(given, field, ['topic', 'partition', 'offset'])
+  return { topic: textIn(fields.topic, `${prefix}topic`), ...placeIn(fields, prefix) }
+}
+
+function placeIn(fields: Partial<Record<keyof JobPlace, unknown>>, prefix: string): JobPlace {
+  const whole = (name: keyof JobPlace) => numberIn(fields[name] ?? -1, prefix + name, 0) as number
+  return { partition: whole('partition'), offset: whole('offset') }
 }

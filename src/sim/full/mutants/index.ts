@@ -10,6 +10,7 @@ import { invariant } from '../../../base/invariant.ts'
 import type { Found } from '../../cores/mutants/mutants.ts'
 import type { Edit } from '../../single/mutant.ts'
 import { copyMutated } from '../../single/mutants.ts'
+import { addMutants } from './adds.ts'
 import { disklessMutants } from './diskless.ts'
 import { forwardingMutants } from './forwarding.ts'
 import { idlePartitionMutants } from './idle-partitions.ts'
@@ -20,6 +21,7 @@ import type { NodesMutant } from './mutant.ts'
 import { queueMutants } from './queues.ts'
 import { rackMutants } from './racks.ts'
 import { refusedDiskMutants } from './refused-disks.ts'
+import { scheduleMutants } from './schedules.ts'
 import { statelessMutants } from './stateless.ts'
 import { zoneMutants } from './zones.ts'
 
@@ -287,6 +289,8 @@ export const nodesMutants: readonly NodesMutant[] = [
   ...lateRequestMutants,
   ...queueMutants,
   ...idlePartitionMutants,
+  ...addMutants,
+  ...scheduleMutants,
 ]
 
 /** Runs seeds until one finds the bug. Returns null if none does. */

@@ -2,6 +2,7 @@
 const core = 'src/queues/queue.ts'
 const stored = 'src/coordinator/groups/share/stored-queues.ts'
 const cameAgain = ['finished job came again', 'failed delivery forgotten', 'retry too early']
+const twoLocks = ['two locks on a record', 'two locks on a key']
 const vanished = ['job vanished', 'key out of order']
 
 function planted(name: string, scenario: string, kinds: readonly string[], ...edits: [string, string, string][]) {
@@ -19,6 +20,23 @@ export const queueMutants = [
     "if (slot?.durable?.ownerEpoch !== ownerEpoch) return 'FENCED_STATE_EPOCH'",
     "if (slot?.durable?.ownerEpoch !== ownerEpoch) return 'NONE'",
   ]),
+  planted('a former leader keeps its locks to itself', 'queues-planned', twoLocks, [
+    'src/broker/queues/queue-driver.ts',
+    'if (!this.#isHandingOver) return null',
+    'return null',
+  ]),
+  planted(
+    'a cancellation is confirmed without effect',
+    'queues-controls',
+    ['cancelled job delivered'],
+    ['src/broker/queues/job-controls.ts', 'core.cancel(offset)', ''],
+  ),
+  planted(
+    'retention does not wait for a queue',
+    'queues-retention',
+    ['kept job expired'],
+    ['src/log/retention.ts', '!isHeld && ', ''],
+  ),
   planted('a rewrite drops the pages of a queue', 'queues-faults', vanished, [
     'src/coordinator/groups/share/encoded-state.ts',
     'return [encodeHead(this.state), ...this.state.pageNumbers().map(number => this.page(number))]',

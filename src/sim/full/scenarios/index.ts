@@ -2,6 +2,7 @@
 
 import { anyFault, crash, partitionNetwork, slow, stop } from '../faults.ts'
 import type { NodesRun, NodesScenario } from '../run.ts'
+import { addScenarios } from './adds.ts'
 import { balanceScenarios } from './balance.ts'
 import { busyMetadata } from './busy-metadata.ts'
 import { disklessScenarios } from './diskless.ts'
@@ -15,6 +16,7 @@ import { operatorScenarios } from './operators.ts'
 import { queueScenarios } from './queues.ts'
 import { rackScenarios } from './racks.ts'
 import { refusedDiskScenarios } from './refused-disks.ts'
+import { scheduleScenarios } from './schedules.ts'
 import { statelessScenarios } from './stateless.ts'
 import { volumeScenarios } from './volumes.ts'
 import { zoneScenarios } from './zones.ts'
@@ -105,6 +107,8 @@ export const nodesScenarios: readonly NodesScenario[] = [
   busyMetadata,
   longOutage,
   ...refusedDiskScenarios,
+  ...addScenarios,
+  ...scheduleScenarios,
 ]
 
 /** Injects a fault a random number of times, with a pause before each. */

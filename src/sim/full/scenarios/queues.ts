@@ -4,9 +4,9 @@ import { compactionSettings } from '../../../config/compaction-settings.ts'
 import { offsetsTopicName } from '../../../config/topic-names.ts'
 import { isUndecided } from '../../../engine/api/faults.ts'
 import { startLimitMs } from '../cluster.ts'
-import { anyFault } from '../faults.ts'
+import { anyFault, stop } from '../faults.ts'
 import { replaceDisks } from '../operator.ts'
-import { drawQueuePlan, jobsTopic, type QueueContext, type QueuePlan } from '../queues/context.ts'
+import { drawQueuePlan, groupId, jobsTopic, type QueueContext, type QueuePlan } from '../queues/context.ts'
 import { Jobs } from '../queues/jobs.ts'
 import { Members, memberConfigs } from '../queues/members.ts'
 import {
@@ -14,10 +14,12 @@ import {
   beginRevival,
   deleteGroup,
   deleteRecords,
+  pauseAndCancel,
   refuseLetters,
   replaceTopic,
   resetPartition,
   retryLetters,
+  retryOneLetter,
 } from '../queues/operator.ts'
 import type { Delivery } from '../queues/oracle.ts'
 import { restoreFromBackups } from '../restore.ts'
@@ -49,6 +51,12 @@ export const queueScenarios: readonly NodesScenario[] = [
   },
   {
     ...wishes,
+    name: 'queues-planned',
+    title: 'leaders and coordinators move and restart gracefully, and no worker loses a lock',
+    run: tell({ faults: [moveLeader, moveLeader, restartLeader], plan: () => ({ keepsLocks: true, lockMs: 3000 }) }),
+  },
+  {
+    ...wishes,
     fiveShare: 0.3,
     name: 'queues-operator',
     title: 'the same, with retries of dead letters, resets, a deleted group or topic, and a drain or a replaced disk',
@@ -59,6 +67,24 @@ export const queueScenarios: readonly NodesScenario[] = [
         const nodeId = run.prng.pick(run.nodeIds)
         return run.nodeIds.length > 3 ? retire(run, nodeId) : replaceDisks(run, [nodeId])
       },
+    }),
+  },
+  {
+    ...wishes,
+    name: 'queues-controls',
+    title: 'an operator pauses a queue, limits its rate, and cancels and retries single jobs, while leaders fail',
+    run: tell({ faults: ordinary, actions: [pauseAndCancel, pauseAndCancel, retryOneLetter] }),
+  },
+  {
+    ...wishes,
+    name: 'queues-retention',
+    title: 'retention of a second waits for unfinished jobs, and dead jobs run again from their letters',
+    run: tell({
+      faults: ordinary,
+      actions: [retryLetters, retryOneLetter],
+      plan: () => ({
+        topicConfigs: { 'retention.ms': '1000', 'segment.ms': '500', 'tidelog.retention.share.groups': groupId },
+      }),
     }),
   },
   {
@@ -173,6 +199,13 @@ async function hitLeader(run: NodesRun, ground: QueueContext): Promise<void> {
   ground.favorite = partitionOf(run, topic)?.partition.leader ?? null
   await hit(run, ground.favorite)
   ground.favorite = null
+}
+
+async function restartLeader(run: NodesRun): Promise<void> {
+  const leader = partitionOf(run, jobsTopic)?.partition.leader ?? -1
+  if (run.machines.has(leader)) await stop(run, leader)
+  await run.until(() => run.engines.length === run.nodeIds.length, startLimitMs)
+  await run.pass(2000)
 }
 
 function hitCoordinator(run: NodesRun): Promise<void> {
