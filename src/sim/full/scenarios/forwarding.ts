@@ -69,11 +69,32 @@ async function moveLeaders(run: NodesRun): Promise<void> {
   }
 }
 
+/** Breaks a leader's connection while it has an append in flight, so that a relay may lose the response. */
+async function loseResponses(run: NodesRun): Promise<void> {
+  const isAppending = (engine: NodesRun['engines'][number]) =>
+    engine
+      .topics()
+      .filter(({ name }) => name === replicatedTopic)
+      .some(({ partitions }) =>
+        partitions.some(one => one.leader === engine.nodeId && one.logEndOffset > one.highWatermark),
+      )
+  for (let [polls, left] = [1000, 10]; polls > 0 && left > 0; polls--) {
+    await run.pass(1)
+    const leader = run.engines.find(isAppending)?.nodeId
+    if (leader === undefined) continue
+    run.links.separate([leader, run.shuffledNodeIds().find(nodeId => nodeId !== leader) as NodeId])
+    await run.pass(1)
+    run.heal()
+    await run.pass(100)
+    left--
+  }
+}
+
 function troubles(run: NodesRun): Promise<void> {
   return withRelayTraffic(run, loadOf(run, false), async () => {
     for (let left = run.prng.between(3, 7); left > 0 && !run.isBroken; left--) {
       await run.pass(1000 * run.prng.float())
-      await run.prng.pick([anyFault, anyFault, breakConnection, moveLeaders])(run)
+      await run.prng.pick([anyFault, anyFault, breakConnection, loseResponses, moveLeaders])(run)
     }
     countForwarded(run)
   })
