@@ -120,7 +120,7 @@ export const queueMutants = [
   ),
   planted(
     "a new leader does not wait for its predecessor's lease",
-    'queues-faults',
+    'queues-cut-off',
     ['former owner delivers an accepted job'],
     ['src/broker/queues/loaded-queues.ts', 'if (partition.mayHaveRival) return notLeader', ''],
   ),

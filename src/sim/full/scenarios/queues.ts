@@ -51,6 +51,15 @@ export const queueScenarios: readonly NodesScenario[] = [
   },
   {
     ...wishes,
+    name: 'queues-cut-off',
+    title: 'a leader with a backlog loses the other nodes but keeps its workers, while its successor starts',
+    run: tell({
+      faults: [(run, ground) => hitLeader(run, ground, 'cut')],
+      plan: () => ({ partitions: 1, isOrdered: false, locksMax: 2000, hasTransactions: false }),
+    }),
+  },
+  {
+    ...wishes,
     name: 'queues-planned',
     title: 'leaders and coordinators move and restart gracefully, and no worker loses a lock',
     run: tell({ faults: [moveLeader, moveLeader, restartLeader], plan: () => ({ keepsLocks: true, lockMs: 3000 }) }),
@@ -187,7 +196,7 @@ function partitionOf(run: NodesRun, topic: string) {
 }
 
 /** A queue's leader or its coordinator fails while the workers are busy with a backlog. */
-async function hitLeader(run: NodesRun, ground: QueueContext): Promise<void> {
+async function hitLeader(run: NodesRun, ground: QueueContext, how?: 'cut'): Promise<void> {
   const { deliveries } = ground.oracle
   ground.isResting = true
   await run.pass(1500)
@@ -195,9 +204,9 @@ async function hitLeader(run: NodesRun, ground: QueueContext): Promise<void> {
   const known = deliveries.length
   await run.until(() => deliveries.length > known, 1000)
   await run.pass(30 * run.prng.float())
-  const topic = run.prng.pick([jobsTopic, jobsTopic, jobsTopic, offsetsTopicName])
+  const topic = how === 'cut' ? jobsTopic : run.prng.pick([jobsTopic, jobsTopic, jobsTopic, offsetsTopicName])
   ground.favorite = partitionOf(run, topic)?.partition.leader ?? null
-  await hit(run, ground.favorite)
+  await hit(run, ground.favorite, how)
   ground.favorite = null
 }
 
@@ -212,11 +221,11 @@ function hitCoordinator(run: NodesRun): Promise<void> {
   return hit(run, partitionOf(run, offsetsTopicName)?.partition.leader ?? null)
 }
 
-async function hit(run: NodesRun, nodeId: number | null): Promise<void> {
+async function hit(run: NodesRun, nodeId: number | null, given?: 'cut'): Promise<void> {
   const { prng } = run
   if (nodeId === null || !run.machines.has(nodeId)) return
   const ms = prng.pick([300, 3500, 3500]) * (0.5 + prng.float() / 2)
-  const how = prng.pick(['power', 'cut', 'cut', 'hang'] as const)
+  const how = given ?? prng.pick(['power', 'cut', 'cut', 'hang'] as const)
   const others = run.nodeIds.filter(other => other !== nodeId)
   if (how === 'power') run.losePower(nodeId)
   else if (how === 'cut') run.part([nodeId])
