@@ -157,6 +157,7 @@ export function assembleBroker(given: BrokerOptions): Broker {
     forwarder,
     store: queueStore,
     memoryBytesMax: options.queueBytesMax,
+    hasRefusedIds: (): boolean => deduplicator.leader.hasRefusedIds,
     append: (topic, partition, records) => (cluster ?? local).append(topic, partition, records, clock.nowMs()),
     createTopic: (name, configs) => broker.ownGateway(peerConnection.principal).createTopic(name, { configs }),
     report: what => options.onReport?.(what),

@@ -88,7 +88,7 @@ for (const way of ['in the program', 'over HTTP']) {
         [{ cron: '@daily', everyMs: 1_000 }, job, 'REFUSED', /everyMs/],
         [{ cron: '@daily', tz: 'UTC' }, job, 'USAGE', /no option tz/],
         [{ cron: '@daily' }, { ...job, id: 'a' }, 'USAGE', /no option id/],
-        [{ cron: '@daily' }, { value: 'x'.repeat(70_000) }, 'TOO_LARGE', /bytes/],
+        [{ cron: '@daily' }, { value: 'x'.repeat(70_000) }, 'TOO_LARGE', /^(?!.*max\.message).*at most 65536/s],
       ] as const
       for (const [timing, job, code, message] of wrong) {
         await assert.rejects(queue.schedule('wrong', timing as never, job), { code, message })

@@ -94,7 +94,25 @@ describe('the command line', () => {
     assert.equal((await print.take({ waitMs: 30_000 }))[0]?.value, 'tears')
     assert.equal((await print.info()).delayed, 0)
     await print.close()
-    await cli.text(['queue', 'rm', 'printers', '--yes'])
+    assert.doesNotMatch((await cli.run(['queue', 'rm', 'printers'])).stderr, /paused|retention/)
+    await using kept = await cluster.queue('print', { group: 'printers', keepUnfinished: true })
+    await kept.pause()
+    const { code, stderr } = await cli.run(['queue', 'rm', 'printers', '--yes'])
+    assert.equal(code, 0)
+    assert.match(stderr, /printers stays paused.*'tidelog queue resume printers'/)
+    assert.match(stderr, /topic print .*--delete-config tidelog.retention.share.groups'/)
+  })
+
+  it('refuses to change an internal topic before it shows any effect', async () => {
+    for (const args of [
+      ['topic', 'trim', '__consumer_offsets', '--before', 'end', '--yes'],
+      ['topic', 'rm', '__consumer_offsets'],
+      ['bench', '--topic', '__consumer_offsets'],
+    ]) {
+      const { code, stdout, stderr } = await cli.run(args)
+      assert.deepEqual([code, stdout], [4, ''], stderr)
+      assert.match(stderr, /^[^\n]*__consumer_offsets is an internal topic[^\n]*\n$/)
+    }
   })
 
   it('shows the members of share and streams groups, and says what does not apply to them', async () => {

@@ -26,6 +26,8 @@ const tickMs = 1_000
 const shards = 256
 /** A node that takes over partitions loads their ids even beyond its limit, up to this multiple of it. */
 const takeoverFactor = 4
+/** How long a refusal stays in the health notes. */
+const notedMs = 60_000
 
 export class AddCaches {
   readonly #deps: AddCachesDeps
@@ -38,6 +40,7 @@ export class AddCaches {
   #oldBytes = 0
   #nextShard = 0
   #sweptMs = Number.NEGATIVE_INFINITY
+  #refusedMs = Number.NEGATIVE_INFINITY
   #timer: Timer | null = null
   #isClosed = false
 
@@ -86,6 +89,10 @@ export class AddCaches {
       : null
   }
 
+  get hasRefusedIds(): boolean {
+    return this.#deps.clock.monotonicMs() - this.#refusedMs < notedMs
+  }
+
   hasCapacityFor(ids: number): boolean {
     return this.#hasCapacity(ids, this.idsMax)
   }
@@ -99,10 +106,13 @@ export class AddCaches {
   #hasCapacity(ids: number, limit: number): boolean {
     if (this.#ids.size + ids <= limit) return true
     const nowMs = this.#deps.clock.monotonicMs()
-    if (nowMs - this.#sweptMs < tickMs) return false
-    this.#sweptMs = nowMs
-    this.#sweep(shards)
-    return this.#ids.size + ids <= limit
+    if (nowMs - this.#sweptMs >= tickMs) {
+      this.#sweptMs = nowMs
+      this.#sweep(shards)
+      if (this.#ids.size + ids <= limit) return true
+    }
+    this.#refusedMs = nowMs
+    return false
   }
 
   #arm(): void {

@@ -159,11 +159,16 @@ test('a bad id, or one too many, is refused with nothing stored, and requests ha
   assert.match(await problem(job('x', { id: 'x', timestampMs: 1 })), /timestampMs cannot be given/)
   const places = await add(world, [job('a', { id: 'a'.repeat(256) }), job('b', { id: 'b' })])
   assert.match(await problem(job('c', { id: 'c' })), /at most 2 job ids \(tidelog.ids.max\)/)
+  await world.take()
+  const notes = async () => (await world.until(world.broker().ownOverview().queueNotes())).map(({ code }) => code)
+  assert.deepEqual(await notes(), ['JOB_IDS_FULL'])
   assert.deepEqual(await add(world, [job('b', { id: 'b' })]), places.slice(1))
   for (const value of numbered(3)) await add(world, [job(value)], named(world))
   await world.clock.run(5_000)
   await add(world, [job('c', { id: 'c' })])
   assert.deepEqual(await stored(world), ['a', 'b', 'c', ...numbered(3)])
+  await world.clock.run(60_000)
+  assert.deepEqual(await notes(), [])
 })
 
 test('while a node runs an earlier release, ids are refused and a request is stored without its name', async t => {

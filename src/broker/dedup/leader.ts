@@ -87,6 +87,11 @@ export class DeduplicatingLeader {
     this.#caches = new AddCaches(deps)
   }
 
+  /** Whether `tidelog.ids.max` has refused a job in the last minute. */
+  get hasRefusedIds(): boolean {
+    return this.#caches.hasRefusedIds
+  }
+
   get handlers(): Handler[] {
     const failed = (_: unknown, error: KafkaErrorName) => refused(error, `The request failed at the leader: ${error}.`)
     const find = async (request: FindAddedRequest) =>

@@ -87,6 +87,19 @@ async function cancel(world: QueueWorld, offset: number, partition = 0) {
   return ok(await world.until(world.queues().cancel(groupId, topic, { partition, offset }))).outcome
 }
 
+test('a cancellation in an unknown queue is refused, and stores nothing', async () => {
+  await using world = await QueueWorld.start({ nodes: 2 })
+  await setUp(world)
+  await world.createTopic('other')
+  await world.add(['a'])
+  const gateway = gatewayOf(world, 2)
+  const refusals = await world.until(
+    Promise.all([gateway.queues.cancel('wrokers', topic, at(0)), gateway.queues.cancel(groupId, 'other', at(0))]),
+  )
+  for (const refusal of refusals) assert.match('message' in refusal ? refusal.message : '', /has no queue/)
+  assert.equal((await world.until(gateway.queues.describe('wrokers'))).error, 'GROUP_ID_NOT_FOUND')
+})
+
 test('a paused queue delivers nothing at any node, and a waiting take goes on as soon as it is resumed', async () => {
   await using world = await QueueWorld.start({ nodes: 2 })
   world.cluster.lead(topic, 0, 2)
@@ -278,6 +291,8 @@ test('jobs that expire in a queue without workers are a health note', async () =
   const [note] = await notes()
   assert.equal(note?.code, 'JOBS_EXPIRING')
   assert.match(note.message, /group workers on jobs/)
+  await world.until(world.broker().queueStore.deleteGroup(groupId))
+  assert.deepEqual(await notes(), [])
 })
 
 test('retention by time waits for the unfinished jobs of a group that keeps them, and retention by size does not', async () => {

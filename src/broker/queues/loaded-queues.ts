@@ -39,6 +39,8 @@ export interface LoadedQueuesDeps extends DeadLetterDeps, Pick<QueueHost, 'permi
   readonly forwarder: RequestForwarder | null
   /** Overrides the memory limit, for tests. Above the limit, queues do not read new records. */
   readonly memoryBytesMax?: number | undefined
+  /** For the health notes, which this node's queues report. */
+  readonly hasRefusedIds?: () => boolean
 }
 
 /**
@@ -143,8 +145,11 @@ export class LoadedQueues {
     const stuck = this.#all().filter(({ letters }) => letters.problem !== null)
     return {
       isMemoryFull: this.memoryBytes > this.memoryBytesMax,
+      hasRefusedIds: this.#deps.hasRefusedIds?.() ?? false,
       stuckLetters: stuck.reduce((sum, { core }) => sum + core.summary(0).deadLettersPending, 0),
-      expiring: this.#host.expired.recent(this.#deps.clock.monotonicMs()),
+      expiring: this.#host.expired
+        .recent(this.#deps.clock.monotonicMs())
+        .filter(({ topic }) => this.#deps.storage.topicByName(topic) !== undefined),
       stuck: stuck.slice(0, namedMax).map(({ groupId, partition, letters }) => ({
         groupId,
         topic: this.#deps.storage.topicById(partition.topicId)?.name ?? '',
@@ -367,7 +372,9 @@ export class LoadedQueues {
 
   #fence(groupId: string, fenced: readonly FencedQueue[]): void {
     for (const { topicId, partition: index, ownerEpoch } of fenced) {
-      const partition = this.#deps.storage.topicById(topicId)?.partitions[index]
+      const topic = this.#deps.storage.topicById(topicId)
+      if (topic !== undefined) this.#host.expired.forget(groupId, topic.name)
+      const partition = topic?.partitions[index]
       const queue = partition === undefined ? undefined : this.find(groupId, partition)
       if (queue !== undefined && queue.ownerEpoch < ownerEpoch) queue.refused()
     }

@@ -44,6 +44,11 @@ export class ExpiredJobs {
     if (this.#queues.size > namedMax) this.#queues.delete(this.#queues.keys().next().value as string)
   }
 
+  /** For a queue that was deleted or reset, which also ends its count of expired jobs. */
+  forget(groupId: string, topic: string): void {
+    this.#queues.delete(`${topic} ${groupId}`)
+  }
+
   recent(nowMs: number): QueueTrouble['expiring'] {
     return [...this.#queues.values()].filter(({ atMs }) => nowMs - atMs < notedMs)
   }

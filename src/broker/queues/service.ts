@@ -152,13 +152,20 @@ export class QueueService implements Queues {
     const found = isPlace(job) ? await this.#readable(groupId, name) : noPlace
     if (found.error !== 'NONE') return found
     const { partition, offset } = job
-    if (partition >= found.topic.partitions.length) return { error: 'NONE', outcome: 'unknown' }
-    const refusal = (await this.#refuseOutdated()) ?? (await groupConfigsOf(this.#deps.storage).requireLevel())
+    const refusal = (await this.#refuseOutdated()) ?? (await this.#refuseMissing(groupId, found.topic))
     if (refusal !== null) return refusal
+    if (partition >= found.topic.partitions.length) return { error: 'NONE', outcome: 'unknown' }
     const request = { groupId, topicId: found.topic.id, partition, offsets: [offset], cancels: true }
     const response = await this.#deps.leaders.cancel(request)
     const state = jobStates[response?.states[0] ?? 0] ?? 'unread'
     return failureIn(response) ?? { error: 'NONE', outcome: cancelOutcomeOf[state] }
+  }
+
+  async #refuseMissing(groupId: string, { id, name }: Topic): Promise<Failure | null> {
+    const { error, queues } = await this.#deps.store.summaries(groupId)
+    if (error !== 'NONE' && error !== 'GROUP_ID_NOT_FOUND') return noCoordinator(groupId, error)
+    if (queues.some(({ topicId }) => topicId === id)) return null
+    return failure('GROUP_ID_NOT_FOUND', `The group ${groupId} has no queue on ${name}. Check the name of the group.`)
   }
 
   async #list(groupId: string, name: string, { state, limit, resumeAt }: JobPage): ReturnType<Queues['list']> {

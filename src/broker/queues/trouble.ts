@@ -1,6 +1,6 @@
 /**
- * Turns problems of the queues that a node leads (full memory, unwritable dead letters, expired jobs) into notes in the cluster's
- * health report. Only the partition leader knows these problems.
+ * Turns problems of the queues that a node leads (full memory, unwritable dead letters, expired jobs, refused
+ * ids) into notes in the cluster's health report. Only the partition leader knows these problems.
  */
 import type { NodeId } from '../../base/ids.ts'
 import { type ClusterNote, nodesText } from '../../engine/api/cluster-findings.ts'
@@ -34,13 +34,20 @@ export const queueTroubleApi = peerApi(
       stuckLetters: int64,
       stuck: array(struct({ groupId: string, topic: string, partition: int32, problem: string })),
       expiring: tagged(0, 0, array(struct({ groupId: string, topic: string })), []),
+      hasRefusedIds: tagged(1, 0, bool, false),
     },
   }),
 )
 
 export type QueueTrouble = Omit<Body<typeof queueTroubleApi.response>, 'errorCode'>
 
-export const noTrouble: QueueTrouble = { isMemoryFull: false, stuckLetters: 0, stuck: [], expiring: [] }
+export const noTrouble: QueueTrouble = {
+  isMemoryFull: false,
+  stuckLetters: 0,
+  stuck: [],
+  expiring: [],
+  hasRefusedIds: false,
+}
 
 export const lettersRemedy = 'Nothing is lost: the broker writes them once the dead-letter topic accepts them'
 
@@ -54,7 +61,7 @@ export const memoryFullText =
 export function troubleNotes(
   byNode: ReadonlyMap<NodeId, QueueTrouble>,
   mayName: (queue: QueueTrouble['expiring'][number]) => boolean,
-): (ClusterNote & { readonly code: 'DEAD_LETTERS_STUCK' | 'QUEUE_MEMORY_FULL' | 'JOBS_EXPIRING' })[] {
+): (ClusterNote & { readonly code: 'DEAD_LETTERS_STUCK' | 'QUEUE_MEMORY_FULL' | 'JOBS_EXPIRING' | 'JOB_IDS_FULL' })[] {
   const notes: ReturnType<typeof troubleNotes> = []
   const all = [...byNode.values()]
   const letters = all.reduce((sum, { stuckLetters }) => sum + stuckLetters, 0)
@@ -66,7 +73,15 @@ export function troubleNotes(
     const message = `${count} cannot be written.${cause} ${lettersRemedy}; 'tidelog queue ls' shows each cause`
     notes.push({ code: 'DEAD_LETTERS_STUCK', message })
   }
-  const full = [...byNode].flatMap(([nodeId, { isMemoryFull }]) => (isMemoryFull ? nodeId : [])).sort((a, b) => a - b)
+  const nodesWith = (flag: 'isMemoryFull' | 'hasRefusedIds') =>
+    [...byNode].flatMap(([nodeId, trouble]) => (trouble[flag] ? nodeId : [])).sort((a, b) => a - b)
+  const refusing = nodesWith('hasRefusedIds')
+  if (refusing.length > 0)
+    notes.push({
+      code: 'JOB_IDS_FULL',
+      message: `jobs with new ids were refused on ${nodesText(refusing)} in the last minute. Raise tidelog.ids.max, or lower tidelog.id.window.ms of the topics that get ids`,
+    })
+  const full = nodesWith('isMemoryFull')
   if (full.length > 0)
     notes.push({
       code: 'QUEUE_MEMORY_FULL',

@@ -11,7 +11,7 @@ import { randomBytes } from 'node:crypto'
 import { setTimeout as sleep } from 'node:timers/promises'
 import { type MessageToProduce, Producer } from '@platformatic/kafka'
 import { exitCodes } from '../../base/errors.ts'
-import { type ClusterConnection, type TopicFacts, withCluster } from '../client/connection.ts'
+import { type ClusterConnection, refuseInternal, type TopicFacts, withCluster } from '../client/connection.ts'
 import type { codecs } from '../client/sender.ts'
 import { readPartitions } from '../consume/partition-reader.ts'
 import { attempt, CliError, interruptedExitCode } from '../terminal/failure.ts'
@@ -83,7 +83,7 @@ interface Place extends AsyncDisposable {
 
 async function placeFor(cluster: ClusterConnection, flags: BenchFlags): Promise<Place> {
   if (flags.topic !== undefined) {
-    return { topic: await cluster.topic(flags.topic), [Symbol.asyncDispose]: () => Promise.resolve() }
+    return { topic: refuseInternal(await cluster.topic(flags.topic)), [Symbol.asyncDispose]: () => Promise.resolve() }
   }
   const name = `tidelog-bench-${randomBytes(4).toString('hex')}`
   const { partitions, replicationFactor: replicas = -1, config = [] } = flags

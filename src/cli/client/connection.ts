@@ -67,6 +67,12 @@ export interface TopicFacts {
   readonly partitions: readonly PartitionFacts[]
 }
 
+/** The broker refuses too, but only after a command has shown its effect, and the Kafka client cannot address such a topic. */
+export function refuseInternal(topic: TopicFacts): TopicFacts {
+  if (!topic.isInternal) return topic
+  throw new CliError(exitCodes.denied, `${topic.name} is an internal topic; only brokers write and delete its records`)
+}
+
 export interface OffsetQuery {
   readonly topic: string
   readonly partition: number

@@ -1,9 +1,10 @@
 /** `group rm`: shows the offsets that would be deleted, and deletes the groups with `--yes`. */
+import { ConfigResourceTypes } from '@platformatic/kafka'
 import { exitCodes } from '../../base/errors.ts'
-import { withCluster } from '../client/connection.ts'
+import { type ClusterConnection, withCluster } from '../client/connection.ts'
 import { attempt, CliError } from '../terminal/failure.ts'
 import type { BrokerFlags, OutputFlags } from '../terminal/options.ts'
-import { note, show, tableOf } from '../terminal/output.ts'
+import { note, printable, show, tableOf } from '../terminal/output.ts'
 import { type Committed, committedOf, membersSentence, requireGroup, requireQueue } from './describe.ts'
 
 type Lost = Committed & { readonly group: string }
@@ -16,11 +17,11 @@ export async function removeGroups(
   const groups = [...new Set(ids)]
   await withCluster(flags.brokers, async cluster => {
     const lost: Lost[] = []
-    let hasQueue = false
+    const queues: string[] = []
     // Check all groups before deleting any.
     for (const id of groups) {
       const group = await (noun === 'queue' ? requireQueue : requireGroup)(cluster, id)
-      hasQueue ||= group.type === 'share'
+      if (group.type === 'share') queues.push(id)
       const inUse = membersSentence(group)
       if (inUse !== null) throw new CliError(exitCodes.runtime, `${inUse}; stop them, then delete the group`)
       for (const position of await committedOf(cluster, group)) lost.push({ group: id, ...position })
@@ -45,10 +46,44 @@ export async function removeGroups(
         ),
     })
     const what = groups.length === 1 ? `${noun} ${groups[0]}` : `${noun}s ${groups.join(', ')}`
-    if (hasQueue)
+    if (queues.length > 0)
       note('a worker that still runs starts its queue anew, and gets finished records again; the group configs stay')
+    await noteLeftovers(cluster, queues, lost)
     if (flags.yes !== true) return note(`nothing was deleted; add --yes to delete ${what} and the offsets above`)
     await attempt(`delete ${what}`, () => cluster.admin.deleteGroups({ groups }))
     note(`deleted ${what}`)
   })
+}
+
+const keptFor = 'tidelog.retention.share.groups'
+
+/** Names the configs that outlast the queues and go on having an effect. */
+async function noteLeftovers(
+  cluster: ClusterConnection,
+  queues: readonly string[],
+  lost: readonly Lost[],
+): Promise<void> {
+  const configOf = async (of: 'GROUP' | 'TOPIC', resourceName: string, name: string) => {
+    const resources = [{ resourceType: ConfigResourceTypes[of], resourceName, configurationKeys: [name] }]
+    // Deleting needs no DescribeConfigs, so a failure must not stop it.
+    const described = await cluster.admin.describeConfigs({ resources }).catch(() => null)
+    if (described === null) note(printable(`${name} of ${resourceName} stays too, but could not be read`))
+    return described?.[0]?.configs.find(config => config.name === name)?.value ?? ''
+  }
+  for (const id of queues)
+    if ((await configOf('GROUP', id, 'tidelog.share.paused')) === 'true')
+      note(printable(`${id} stays paused, also for a new queue; 'tidelog queue resume ${id}' ends that`))
+  for (const topic of new Set(lost.flatMap(({ group, topic }) => (queues.includes(group) ? topic : [])))) {
+    const listed = (await configOf('TOPIC', topic, keptFor)).split(',').map(id => id.trim())
+    const gone = listed.filter(id => queues.includes(id)).join(', ')
+    if (gone === '') continue
+    const remedy = listed.every(id => queues.includes(id))
+      ? `run 'tidelog topic config ${topic} --delete-config ${keptFor}'`
+      : `remove ${gone} from its ${keptFor} with 'tidelog topic config'`
+    note(
+      printable(
+        `topic ${topic} goes on keeping its records for ${gone} (keepUnfinished), however old; to end that, ${remedy}`,
+      ),
+    )
+  }
 }

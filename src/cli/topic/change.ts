@@ -1,6 +1,6 @@
 /** `topic create`, `topic trim` and `topic rm`. Irreversible changes are only previewed unless `--yes` is given. */
 import { exitCodes } from '../../base/errors.ts'
-import { type ClusterConnection, type TopicFacts, withCluster } from '../client/connection.ts'
+import { type ClusterConnection, refuseInternal, type TopicFacts, withCluster } from '../client/connection.ts'
 import { offsetsOf } from '../client/places.ts'
 import { attempt, CliError, failureOf, kafkaErrorName } from '../terminal/failure.ts'
 import type { BrokerFlags, OutputFlags } from '../terminal/options.ts'
@@ -64,7 +64,7 @@ export async function trimTopic(
   flags: ChangeFlags & { readonly before: OffsetSpec; readonly partition?: readonly number[] },
 ): Promise<void> {
   await withCluster(flags.brokers, async cluster => {
-    const topic = await cluster.topic(name)
+    const topic = refuseInternal(await cluster.topic(name))
     const trims = await attempt(`trim topic ${name}`, () =>
       trimsOf(cluster, chosen(topic, flags.partition), flags.before),
     )
@@ -186,7 +186,7 @@ async function foundTopics(
   for (const name of unique) {
     if (!mayBeMissing && !found.some(topic => topic.name === name)) await cluster.topic(name)
   }
-  return found
+  return found.map(refuseInternal)
 }
 
 async function removalOf(cluster: ClusterConnection, topic: TopicFacts): Promise<Removal> {

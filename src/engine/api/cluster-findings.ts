@@ -81,6 +81,7 @@ export interface ClusterNote {
     | 'DEAD_LETTERS_STUCK'
     | 'QUEUE_MEMORY_FULL'
     | 'JOBS_EXPIRING'
+    | 'JOB_IDS_FULL'
     | 'SCHEDULES_STUCK'
   readonly message: string
 }

@@ -26,6 +26,8 @@ async function set({ gateway, name: topic, body, bodyBytes }: WriteCall): Promis
     value: bytesIn(value, 'job.value'),
     headers: headers == null ? [] : headersIn(headers, 'job.headers'),
   })
+  // The message names the limit, which need not be the topic's.
+  if (done.error === 'MESSAGE_TOO_LARGE') return refusedReply(done, { hint: 'schedule a smaller job' })
   if (done.error !== 'NONE') return refusedReply(done)
   return { status: 200, body: { nextMs: done.nextMs }, logged: { schedule: name } }
 }
