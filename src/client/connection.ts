@@ -2,11 +2,12 @@
 import { TidelogError } from '../base/errors.ts'
 import { type ConnectOptions, HttpClient } from './http-client.ts'
 import { HttpTransport } from './http-transport.ts'
-import { type OpenQueue, type Queue, queueOpener } from './queue.ts'
+import { OpenQueues } from './open-queues.ts'
+import { type OpenQueue, queueOpener } from './queue.ts'
 
 export interface Connection extends AsyncDisposable {
   readonly queue: OpenQueue
-  /** Closes the connection's queues gracefully, and then its sockets. */
+  /** Stops the workers of all queues gracefully, and then closes the queues and the sockets. */
   close(): Promise<void>
 }
 
@@ -19,15 +20,16 @@ export interface Connection extends AsyncDisposable {
  */
 export function connect(urls: string | URL | readonly (string | URL)[], options: ConnectOptions = {}): Connection {
   const client = new HttpClient(Array.isArray(urls) ? urls : [urls], options)
-  const open = new Set<Queue<never>>()
+  const open = new OpenQueues()
   const transport = (timeoutMs: number) => {
     if (closing !== null) throw new TidelogError('CLOSED', 'The connection is closed.')
     return new HttpTransport(client, timeoutMs)
   }
   let closing: Promise<void> | null = null
-  const close = () => {
-    closing ??= Promise.all([...open].map(queue => queue.close())).then(() => client.close())
+  const closeQueues = () => {
+    closing ??= Promise.all([...open.queues].map(queue => queue.close())).then(() => client.close())
     return closing
   }
+  const close = () => open.afterWorkers(closeQueues)
   return { queue: queueOpener({ transport, open }), close, [Symbol.asyncDispose]: close }
 }

@@ -10,6 +10,7 @@ import { decodeValue, type Job, LockedJob } from './job.ts'
 import { JobBatcher } from './job-batcher.ts'
 import { JobFetcher, takeMax } from './job-fetcher.ts'
 import { type JobLock, JobLockTracker } from './locks.ts'
+import { OpenQueues } from './open-queues.ts'
 import { type QueueDeps, retrying } from './retries.ts'
 import { withTraceHeaders } from './tracing.ts'
 import type {
@@ -156,19 +157,19 @@ const jobNames = [...contentNames, ...addNames]
 export interface QueueHost {
   readonly transport: (timeoutMs: number) => Transport
   readonly clock?: Clock
-  /** The set of open queues. Each queue adds itself when it opens and removes itself when it closes. */
-  readonly open?: Set<Queue<never>>
+  /** Each queue and worker is in it until it has closed or ended. */
+  readonly open?: OpenQueues
 }
 
-export function queueOpener({ transport, clock = nodeClock, open }: QueueHost): OpenQueue {
+export function queueOpener({ transport, clock = nodeClock, open = new OpenQueues() }: QueueHost): OpenQueue {
   return async <T>(topic: string, options: QueueOptions<T> = {}) => {
     checkOptions(options, optionNames, 'queue()')
     const { group = topic, codec, timeoutMs = timeoutMsDefault, onError, ...settings } = options
     const name = { topic: nameOf('topic', topic), group: nameOf('group', group) }
     const deps = { name, transport: transport(wholeNumber('timeoutMs', timeoutMs, 1)), clock, timeoutMs }
-    const queue: Queue<T> = new OpenedQueue(deps, codecOf(codec), onError, () => open?.delete(queue as Queue<never>))
+    const queue: Queue<T> = new OpenedQueue(deps, codecOf(codec), onError, open)
     await retrying(deps, () => deps.transport.setUp(name, settings))
-    open?.add(queue as Queue<never>)
+    open.queues.add(queue)
     return queue
   }
 }
@@ -178,7 +179,7 @@ class OpenedQueue<T> implements Queue<T> {
   readonly group: string
   readonly #deps: QueueDeps
   readonly #codec: ValueCodec<T>
-  readonly #onClosed: () => void
+  readonly #host: OpenQueues
   readonly #adds: JobBatcher
   readonly #takes: JobFetcher
   readonly #locks: JobLockTracker
@@ -193,12 +194,12 @@ class OpenedQueue<T> implements Queue<T> {
    */
   #isClosed = false
 
-  constructor(deps: QueueDeps, codec: ValueCodec<T>, onError: ErrorListener<T> | undefined, onClosed: () => void) {
+  constructor(deps: QueueDeps, codec: ValueCodec<T>, onError: ErrorListener<T> | undefined, host: OpenQueues) {
     this.topic = deps.name.topic
     this.group = deps.name.group
     this.#deps = deps
     this.#codec = codec
-    this.#onClosed = onClosed
+    this.#host = host
     this.#adds = new JobBatcher(deps)
     this.#takes = new JobFetcher(deps)
     this.#locks = new JobLockTracker(deps)
@@ -222,10 +223,12 @@ class OpenedQueue<T> implements Queue<T> {
   }
 
   work(handler: Handler<T>, options: WorkOptions<T> = {}): Worker {
-    if (this.#closing !== null) throw closed()
+    if (this.#closing !== null || this.#host.isStopping) throw closed()
     const worker = new RunningWorker(this.#source, handler, options)
-    this.#workers.add(worker)
-    void worker.ended.then(() => this.#workers.delete(worker))
+    for (const workers of [this.#workers, this.#host.workers]) {
+      workers.add(worker)
+      void worker.ended.then(() => workers.delete(worker))
+    }
     return worker
   }
 
@@ -296,7 +299,7 @@ class OpenedQueue<T> implements Queue<T> {
     await Promise.all([...this.#workers].map(worker => worker.stop()))
     this.#isClosed = true
     await Promise.all([this.#adds.drained(), this.#locks.close(Promise.allSettled(this.#waits.values()))])
-    this.#onClosed()
+    this.#host.queues.delete(this)
   }
 
   async #call<R>(call: (transport: Transport) => Promise<R>): Promise<R> {

@@ -9,6 +9,7 @@ import type { Broker as BrokerCore } from '../broker/broker.ts'
 import { batchesOf } from '../broker/gateway/add-records.ts'
 import type { Gateway } from '../broker/gateway/gateway.ts'
 import type { NewRecord } from '../broker/gateway/new-records.ts'
+import { OpenQueues } from '../client/open-queues.ts'
 import { type OpenQueue, queueOpener } from '../client/queue.ts'
 import { loadIdentity } from '../cluster/identity.ts'
 import type { Engine } from '../engine/engine.ts'
@@ -31,7 +32,7 @@ import { PausableRequestGate } from './gate.ts'
 import { ProcessKeepAlive } from './keep-alive.ts'
 import { lagOf } from './lag.ts'
 import { type BrokerStartOptions, type CheckedOptions, checkNames, checkOptions, wholeOption } from './options.ts'
-import { embeddedTransport } from './queue-transport.ts'
+import { embeddedTransport, lastJobs } from './queue-transport.ts'
 import { type ReadOptions, type ReadSource, readingEnded, readTopic } from './reading.ts'
 import { type ConsumedRecord, newRecord, type ProducerRecord } from './records.ts'
 import { directoryStorage, type EmbeddedStorage, memoryStorage, type StorageSnapshot } from './storage.ts'
@@ -137,6 +138,7 @@ export async function startBroker(options: BrokerStartOptions = {}): Promise<Emb
 
 /** A running broker; see `startBroker`. */
 export class EmbeddedBroker implements AsyncDisposable {
+  readonly #queues = new OpenQueues()
   /**
    * Opens a queue on a topic, and creates the topic if necessary (docs/queues.md). The queue's workers keep running
    * after `reset`, and stop with the broker.
@@ -144,7 +146,10 @@ export class EmbeddedBroker implements AsyncDisposable {
    *     const mail = await broker.queue<Mail>('mail', { attempts: 8, backoffMs: 1000 })
    *     await using worker = mail.work(job => send(job.value))
    */
-  readonly queue: OpenQueue = queueOpener({ transport: () => embeddedTransport(work => this.withGateway(work)) })
+  readonly queue: OpenQueue = queueOpener({
+    transport: () => embeddedTransport(work => this.withGateway(work)),
+    open: this.#queues,
+  })
   readonly #server: Server
   readonly #place: EmbeddedStorage
   readonly #gate: PausableRequestGate
@@ -474,14 +479,15 @@ export class EmbeddedBroker implements AsyncDisposable {
   }
 
   /**
-   * Finishes the requests in progress, closes every connection and file, and releases the ports. Data in a directory is
-   * durable and remains; data in memory is discarded.
+   * Stops the workers of its queues, finishes the requests in progress, closes every connection and file, and releases
+   * the ports. Data in a directory is durable and remains; data in memory is discarded.
    */
   close(): Promise<void> {
-    return withWorkingSockets(() => {
+    const close = () => {
       this.#closing ??= new ProcessKeepAlive().during(() => this.#close().finally(this.#removeStore))
       return this.#closing
-    })
+    }
+    return withWorkingSockets(() => this.#queues.afterWorkers(close, lastJobs))
   }
 
   [Symbol.asyncDispose](): Promise<void> {

@@ -8,6 +8,7 @@
 import { TidelogError } from '../base/errors.ts'
 import type { NodeId } from '../base/ids.ts'
 import type { Gateway } from '../broker/gateway/gateway.ts'
+import { OpenQueues } from '../client/open-queues.ts'
 import { type OpenQueue, queueOpener } from '../client/queue.ts'
 import { type NodeIdentity, newIdentity, randomId, saveIdentity } from '../cluster/identity.ts'
 import type { DepartureRequest } from '../engine/api/departures.ts'
@@ -38,7 +39,7 @@ import { withWorkingSockets } from './fake-ticks.ts'
 import { ProcessKeepAlive } from './keep-alive.ts'
 import { ClusterMember } from './member.ts'
 import { MemoryDisk } from './memory-disk.ts'
-import { embeddedTransport } from './queue-transport.ts'
+import { embeddedTransport, lastJobs } from './queue-transport.ts'
 import { type WithStore, withStore } from './store.ts'
 import { type ClientTls, clientTls } from './tls.ts'
 import { createMissingUsers } from './users.ts'
@@ -83,8 +84,12 @@ export async function startCluster(options: ClusterStartOptions = {}): Promise<T
 
 /** A running cluster; see `startCluster`. Its brokers are numbered from 1 on. */
 export class TestCluster implements AsyncDisposable {
+  readonly #queues = new OpenQueues()
   /** Like a broker's `queue`, but through any available broker, so the workers keep running when brokers are killed. */
-  readonly queue: OpenQueue = queueOpener({ transport: () => embeddedTransport(work => this.#withGateway(work)) })
+  readonly queue: OpenQueue = queueOpener({
+    transport: () => embeddedTransport(work => this.#withGateway(work)),
+    open: this.#queues,
+  })
   readonly #members: Map<number, ClusterMember>
   readonly #options: CheckedClusterOptions
   /** The options as the program passed them. */
@@ -366,15 +371,16 @@ export class TestCluster implements AsyncDisposable {
     this.#links.part([])
   }
 
-  /** Kills all brokers, discards their data and leaves nothing open. Stop your clients first. */
+  /** Stops its queues' workers, kills all brokers, discards their data and leaves nothing open. Stop your clients first. */
   close(): Promise<void> {
-    return withWorkingSockets(() => {
+    const close = () => {
       this.#closing ??= this.#awake.during(async () => {
         const killed = [...this.#members.values()].map(member => member.kill())
         await Promise.all([...killed, this.#balancer?.[Symbol.asyncDispose]()]).finally(this.#removeStore)
       })
       return this.#closing
-    })
+    }
+    return withWorkingSockets(() => this.#queues.afterWorkers(close, lastJobs))
   }
 
   [Symbol.asyncDispose](): Promise<void> {

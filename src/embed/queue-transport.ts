@@ -6,6 +6,7 @@ import { retryDeadJob } from '../broker/gateway/admin/dead-jobs.ts'
 import type { Gateway } from '../broker/gateway/gateway.ts'
 import type { Done, Refused } from '../broker/gateway/outcomes.ts'
 import { countQueue } from '../broker/gateway/queue-counts.ts'
+import { cancelJob } from '../broker/gateway/queue-setup.ts'
 import { kindOfRefusal, type RefusalKind } from '../broker/gateway/refusal-kinds.ts'
 import type { TakenRecord } from '../broker/queues/api.ts'
 import {
@@ -18,6 +19,9 @@ import {
 
 /** Runs `work` with the in-process API (`Gateway`) of a broker that is currently serving. */
 export type WithGateway = <T>(work: (gateway: Gateway) => Promise<T>) => Promise<T>
+
+/** Closing a broker or cluster waits only briefly for handlers: one may hang, or itself wait for the close. */
+export const lastJobs = { timeoutMs: 2_000 }
 
 const codes: Readonly<Record<RefusalKind, ErrorCode>> = {
   invalid: 'REFUSED',
@@ -68,7 +72,7 @@ export function embeddedTransport(withGateway: WithGateway): Transport {
       return { retried, skipped }
     },
     async cancel({ topic, group }, job) {
-      return (await ask(({ queues }) => queues.cancel(group, topic, job))).outcome
+      return (await ask(gateway => cancelJob(gateway, group, topic, job))).outcome
     },
     async pause({ group }, isPaused) {
       await ask(gateway => gateway.pauseQueue(group, isPaused))

@@ -5,6 +5,7 @@ import type { Job } from '../client/job.ts'
 import type { OpenQueue, Queue } from '../client/queue.ts'
 import { pause } from '../platform/real-time.ts'
 import { type EmbeddedBroker, startBroker } from './broker.ts'
+import { startCluster } from './cluster.ts'
 
 const waitMs = 20_000
 
@@ -135,6 +136,27 @@ for (const way of ['in the program', 'over HTTP']) {
       for (const job of [undefined, 'order-17', [ready], { partition: 0, offset: -1 }]) {
         await assert.rejects(queue.cancel(job as never), { code: 'USAGE' })
       }
+    })
+
+    it('creates no second queue for a producer that leaves the group out, and refuses its controls', async () => {
+      await using early = await open('early')
+      await using senders = await open('late', { group: 'senders' })
+      await using _ = await open('early', { group: 'senders' })
+      await using late = await open('late')
+      const listed = await broker.withGateway(({ queues }) => queues.describe('late'))
+      assert.equal(listed.error, 'GROUP_ID_NOT_FOUND')
+      const refusal = { code: 'REFUSED', message: /has the queues? senders\./ }
+      for (const producer of [early, late]) {
+        await assert.rejects(producer.cancel(await producer.add({ value: 1 })), refusal)
+        await assert.rejects(producer.pause(), refusal)
+        await producer.resume()
+      }
+      assert.equal(await senders.cancel({ partition: 0, offset: 0 }), 'cancelled')
+      // A worker or a setting shows that the queue is meant.
+      await one(early)
+      await early.pause()
+      await using meant = await open('late', { attempts: 2 })
+      assert.equal(await meant.cancel({ partition: 0, offset: 0 }), 'cancelled')
     })
 
     it('retries one dead job', async () => {
@@ -353,6 +375,50 @@ it('a worker ends with its broker', async () => {
   await broker.close()
   await worker.done
   await assert.rejects(queue.add({ value: 1 }), { code: 'CLOSED' })
+})
+
+const hosts = {
+  async connection() {
+    const broker = await startBroker({ http: true })
+    return { host: connect(broker.http as string), broker }
+  },
+  broker: async () => ({ host: await startBroker(), broker: null }),
+  cluster: async () => ({ host: await startCluster({ brokers: 1 }), broker: null }),
+}
+
+for (const [name, start] of Object.entries(hosts)) {
+  it(`a handler can use other queues while its ${name} closes`, async () => {
+    const { host, broker } = await start()
+    await using _ = broker
+    const [first, next] = [await host.queue('first'), await host.queue('next')]
+    await first.add({ value: 1 })
+    const [started, closing] = [Promise.withResolvers<void>(), Promise.withResolvers<void>()]
+    const events: unknown[] = []
+    const handler = async () => {
+      started.resolve()
+      await closing.promise
+      await first.info()
+      for (const queue of [next, await host.queue('next')]) events.push((await queue.add({ value: 2 })).offset)
+      assert.throws(() => next.work(() => {}), { code: 'CLOSED' })
+    }
+    first.work(handler, { onError: error => void events.push(error) })
+    await started.promise
+    const closed = host.close()
+    closing.resolve()
+    await closed
+    assert.deepEqual(events, [0, 1])
+    await assert.rejects(next.add({ value: 3 }), { code: 'CLOSED' })
+    await assert.rejects(host.queue('next'), { code: 'CLOSED' })
+  })
+}
+
+it('a broker closes although a handler waits for that', async () => {
+  const broker = await startBroker()
+  const queue = await broker.queue('mail', { onError: () => {} })
+  await queue.add({ value: 1 })
+  const closed = Promise.withResolvers<Job<unknown>>()
+  queue.work(job => broker.close().then(() => closed.resolve(job)))
+  assert.equal((await closed.promise).signal.aborted, true)
 })
 
 it('a program that uses nothing new leaves the feature level where release 001570d can follow', async () => {

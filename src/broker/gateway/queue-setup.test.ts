@@ -8,6 +8,7 @@ import { operationOf } from '../../security/acl-spec.ts'
 import type { Access } from '../access/api-permissions.ts'
 import { groupId, ok, QueueWorld, topic } from '../queues/testing/queue-world.ts'
 import { countQueue } from './queue-counts.ts'
+import { cancelJob } from './queue-setup.ts'
 
 for (const nodes of [1, 3]) {
   test(`the id of a consumer group is refused for a queue, and nothing is stored (${nodes} nodes)`, async () => {
@@ -60,6 +61,56 @@ test('the setting isolation becomes a group config', async () => {
   ok(await setUp('read_uncommitted'))
   const overrides = groupConfigsOf(world.cluster.node(1)).overrides(groupId)
   assert.deepEqual([...overrides], [['share.isolation.level', 'read_uncommitted']])
+})
+
+test('a new dead-letter topic keeps its letters at least as long as the topic keeps jobs', async () => {
+  await using world = await QueueWorld.start()
+  const kept = async (deadLetters: string, retentionMs?: number) => {
+    ok(await world.until(world.broker().gateway('User:ada').setUpQueue(groupId, topic, { deadLetters, retentionMs })))
+    return world.cluster.node(1).topicByName(deadLetters)?.settings.retentionMs
+  }
+  const weekMs = 7 * 86_400_000
+  assert.deepEqual(
+    [await kept('dlq.a', -1), await kept('dlq.b', 2 * weekMs), await kept('dlq.c', 1_000), await kept('dlq.d')],
+    [-1, 2 * weekMs, weekMs, weekMs],
+  )
+  assert.equal(await kept('dlq.a', 2 * weekMs), -1)
+})
+
+test('the settings of a new topic need no AlterConfigs on it, also at the next start', async () => {
+  const check: Access['check'] = (_principal, { resource, operation }) =>
+    resource === 'group' || operation === 'CREATE' || operation === 'DESCRIBE'
+  await using world = await QueueWorld.start({ access: { check } as Access })
+  const setUp = (idWindowMs: number) => {
+    const settings = { idWindowMs, retentionMs: -1, keepUnfinished: true, deadLetters: 'dlq.new' }
+    return world.until(world.broker().gateway('User:ada').setUpQueue(groupId, 'new', settings))
+  }
+  ok(await setUp(5_000))
+  ok(await setUp(5_000))
+  assert.equal((await setUp(6_000)).error, 'TOPIC_AUTHORIZATION_FAILED')
+  assert.equal(world.cluster.node(1).topicByName('new')?.settings.idWindowMs, 5_000)
+})
+
+test('every node refuses the controls of a missing queue, and names only the groups that the client may see', async () => {
+  const check: Access['check'] = (principal, _rule, name) => principal !== 'User:ada' || name !== 'secret'
+  await using world = await QueueWorld.start({ nodes: 3, access: { check } as Access })
+  for (const id of ['senders', 'secret'])
+    ok(await world.until(world.broker().gateway('User:bo').setUpQueue(id, topic, {})))
+  for (const node of [1, 2, 3]) {
+    const gateway = world.broker(node).gateway('User:ada')
+    ok(await world.until(gateway.setUpQueue(topic, topic, {})))
+    const outcomes = await world.until(
+      Promise.all([gateway.pauseQueue(topic, true), cancelJob(gateway, 'sendres', topic, { partition: 0, offset: 0 })]),
+    )
+    for (const outcome of outcomes) assert.match(outcome.error === 'NONE' ? '' : outcome.message, /the queue senders\./)
+    assert.equal((await world.until(gateway.pauseQueue('sendres', true))).error, 'GROUP_ID_NOT_FOUND')
+    assert.equal((await world.until(gateway.pauseQueue('', true))).error, 'INVALID_GROUP_ID')
+  }
+  const { groups } = await world.until(world.broker().ownOverview().allGroups())
+  assert.deepEqual(
+    groups.map(group => group.groupId),
+    ['secret', 'senders'],
+  )
 })
 
 test('a refusal names the missing operation as acl add takes it', async () => {

@@ -4,6 +4,7 @@
  * before anything is created.
  */
 import { jobs } from '../../cluster/commands.ts'
+import { topicSettings } from '../../config/configs.ts'
 import { groupConfig } from '../../config/group-configs.ts'
 import { newTopicNameProblem } from '../../config/topic-names.ts'
 import type { Feature } from '../../engine/api/group-config-store.ts'
@@ -15,8 +16,9 @@ import { type AccessRule, accessRules } from '../access/api-permissions.ts'
 import { configOperations } from '../admin/config-changes.ts'
 import { resourceTypes } from '../admin/config-resources.ts'
 import { incrementalAlterConfigs } from '../handlers/incremental-alter-configs.ts'
-import type { Queues } from '../queues/api.ts'
+import type { JobPlace, Queues } from '../queues/api.ts'
 import type { RequestContext } from '../request/context.ts'
+import { refuseMissingGroup, refuseWrongGroup } from './missing-queues.ts'
 import type { Done, Refused } from './outcomes.ts'
 import { kindOfRefusal } from './refusal-kinds.ts'
 import { handleHere } from './requests.ts'
@@ -29,11 +31,12 @@ export type QueueSettings = Readonly<
 
 /** The gateway's operations that the setup needs. */
 interface Gateway {
-  readonly queues: Pick<Queues, 'create' | 'spreadConfigs'>
+  readonly queues: Pick<Queues, 'create' | 'spreadConfigs' | 'cancel'>
   find(name: string): Promise<Done<{ readonly topic: Topic }>>
   createTopic(name: string, options: NewTopic): Promise<Done<{ readonly topic: Topic }>>
   refusal(rule: AccessRule, name: string): Refused | null
   checkQueueGroup(groupId: string): Promise<Done>
+  withContext<T>(what: string, work: (context: RequestContext) => Promise<Done<T>>): Promise<Done<T>>
 }
 
 /** A null value removes the config. */
@@ -73,20 +76,23 @@ export async function setUpQueue(
   // coordinator.
   if (checked.error === 'GROUP_ID_NOT_FOUND' || (checked.error !== 'NONE' && changes.length > 0)) return checked
   const { partitions, deadLetters } = settings as { partitions?: number; deadLetters?: string }
+  const isNew = context.deps.storage.topicByName(topic) === undefined
   const refusal =
     (await setConfigs(context, resourceTypes.group, groupId, changes, true)) ??
-    (await setUpTopic(gateway, context, topic, partitions, delayConfig, retentionChanges(groupId, settings))) ??
+    (await setUpTopic(gateway, context, topic, partitions, delayConfig, changesOfTopic(groupId, settings))) ??
     (await setConfigs(
       context,
       resourceTypes.topic,
       topic,
-      retentionChanges(groupId, settings, context.deps.storage.topicByName(topic)),
+      changesOfTopic(groupId, settings, context.deps.storage.topicByName(topic)),
       false,
     )) ??
-    (await setIdWindow(context, topic, settings)) ??
-    (deadLetters == null ? null : await setUpDeadLetters(gateway, context, deadLetters, changes)) ??
+    (deadLetters == null ? null : await setUpDeadLetters(gateway, context, deadLetters, changes, settings)) ??
     (await setConfigs(context, resourceTypes.group, groupId, changes, false))
   if (refusal !== null || checked.error !== 'NONE') return refusal ?? { error: 'NONE' }
+  // If it is unknown whether the topic has other queues, create this one: a queue that is in no list is the greater harm.
+  const wrong = groupId === topic && !isNew ? await refuseWrongGroup(gateway, context.deps, groupId, topic) : null
+  if (wrong?.error === 'GROUP_ID_NOT_FOUND') return { error: 'NONE' }
   // A client that only adds jobs needs no ACL on the group, and no cluster that supports queues yet.
   const created = await gateway.queues.create(groupId, topic)
   return kindOfRefusal(created.error) === 'unavailable' ? created : { error: 'NONE' }
@@ -101,10 +107,26 @@ export async function pauseQueue(
 ): Promise<Done> {
   const checked = await gateway.checkQueueGroup(groupId)
   if (checked.error === 'GROUP_ID_NOT_FOUND') return checked
+  // A deleted queue keeps its configs, so resuming needs no queue.
+  const missing = isPaused ? await refuseMissingGroup(gateway, context.deps, groupId) : null
+  if (missing !== null) return missing
   const changes = [['tidelog.share.paused', isPaused ? 'true' : null]] as const
   const refusal = await setConfigs(context, resourceTypes.group, groupId, changes, false)
   if (refusal === null) await gateway.queues.spreadConfigs(groupId)
   return refusal ?? { error: 'NONE' }
+}
+
+export function cancelJob(
+  gateway: Gateway,
+  groupId: string,
+  topic: string,
+  job: JobPlace,
+): ReturnType<Queues['cancel']> {
+  return gateway.withContext(
+    'cancelJob',
+    async ({ deps }) =>
+      (await refuseWrongGroup(gateway, deps, groupId, topic)) ?? gateway.queues.cancel(groupId, topic, job),
+  )
 }
 
 function problemIn(settings: QueueSettings, topic: string, { deps }: RequestContext): string | null {
@@ -141,12 +163,18 @@ function retentionProblemIn({ retentionMs, keepUnfinished }: QueueSettings, grou
 }
 
 /** The changes that an existing topic needs, or without `topic` the configs of a new one. */
-function retentionChanges(groupId: string, { retentionMs, keepUnfinished }: QueueSettings, topic?: Topic): Configs {
+function changesOfTopic(
+  groupId: string,
+  { retentionMs, keepUnfinished, idWindowMs }: QueueSettings,
+  topic?: Topic,
+): Configs {
   const changes: Configs[number][] = []
   if (retentionMs != null && String(retentionMs) !== topic?.configs.get('retention.ms'))
     changes.push(['retention.ms', String(retentionMs)])
   if (keepUnfinished != null && keepUnfinished !== (topic?.settings.keptFor.includes(groupId) ?? false))
     changes.push([keptForConfig, groupId, keepUnfinished ? configOperations.append : configOperations.subtract])
+  if (idWindowMs != null && idWindowMs !== topic?.settings.idWindowMs)
+    changes.push(['tidelog.id.window.ms', String(idWindowMs)])
   return changes
 }
 
@@ -164,8 +192,18 @@ function changesOfGroup(gateway: Gateway, context: RequestContext, groupId: stri
 }
 
 /** Sets up the dead-letter topic. A client needs no ACL for that topic if the group is already configured to use it. */
-async function setUpDeadLetters(gateway: Gateway, context: RequestContext, name: string, changes: Configs) {
-  const refusal = await setUpTopic(gateway, context, name, undefined, deadLetterTopicConfig)
+async function setUpDeadLetters(
+  gateway: Gateway,
+  context: RequestContext,
+  name: string,
+  changes: Configs,
+  { retentionMs }: QueueSettings,
+) {
+  // A retry finds a dead job only by its letter, so a new topic keeps letters at least as long as the queue keeps jobs.
+  const usualMs = topicSettings(context.deps.configs, new Map()).retentionMs
+  const isLonger = usualMs >= 0 && (retentionMs === -1 || Number(retentionMs ?? 0) > usualMs)
+  const ifNew: Configs = isLonger ? [['retention.ms', String(retentionMs)]] : []
+  const refusal = await setUpTopic(gateway, context, name, undefined, deadLetterTopicConfig, ifNew)
   const isKnown = changes.every(([config]) => config !== configNames.deadLetters)
   return isKnown && refusal?.error === 'TOPIC_AUTHORIZATION_FAILED' ? null : refusal
 }
@@ -189,11 +227,6 @@ async function setUpTopic(
   // A client that may not enable delays can still use the queue. A delayed job is then refused with a message that
   // names the config.
   return flag === delayConfig && refusal?.error === 'TOPIC_AUTHORIZATION_FAILED' ? null : refusal
-}
-
-async function setIdWindow(context: RequestContext, topic: string, { idWindowMs }: QueueSettings) {
-  if (idWindowMs == null || idWindowMs === context.deps.storage.topicByName(topic)?.settings.idWindowMs) return null
-  return setConfigs(context, resourceTypes.topic, topic, [['tidelog.id.window.ms', String(idWindowMs)]], false)
 }
 
 async function findOrCreate(

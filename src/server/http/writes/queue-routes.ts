@@ -4,6 +4,7 @@ import { addHeader } from '../../../broker/dedup/marks.ts'
 import type { AddedRecord, Once } from '../../../broker/gateway/add-records.ts'
 import { retryDeadJob } from '../../../broker/gateway/admin/dead-jobs.ts'
 import { countQueue } from '../../../broker/gateway/queue-counts.ts'
+import { cancelJob } from '../../../broker/gateway/queue-setup.ts'
 import type { Acknowledgement, JobAddress, JobPlace, TakenRecord } from '../../../broker/queues/api.ts'
 import { receiptActions } from '../../../broker/queues/messages.ts'
 import { problem, problemStatus } from '../problem.ts'
@@ -187,7 +188,7 @@ async function retry({ gateway, name, body }: WriteCall): Promise<Reply> {
 
 async function cancel({ gateway, name, body }: WriteCall): Promise<Reply> {
   const { topic, ...place } = addressIn(body, 'the body', '')
-  const done = await gateway.queues.cancel(name, topic, place)
+  const done = await cancelJob(gateway, name, topic, place)
   return done.error === 'NONE' ? ok({ outcome: done.outcome }) : refusedReply(done)
 }
 
