@@ -10,7 +10,7 @@ import { describe, it } from 'node:test'
 import { filesIn, type Import, lineOf, parseSource, root, type Source, sourcesIn, targetOf } from './support/source.ts'
 
 const cores = ['base', 'io', 'wire', 'security', 'log', 'raft', 'chain', 'cluster', 'node', 'backup', 'objects']
-const pure = [...cores, 'queues', 'config', 'engine', 'coordinator', 'broker', 'assembly']
+const pure = [...cores, 'queues', 'config', 'engine', 'coordinator', 'broker', 'assembly', 'link']
 
 /** Each module and the other modules that it may import. */
 const modules: Readonly<Record<string, readonly string[]>> = {
@@ -31,6 +31,7 @@ const modules: Readonly<Record<string, readonly string[]>> = {
   coordinator: ['base', 'io', 'wire', 'queues', 'chain', 'cluster', 'objects', 'config', 'engine'],
   broker: [...cores, 'queues', 'config', 'engine', 'coordinator'],
   assembly: [...cores, 'queues', 'config', 'engine', 'coordinator', 'broker'],
+  link: ['base', 'io', 'wire', 'log', 'config', 'broker'],
   platform: pure,
   server: [...pure, 'platform'],
   sim: pure,

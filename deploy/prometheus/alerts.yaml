@@ -115,3 +115,15 @@ groups:
         labels: { severity: warning }
         annotations:
           summary: "{{ $value }} {{ $labels.what }} are missing from the metrics: alerts do not cover them"
+      - alert: TidelogLinkSilent
+        expr: max by (topic) (tidelog_link_last_copy_age_seconds) > 60
+        for: 2m
+        labels: { severity: warning }
+        annotations:
+          summary: "Nothing was copied to the linked topic {{ $labels.topic }} for {{ $value | humanizeDuration }}"
+      - alert: TidelogLinkStopped
+        expr: sum by (topic) (tidelog_link_stopped_partitions) > 0
+        for: 1m
+        labels: { severity: critical }
+        annotations:
+          summary: "The link has stopped {{ $value }} partitions of {{ $labels.topic }}: tidelog link ls shows the reason"

@@ -33,6 +33,8 @@ import { scheduleHandlers, scheduleToolHandlers } from '../broker/internal/sched
 import { sweepHandler } from '../broker/internal/sweep-store.ts'
 import { fatesHandler, outcomesHandler } from '../broker/internal/transaction-outcomes.ts'
 import { uploadOrderHandler } from '../broker/internal/upload-orders.ts'
+import { finishCopyHandler, linkToolHandlers } from '../broker/links/handlers.ts'
+import { NodeLinks } from '../broker/links/node-links.ts'
 import { QueueSubsystem } from '../broker/queues/node-queues.ts'
 import { DelayedFetches } from '../broker/records/delayed-fetches.ts'
 import { FetchSessions } from '../broker/records/fetch-sessions.ts'
@@ -238,7 +240,9 @@ export function assembleBroker(given: BrokerOptions): Broker {
     reauthMs: configs.settings.sessionMsMax,
     onFault: error => deps.onFault(error, 'sessions'),
   })
+  const links = new NodeLinks({ storage, clock, forwarder, onFatal })
   const forTools = [
+    ...linkToolHandlers(links),
     giveUpHandler,
     changeNodeHandler,
     listNodesHandler,
@@ -254,6 +258,7 @@ export function assembleBroker(given: BrokerOptions): Broker {
     surveyHandler(storage.recovery),
     outcomesHandler(transactions),
     fatesHandler(transactions),
+    finishCopyHandler(links),
     ...queueHandlers(queues),
     ...deduplicator.leader.handlers,
     ...queueStateHandlers(queueStore),
@@ -279,6 +284,7 @@ export function assembleBroker(given: BrokerOptions): Broker {
     relay,
     queues,
     schedules,
+    links,
     activity,
     sessions,
     quotas,

@@ -24,6 +24,7 @@ import { Gateway, type GatewayDeps } from './gateway/gateway.ts'
 import { BrokerOverview, type BrokerOverviewDeps } from './gateway/overview.ts'
 import { unknownApiVersionsVersion } from './handlers/api-versions.ts'
 import { backupHandlers } from './internal/backups.ts'
+import type { NodeLinks } from './links/node-links.ts'
 import type { QueueSubsystem } from './queues/node-queues.ts'
 import type { RecordTimestampCache } from './records/record-timestamp-cache.ts'
 import type { ClientRequestRelay } from './relay/relay.ts'
@@ -72,6 +73,7 @@ export interface BrokerDeps {
   readonly relay: ClientRequestRelay | null
   readonly queues: QueueSubsystem
   readonly schedules: ScheduleSubsystem
+  readonly links: NodeLinks
   readonly activity: ClusterMetricsCollector
   readonly sessions: ConsoleSessions
   readonly quotas: ClientQuotas
@@ -103,6 +105,7 @@ export class Broker implements AsyncDisposable {
   readonly queues: QueueSubsystem
   readonly activity: ClusterMetricsCollector
   readonly sessions: ConsoleSessions
+  readonly links: NodeLinks
   readonly #deps: BrokerDeps
   readonly #handlerDeps: BrokerDeps['deps']
   readonly #quotas: ClientQuotas
@@ -116,6 +119,7 @@ export class Broker implements AsyncDisposable {
     this.queues = deps.queues
     this.activity = deps.activity
     this.sessions = deps.sessions
+    this.links = deps.links
   }
 
   /**
@@ -193,6 +197,7 @@ export class Broker implements AsyncDisposable {
   async close(): Promise<void> {
     this.activity.stop()
     this.sessions.close()
+    this.links.close()
     await this.handOver()
     await this.#deps.schedules.close()
     await this.queues.close()

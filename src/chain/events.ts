@@ -20,7 +20,15 @@ export type NewBatch = Omit<Batch, 'base' | 'end'> & {
   readonly sender?: number | undefined
   /** The topic's segment limits. If omitted, only `rollBytes` and `rollRecords` apply. */
   readonly limits?: SegmentLimits | undefined
+  /** Only for a topic that is or was linked. */
+  readonly link?: LinkRule | undefined
 }
+
+export type LinkRule =
+  /** The batch is a copy. It must get this offset, and the source has checked its producer. */
+  | { readonly base: Offset }
+  /** The batches below this offset are copies, whose producer ids belong to another cluster. */
+  | { readonly copiedEnd: Offset }
 
 export interface SegmentLimits {
   /** A batch that would exceed this size goes into the next segment. */

@@ -7,7 +7,7 @@
  */
 import type { NodeId, Offset, SegmentId } from '../base/ids.ts'
 import { invariant } from '../base/invariant.ts'
-import { checkBatch } from '../log/producers.ts'
+import { checkBatch, withoutCopied } from '../log/producers.ts'
 import {
   earnCredit,
   isFullFor,
@@ -210,10 +210,15 @@ function append(context: StepContext, writer: Writer, { token, batch, acks }: Pr
   const local = ownReplica(context.chain, writer)
   const base = writer.next
   const placed = placedBatch(batch, base)
-  const isFirst = batch.isOfOwnEpoch === true && local.producers?.has(batch.producerId) === false
+  const { link } = batch
+  let { producers } = local
+  if (link !== undefined) {
+    if ('base' in link && link.base !== base) return refuse(context, token, 'OUT_OF_ORDER_SEQUENCE_NUMBER', true)
+    producers = 'base' in link || producers === null ? null : withoutCopied(producers, batch.producerId, link.copiedEnd)
+  }
+  const isFirst = batch.isOfOwnEpoch === true && producers?.has(batch.producerId) === false
   if (isFirst && batch.baseSequence > 0) return refuse(context, token, 'OUT_OF_ORDER_SEQUENCE_NUMBER', true)
-  const verdict =
-    local.producers === null ? null : checkBatch(local.producers, sequenced(placed), placed.transaction ?? null)
+  const verdict = producers === null ? null : checkBatch(producers, sequenced(placed), placed.transaction ?? null)
   if (verdict?.kind === 'refuse') return refuse(context, token, verdict.error, true)
   if (verdict?.kind === 'duplicate') {
     answerDuplicate(context, writer, { base: verdict.of.base, end: verdict.of.end, token, acks })

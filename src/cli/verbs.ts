@@ -26,6 +26,11 @@ export const verbs: readonly Verb[] = [
     load: () => import('./queue/command.ts'),
   },
   {
+    name: 'link',
+    summary: 'Copy topics from another cluster with their offsets, and take them over.',
+    load: () => import('./link/command.ts'),
+  },
+  {
     name: 'user',
     summary: 'Add, list and remove users, and change their passwords.',
     load: () => import('./user/command.ts'),

@@ -115,6 +115,10 @@ export const rejoins = 13
 export const shrinking = 13
 /** The feature level for what queues store and send beyond the release that introduced them. */
 export const jobs = 13
+/** The feature level for linked topics. Earlier releases would let producers write to them. */
+export const links = 13
+/** The config that a topic has if it is or was linked (`config/topic-link.ts`). */
+export const linkStateConfig = 'tidelog.link.state'
 export const offsetsTopicName = '__consumer_offsets'
 /** No transaction can begin before this topic exists. */
 export const transactionTopicName = '__transaction_state'
@@ -585,6 +589,7 @@ const namesByType = new Map<number, CommandName>(
  */
 export function levelOf(command: Command): number {
   if (holdsRetention(command)) return jobs
+  if (hasLink(command)) return links
   if ('replication' in command && command.replication?.flush === 'store') return diskless
   if (isTieredTable(command)) return diskless
   if (hasAssignments(command)) return assignedReplicas
@@ -606,6 +611,10 @@ function isTieredTable(command: Command): boolean {
 const holdsRetention = (command: Command) =>
   (command.do === 'createTopic' || command.do === 'configureTopic') &&
   command.configs?.some(({ name, value }) => name === 'tidelog.retention.share.groups' && value !== '') === true
+
+const hasLink = (command: Command) =>
+  (command.do === 'createTopic' || command.do === 'configureTopic') &&
+  command.configs?.some(({ name }) => name === linkStateConfig) === true
 
 const hasAssignments = (command: Command) => 'assignments' in command && (command.assignments?.length ?? 0) > 0
 

@@ -22,6 +22,7 @@ import {
   type TopicConfigName,
   topicConfigTable,
 } from './topic-config-table.ts'
+import { linkIn } from './topic-link.ts'
 import { type CompressionType, compressionTypes, type TopicSettings } from './topic-settings.ts'
 
 /** The broker's own configs, parsed. */
@@ -226,6 +227,7 @@ export function topicSettings(broker: BrokerConfigs, overrides: ReadonlyMap<stri
   const text = (name: TopicConfigName) => overrides.get(name) ?? broker.topicDefaults.get(name)!.value
   const number = (name: TopicConfigName) => toNumber(text(name))
   const policies = listItems(text('cleanup.policy'))
+  const link = linkIn(overrides)
   return {
     deletesOld: policies.includes('delete'),
     compacts: policies.includes('compact'),
@@ -271,6 +273,7 @@ export function topicSettings(broker: BrokerConfigs, overrides: ReadonlyMap<stri
     keptFor: listItems(text('tidelog.retention.share.groups')).filter(groupId => groupId !== ''),
     allowsDelays: text('tidelog.share.delay.enable').toLowerCase() === 'true',
     acceptsDeadLetters: text('errors.deadletterqueue.group.enable').toLowerCase() === 'true',
+    ...(link !== null && { link }),
   }
 }
 

@@ -1,4 +1,6 @@
 /** A topic's effective configs, parsed and with defaults applied. `configs.ts` computes them. */
+import type { TopicLink } from './topic-link.ts'
+
 export const compressionTypes = ['producer', 'uncompressed', 'gzip', 'snappy', 'lz4', 'zstd'] as const
 export type CompressionType = (typeof compressionTypes)[number]
 
@@ -60,4 +62,6 @@ export interface TopicSettings {
   readonly allowsDelays: boolean
   /** `errors.deadletterqueue.group.enable`: share groups may write dead letters to the topic. */
   readonly acceptsDeadLetters: boolean
+  /** Left out for a topic that was never linked. */
+  readonly link?: TopicLink
 }

@@ -18,6 +18,7 @@ import {
   tableOf,
   type Verdict,
   withLoss,
+  withoutCopied,
 } from './producers.ts'
 
 const sequences = 2 ** 31
@@ -342,6 +343,20 @@ describe('a producer in a transaction', () => {
     assert.equal(told(checkBatch(producers, sent(0, 0, producersMax), 'records')), 'THROTTLED')
     assert.equal(told(checkBatch(producers, sent(0, 0, producersMax), null)), 'THROTTLED')
     assert.equal(told(checkBatch(producers, sent(1, 0, 5), 'records')), 'append')
+  })
+
+  it('of a local producer is not fenced by a copied marker with its id, also when read from checkpoints', () => {
+    const [copied, local]: [ProducerTable, ProducerTable] = [new Map(), new Map()]
+    noteBatch(copied, marker(), 10 as Offset, 11 as Offset, 1, end(50, true))
+    assert.equal(told(checkBatch(copied, marker(), end(1, true))), 'TRANSACTION_COORDINATOR_FENCED')
+    assert.equal(told(checkBatch(withoutCopied(copied, 7, 11), marker(), end(1, true))), 'append')
+    noteBatch(local, marker(), 11 as Offset, 12 as Offset, 1, end(1, true))
+    for (const state of local.values()) mergeProducer(copied, state)
+    assert.equal(told(checkBatch(withoutCopied(copied, 7, 11), marker(), end(1, true))), 'append')
+    assert.equal(
+      told(checkBatch(withoutCopied(copied, 7, 11), marker(), end(0, true))),
+      'TRANSACTION_COORDINATOR_FENCED',
+    )
   })
 
   it('is in the same state when batches are met twice', () => {

@@ -97,6 +97,25 @@ export type ProducerTable = Map<number, ProducerState>
 export const tableOf = (states: Iterable<ProducerState>): ProducerTable =>
   new Map(Array.from(states, state => [state.producerId, state]))
 
+/**
+ * A producer's state without what the batches below `copiedEnd` contributed. A link copied those from another cluster,
+ * where the same id meant another producer. Undefined if the producer has written nothing since.
+ */
+export function localState(state: ProducerState | undefined, copiedEnd: number): ProducerState | undefined {
+  if (state === undefined || copiedEnd === 0) return state
+  const hasMarker = state.unsequencedEnd > copiedEnd
+  if (!hasMarker && (newestBatch(state)?.end ?? 0) <= copiedEnd && state.transactionStart < 0) return undefined
+  const batches = state.batches.filter(({ base }) => base >= copiedEnd)
+  return { ...state, batches, coordinatorEpoch: hasMarker ? state.coordinatorEpoch : -1 }
+}
+
+/** A table for checking a batch of that producer, in a partition whose batches below `copiedEnd` are copies. */
+export function withoutCopied(table: ProducerTable, producerId: number, copiedEnd: number): ProducerTable {
+  if (!table.has(producerId)) return table
+  const state = localState(table.get(producerId), copiedEnd)
+  return tableOf(state === undefined ? [] : [state])
+}
+
 /** Validates a batch against the producer's epoch, sequence number and transaction. Changes nothing. */
 export function checkBatch(table: ProducerTable, header: Sequenced, part: TransactionPart): Verdict {
   if (header.producerId < 0) return append
@@ -204,7 +223,8 @@ export function mergeProducer(table: ProducerTable, later: ProducerState): void 
   putProducer(table, {
     ...later,
     batches: windowOf([...earlier, ...news]),
-    coordinatorEpoch: Math.max(later.coordinatorEpoch, state?.coordinatorEpoch ?? -1),
+    // The later epoch may be the lower one, if the earlier marker was copied from another cluster.
+    coordinatorEpoch: later.coordinatorEpoch < 0 ? (state?.coordinatorEpoch ?? -1) : later.coordinatorEpoch,
   })
 }
 

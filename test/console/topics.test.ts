@@ -2,8 +2,11 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import type { Page } from 'playwright-core'
+import { noTopicId } from '../../src/base/ids.ts'
+import { copyBatchesApi, linkTopicsApi, promoteTopicApi } from '../../src/broker/links/messages.ts'
 import { startCluster } from '../../src/embed/cluster.ts'
 import { startBroker } from '../../src/index.ts'
+import { KafkaClient } from '../support/kafka-client.ts'
 import { apiAt } from '../support/openapi.ts'
 import { openConsole } from './browser.ts'
 import { commit, fill, portOf } from './groups.ts'
@@ -234,4 +237,25 @@ test('times name their zone, also across a change to daylight saving time', asyn
   await tab.go('/')
   assert.match(String(await page.locator('.chart-legend').first().textContent()), zone)
   assert.match(String(await page.locator('.card', { hasText: 'Timeline' }).textContent()), zone)
+})
+
+test('a linked topic shows its lag, and why a partition has stopped', async () => {
+  await using broker = await startBroker({ http: true })
+  await using client = await KafkaClient.connect(portOf(broker.bootstrap))
+  const topics = [{ name: 'orders', sourceTopicId: noTopicId, partitions: 1, configs: [] }]
+  const link = { sourceClusterId: 'east', creates: true, replicationFactor: -1, ownConfigs: [], topics }
+  const [{ topicId } = assert.fail()] = (await client.call(linkTopicsApi, 0, link)).topics
+  const place = { topicId, partition: 0 }
+  await client.call(copyBatchesApi, 0, { partitions: [{ ...place, expectedEnd: 0, sourceStart: 0, sourceEnd: 340 }] })
+  await using tab = await openConsole(broker, '/topics/orders')
+  const { page } = tab
+  await page.getByText('Linked to cluster east').waitFor()
+  await page.getByText(/340 records behind\. Last copy .* ago/).waitFor()
+  assert.equal(await button(page, 'Add partitions').count(), 0)
+  await client.call(copyBatchesApi, 0, { partitions: [{ ...place, problem: 'diverged' }] })
+  await page.getByRole('alert').getByText('Partition 0 has stopped: diverged').waitFor()
+  await tab.check('topic-linked')
+  await client.call(promoteTopicApi, 0, { name: 'orders' })
+  await button(page, 'Add partitions').waitFor()
+  assert.equal(await page.getByText('Linked to cluster east').count(), 0)
 })

@@ -64,6 +64,8 @@ const typedElsewhere: Readonly<Record<string, string>> = {
   'Run it on several machines': 'test/clients/stateless.test.ts',
   'Back up a stateless cluster': 'test/clients/stateless-backup.test.ts',
   'A data directory is refused': 'test/clients/refused-disks.test.ts',
+  'Move from Kafka': 'test/operations/links.test.ts',
+  'A standby region': 'test/operations/links.test.ts',
   'The disk is full': 'test/clients/disk-full.test.ts',
 }
 

@@ -16,6 +16,7 @@ import {
 } from '../../config/configs.ts'
 import { groupConfigConflict, groupConfigProblem, groupDefinition } from '../../config/group-configs.ts'
 import { notStoredText } from '../../config/tiering-rules.ts'
+import { isLinkConfig, keepingLink } from '../../config/topic-link.ts'
 import { within } from '../../engine/api/deadline.ts'
 import { groupConfigsOf } from '../../engine/api/group-configs.ts'
 import { repeated } from '../../engine/api/repeated.ts'
@@ -196,8 +197,11 @@ async function changeTopic<A extends RequestedChange>(
   for (let attempt = 0; attempt < attemptsMax; attempt++) {
     const topic = findNamedTopic(context, asked.resourceName)
     if ('error' in topic) return { refusal: topic }
-    const changed = change(asked, topic.configs, topicRules(context.deps.configs))
-    if ('error' in changed) return { refusal: changed }
+    if (topic.settings.link !== undefined && asked.configs.some(({ name }) => isLinkConfig(name)))
+      return { refusal: { error: 'INVALID_CONFIG', message: "A topic's link cannot be changed by a config request." } }
+    const wanted = change(asked, topic.configs, topicRules(context.deps.configs))
+    if ('error' in wanted) return { refusal: wanted }
+    const changed = keepingLink(topic.configs, wanted)
     const conflict = conflictIn(context.deps.configs, changed)
     if (conflict !== null) return { refusal: { error: 'INVALID_CONFIG', message: conflict } }
     const settings = topicSettings(context.deps.configs, changed)
@@ -293,7 +297,7 @@ function refuseFixed(
 }
 
 /** Returns the changed configs with their new values; null marks a config that was reset. */
-function differences(before: ReadonlyMap<string, string>, after: ReadonlyMap<string, string>) {
+export function differences(before: ReadonlyMap<string, string>, after: ReadonlyMap<string, string>) {
   const names = new Set([...before.keys(), ...after.keys()])
   const changed = [...names].filter(name => before.get(name) !== after.get(name))
   return Object.fromEntries(changed.map(name => [name, after.get(name) ?? null]))

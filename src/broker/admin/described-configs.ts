@@ -3,6 +3,7 @@
  * precedence.
  */
 
+import { linkStateConfig } from '../../cluster/commands.ts'
 import { type BrokerConfigs, brokerDefinitionList, fixedBy } from '../../config/configs.ts'
 import { dynamicConfigTable } from '../../config/dynamic-config-table.ts'
 import { groupConfigTable } from '../../config/group-config-table.ts'
@@ -76,6 +77,11 @@ export function describeTopicConfigs(
       synonyms: [...own, ...synonymsOf(layers, synonyms)],
     }
   })
+}
+
+export function describeLinkState(value: string): DescribedConfig {
+  const facts = { typeCode: configTypes.string, doc: 'The state of the link that copies or copied the topic.' }
+  return { ...facts, name: linkStateConfig, value, source: configSources.topic, readOnly: true, synonyms: [] }
 }
 
 /**

@@ -5,6 +5,7 @@
  * Internal topics cannot grow, because their partition count determines where a group's offsets are stored.
  */
 import { noTopicId } from '../../base/ids.ts'
+import { isLinked } from '../../config/topic-link.ts'
 import { within } from '../../engine/api/deadline.ts'
 import { repeated } from '../../engine/api/repeated.ts'
 import type { GrowOutcome, Topic } from '../../engine/api/storage.ts'
@@ -97,6 +98,8 @@ class CreatePartitionsValidator {
     const topic = findTopic(this.#context, accessRules.createPartitions, false, name, noTopicId)
     if (typeof topic === 'string') return refuse(topic, null)
     if (topic.internal) return refuse('INVALID_TOPIC_EXCEPTION', `${name} is an internal topic.`)
+    if (isLinked(topic.settings))
+      return refuse('POLICY_VIOLATION', `${name} is linked; add the partitions at its source.`)
     const present = topic.partitions.length
     if (total <= present) {
       return refuse('INVALID_PARTITIONS', `The topic has ${present} partitions; ${total} would not be an increase.`)

@@ -36,7 +36,7 @@ type Checked<T> = { readonly error: 'NONE'; readonly value: T } | Refusal
 type Refusal = Exclude<CreateOutcome, { readonly error: 'NONE' }>
 
 /** Maximum number of partitions that one request may create; the same as in Kafka. */
-const partitionsPerRequestMax = 10_000
+export const partitionsPerRequestMax = 10_000
 
 export const createTopics = handler({
   api: apis.createTopics,
@@ -79,7 +79,7 @@ async function make(spec: TopicSpec, timeoutMs: number, context: RequestContext)
 }
 
 /** Validates the topics of one CreateTopics request. */
-class CreateTopicsValidator {
+export class CreateTopicsValidator {
   readonly #context: RequestContext
   readonly #twice: ReadonlySet<string>
   readonly #newNames: TopicNameValidator

@@ -8,6 +8,7 @@
  * Version 1+ adds synonyms on request. Version 3+ adds types, and documentation on request.
  */
 
+import { linkStateConfig } from '../../cluster/commands.ts'
 import { groupConfigsOf } from '../../engine/api/group-configs.ts'
 import { apis } from '../../wire/api-keys.ts'
 import { kafkaErrors } from '../../wire/kafka-errors.ts'
@@ -28,6 +29,7 @@ import {
   describeBrokerConfigs,
   describeClusterConfigs,
   describeGroupConfigs,
+  describeLinkState,
   describeTopicConfigs,
 } from '../admin/described-configs.ts'
 import type { RequestContext } from '../request/context.ts'
@@ -81,7 +83,21 @@ function describe(asked: Asked, context: RequestContext): readonly DescribedConf
   const { resourceType: type, resourceName: name } = asked
   if (!isResourceType(type)) return { error: 'INVALID_REQUEST', message: `There is no resource type ${type}.` }
   if (isForHttpAddress(asked)) return configsOf(type, name, context)
-  return accessRefusal(context, type, name, 'DESCRIBE_CONFIGS') ?? configsOf(type, name, context)
+  const described = accessRefusal(context, type, name, 'DESCRIBE_CONFIGS') ?? configsOf(type, name, context)
+  return 'error' in described ? described : [...described, ...linkStateOf(asked, context)]
+}
+
+/**
+ * Tells the command line that a topic has a link. A request must name this config, because programs that copy all
+ * configs of a topic could not set it.
+ */
+function linkStateOf(
+  { resourceType, resourceName, configurationKeys }: Asked,
+  { deps }: RequestContext,
+): DescribedConfig[] {
+  if (resourceType !== resourceTypes.topic || configurationKeys?.includes(linkStateConfig) !== true) return []
+  const link = deps.storage.topicByName(resourceName)?.settings.link
+  return link === undefined ? [] : [describeLinkState(link.state)]
 }
 
 /**

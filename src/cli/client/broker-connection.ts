@@ -7,7 +7,7 @@
  */
 import { connect, type Socket } from 'node:net'
 import { exitCodes } from '../../base/errors.ts'
-import { flattenRope, type Rope } from '../../base/rope.ts'
+import type { Rope } from '../../base/rope.ts'
 import { sharedBrokerId } from '../../cluster/shared-address.ts'
 import { type Address, addressText } from '../../platform/sockets/address.ts'
 import { type Api, apis } from '../../wire/api-keys.ts'
@@ -16,11 +16,13 @@ import { FrameReader } from '../../wire/frame.ts'
 import { kafkaErrors } from '../../wire/kafka-errors.ts'
 import type { Body, Draft } from '../../wire/messages/schema.ts'
 import { CliError } from '../terminal/failure.ts'
-import { kafkaSecurity } from './client-config.ts'
+import { type ClientSecurity, kafkaSecurity } from './client-config.ts'
 
 const answerMsMax = 3_000
 const answerBytesMax = 16 << 20
 const brokerResource = 4
+/** Higher than the ids of the client library, which may authenticate again on the same socket. */
+const correlationId = 1 << 30
 
 export interface BrokerConnection {
   ask<A extends Api>(api: A, version: number, body: Draft<A['request']>): Promise<Body<A['response']>>
@@ -35,30 +37,59 @@ export async function withBroker<T>(
   task: (broker: BrokerConnection) => Promise<T>,
   waitMsMax = answerMsMax,
 ): Promise<T> {
-  const socket = await socketTo(address)
-  socket.setTimeout(waitMsMax, () => socket.destroy(new Error('no answer')))
+  const limits = { connectMsMax: answerMsMax, silentMsMax: waitMsMax, responseBytesMax: answerBytesMax }
+  const broker = await openBroker(address, kafkaSecurity(), limits)
+  try {
+    return await task(broker)
+  } finally {
+    broker.close()
+  }
+}
+
+export interface ConnectionLimits {
+  /** For the TLS handshake and the authentication. */
+  readonly connectMsMax: number
+  /** The connection is closed when no byte has passed for this long. */
+  readonly silentMsMax: number
+  readonly responseBytesMax: number
+}
+
+/** Opens a connection for one request at a time. The caller closes it. */
+export async function openBroker(
+  address: Address,
+  security: ClientSecurity,
+  limits: ConnectionLimits,
+): Promise<BrokerConnection & { readonly close: () => void }> {
+  const socket = await socketTo(address, security, limits.connectMsMax)
+  socket.setTimeout(limits.silentMsMax, () => socket.destroy(new Error('no answer')))
   // Ignore socket errors between requests. The next request reports them.
   socket.on('error', () => undefined)
-  try {
-    return await task({
-      async ask(api, version, body) {
-        socket.write(flattenRope(encodeRequest(api, version, { correlationId: 1, clientId: 'tidelog-cli' }, body)))
-        return decodeResponse(api, version, await nextFrame(socket)).body
-      },
-    })
-  } finally {
-    socket.destroy()
+  return {
+    async ask(api, version, body) {
+      socket.cork()
+      for (const chunk of encodeRequest(api, version, { correlationId, clientId: 'tidelog-cli' }, body).chunks)
+        socket.write(chunk)
+      socket.uncork()
+      const response = decodeResponse(api, version, await nextFrame(socket, limits.responseBytesMax))
+      if (response.correlationId !== correlationId) throw new Error('the response belongs to another request')
+      return response.body
+    },
+    close: () => void socket.destroy(),
   }
 }
 
 /** Opens a socket to the broker. If TLS or SASL is configured, the client library sets up the connection. */
-async function socketTo({ host, port }: Address): Promise<Socket> {
-  const { tls, sasl } = kafkaSecurity()
-  if (tls === undefined && sasl === undefined) return connect({ host, port, noDelay: true })
+async function socketTo({ host, port }: Address, security: ClientSecurity, connectTimeout: number): Promise<Socket> {
+  if (security.tls === undefined && security.sasl === undefined) return connect({ host, port, noDelay: true })
   const { Connection } = await import('@platformatic/kafka')
-  const connection = new Connection('tidelog-cli', { connectTimeout: answerMsMax, ...kafkaSecurity() })
+  const connection = new Connection('tidelog-cli', { connectTimeout, ...security })
   connection.on('error', () => undefined)
-  await connection.connect(host, port)
+  try {
+    await connection.connect(host, port)
+  } catch (error) {
+    connection.socket?.destroy()
+    throw error
+  }
   return connection.socket.removeAllListeners('data')
 }
 
@@ -99,9 +130,9 @@ export function brokerConfigAt(
   })
 }
 
-function nextFrame(socket: Socket): Promise<Rope> {
+function nextFrame(socket: Socket, bytesMax: number): Promise<Rope> {
   if (socket.destroyed) return Promise.reject(socket.errored ?? new Error('closed'))
-  const frames = new FrameReader({ bytesMin: 4, bytesMax: answerBytesMax })
+  const frames = new FrameReader({ bytesMin: 4, bytesMax })
   return new Promise((resolve, reject) => {
     const onEnd = (error: Error) => reject(error)
     const onClose = () => reject(new Error('closed'))

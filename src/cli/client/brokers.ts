@@ -6,14 +6,14 @@ import { CliError } from '../terminal/failure.ts'
 const kafkaPort = 9092
 
 /** Accepts `HOST`, `HOST:PORT`, or a comma-separated list of them. */
-export function parseBrokers(text: string): readonly Address[] {
+export function parseBrokers(text: string, flag = '--brokers'): readonly Address[] {
   return text.split(',').map(part => {
     const trimmed = part.trim()
     const address = parseAddress(trimmed) ?? parseAddress(`${trimmed}:${kafkaPort}`)
     if (address !== null) return address
     throw new CliError(
       exitCodes.usage,
-      `--brokers ${text}: '${trimmed}' is not HOST:PORT; write localhost:9092 or [::1]:9092`,
+      `${flag} ${text}: '${trimmed}' is not HOST:PORT; write localhost:9092 or [::1]:9092`,
     )
   })
 }

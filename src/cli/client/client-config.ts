@@ -42,21 +42,37 @@ export function clientSecurity(): ClientSecurity {
 
 /** The settings of `clientSecurity()`, as options for the client library. */
 export function kafkaSecurity(): ClientSecurity {
-  const { tls, ...rest } = clientSecurity()
-  knownForKafka ??= { ...rest, ...(tls !== undefined && { tls: withServerName(tls) }) }
+  knownForKafka ??= forLibrary(clientSecurity())
   return knownForKafka
 }
 
-/**
- * Uses the file's `bootstrap.servers` if neither `--brokers` nor TIDELOG_BROKERS is given. A `PROTOCOL://` prefix is
- * ignored, as in Kafka's clients.
- */
+function forLibrary({ tls, ...rest }: ClientSecurity): ClientSecurity {
+  return { ...rest, ...(tls !== undefined && { tls: withServerName(tls) }) }
+}
+
+/** Reads the file of a second cluster. `brokers` is undefined if it has no `bootstrap.servers`. */
+export function readClientFile(path: string): {
+  readonly security: ClientSecurity
+  readonly brokers: string | undefined
+} {
+  const text = decodeText(readBytes(path))
+  return { security: forLibrary(securityIn(path, text)), brokers: bootstrapServersIn(path, text) }
+}
+
+/** A `PROTOCOL://` prefix is ignored, as in Kafka's clients. */
+function bootstrapServersIn(path: string, text: string): string | undefined {
+  return parseClientFile(path, text)
+    .find('bootstrap.servers')
+    ?.replaceAll(/[\w-]+:\/\//g, '')
+}
+
+/** Uses the file's `bootstrap.servers` if neither `--brokers` nor TIDELOG_BROKERS is given. */
 function useBootstrapServers(command: Command): void {
   const source = command.getOptionValueSource('brokers')
   const isUnset = source === 'default' || (source === 'env' && !process.env['TIDELOG_BROKERS'])
   const file = isUnset ? givenFile() : null
-  const servers = file && parseClientFile(file.path, file.text).find('bootstrap.servers')
-  if (servers) command.setOptionValueWithSource('brokers', servers.replaceAll(/[\w-]+:\/\//g, ''), 'config')
+  const servers = file && bootstrapServersIn(file.path, file.text)
+  if (servers) command.setOptionValueWithSource('brokers', servers, 'config')
 }
 
 /** Returns `user:password` for HTTP Basic authentication, or null if no SASL credentials are configured. */

@@ -26,7 +26,7 @@ export function unreachable(addresses: readonly Address[], error: unknown): CliE
 }
 
 /** Returns the broker's reason for rejecting the credentials, or null if the error is not an authentication failure. */
-function loginRefusal(error: unknown): string | null {
+export function loginRefusal(error: unknown): string | null {
   const refused = everyError(error).find(each => (each as { code?: unknown }).code === 'PLT_KFK_AUTHENTICATION')
   if (refused === undefined) return null
   const said = everyError(error)
@@ -35,7 +35,7 @@ function loginRefusal(error: unknown): string | null {
   return `the broker rejected the credentials: ${said ?? refused.message}`
 }
 
-function certificateRefusal(error: unknown): string | null {
+export function certificateRefusal(error: unknown): string | null {
   const codes = everyError(error).map(each => String((each as { code?: unknown }).code))
   const code = codes.find(each => /CERT|UNABLE_TO_VERIFY|UNABLE_TO_GET_ISSUER/.test(each))
   if (code === 'ERR_TLS_CERT_ALTNAME_INVALID')

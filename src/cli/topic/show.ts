@@ -4,6 +4,7 @@ import { sharedBrokerId } from '../../cluster/shared-address.ts'
 import type { Address } from '../../platform/sockets/address.ts'
 import { type ClusterConnection, offsetAt, type TopicFacts, withCluster } from '../client/connection.ts'
 import { leadersAt } from '../client/one-address.ts'
+import { linkLines, linkOf } from '../link/show.ts'
 import { attempt } from '../terminal/failure.ts'
 import type { BrokerFlags, OutputFlags } from '../terminal/options.ts'
 import { counted, paint, show, tableOf } from '../terminal/output.ts'
@@ -84,10 +85,18 @@ export async function describeTopic(name: string, flags: BrokerFlags & OutputFla
       configs: await overridesOf(cluster, name),
     }))
     const { id, isInternal } = topic
+    const link = await linkOf(cluster, name)
     await show(flags.output, {
-      data: { name, id, internal: isInternal, partitions: partitions.map(each => ({ ...each })), configs },
+      data: {
+        name,
+        id,
+        internal: isInternal,
+        partitions: partitions.map(each => ({ ...each })),
+        configs,
+        ...(link && { link }),
+      },
       names: () => partitions.map(({ partition }) => `${name}/${partition}`),
-      table: () => `${headOf(topic, configs)}\n${partitionTable(partitions)}`,
+      table: () => `${headOf(topic, configs)}${link ? linkLines(name, link) : ''}\n${partitionTable(partitions)}`,
     })
   })
 }

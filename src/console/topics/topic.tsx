@@ -15,6 +15,7 @@ import { Empty, Loaded } from '../ui/state.tsx'
 import { ConfigsTab } from './configs.tsx'
 import { GroupsTab } from './group-list.tsx'
 import { behind, lagTone } from './lag.tsx'
+import { LinkNotice } from './link-notice.tsx'
 import { everyMs } from './listing.tsx'
 import { PartitionsTab } from './partitions.tsx'
 import { AddPartitionsDialog, DeleteTopicDialog, type TopicDialogProps, TrimDialog } from './topic-changes.tsx'
@@ -54,6 +55,7 @@ export function TopicPage({ params }: { readonly params: Params }) {
       <Loaded from={loading}>
         {topic => (
           <>
+            {topic.link && <LinkNotice link={topic.link} />}
             <Figures topic={topic} />
             <Tabs
               label="Topic"

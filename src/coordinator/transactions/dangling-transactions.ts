@@ -6,6 +6,7 @@
  */
 import type { NodeId, Offset } from '../../base/ids.ts'
 import { transactionTopicName } from '../../cluster/commands.ts'
+import { isLinked } from '../../config/topic-link.ts'
 import type { BrokerEvent } from '../../engine/api/events.ts'
 import type { RequestForwarder } from '../../engine/api/forward.ts'
 import { peerApi, peerTable } from '../../engine/api/peer-api.ts'
@@ -108,6 +109,8 @@ export class DanglingTransactions {
     const { storage } = this.#deps
     let isDone = true
     for (const topic of storage.topics()) {
+      // The link copies the missing markers again.
+      if (isLinked(topic.settings)) continue
       for (const partition of topic.partitions) {
         if (partition.leader !== storage.nodeId || this.#done.get(partition) === partition.leaderEpoch) continue
         const { leaderEpoch } = partition

@@ -9,6 +9,7 @@
  */
 import type { NodeId } from '../../base/ids.ts'
 import { forwarding, transactionTopicName } from '../../cluster/commands.ts'
+import { isLinked } from '../../config/topic-link.ts'
 import type { NodeProblem } from '../../engine/api/cluster-findings.ts'
 import { peerApi, peerTable } from '../../engine/api/peer-api.ts'
 import type { ActiveProducer, PartitionStore } from '../../engine/api/storage.ts'
@@ -141,7 +142,9 @@ export class HangingTransactions {
   #openNow(before: ReadonlyMap<string, Watched>): Map<string, Watched> {
     const { storage, clock, timeoutMsMax } = this.#deps
     const found = new Map<string, Watched>()
-    for (const { id, name: topic, partitions } of storage.topics()) {
+    for (const { id, name: topic, partitions, settings } of storage.topics()) {
+      // The source's coordinators end the transactions of a linked topic.
+      if (isLinked(settings)) continue
       for (const partition of partitions) {
         if (partition.leader !== storage.nodeId) continue
         const { highWatermark, leaderEpoch, index } = partition

@@ -3,6 +3,7 @@
  * that write, so markers do not pile up in a partition that lacks in-sync replicas.
  */
 
+import { isLinked } from '../../config/topic-link.ts'
 import { offsetsTopicName } from '../../config/topic-names.ts'
 import type { PartitionStore, Storage, TransactionMarker } from '../../engine/api/storage.ts'
 import type { KafkaErrorName } from '../../wire/kafka-errors.ts'
@@ -10,7 +11,7 @@ import type { TopicPartition } from './requests.ts'
 import { TransactionVerifications } from './verifications.ts'
 
 export interface MarkerWriterDeps {
-  readonly storage: Pick<Storage, 'topicByName' | 'nodeId' | 'history'>
+  readonly storage: Pick<Storage, 'topicByName' | 'nodeId' | 'history' | 'catchUp'>
   /** Markers for `__consumer_offsets` go through the group coordinator, which orders the writes to that log. */
   readonly groups: { appendMarker(partition: number, marker: TransactionMarker): Promise<KafkaErrorName> }
 }
@@ -45,6 +46,7 @@ export class MarkerWriter {
    * later transaction whose outcome may differ.
    */
   write(place: TopicPartition, marker: TransactionMarker, isOfRestore = false): Promise<KafkaErrorName> {
+    if (this.#isLinked(place)) return this.#skip(place)
     if (!isOfRestore && this.#isLeftOpen(place, marker)) return Promise.resolve('NOT_ENOUGH_REPLICAS')
     const { producerId, producerEpoch, coordinatorEpoch, isCommit } = marker
     const key = [place.topic, place.partition, producerId, producerEpoch, coordinatorEpoch, isCommit].join(' ')
@@ -54,6 +56,18 @@ export class MarkerWriter {
     const written = this.#write(place, marker).finally(() => this.#underWay.delete(key))
     this.#underWay.set(key, written)
     return written
+  }
+
+  #isLinked({ topic }: TopicPartition): boolean {
+    return isLinked(this.#deps.storage.topicByName(topic)?.settings ?? {})
+  }
+
+  /**
+   * A local producer has no records in a linked topic, and its marker could end a transaction of the source. But a node
+   * with stale metadata must not drop the marker of a topic that has been promoted.
+   */
+  async #skip(place: TopicPartition): Promise<KafkaErrorName> {
+    return (await this.#deps.storage.catchUp()) && this.#isLinked(place) ? 'NONE' : 'NOT_LEADER_OR_FOLLOWER'
   }
 
   #isLeftOpen({ topic, partition }: TopicPartition, { producerId }: TransactionMarker): boolean {

@@ -83,6 +83,8 @@ export interface ClusterNote {
     | 'JOBS_EXPIRING'
     | 'JOB_IDS_FULL'
     | 'SCHEDULES_STUCK'
+    | 'LINK_SILENT'
+    | 'LINK_STOPPED'
   readonly message: string
 }
 

@@ -70,6 +70,7 @@ export type RequestedEvent =
   | { readonly event: 'topic grown'; readonly topic: string; readonly from: number; readonly partitions: number }
   /** `configs` has the new values by name; null means the default. */
   | { readonly event: 'topic configured'; readonly topic: string; readonly configs: Configs }
+  | { readonly event: 'promotion requested'; readonly topic: string }
   | { readonly event: 'group configured'; readonly group: string; readonly configs: Configs }
   /** `broker`: a node's id, or `default` for the whole cluster. */
   | { readonly event: 'broker configured'; readonly broker: string; readonly configs: Configs }

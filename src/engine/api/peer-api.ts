@@ -79,6 +79,12 @@ export const peerKeys = {
   appendTick: 20_162,
   listSchedules: 20_163,
   removeSchedule: 20_164,
+  linkTopics: 20_200,
+  copyBatches: 20_201,
+  copyOffsets: 20_202,
+  describeLinks: 20_203,
+  promoteTopic: 20_204,
+  finishCopy: 20_205,
 } as const
 
 export function peerTable(name: keyof typeof peerKeys) {

@@ -457,6 +457,8 @@ export interface PartitionStore {
   offsetNearTime(timestampMs: number): Promise<Offset | null>
   /** The first record that has the highest timestamp among the records below the high watermark. */
   findMaxTimestamp(within?: Offset): Promise<FoundRecord | null>
+  /** Seals the open segment, unless it is empty. Resolves when the next one is open, or this node no longer leads. */
+  seal(): Promise<void>
   /** Advances the log start offset, and resolves when that is durable. */
   deleteRecords(before: Offset): Promise<{ readonly error: KafkaErrorName; readonly logStartOffset: Offset }>
   /**
@@ -564,6 +566,8 @@ export interface Batch {
   readonly untilMs?: number
   /** The batch's position among the batches of its connection, whose order is preserved. */
   readonly place?: BatchOrder | null
+  /** True for a batch of a linked topic. It is stored unchanged, and only if the log ends at its base offset. */
+  readonly isCopy?: boolean
 }
 
 /** Keeps the batches of one connection in order across retriable errors. */
@@ -619,6 +623,8 @@ export interface ReadRequest {
   readonly isLookup?: boolean
   /** True if another node is reading this node's own replica, so the read is served only from local data. */
   readonly isOfReplica?: boolean
+  /** True if the result should include the empty batches that cover gaps. */
+  readonly keepsEmpty?: boolean
   /** The total time that all reads of one fetch have waited for the object store. Each read adds its wait. */
   readonly waitBudget?: { spentMs: number }
 }

@@ -1,12 +1,13 @@
 /**
  * Reads from compacted segments. Offset ranges without any remaining record are covered by empty batches, so that a
  * segment has no gaps on disk or between nodes. Clients get the next batch that has records, as they would from Kafka,
- * because some clients stall if a fetch returns only empty batches.
+ * because some clients stall if a fetch returns only empty batches. A link covers the gaps of its source in the same way.
  */
 import type { Offset } from '../../base/ids.ts'
-import { concatRopes, peekRope, type Rope, sliceRope } from '../../base/rope.ts'
+import { concatRopes, peekRope, type Rope, ropeOf, sliceRope } from '../../base/rope.ts'
 import { type Partition, segmentAt } from '../../chain/segment.ts'
 import { endOf } from '../../log/read.ts'
+import { buildBatch } from '../../wire/build-batch.ts'
 import { batchHeaderBytes, readBatchHeader } from '../../wire/record-batch.ts'
 import type { ReadOutcome, ReadRequest } from '../api/storage.ts'
 
@@ -18,9 +19,27 @@ type Read = (request: ReadRequest) => ReadOutcome | Promise<ReadOutcome>
  */
 export function readWithRecords(record: Partition | null, request: ReadRequest, read: Read): ReturnType<Read> {
   const isCompacted = record !== null && segmentAt(record, request.from)?.sealReason === 'compaction'
-  if (!isCompacted || request.isOfReplica === true) return read(request)
+  if (!isCompacted || request.isOfReplica === true || request.keepsEmpty === true) return read(request)
   const seen = { ...request, isUnseen: false }
   return withoutEmpty(read(seen), from => read({ ...seen, from }))
+}
+
+/**
+ * Like `readWithRecords`, for batches that a link has copied. These may end in a gap. The consumer then gets an empty
+ * batch, or it would never reach the end of the log.
+ */
+export async function readCopied(request: ReadRequest, read: Read): Promise<ReadOutcome> {
+  const seen = { ...request, isUnseen: false }
+  let end = request.from
+  const outcome = await withoutEmpty(read(seen), from => {
+    end = from
+    return read({ ...seen, from })
+  })
+  const isAtEnd = outcome.error === 'NONE' && outcome.records.length === 0 && outcome.isLate !== true
+  if (!isAtEnd || end === request.from || !request.minOne) return outcome
+  const lastOffsetDelta = Math.min(end - request.from, 0x7fff_ffff) - 1
+  const empty = buildBatch([], { baseOffset: request.from, baseTimestamp: -1, lastOffsetDelta })
+  return { ...outcome, records: ropeOf(empty) }
 }
 
 /**

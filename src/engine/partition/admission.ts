@@ -112,8 +112,8 @@ export class AppendAdmission {
    * Records that a batch was refused and will be retried, so that later batches do not overtake it. Returns the
    * refusal.
    */
-  miss({ header, place }: Batch, refusal: Refused): Refused {
-    const at = this.#moment()
+  miss({ header, place, isCopy }: Batch, refusal: Refused): Refused {
+    const at = isCopy === true ? null : this.#moment()
     if (at !== null) this.#missed.note(header, at)
     place?.refused(refusal)
     return refusal
@@ -183,8 +183,8 @@ export class AppendAdmission {
     })
   }
 
-  #needsValidation({ header }: Batch): boolean {
-    return needsValidation(this.#deps.settings(), header, this.#deps.clock.nowMs())
+  #needsValidation({ header, isCopy }: Batch): boolean {
+    return isCopy !== true && needsValidation(this.#deps.settings(), header, this.#deps.clock.nowMs())
   }
 
   #validate(batch: Batch): ValidationResult | Promise<ValidationResult> {

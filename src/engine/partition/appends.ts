@@ -5,10 +5,11 @@
 
 import { queueMicrotask } from '../../base/fake-timers.ts'
 import type { Offset } from '../../base/ids.ts'
-import type { ProduceError, ProduceResult } from '../../chain/events.ts'
+import type { LinkRule, ProduceError, ProduceResult } from '../../chain/events.ts'
 import { producerOf } from '../../chain/queries.ts'
 import { membersOf, unmetMinInsync } from '../../config/min-insync.ts'
-import { isAheadOf } from '../../log/producers.ts'
+import { isLinked } from '../../config/topic-link.ts'
+import { isAheadOf, localState, type ProducerState } from '../../log/producers.ts'
 import { ProducedBatchPayload } from '../../node/local-replicas.ts'
 import { transactionPart } from '../../wire/control-batch.ts'
 import { type BatchHeader, stampLogAppendTime } from '../../wire/record-batch.ts'
@@ -99,6 +100,7 @@ export class PartitionAppends {
   }
 
   append(batch: Batch, acks: Acks): Promise<AppendOutcome> {
+    if (isLinked(this.#state.deps.settings()) && batch.isCopy !== true) return Promise.resolve(linked)
     const refusal = this.#refuses(acks)
     if (refusal !== null) return Promise.resolve(this.#admission.miss(batch, refusal))
     return new Promise(resolve => this.#admission.add(batch, acks, resolve))
@@ -138,8 +140,7 @@ export class PartitionAppends {
     const { producerId, producerEpoch } = batch.header
     if (this.#admission.isAfterMissed(batch.header)) {
       // If the replication core has state for the producer, the core detects sequence gaps itself.
-      const isKnown = node.chain !== null && producerOf(node.chain, this.#state.id, producerId)?.epoch === producerEpoch
-      if (!isKnown) {
+      if (this.#producer(producerId)?.epoch !== producerEpoch) {
         resolve(behindGap)
         return
       }
@@ -159,6 +160,7 @@ export class PartitionAppends {
     const payload = new ProducedBatchPayload(header, batch.bytes, mayWait)
     const base = acks === 0 ? this.#state.logEndOffset : (0 as Offset)
     const records = lastOffsetDelta + 1
+    const limits = this.#state.deps.settings()
     const toChain = {
       records,
       bytes,
@@ -171,7 +173,8 @@ export class PartitionAppends {
       payload,
       isOfOwnEpoch: batch.isOfOwnEpoch === true,
       sender: batch.place?.order.id,
-      limits: this.#state.deps.settings(),
+      limits,
+      link: limits.link === undefined ? undefined : this.#linkRule(batch),
     }
     node.partitions.produce(this.#state.id, toChain, acks === -1 ? 'all' : acks, result => {
       resolve(this.#outcomeOf(result, batch, appendTimeMs))
@@ -191,10 +194,15 @@ export class PartitionAppends {
    * Stamps the batch with the broker's time if the topic uses LogAppendTime. The changed fields are covered by the
    * batch's checksum.
    */
-  #timed({ header, bytes }: Batch): { header: BatchHeader; appendTimeMs: number } {
-    if (this.#state.deps.settings().timestampType !== 'LogAppendTime') return { header, appendTimeMs: -1 }
+  #timed({ header, bytes, isCopy }: Batch): { header: BatchHeader; appendTimeMs: number } {
+    if (this.#state.deps.settings().timestampType !== 'LogAppendTime' || isCopy === true)
+      return { header, appendTimeMs: -1 }
     const now = this.#rolls.appendedAtMs
     return { header: stampLogAppendTime(bytes, header, now), appendTimeMs: now }
+  }
+
+  #linkRule({ header, isCopy }: Batch): LinkRule {
+    return isCopy === true ? { base: header.baseOffset } : { copiedEnd: this.#state.copiedEnd }
   }
 
   #accepted(baseOffset: Offset, logAppendTimeMs: number): AppendOutcome {
@@ -212,13 +220,21 @@ export class PartitionAppends {
   }
 
   #isAhead(header: BatchHeader): boolean {
-    const { node, id } = this.#state
-    const known = node.chain === null ? null : producerOf(node.chain, id, header.producerId)
-    return known != null && isAheadOf(known, header)
+    const known = this.#producer(header.producerId)
+    return known !== undefined && isAheadOf(known, header)
+  }
+
+  #producer(producerId: number): ProducerState | undefined {
+    const { node, id, copiedEnd } = this.#state
+    return node.chain === null ? undefined : localState(producerOf(node.chain, id, producerId), copiedEnd)
   }
 }
 
 const gone: Refused = refuse('UNKNOWN_TOPIC_OR_PARTITION', 'the partition is gone')
+const linked: Refused = refuse(
+  'POLICY_VIOLATION',
+  'the topic is a linked copy of a topic in another cluster, and accepts producers only after its promotion',
+)
 const slowStore: Refused = refuse('KAFKA_STORAGE_ERROR', 'the object store does not keep up, or cannot be reached')
 const notLeader: Refused = refuse('NOT_LEADER_OR_FOLLOWER', 'another node leads this partition')
 

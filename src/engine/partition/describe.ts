@@ -2,7 +2,7 @@
 import type { NodeId, Offset } from '../../base/ids.ts'
 import { producersOf } from '../../chain/queries.ts'
 import { uploadedEnd } from '../../chain/segment.ts'
-import { newestBatch } from '../../log/producers.ts'
+import { localState, newestBatch } from '../../log/producers.ts'
 import { placeOf } from '../api/segment-place.ts'
 import type { ActiveProducer, SegmentFacts, Tiers } from '../api/storage.ts'
 import type { LegacySegmentTimestamps } from './legacy-timestamps.ts'
@@ -35,7 +35,9 @@ export function tiersOf(state: PartitionState): Tiers | null {
 export function activeProducersOf(state: PartitionState): readonly ActiveProducer[] {
   const { chain } = state.node
   const known = chain === null ? [] : producersOf(chain, state.id)
-  return Array.from(known, producer => ({
+  const { copiedEnd } = state
+  const local = copiedEnd === 0 ? known : [...known].flatMap(producer => localState(producer, copiedEnd) ?? [])
+  return Array.from(local, producer => ({
     producerId: producer.producerId,
     producerEpoch: producer.epoch,
     lastSequence: newestBatch(producer)?.lastSequence ?? -1,

@@ -4,9 +4,10 @@ import type { Offset } from '../../base/ids.ts'
 import { InvariantViolation } from '../../base/invariant.ts'
 import { emptyRope, type Rope } from '../../base/rope.ts'
 import { segmentAt } from '../../chain/segment.ts'
+import { isLinked } from '../../config/topic-link.ts'
 import type { SegmentRead } from '../../log/read.ts'
 import type { ReadOutcome, ReadRequest } from '../api/storage.ts'
-import { readWithRecords, watchedForReplacement } from '../compaction/compacted-reads.ts'
+import { readCopied, readWithRecords, watchedForReplacement } from '../compaction/compacted-reads.ts'
 import { isInGap, readAfterGap } from './gaps.ts'
 import { nextRecordTime, type Readable } from './next-record-time.ts'
 import { type Miss, readRemote } from './remote-reads.ts'
@@ -27,10 +28,20 @@ export class PartitionReads {
 
   read(request: ReadRequest): Promise<ReadOutcome> | ReadOutcome {
     const { record, deps } = this.#state
-    const outcome = readWithRecords(record, request, one => this.#readOnce(one))
+    const readOnce = (one: ReadRequest) => this.#readOnce(one)
+    const outcome = this.#hidesGaps(request)
+      ? readCopied(request, readOnce)
+      : readWithRecords(record, request, readOnce)
     // Only `read_committed` fetches set `to`.
     if (request.to === undefined || !deps.settings().compacts) return outcome
     return watchedForReplacement(outcome, request.from, record, () => this.#state.record)
+  }
+
+  /** Whether the read may meet the empty batches of a link, and must not return them. */
+  #hidesGaps({ from, isOfReplica, keepsEmpty }: ReadRequest): boolean {
+    const settings = this.#state.deps.settings()
+    if (settings.link === undefined || isOfReplica === true || keepsEmpty === true) return false
+    return isLinked(settings) || from < this.#state.copiedEnd
   }
 
   #readOnce(request: ReadRequest): Promise<ReadOutcome> | ReadOutcome {

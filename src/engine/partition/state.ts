@@ -50,6 +50,7 @@ export class PartitionState {
   readonly traffic = { recordsIn: 0, bytesIn: 0, bytesOut: 0, fromZones: null as Map<string, number> | null }
   readonly #listeners = new Set<() => void>()
   #isClosed = false
+  #copied: { readonly leaderEpoch: LeaderEpoch; readonly end: Offset } | null = null
 
   constructor(id: PartitionId, deps: PartitionDeps) {
     this.id = id
@@ -107,6 +108,19 @@ export class PartitionState {
 
   get logEndOffset(): Offset {
     return this.node.partitions.logEnd(this.id)
+  }
+
+  /** The batches below this offset were copied from another cluster before the topic's promotion. 0 for other topics. */
+  get copiedEnd(): Offset {
+    const promoted = this.deps.settings().link?.ends.get(this.id.index)
+    if (promoted === undefined) return 0 as Offset
+    const { leaderEpoch } = this
+    if (this.#copied?.leaderEpoch === leaderEpoch) return this.#copied.end
+    // After a data loss, a later leader may have continued below the offset of the promotion.
+    const later = this.record?.chain.find(segment => segment.leaderEpoch > promoted.leaderEpoch)
+    const end = Math.min(promoted.offset, later?.base ?? promoted.offset) as Offset
+    if (this.isReady) this.#copied = { leaderEpoch, end }
+    return end
   }
 
   get isClosed(): boolean {

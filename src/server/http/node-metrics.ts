@@ -1,5 +1,6 @@
 /** This node's metrics under tidelog's own names: requests, storage, groups and the process. */
 import type { Topic } from '../../engine/api/storage.ts'
+import { linkMetrics } from './link-metrics.ts'
 import { labelText, type Metric, type Sample } from './metric.ts'
 import { queueMetrics } from './queue-metrics.ts'
 import { relayMetrics } from './relay-metrics.ts'
@@ -258,6 +259,7 @@ export const nodeMetrics: readonly Metric[] = [
   // Replication.
   ...replicaMetrics,
   ...relayMetrics,
+  ...linkMetrics,
 
   // The object store.
   ...storeMetrics,

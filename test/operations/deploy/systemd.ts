@@ -11,9 +11,13 @@ import { type Confinement, installed, readOnly, Sandbox, waitMsMax, writable } f
 
 export const unitFile = join(root, 'deploy/systemd/tidelog.service')
 
-const directives = [...readFileSync(unitFile, 'utf8').matchAll(/^(\w+)=(.*)$/gm)]
-const valuesOf = (name: string) => directives.flatMap(([, key, value = '']) => (key === name ? [value] : []))
-const directive = (name: string, fallback = '') => valuesOf(name).at(-1) ?? fallback
+function readUnit(file: string) {
+  const directives = [...readFileSync(file, 'utf8').matchAll(/^(\w+)=(.*)$/gm)]
+  const valuesOf = (name: string) => directives.flatMap(([, key, value = '']) => (key === name ? [value] : []))
+  return { directives, valuesOf, directive: (name: string, fallback = '') => valuesOf(name).at(-1) ?? fallback }
+}
+
+type Unit = ReturnType<typeof readUnit>
 
 const simulated =
   /^(?:(?:State|Cache)Directory|Environment(?:File)?|ExecStart|TimeoutStopSec|Restart(?:Sec|PreventExitStatus)?|StartLimit(?:IntervalSec|Burst)|PrivateTmp)$/
@@ -31,13 +35,15 @@ export class SystemdService {
   readonly exitCodes: (number | null)[] = []
   /** Awaited between a failure and the restart. */
   beforeRestart: () => Promise<void> = async () => {}
+  readonly #unit: Unit
   readonly #processes: Sandbox[] = []
   #isWanted = false
   #hasGivenUp = false
 
   /** `prefix`: npm's, under which Node and the package are installed. */
-  constructor(network: Network, host: Host, packageDir: string, prefix: string) {
-    const unknown = directives.filter(([, key = '']) => !simulated.test(key) && !notSimulated.test(key))
+  constructor(network: Network, host: Host, packageDir: string, prefix: string, file = unitFile) {
+    this.#unit = readUnit(file)
+    const unknown = this.#unit.directives.filter(([, key = '']) => !simulated.test(key) && !notSimulated.test(key))
     assert.deepEqual(unknown, [], 'directives that are not simulated')
     this.host = host
     const folder = (name: string) => network.folder(name)
@@ -72,7 +78,7 @@ export class SystemdService {
 
   async stop(): Promise<void> {
     this.#isWanted = false
-    await this.#processes.at(-1)?.stop(Number(directive('TimeoutStopSec', '90')) * 1000)
+    await this.#processes.at(-1)?.stop(Number(this.#unit.directive('TimeoutStopSec', '90')) * 1000)
   }
 
   async crash(): Promise<void> {
@@ -90,34 +96,40 @@ export class SystemdService {
 
   #spawn(earlierStartsMs: readonly number[]): void {
     const startsMs = [...earlierStartsMs, performance.now()]
-    const sandbox = new Sandbox(this.host, this.#confinement(), directive('ExecStart').split(' '))
+    const { directive } = this.#unit
+    const confinement = this.#confinement()
+    const words = directive('ExecStart')
+      .split(' ')
+      .flatMap(word => expand(word, confinement.env))
+    const sandbox = new Sandbox(this.host, confinement, words)
     this.#processes.push(sandbox)
     sandbox.ended.then(async code => {
       this.exitCodes.push(code)
       if (!this.#isWanted) return
       await this.beforeRestart()
       await sleep(Number(directive('RestartSec', '0.1')) * 1000)
-      if (!restartsAfter(code) || isBeyondStartLimit(startsMs)) this.#hasGivenUp = true
+      if (!restartsAfter(this.#unit, code) || isBeyondStartLimit(this.#unit, startsMs)) this.#hasGivenUp = true
       else if (this.#isWanted) this.#spawn(startsMs)
     })
   }
 
   #confinement(): Confinement {
+    const { directive, valuesOf } = this.#unit
     const [state, cache] = [`/var/lib/${directive('StateDirectory')}`, `/var/cache/${directive('CacheDirectory')}`]
-    const file = directive('EnvironmentFile').replace(/^-\/etc\/tidelog/, this.folders.etc)
+    const file = directive('EnvironmentFile').replace(/^-?\/etc\/tidelog/, this.folders.etc)
     return {
       uid: 999,
       env: {
         // `useradd --system` does not create it.
         HOME: `/home/${directive('User')}`,
-        STATE_DIRECTORY: state,
+        ...(directive('StateDirectory') !== '' && { STATE_DIRECTORY: state }),
         CACHE_DIRECTORY: cache,
         ...assignments(valuesOf('Environment').join('\n')),
         ...(existsSync(file) && assignments(readFileSync(file, 'utf8'))),
       },
       mounts: [
         ...this.shell.mounts,
-        ...writable(this.folders.state, state),
+        ...(directive('StateDirectory') === '' ? [] : writable(this.folders.state, state)),
         ...writable(this.folders.cache, cache),
         ...(directive('PrivateTmp') === 'yes' ? writable(this.folders.tmp, '/tmp') : []),
       ],
@@ -125,12 +137,19 @@ export class SystemdService {
   }
 }
 
-function restartsAfter(code: number | null): boolean {
+/** A variable in braces is one argument, and one without is split at spaces. */
+function expand(word: string, env: Confinement['env']): string[] {
+  const [, whole, split] = /^\$(?:\{(\w+)\}|(\w+))$/.exec(word) ?? []
+  if (split !== undefined) return env[split]?.split(' ') ?? []
+  return [whole === undefined ? word : (env[whole] ?? '')]
+}
+
+function restartsAfter({ directive }: Unit, code: number | null): boolean {
   assert.equal(directive('Restart'), 'on-failure')
   return code !== 0 && !directive('RestartPreventExitStatus').split(' ').includes(String(code))
 }
 
-function isBeyondStartLimit(startsMs: readonly number[]): boolean {
+function isBeyondStartLimit({ directive }: Unit, startsMs: readonly number[]): boolean {
   const sinceMs = performance.now() - Number(directive('StartLimitIntervalSec', '10')) * 1000
   return startsMs.filter(ms => ms > sinceMs).length >= Number(directive('StartLimitBurst', '5'))
 }

@@ -67,14 +67,26 @@ export const topicSummaries = object({
 })
 
 export type TopicDetails = TypeOf<typeof topicDetails>
-export const topicDetails = object({
-  ...topicFields,
-  groupsComplete,
-  /** The operations that the caller's ACLs allow. */
-  may: object({ produce: boolean(), addPartitions: boolean(), delete: boolean() }),
-  /** Whether records can be deleted by offset. False for internal topics, and for `cleanup.policy=compact` alone. */
-  trimmable: boolean(),
-})
+export const topicDetails = object(
+  {
+    ...topicFields,
+    groupsComplete,
+    /** The operations that the caller's ACLs allow. */
+    may: object({ produce: boolean(), addPartitions: boolean(), delete: boolean() }),
+    /** Whether records can be deleted by offset. False for internal topics, and for `cleanup.policy=compact` alone. */
+    trimmable: boolean(),
+  },
+  {
+    /** Only for a topic that is or was linked. */
+    link: object({
+      state: oneOf(['linked', 'promoting', 'promoted']),
+      sourceClusterId: string(),
+      lag: nullable(integer('The offsets that the source had beyond the copy when a copier last reported.')),
+      silentMs: nullable(integer('The longest time since a partition got records, or was found complete.')),
+      stopped: array(object({ partition: integer(), reason: string() })),
+    }),
+  },
+)
 
 export type PartitionSummaries = TypeOf<typeof partitionSummaries>
 export type PartitionSummary = PartitionSummaries['partitions'][number]

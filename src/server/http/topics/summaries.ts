@@ -16,8 +16,10 @@ import type {
 } from '../../../broker/gateway/admin/types.ts'
 import { done } from '../../../broker/gateway/requests.ts'
 import { whyNotTrimmed } from '../../../broker/handlers/delete-records.ts'
+import { linkSummaryOf } from '../../../broker/links/summary.ts'
 import type { RequestContext } from '../../../broker/request/context.ts'
 import type { ScheduleList } from '../../../broker/schedules/types.ts'
+import { isLinked } from '../../../config/topic-link.ts'
 import type { ListedGroup } from '../../../coordinator/groups/model/requests.ts'
 import { groupConfigOf } from '../../../engine/api/group-configs.ts'
 import type { Topic } from '../../../engine/api/storage.ts'
@@ -81,12 +83,20 @@ export async function describeTopic(seen: CallerView, name: string, query: Query
   const topic = await topicOf(seen, name)
   const { rows, groupsComplete } = await summarize(seen, [topic], acceptsRecent)
   const gateway = seen.gateway()
+  const [link] = await seen.broker().links.describe([topic])
+  const isCopy = isLinked(topic.settings)
   const may = {
-    produce: !topic.internal && gateway.refusal(accessRules.produce, name) === null,
-    addPartitions: gateway.refusal(accessRules.createPartitions, name) === null,
+    produce: !topic.internal && !isCopy && gateway.refusal(accessRules.produce, name) === null,
+    addPartitions: !isCopy && gateway.refusal(accessRules.createPartitions, name) === null,
     delete: gateway.refusal(accessRules.deleteTopics, name) === null,
   }
-  return { ...(rows[0] as TopicSummary), groupsComplete, may, trimmable: whyNotTrimmed(topic) === null }
+  return {
+    ...(rows[0] as TopicSummary),
+    groupsComplete,
+    may,
+    trimmable: whyNotTrimmed(topic) === null,
+    ...(link && { link: linkSummaryOf(link) }),
+  }
 }
 
 export async function listPartitions(seen: CallerView, name: string, query: Query): Promise<PartitionSummaries> {

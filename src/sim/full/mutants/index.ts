@@ -17,6 +17,7 @@ import { idlePartitionMutants } from './idle-partitions.ts'
 import { joinMutants } from './joins.ts'
 import { lateRequestMutants } from './late-requests.ts'
 import { leavingMutants } from './leaving.ts'
+import { linkMutants } from './links.ts'
 import type { NodesMutant } from './mutant.ts'
 import { queueMutants } from './queues.ts'
 import { rackMutants } from './racks.ts'
@@ -290,6 +291,7 @@ export const nodesMutants: readonly NodesMutant[] = [
   ...queueMutants,
   ...idlePartitionMutants,
   ...addMutants,
+  ...linkMutants,
   ...scheduleMutants,
 ]
 

@@ -10,6 +10,7 @@ import { forwardingScenarios } from './forwarding.ts'
 import { idlePartitions } from './idle-partitions.ts'
 import { joinScenarios } from './joins.ts'
 import { leavingScenarios } from './leaving.ts'
+import { linkScenarios } from './links.ts'
 import { longOutage } from './long-outage.ts'
 import { lossScenarios } from './losses.ts'
 import { operatorScenarios } from './operators.ts'
@@ -109,6 +110,7 @@ export const nodesScenarios: readonly NodesScenario[] = [
   ...refusedDiskScenarios,
   ...addScenarios,
   ...scheduleScenarios,
+  ...linkScenarios,
 ]
 
 /** Injects a fault a random number of times, with a pause before each. */

@@ -1,0 +1,155 @@
+/** The requests of `tidelog link`, which nodes also pass on to leaders and coordinators (docs/formats/links.md). */
+import { noTopicId } from '../../base/ids.ts'
+import { peerApi, type peerKeys, peerTable } from '../../engine/api/peer-api.ts'
+import { type KafkaErrorName, kafkaErrors } from '../../wire/kafka-errors.ts'
+import {
+  array,
+  type Body,
+  bool,
+  type Draft,
+  int16,
+  int32,
+  int64,
+  message,
+  nullableArray,
+  nullableBytes,
+  nullableString,
+  records,
+  string,
+  struct,
+  type Table,
+  uuid,
+  withDefault,
+} from '../../wire/messages/schema.ts'
+
+function linkApi<const Request extends Table, const Response extends Table>(
+  key: keyof typeof peerKeys,
+  request: Request,
+  response: Response,
+) {
+  const name = key.replace(/^./, first => first.toUpperCase())
+  return peerApi(
+    name,
+    message({ name: `${name}Request`, ...peerTable(key), body: request }),
+    message({ name: `${name}Response`, ...peerTable(key), body: response }),
+  )
+}
+
+const outcome = { errorCode: withDefault(int16, 0), errorMessage: withDefault(nullableString, null) }
+const configs = array(struct({ name: string, value: string }))
+const unknown = withDefault(int64, -1)
+
+export const failure = (error: KafkaErrorName, errorMessage: string | null = null) => ({
+  errorCode: kafkaErrors[error],
+  errorMessage,
+})
+
+/** Creates linked topics, or brings their partition counts and configs up to date. */
+export const linkTopicsApi = linkApi(
+  'linkTopics',
+  {
+    sourceClusterId: string,
+    /** If false, a missing topic is refused. */
+    creates: bool,
+    /** This and `ownConfigs` apply to topics that the request creates. -1 for the default. */
+    replicationFactor: int16,
+    ownConfigs: configs,
+    topics: array(struct({ name: string, sourceTopicId: uuid, partitions: int32, configs })),
+  },
+  {
+    topics: array(
+      struct({
+        ...outcome,
+        topicId: withDefault(uuid, noTopicId),
+        state: withDefault(string, ''),
+        /** One sentence for each config of the source that this cluster does not accept. */
+        skipped: withDefault(array(string), []),
+      }),
+    ),
+  },
+)
+
+/** Appends batches at the offsets that they have in the source. */
+export const copyBatchesApi = linkApi(
+  'copyBatches',
+  {
+    partitions: array(
+      struct({
+        topicId: uuid,
+        partition: int32,
+        /** The partition must end here. With -1, nothing is appended, and the response has `lastHeader`. */
+        expectedEnd: unknown,
+        sourceStart: unknown,
+        sourceEnd: unknown,
+        /** Why the copier has stopped this partition. Nothing is appended. */
+        problem: withDefault(nullableString, null),
+        records: withDefault(records, null),
+      }),
+    ),
+  },
+  {
+    throttleTimeMs: withDefault(int32, 0),
+    partitions: array(
+      struct({
+        ...outcome,
+        /** The committed end of the partition. */
+        end: unknown,
+        /** The header of the last batch that does not merely fill a gap. Null if there is none. */
+        lastHeader: withDefault(nullableBytes, null),
+      }),
+    ),
+  },
+)
+
+/** Advances the committed offsets of groups, or the start offsets of share groups. */
+export const copyOffsetsApi = linkApi(
+  'copyOffsets',
+  {
+    groups: array(
+      struct({
+        groupId: string,
+        isShare: bool,
+        offsets: array(struct({ topicId: uuid, partition: int32, offset: int64, metadata: string })),
+      }),
+    ),
+  },
+  /** `isAhead`: the group has a higher offset here than the request, and keeps it. */
+  { groups: array(struct({ ...outcome, isAhead: withDefault(bool, false) })) },
+)
+
+const partitionStatus = struct({
+  partition: int32,
+  /** Each of these three is -1 if the leader does not respond or does not know it. */
+  end: unknown,
+  lag: unknown,
+  silentMs: unknown,
+  problem: withDefault(nullableString, null),
+  /** The ids of the producers with an open transaction. */
+  openProducers: withDefault(array(int64), []),
+})
+
+/** Describes the named topics, or all, if they are or were linked. A promoted partition has only its `end`. */
+export const describeLinksApi = linkApi(
+  'describeLinks',
+  { names: nullableArray(string) },
+  {
+    ...outcome,
+    topics: array(struct({ name: string, state: string, sourceClusterId: string, partitions: array(partitionStatus) })),
+  },
+)
+
+/** Begins a promotion, and waits some seconds for its end. After REQUEST_TIMED_OUT the brokers may still finish it. */
+export const promoteTopicApi = linkApi('promoteTopic', { name: string }, outcome)
+
+/** Between nodes: asks a leader to abort the open transactions of a topic that is being promoted. */
+export const finishCopyApi = linkApi(
+  'finishCopy',
+  { topicId: uuid, partitions: array(int32) },
+  { partitions: array(struct({ ...outcome, offset: unknown, leaderEpoch: withDefault(int32, -1) })) },
+)
+
+export type CopyRequest = Body<typeof copyBatchesApi.request>['partitions'][number]
+export type CopyResult = Draft<typeof copyBatchesApi.response>['partitions'][number]
+export type FinishResult = Draft<typeof finishCopyApi.response>['partitions'][number]
+export type LinkStatus = Body<typeof describeLinksApi.response>['topics'][number]
+export type PartitionStatus = LinkStatus['partitions'][number]

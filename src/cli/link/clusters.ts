@@ -1,0 +1,79 @@
+/** Turns the flags of `tidelog link` into the two clusters and the name patterns of a link. */
+import { exitCodes } from '../../base/errors.ts'
+import { namePattern } from '../../base/pattern.ts'
+import type { Clock } from '../../io/clock.ts'
+import { type Connection, RemoteCluster } from '../../link/remote-cluster.ts'
+import { nodeClock } from '../../platform/clock.ts'
+import type { Address } from '../../platform/sockets/address.ts'
+import { openBroker } from '../client/broker-connection.ts'
+import { parseBrokers } from '../client/brokers.ts'
+import { type ClientSecurity, kafkaSecurity, readClientFile } from '../client/client-config.ts'
+import { certificateRefusal, loginRefusal } from '../client/unreachable.ts'
+import { CliError, everyError } from '../terminal/failure.ts'
+import type { BrokerFlags } from '../terminal/options.ts'
+
+export interface LinkFlags extends BrokerFlags {
+  readonly from?: string
+  readonly fromConfig?: string
+  readonly topics: string
+  readonly groups: string
+}
+
+/** The machine's clock, with timers that keep the process alive between two attempts to connect. */
+export const clock: Clock = {
+  ...nodeClock,
+  setTimer(delayMs, task) {
+    const timer = setTimeout(task, delayMs)
+    return { cancel: () => clearTimeout(timer) }
+  },
+}
+
+/** A response may have one batch of any size, up to the largest request that a broker accepts by default. */
+const limits = { connectMsMax: 10_000, silentMsMax: 30_000, responseBytesMax: 128 << 20 }
+
+export function targetOf({ brokers }: BrokerFlags): RemoteCluster {
+  return clusterAt('the target', parseBrokers(brokers), kafkaSecurity(), '--client-config')
+}
+
+export function sourceOf({ from, fromConfig }: LinkFlags): RemoteCluster {
+  const file = fromConfig === undefined ? null : readClientFile(fromConfig)
+  const brokers = from ?? file?.brokers
+  if (!brokers)
+    throw new CliError(
+      exitCodes.usage,
+      'name the source with --from HOST:PORT, or with bootstrap.servers in --from-config',
+    )
+  return clusterAt('the source', parseBrokers(brokers, '--from'), file?.security ?? {}, '--from-config')
+}
+
+export function matcherOf(flag: string, source: string): (name: string) => boolean {
+  const pattern = namePattern(source)
+  if (pattern.ok) return pattern.matches
+  throw new CliError(
+    exitCodes.usage,
+    `${flag} '${source}' is not a regular expression: ${pattern.reason}; '.*' matches all names`,
+  )
+}
+
+function clusterAt(name: string, bootstrap: readonly Address[], security: ClientSecurity, flag: string): RemoteCluster {
+  const connect = async (address: Address): Promise<Connection> => {
+    const connection = await openBroker(address, security, limits).catch(error => {
+      throw new Error(loginRefusal(error) ?? certificateRefusal(error) ?? everyError(error).at(-1)?.message)
+    })
+    let responses = 0
+    return {
+      close: connection.close,
+      async ask(api, version, body) {
+        const response = await connection.ask(api, version, body).catch((error: Error) => {
+          // A listener with SASL answers ApiVersions, and closes the connection at the next request.
+          const mayNeedFile =
+            responses < 2 && security.sasl === undefined && !/^(?:connect|getaddrinfo) /.test(error.message)
+          throw mayNeedFile ? new Error(`${error.message}; if it uses TLS or SASL, check ${flag}`) : error
+        })
+        responses++
+        return response
+      },
+    }
+  }
+  return new RemoteCluster({ name, bootstrap, connect, clock })
+}

@@ -1,0 +1,43 @@
+/** Defines the subcommands of `tidelog link`. */
+import { type Command, Option } from 'commander'
+import { brokersOption, outputOption, verb } from '../terminal/options.ts'
+import { collect, parseDuration, parsePair, wholeNumber } from '../terminal/values.ts'
+
+const copyHelp = `
+The command runs until the topics are promoted. It keeps no state: kill it, restart it, or run two at once.
+Patterns are regular expressions that must match a whole name. --client-config is for this cluster.`
+
+const promoteHelp = `
+Stop the producers and consumers of the source first. The command copies what is left, and promotes the topics only if
+the source stays unchanged and its groups have no members. With --now it does not contact the source: records that were
+not copied are lost, and open transactions are aborted. A promotion cannot be undone.`
+
+export function define(program: Command): void {
+  const link = program
+    .command('link')
+    .description('Copy topics from another cluster with their offsets, and take them over.')
+  const subcommand = (usage: string, description: string) => verb(link, usage, description).addOption(brokersOption())
+  const withSource = (command: Command) =>
+    command
+      .addOption(new Option('--from <HOST:PORT>', 'bootstrap brokers of the source (default: those of --from-config)'))
+      .addOption(new Option('--from-config <FILE>', 'a Kafka client properties file for the source'))
+      .requiredOption('--topics <PATTERN>', 'the topics')
+      .option('--groups <PATTERN>', 'the groups whose offsets are copied', '.*')
+  withSource(subcommand('copy', 'Keep copying topics and the offsets of groups from Apache Kafka or tidelog.'))
+    .option('-r, --replication-factor <N>', 'replicas of new copies (default: the cluster’s)', wholeNumber(1, 32_767))
+    .option('-c, --config <NAME=VALUE>', 'a topic config for new copies; may be repeated', collect(parsePair))
+    .addHelpText('after', copyHelp)
+    .action(async flags => (await import('./copy.ts')).copyTopics(flags))
+  withSource(subcommand('promote', 'End the link of topics, so that they accept producers.'))
+    .option('--now', 'promote what has been copied, without the source')
+    .addOption(
+      new Option('--timeout <DURATION>', 'how long to wait for each step')
+        .argParser(parseDuration)
+        .default(60_000, '1m'),
+    )
+    .addHelpText('after', promoteHelp)
+    .action(async flags => (await import('./promote.ts')).promoteTopics(flags))
+  subcommand('ls', 'List linked topics with their lag and the time since their last copy.')
+    .addOption(outputOption())
+    .action(async flags => (await import('./show.ts')).listLinks(flags))
+}

@@ -1,0 +1,69 @@
+/** `link ls`, and the part of `topic info` about a topic's link. */
+import { describeLinksApi, type LinkStatus } from '../../broker/links/messages.ts'
+import { type LinkSummary, linkSummaryOf } from '../../broker/links/summary.ts'
+import { linkStateConfig } from '../../cluster/commands.ts'
+import type { Address } from '../../platform/sockets/address.ts'
+import { parseBrokers } from '../client/brokers.ts'
+import type { ClusterConnection } from '../client/connection.ts'
+import { requireSuccess, sendDirectRequest } from '../client/direct-request.ts'
+import type { BrokerFlags, OutputFlags } from '../terminal/options.ts'
+import { counted, printable, show, tableOf } from '../terminal/output.ts'
+
+const topicResource = 2 as const
+
+export async function listLinks(flags: BrokerFlags & OutputFlags): Promise<void> {
+  const all = await linksAt(parseBrokers(flags.brokers), null)
+  const rows = all.map(topic => ({ name: topic.name, ...linkSummaryOf(topic) }))
+  const table = tableOf<(typeof rows)[number]>(
+    [
+      { title: 'topic', of: row => row.name },
+      { title: 'state', of: row => (row.stopped.length > 0 ? 'stopped' : row.state) },
+      { title: 'source', of: row => row.sourceClusterId },
+      { title: 'behind', of: row => row.lag, right: true },
+      { title: 'last copy', of: row => agoText(row.silentMs) },
+    ],
+    rows,
+  )
+  await show(flags.output, {
+    data: rows,
+    names: () => rows.map(({ name }) => name),
+    table: () => table + rows.map(row => reasonLines(row.name, row)).join(''),
+  })
+}
+
+/** Null if the topic was never linked. */
+export async function linkOf(cluster: ClusterConnection, name: string): Promise<LinkSummary | null> {
+  // Apache Kafka and earlier releases would close the connection on DescribeLinks, and do not return this config.
+  const resources = [{ resourceType: topicResource, resourceName: name, configurationKeys: [linkStateConfig] }]
+  const [described] = await cluster.admin.describeConfigs({ resources })
+  if (described?.configs.some(config => config.name === linkStateConfig) !== true) return null
+  const [topic] = await linksAt(cluster.addresses, [name])
+  return topic === undefined ? null : linkSummaryOf(topic)
+}
+
+async function linksAt(brokers: readonly Address[], names: readonly string[] | null): Promise<readonly LinkStatus[]> {
+  const doing = 'describe links'
+  const response = await sendDirectRequest(brokers, { doing, api: describeLinksApi, body: { names } })
+  requireSuccess(doing, [response])
+  return response.topics
+}
+
+export function linkLines(name: string, link: LinkSummary): string {
+  const source = `cluster ${printable(link.sourceClusterId)}`
+  if (link.state === 'promoted') return `promoted, copied from ${source}\n`
+  if (link.state === 'promoting') return `being promoted, copied from ${source}\n`
+  const lag = link.lag === null ? 'lag unknown' : `${counted(link.lag, 'record')} behind`
+  return `linked to ${source}, ${lag}, last copy ${agoText(link.silentMs) ?? 'unknown'}\n${reasonLines(name, link)}`
+}
+
+const reasonLines = (name: string, { stopped }: LinkSummary) =>
+  stopped.map(({ partition, reason }) => `${name}-${partition} has stopped: ${printable(reason)}\n`).join('')
+
+export const known = (value: number): number | null => (value < 0 ? null : value)
+
+export function agoText(ms: number | null): string | null {
+  if (ms === null) return null
+  const seconds = Math.floor(ms / 1000)
+  if (seconds < 120) return `${seconds} s ago`
+  return seconds < 7200 ? `${Math.floor(seconds / 60)} min ago` : `${Math.floor(seconds / 3600)} h ago`
+}

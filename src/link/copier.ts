@@ -1,0 +1,199 @@
+/**
+ * The copier behind `tidelog link copy`. It keeps no state of its own, so it may be killed at any time, and several may
+ * run at once. Connections and time come from outside, so the simulator runs this code.
+ */
+import { backoffMs } from '../base/backoff.ts'
+import { BoundedMap } from '../base/bounded-map.ts'
+import { copyBatchesApi } from '../broker/links/messages.ts'
+import { type Clock, sleep } from '../io/clock.ts'
+import { Fetcher, type FetcherDeps } from './fetcher.ts'
+import { GroupCopier } from './group-copier.ts'
+import { type LinkedTopic, LinkedTopics, type LinkedTopicsDeps } from './linked-topics.ts'
+import type { PartitionCopy } from './partition-copy.ts'
+import { messageOf, OtherClusterError, type RemoteCluster } from './remote-cluster.ts'
+
+export interface CopierOptions extends LinkedTopicsDeps {
+  readonly clock: Clock
+  hasGroup(id: string): boolean
+  /** How often topics, configs and offsets are copied. */
+  readonly intervalMs?: number
+  /** The limit on the bytes of one fetch. */
+  readonly fetchBytesMax?: number
+}
+
+export interface TopicProgress {
+  readonly name: string
+  readonly partitions: number
+  /** Null until it is known for all partitions that are not stopped. */
+  readonly lag: number | null
+  readonly stopped: number
+  readonly groups: number
+}
+
+/** The fetchers share this limit on the bytes that they hold, down to `fetchBytesMin` for each fetch. */
+const heldBytesMax = 96 << 20
+const fetchBytesMin = 1 << 20
+const refreshMsMin = 200
+/** Trouble that ends within this many attempts, such as a change of leaders, is not reported. */
+const quietFailuresMax = 4
+const repeatMs = 60_000
+
+export class Copier {
+  readonly source: RemoteCluster
+  readonly topics: LinkedTopics
+  readonly groups: GroupCopier
+  readonly #options: CopierOptions
+  readonly #intervalMs: number
+  readonly #fetchers = new Map<string, Fetcher>()
+  readonly #fetcherDeps: FetcherDeps
+  readonly #reportedMs = new BoundedMap<string, number>(10_000)
+  #hasTrouble = false
+  #fault: { readonly error: unknown } | null = null
+  #isClosed = false
+
+  constructor(options: CopierOptions) {
+    const { clock, intervalMs = 5000, fetchBytesMax = 8 << 20 } = options
+    const report = (text: string) => this.#report(text)
+    this.#options = options
+    this.#intervalMs = intervalMs
+    this.source = options.source
+    this.topics = new LinkedTopics({ ...options, report })
+    this.groups = new GroupCopier({ ...options, topics: this.topics, report })
+    this.#fetcherDeps = {
+      ...options,
+      intervalMs,
+      report,
+      fetchBytesMax: () =>
+        Math.min(fetchBytesMax, Math.max(Math.floor(heldBytesMax / 2 / this.#fetchers.size), fetchBytesMin)),
+      onTrouble: (partition, trouble) => {
+        partition.fail(trouble, clock.monotonicMs())
+        this.#hasTrouble = true
+        if (partition.failures > quietFailuresMax) report(`${partition.topic.name}: ${trouble}; retrying`)
+      },
+      onStop: (partition, reason) => this.#stop(partition, reason),
+      onFatal: error => {
+        this.#fault ??= { error }
+      },
+    }
+  }
+
+  /**
+   * Copies until it is closed, or until nothing is left to copy: all topics are promoted, or the rest was refused or
+   * stopped.
+   */
+  async run(): Promise<'closed' | 'promoted' | 'stopped'> {
+    const { clock } = this.#options
+    this.#copyGroups().catch(this.#fetcherDeps.onFatal)
+    let fullAtMs = 0
+    for (let failures = 0; !this.#isClosed; await sleep(clock, backoffMs(failures, refreshMsMin, this.#intervalMs))) {
+      const isFull = clock.monotonicMs() >= fullAtMs
+      if (!isFull && !this.#hasTrouble && this.#fault === null) continue
+      try {
+        await this.refresh(isFull)
+        failures = 0
+      } catch (error) {
+        failures++
+        if (!(error instanceof OtherClusterError)) this.#report(`${messageOf(error)}; retrying`)
+        else return this.#stopAll(error.message)
+      }
+      if (!isFull || failures > 0) continue
+      const all = [...this.topics.byName.values()]
+      // Another copier may be creating the same topic.
+      const isNew = all.some(({ state, partitions }) => state === 'waiting' && partitions.length === 0)
+      fullAtMs = clock.monotonicMs() + (isNew ? this.#intervalMs / 5 : this.#intervalMs)
+      await this.#tellProblems()
+      if (all.length === 0) this.#report('the source lists no topic that matches; waiting for one')
+      else if (all.every(isOver)) return all.every(({ state }) => state === 'promoted') ? 'promoted' : 'stopped'
+    }
+    return 'closed'
+  }
+
+  /** Updates the topics (see `LinkedTopics.refresh`), and starts copying their partitions. */
+  async refresh(isFull: boolean): Promise<void> {
+    if (this.#fault !== null) throw this.#fault.error
+    const { source, target } = this.#options
+    if (this.#hasTrouble) for (const cluster of [source, target]) cluster.rotate()
+    this.#hasTrouble = false
+    await this.topics.refresh(isFull)
+    const running = this.topics.copying.flatMap(({ partitions }) => partitions.filter(one => one.stopped === null))
+    const isLed = ({ sourceLeader, targetLeader }: PartitionCopy) => sourceLeader >= 0 && targetLeader >= 0
+    for (const one of running.filter(each => !isLed(each)))
+      this.#fetcherDeps.onTrouble(one, `a partition has no leader at the ${one.sourceLeader < 0 ? 'source' : 'target'}`)
+    this.#assign(this.#isClosed ? [] : running.filter(isLed))
+  }
+
+  progress(): TopicProgress[] {
+    const groups = Map.groupBy(
+      this.groups.groups.flatMap(({ offsets }) => [...new Set(offsets.map(({ topic }) => topic))]),
+      topic => topic,
+    )
+    return this.topics.copying.map(({ name, partitions }) => {
+      const running = partitions.filter(one => one.stopped === null)
+      const lag = running.reduce((sum, one) => sum + Math.max(one.sourceEnd - one.end, 0), 0)
+      const isKnown =
+        running.length > 0 && running.every(one => one.sourceEnd >= 0 && one.end >= 0 && one.trouble === null)
+      const counts = { partitions: partitions.length, stopped: partitions.length - running.length }
+      return { name, ...counts, lag: isKnown ? lag : null, groups: groups.get(name)?.length ?? 0 }
+    })
+  }
+
+  close(): void {
+    this.#isClosed = true
+    this.#assign([])
+  }
+
+  #assign(partitions: readonly PartitionCopy[]): void {
+    const wanted = Map.groupBy(partitions, one => `${one.sourceLeader} ${one.targetLeader}`)
+    for (const [key, fetcher] of this.#fetchers) {
+      fetcher.assign(wanted.get(key) ?? [])
+      if (!wanted.delete(key)) this.#fetchers.delete(key)
+    }
+    for (const [key, some] of wanted) this.#fetchers.set(key, new Fetcher(this.#fetcherDeps, some as [PartitionCopy]))
+  }
+
+  async #copyGroups(): Promise<void> {
+    const { clock } = this.#options
+    let before: ReadonlySet<string> = new Set()
+    for (await sleep(clock, this.#intervalMs / 5); !this.#isClosed; await sleep(clock, this.#intervalMs)) {
+      // A problem is reported if it lasts, because coordinators move and load.
+      const { problems } = await this.groups.copy()
+      for (const problem of problems.filter(one => before.has(one)).slice(0, 10)) this.#report(problem)
+      before = new Set(problems)
+    }
+  }
+
+  #stop(partition: PartitionCopy, reason: string): void {
+    partition.stopped = reason
+    partition.cursor = null
+    this.#report(`${partition.name} has stopped: ${reason}`)
+  }
+
+  async #stopAll(reason: string): Promise<'stopped'> {
+    this.#report(reason)
+    for (const { partitions } of this.topics.copying) for (const one of partitions) one.stopped ??= reason
+    await this.#tellProblems()
+    return 'stopped'
+  }
+
+  /** Gives the leaders the reasons for the health report. A leader that misses this still notices the silence. */
+  async #tellProblems(): Promise<void> {
+    const partitions = [...this.topics.byName.values()].flatMap(topic =>
+      topic.partitions.flatMap(({ index: partition, stopped }) => {
+        const problem = stopped ?? topic.reason
+        return problem === '' ? [] : [{ topicId: topic.targetId, partition, problem }]
+      }),
+    )
+    if (partitions.length > 0) await this.#options.target.ask(null, copyBatchesApi, { partitions }).catch(messageOf)
+  }
+
+  #report(text: string): void {
+    const nowMs = this.#options.clock.monotonicMs()
+    if (this.#isClosed || nowMs - (this.#reportedMs.get(text) ?? -repeatMs) < repeatMs) return
+    this.#reportedMs.set(text, nowMs)
+    this.#options.report(text)
+  }
+}
+
+function isOver({ state, partitions }: LinkedTopic): boolean {
+  return state === 'copying' ? partitions.every(({ stopped }) => stopped !== null) : state !== 'waiting'
+}

@@ -1,0 +1,458 @@
+import assert from 'node:assert/strict'
+import { describe, it } from 'node:test'
+import type { Offset } from '../base/ids.ts'
+import { flattenRope, ropeOf } from '../base/rope.ts'
+import { splitBatches } from '../broker/links/copied-batches.ts'
+import { copyBatchesApi, copyOffsetsApi, linkTopicsApi, promoteTopicApi } from '../broker/links/messages.ts'
+import { linkSummaryOf } from '../broker/links/summary.ts'
+import { readCommitted } from '../broker/testing/committed-reader.ts'
+import { errorIn } from '../broker/testing/test-broker.ts'
+import { timedCluster } from '../broker/testing/timed-cluster.ts'
+import { endOf } from '../log/read.ts'
+import { ModelSource, type SourceLog, sourceAddress, withoutEpoch } from '../sim/full/links/source.ts'
+import { apis } from '../wire/api-keys.ts'
+import { type BatchOptions, buildBatch, updateBatchCrc } from '../wire/build-batch.ts'
+import { writeInt64 } from '../wire/record-batch.ts'
+import { Copier } from './copier.ts'
+import { catchUp, describeLinks, lateRecords, promote } from './promotion.ts'
+import { RemoteCluster } from './remote-cluster.ts'
+
+/** A source, and a node in virtual time that is to copy it. */
+async function world(set: Record<string, string> = {}) {
+  const node = await timedCluster(1, { set: { 'offsets.topic.num.partitions': '1', ...set }, hostOf: () => 'target' })
+  const { time: clock, until } = node
+  const member = () => node.cluster.node(1)
+  const source = new ModelSource(clock)
+  const reports: string[] = []
+  const copiers: Copier[] = []
+  const toTarget = async () => ({ ask: member().ask, close() {} })
+  const target = new RemoteCluster({
+    name: 'the target',
+    bootstrap: [{ host: 'target', port: 9092 }],
+    connect: toTarget,
+    clock,
+  })
+  const copier = (fetchBytesMax = 1 << 20) => {
+    const connect = async () => source.connect()
+    const from = new RemoteCluster({ name: 'the source', bootstrap: [sourceAddress], connect, clock })
+    const names = { hasTopic: () => true, hasGroup: () => true, creation: { replicationFactor: -1, configs: [] } }
+    const report = (text: string) => void reports.push(text)
+    copiers.push(new Copier({ source: from, target, clock, ...names, report, intervalMs: 500, fetchBytesMax }))
+    return copiers.at(-1) as Copier
+  }
+  const topic = (name = 't') => member().engine.topicByName(name) ?? assert.fail(`there is no topic ${name}`)
+  const waiting = { clock, timeoutMs: 3000 }
+  return {
+    ...{ node, source, reports, copier, topic, target, waiting, until, member },
+    /** Copies until the topic has all of `log`, and kills the copier. */
+    async copy(log: SourceLog, name = 't') {
+      const one = copier()
+      void one.run()
+      await until(
+        'the copy',
+        () => node.partition(1, name)?.highWatermark === log.end && one.progress().every(({ lag }) => lag === 0),
+      )
+      await node.wait(100)
+      one.close()
+      await node.wait(700)
+    },
+    promote: () => promote(target, ['t'], waiting),
+    link: async () => linkSummaryOf((await describeLinks(target, ['t']))[0] ?? assert.fail()),
+    notes: () =>
+      member()
+        .engine.health.ownNotes()
+        .map(({ code }) => code),
+    /** What a consumer gets. */
+    async batches(name = 't') {
+      const store = node.partition(1, name)
+      const found: string[] = []
+      for (let from = store.logStartOffset; from < store.highWatermark; ) {
+        for (const { header, bytes } of splitBatches(
+          (await store.read({ from, bytesMax: 1 << 20, minOne: true })).records,
+        ).batches) {
+          found.push(withoutEpoch(flattenRope(bytes)))
+          from = endOf(header)
+        }
+      }
+      return found
+    },
+    async produce(options: BatchOptions = {}) {
+      const records = ropeOf(buildBatch([{ key: 'k', value: 'local' }], { baseTimestamp: clock.nowMs(), ...options }))
+      const topicData = [{ name: 't', partitionData: [{ index: 0, records }] }]
+      const response = await member().ask(apis.produce, 9, {
+        transactionalId: null,
+        acks: -1,
+        timeoutMs: 5000,
+        topicData,
+      })
+      const result = response.responses[0]?.partitionResponses[0]
+      return errorIn(result) === 'NONE' ? result?.baseOffset : errorIn(result)
+    },
+    async committed(groupId = 'g') {
+      const { topics } = await member().ask(apis.offsetFetch, 7, { groupId, topics: null })
+      return topics[0]?.partitions[0]
+    },
+    async [Symbol.asyncDispose]() {
+      for (const one of copiers) one.close()
+      await node[Symbol.asyncDispose]()
+    },
+  }
+}
+
+const inTransaction = (producerId: number, baseSequence = 0) => ({
+  producerId,
+  producerEpoch: 5,
+  baseSequence,
+  transactional: true,
+})
+
+describe('a link', () => {
+  it('copies batches as they are, past gaps, limits and a start above 2^32 in the middle of a batch', async () => {
+    await using w = await world({ 'message.max.bytes': '200' })
+    const [log] = w.source.create('t', 1, {
+      'message.timestamp.type': 'LogAppendTime',
+      'compression.type': 'zstd',
+    }) as [SourceLog]
+    log.end = 2 ** 32 + 7
+    log.write(['deleted', 'first'])
+    log.start = log.end - 1
+    log.end += 2 ** 31 + 100
+    log.write(['x'.repeat(5000)], { baseTimestamp: w.node.time.nowMs() + 86_400_000 })
+    log.write(['kept'], { lastOffsetDelta: 9, logAppendTime: true })
+    log.write(['sequence gap'], { producerId: 3, producerEpoch: 2, baseSequence: 70 })
+    log.write(['older epoch'], { producerId: 3, producerEpoch: 1, baseSequence: 5 })
+    await w.copy(log)
+    assert.deepEqual(await w.batches(), log.batches.map(withoutEpoch))
+    assert.equal(w.node.partition(1).logStartOffset, log.start)
+    assert.deepEqual(
+      w.node.chain().filter(({ base, end }) => (end ?? log.end) - base >= 2 ** 31),
+      [],
+    )
+    assert.deepEqual(w.reports, [])
+    assert.equal(await w.produce(), 'POLICY_VIOLATION')
+  })
+
+  it('gives every partition its turn with large batches, and fetches little twice', async () => {
+    await using w = await world()
+    const [busy, large] = w.source.create('t', 2) as [SourceLog, SourceLog]
+    for (let i = 0; i < 3000; i++) busy.write(['record'])
+    large.write(['x'.repeat(5000)])
+    void w.copier(8000).run()
+    await w.until('the large batch', () => w.member().engine.topicByName('t')?.partitions[1]?.highWatermark === 1)
+    assert.ok(w.node.partition(1).highWatermark < busy.end)
+    await w.until('the rest', () => w.node.partition(1).highWatermark === busy.end)
+    assert.ok(w.source.fetchedBytes < 1.02 * Buffer.concat([...busy.batches, ...large.batches]).length)
+  })
+
+  it("follows the source's topics, partitions and configs, and keeps what an operator has set", async () => {
+    await using w = await world()
+    const configs = {
+      'retention.ms': '1000000',
+      'max.message.bytes': '5000',
+      'min.insync.replicas': '2',
+      'segment.bytes': '100',
+      'vendor.own': 'x',
+    }
+    const logs = w.source.create('t', 1, configs)
+    void w.copier().run()
+    await w.until('the topic', () => w.node.partition(1) !== undefined)
+    const own = () => Object.fromEntries([...w.topic().configs].filter(([name]) => !name.startsWith('tidelog.link.')))
+    assert.deepEqual(own(), { 'retention.ms': '1000000', 'max.message.bytes': '5000' })
+    const resource = { resourceType: 2, resourceName: 't' }
+    const replaced = [
+      { name: 'retention.ms', value: '-1' },
+      { name: 'max.message.bytes', value: '5000' },
+    ]
+    await w.member().ask(apis.alterConfigs, 2, { resources: [{ ...resource, configs: replaced }], validateOnly: false })
+    for (const change of [
+      { value: 'promoted', configOperation: 0 },
+      { value: null, configOperation: 1 },
+    ]) {
+      const resources = [{ ...resource, configs: [{ name: 'tidelog.link.state', ...change }] }]
+      const { responses } = await w.member().ask(apis.incrementalAlterConfigs, 1, { resources, validateOnly: false })
+      assert.equal(errorIn(responses[0]), 'INVALID_CONFIG')
+    }
+    const topics = [{ name: 't', count: 5, assignments: null }]
+    const grown = await w.member().ask(apis.createPartitions, 3, { topics, timeoutMs: 1000, validateOnly: false })
+    assert.equal(errorIn(grown.results[0]), 'POLICY_VIOLATION')
+
+    Object.assign(configs, { 'retention.ms': '5', 'max.message.bytes': '6000' })
+    logs.push(...w.source.create('u'))
+    logs[1]?.write(['in the new partition'])
+    await w.until('the new partition', () => w.topic().partitions[1]?.highWatermark === 1)
+    assert.deepEqual(own(), { 'retention.ms': '-1', 'max.message.bytes': '6000' })
+    w.source.topics.delete('u')
+    await w.until('the report', () => w.reports.length === 2)
+    assert.match(
+      w.reports.join('\n'),
+      /^t: not all of its configs are copied.*segment\.bytes.*\nu is not copied: .*its copy is kept$/,
+    )
+    assert.ok(w.topic('u'))
+    assert.equal(w.member().engine.node.metadata.featureLevel, 13)
+  })
+
+  it('is refused onto another topic and from this cluster, and copies need a linked topic', async () => {
+    await using w = await world()
+    await w.node.create(1)
+    w.source.create('t')
+    assert.equal(await w.copier().run(), 'stopped')
+    assert.deepEqual(w.reports, ['t is not copied: this cluster has a topic of that name which is not linked'])
+    const records = ropeOf(buildBatch([{ value: 'x' }]))
+    const partitions = [{ topicId: w.topic().id, partition: 0, expectedEnd: 0, records }]
+    assert.equal(errorIn((await w.member().ask(copyBatchesApi, 0, { partitions })).partitions[0]), 'POLICY_VIOLATION')
+    assert.equal(errorIn(await w.member().ask(promoteTopicApi, 0, { name: 't' })), 'POLICY_VIOLATION')
+    w.source.clusterId = w.member().engine.clusterId
+    assert.equal(await w.copier().run(), 'stopped')
+    assert.equal(w.reports[1], 't is not copied: the source is this cluster')
+    assert.ok(w.member().engine.node.metadata.featureLevel < 13)
+  })
+
+  it('needs more than WRITE', async () => {
+    await using w = await world({
+      'authorizer.class.name': 'org.apache.kafka.metadata.authorizer.StandardAuthorizer',
+      'super.users': 'User:ANONYMOUS',
+    })
+    const [log] = w.source.create('t') as [SourceLog]
+    await w.copy(log)
+    const acl = {
+      resourceType: 2,
+      resourceName: 't',
+      resourcePatternType: 3,
+      host: '*',
+      operation: 4,
+      permissionType: 3,
+    }
+    await w.member().ask(apis.createAcls, 3, { creations: [{ ...acl, principal: 'User:writer' }] })
+    const [writer, place] = [{ principal: 'User:writer' }, { topicId: w.topic().id, partition: 0 }]
+    const { ask } = w.member()
+    const topics = [{ name: 't', sourceTopicId: place.topicId, partitions: 9, configs: [] }]
+    const link = { sourceClusterId: 'x', creates: true, replicationFactor: -1, ownConfigs: [], topics }
+    const groups = [{ groupId: 'g', isShare: false, offsets: [{ ...place, offset: 1, metadata: '' }] }]
+    const results = [
+      (await ask(copyBatchesApi, 0, { partitions: [place] }, writer)).partitions[0],
+      (await ask(linkTopicsApi, 0, link, writer)).topics[0],
+      await ask(promoteTopicApi, 0, { name: 't' }, writer),
+      (await ask(copyOffsetsApi, 0, { groups }, writer)).groups[0],
+    ]
+    assert.deepEqual(results.map(errorIn), [
+      ...Array(3).fill('TOPIC_AUTHORIZATION_FAILED'),
+      'GROUP_AUTHORIZATION_FAILED',
+    ])
+  })
+
+  it('that is idle writes nothing, and is noticed when its source or its copier is gone', async () => {
+    await using w = await world()
+    const [log] = w.source.create('t') as [SourceLog]
+    log.write(['one'])
+    w.source.groups.set('g', { state: 'Stable', offsets: { t: [1] } })
+    void w.copier().run()
+    await w.until('the offset', async () => (await w.committed())?.committedOffset === 1)
+    const written = () => [
+      w.member().engine.node.metadata.applied,
+      w.node.partition(1, '__consumer_offsets').logEndOffset,
+    ]
+    const before = written()
+    await w.node.wait(3000)
+    assert.deepEqual(written(), before)
+    assert.ok(((await w.link()).silentMs ?? Number.NaN) < 1500)
+    w.source.stop()
+    await w.node.wait(61_000)
+    assert.deepEqual(w.notes(), ['LINK_SILENT'])
+    assert.ok(w.reports.length > 0 && w.reports.length < 8, w.reports.join('\n'))
+    w.source.start()
+    log.write(['two'])
+    await w.until('the next record', () => w.node.partition(1).highWatermark === 2 && w.notes().length === 0)
+  })
+})
+
+describe('a source that lies or changes stops the partition, and leaves the copy as it was', () => {
+  const changed = (change: (batch: Buffer) => unknown) => (log: SourceLog) => {
+    log.write(['bad'])
+    change(log.batches.at(-1) as Buffer)
+  }
+  const cases: readonly (readonly [RegExp, (log: SourceLog, source: ModelSource, name: string) => unknown])[] = [
+    [/offset 3 has a wrong checksum/, changed(batch => batch.fill('?', 70, 71))],
+    [/message format 1 at offset 3/, changed(batch => batch.fill(1, 16, 17))],
+    [/offset 3 has an invalid header/, changed(batch => updateBatchCrc(batch.fill(0x7f, 57, 58)))],
+    [/offset 3 has an invalid length/, changed(batch => batch.writeInt32BE(5, 8))],
+    [/exceeds 2\^40/, changed(batch => writeInt64(batch, 2 ** 41, 0))],
+    [/diverged: .* reaches beyond/, log => [Object.assign(log, { end: 2 }).write(['a', 'b', 'c'])]],
+    [/diverged: the source ends at offset 2 and the copy at 3/, log => log.truncate(2)],
+    [
+      /diverged: the source has other records at offset 2/,
+      log => [log.truncate(2), log.write(['other']), log.write(['more'])],
+    ],
+    [/created another of that name/, (_, source, name) => source.create(name)[0]?.write(['a', 'b', 'c', 'd'])],
+    [
+      /outcome of the transaction of producer 9/,
+      log => [log.endTransaction(9, false), Object.assign(log, { start: log.end })],
+    ],
+  ]
+
+  it('with a reason for each case', async () => {
+    await using w = await world()
+    const logs = cases.map((_, i) => w.source.create(`t${i}`)[0] as SourceLog)
+    for (const log of logs) log.write(['one', 'two'], inTransaction(9))
+    for (const log of logs) log.write(['three'])
+    await w.copy(logs[0] as SourceLog, 't0')
+    const copied = logs.map(log => log.batches.map(withoutEpoch))
+    for (const [i, [, change]] of cases.entries()) change(logs[i] as SourceLog, w.source, `t${i}`)
+    assert.equal(await w.copier().run(), 'stopped')
+    for (const [i, [reason]] of cases.entries()) {
+      assert.match(w.reports.find(text => text.startsWith(`t${i}`)) ?? '', reason)
+      assert.match((await describeLinks(w.target, [`t${i}`]))[0]?.partitions[0]?.problem ?? '', reason)
+      assert.deepEqual(await w.batches(`t${i}`), copied[i])
+    }
+    assert.deepEqual(w.notes(), ['LINK_STOPPED'])
+  })
+
+  it('also while the copier runs: a truncation, offsets that go back, and another cluster at the address', async () => {
+    await using w = await world()
+    const [log, back] = w.source.create('t', 3) as [SourceLog, SourceLog]
+    log.write(['one'])
+    const running = w.copier().run()
+    await w.until('the copy', () => w.node.partition(1)?.highWatermark === 1)
+    log.truncate(0)
+    for (const value of ['other', 'more']) log.write([value])
+    back.write(['one', 'two'])
+    back.end = 1
+    back.write(['again', 'and again'])
+    await w.until('the reports', () => w.reports.length === 2)
+    assert.match(w.reports.toSorted().join('\n'), /^t-0 has stopped: diverged.*\nt-1 has stopped: the offsets go back/)
+    w.source.clusterId = 'another'
+    w.source.start()
+    assert.equal(await running, 'stopped')
+    assert.match((await w.link()).stopped[2]?.reason ?? '', /is now cluster another/)
+    assert.equal(await w.copier().run(), 'stopped')
+    assert.match(w.reports.at(-1) ?? '', /its copy is from cluster the-source-cluster/)
+    assert.deepEqual(
+      w.topic().partitions.map(({ highWatermark }) => highWatermark),
+      [1, 2, 0],
+    )
+  })
+
+  it('but compaction does not, and deleted offsets are reported and skipped', async () => {
+    await using w = await world()
+    const [log] = w.source.create('t', 1, { 'cleanup.policy': 'compact' }) as [SourceLog]
+    log.write(['a', 'b'])
+    await w.copy(log)
+    Object.assign(log, { batches: [], end: 0 }).write(['a'], { lastOffsetDelta: 1 })
+    log.write(['c'])
+    await w.copy(log)
+    log.batches.pop()
+    log.write(['c'])
+    await w.copy(log)
+    log.write(['lost', 'too'])
+    log.start = log.end
+    await w.copy(log)
+    assert.deepEqual(w.reports, ['t-0: the source deleted offsets 4 to 5 before they were copied'])
+    assert.deepEqual(await w.node.read(), ['a=a', 'b=b', 'c=c', 'c=c'])
+  })
+})
+
+describe('the offsets of a group', () => {
+  it('stay within the copy, never move back, and have no leader epoch', async () => {
+    await using w = await world()
+    const [log] = w.source.create('t') as [SourceLog]
+    // All records have expired, and the group's offset is beyond the end.
+    log.start = log.end = 100
+    // The source's second partition is newer than its metadata.
+    const offsets = [130, 5]
+    w.source.groups.set('g', { state: 'Stable', offsets: { t: offsets } })
+    void w.copier().run()
+    await w.until('an offset', async () => (await w.committed()) !== undefined)
+    const first = { partitionIndex: 0, committedOffset: 100, committedLeaderEpoch: -1, metadata: 'noted', errorCode: 0 }
+    assert.deepEqual({ ...(await w.committed()) }, first)
+    assert.equal(w.node.partition(1).logStartOffset, 100)
+    log.write(Array(40).fill('x'))
+    await w.until('the next offset', async () => (await w.committed())?.committedOffset === 130)
+    offsets[0] = 110
+    await w.node.wait(2000)
+    assert.equal((await w.committed())?.committedOffset, 130)
+    assert.deepEqual(w.reports, [])
+  })
+
+  it('include the start offsets and configs of share groups', async () => {
+    await using w = await world()
+    const [log] = w.source.create('t') as [SourceLog]
+    log.write(['a', 'b', 'c'])
+    const configs = { 'share.isolation.level': 'read_committed' }
+    w.source.groups.set('q', { state: 'Empty', isShare: true, configs, offsets: { t: [2] } })
+    await catchUp(w.copier(), w.waiting)
+    const { groups } = await w
+      .member()
+      .ask(apis.describeShareGroupOffsets, 0, { groups: [{ groupId: 'q', topics: null }] })
+    assert.equal(groups[0]?.topics[0]?.partitions[0]?.startOffset, 2)
+    const resources = [{ resourceType: 32, resourceName: 'q', configurationKeys: Object.keys(configs) }]
+    const { results } = await w.member().ask(apis.describeConfigs, 4, { resources })
+    assert.equal(results[0]?.configs[0]?.value, 'read_committed')
+  })
+})
+
+describe('a promotion', () => {
+  it('waits for producers and consumers of the source, and notices late records', async () => {
+    await using w = await world()
+    const [log] = w.source.create('t') as [SourceLog]
+    const group = { state: 'Stable' as 'Stable' | 'Empty', offsets: { t: [0] } }
+    w.source.groups.set('g', group)
+    const copier = w.copier()
+    const failsWhile = async (change: () => void, reason: RegExp) => {
+      let isOver = false
+      const rejected = assert.rejects(catchUp(copier, w.waiting), reason).finally(() => {
+        isOver = true
+      })
+      for (; !isOver; await w.node.wait(200)) change()
+      await rejected
+    }
+    await failsWhile(() => log.write(['x']), /t-0 still gets records at the source/)
+    await failsWhile(() => {}, /group g still has members/)
+    group.state = 'Empty'
+    await failsWhile(() => group.offsets.t.fill((group.offsets.t[0] as number) + 1), /group g still commits/)
+    const caughtUp = await catchUp(copier, w.waiting)
+    copier.close()
+    await w.promote()
+    assert.deepEqual(await lateRecords(copier, caughtUp), [])
+    log.write(['late'])
+    assert.match((await lateRecords(copier, caughtUp)).join(), /t-0 got offsets \d+ to \d+ at the source/)
+    assert.equal(await w.copier().run(), 'promoted')
+    assert.equal(w.node.partition(1).highWatermark, log.end - 1)
+  })
+
+  it("aborts open transactions, which no local coordinator ends before, and forgets the source's producers", async () => {
+    await using w = await world({ 'transaction.state.log.num.partitions': '1' })
+    const [log] = w.source.create('t') as [SourceLog]
+    log.write(['committed'], inTransaction(1))
+    log.endTransaction(1, true)
+    log.write(['aborted'], inTransaction(2))
+    log.endTransaction(2, false)
+    log.write(['open'], inTransaction(2, 1))
+    await w.copy(log)
+    await w.member().ask(apis.findCoordinator, 4, { keyType: 1, coordinatorKeys: ['any'] })
+    const topics = [{ name: 't', partitionIndexes: [0] }]
+    const mark = async (producerId: number, producerEpoch: number) => {
+      const markers = [{ producerId, producerEpoch, transactionResult: true, coordinatorEpoch: 0, topics }]
+      const response = await w.member().ask(apis.writeTxnMarkers, 1, { markers })
+      return errorIn(response.markers[0]?.topics[0]?.partitions[0])
+    }
+    assert.equal(await mark(2, 5), 'NONE')
+    await w.node.wait(16_000)
+    assert.deepEqual([w.node.partition(1).lastStableOffset, w.node.partition(1).highWatermark], [4, 5])
+
+    assert.equal((await w.promote())[0]?.partitions[0]?.end, 6)
+    assert.deepEqual(w.node.partition(1).producers(), [])
+    // The same id, epoch and sequence number as the source's first batch, and an epoch below the source's.
+    const sameAsCopied = { producerId: 1, producerEpoch: 5, baseSequence: 0 }
+    assert.deepEqual(
+      [await w.produce(sameAsCopied), await w.produce({ ...sameAsCopied, producerId: 2, producerEpoch: 0 })],
+      [6, 7],
+    )
+    assert.equal(await mark(1, 5), 'NONE')
+    await w.node.partition(1).seal()
+    await w.node.cluster.stop(1)
+    await w.node.cluster.restart(1)
+    await w.until('a leader', () => w.node.partition(1)?.lastStableOffset === (9 as Offset))
+    assert.equal(await w.produce(sameAsCopied), 6)
+    assert.equal(await mark(1, 5), 'NONE')
+    assert.deepEqual((await readCommitted(w.member(), 't')).values, ['committed', 'local', 'local'])
+  })
+})

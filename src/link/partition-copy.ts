@@ -1,0 +1,179 @@
+/**
+ * A copier's view of one partition, and its decisions about what the source returns. The copy's log end is the only
+ * record of progress. After any failure the copier drops its cursor, asks for that end again, and compares the last
+ * copied batch with the source's before it goes on.
+ */
+import { backoffMs } from '../base/backoff.ts'
+import type { TopicId } from '../base/ids.ts'
+import { type Rope, sliceRope } from '../base/rope.ts'
+import { fillerOffsetsMax, isFiller, splitBatches } from '../broker/links/copied-batches.ts'
+import type { CopyRequest } from '../broker/links/messages.ts'
+import { endOf } from '../log/read.ts'
+import { type BatchHeader, deleteHorizonBit, readBatchHeader } from '../wire/record-batch.ts'
+
+export interface CopiedTopic {
+  readonly name: string
+  readonly sourceId: TopicId
+  readonly targetId: TopicId
+  /** Whether compaction may have changed batches, in either cluster. */
+  isCompacted: boolean
+}
+
+export interface Cursor {
+  /** The copy's end once the batches that were fetched are stored. */
+  end: number
+  /** The offset to fetch next. */
+  from: number
+  /** The last copied batch, until it has been compared with the source's. */
+  uncompared: BatchHeader | null
+  /** True once the source has responded, and agrees with the copy. */
+  isConfirmed: boolean
+  /** False until the copy is known to have had a batch of the source. */
+  hasRecords: boolean
+}
+
+export interface Fetched {
+  readonly highWatermark: number
+  readonly logStartOffset: number
+  readonly records: Rope | null
+}
+
+/** What one fetch has for the copy. */
+export interface Chunk {
+  readonly partition: PartitionCopy
+  readonly cursor: Cursor
+  readonly request: CopyRequest
+  readonly end: number
+  /** True if the source deleted offsets at the chunk's start before they were copied. */
+  readonly hasLoss: boolean
+}
+
+const retryMsFirst = 50
+const retryMsMax = 5000
+
+export class PartitionCopy {
+  readonly topic: CopiedTopic
+  readonly index: number
+  sourceLeader = -1
+  sourceEpoch = -1
+  targetLeader = -1
+  cursor: Cursor | null = null
+  /** The committed end of the copy, and the end of the source. -1 until they are known. */
+  end = -1
+  sourceEnd = -1
+  /** Why the partition is not copied any more. */
+  stopped: string | null = null
+  /** The latest of the `failures` in a row. */
+  trouble: string | null = null
+  failures = 0
+  retryAtMs = 0
+  /** When the target last heard of this partition. */
+  reportedMs = Number.NEGATIVE_INFINITY
+  isProbing = false
+
+  constructor(topic: CopiedTopic, index: number) {
+    this.topic = topic
+    this.index = index
+  }
+
+  get name(): string {
+    return `${this.topic.name}-${this.index}`
+  }
+
+  get isConfirmed(): boolean {
+    return this.stopped === null && this.cursor?.isConfirmed === true
+  }
+
+  /** A new leader of the source may have truncated its log. */
+  follow(sourceLeader: number, sourceEpoch: number, targetLeader: number): void {
+    if (sourceLeader === this.sourceLeader && sourceEpoch === this.sourceEpoch && targetLeader === this.targetLeader)
+      return
+    Object.assign(this, { sourceLeader, sourceEpoch, targetLeader, cursor: null, retryAtMs: 0 })
+  }
+
+  fail(trouble: string, nowMs: number): void {
+    this.cursor = null
+    this.trouble = trouble
+    this.retryAtMs = nowMs + backoffMs(this.failures++, retryMsFirst, retryMsMax)
+  }
+
+  begin(end: number, lastHeader: Buffer | null): void {
+    const uncompared = lastHeader === null ? null : readBatchHeader(lastHeader)
+    const from = uncompared === null ? end : endOf(uncompared) - 1
+    // Without a batch, retention has emptied the copy, unless it has only the first fillers of a high start offset.
+    const hasRecords = uncompared !== null || end % fillerOffsetsMax !== 0
+    this.end = end
+    this.reportedMs = Number.NEGATIVE_INFINITY
+    this.cursor = { end, from, uncompared, isConfirmed: false, hasRecords }
+  }
+
+  /**
+   * Advances the cursor past the fetched batches. Returns null if the response shows nothing yet, and a string if the
+   * partition must stop.
+   */
+  take(
+    cursor: Cursor,
+    { highWatermark: sourceEnd, logStartOffset: sourceStart, records }: Fetched,
+  ): Chunk | string | null {
+    this.sourceEnd = sourceEnd
+    const { batches, problem } = records === null ? { batches: [], problem: null } : splitBatches(records)
+    if (batches.length === 0 && problem !== null) return problem
+    const first = batches.find(({ header }) => endOf(header) > cursor.from)?.header
+    if (first === undefined && batches.length > 0)
+      return `the offsets go back: a fetch from offset ${cursor.from} returned only earlier batches`
+    if (cursor.uncompared !== null) {
+      if (first === undefined) return null
+      if (!isSameBatch(cursor.uncompared, first, this.topic.isCompacted))
+        return `diverged: the source has other records at offset ${cursor.uncompared.baseOffset} than the copy`
+      cursor.uncompared = null
+    }
+    const expectedEnd = cursor.end
+    // The first batches may be copied already. An empty one that reaches beyond the end is only a gap.
+    const isOld = (header: BatchHeader) =>
+      endOf(header) <= expectedEnd || (isFiller(header) && header.baseOffset < expectedEnd)
+    const newFrom = batches.findIndex(({ header }) => !isOld(header))
+    const fresh = newFrom < 0 ? [] : batches.slice(newFrom)
+    const base = fresh[0]?.header.baseOffset ?? (sourceStart === sourceEnd ? sourceStart : expectedEnd)
+    if (fresh.length > 0 && base < expectedEnd)
+      return `diverged: the source's batch at offset ${base} reaches beyond the copy's end, offset ${expectedEnd}`
+    const lastEnd = batches.length === 0 ? 0 : endOf((batches.at(-1) as (typeof batches)[number]).header)
+    const end = fresh.length > 0 ? lastEnd : Math.max(base, expectedEnd)
+    const hasLoss = cursor.hasRecords && sourceStart > expectedEnd && base > expectedEnd
+    const from = Math.max(cursor.from, lastEnd, end)
+    Object.assign(cursor, { end, from, isConfirmed: true, hasRecords: cursor.hasRecords || end > expectedEnd })
+    const wholeBytes = bytesOf(batches)
+    const sent = records === null ? null : sliceRope(records, wholeBytes - bytesOf(fresh), wholeBytes)
+    const place = { topicId: this.topic.targetId, partition: this.index }
+    const request = { ...place, expectedEnd, sourceStart, sourceEnd, problem: null, records: sent }
+    return { partition: this, cursor, request, end, hasLoss }
+  }
+
+  /**
+   * For a cursor outside the source's log: moves it to the source's start. Returns false if it is inside after all, and
+   * a string if the partition must stop.
+   */
+  fit(cursor: Cursor, sourceStart: number, sourceEnd: number): boolean | string {
+    if (sourceEnd < cursor.end)
+      return `diverged: the source ends at offset ${sourceEnd} and the copy at ${cursor.end}, so the source has lost records`
+    if (sourceStart <= cursor.from) return false
+    cursor.uncompared = null
+    cursor.from = Math.max(sourceStart, cursor.end)
+    return true
+  }
+}
+
+const bytesOf = (batches: readonly { readonly header: BatchHeader }[]) =>
+  batches.reduce((bytes, { header }) => bytes + header.bytes, 0)
+
+/**
+ * Whether the source's first batch at the last offset of `copied` fits that batch. Compaction may remove a batch, or
+ * some of its records, or set its delete horizon. It keeps the batch's offsets and producer.
+ */
+function isSameBatch(copied: BatchHeader, ofSource: BatchHeader, isCompacted: boolean): boolean {
+  const hasSame = (...fields: readonly (keyof BatchHeader)[]) => fields.every(one => copied[one] === ofSource[one])
+  if (hasSame('baseOffset', 'lastOffsetDelta', 'crc')) return true
+  if (!isCompacted) return false
+  if (ofSource.baseOffset >= endOf(copied) || isFiller(ofSource)) return true
+  const isRewritten = !hasSame('recordCount') || ((copied.attributes | ofSource.attributes) & deleteHorizonBit) !== 0
+  return isRewritten && hasSame('baseOffset', 'lastOffsetDelta', 'producerId', 'producerEpoch', 'baseSequence')
+}

@@ -1,0 +1,160 @@
+/**
+ * The steps of `tidelog link promote`. Nothing can fence the clients of another cluster, so a planned promotion checks
+ * instead that they have stopped: before it begins, and again when it is done.
+ */
+import { forEachConcurrently } from '../base/concurrently.ts'
+import { describeLinksApi, type LinkStatus, promoteTopicApi } from '../broker/links/messages.ts'
+import { type Clock, sleep } from '../io/clock.ts'
+import { kafkaErrors } from '../wire/kafka-errors.ts'
+import { listOffsetsTimes } from '../wire/messages/list-offsets.ts'
+import type { Copier } from './copier.ts'
+import type { GroupRound } from './group-copier.ts'
+import type { PartitionCopy } from './partition-copy.ts'
+import { errorText, LinkError, messageOf, OtherClusterError, type RemoteCluster } from './remote-cluster.ts'
+import { sourceOffsets } from './source-offsets.ts'
+
+export interface Waiting {
+  readonly clock: Clock
+  /** The limit on each step. */
+  readonly timeoutMs: number
+}
+
+/** The promotion cannot go on. `errorCode` is set if the target has refused it. */
+export class PromotionError extends Error {
+  errorCode = 0
+}
+
+/** A source that the copies equal. */
+export interface CaughtUp extends GroupRound {
+  readonly ends: ReadonlyMap<PartitionCopy, number>
+}
+
+/** How long the source must stay unchanged. */
+const quietMs = 2000
+const retryMs = 300
+const topicsAtOnce = 8
+
+/** Copies until the source stays unchanged, and its groups have no members. It promotes nothing. */
+export async function catchUp(copier: Copier, waiting: Waiting): Promise<CaughtUp> {
+  const ends = new Map<PartitionCopy, number>()
+  let changed: string | null = null
+  return retrying(waiting, async () => {
+    try {
+      const first = await checkSource(copier, ends)
+      if (first.ends.size === 0) return first
+      await sleep(waiting.clock, quietMs)
+      const second = await checkSource(copier, ends)
+      const moved = [...second.ends].find(([partition, end]) => first.ends.get(partition) !== end)
+      if (moved !== undefined) throw new StillWritten(moved[0])
+      const offsetsIn = ({ groups }: GroupRound) => groups.map(one => `${one.groupId} ${JSON.stringify(one.offsets)}`)
+      const before = new Set(offsetsIn(first))
+      const busy = second.groups[offsetsIn(second).findIndex(text => !before.has(text))]
+      if (busy !== undefined)
+        throw new LinkError(`group ${busy.groupId} still commits at the source; stop its consumers`)
+      return second
+    } catch (error) {
+      // A producer is the likely reason why the copy is behind, even if the last attempt did not see it write.
+      if (error instanceof StillWritten) changed = error.message
+      throw error instanceof Behind && changed !== null ? new LinkError(changed) : error
+    }
+  })
+}
+
+class Behind extends LinkError {}
+
+class StillWritten extends LinkError {
+  constructor({ name }: PartitionCopy) {
+    super(`${name} still gets records at the source; stop its producers`)
+  }
+}
+
+/** `seen` has the source's ends at the previous check, and is updated. */
+async function checkSource(copier: Copier, seen: Map<PartitionCopy, number>): Promise<CaughtUp> {
+  await copier.refresh(true)
+  const topics = [...copier.topics.byName.values()]
+  if (topics.length === 0) throw new PromotionError('the source lists no topic that matches')
+  for (const { name, state, reason } of topics) {
+    if (state === 'refused') throw new PromotionError(`${name}: ${reason}`)
+    if (state === 'waiting') throw new LinkError(`${name}: ${reason}`)
+  }
+  const partitions = copier.topics.copying.flatMap(topic => topic.partitions)
+  const stopped = partitions.find(one => one.stopped !== null)
+  if (stopped !== undefined) throw new PromotionError(`${stopped.name} has stopped: ${stopped.stopped}`)
+  const led = partitions.filter(({ sourceLeader }) => sourceLeader >= 0)
+  const ends = await sourceOffsets(copier.source, led, listOffsetsTimes.latest)
+  const written = [...ends].find(([one, end]) => end > (seen.get(one) ?? end))
+  for (const [one, end] of ends) seen.set(one, end)
+  if (written !== undefined) throw new StillWritten(written[0])
+  const behind = partitions.find(one => !one.isConfirmed || one.end !== ends.get(one))
+  if (behind !== undefined) {
+    const how = `the copy ends at offset ${behind.end}, and the source at ${ends.get(behind) ?? 'an unknown offset'}`
+    throw new Behind(`${behind.name} is not copied yet: ${behind.trouble ?? how}`)
+  }
+  const round = await copier.groups.copy()
+  if (!round.isComplete) throw new LinkError('the offsets of some partitions are not copied yet')
+  if (round.problems.length > 0) throw new LinkError(round.problems[0])
+  const active = round.groups.find(({ isActive }) => isActive)
+  if (active !== undefined) throw new LinkError(`group ${active.groupId} still has members at the source; stop them`)
+  return { ...round, ends }
+}
+
+/** One sentence for each partition that got records at the source after `catchUp`. */
+export async function lateRecords({ source }: Copier, { ends }: CaughtUp): Promise<string[]> {
+  const now = await sourceOffsets(source, [...ends.keys()], listOffsetsTimes.latest)
+  return [...ends].flatMap(([partition, before]) => {
+    const end = now.get(partition)
+    if (end === undefined) throw new LinkError(`the source does not return the end of ${partition.name}`)
+    return end === before
+      ? []
+      : `${partition.name} got offsets ${before} to ${end - 1} at the source during the promotion`
+  })
+}
+
+/** Describes the named topics, or all, that are or were linked. */
+export async function describeLinks(
+  target: RemoteCluster,
+  names: readonly string[] | null,
+  nodeId: number | null = null,
+): Promise<readonly LinkStatus[]> {
+  const response = await target.ask(nodeId, describeLinksApi, { names })
+  if (response.errorCode === 0) return response.topics
+  target.rotate()
+  throw new LinkError(`the target does not describe its links: ${errorText(response)}`)
+}
+
+/** Promotes topics, or finishes their promotion. Resolves when every broker that responds accepts their producers. */
+export async function promote(
+  target: RemoteCluster,
+  names: readonly string[],
+  waiting: Waiting,
+): Promise<readonly LinkStatus[]> {
+  await forEachConcurrently(topicsAtOnce, names, name =>
+    retrying(waiting, async () => {
+      const response = await target.ask(null, promoteTopicApi, { name })
+      const { errorCode } = response
+      if (errorCode === 0) return
+      const why = `${name}: ${errorText(response)}`
+      if (errorCode !== kafkaErrors.REQUEST_TIMED_OUT) throw Object.assign(new PromotionError(why), { errorCode })
+      target.rotate()
+      throw new LinkError(why)
+    }),
+  )
+  const described = await retrying(waiting, async () => {
+    await target.metadata([])
+    return describeLinks(target, names)
+  })
+  await Promise.all(target.nodeIds.map(nodeId => describeLinks(target, [], nodeId).catch(messageOf)))
+  return described
+}
+
+/** Repeats `attempt` while it fails with a `LinkError`. After the timeout, that error ends the promotion. */
+export async function retrying<T>({ clock, timeoutMs }: Waiting, attempt: () => Promise<T>): Promise<T> {
+  for (const untilMs = clock.monotonicMs() + timeoutMs; ; await sleep(clock, retryMs)) {
+    try {
+      return await attempt()
+    } catch (error) {
+      const why = messageOf(error)
+      if (error instanceof OtherClusterError || clock.monotonicMs() >= untilMs) throw new PromotionError(why)
+    }
+  }
+}

@@ -1,0 +1,65 @@
+/** Planted bugs in links and their promotion. */
+import type { NodesMutant } from './mutant.ts'
+
+function planted(name: string, kinds: readonly string[], file: string, find: string, replace: string): NodesMutant {
+  return { name, scenario: 'links-faults', seedsMax: 16, kinds, edits: [{ file: `src/${file}`, find, replace }] }
+}
+
+export const linkMutants = [
+  planted(
+    'a leader takes copies for another end than its own',
+    ['link stopped'],
+    'broker/links/linked-partition.ts',
+    'if (expectedEnd !== end)',
+    'if (expectedEnd > end)',
+  ),
+  planted(
+    'a promotion leaves transactions open',
+    ['transaction left open', 'local producer refused'],
+    'broker/links/linked-partition.ts',
+    'const markers = this.#open().map(',
+    'const markers = this.#open().slice(1).map(',
+  ),
+  planted(
+    'a promotion records an end before its own markers',
+    ['transaction left open', 'local producer refused', 'wrong batch', 'offset beyond the copy'],
+    'broker/links/linked-partition.ts',
+    'return refusal ?? { offset: end + markers.length, leaderEpoch }',
+    'return { offset: end, leaderEpoch }',
+  ),
+  planted(
+    'only the command finishes a promotion',
+    ['not promoted'],
+    'broker/links/node-links.ts',
+    'led[0]?.index === 0',
+    'led[0]?.index === -1',
+  ),
+  planted(
+    "a local producer is checked against the source's with the same id",
+    ['local producer refused'],
+    'engine/partition/appends.ts',
+    '{ copiedEnd: this.#state.copiedEnd }',
+    '{ copiedEnd: 0 as Offset }',
+  ),
+  planted(
+    'a linked topic accepts local producers',
+    ['link stopped', 'local producer refused'],
+    'engine/partition/appends.ts',
+    'if (isLinked(this.#state.deps.settings()) && batch.isCopy !== true)',
+    'if (false)',
+  ),
+  planted(
+    "a coordinator takes a slower copier's offsets",
+    ['offset moved back'],
+    'broker/links/group-offsets.ts',
+    'one.offset > ownOf(one, i)',
+    'one.offset !== ownOf(one, i)',
+  ),
+  planted(
+    'a planned promotion does not wait for the last records',
+    ['records skipped', 'offset not copied'],
+    'link/promotion.ts',
+    'const first = await checkSource(copier, ends)',
+    'const first = { ends, groups: [], problems: [], remarks: [], isComplete: true }',
+  ),
+]

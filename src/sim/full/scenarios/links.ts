@@ -1,0 +1,82 @@
+/** Scenarios in which two copiers link a topic into the cluster, and the topic is promoted while things are killed. */
+import { anyFault } from '../faults.ts'
+import { Linking } from '../links/linking.ts'
+import type { NodesRun, NodesScenario } from '../run.ts'
+import { drawTopicConfigs } from '../topics.ts'
+import { storedTuning } from './diskless.ts'
+
+const wishes = { hasOwnClients: true, isUnhurried: true }
+const promotedLimitMs = 90_000
+/** After a fault, a node may serve an old view for this long. */
+const staleMs = 1000
+
+export const linkScenarios: readonly NodesScenario[] = [
+  {
+    ...wishes,
+    name: 'links-faults',
+    title: 'two copiers compete while they, the source and the nodes fail; then kills interrupt the promotion',
+    run: run => tell(run, { 'tidelog.segment.records': String(run.prng.pick([0, 40])) }),
+  },
+  {
+    ...wishes,
+    storeShare: 1,
+    tuning: prng => ({ ...storedTuning(prng), isStoredByDefault: prng.chance(0.5) }),
+    name: 'links-features',
+    title: 'the same with a tiered or diskless copy whose writer rotates',
+    run: run => tell(run, drawTopicConfigs(run)),
+  },
+]
+
+async function tell(run: NodesRun, configs: Readonly<Record<string, string>>): Promise<void> {
+  const { prng } = run
+  const link = new Linking(run, configs)
+  await link.begin()
+  const nodeFault = async () => {
+    link.isWhole = false
+    await anyFault(run)
+    await run.pass(staleMs)
+    link.isWhole = true
+  }
+  const sourceFault = async () => {
+    link.source.stop()
+    await run.pass(1500 * prng.float())
+    link.source.start()
+  }
+  const copierFault = async () => link.restartCopier(prng.between(0, 2))
+  for (let left = 5; left > 0 && !run.isBroken; left--) {
+    await run.pass(300 + 1000 * prng.float())
+    await prng.pick([nodeFault, nodeFault, sourceFault, copierFault])()
+  }
+  const isPlanned = prng.chance(0.5)
+  if (isPlanned && prng.chance(0.5)) link.killCopiers()
+  await run.pass(1000 * prng.float())
+  if (isPlanned) link.stopClients()
+  link.isWhole = false
+  await promoteWithKills(run, link, isPlanned)
+  await link.mustProduce()
+  if (!run.isBroken) await nodeFault()
+  await link.mustProduce()
+  if (!run.isBroken) await link.finish(isPlanned)
+}
+
+async function promoteWithKills(run: NodesRun, link: Linking, isPlanned: boolean): Promise<void> {
+  const { prng } = run
+  let command = link.promote(isPlanned)
+  if (prng.chance(0.3)) {
+    await run.pass(3000 * prng.float())
+    command.kill()
+    command = link.promote(isPlanned)
+  }
+  await run.until(() => link.state !== 'linked', promotedLimitMs)
+  await run.pass(prng.pick([0, 0, 20]) * prng.float())
+  if (link.state === 'promoting') run.count('links: kills during a promotion')
+  const isCommandKilled = prng.chance(0.6)
+  if (isCommandKilled) command.kill()
+  const killed = prng.chance(0.5) ? run.nodeIds : [prng.pick(run.nodeIds)]
+  for (const nodeId of killed) run.losePower(nodeId)
+  await run.pass(2000 * prng.float())
+  for (const nodeId of killed) run.start(nodeId)
+  const isDone = () => link.state === 'promoted' && (isCommandKilled || command.isDone)
+  if (!(await run.until(isDone, promotedLimitMs)) && !run.isBroken)
+    run.broken('not promoted', `the topic is ${link.state}`)
+}
