@@ -48,6 +48,8 @@ export class Copier {
   readonly #fetcherDeps: FetcherDeps
   readonly #reportedMs = new BoundedMap<string, number>(10_000)
   #hasTrouble = false
+  /** When topics, partition counts and configs are copied next. */
+  #fullAtMs = 0
   #fault: { readonly error: unknown } | null = null
   #isClosed = false
 
@@ -68,6 +70,8 @@ export class Copier {
       onTrouble: (partition, trouble) => {
         partition.fail(trouble, clock.monotonicMs())
         this.#hasTrouble = true
+        // New leaders have not helped. The topic may have been promoted, deleted or created again.
+        if (partition.failures === 2) this.#fullAtMs = 0
         if (partition.failures > quietFailuresMax) report(`${partition.topic.name}: ${trouble}; retrying`)
       },
       onStop: (partition, reason) => this.#stop(partition, reason),
@@ -84,9 +88,8 @@ export class Copier {
   async run(): Promise<'closed' | 'promoted' | 'stopped'> {
     const { clock } = this.#options
     this.#copyGroups().catch(this.#fetcherDeps.onFatal)
-    let fullAtMs = 0
     for (let failures = 0; !this.#isClosed; await sleep(clock, backoffMs(failures, refreshMsMin, this.#intervalMs))) {
-      const isFull = clock.monotonicMs() >= fullAtMs
+      const isFull = clock.monotonicMs() >= this.#fullAtMs
       if (!isFull && !this.#hasTrouble && this.#fault === null) continue
       try {
         await this.refresh(isFull)
@@ -100,7 +103,7 @@ export class Copier {
       const all = [...this.topics.byName.values()]
       // Another copier may be creating the same topic.
       const isNew = all.some(({ state, partitions }) => state === 'waiting' && partitions.length === 0)
-      fullAtMs = clock.monotonicMs() + (isNew ? this.#intervalMs / 5 : this.#intervalMs)
+      this.#fullAtMs = clock.monotonicMs() + (isNew ? this.#intervalMs / 5 : this.#intervalMs)
       await this.#tellProblems()
       if (all.length === 0) this.#report('the source lists no topic that matches; waiting for one')
       else if (all.every(isOver)) return all.every(({ state }) => state === 'promoted') ? 'promoted' : 'stopped'

@@ -279,7 +279,7 @@ sasl.jaas.config=org.apache.kafka.common.security.scram.ScramLoginModule require
   assert.deepEqual([consumed.length, new Set(consumed).size], [await copiedEnd(), await copiedEnd()])
 
   // It comes back with a listener that the raw client of this test can use.
-  const env = { KAFKA_LISTENERS: `PLAINTEXT://localhost:${inside}` }
+  const env = { KAFKA_LISTENERS: `PLAINTEXT://localhost:${inside},SASL_PLAINTEXT://localhost:${port}` }
   const set = { 'super.users': 'User:ANONYMOUS' }
   await using back = await Tidelog.start({ dataDir: eastOptions.dataDir, port: inside, env, set })
   for (const [partition, copied] of copies.entries())
