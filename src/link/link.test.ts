@@ -129,6 +129,7 @@ describe('a link', () => {
       [],
     )
     assert.deepEqual(w.reports, [])
+    assert.equal((await w.node.partition(1).findByTime(w.node.time.nowMs() + 1000))?.offset, 2 ** 32 + 2 ** 31 + 109)
     assert.equal(await w.produce(), 'POLICY_VIOLATION')
   })
 
@@ -348,6 +349,23 @@ describe('a source that lies or changes stops the partition, and leaves the copy
     assert.deepEqual(w.reports, ['t-0: the source deleted offsets 4 to 5 before they were copied'])
     assert.deepEqual(await w.node.read(), ['a=a', 'b=b', 'c=c', 'c=c'])
   })
+})
+
+it('a copy is compacted here, and the link goes on', async () => {
+  await using w = await world({ 'log.cleaner.backoff.ms': '100' })
+  const configs = { 'cleanup.policy': 'compact', 'min.cleanable.dirty.ratio': '0.01', 'max.compaction.lag.ms': '1000' }
+  const [log] = w.source.create('t', 1, configs) as [SourceLog]
+  log.write(['a', 'b'])
+  log.end += 2 ** 31 + 5
+  log.write(['aborted'], inTransaction(1))
+  log.endTransaction(1, false)
+  log.write(['a', 'c', 'c'])
+  await w.copy(log)
+  await w.node.seal()
+  await w.until('a compaction', async () => (await w.node.read()).join() === 'b=b,a=a,c=c')
+  log.write(['d'])
+  await w.copy(log)
+  assert.deepEqual([await w.node.read(), w.reports], [['b=b', 'a=a', 'c=c', 'd=d'], []])
 })
 
 describe('the offsets of a group', () => {

@@ -193,6 +193,8 @@ it('Move from Kafka', { skip: reasonAgainst(language) ?? false }, async test => 
     await cli.text(['topic', 'info', 'orders.latest']),
     /^cleanup\.policy=compact\n[\s\S]*^retention\.ms=32400000000$/m,
   )
+  assert.doesNotMatch(await cli.text(['topic', 'info', 'orders', '-b', old]), /cluster/)
+  assert.match(await cli.text(['topic', 'info', 'orders']), /^promoted, copied from cluster /m)
   const here = cleanups.use(java.at(`localhost:${port}`))
   assert.match(await here.ok('kafka-share-groups', ['--describe', '--group', 'mailers']), /^mailers +orders +0 +7 /m)
   await produce(here, 'lz4')
@@ -279,9 +281,11 @@ sasl.jaas.config=org.apache.kafka.common.security.scram.ScramLoginModule require
   assert.deepEqual([consumed.length, new Set(consumed).size], [await copiedEnd(), await copiedEnd()])
 
   // It comes back with a listener that the raw client of this test can use.
-  const env = { KAFKA_LISTENERS: `PLAINTEXT://localhost:${inside},SASL_PLAINTEXT://localhost:${port}` }
-  const set = { 'super.users': 'User:ANONYMOUS' }
-  await using back = await Tidelog.start({ dataDir: eastOptions.dataDir, port: inside, env, set })
+  const set = {
+    listeners: `PLAINTEXT://localhost:${inside},SASL_PLAINTEXT://localhost:${port}`,
+    'super.users': 'User:ANONYMOUS',
+  }
+  await using back = await Tidelog.start({ dataDir: eastOptions.dataDir, port: inside, set })
   for (const [partition, copied] of copies.entries())
     assert.deepEqual(copied, (await batchesAt(back.port, 'payments', partition)).slice(0, copied.length))
   const tooEarly = await reader.start(copyBack).ended()

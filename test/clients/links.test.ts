@@ -1,0 +1,95 @@
+/** A link between two clusters of three nodes, of which the target has one address, with groups of kafkajs and librdkafka. */
+import assert from 'node:assert/strict'
+import { it } from 'node:test'
+import { Kafka, logLevel } from 'kafkajs'
+import { startCluster } from '../../src/embed/cluster.ts'
+import { Cli } from '../support/cli.ts'
+import { leave, runOn } from '../support/kafkajs.ts'
+import { kcat, withoutKcat } from '../support/kcat.ts'
+import { eventually } from '../support/waiting.ts'
+
+const waitMsMax = 60_000
+const configs = { 'offsets.topic.num.partitions': 3, 'group.initial.rebalance.delay.ms': 0 }
+
+async function readWithKafkajs(bootstrap: string, count: number): Promise<string[]> {
+  const kafka = new Kafka({ brokers: bootstrap.split(','), logLevel: logLevel.NOTHING })
+  const consumer = kafka.consumer({ groupId: 'kafkajs', maxWaitTimeInMs: 100 })
+  const values: string[] = []
+  const over = new AbortController()
+  await consumer.subscribe({ topic: 'orders', fromBeginning: true })
+  try {
+    await runOn(consumer, over.signal, { eachMessage: async ({ message }) => void values.push(String(message.value)) })
+    await eventually(waitMsMax, `${count} records`, () => values.length >= count)
+  } finally {
+    over.abort()
+    await leave(consumer)
+  }
+  return values
+}
+
+async function readWithKcat(bootstrap: string): Promise<string[]> {
+  const args = ['-q', '-e', '-X', 'auto.offset.reset=earliest', '-G', 'kcat', 'orders']
+  const { code, stdout, stderr } = await kcat(bootstrap, args, { waitMs: waitMsMax })
+  assert.equal(code, 0, stderr)
+  return stdout.split('\n').slice(0, -1)
+}
+
+it('groups continue behind one address, after failovers on both sides and past a gap at the end', {
+  skip: withoutKcat,
+}, async () => {
+  await using source = await startCluster({ configs })
+  await using target = await startCluster({ configs, oneAddress: true })
+  const [atSource, atTarget] = [new Cli(source.bootstrap), new Cli(target.bootstrap)]
+  await source.createTopic('orders', { partitions: 3 })
+  let count = 0
+  const write = async (cli: Cli) => {
+    const values = Array.from({ length: 30 }, () => `order-${count++}`)
+    await cli.text(['produce', 'orders', '-K', ' '], values.map(value => `${value} ${value}\n`).join(''))
+    return values
+  }
+  const flags = ['--from', source.bootstrap, '--topics', 'orders']
+  const isCopied = async () => {
+    const ends = async (cli: Cli) => {
+      const { partitions } = (await cli.json(['topic', 'info', 'orders', '-o', 'json'])) as {
+        partitions: { end: number }[]
+      }
+      return partitions.map(({ end }) => end).join()
+    }
+    return (await ends(atTarget).catch(() => null)) === (await ends(atSource))
+  }
+
+  await write(atSource)
+  assert.deepEqual(
+    [(await readWithKafkajs(source.bootstrap, 30)).length, (await readWithKcat(source.bootstrap)).length],
+    [30, 30],
+  )
+  const copier = atTarget.start(['link', 'copy', ...flags])
+  try {
+    await eventually(waitMsMax, 'the copy', () => copier.stdout.includes('0 records behind  2 groups'))
+    for (const cluster of [source, target]) {
+      const leader = await cluster.writerOf('orders', 0)
+      await cluster.kill(leader)
+      await cluster.restart(leader)
+    }
+    const unread = await write(atSource)
+    await eventually(waitMsMax, 'the copy after the failovers', isCopied, 500)
+    copier.child.kill('SIGKILL')
+
+    await write(atSource)
+    await atSource.text(['topic', 'trim', 'orders', '--before', 'end', '--yes'])
+    const promoted = await atTarget.run(['link', 'promote', ...flags])
+    assert.equal(
+      promoted.stdout,
+      'orders accepts producers; 2 groups continue; 0 transactions aborted\n',
+      promoted.stderr,
+    )
+    assert.match(promoted.stderr, /orders-0: the source deleted offsets \d+ to \d+ before they were copied/)
+    assert.deepEqual((await readWithKcat(target.bootstrap)).sort(), unread)
+    const local = await write(atTarget)
+    assert.deepEqual((await readWithKcat(target.bootstrap)).sort(), local.toSorted())
+    assert.deepEqual((await readWithKafkajs(target.bootstrap, 60)).sort(), [...unread, ...local].sort())
+  } finally {
+    copier.child.kill('SIGKILL')
+    await copier.ended()
+  }
+})
