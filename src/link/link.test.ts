@@ -131,6 +131,10 @@ describe('a link', () => {
     assert.deepEqual(w.reports, [])
     assert.equal((await w.node.partition(1).findByTime(w.node.time.nowMs() + 1000))?.offset, 2 ** 32 + 2 ** 31 + 109)
     assert.equal(await w.produce(), 'POLICY_VIOLATION')
+    // As after a refused batch of the same request.
+    const [early] = splitBatches(ropeOf(buildBatch([{ value: 'x' }], { baseOffset: log.end + 1 }))).batches
+    const outcome = await w.node.partition(1).append({ ...(early ?? assert.fail()), isCopy: true }, -1)
+    assert.deepEqual([outcome.error, w.node.partition(1).logEndOffset], ['OUT_OF_ORDER_SEQUENCE_NUMBER', log.end])
   })
 
   it('gives every partition its turn with large batches, and fetches little twice', async () => {
