@@ -62,10 +62,13 @@ it('--wait goes on while the broker is silent, though the usual port names anoth
 it('names the missing ACL, and does not try the usual port, when an older broker refuses to tell its own', async t => {
   const refused = { errorCode: kafkaErrors.CLUSTER_AUTHORIZATION_FAILED, errorMessage: null, configs: [] }
   const responses = [
-    encodeResponse(apis.metadata, 1, 1, { brokers: [{ nodeId: 1, host: '127.0.0.1', port: 1 }], topics: [] }),
-    encodeResponse(apis.describeConfigs, 1, 1, { results: [{ resourceType: 4, resourceName: '1', ...refused }] }),
-  ].map(flattenRope)
-  const broker = createServer(socket => socket.on('data', () => socket.write(responses.shift() ?? '')))
+    (id: number) =>
+      encodeResponse(apis.metadata, 1, id, { brokers: [{ nodeId: 1, host: '127.0.0.1', port: 1 }], topics: [] }),
+    (id: number) =>
+      encodeResponse(apis.describeConfigs, 1, id, { results: [{ resourceType: 4, resourceName: '1', ...refused }] }),
+  ]
+  const respond = (request: Buffer) => flattenRope(responses.shift()!(request.readInt32BE(8)))
+  const broker = createServer(socket => socket.on('data', (request: Buffer) => socket.write(respond(request))))
   const other = createServer()
   t.after(() => [broker.close(), other.close()])
   await assert.rejects(findHttpEndpoint({ brokers: `127.0.0.1:${await listening(broker)}` }, await listening(other)), {
