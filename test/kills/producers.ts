@@ -115,13 +115,17 @@ export function kafkajsLoad(name: string, places: readonly Place[], isIdempotent
           ...(isIdempotent ? { idempotent: true, maxInFlightRequests: 1 } : {}),
         })
       let producer = newProducer()
-      // A kill while an idempotent one asks for its id ends kafkajs's own patience.
+      // A kill while an idempotent one asks for its id ends kafkajs's own patience. And a producer whose first
+      // ApiVersions request went to a hung broker fails with "Broker not connected" for as long as that socket is open.
       const connect = async () => {
         for (let attempt = 1; ; attempt++) {
+          const tried = producer
           try {
-            return await producer.connect()
+            return await tried.connect()
           } catch (error) {
             if (attempt === kafkajsRetries) throw error
+            if (tried === producer) producer = newProducer()
+            await tried.disconnect()
             await sleep(100)
           }
         }
