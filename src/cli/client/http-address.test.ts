@@ -67,8 +67,13 @@ it('names the missing ACL, and does not try the usual port, when an older broker
     (id: number) =>
       encodeResponse(apis.describeConfigs, 1, id, { results: [{ resourceType: 4, resourceName: '1', ...refused }] }),
   ]
-  const respond = (request: Buffer) => flattenRope(responses.shift()!(request.readInt32BE(8)))
-  const broker = createServer(socket => socket.on('data', (request: Buffer) => socket.write(respond(request))))
+  const broker = createServer(socket =>
+    socket.on('data', (request: Buffer) => {
+      const respond = responses.shift()
+      if (respond === undefined) socket.destroy()
+      else socket.write(flattenRope(respond(request.readInt32BE(8))))
+    }),
+  )
   const other = createServer()
   t.after(() => [broker.close(), other.close()])
   await assert.rejects(findHttpEndpoint({ brokers: `127.0.0.1:${await listening(broker)}` }, await listening(other)), {
