@@ -13,10 +13,21 @@ import { WireWriter } from '../wire/writer.ts'
 import { assignmentOf, dueMsMax, flagsMax, flagsOf, type RunVisitor } from './details.ts'
 import { pageSize } from './offset-set.ts'
 import { countOf, QueueState, uncovered } from './state.ts'
-import type { Assignment, Change, Handover, JobError, PassedLock, Range, Restart, Revived, Totals } from './types.ts'
+import type {
+  Assignment,
+  Change,
+  Handover,
+  JobError,
+  PassedLock,
+  Range,
+  Requeued,
+  Restart,
+  Revived,
+  Totals,
+} from './types.ts'
 
 const version = 1
-const kinds = { change: 0, head: 1, page: 2, handover: 3, error: 4, revived: 5 } as const
+const kinds = { change: 0, head: 1, page: 2, handover: 3, error: 4, revived: 5, retried: 6 } as const
 const forms = { runs: 0, array: 1, bitmap: 2 } as const
 const bitmapBytes = pageSize / 8
 
@@ -128,6 +139,34 @@ export function decodeRevived(bytes: Buffer): Revived[] {
       records.push({ offset, key: key < 0 ? null : key, ...letter })
     }
     return records
+  })
+}
+
+export function encodeRetried(ranges: readonly Requeued[]): Buffer {
+  return seal('retried', writer => {
+    const byOwner = Map.groupBy(ranges, ({ ownerEpoch }) => ownerEpoch)
+    writer.varlong(byOwner.size)
+    for (const [ownerEpoch, ofOwner] of byOwner) {
+      writer.varlong(ownerEpoch)
+      writer.varlong(ofOwner.length)
+      let end = 0
+      for (const range of ofOwner) end = writeRange(writer, range, end)
+    }
+  })
+}
+
+export function decodeRetried(bytes: Buffer): Requeued[] {
+  return open('retried', bytes, reader => {
+    const ranges: Requeued[] = []
+    for (let owners = readNumber(reader); owners > 0; owners--) {
+      const ownerEpoch = readNumber(reader)
+      for (let left = readNumber(reader), end = 0; left > 0; left--) {
+        const range = readRange(reader, end, Number.MAX_SAFE_INTEGER)
+        ranges.push({ ownerEpoch, ...range })
+        end = range.to
+      }
+    }
+    return ranges
   })
 }
 

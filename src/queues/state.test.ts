@@ -3,8 +3,9 @@ import { describe, it } from 'node:test'
 import { crc32c } from '../base/crc32c.ts'
 import { Prng } from '../base/prng.ts'
 import { plain } from './details.ts'
-import { decodeChange, decodeState, encodeChange, encodeState } from './encoding.ts'
+import { decodeChange, decodeRetried, decodeState, encodeChange, encodeRetried, encodeState } from './encoding.ts'
 import { OffsetSet, pageSize } from './offset-set.ts'
+import { RetriedRecords, retriedRangesMax } from './retried.ts'
 import { QueueState } from './state.ts'
 import type { Change } from './types.ts'
 
@@ -126,4 +127,22 @@ describe('the encoding of a queue', () => {
     const both = encodeChange({ ...change, finished: [{ from: 0, to: 101 }] })
     assert.throws(() => decodeChange(both), { code: 'CORRUPT' })
   })
+})
+
+test('retried records are stored with their change, hide no newer letter, and are bounded', () => {
+  const changeOf = (from: number, to: number, dead: 'rejected' | null = null) => ({
+    frontier: 100_000,
+    finished: [],
+    assigned: [{ from, to, deliveryCount: 0, dueMs: 0, dead }],
+    totals: { dead: 0, expired: 0 },
+  })
+  const first = new RetriedRecords([], 5)
+  for (const offset of [1, 2]) first.add(offset)
+  assert.equal(first.after(changeOf(7, 8)), null)
+  assert.deepEqual(first.after(changeOf(1, 3)), [{ ownerEpoch: 5, from: 1, to: 3 }])
+  const second = new RetriedRecords(decodeRetried(encodeRetried(first.after(changeOf(2, 3, 'rejected')) ?? [])), 9)
+  assert.deepEqual([second.has(1, 5), second.has(1, 6), second.has(2, 5)], [true, false, false])
+  for (let i = 0; i < retriedRangesMax; i++) second.add(10 + 2 * i)
+  assert.equal(second.after(changeOf(0, 100_000))?.length, retriedRangesMax)
+  assert.deepEqual([second.has(1, 5), second.has(10, 9)], [false, true])
 })

@@ -194,6 +194,11 @@ export interface Revived {
   readonly letterOffset: number
 }
 
+/** Records that a retry of dead letters has requeued under this owner epoch. */
+export interface Requeued extends Range {
+  readonly ownerEpoch: number
+}
+
 /** `waiting` is ready, delayed or blocked. A record whose dead letter is pending is `finished`. */
 export type JobState = 'unread' | 'waiting' | 'locked' | 'finished'
 

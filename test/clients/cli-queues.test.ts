@@ -30,9 +30,18 @@ describe('the command line', () => {
     await mail.add({ value: 'later' }, { delayMs: 3_600_000 })
     assert.equal((await mail.take({ waitMs: 30_000 }))[0]?.value, 'first')
 
+    // On a busy machine a leader's lease can lapse. The commands then rightly say that they have no counts.
+    const withCounts = async (args: string[]) => {
+      for (let left = 5; ; left--) {
+        const { code, stdout, stderr } = await cli.run(args)
+        assert.equal(code, 0, stderr)
+        if (!stderr.includes('no counts of')) return stdout
+        assert.ok(left > 0, stderr)
+      }
+    }
     const [list, info, groups, typo, consume] = await Promise.all([
-      cli.json(['queue', 'list', '--json']),
-      cli.text(['queue', 'info', 'senders']),
+      withCounts(['queue', 'list', '--json']).then(text => JSON.parse(text) as unknown),
+      withCounts(['queue', 'info', 'senders']),
       cli.text(['group', 'ls']),
       cli.run(['queue', 'info', 'sender']),
       cli.run(['consume', 'mail', '-g', 'senders']),

@@ -170,6 +170,24 @@ test('a retry does not report success while a failed one keeps letters locked', 
   assert.deepEqual(valuesOf(await world.take()), ['a', 'b'])
 })
 
+for (const restarts of [false, true])
+  test(`a retry that lost its acknowledgements repeats no accepted job${restarts ? ', also after restarts' : ''}`, async t => {
+    const { world, retry } = await withDeadJobs()
+    await using _ = world
+    const lost = async () => ({ errorCode: 7, message: 'lost', errorCodes: [], lockMs: 0 })
+    t.mock.method(world.broker().queues.receipts, 'acknowledge', lost, { times: 1 })
+    assert.equal((await retry()).error, 'REQUEST_TIMED_OUT')
+    if (restarts) await world.restart()
+    const [accepted, diesAgain] = await world.take()
+    await world.acknowledge([accepted!])
+    await world.acknowledge([diesAgain!], 'reject')
+    await letters(world)
+    if (restarts) await world.restart()
+    await world.clock.run(300_000)
+    assert.deepEqual(await retry(), { error: 'NONE', retried: 1, skipped: 2 })
+    assert.deepEqual(valuesOf(await world.take()), ['b'])
+  })
+
 test('a retry takes the letters that another one gives back meanwhile', async () => {
   const { world, ofLetters, lockFirst, retry } = await withDeadJobs()
   await using _ = world

@@ -210,6 +210,8 @@ export const retryApi = peerApi(
         array(struct({ offset: int64, key: int64, letterTopicId: uuid, letterPartition: int32, letterOffset: int64 })),
         [],
       ),
+      /** For each of `offsets`, the owner epoch under which its letter was written, or -1. */
+      letterEpochs: tagged(1, 0, array(int64), []),
     },
   }),
   message({

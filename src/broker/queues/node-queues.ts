@@ -43,8 +43,8 @@ export class QueueSubsystem {
    */
   readonly receipts: GatewayQueueDelivery
   readonly controls: JobControls
+  readonly service: QueueServiceDeps
   readonly #deps: QueueSubsystemDeps
-  readonly #service: QueueServiceDeps
   readonly #pools = new Map<string, QueueLongPolls>()
   readonly #letterSweep: DeadLetterSweeper
   readonly #unsubscribe: () => void
@@ -62,7 +62,7 @@ export class QueueSubsystem {
         const topicId = letterTopicId as TopicId
         const isDeleted = () => storage.topicById(topicId) === undefined
         if (isDeleted() && (await storage.catchUp()) && isDeleted()) return { ...ok, batch: null }
-        return this.#service.leaders.readLetter({
+        return this.service.leaders.readLetter({
           groupId,
           topicId,
           partition: letterPartition,
@@ -71,7 +71,7 @@ export class QueueSubsystem {
         })
       },
       permit: async (groupId, { topicId, index }, wanted) => {
-        const response = await this.#service.leaders.permit({ groupId, topicId, partition: index, wanted })
+        const response = await this.service.leaders.permit({ groupId, topicId, partition: index, wanted })
         return response?.errorCode === 0 ? response : null
       },
     })
@@ -90,7 +90,7 @@ export class QueueSubsystem {
       },
     })
     this.receipts = new GatewayQueueDelivery(this.loaded, clock)
-    this.#service = {
+    this.service = {
       storage,
       clock,
       store,
@@ -113,7 +113,7 @@ export class QueueSubsystem {
       },
     }
     const fail = (error: unknown) => this.#report(error)
-    this.#letterSweep = new DeadLetterSweeper({ ...this.#service, coordinated: store.local, fail })
+    this.#letterSweep = new DeadLetterSweeper({ ...this.service, coordinated: store.local, fail })
     this.#unsubscribe = storage.onChange(() => {
       this.#letterSweep.arm()
       for (const pool of this.#pools.values()) pool.schedule()
@@ -121,7 +121,7 @@ export class QueueSubsystem {
   }
 
   serviceFor(caller: QueueCaller): Queues {
-    return new QueueService(this.#service, caller)
+    return new QueueService(this.service, caller)
   }
 
   /** Stops deliveries and flushes acknowledgements, before other nodes take over this node's partitions and groups. */
@@ -155,7 +155,7 @@ export class QueueSubsystem {
       for (const [other, { size }] of this.#pools) if (size === 0) this.#pools.delete(other)
       this.#sweepAtSize = Math.max(poolsKept, 2 * this.#pools.size)
     }
-    const deps = { ...this.#service, failed: (error: unknown) => this.#report(error) }
+    const deps = { ...this.service, failed: (error: unknown) => this.#report(error) }
     const pool = new QueueLongPolls(deps, groupId, topicId)
     this.#pools.set(key, pool)
     return pool
@@ -167,7 +167,7 @@ export class QueueSubsystem {
     if (topic === undefined) return
     const all = records.map(record => withAction(record, 'giveBack'))
     for (const receipts of byLeader(topic, all, ({ partition }) => partition, itemsMax))
-      this.#service.leaders.acknowledge({ groupId, topicId, receipts }).catch(error => this.#report(error))
+      this.service.leaders.acknowledge({ groupId, topicId, receipts }).catch(error => this.#report(error))
   }
 
   /** Reports an exception, and returns the failure to give to the caller. */

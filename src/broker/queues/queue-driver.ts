@@ -13,9 +13,10 @@ import type { LoadedQueue, QueueWrite, Starter } from '../../coordinator/groups/
 import { groupConfigsOf } from '../../engine/api/group-configs.ts'
 import type { PartitionStore, Storage, Topic } from '../../engine/api/storage.ts'
 import { type Clock, sleep } from '../../io/clock.ts'
-import { encodeChange, encodeHandover, encodeJobError, encodeRevived } from '../../queues/encoding.ts'
+import { encodeChange, encodeHandover, encodeJobError, encodeRetried, encodeRevived } from '../../queues/encoding.ts'
 import { SharePartitionQueue } from '../../queues/queue.ts'
 import type { Permit } from '../../queues/rate-limit.ts'
+import { RetriedRecords } from '../../queues/retried.ts'
 import type { Acknowledgement, Handover, Holder, QueueConfig, Take, Taken } from '../../queues/types.ts'
 import type { KafkaErrorName } from '../../wire/kafka-errors.ts'
 import type { BatchCache, ReadMiss } from './batch-cache.ts'
@@ -24,7 +25,7 @@ import { JobErrors } from './job-errors.ts'
 import { jobControls } from './messages.ts'
 import { type Piece, QueueReader, type TakeLimits } from './queue-reader.ts'
 import { type ExpiredJobs, expiresByTime, keptDelayMsMax, outlasts } from './retention.ts'
-import { RevivedJobs, type RevivedJobsDeps } from './revived-jobs.ts'
+import { type NamedLetter, RevivedJobs, type RevivedJobsDeps } from './revived-jobs.ts'
 import type { ChangeSource, QueueStateBatcher } from './rounds.ts'
 
 /** Resources shared by all queues of a node. */
@@ -96,6 +97,7 @@ export class QueueDriver implements ChangeSource {
   readonly letters: DeadLetterWriter
   readonly errors: JobErrors
   readonly revived: RevivedJobs
+  readonly retried: RetriedRecords
   readonly activity: QueueCounters
   /**
    * Callbacks of WatchQueues long polls, which lock no records. They are notified in turn, because otherwise the nearest
@@ -161,6 +163,7 @@ export class QueueDriver implements ChangeSource {
     )
     this.errors = new JobErrors(host.errorMemory, lastError, handover?.errors ?? [])
     this.revived = new RevivedJobs(host, groupId, partition, this.core)
+    this.retried = new RetriedRecords(loaded.retried, loaded.ownerEpoch)
     const revivedBatch = (offset: number) => this.revived.batch(offset)
     this.reader = new QueueReader({ core: this.core, partition, cache, clock, activity, revivedBatch })
     this.letters = new DeadLetterWriter(host, this, topic.name)
@@ -240,6 +243,23 @@ export class QueueDriver implements ChangeSource {
     return outlasts(settings, isKept, ageMs, delayMs) ? null : 'POLICY_VIOLATION'
   }
 
+  /**
+   * Requeues the jobs of dead letters, except those that were requeued since their letter was written. Returns how many.
+   * `letterEpochs` has the owner epoch of each offset's letter, or -1 if that is unknown.
+   */
+  retry(offsets: readonly number[], letterEpochs: readonly number[], letters: readonly NamedLetter[]): number {
+    const { core, retried } = this
+    const dead = offsets.filter((offset, i) => {
+      const epoch = letterEpochs[i] ?? -1
+      return !core.isUnfinished(offset) && (epoch < 0 || !retried.has(offset, epoch))
+    })
+    const count = this.revived.retry(dead, letters)
+    // A coordinator of an earlier release would drop the write that removes an entry.
+    if (groupConfigsOf(this.#host.storage).isSupported(jobControls))
+      for (const offset of dead) if (core.isUnfinished(offset)) retried.add(offset)
+    return count
+  }
+
   /** Applies the acknowledgements atomically. Call `durable` to wait until they are stored. */
   acknowledge(holder: Holder, acknowledgements: readonly Acknowledgement[]): KafkaErrorName {
     const { outcome } = this.core.acknowledge(holder, acknowledgements)
@@ -286,7 +306,7 @@ export class QueueDriver implements ChangeSource {
     const { rounds, memory, clock } = this.#host
     if (core.hasChange && !this.#isRefused) rounds.add(this.groupId, this)
     if (this.#isRetired) return
-    const bytes = core.memoryBytes + ownBytes
+    const bytes = core.memoryBytes + this.retried.memoryBytes + ownBytes
     memory.bytes += bytes - this.#bytes
     this.#bytes = bytes
     const pauseEndMs = this.#isPaused ? (this.#pause?.untilMs ?? never) : never
@@ -349,10 +369,12 @@ export class QueueDriver implements ChangeSource {
     const { topicId, index: partition } = this.partition
     this.#noteExpired(change.totals.expired)
     const [handover, lastError, revived] = [this.#handover(), this.errors.unwritten(), this.core.revived.unwritten()]
+    const retried = this.retried.after(change)
     const notes = {
       handover: handover && encodeHandover(handover),
       lastError: lastError && encodeJobError(lastError),
       revived: revived && encodeRevived(revived),
+      retried: retried && encodeRetried(retried),
     }
     return { topicId, partition, ownerEpoch: this.ownerEpoch, change: encodeChange(change), ...notes }
   }

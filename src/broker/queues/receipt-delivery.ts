@@ -6,6 +6,7 @@
 import type { Offset } from '../../base/ids.ts'
 import { canWait } from '../../engine/api/faults.ts'
 import type { PartitionStore } from '../../engine/api/storage.ts'
+import { noNextRecord } from '../../engine/partition/next-record-time.ts'
 import { type Clock, sleep } from '../../io/clock.ts'
 import { receiptHolder } from '../../queues/handover.ts'
 import { type KafkaErrorName, kafkaErrors } from '../../wire/kafka-errors.ts'
@@ -184,7 +185,13 @@ export class GatewayQueueDelivery {
     return { ...ok, partitions: await Promise.all(describing) }
   }
 
-  async retry({ groupId, offsets, letters, ...id }: Request<typeof retryApi>): Promise<Response<typeof retryApi>> {
+  async retry({
+    groupId,
+    offsets,
+    letterEpochs,
+    letters,
+    ...id
+  }: Request<typeof retryApi>): Promise<Response<typeof retryApi>> {
     const queue = await this.#queues.open(groupId, id, null)
     if (!(queue instanceof QueueDriver))
       return { ...(queue.error === 'OFFSET_NOT_AVAILABLE' ? ok : coded(queue)), retried: 0 }
@@ -202,7 +209,7 @@ export class GatewayQueueDelivery {
     queue.use()
     const refusal = queue.revived.refusal(letters)
     if (refusal !== null) return { ...coded(refusal), retried: 0 }
-    const retried = queue.revived.retry(named, letters)
+    const retried = queue.retry(offsets, letterEpochs, letters)
     const error = await queue.durable()
     return error === 'NONE' ? { ...ok, retried } : { ...coded(failure(error, notStored)), retried: 0 }
   }
@@ -256,11 +263,13 @@ export class GatewayQueueDelivery {
     queue.tick()
     const endOffset = queue.reader.end
     const summary = queue.core.summary(endOffset)
+    // A record that the queue has read is a job, so a lookup that finds none has failed.
+    const ageWithoutRecord = (summary.oldestOffset ?? summary.frontier) < summary.frontier ? -1 : 0
     return {
       ...summary,
       ...ok,
       endOffset,
-      oldestAgeMs: await this.#ageOf(queue.partition, summary.oldestOffset, lookups),
+      oldestAgeMs: await this.#ageOf(queue.partition, summary.oldestOffset, lookups, ageWithoutRecord),
       deadLettersWaiting: summary.deadLettersPending,
       deadLetterProblem: queue.letters.problem,
       badDelayHeaders: queue.reader.badDelayHeaders,
@@ -292,9 +301,15 @@ export class GatewayQueueDelivery {
     return start < partition.highWatermark && (await this.#ageOf(partition, start, lookups)) > settings.retentionMs
   }
 
-  async #ageOf(partition: PartitionStore, offset: number | null, lookups: LookupBudget): Promise<number> {
+  async #ageOf(
+    partition: PartitionStore,
+    offset: number | null,
+    lookups: LookupBudget,
+    withoutRecord = 0,
+  ): Promise<number> {
     if (offset === null) return 0
     const timeMs = await this.#times.of(partition, offset as Offset, partition, lookups)
+    if (timeMs === noNextRecord) return withoutRecord
     return timeMs === null || Number.isNaN(timeMs) ? -1 : Math.max(Math.floor(this.#clock.nowMs() - timeMs), 0)
   }
 }

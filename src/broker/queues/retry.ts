@@ -3,8 +3,8 @@
  * A job that retention has deleted is delivered from its letter (`revived-jobs.ts`).
  *
  * An internal group consumes the dead-letter topic as a queue. That group's state shows durably which dead letters were
- * retried, and lets two retries run concurrently. A dead letter is acknowledged only after its record is requeued, so a
- * crash in between repeats its retry. A retry succeeds only when no earlier dead letter remains; a previous, failed
+ * retried, and lets two retries run concurrently. A dead letter is acknowledged only after its record is requeued, so
+ * after a crash in between it comes again, and the job's queue skips it (`queues/retried.ts`). A retry succeeds only when no earlier dead letter remains; a previous, failed
  * retry may still hold locks on some.
  */
 
@@ -35,7 +35,7 @@ export interface DeadLetterRetryDeps {
   readonly storage: Storage
   readonly clock: Clock
   readonly store: QueueStore
-  readonly leaders: QueueLeaderRouter
+  readonly leaders: Pick<QueueLeaderRouter, 'describe' | 'lock' | 'retry' | 'acknowledge'>
   /** Returns the authorization error if the caller may not read the topic, otherwise null. */
   refuseSource(topic: string): Failure | null
 }
@@ -45,6 +45,7 @@ interface Named {
   readonly topic: Topic
   readonly partition: number
   readonly offsets: number[]
+  readonly letterEpochs: number[]
   readonly letters: TakenRecord[]
 }
 
@@ -201,13 +202,15 @@ class DeadLetterRetry {
         continue
       }
       const key = `${partition} ${topic.name}`
-      const ofPartition = named.get(key) ?? { topic, partition, offsets: [], letters: [] }
+      const ofPartition = named.get(key) ?? { topic, partition, offsets: [], letterEpochs: [], letters: [] }
       named.set(key, ofPartition)
       ofPartition.offsets.push(offset)
+      const epoch = address.origin?.ownerEpoch ?? -1
+      ofPartition.letterEpochs.push(Number.isSafeInteger(epoch) ? epoch : -1)
       ofPartition.letters.push(letter)
     }
     const failures = await Promise.all(
-      [...named.values()].map(async ({ topic, partition, offsets, letters }) => {
+      [...named.values()].map(async ({ topic, partition, offsets, letterEpochs, letters }) => {
         const copies = letters.flatMap((letter, i) => this.#copyIn(letter, offsets[i] as number))
         const isDeleted = ({ offset }: NamedLetter) => offset < (topic.partitions[partition]?.logStartOffset ?? 0)
         const refusal = copies.some(isDeleted) ? await groupConfigsOf(storage).requireLevel(expiredRetries) : null
@@ -217,6 +220,7 @@ class DeadLetterRetry {
           topicId: topic.id,
           partition,
           offsets,
+          letterEpochs,
           letters: copies,
         })
         if (response === null || response.errorCode !== 0) return failureIn(response)
@@ -252,7 +256,7 @@ class DeadLetterRetry {
     const response = await this.#deps.leaders.acknowledge({ ...this.#letterQueues, receipts })
     if (response === null) return leaderSilent
     const code = response.errorCodes.find(errorCode => errorCode !== 0)
-    const message = 'It was not stored which letters were retried; the next retry may repeat some.'
+    const message = 'It was not stored which letters were retried; try again when their locks have ended.'
     return failureIn(response) ?? (code === undefined ? null : failure(kafkaErrorName(code), message))
   }
 }

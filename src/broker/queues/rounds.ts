@@ -109,7 +109,7 @@ function collect(queues: Set<ChangeSource>): Map<ChangeSource, QueueWrite> {
     const write = queue.nextWrite()
     if (write === null) continue
     writes.set(queue, write)
-    bytes += [write.change, write.handover, write.lastError, write.revived].reduce(
+    bytes += [write.change, write.handover, write.lastError, write.revived, write.retried].reduce(
       (sum, part) => sum + (part?.length ?? 0),
       0,
     )

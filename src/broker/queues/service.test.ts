@@ -2,6 +2,7 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { gzipSync } from 'node:zlib'
 import type { Offset } from '../../base/ids.ts'
+import { noNextRecord } from '../../engine/partition/next-record-time.ts'
 import { buildBatch } from '../../wire/build-batch.ts'
 import { delayHeader } from './queue-reader.ts'
 import { groupId, numbered, ok, QueueWorld, topic, valuesOf, watched } from './testing/queue-world.ts'
@@ -214,6 +215,14 @@ test('a read that is late is waited for, and one that fails is an error, not an 
   assert.ok(world.partition().reads.length - reads < 15)
   world.partition().readError = 'NONE'
   assert.deepEqual(valuesOf(await world.take({ waitMs: 2000 })), ['b'])
+})
+
+test('the age of a job whose time is not found is unknown, not 0', async () => {
+  await using world = await QueueWorld.start()
+  await world.add(['a'])
+  await world.take()
+  Object.defineProperty(world.partition(), 'timeOf', { value: async () => noNextRecord })
+  assert.partialDeepStrictEqual(await world.counts(), { locked: 1, oldestAgeMs: null })
 })
 
 test('share.auto.offset.reset decides where a new group begins, if it is set', async () => {

@@ -23,6 +23,7 @@ const notes = {
   handover: tagged(0, 0, nullableBytes, null),
   lastError: tagged(1, 0, nullableBytes, null),
   revived: tagged(2, 0, nullableBytes, null),
+  retried: tagged(3, 0, nullableBytes, null),
 } as const
 
 /**

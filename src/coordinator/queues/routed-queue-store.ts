@@ -7,7 +7,14 @@ import type { RequestForwarder } from '../../engine/api/forward.ts'
 import { groupConfigsOf } from '../../engine/api/group-configs.ts'
 import type { Storage } from '../../engine/api/storage.ts'
 import { type Clock, sleep } from '../../io/clock.ts'
-import { decoded, decodeHandover, decodeJobError, decodeRevived, decodeStateInSteps } from '../../queues/encoding.ts'
+import {
+  decoded,
+  decodeHandover,
+  decodeJobError,
+  decodeRetried,
+  decodeRevived,
+  decodeStateInSteps,
+} from '../../queues/encoding.ts'
 import type { QueueState } from '../../queues/state.ts'
 import type { Api } from '../../wire/api-keys.ts'
 import { type KafkaErrorName, kafkaErrorName } from '../../wire/kafka-errors.ts'
@@ -65,11 +72,12 @@ export class RoutedQueueStore implements QueueStore {
     const parts: Buffer[] = []
     let portion = await this.#claim(groupId, request)
     if (isRefused(portion)) return portion
-    const { handover, lastError, revived } = portion
+    const { handover, lastError, revived, retried } = portion
     const notes = {
       handover: handover && decoded(() => decodeHandover(handover)),
       lastError: lastError && decoded(() => decodeJobError(lastError)),
       revived: (revived && decoded(() => decodeRevived(revived))) ?? [],
+      retried: (retried && decoded(() => decodeRetried(retried))) ?? [],
     }
     while (!isRefused(portion)) {
       const { ownerEpoch, starter, nextPage }: Portion = portion

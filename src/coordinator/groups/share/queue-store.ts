@@ -6,7 +6,7 @@
  */
 import type { Offset, TopicId } from '../../../base/ids.ts'
 import type { QueueState } from '../../../queues/state.ts'
-import type { Handover, JobError, Restart, Revived } from '../../../queues/types.ts'
+import type { Handover, JobError, Requeued, Restart, Revived } from '../../../queues/types.ts'
 import type { KafkaErrorName } from '../../../wire/kafka-errors.ts'
 
 export interface QueueStore {
@@ -75,6 +75,7 @@ export interface LoadedQueue {
   readonly handover: Handover | null
   readonly lastError: JobError | null
   readonly revived: readonly Revived[]
+  readonly retried: readonly Requeued[]
 }
 
 /**
@@ -97,9 +98,11 @@ export interface QueueNotes {
   readonly lastError: Buffer | null
   /** From `encodeRevived`. It stays until the next one, or until a reset. Jobs depend on it, so it needs level 13. */
   readonly revived: Buffer | null
+  /** From `encodeRetried`. It stays until the next one, or until a reset. Without it a job may repeat, but none is lost. */
+  readonly retried: Buffer | null
 }
 
-export const noNotes: QueueNotes = { handover: null, lastError: null, revived: null }
+export const noNotes: QueueNotes = { handover: null, lastError: null, revived: null, retried: null }
 
 export interface QueueWrite extends QueueId, Partial<QueueNotes> {
   readonly ownerEpoch: number

@@ -402,7 +402,7 @@ export class ShareQueueStates {
 
   #notes(slot: Slot, { ownerEpoch, round }: Pick<Entry, 'ownerEpoch' | 'round'>, notes: Partial<QueueNotes>) {
     const records: KindRecord[] = []
-    for (const type of ['revived', 'handover', 'lastError'] as const) {
+    for (const type of ['revived', 'handover', 'lastError', 'retried'] as const) {
       const payload = notes[type] ?? null
       if (payload !== null) append(records, this.#records(slot, { type, ownerEpoch, round, ...notStored, payload }))
     }

@@ -37,6 +37,11 @@ export const queueMutants = [
     ['kept job expired'],
     ['src/log/retention.ts', '!isHeld && ', ''],
   ),
+  planted('a queue forgets which jobs it has requeued', 'queues-dead-letters', cameAgain, [
+    'src/broker/queues/queue-driver.ts',
+    'retried.add(offset)',
+    '{}',
+  ]),
   planted('a rewrite drops the pages of a queue', 'queues-faults', vanished, [
     'src/coordinator/groups/share/encoded-state.ts',
     'return [encodeHead(this.state), ...this.state.pageNumbers().map(number => this.page(number))]',

@@ -2,6 +2,7 @@
 import type { Offset } from '../../../base/ids.ts'
 import type { Prng } from '../../../base/prng.ts'
 import { retryDeadJob } from '../../../broker/gateway/admin/dead-jobs.ts'
+import { type DeadLetterRetryDeps, retryDeadLetters } from '../../../broker/queues/retry.ts'
 import { brokerConfigs } from '../../../config/configs.ts'
 import { isUndecided } from '../../../engine/api/faults.ts'
 import { type GroupConfigValues, setGroupConfigs } from '../../../engine/api/group-configs.ts'
@@ -25,6 +26,30 @@ export async function retryLetters(ground: QueueContext): Promise<number | null>
   if (outcome?.error !== 'NONE') return null
   ground.count('dead jobs retried', outcome.retried)
   return outcome.retried
+}
+
+/** Retries through a node that never acknowledges the letters, as if it crashed after their jobs were requeued. */
+export async function retryHalfway(ground: QueueContext): Promise<void> {
+  const ended = beginRevival(ground, 'dead')
+  await ground.atAnyNode('retry halfway', async (broker, { engine }) => {
+    const { service } = broker.queues
+    const { leaders } = service
+    const topic = engine?.topicByName(lettersTopic)
+    if (topic === undefined) return
+    const crashing: DeadLetterRetryDeps['leaders'] = {
+      describe: request => leaders.describe(request),
+      lock: request => leaders.lock(request),
+      retry: request => leaders.retry(request),
+      acknowledge: async () => {
+        ground.count('retries that ended halfway')
+        return null
+      },
+    }
+    await retryDeadLetters({ ...service, leaders: crashing, refuseSource: () => null }, groupId, topic, null).catch(
+      service.failed,
+    )
+  })
+  ended(false)
 }
 
 /** Retries the newest rejected job, if it is still dead. */

@@ -119,7 +119,9 @@ export class QueueOracle {
     }
     for (const [former, later] of pairsOf(this.deliveries, nameOf)) {
       if (this.#isHeld(former, later)) yield violation('two locks on a record', former, later)
-      if (!this.#mayBeRevived(diedMs(later), former.askedMs, later.lockedMs)) yield* checkRepeat(former, later)
+      // No retry brings an accepted job back, whatever letters it has.
+      const deadMs = former.end?.type === 'accept' ? null : diedMs(later)
+      if (!this.#mayBeRevived(deadMs, former.askedMs, later.lockedMs)) yield* checkRepeat(former, later)
       const acceptedMs = later.end?.type === 'accept' ? later.end.confirmedMs : null
       if (acceptedMs === null || acceptedMs >= former.askedMs) continue
       if (!this.#mayBeRevived(diedMs(later), later.askedMs, former.lockedMs))
@@ -188,9 +190,9 @@ export class QueueOracle {
    * Whether an operator action may have revived the record between `fromMs` and `toMs`. With `staysBehind`, any earlier
    * retry counts too, because a retried record can wait behind its key indefinitely.
    */
-  #mayBeRevived(diedMs: number, fromMs: number, toMs: number, staysBehind = false): boolean {
+  #mayBeRevived(diedMs: number | null, fromMs: number, toMs: number, staysBehind = false): boolean {
     return this.revivals.some(({ of, beganMs, endedMs }) => {
-      if (beganMs > toMs || (of === 'dead' && diedMs > endedMs)) return false
+      if (beganMs > toMs || (of === 'dead' && (diedMs === null || diedMs > endedMs))) return false
       return endedMs >= fromMs || (of === 'dead' && staysBehind)
     })
   }

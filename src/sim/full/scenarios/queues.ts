@@ -18,6 +18,7 @@ import {
   refuseLetters,
   replaceTopic,
   resetPartition,
+  retryHalfway,
   retryLetters,
   retryOneLetter,
 } from '../queues/operator.ts'
@@ -102,7 +103,7 @@ export const queueScenarios: readonly NodesScenario[] = [
     title: 'many jobs die while their dead-letter topic refuses letters, leaders fail, and an operator retries',
     run: tell({
       faults: [anyFault, hitLeader, moveLeader],
-      actions: [refuseLetters, refuseLetters, retryLetters],
+      actions: [refuseLetters, refuseLetters, retryLetters, retryHalfway],
       plan: () => ({ deliveryLimit: 1 }),
     }),
   },
