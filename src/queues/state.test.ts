@@ -129,7 +129,7 @@ describe('the encoding of a queue', () => {
   })
 })
 
-test('retried records are stored with their change, hide no newer letter, and are bounded', () => {
+it('retried records are stored with their change, hide no newer letter, and are bounded', () => {
   const changeOf = (from: number, to: number, dead: 'rejected' | null = null) => ({
     frontier: 100_000,
     finished: [],
