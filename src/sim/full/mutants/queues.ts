@@ -52,16 +52,20 @@ export const queueMutants = [
     'const outcome = await this.#deps.append(',
     'core.deadLettersWritten(offsets)\nconst outcome = await this.#deps.append(',
   ]),
-  planted(
-    'a key is freed before the end of its record is durable',
-    'queues-faults',
-    ['key out of order'],
-    [
-      core,
-      'this.#state.finish(from, to)',
-      'this.#state.finish(from, to)\nfor (const one of this.#keys?.listed.ranges(from, to) ?? []) this.#keys.ended.add(one.from, one.to)',
-    ],
-  ),
+  // This needs a crash while one write is in flight, which few seeds have.
+  {
+    ...planted(
+      'a key is freed before the end of its record is durable',
+      'queues-faults',
+      ['key out of order'],
+      [
+        core,
+        'this.#state.finish(from, to)',
+        'this.#state.finish(from, to)\nfor (const one of this.#keys?.listed.ranges(from, to) ?? []) this.#keys.ended.add(one.from, one.to)',
+      ],
+    ),
+    seedsMax: 60,
+  },
   planted(
     'the records of a key do not wait for each other',
     'queues-faults',
