@@ -46,7 +46,7 @@ For \`tidelog_group_lag_seconds\`, one scrape looks up at most ${lookupsMax} rec
 
 Scrape every node. Each node reports the partitions that it leads and the consumer groups that it coordinates, and the controller reports
 partitions without a leader. So each series comes from one node at a time, and sums over all nodes are correct.
-The exception is \`tidelog_cluster_*\`: every node reports these for the whole cluster, so take their maximum.
+The exceptions are \`tidelog_cluster_*\` and a [tenant's](tenants.md) partitions, stored bytes and limits: every node reports these for the whole cluster, so take their maximum.
 While a partition of \`__consumer_offsets\` has no leader, its groups and queues have no series, and are not counted in \`tidelog_groups\`.
 
 ## Queues

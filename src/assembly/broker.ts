@@ -31,6 +31,7 @@ import { replicaReadHandlers } from '../broker/internal/replica-reads.ts'
 import { replicateTopicHandler } from '../broker/internal/replicate-topic.ts'
 import { scheduleHandlers, scheduleToolHandlers } from '../broker/internal/schedules.ts'
 import { sweepHandler } from '../broker/internal/sweep-store.ts'
+import { tenantToolHandlers } from '../broker/internal/tenants.ts'
 import { fatesHandler, outcomesHandler } from '../broker/internal/transaction-outcomes.ts'
 import { uploadOrderHandler } from '../broker/internal/upload-orders.ts'
 import { finishCopyHandler, linkToolHandlers } from '../broker/links/handlers.ts'
@@ -251,6 +252,7 @@ export function assembleBroker(given: BrokerOptions): Broker {
     ...scheduleToolHandlers(
       ({ principal, clientHost, alias }) => broker.gateway(principal, clientHost, alias).schedules,
     ),
+    ...tenantToolHandlers(quotas.tenants, () => broker.ownOverview()),
     sweepHandler(() => storage.sweeping()),
     recoverHandler(storage.recovery, forwarder),
   ]

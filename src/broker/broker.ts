@@ -19,6 +19,7 @@ import { ProtocolError } from '../wire/protocol-error.ts'
 import type { SentRope } from '../wire/records-in-file.ts'
 import type { Access } from './access/api-permissions.ts'
 import type { ClientQuotas } from './access/client-quotas.ts'
+import type { TenantTraffic } from './access/tenant-traffic.ts'
 import type { ClusterMetricsCollector } from './activity/activity.ts'
 import { Gateway, type GatewayDeps } from './gateway/gateway.ts'
 import { BrokerOverview, type BrokerOverviewDeps } from './gateway/overview.ts'
@@ -155,6 +156,10 @@ export class Broker implements AsyncDisposable {
     return connectionQuotas(this.#handlerDeps.configs)
   }
 
+  get tenantTraffic(): TenantTraffic {
+    return this.#quotas.tenants
+  }
+
   /** Returns how long to leave a new connection from `address` unserved before closing it, or 0 to accept it. */
   holdMs(address: string): number {
     return this.#quotas.holdMs(address)
@@ -248,6 +253,8 @@ export class Broker implements AsyncDisposable {
     if (handler === undefined) throw unservedApi(frame)
     const { api } = handler
     if (!servesVersion(api, version)) return refuseVersion(api, frame, correlationId)
+    const crowded = isOfClient(connection) ? this.tenantTraffic.admit(connection, connection) : null
+    if (crowded !== null) throw new ProtocolError(crowded)
     const { header, body } = decodeRequest(api, version, frame)
     const beganMs = this.#handlerDeps.clock.monotonicMs()
     const context = this.#contextOf(header, connection, beganMs, frame.release)

@@ -41,6 +41,11 @@ export const verbs: readonly Verb[] = [
     load: () => import('./acl/command.ts'),
   },
   {
+    name: 'tenant',
+    summary: 'Add, list, describe, limit and remove tenants.',
+    load: () => import('./tenant/command.ts'),
+  },
+  {
     name: 'certs',
     summary: 'Create a private CA, and certificates for nodes and clients.',
     load: () => import('./certs/command.ts'),

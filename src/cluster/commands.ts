@@ -51,6 +51,7 @@ import {
   scramKeys,
   sealReason,
   segmentId,
+  tenantLimits,
   topicConfigs,
   uploadedRange,
 } from './record-tables.ts'
@@ -554,6 +555,8 @@ export const commandTables = {
    * records up to `end`, and no other disk has them.
    */
   takeBack: row(100, 'TakeBack', { ...partition, segment: segmentId, replica, end: offset, bytes: int64 }, 0, rejoins),
+  /** `action` is `add`, `set` or `remove`. With `adopts`, a new tenant may have topics from the start. */
+  changeTenant: row(120, 'ChangeTenant', { name: string, action: string, limits: tenantLimits, adopts: bool }, 0, jobs),
 } as const
 
 type Tables = typeof commandTables

@@ -201,7 +201,7 @@ export class Metadata {
   /** The number of commands applied so far, not counting retries. */
   applied = 0
   readonly #checksum = new MetadataChecksum()
-  /** Users, ACLs and quotas. */
+  /** Users, ACLs, quotas and tenants. */
   readonly security = new SecurityState((entry, sign) => this.#checksum.secured(entry, sign))
   readonly groupConfigs = new StoredGroupConfigs((entry, sign) => this.#checksum.groupConfigured(entry, sign))
   readonly #touched = new Map<PartitionKey, PartitionId>()
@@ -492,6 +492,7 @@ export class Metadata {
       case 'changeUsers':
       case 'changeAcls':
       case 'changeQuotas':
+      case 'changeTenant':
         return this.security.change(command)
       default:
         return unreachable(command)
@@ -504,7 +505,7 @@ export class Metadata {
     this.#setTopic({ ...topic, isDeleting: true })
     this.byName.delete(topic.name)
     topic.partitions.forEach((partition, index) => {
-      countPartition(this.loads, partition, -1)
+      this.#count(id, partition, -1)
       this.#account({ topicId: id, index }, partition, partition)
     })
     return done()
@@ -564,9 +565,16 @@ export class Metadata {
   }
 
   #touch(id: PartitionId, before: Partition | null, after: Partition | null): void {
-    countPartition(this.loads, before, -1)
-    countPartition(this.loads, after, 1)
+    this.#count(id.topicId, before, -1)
+    this.#count(id.topicId, after, 1)
     this.#account(id, before, after)
+  }
+
+  #count(topicId: TopicId, partition: Partition | null, sign: 1 | -1): void {
+    if (partition === null) return
+    countPartition(this.loads, partition, sign)
+    const { name } = this.topics.get(topicId) as Topic
+    this.security.tenants.count(name, { partitions: sign, bytes: sign * sealedBytesOf(partition) })
   }
 
   #account(id: PartitionId, before: Partition | null, after: Partition | null): void {
@@ -586,6 +594,16 @@ export class Metadata {
     // `applied` does not include the current command yet.
     for (const key of keys) this.condemn(key, this.applied + 1)
   }
+}
+
+/**
+ * The newest sealed segment can stay in the chain below the log start until the next one is sealed. It must not count,
+ * because a tenant that is at its limit cannot fill the next one.
+ */
+function sealedBytesOf({ chain, logStartOffset }: Partition): number {
+  let total = 0
+  for (const { state, end, bytes } of chain) if (state === 'sealed' && (end ?? 0) > logStartOffset) total += bytes
+  return total
 }
 
 interface PartitionRef {

@@ -23,6 +23,8 @@ export type Refusal =
   | 'INVALID'
   /** The cluster has not finalized the feature level that the command needs. */
   | 'FEATURE'
+  /** The command would exceed a limit of a tenant. */
+  | 'LIMIT'
 
 export const done = (value = 0): Done => ({ ok: true, value })
 export const refused = (error: Refusal, message: string): Refused => ({ ok: false, error, message })

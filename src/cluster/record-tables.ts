@@ -77,5 +77,8 @@ export const acl = struct({
   permission: int8,
 })
 
+/** Limits of a tenant, with the names in `security/tenants.ts`. */
+export const tenantLimits = array(struct({ name: string, value: int64 }))
+
 /** The entity that a quota applies to. `type` is `user`, `client-id` or `ip`, and a null name means the default. */
 export const quotaEntity = array(struct({ type: string, name: nullableString }))

@@ -1,6 +1,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import type { NodeId } from '../base/ids.ts'
+import { listLimits, noLimit, type TenantLimits } from '../security/tenants.ts'
 import { type Command, newestFeatureLevel } from './commands.ts'
 import { Metadata } from './metadata.ts'
 import { decodeMetadata, encodeMetadata } from './snapshot.ts'
@@ -114,4 +115,87 @@ test('a rule and a quota are there once, and what is restored is the same', () =
   assert.equal(apply({ do: 'changeAcls', removals: [rule, rule], additions: [] }), 1)
   apply({ do: 'changeQuotas', changes: [{ ...limit, isRemoved: true }] })
   assert.deepEqual([metadata.security.acls.size, metadata.security.quotas.size], [0, 0])
+})
+
+const tenant = (action: string, name: string, limits: TenantLimits = {}, adopts = false): Command => ({
+  do: 'changeTenant',
+  name,
+  action,
+  limits: listLimits(limits),
+  adopts,
+})
+const topic = (name: string, n: number, partitions: number): Command => ({
+  do: 'createTopic',
+  topicId: id(n),
+  name,
+  partitions,
+  configs: [],
+  nowMs: 0,
+  replication: { replicas: 1, minInsync: 1, flush: 'sync', uncleanSeal: false },
+})
+
+test("a tenant's first user is its super user, leaves last, and is never the cluster's", () => {
+  const { metadata, apply } = machine()
+  assert.equal(apply(tenant('add', 'acme')), 'FEATURE')
+  apply({ do: 'setFeatureLevel', level: newestFeatureLevel })
+  apply(tenant('add', 'acme'))
+  assert.equal(apply(give('acme/alice')), 'INVALID')
+  for (const user of ['root', 'acme/alice', 'acme/bob', 'other/carol']) assert.equal(apply(give(user)), 0)
+  assert.deepEqual(
+    [...metadata.security.users.values()].map(({ isSuper }) => isSuper),
+    [true, true, false, false],
+  )
+  assert.deepEqual([apply(take('root')), apply(take('acme/alice'))], ['INVALID', 'INVALID'])
+  assert.deepEqual([apply(take('acme/bob')), apply(take('acme/alice'))], [0, 0])
+})
+
+test('a tenant is refused a bad name, bad limits and a prefix in use, and is removed only when it is empty', () => {
+  const { metadata, apply } = machine()
+  apply({ do: 'setFeatureLevel', level: newestFeatureLevel })
+  const allow = (principal: string) => apply({ do: 'changeAcls', removals: [], additions: [{ ...rule, principal }] })
+  apply(give('root'))
+  apply(give('taken/bob'))
+  allow('User:token/eve')
+  apply(topic('dlq.acme.a', 0xa1, 3))
+  for (const name of ['', 'A', 'a.b', 'a/b', 'a_b', 'a'.repeat(64), 'dlq', 'taken', 'token'])
+    assert.equal(apply(tenant('add', name, {}, true)), 'INVALID', name)
+  assert.equal(apply(tenant('add', 'acme')), 'INVALID')
+  for (const limits of [{ partitions: 2 }, { connections: 0 }, { bytes: 1e9 }, { partitions: 3, bytes: 3e6 }])
+    assert.equal(apply(tenant('add', 'acme', limits, true)), 'INVALID', JSON.stringify(limits))
+  assert.equal(apply(tenant('add', 'acme', { partitions: 4, connections: 9 }, true)), 0)
+  assert.deepEqual(
+    [apply(tenant('add', 'acme')), apply(tenant('set', 'none')), apply(tenant('x', 'acme'))],
+    ['EXISTS', 'UNKNOWN', 'INVALID'],
+  )
+  assert.equal(apply(topic('acme.b', 0xa2, 2)), 'LIMIT')
+  assert.equal(apply(tenant('set', 'acme', { connections: noLimit, produceRate: 5 })), 0)
+
+  const restored = decodeMetadata(encodeMetadata(metadata))
+  assert.equal(restored.checksum(), metadata.checksum())
+  assert.deepEqual(restored.security.tenants.byName.get('acme')?.limits, { partitions: 4, produceRate: 5 })
+  assert.deepEqual(restored.security.tenants.usageOf('acme'), { partitions: 3, bytes: 0 })
+
+  allow('User:acme/bob')
+  assert.equal(apply(tenant('remove', 'acme')), 'INVALID')
+  apply({ do: 'deleteTopic', topicId: id(0xa1) })
+  apply(give('acme/bob'))
+  assert.equal(apply(tenant('remove', 'acme')), 'INVALID')
+  apply(take('acme/bob'))
+  assert.equal(apply(tenant('remove', 'acme')), 1)
+  assert.deepEqual(
+    [...metadata.security.acls.all()].map(({ principal }) => principal),
+    ['User:token/eve'],
+  )
+  assert.equal(decodeMetadata(encodeMetadata(metadata)).checksum(), metadata.checksum())
+})
+
+test('one tenant cannot use up the users or the ACLs of the cluster', () => {
+  const { metadata, apply } = machine()
+  apply({ do: 'setFeatureLevel', level: newestFeatureLevel })
+  apply(give('root'))
+  apply(tenant('add', 'acme'))
+  for (let i = 0; i < 1000; i++) metadata.security.putUser(`acme/${i}`, { isSuper: i === 0, credentials: {} })
+  assert.deepEqual([apply(give('acme/more')), apply(give('acme/7')), apply(give('bob'))], ['LIMIT', 0, 0])
+  const additions = Array.from({ length: 10_001 }, (_, i) => ({ ...rule, principal: `User:acme/${i}` }))
+  assert.equal(apply({ do: 'changeAcls', removals: [], additions }), 'LIMIT')
 })

@@ -1,16 +1,30 @@
 /**
- * The security part of the metadata: users, ACLs and quotas. Passwords are stored only as SCRAM keys. The first user is
+ * The security part of the metadata: users, ACLs, quotas and tenants. Passwords are stored only as SCRAM keys. The first user is
  * a super user, to which no ACL applies. The last super user cannot be removed: without any users the cluster would be
  * open again, and with users but no super user it would be locked for good.
+ *
+ * A tenant's first user is a super user only inside the tenant, and so never counts as the cluster's.
  */
 import { type Acl, textOfAcl } from '../security/acl.ts'
 import { AclIndex } from '../security/acl-index.ts'
 import { type QuotaEntity, type QuotaEntityType, type Quotas, textOfEntity } from '../security/quota.ts'
 import type { ScramCredential, ScramMechanism } from '../security/scram.ts'
+import {
+  isAclForUserOf,
+  limitsProblem,
+  listLimits,
+  prefixOfPrincipal,
+  prefixOfUser,
+  type Tenant,
+  type TenantLimits,
+  Tenants,
+  tenantNameProblem,
+  withLimits,
+} from '../security/tenants.ts'
 import type { CommandOf } from './commands.ts'
-import { done, type Outcome, refused } from './outcome.ts'
+import { done, type Outcome, type Refused, refused } from './outcome.ts'
 
-export type SecurityCommand = CommandOf<'changeUsers'> | CommandOf<'changeAcls'> | CommandOf<'changeQuotas'>
+export type SecurityCommand = CommandOf<'changeUsers' | 'changeAcls' | 'changeQuotas' | 'changeTenant'>
 
 export interface User {
   readonly isSuper: boolean
@@ -26,12 +40,17 @@ export const mechanismsByNumber: ReadonlyMap<number, ScramMechanism> = new Map(
 const usersMax = 100_000
 const aclsMax = 100_000
 const quotasMax = 100_000
+const tenantsMax = 1_000
+/** So that one tenant cannot use up the limits of the cluster. */
+const tenantUsersMax = 1_000
+const tenantAclsMax = 10_000
 
 export class SecurityState {
   readonly users = new Map<string, User>()
   readonly acls = new AclIndex()
   readonly quotas = new Map<string, Quotas>()
-  /** Increases with every change of users or quotas. The ACLs have their own version. */
+  readonly tenants = new Tenants()
+  /** Increases with every change of users, quotas or tenants. The ACLs have their own version. */
   version = 0
   /** Increases whenever a user is removed. */
   departures = 0
@@ -54,7 +73,52 @@ export class SecurityState {
         return this.#changeAcls(command)
       case 'changeQuotas':
         return this.#changeQuotas(command)
+      case 'changeTenant':
+        return this.whyNotTenant(command) ?? this.#changeTenant(command)
     }
+  }
+
+  /** Returns the refusal that the command would get in this state. */
+  whyNotTenant({ name, action, limits, adopts }: CommandOf<'changeTenant'>): Refused | null {
+    const invalid = (problem: string | null) => (problem === null ? null : refused('INVALID', problem))
+    if (!['add', 'set', 'remove'].includes(action)) return invalid('the action must be add, set or remove')
+    const tenant = this.tenants.byName.get(name)
+    if (action === 'add' && tenant !== undefined) return refused('EXISTS', `the tenant ${name} already exists`)
+    if (action !== 'add' && tenant === undefined) return refused('UNKNOWN', `there is no tenant ${name.slice(0, 100)}`)
+    const usage = this.tenants.usageOf(name)
+    if (action === 'remove') {
+      const users = this.#usersOf(name).length
+      if (users + usage.partitions === 0) return null
+      return invalid(
+        `the tenant still has ${[users > 0 && 'users', usage.partitions > 0 && 'topics'].filter(Boolean).join(' and ')}`,
+      )
+    }
+    const taken = action === 'add' ? (tenantNameProblem(name) ?? this.#whyTaken(name, adopts)) : null
+    return invalid(taken ?? limitsProblem(withLimits(tenant?.limits ?? {}, limits), usage))
+  }
+
+  /** A new tenant must not confine a client that exists. An ACL is the only trace of one with a token or certificate. */
+  #whyTaken(name: string, adopts: boolean): string | null {
+    if (this.tenants.byName.size >= tenantsMax) return `there are at most ${tenantsMax} tenants`
+    const client = this.#usersOf(name)[0] ?? this.#aclsFor(name)[0]?.principal
+    if (client !== undefined) return `a user or an ACL already has this prefix: ${client.slice(0, 250)}`
+    if (adopts || this.tenants.usageOf(name).partitions === 0) return null
+    return 'some topics already have this prefix; --adopt gives them to the tenant'
+  }
+
+  #changeTenant({ name, action, limits }: CommandOf<'changeTenant'>): Outcome {
+    const before = this.tenants.byName.get(name)?.limits ?? {}
+    this.putTenant(name, action === 'remove' ? null : withLimits(before, limits))
+    // Without the tenant, nothing would confine these ACLs.
+    return action === 'remove' ? this.#changeAcls({ removals: this.#aclsFor(name), additions: [] }) : done()
+  }
+
+  #usersOf(tenant: string): string[] {
+    return [...this.users.keys()].filter(user => prefixOfUser(user) === tenant)
+  }
+
+  #aclsFor(tenant: string): Acl[] {
+    return [...this.acls.all()].filter(acl => isAclForUserOf(tenant, acl))
   }
 
   #changeUsers({ removals, credentials, isFirst }: CommandOf<'changeUsers'>): Outcome {
@@ -75,17 +139,40 @@ export class SecurityState {
       const mechanism = mechanismsByNumber.get(number)
       if (mechanism === undefined) return refused('INVALID', `there is no mechanism ${number}`)
       const user = userOf(name)
-      const isSuper = user?.isSuper ?? (isFirst || (this.users.size === 0 && name === named?.user))
+      const tenant = this.tenants.ofUser(name)
+      const others = tenant === undefined ? this.users.size : this.#usersOf(tenant.name).length
+      const isSuper = user?.isSuper ?? (isFirst || (others === 0 && name === named?.user))
       after.set(name, { isSuper, credentials: { ...user?.credentials, [mechanism]: copyOf(credential) } })
     }
-    if (!this.#keepsSuperUser(after)) return refused('INVALID', 'the last super user stays')
+    if (!this.#keepsSuperUser(after)) {
+      const why = this.users.size === 0 ? "the cluster's first user cannot be in a tenant" : 'the last super user stays'
+      return refused('INVALID', why)
+    }
+    for (const tenant of this.#tenantsOf([...after.keys()].map(prefixOfUser))) {
+      const names = new Set([
+        ...this.#usersOf(tenant),
+        ...[...after.keys()].filter(one => prefixOfUser(one) === tenant),
+      ])
+      const left = [...names].flatMap(name => userOf(name) ?? [])
+      if (left.length > tenantUsersMax) return refused('LIMIT', `a tenant has at most ${tenantUsersMax} users`)
+      if (left.length > 0 && !left.some(({ isSuper }) => isSuper))
+        return refused('INVALID', "a tenant's super user stays while the tenant has other users")
+    }
     if (this.users.size + after.size > usersMax) return refused('INVALID', `there are at most ${usersMax} users`)
     for (const [name, user] of after) this.#setUser(name, user)
     return done()
   }
 
-  #changeAcls({ removals, additions }: CommandOf<'changeAcls'>): Outcome {
+  #tenantsOf(prefixes: readonly string[]): string[] {
+    return [...new Set(prefixes)].filter(prefix => this.tenants.byName.has(prefix))
+  }
+
+  #changeAcls({ removals, additions }: Omit<CommandOf<'changeAcls'>, 'do'>): Outcome {
     if (this.acls.size + additions.length > aclsMax) return refused('INVALID', `there are at most ${aclsMax} rules`)
+    for (const tenant of this.#tenantsOf(additions.map(({ principal }) => prefixOfPrincipal(principal)))) {
+      const count = this.#aclsFor(tenant).length + additions.filter(acl => isAclForUserOf(tenant, acl)).length
+      if (count > tenantAclsMax) return refused('LIMIT', `the users of a tenant have at most ${tenantAclsMax} ACLs`)
+    }
     let changed = 0
     for (const acl of removals) {
       if (!this.acls.remove(acl)) continue
@@ -109,8 +196,9 @@ export class SecurityState {
     return done()
   }
 
-  /** Copies in all users, ACLs and quotas of another state. */
-  putAll({ users, acls, quotas }: SecurityState): void {
+  /** Copies in all users, ACLs, quotas and tenants of another state. */
+  putAll({ users, acls, quotas, tenants }: SecurityState): void {
+    for (const { name, limits } of tenants.byName.values()) this.putTenant(name, limits)
     for (const [name, user] of users) this.putUser(name, user)
     for (const acl of acls.all()) this.putAcl(acl)
     for (const limits of quotas.values()) this.putQuotas(limits)
@@ -128,9 +216,19 @@ export class SecurityState {
     return isNew
   }
 
+  /** Null removes the tenant. */
+  putTenant(name: string, limits: TenantLimits | null): void {
+    const before = this.tenants.byName.get(name)
+    if (before !== undefined) this.#note(textOfTenant(before), -1)
+    if (limits !== null) this.#note(textOfTenant({ name, limits }), 1)
+    this.tenants.put(name, limits)
+    this.version++
+  }
+
   #keepsSuperUser(after: ReadonlyMap<string, User | null>): boolean {
-    for (const user of after.values()) if (user?.isSuper === true) return true
-    for (const [name, user] of this.users) if (user.isSuper && !after.has(name)) return true
+    const isOfCluster = (name: string, user: User | null) => user?.isSuper && this.tenants.ofUser(name) === undefined
+    for (const [name, user] of after) if (isOfCluster(name, user)) return true
+    for (const [name, user] of this.users) if (isOfCluster(name, user) && !after.has(name)) return true
     return false
   }
 
@@ -175,5 +273,7 @@ function textOfUser(name: string, { isSuper, credentials }: User): string {
   })
   return JSON.stringify([name, isSuper, keys])
 }
+
+const textOfTenant = ({ name, limits }: Tenant) => JSON.stringify(['tenant', name, listLimits(limits)])
 
 const textOfQuotas = (entity: string, { limits }: Quotas) => JSON.stringify([entity, [...limits].sort()])

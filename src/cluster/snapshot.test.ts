@@ -43,6 +43,8 @@ describe('a snapshot', () => {
         assert.ok(encodeMetadata(restored).equals(saved))
         assert.deepEqual([...restored.byName].sort(), [...metadata.byName].sort())
         assert.deepEqual(restored.topics, metadata.topics)
+        // These topics have no prefix, so they all count under the empty one.
+        assert.deepEqual(restored.security.tenants.usageOf(''), metadata.security.tenants.usageOf(''))
         assert.equal(restored.checksum(), metadata.checksum())
         later.forEach((step, i) => {
           const command = commandFor(metadata, step)

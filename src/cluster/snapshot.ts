@@ -13,6 +13,7 @@ import type { Snapshot } from '../raft/events.ts'
 import type { Membership } from '../raft/membership.ts'
 import type { HardState } from '../raft/storage.ts'
 import type { QuotaEntityType } from '../security/quota.ts'
+import { listLimits, withLimits } from '../security/tenants.ts'
 import { readHead } from '../wire/compile.ts'
 import { decodeLongRecord, lazily, longRecordEncoder } from '../wire/long-records.ts'
 import {
@@ -59,6 +60,7 @@ import {
   scramKeys,
   sealReason,
   segmentId,
+  tenantLimits,
   topicConfigs,
   uploadedRange,
 } from './record-tables.ts'
@@ -197,6 +199,7 @@ export const metadataState = message({
     journals: tagged(10, 3, array(journalTable), []),
     isStateless: tagged(14, 3, bool, false),
     groupConfigs: tagged(20, 3, array(struct({ groupId: string, version: int64, configs: topicConfigs })), []),
+    tenants: tagged(30, 3, array(struct({ name: string, limits: tenantLimits })), []),
   },
 })
 
@@ -450,7 +453,7 @@ function restore(state: Decoded): Metadata {
   return metadata
 }
 
-function draftOfSecurity({ users, acls, quotas }: SecurityState) {
+function draftOfSecurity({ users, acls, quotas, tenants }: SecurityState) {
   const credentialsOf = ({ credentials }: User) =>
     [...mechanismsByNumber].flatMap(([mechanism, name]) => {
       const credential = credentials[name]
@@ -459,6 +462,7 @@ function draftOfSecurity({ users, acls, quotas }: SecurityState) {
   return {
     users: [...users].map(([name, user]) => ({ name, isSuper: user.isSuper, credentials: credentialsOf(user) })),
     acls: [...acls.all()],
+    tenants: [...tenants.byName.values()].map(({ name, limits }) => ({ name, limits: listLimits(limits) })),
     quotas: [...quotas.values()].map(({ entity, limits }) => ({
       entity: [...entity].map(([type, name]) => ({ type, name })),
       limits: [...limits].map(([key, value]) => ({ key, value })),
@@ -466,7 +470,8 @@ function draftOfSecurity({ users, acls, quotas }: SecurityState) {
   }
 }
 
-function restoreSecurity(security: SecurityState, { users, acls, quotas }: State): void {
+function restoreSecurity(security: SecurityState, { users, acls, quotas, tenants }: State): void {
+  for (const { name, limits } of tenants) security.putTenant(name, withLimits({}, limits))
   for (const { name, isSuper, credentials } of users) {
     const known = credentials.map(({ mechanism, ...credential }) => [mechanismsByNumber.get(mechanism), credential])
     security.putUser(name, { isSuper, credentials: Object.fromEntries(known) })
@@ -507,6 +512,7 @@ function restoreOneNode(file: Body<typeof metadataFile>): Metadata {
     users: [],
     acls: [],
     quotas: [],
+    tenants: [],
   }
   const members = {
     nodes: file.nodes,

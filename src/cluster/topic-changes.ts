@@ -23,7 +23,10 @@ export function createTopic(metadata: Metadata, command: CommandOf<'createTopic'
   const isSingleReplica = given === undefined || given.replicas === 0
   if (isSingleReplica && (command.writer ?? -1) < 0) return refused('INVALID', 'a partition has at least one copy')
   const replication = isSingleReplica ? replicationOf(1, configs) : given
-  const refusal = whyNotReplicated(replication) ?? whyNotStateless(metadata, replication)
+  const refusal =
+    whyNotReplicated(replication) ??
+    whyNotStateless(metadata, replication) ??
+    whyNotInTenant(metadata, name, command.partitions)
   if (refusal !== null) return refusal
   const opened = isSingleReplica
     ? openSingleReplicas(metadata, command, replication)
@@ -42,11 +45,17 @@ export function createPartitions(metadata: Metadata, command: CommandOf<'createP
   const from = topic.partitions.length
   if (total <= from) return refused('INVALID', `the topic has ${from} partitions`)
   if (total > partitionsMax) return refused('INVALID', `a topic has at most ${partitionsMax} partitions`)
-  const opened = openPlaced(metadata, command, { from, to: total }, topic)
+  const opened =
+    whyNotInTenant(metadata, topic.name, total - from) ?? openPlaced(metadata, command, { from, to: total }, topic)
   if ('ok' in opened) return opened
   metadata.addPartitions(topic, opened)
   for (const { chain } of opened) metadata.nextSegmentId += chain.length
   return done()
+}
+
+function whyNotInTenant({ security }: Metadata, topic: string, added: number): Refused | null {
+  const why = security.tenants.whyNoPartitions(topic, added)
+  return why === null ? null : refused('LIMIT', why)
 }
 
 /** A stateless cluster's nodes empty their data directories, so no record may depend on a local disk. */

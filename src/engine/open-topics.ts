@@ -12,6 +12,7 @@ import type { TopicSettings } from '../config/topic-settings.ts'
 import type { Clock } from '../io/clock.ts'
 import type { LocalReplicas, ReplicaSettings } from '../node/local-replicas.ts'
 import type { Node } from '../node/node.ts'
+import { noTenants } from '../security/tenants.ts'
 import { within } from './api/deadline.ts'
 import type { BrokerEvent } from './api/events.ts'
 import type { Topic } from './api/storage.ts'
@@ -45,6 +46,7 @@ export class OpenTopicRegistry {
   #known = { dynamic: noDynamicConfigs, defaults: noConfigs, settings: new WeakMap<Configs, TopicSettings>() }
   /** The dynamic broker configs from which the open topics have their defaults. */
   #followed = noDynamicConfigs
+  #followedTenants = noTenants
   #sorted: readonly OpenTopic[] | null = null
 
   constructor(deps: OpenTopicRegistryDeps) {
@@ -66,9 +68,13 @@ export class OpenTopicRegistry {
     return settings
   }
 
-  /** Whether dynamic broker configs have changed since the last `follow`. */
+  /** Whether dynamic broker configs or tenants have changed since the last `follow`. */
   get hasNewDefaults(): boolean {
-    return this.#deps.dynamic() !== this.#followed
+    return this.#deps.dynamic() !== this.#followed || this.#tenants.byName !== this.#followedTenants
+  }
+
+  get #tenants() {
+    return this.#deps.node().metadata.security.tenants
   }
 
   /** The log settings of a topic; the defaults if this node does not know the topic yet. */
@@ -112,6 +118,7 @@ export class OpenTopicRegistry {
     const { topics } = this.#deps.node().metadata
     const { hasNewDefaults } = this
     this.#followed = this.#deps.dynamic()
+    this.#followedTenants = this.#tenants.byName
     const ids = changed === null || hasNewDefaults ? new Set([...topics.keys(), ...this.#topics.keys()]) : changed
     for (const id of ids) this.#followOne(id, hasNewDefaults)
     this.#sorted = null
@@ -137,17 +144,22 @@ export class OpenTopicRegistry {
       const deps = { ...this.#deps.partitionDeps(), settings: () => current.settings }
       partitions.push(new Partition({ topicId: id, index }, deps))
     }
-    this.#topics.set(id, openTopic(record, current, partitions))
+    this.#topics.set(
+      id,
+      openTopic(record, current, partitions, () => this.#tenants.whyNoRecords(record.name)),
+    )
     for (const partition of partitions) partition.recordChanged()
     if (isChanged) for (const partition of partitions) partition.settingsChanged()
   }
 
   /**
    * A tiered topic rolls its segments at least as often as tiered storage requires, because until the roll its records
-   * are only on disks.
+   * are only on disks. A tenant's limit on bytes caps the size of its segments.
    */
   #settingsOfTopic({ name, configs }: TopicRecord): TopicSettings {
-    const settings = this.settingsOf(configs)
+    const configured = this.settingsOf(configs)
+    const segmentBytes = this.#tenants.segmentBytesMaxOf(name)
+    const settings = segmentBytes < configured.segmentBytes ? { ...configured, segmentBytes } : configured
     const rollMs = this.#deps.partitionDeps().tiering?.deps.settings.rollMs ?? -1
     if (rollMs < 0 || !isTieredTopic({ internal: isInternalTopic(name), settings })) return settings
     return { ...settings, segmentMs: Math.min(settings.segmentMs, rollMs) }
@@ -164,6 +176,7 @@ function openTopic(
   { id, name, version, configs, replication }: TopicRecord,
   current: { settings: TopicSettings },
   partitions: readonly Partition[],
+  whyFull: Topic['whyFull'],
 ): OpenTopic {
   return {
     id,
@@ -175,6 +188,7 @@ function openTopic(
     replicationFactor: replication.replicas,
     partitions,
     current,
+    whyFull,
   }
 }
 

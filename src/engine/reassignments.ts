@@ -119,6 +119,8 @@ export function kafkaError(outcome: Extract<Outcome, { ok: false }>): Exclude<Ka
       return 'UNKNOWN_TOPIC_OR_PARTITION'
     case 'STALE':
       return 'REQUEST_TIMED_OUT'
+    case 'LIMIT':
+      return 'POLICY_VIOLATION'
     default:
       return 'INVALID_REQUEST'
   }

@@ -70,6 +70,7 @@ const clientChanges: ReadonlySet<Command['do']> = new Set([
   'changeUsers',
   'changeAcls',
   'changeQuotas',
+  'changeTenant',
   'configureBrokers',
   'configureGroup',
 ] as const)

@@ -94,8 +94,14 @@ export class AclIndex {
     return found
   }
 
-  /** Whether the ACLs allow the principal this operation on at least one resource of the type, existing or not. */
-  allowsAny({ operation, resourceType, ...client }: Omit<AuthorizationRequest, 'resourceName'>): boolean {
+  /**
+   * Whether the ACLs allow the principal this operation on at least one resource of the type, existing or not. Only
+   * allow ACLs that are in reach count.
+   */
+  allowsAny(
+    { operation, resourceType, ...client }: Omit<AuthorizationRequest, 'resourceName'>,
+    isInReach: (acl: Acl) => boolean = () => true,
+  ): boolean {
     const concerned = [...this.#all.values()].filter(
       acl => acl.resourceType === resourceType && concerns(acl, client) && covers(acl, operation),
     )
@@ -107,7 +113,7 @@ export class AclIndex {
           : deny.resourceName === everyResource ||
             (patternType === patternTypes.LITERAL && deny.resourceName === resourceName),
       )
-    return concerned.some(acl => acl.permission === permissions.ALLOW && !isDenied(acl))
+    return concerned.some(acl => acl.permission === permissions.ALLOW && isInReach(acl) && !isDenied(acl))
   }
 
   *#rulesFor(type: number, name: string): Iterable<readonly Acl[]> {

@@ -42,6 +42,11 @@ export class RateMeter implements Meter {
     return total <= allowed ? 0 : Math.ceil(((total - allowed) / perSecond) * 1000)
   }
 
+  perSecond(nowMs: number): number {
+    this.#forget(nowMs)
+    return (1000 * this.#samples.reduce((sum, { amount }) => sum + amount, 0)) / this.#elapsedMs(nowMs)
+  }
+
   isIdle(nowMs: number): boolean {
     this.#forget(nowMs)
     return this.#samples.length === 0

@@ -6,7 +6,7 @@ import type { ClusterBroker } from '../../src/embed/cluster.ts'
 import { startBroker } from '../../src/index.ts'
 import { startCluster } from '../../src/testing.ts'
 import { type Api, apiAt, basic, describedOperations } from '../support/openapi.ts'
-import { commit, fill, join, portOf, queueWithDead } from './groups.ts'
+import { addTenant, commit, fill, join, portOf, queueWithDead } from './groups.ts'
 
 interface Names {
   readonly topic: string
@@ -14,6 +14,7 @@ interface Names {
   readonly queue: string
   readonly topicId?: string
   readonly receipt?: string
+  readonly user?: string
 }
 
 interface Request {
@@ -24,10 +25,15 @@ interface Request {
   readonly body?: object | undefined
 }
 
-const acl = { principal: 'eve', operation: 'read', resourceType: 'topic', resourceName: 'other' }
+const aclOf = (principal: string, topic: string) => ({
+  principal,
+  operation: 'read',
+  resourceType: 'topic',
+  resourceName: `${topic}-other`,
+})
 
 /** Of every route that is not a GET, in an order in which all succeed. */
-const bodiesFor = ({ topic, queue, topicId = 'AAAAAAAAAAAAAAAAAAAAAQ', receipt = 'none' }: Names) => ({
+const bodiesFor = ({ topic, queue, topicId = 'AAAAAAAAAAAAAAAAAAAAAQ', receipt = 'none', user = 'eve' }: Names) => ({
   'POST /api/v1/session': {},
   'POST /api/v1/topics': { name: `${topic}-new` },
   'POST /api/v1/topics/{name}/records': { records: [{ key: 'k', value: { base64: '/w==' }, headers: { a: 'b' } }] },
@@ -46,11 +52,11 @@ const bodiesFor = ({ topic, queue, topicId = 'AAAAAAAAAAAAAAAAAAAAAQ', receipt =
   'POST /api/v1/topics/{name}/schedule': { name: 'leap', cron: '0 0 29 2 *', job: { value: 'v' } },
   'POST /api/v1/topics/{name}/schedules': {},
   'POST /api/v1/topics/{name}/unschedule': { name: 'leap' },
-  'POST /api/v1/users': { name: 'eve', password: 'one' },
+  'POST /api/v1/users': { name: user, password: 'one' },
   'PUT /api/v1/users/{name}/password': { password: 'two' },
-  'POST /api/v1/acls/preview': { create: [acl] },
-  'POST /api/v1/acls': { acls: [acl] },
-  'POST /api/v1/acls/delete': { acls: [acl] },
+  'POST /api/v1/acls/preview': { create: [aclOf(user, topic)] },
+  'POST /api/v1/acls': { acls: [aclOf(user, topic)] },
+  'POST /api/v1/acls/delete': { acls: [aclOf(user, topic)] },
   'PUT /api/v1/cluster/nodes/{id}/drain': {},
   'DELETE /api/v1/cluster/nodes/{id}/drain': {},
   'DELETE /api/v1/users/{name}': undefined,
@@ -59,11 +65,11 @@ const bodiesFor = ({ topic, queue, topicId = 'AAAAAAAAAAAAAAAAAAAAAQ', receipt =
   'DELETE /api/v1/session': undefined,
 })
 
-const requiredQueries: Readonly<Record<string, Record<string, string>>> = {
+const requiredQueries = ({ user = 'eve', topic }: Names): Readonly<Record<string, Record<string, string>>> => ({
   'GET /api/v1/topics/{name}/trim': { to: 'latest' },
   'GET /api/v1/groups/{name}/reset': { to: 'earliest' },
-  'GET /api/v1/acls/decision': acl,
-}
+  'GET /api/v1/acls/decision': aclOf(user, topic),
+})
 
 function requestsFor(names: Names): Request[] {
   const bodies: Readonly<Record<string, object | undefined>> = bodiesFor(names)
@@ -76,13 +82,13 @@ function requestsFor(names: Names): Request[] {
     const isOfQueue = /\/(setup|info|take|acknowledge|retry|dead|jobs|cancel|pause|resume)$/.test(template)
     const isOfAnyGroup = method === 'GET' && template.endsWith('/groups/{name}')
     const groups = isOfAnyGroup ? [names.group, names.queue] : [isOfQueue ? names.queue : names.group]
-    const query = key.endsWith('/jobs') ? { topic: names.queue, state: 'locked' } : (requiredQueries[key] ?? {})
+    const query = key.endsWith('/jobs') ? { topic: names.queue, state: 'locked' } : (requiredQueries(names)[key] ?? {})
     const takesTopic = describedOperations.get(key)?.parameters?.some(({ name }) => name === 'topic')
     return groups.flatMap(group => {
       const path = template
         .replace('topics/{name}', `topics/${names.topic}`)
         .replace('groups/{name}', `groups/${group}`)
-        .replace('users/{name}', 'users/eve')
+        .replace('users/{name}', `users/${encodeURIComponent(names.user ?? 'eve')}`)
         .replace('{id}', '2')
         .replace(/\{(partition|offset)\}/g, '0')
       return [query, ...(takesTopic ? [{ ...query, topic: names.topic }] : [])].map(one => {
@@ -94,13 +100,13 @@ function requestsFor(names: Names): Request[] {
 }
 
 /** Records, a consumer group and a queue with a dead job. Every name and value begins with `word`. */
-async function populate(broker: ClusterBroker, word: string): Promise<Names> {
+async function populate(broker: ClusterBroker, word: string, deadLetters?: string): Promise<Names> {
   const names = { topic: `${word}-topic`, group: `${word}-group`, queue: `${word}-queue` }
   await broker.createTopic(names.topic, { partitions: 2 })
   await broker.produce(names.topic, [{ key: `${word}-key`, value: `${word}-value` }], { partition: 0 })
   await fill(broker, names.topic, [3, 2])
   await commit(broker, names.group, names.topic, [1, 1])
-  await queueWithDead(broker, names.queue, [`${word}-value`])
+  await queueWithDead(broker, names.queue, [`${word}-value`], deadLetters)
   return { ...names, topicId: topicIdText(broker.engine.topicByName(names.topic)!.id) }
 }
 
@@ -197,6 +203,61 @@ describe('every route', () => {
     // Describe on the cluster adds the nodes, and no topic. Only the metrics are the same for all who may read them.
     await broker.addRule({ user: 'ada', operations: 'describe', cluster: true })
     await assertNothingShown(requestsFor(own).filter(request => !isWrite(request) && request.url !== '/metrics'))
+  })
+
+  it("serves a tenant's super user inside the tenant, and shows or changes nothing of another", async () => {
+    await using broker = await startBroker({ http: true, users })
+    const tenant = async (name: string) => {
+      await addTenant(broker, name)
+      const names = { ...(await populate(broker, `${name}.a`, `dlq.${name}.a`)), user: `${name}/eve` }
+      await broker.addRule({ user: names.user, operations: 'read', topic: names.topic })
+      return names
+    }
+    let own: Names = await tenant('acme')
+    const other = await tenant('globex')
+    await broker.addUser(other.user, 'secret')
+    await commit(broker, own.group, other.topic, [1, 1])
+    await commit(broker, other.group, own.topic, [1, 1])
+    await broker.addRule({ user: '*', operations: 'all', topic: '*', group: '*', cluster: true })
+    const acme = apiAt(portOf(broker.http), basic('acme/admin', 'secret'))
+    const globex = apiAt(portOf(broker.http), basic('globex/admin', 'secret'))
+    const seenByGlobex = async () => {
+      const all = []
+      for (const request of requestsFor(other).filter(
+        one => !isWrite(one) && /\/(topics|groups|users|acls)/.test(one.url),
+      ))
+        all.push((await send(globex, request)).text.replace(/"\w*(Ms|Seconds|PerSecond)":([\d.e-]+|null)/g, ''))
+      return all
+    }
+    const before = await seenByGlobex()
+    assert.match(before.join(), /globex\.a-value/)
+
+    const mixed = [other, { ...own, topic: other.topic }, { ...other, topic: own.topic }]
+    for (const request of mixed.flatMap(requestsFor)) {
+      const asked = decodeURIComponent(request.url) + JSON.stringify(request.body ?? '')
+      // A preview of ACLs only says what the client would lose.
+      if (!asked.includes('globex') || request.key.endsWith('/preview')) continue
+      const { status, text, body } = await send(acme, request)
+      const what = `${request.method} ${asked}: ${text}`
+      for (const [name] of text.matchAll(/globex[\w./-]*\w|globex/g)) assert.ok(asked.includes(name), what)
+      const isEmpty = body['total'] === 0 || body['deleted'] === 0 || body['reason'] === 'tenant'
+      assert.ok(status === 403 || status === 404 || isEmpty, what)
+    }
+    const refused = []
+    for (const index of requestsFor(own).keys()) {
+      const request = requestsFor(own)[index] as Request
+      const { status, text, body } = await send(acme, request)
+      assert.doesNotMatch(text, /globex/, request.key)
+      if (status >= 300) refused.push(`${status} ${request.key}`)
+      if (request.url === '/metrics') assert.match(text, /kafka_consumergroup_lag\{consumergroup="acme.a-group"/)
+      if (request.key.endsWith('/take')) own = { ...own, ...(body['records'] as [{ receipt: string }])[0] }
+    }
+    const isOfCluster = ({ key }: Request) => /\/v1\/(node|cluster)/.test(key)
+    const expected = requestsFor(own)
+      .filter(isOfCluster)
+      .map(({ key }) => `403 ${key}`)
+    assert.deepEqual(refused, [...expected, '400 DELETE /api/v1/session'])
+    assert.deepEqual(await seenByGlobex(), before)
   })
 
   it('shows the configs of a topic only to a user with DescribeConfigs', async () => {

@@ -43,8 +43,13 @@ export async function join(broker: ClusterBroker, group: string, assigned: Reado
 }
 
 /** A queue with the dead jobs `dead`, and one job each that is locked, blocked, delayed and ready. */
-export async function queueWithDead(broker: ClusterBroker, name: string, dead: readonly (string | Buffer)[]) {
-  const settings = { partitions: 1, deadLetters: 'dlq.jobs', order: 'key', lockMs: 600_000 }
+export async function queueWithDead(
+  broker: ClusterBroker,
+  name: string,
+  dead: readonly (string | Buffer)[],
+  deadLetters = 'dlq.jobs',
+) {
+  const settings = { partitions: 1, deadLetters, order: 'key', lockMs: 600_000 }
   await broker.withGateway(async gateway => {
     assert.equal((await gateway.setUpQueue(name, name, settings)).error, 'NONE')
     const job = (key: string, value: string | Buffer) => ({
@@ -72,4 +77,17 @@ export async function queueWithDead(broker: ClusterBroker, name: string, dead: r
       await new Promise(resolve => setTimeout(resolve, 10))
     }
   })
+}
+
+/** A tenant with its super user `NAME/admin`, whose password is `secret`. */
+export async function addTenant(broker: ClusterBroker, name: string) {
+  const added = await broker.engine.security.change({
+    do: 'changeTenant',
+    name,
+    action: 'add',
+    limits: [],
+    adopts: false,
+  })
+  assert.equal(added.error, 'NONE')
+  await broker.addUser(`${name}/admin`, 'secret')
 }

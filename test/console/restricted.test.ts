@@ -4,10 +4,10 @@ import { once } from 'node:events'
 import { createServer } from 'node:http'
 import type { AddressInfo } from 'node:net'
 import { describe, it } from 'node:test'
-import { chromium } from 'playwright-core'
+import { chromium, type Locator } from 'playwright-core'
 import { startBroker } from '../../src/index.ts'
 import { chromiumPath, openConsole } from './browser.ts'
-import { commit, fill, portOf, queueWithDead } from './groups.ts'
+import { addTenant, commit, fill, portOf, queueWithDead } from './groups.ts'
 import { logIn } from './login.ts'
 
 const users = { admin: 'admin-secret', ada: 'ada-secret' }
@@ -89,6 +89,40 @@ describe('the console', () => {
     const response = await page.goto(`http://rebound.example:${portOf(broker.http)}/`)
     assert.equal(response?.status(), 403)
     await page.getByText(/^The tidelog console cannot be shown: .*FOREIGN_HOST.*--http-names/s).waitFor()
+  })
+
+  it("lets a tenant's super user create a topic and a user, and shows no other tenant on any screen", async () => {
+    await using broker = await startBroker({ http: true, users })
+    for (const tenant of ['acme', 'globex']) await addTenant(broker, tenant)
+    await queueWithDead(broker, 'globex.queue', ['globex-value'], 'dlq.globex.queue')
+    await broker.addRule({ user: 'globex/admin', operations: 'read', topic: 'globex.queue' })
+    await using tab = await openConsole(broker, '/')
+    const { page } = tab
+    await logIn(tab, 'acme/admin', 'secret')
+    await page.getByText(/produce --create acme\.hello/).waitFor()
+    const create = async (path: string, what: string, fill: (dialog: Locator) => Promise<void>) => {
+      await tab.go(path)
+      await page.getByRole('button', { name: what }).first().click()
+      const dialog = page.getByRole('dialog')
+      const name = dialog.getByRole('textbox', { name: 'Name' })
+      await name.fill(`${await name.inputValue()}new`)
+      await fill(dialog)
+      await dialog.getByRole('button', { name: what }).click()
+    }
+    await create('/topics', 'Create topic', async () => {})
+    await page.getByRole('heading', { name: 'acme.new' }).waitFor()
+    await create('/access', 'Create user', async dialog => {
+      for (const field of await dialog.locator('input[type=password]').all()) await field.fill('secret')
+    })
+    await page.getByRole('table').getByText('acme/new').waitFor()
+    const links = await page.locator('nav a').evaluateAll(all => all.map(link => link.getAttribute('href')?.slice(1)))
+    for (const path of [...(links as string[]), '/search?q=value', '/access/acls']) {
+      await tab.go(path)
+      await page.getByRole('heading', { level: 1 }).waitFor()
+      await page.getByRole('status', { name: 'Loading' }).first().waitFor({ state: 'detached' })
+      assert.doesNotMatch(await page.content(), /globex/, path)
+      assert.deepEqual(await page.getByRole('alert').allTextContents(), [], path)
+    }
   })
 
   it('works for a user who may see one topic, and shows no other on any screen', async () => {

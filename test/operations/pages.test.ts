@@ -66,6 +66,7 @@ const typedElsewhere: Readonly<Record<string, string>> = {
   'A data directory is refused': 'test/clients/refused-disks.test.ts',
   'Move from Kafka': 'test/operations/links.test.ts',
   'A standby region': 'test/operations/links.test.ts',
+  'Add a tenant': 'test/clients/tenants.test.ts',
   'The disk is full': 'test/clients/disk-full.test.ts',
 }
 

@@ -1,14 +1,17 @@
 /**
  * Authorizes requests against the ACLs in the metadata. ACLs are enforced as soon as a user exists or an authorizer is
  * configured. Until then every request is allowed.
+ *
+ * A tenant's client is refused everything outside its tenant, whatever the ACLs say and even as a super user.
  */
 
 import type { AccessSettings } from '../../config/access-settings.ts'
 import type { SecurityStore } from '../../engine/api/security-store.ts'
-import { type Acl, operations, permissions, resourceTypes } from '../../security/acl.ts'
+import { type Acl, clusterResource, operations, permissions, resourceTypes } from '../../security/acl.ts'
 import type { AclIndex, AuthorizationRequest } from '../../security/acl-index.ts'
 import { type Identity, userOf } from '../../security/principal.ts'
-import type { Access, AccessRule, Resource } from './api-permissions.ts'
+import { isAclOf, prefixOf, prefixOfUser } from '../../security/tenants.ts'
+import type { Access, AccessRule, Membership, Resource } from './api-permissions.ts'
 
 /** Kafka's resource type code for each `Resource`. */
 const typeNumbers: Readonly<Record<Resource, number>> = {
@@ -24,7 +27,7 @@ const nobodysName = '\0'
 
 export interface Decision {
   readonly isAllowed: boolean
-  readonly by: Acl | 'not-enforced' | 'super-user' | 'no-matching-acl' | 'resource-without-acls'
+  readonly by: Acl | 'not-enforced' | 'super-user' | 'no-matching-acl' | 'resource-without-acls' | 'tenant'
 }
 
 export class AclAuthorizer {
@@ -45,6 +48,15 @@ export class AclAuthorizer {
     if (this.#settings.superUsers.has(principal)) return true
     const user = userOf(principal)
     return user !== null && this.#store.state.users.get(user)?.isSuper === true
+  }
+
+  tenantOf(client: Identity): Membership | null {
+    const tenant = this.#store.state.tenants.ofClient(client)
+    return tenant === undefined ? null : { name: tenant.name, isSuper: this.#hasSuperName(client) }
+  }
+
+  #hasSuperName({ principal, alias }: Identity): boolean {
+    return this.isSuper(principal) || (alias !== undefined && this.isSuper(alias))
   }
 
   /**
@@ -85,7 +97,9 @@ export class AclAuthorizer {
         return isAllowed
       },
       checkAny: (principal, rule) => {
-        if (!this.isOn || this.#isAllowed({ principal, alias, host }, rule, nobodysName)) return true
+        const tenant = this.tenantOf({ principal, alias })
+        const anyName = tenant === null ? nobodysName : `${tenant.name}.${nobodysName}`
+        if (!this.isOn || this.#isAllowed({ principal, alias, host }, rule, anyName)) return true
         const question = {
           principal,
           alias,
@@ -93,8 +107,10 @@ export class AclAuthorizer {
           operation: operations[rule.operation],
           resourceType: typeNumbers[rule.resource],
         }
-        return this.#store.state.acls.allowsAny(question)
+        const isInReach = (acl: Acl) => tenant === null || prefixOf(acl.resourceType, acl.resourceName) === tenant.name
+        return this.#store.state.acls.allowsAny(question, isInReach)
       },
+      tenantOf: principal => this.tenantOf({ principal, alias }),
     }
   }
 
@@ -109,13 +125,49 @@ export class AclAuthorizer {
 
   /** Decides an authorization request and returns the reason. A preview of an ACL change passes its own `acls`. */
   explain(question: AuthorizationRequest, acls: AclIndex = this.#store.state.acls): Decision {
-    const { principal, alias } = question
+    const { resourceType, resourceName, operation } = question
     if (!this.isOn) return { isAllowed: true, by: 'not-enforced' }
-    if (this.isSuper(principal) || (alias !== undefined && this.isSuper(alias)))
-      return { isAllowed: true, by: 'super-user' }
+    const tenant = this.#store.state.tenants.ofClient(question)
+    if (tenant !== undefined && prefixOf(resourceType, resourceName) !== tenant.name) {
+      // Producers are idempotent by default, and a tenant's super user cannot grant anything on the cluster.
+      const isAllowed = resourceType === resourceTypes.CLUSTER && operation === operations.IDEMPOTENT_WRITE
+      return { isAllowed, by: 'tenant' }
+    }
+    if (this.#hasSuperName(question)) return { isAllowed: true, by: 'super-user' }
     const found = acls.deciding(question)
     if (found === 'silent') return { isAllowed: this.#settings.isOpenWithoutRules, by: 'resource-without-acls' }
     if (found === 'unmatched') return { isAllowed: false, by: 'no-matching-acl' }
     return { isAllowed: found.permission === permissions.ALLOW, by: found }
   }
 }
+
+/** A sentence to append to a refusal, with its leading space. Empty unless the name is outside the client's tenant. */
+export function outsideTenantHint(access: Access, principal: string, { resource }: AccessRule, name: string): string {
+  const tenant = access.tenantOf?.(principal)?.name
+  if (tenant === undefined || prefixOf(typeNumbers[resource], name) === tenant) return ''
+  return ` The tenant ${tenant} can use only names that begin with '${tenant}.'.`
+}
+
+/**
+ * The users and ACLs that a client may list or change: those of the cluster if it has the permission of `rule`, those of
+ * a tenant if it is that tenant's super user, and otherwise null.
+ */
+export function managedBy(access: Access, principal: string, rule: AccessRule): Managed | null {
+  const tenant = access.tenantOf?.(principal) ?? null
+  if (tenant === null) return access.check(principal, rule, clusterResource) ? everything : null
+  if (!tenant.isSuper) return null
+  const { name } = tenant
+  const notOwnUser = `The users of the tenant ${name} begin with '${name}/'.`
+  const notOwnAcl = `An ACL of the tenant ${name} is for a user that begins with '${name}/', and for a name or prefix that begins with '${name}.'.`
+  return {
+    whyNotUser: user => (prefixOfUser(user) === name ? null : notOwnUser),
+    whyNotAcl: acl => (isAclOf(name, acl) ? null : notOwnAcl),
+  }
+}
+
+export interface Managed {
+  whyNotUser(user: string): string | null
+  whyNotAcl(acl: Acl): string | null
+}
+
+const everything: Managed = { whyNotUser: () => null, whyNotAcl: () => null }

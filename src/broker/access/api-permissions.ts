@@ -138,6 +138,14 @@ export interface Access {
    * that allow everything.
    */
   checkAny?(principal: string, rule: AccessRule): boolean
+  /** Returns null for a principal that is in no tenant. */
+  tenantOf?(principal: string): Membership | null
+}
+
+export interface Membership {
+  readonly name: string
+  /** Whether the principal is the tenant's super user. */
+  readonly isSuper: boolean
 }
 
 export const allowAll: Access = { check: () => true }

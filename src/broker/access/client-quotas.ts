@@ -1,6 +1,7 @@
 /**
  * Client quotas. A client that exceeds its quota still gets its response, with a throttle time, and the broker stops
  * reading from its connection for that long. As in Apache Kafka, each node counts usage separately.
+ * A tenant's rates apply in addition to the quotas of its users.
  */
 
 import type { QuotaSettings } from '../../config/access-settings.ts'
@@ -12,6 +13,7 @@ import { type QuotaEntity, type QuotaKey, quotaKeyOfAddresses, textOfEntity } fr
 import { type Meter, RateMeter } from '../../security/rate-meter.ts'
 import { TokenBucket } from '../../security/token-bucket.ts'
 import { type Api, apis } from '../../wire/api-keys.ts'
+import { TenantTraffic } from './tenant-traffic.ts'
 
 export interface Client extends Identity {
   readonly clientId: string
@@ -53,6 +55,7 @@ const rememberedMax = 10_000
 const quietMsMax = 30_000
 
 export class ClientQuotas {
+  readonly tenants: TenantTraffic
   readonly #store: SecurityStore
   readonly #clock: Clock
   readonly #settings: QuotaSettings
@@ -70,16 +73,19 @@ export class ClientQuotas {
     this.#store = store
     this.#clock = clock
     this.#settings = settings
+    this.tenants = new TenantTraffic(store, clock)
   }
 
-  /** Whether any quota exists. Without one, usage is not counted. */
+  /** Whether any quota or tenant exists. Without one, usage is not counted. */
   get isOn(): boolean {
-    return this.#store.state.quotas.size > 0
+    const { quotas, tenants } = this.#store.state
+    return quotas.size > 0 || tenants.byName.size > 0
   }
 
   /** Records a client's usage, in bytes or in ms of event loop time. Returns its throttle time in ms. */
   charge(quota: QuotaKey, client: Client, amount: number): number {
     if (amount === 0) return 0
+    this.tenants.charge(quota, client, amount)
     const limit = this.#limitOf(quota, client)
     limit?.meter.note(amount, this.#clock.monotonicMs(), limit.perSecond)
     return this.owedMs(quota, client)
@@ -88,7 +94,8 @@ export class ClientQuotas {
   /** Returns the client's throttle time in ms for its usage so far, over all protocols. */
   owedMs(quota: QuotaKey, client: Client): number {
     const limit = this.#limitOf(quota, client)
-    return limit === null ? 0 : Math.min(limit.meter.excessMs(limit.perSecond, this.#clock.monotonicMs()), quietMsMax)
+    const ownMs = limit?.meter.excessMs(limit.perSecond, this.#clock.monotonicMs()) ?? 0
+    return Math.min(Math.max(ownMs, this.tenants.owedMs(quota, client)), quietMsMax)
   }
 
   /**
@@ -140,6 +147,7 @@ export class ClientQuotas {
 
   #limitOf(quota: QuotaKey, client: Client): Limit | null {
     const { state } = this.#store
+    if (state.quotas.size === 0) return null
     if (this.#stateThen !== state || this.#versionThen !== state.version || this.#limits.size >= rememberedMax) {
       this.#limits.clear()
       this.#stateThen = state

@@ -172,7 +172,11 @@ async function changeGroup<A extends RequestedChange>(
     validateOnly,
     apply(before) {
       const after = change(asked, before, rules)
-      return 'error' in after ? after : (refusalOf(groupConfigConflict(broker, after)) ?? after)
+      if ('error' in after) return after
+      const letters = after.get('errors.deadletterqueue.topic.name') ?? ''
+      const isNew = letters !== '' && letters !== before.get('errors.deadletterqueue.topic.name')
+      const crossing = isNew ? storage.security.state.tenants.whyNoDeadLetters(group, letters) : null
+      return refusalOf(groupConfigConflict(broker, after) ?? crossing) ?? after
     },
     onChanged: (before, after) =>
       logChange(context, { event: 'group configured', group, configs: differences(before, after) }),

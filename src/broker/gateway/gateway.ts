@@ -18,6 +18,7 @@ import type { ScanJob, Scanned, ScanRefused } from '../../io/record-scan.ts'
 import type { QuotaKey } from '../../security/quota.ts'
 import { type KafkaErrorName, kafkaErrorName } from '../../wire/kafka-errors.ts'
 import type { KafkaRecord } from '../../wire/records.ts'
+import { outsideTenantHint } from '../access/acl-authorizer.ts'
 import { type AccessRule, accessRules, allowAll, clusterResource, topicRules } from '../access/api-permissions.ts'
 import type { Queues } from '../queues/api.ts'
 import type { QueueSubsystem } from '../queues/node-queues.ts'
@@ -176,7 +177,11 @@ export class Gateway {
 
   /** Returns the authorization error if the principal lacks the permission, otherwise null. */
   refusal(rule: AccessRule, name: string): Refused | null {
-    return this.#deps.access.check(this.#principal, rule, name) ? null : denied(rule, name)
+    return this.#deps.access.check(this.#principal, rule, name) ? null : this.#denied(rule, name)
+  }
+
+  #denied(rule: AccessRule, name: string): Refused {
+    return denied(rule, name, outsideTenantHint(this.#deps.access, this.#principal, rule, name))
   }
 
   /** Creates a topic. It is ready for requests when the promise resolves. */
@@ -593,7 +598,7 @@ export class Gateway {
       const refusal = rule === accessRules.produce ? refuseTopic(topic) : null
       return refusal ?? { error: 'NONE', topic }
     }
-    if (topic === rule.refusal) return denied(rule, name)
+    if (topic === rule.refusal) return this.#denied(rule, name)
     return topic === 'UNKNOWN_TOPIC_OR_PARTITION' ? unknownTopic(name) : refuse(topic, name)
   }
 

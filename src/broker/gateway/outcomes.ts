@@ -13,8 +13,10 @@ export function unknownTopic(name: string): Refused {
   return { error: 'UNKNOWN_TOPIC_OR_PARTITION', message: `There is no topic ${name}.` }
 }
 
-export function denied({ refusal, operation, resource }: AccessRule, name: string): Refused {
-  return { error: refusal, message: `Not authorised for ${name}; that needs ${operation} on the ${resource}.` }
+/** No ACL helps a name outside the client's tenant, so `hint` then replaces the missing permission. */
+export function denied({ refusal, operation, resource }: AccessRule, name: string, hint = ''): Refused {
+  const why = hint === '' ? `; that needs ${operation} on the ${resource}.` : `.${hint}`
+  return { error: refusal, message: `Not authorised for ${name}${why}` }
 }
 
 export function refuse(error: KafkaErrorName, what: string): Refused {

@@ -12,6 +12,7 @@ import { groupConfigsOf } from '../../engine/api/group-configs.ts'
 import type { Topic } from '../../engine/api/storage.ts'
 import { apis } from '../../wire/api-keys.ts'
 import { kafkaErrorName } from '../../wire/kafka-errors.ts'
+import { outsideTenantHint } from '../access/acl-authorizer.ts'
 import { type AccessRule, accessRules } from '../access/api-permissions.ts'
 import { configOperations } from '../admin/config-changes.ts'
 import { resourceTypes } from '../admin/config-resources.ts'
@@ -20,6 +21,7 @@ import type { JobPlace, Queues } from '../queues/api.ts'
 import type { RequestContext } from '../request/context.ts'
 import { refuseMissingGroup, refuseWrongGroup } from './missing-queues.ts'
 import type { Done, Refused } from './outcomes.ts'
+import { denied } from './outcomes.ts'
 import { kindOfRefusal } from './refusal-kinds.ts'
 import { handleHere } from './requests.ts'
 import type { NewTopic } from './topics.ts'
@@ -66,6 +68,14 @@ export async function setUpQueue(
 ): Promise<Done> {
   const problem = problemIn(settings, topic, context) ?? retentionProblemIn(settings, groupId)
   if (problem !== null) return { error: 'INVALID_CONFIG', message: problem }
+  const { deps, principal } = context
+  for (const [rule, name] of [
+    [accessRules.metadata, topic],
+    [accessRules.describeGroups, groupId],
+  ] as const) {
+    const hint = outsideTenantHint(deps.access, principal, rule, name)
+    if (hint !== '') return denied(rule, name, hint)
+  }
   const levels = groupConfigsOf(context.deps.storage)
   // Only for the message, which names the outdated nodes. Storing the config raises the level.
   const outdated = settings.keepUnfinished === true ? await levels.requireSupport(keepingJobs) : null

@@ -6,18 +6,20 @@ import { mechanismNumbers } from '../../cluster/security-state.ts'
 import type { Random } from '../../io/random.ts'
 import { type Acl, operations, resourceTypes } from '../../security/acl.ts'
 import { AclIndex, type AuthorizationRequest } from '../../security/acl-index.ts'
-import { principalOf } from '../../security/principal.ts'
+import { principalOf, userOf } from '../../security/principal.ts'
 import { iterationsOfNew, type ScramMechanism, saltBytes, saltPassword, scramMechanisms } from '../../security/scram.ts'
 import { apis } from '../../wire/api-keys.ts'
 import { kafkaErrorName } from '../../wire/kafka-errors.ts'
 import type { AlterUserScramCredentialsRequest } from '../../wire/messages/alter-user-scram-credentials.ts'
 import type { Decision } from '../access/acl-authorizer.ts'
+import { type Managed, managedBy } from '../access/acl-authorizer.ts'
 import { type AccessRule, accessRules, clusterResource } from '../access/api-permissions.ts'
 import { aclProblem, createAcls, deleteAcls } from '../handlers/acls.ts'
 import { alterUserScramCredentials } from '../handlers/scram-credentials.ts'
 import type { RequestContext } from '../request/context.ts'
 import type { Gateway } from './gateway.ts'
 import type { Done, Refused } from './outcomes.ts'
+import { denied } from './outcomes.ts'
 import { handleHere } from './requests.ts'
 
 export interface ListedUser {
@@ -31,20 +33,28 @@ export interface AclChange {
   readonly removals: readonly Acl[]
 }
 
-/** Runs `work` on current metadata, if the client has the permission on the cluster. */
-function asAdmin<T>(gateway: Gateway, rule: AccessRule, work: (context: RequestContext) => Done<T> | Promise<Done<T>>) {
+/** Runs `work` on current metadata, if the client has the permission on the cluster or is a tenant's super user. */
+function asAdmin<T>(
+  gateway: Gateway,
+  rule: AccessRule,
+  work: (context: RequestContext, managed: Managed) => Done<T> | Promise<Done<T>>,
+) {
   return gateway.withContext<Done<T>>('users and ACLs', async context => {
-    const refusal = gateway.refusal(rule, clusterResource)
-    if (refusal !== null) return refusal
+    const managed = managedBy(context.deps.access, context.principal, rule)
+    if (managed === null) return denied(rule, clusterResource)
     await context.deps.storage.catchUp()
-    return work(context)
+    return work(context, managed)
   })
 }
 
+const outsideTenant = (why: string | null): Refused | null =>
+  why === null ? null : { error: 'CLUSTER_AUTHORIZATION_FAILED', message: why }
+
 /** Lists the users, sorted by name. */
 export function listUsers(gateway: Gateway): Promise<Done<{ readonly users: readonly ListedUser[] }>> {
-  return asAdmin(gateway, accessRules.describeUserScramCredentials, ({ deps: { storage, acls } }) => {
-    const users = [...storage.security.state.users].map(([name, { credentials }]) => ({
+  return asAdmin(gateway, accessRules.describeUserScramCredentials, ({ deps: { storage, acls } }, managed) => {
+    const seen = [...storage.security.state.users].filter(([name]) => managed.whyNotUser(name) === null)
+    const users = seen.map(([name, { credentials }]) => ({
       name,
       isSuper: acls.isSuper(principalOf(name)),
       mechanisms: scramMechanisms.filter(mechanism => mechanism in credentials),
@@ -59,7 +69,9 @@ export function setPassword(
   { name, password, isNew }: { readonly name: string; readonly password: string; readonly isNew: boolean },
   random: Random,
 ): Promise<Done> {
-  return asAdmin(gateway, accessRules.alterUserScramCredentials, async context => {
+  return asAdmin(gateway, accessRules.alterUserScramCredentials, async (context, managed) => {
+    const refusal = outsideTenant(managed.whyNotUser(name))
+    if (refusal !== null) return refusal
     const upsertions = []
     // Hash the password for one mechanism at a time, because hashing occupies a pool thread that disk syncs also need.
     for (const mechanism of scramMechanisms) {
@@ -74,7 +86,9 @@ export function setPassword(
 }
 
 export function deleteUser(gateway: Gateway, name: string): Promise<Done> {
-  return asAdmin(gateway, accessRules.alterUserScramCredentials, context => {
+  return asAdmin(gateway, accessRules.alterUserScramCredentials, (context, managed) => {
+    const refusal = outsideTenant(managed.whyNotUser(name))
+    if (refusal !== null) return refusal
     const user = context.deps.storage.security.state.users.get(name)
     if (user === undefined) return unknownUser(name)
     const mechanisms = scramMechanisms.filter(mechanism => mechanism in user.credentials)
@@ -95,9 +109,9 @@ const unknownUser = (name: string): Refused => ({ error: 'RESOURCE_NOT_FOUND', m
 export function listAcls(
   gateway: Gateway,
 ): Promise<Done<{ readonly acls: readonly Acl[]; readonly isOn: boolean; readonly isOpenWithoutAcls: boolean }>> {
-  return asAdmin(gateway, accessRules.describeAcls, ({ deps: { storage, acls, configs } }) => ({
+  return asAdmin(gateway, accessRules.describeAcls, ({ deps: { storage, acls, configs } }, managed) => ({
     error: 'NONE',
-    acls: [...storage.security.state.acls.all()],
+    acls: [...storage.security.state.acls.all()].filter(acl => managed.whyNotAcl(acl) === null),
     isOn: acls.isOn,
     isOpenWithoutAcls: configs.settings.access.isOpenWithoutRules,
   }))
@@ -105,9 +119,11 @@ export function listAcls(
 
 /** Adds all the ACLs, or none of them. */
 export function addAcls(gateway: Gateway, acls: readonly Acl[]): Promise<Done> {
-  return asAdmin(gateway, accessRules.createAcls, async context => {
+  return asAdmin(gateway, accessRules.createAcls, async (context, managed) => {
     const invalid = acls.map(aclProblem).find(why => why !== null)
     if (invalid !== undefined) return { error: 'INVALID_REQUEST', message: invalid }
+    const refusal = outsideTenant(acls.map(managed.whyNotAcl).find(why => why !== null) ?? null)
+    if (refusal !== null) return refusal
     const creations = acls.map(({ patternType, permission, ...rest }) => ({
       ...rest,
       resourcePatternType: patternType,
@@ -144,10 +160,10 @@ export function explainAccess(
   gateway: Gateway,
   question: AuthorizationRequest,
 ): Promise<Done<{ readonly decision: Decision }>> {
-  return asAdmin(gateway, accessRules.describeAcls, ({ deps }) => ({
-    error: 'NONE',
-    decision: deps.acls.explain(question),
-  }))
+  return asAdmin(gateway, accessRules.describeAcls, ({ deps }, managed) => {
+    const refusal = outsideTenant(managed.whyNotUser(userOf(question.principal) ?? ''))
+    return refusal ?? { error: 'NONE', decision: deps.acls.explain(question) }
+  })
 }
 
 /** Returns the cluster operations that `client` may perform now, but would lose through the ACL change. */

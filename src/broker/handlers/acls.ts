@@ -1,6 +1,7 @@
 /**
  * DescribeAcls, CreateAcls and DeleteAcls. While ACLs are not enforced, these requests get the same error and message
- * as from Apache Kafka without an authorizer, which tools expect.
+ * as from Apache Kafka without an authorizer, which tools expect. A tenant's super user sees and changes only the
+ * tenant's ACLs.
  */
 import {
   type Acl,
@@ -17,6 +18,7 @@ import { type KafkaErrorName, kafkaErrors } from '../../wire/kafka-errors.ts'
 import type { CreateAclsRequest, CreateAclsResponse } from '../../wire/messages/create-acls.ts'
 import type { DeleteAclsRequest, DeleteAclsResponse } from '../../wire/messages/delete-acls.ts'
 import type { DescribeAclsRequest, DescribeAclsResponse } from '../../wire/messages/describe-acls.ts'
+import { type Managed, managedBy } from '../access/acl-authorizer.ts'
 import { type AccessRule, accessRules, clusterResource } from '../access/api-permissions.ts'
 import type { RequestContext } from '../request/context.ts'
 import { handler } from '../request/handler.ts'
@@ -25,12 +27,12 @@ export const describeAcls = handler({
   api: apis.describeAcls,
 
   async handle(request: DescribeAclsRequest, context): Promise<DescribeAclsResponse> {
-    const refusal =
-      refusalOf(context, accessRules.describeAcls, 'No Authorizer is configured on the broker') ??
-      whyNoFilter(toFilter(request))
+    const managed = authorize(context, accessRules.describeAcls, 'No Authorizer is configured on the broker')
+    if ('errorCode' in managed) return { ...managed, resources: [] }
+    const refusal = whyNoFilter(toFilter(request))
     if (refusal !== null) return { ...refusal, resources: [] }
     await context.deps.storage.catchUp()
-    return { ...refused('NONE'), resources: byResource(matching(context, toFilter(request))) }
+    return { ...refused('NONE'), resources: byResource(matching(context, managed, toFilter(request))) }
   },
 
   failed: (_request: DescribeAclsRequest, error): DescribeAclsResponse => ({ ...refused(error), resources: [] }),
@@ -40,18 +42,20 @@ export const createAcls = handler({
   api: apis.createAcls,
 
   async handle({ creations }: CreateAclsRequest, context): Promise<CreateAclsResponse> {
-    const refusal = refusalOf(context, accessRules.createAcls)
-    if (refusal !== null) return { results: creations.map(() => refusal) }
+    const managed = authorize(context, accessRules.createAcls)
+    if ('errorCode' in managed) return { results: creations.map(() => managed) }
     const asked = creations.map(({ resourcePatternType: patternType, permissionType: permission, ...rest }) => {
       const acl = { ...rest, patternType, permission }
-      return { acl, problem: aclProblem(acl) }
+      const [invalid, foreign] = [aclProblem(acl), managed.whyNotAcl(acl)]
+      if (invalid !== null) return { acl, problem: refused('INVALID_REQUEST', invalid) }
+      return { acl, problem: foreign === null ? null : refused(accessRules.createAcls.refusal, foreign) }
     })
     const additions = asked.filter(({ problem }) => problem === null).map(({ acl }) => acl)
     const done =
       additions.length === 0
         ? refused('NONE')
         : toAnswer(await context.deps.storage.security.change({ do: 'changeAcls', removals: [], additions }))
-    return { results: asked.map(({ problem }) => (problem === null ? done : refused('INVALID_REQUEST', problem))) }
+    return { results: asked.map(({ problem }) => problem ?? done) }
   },
 
   failed: ({ creations }: CreateAclsRequest, error): CreateAclsResponse => ({
@@ -63,12 +67,12 @@ export const deleteAcls = handler({
   api: apis.deleteAcls,
 
   async handle({ filters }: DeleteAclsRequest, context): Promise<DeleteAclsResponse> {
-    const refusal = refusalOf(context, accessRules.deleteAcls)
-    if (refusal !== null) return { filterResults: filters.map(() => ({ ...refusal, matchingAcls: [] })) }
+    const managed = authorize(context, accessRules.deleteAcls)
+    if ('errorCode' in managed) return { filterResults: filters.map(() => ({ ...managed, matchingAcls: [] })) }
     await context.deps.storage.catchUp()
     const found = filters.map(filter => {
       const problem = whyNoFilter(toFilter(filter))
-      return { problem, acls: problem === null ? matching(context, toFilter(filter)) : [] }
+      return { problem, acls: problem === null ? matching(context, managed, toFilter(filter)) : [] }
     })
     const removals = found.flatMap(({ acls }) => acls)
     const done =
@@ -92,13 +96,14 @@ const deleted = refused('NONE', null)
 
 type Answer = ReturnType<typeof refused>
 
-function refusalOf(
+function authorize(
   { deps, principal }: RequestContext,
   rule: AccessRule,
   errorMessage = 'No Authorizer is configured.',
-): Answer | null {
-  if (!deps.access.check(principal, rule, clusterResource)) return refused(rule.refusal)
-  return deps.acls.isOn ? null : refused('SECURITY_DISABLED', errorMessage)
+): Managed | Answer {
+  const managed = managedBy(deps.access, principal, rule)
+  if (managed === null) return refused(rule.refusal)
+  return deps.acls.isOn ? managed : refused('SECURITY_DISABLED', errorMessage)
 }
 
 /** Without an error, Apache Kafka's message is empty in DescribeAcls and CreateAcls, and null in DeleteAcls. */
@@ -109,8 +114,10 @@ function refused(error: KafkaErrorName, errorMessage: string | null = error === 
 const toAnswer = ({ error, message }: { readonly error: KafkaErrorName; readonly message: string | null }) =>
   refused(error, message)
 
-function matching({ deps }: RequestContext, filter: AclFilter): Acl[] {
-  return [...deps.storage.security.state.acls.all()].filter(acl => matches(filter, acl))
+function matching({ deps }: RequestContext, managed: Managed, filter: AclFilter): Acl[] {
+  return [...deps.storage.security.state.acls.all()].filter(
+    acl => matches(filter, acl) && managed.whyNotAcl(acl) === null,
+  )
 }
 
 type WrittenFilter = DeleteAclsRequest['filters'][number]

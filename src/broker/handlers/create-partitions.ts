@@ -39,7 +39,7 @@ export const createPartitions = handler({
     for (const { name, count, assignments } of asked) {
       const checked = check.topic(name, count, assignments)
       if ('error' in checked) outcomes.push(checked)
-      else if (request.validateOnly) outcomes.push(grown)
+      else if (request.validateOnly) outcomes.push(validated(checked, count, context))
       else if (!mayChange(context, apis.createPartitions, count - checked.partitions.length))
         outcomes.push(tooManyChanges)
       else outcomes.push(grow(checked, { count, assignments }, request.timeoutMs, context))
@@ -53,7 +53,10 @@ export const createPartitions = handler({
   }),
 })
 
-const grown: GrowOutcome = { error: 'NONE', message: null }
+function validated({ name, partitions }: Topic, total: number, { deps }: RequestContext): GrowOutcome {
+  const message = deps.storage.security.state.tenants.whyNoPartitions(name, total - partitions.length)
+  return { error: message === null ? 'NONE' : 'POLICY_VIOLATION', message }
+}
 
 type Growth = Pick<AskedTopic, 'count' | 'assignments'>
 

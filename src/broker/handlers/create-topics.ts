@@ -14,6 +14,7 @@ import type { CreateOutcome, TopicSpec } from '../../engine/api/storage.ts'
 import { apis } from '../../wire/api-keys.ts'
 import { type KafkaErrorName, kafkaErrors } from '../../wire/kafka-errors.ts'
 import type { CreateTopicsRequest, CreateTopicsResponse } from '../../wire/messages/create-topics.ts'
+import { outsideTenantHint } from '../access/acl-authorizer.ts'
 import { accessRules, clusterResource } from '../access/api-permissions.ts'
 import { describeTopicConfigs } from '../admin/described-configs.ts'
 import { mayChange, tooManyChanges } from '../admin/mutation-quota.ts'
@@ -57,12 +58,17 @@ export async function createRequestedTopics(
   for (const asked of new Map(request.topics.map(topic => [topic.name, topic])).values()) {
     const checked = check.topic(asked)
     if (checked.error !== 'NONE') answers.push(refused(asked.name, checked))
-    else if (request.validateOnly) answers.push(made(checked.value, undefined, context))
+    else if (request.validateOnly) answers.push(validated(checked.value, context))
     else if (!mayChange(context, apis.createTopics, checked.value.partitions))
       answers.push(refused(asked.name, tooManyChanges))
     else answers.push(make(checked.value, request.timeoutMs, context))
   }
   return { topics: await Promise.all(answers) }
+}
+
+function validated(spec: TopicSpec, context: RequestContext): TopicAnswer {
+  const why = context.deps.storage.security.state.tenants.whyNoPartitions(spec.name, spec.partitions)
+  return why === null ? made(spec, undefined, context) : refused(spec.name, refuse('POLICY_VIOLATION', why))
 }
 
 async function make(spec: TopicSpec, timeoutMs: number, context: RequestContext): Promise<TopicAnswer> {
@@ -96,7 +102,10 @@ export class CreateTopicsValidator {
     const { storage } = this.#context.deps
     if (this.#twice.has(name)) return refuse('INVALID_REQUEST', 'The topic is named twice in the request.')
     const rule = accessRules.createTopics
-    if (!this.#mayCreate(name)) return refuse(rule.refusal, 'Not authorised to create the topic.')
+    if (!this.#mayCreate(name)) {
+      const hint = outsideTenantHint(this.#context.deps.access, this.#context.principal, rule, name)
+      return refuse(rule.refusal, `Not authorised to create the topic.${hint}`)
+    }
     const existing = storage.topicByName(name)
     if (existing !== undefined) return alreadyExists(name) as Refusal
     const problem = this.#newNames.claim(name)

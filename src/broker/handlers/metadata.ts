@@ -146,8 +146,12 @@ class TopicAutoCreation {
     this.#newNames ??= new TopicNameValidator(storage)
     if (this.#newNames.claim(name) !== null) return this.problem('INVALID_TOPIC_EXCEPTION', name)
     if (++this.#made > madePerRequestMax) return this.problem('UNKNOWN_TOPIC_OR_PARTITION', name)
+    const { partitionsDefault } = this.#context.deps.configs.settings
+    // The metadata would refuse it too, but clients ask again and again, and each attempt would be a write.
+    if (storage.security.state.tenants.whyNoPartitions(name, partitionsDefault) !== null)
+      return this.problem('POLICY_VIOLATION', name)
     // As in Kafka, automatic creation is never refused because of the quota; the client is only throttled afterwards.
-    mayChange(this.#context, apis.metadata, this.#context.deps.configs.settings.partitionsDefault)
+    mayChange(this.#context, apis.metadata, partitionsDefault)
     const making = topicMaker.ensure(name, logTopicCreation(this.#context))
     const outcome = await within(clock, waitMsWithin(this.#context, makingMsMax), making)
     if (outcome?.error === 'NONE') return describe(outcome.topic, this.#request, this.#context)

@@ -1,8 +1,10 @@
 /**
  * DescribeUserScramCredentials and AlterUserScramCredentials: manage users and their passwords. Clients send a salted
- * password. The broker stores only the keys derived from it, and never returns them.
+ * password. The broker stores only the keys derived from it, and never returns them. A tenant's super user sees and
+ * changes only the tenant's users.
  */
 import { mechanismsByNumber, type User } from '../../cluster/security-state.ts'
+import { principalOf } from '../../security/principal.ts'
 import { credentialOf, iterationsMax, iterationsMin, keyLengthOf } from '../../security/scram.ts'
 import { apis } from '../../wire/api-keys.ts'
 import { type KafkaErrorName, kafkaErrors } from '../../wire/kafka-errors.ts'
@@ -14,7 +16,8 @@ import type {
   DescribeUserScramCredentialsRequest,
   DescribeUserScramCredentialsResponse,
 } from '../../wire/messages/describe-user-scram-credentials.ts'
-import { accessRules, clusterResource } from '../access/api-permissions.ts'
+import { managedBy } from '../access/acl-authorizer.ts'
+import { accessRules } from '../access/api-permissions.ts'
 import { handler } from '../request/handler.ts'
 
 export const describeUserScramCredentials = handler({
@@ -25,9 +28,10 @@ export const describeUserScramCredentials = handler({
     { deps, principal },
   ): Promise<DescribeUserScramCredentialsResponse> {
     const rule = accessRules.describeUserScramCredentials
-    if (!deps.access.check(principal, rule, clusterResource)) return notDescribed(rule.refusal)
+    const managed = managedBy(deps.access, principal, rule)
+    if (managed === null) return notDescribed(rule.refusal)
     await deps.storage.catchUp()
-    const { users } = deps.storage.security.state
+    const users = new Map([...deps.storage.security.state.users].filter(([name]) => managed.whyNotUser(name) === null))
     const names = (asked ?? []).map(({ name }) => name)
     const wanted = names.length === 0 ? [...users.keys()] : [...new Set(names)]
     const results = wanted.map(name => {
@@ -65,13 +69,20 @@ export const alterUserScramCredentials = handler({
     { deps, principal },
   ): Promise<AlterUserScramCredentialsResponse> {
     const rule = accessRules.alterUserScramCredentials
-    if (!deps.access.check(principal, rule, clusterResource)) return notAltered(request, rule.refusal)
+    if (managedBy(deps.access, principal, rule) === null) return notAltered(request, rule.refusal)
+    // A tenant's super user can be removed only after its other users.
+    const rankOf = (user: string) => Number(deps.acls.tenantOf({ principal: principalOf(user) })?.isSuper === true)
     const results = []
-    for (const user of usersOf(request)) results.push({ user, ...(await alter(user)) })
+    for (const user of usersOf(request).sort((a, b) => rankOf(a) - rankOf(b)))
+      results.push({ user, ...(await alter(user)) })
     return { results }
 
     /** Each user is changed separately, so an error for one does not affect the others. */
     async function alter(user: string): Promise<Result> {
+      // The client may have lost its rights while an earlier user was changed.
+      const managed = managedBy(deps.access, principal, rule)
+      const foreign = managed === null ? 'Not authorised.' : managed.whyNotUser(user)
+      if (foreign !== null) return refusal(rule.refusal, foreign)
       const removals = request.deletions.filter(({ name }) => name === user)
       const upsertions = request.upsertions.filter(({ name }) => name === user)
       const problem = whyNot(user, removals, upsertions)

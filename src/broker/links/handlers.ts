@@ -76,6 +76,8 @@ function partitionOf(asked: CopyRequest, context: RequestContext): PartitionStor
   if (typeof topic === 'string' || !context.deps.access.check(context.principal, alter, topic.name))
     return failure(alter.refusal, 'a link needs ACLs that allow WRITE and ALTER on the topic')
   if (topic.settings.link === undefined) return failure('POLICY_VIOLATION', 'the topic is not linked')
+  const full = (asked.records?.length ?? 0) > 0 ? topic.whyFull() : null
+  if (full !== null) return failure('POLICY_VIOLATION', full)
   return topic.partitions[asked.partition] ?? failure('UNKNOWN_TOPIC_OR_PARTITION')
 }
 

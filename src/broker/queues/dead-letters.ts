@@ -4,7 +4,7 @@
  * never loses one. If the append fails, the dead letter stays pending and the problem is reported.
  *
  * As in Kafka, the broker writes dead letters without a principal. To keep that safe, a group's config can only name a
- * topic that has the required prefix and whose own config allows dead letters.
+ * topic that has the required prefix and whose own config allows dead letters, and that is in the group's tenant.
  */
 import type { DeadLetterConfig, ShareGroupConfig } from '../../config/group-configs.ts'
 import type { StoredSummary } from '../../coordinator/groups/share/queue-store.ts'
@@ -172,6 +172,9 @@ export class DeadLetterWriter {
     if (name === this.#topicName) return `The dead-letter topic ${name} is the topic that the records come from.`
     if (!name.startsWith(requiredPrefix))
       return `The name ${name} does not start with ${requiredPrefix} (errors.deadletterqueue.topic.name.prefix).`
+    // The config may be older than the tenant.
+    const crossing = storage.security.state.tenants.whyNoDeadLetters(this.#source.groupId, name)
+    if (crossing !== null) return crossing
     const mayCreate = createsTopic && storage.topicByName(name) === undefined
     const created = mayCreate ? await this.#deps.createTopic(name, { [enableConfig]: 'true' }) : null
     const topic = storage.topicByName(name)

@@ -1,6 +1,6 @@
 /**
- * The checks that precede an append, for every protocol: internal topics, the batch's checksum and limits, and
- * transactions. They are all synchronous, so that offsets follow the order of the calls.
+ * The checks that precede an append, for every protocol: internal topics, the batch's checksum and limits, the
+ * tenant's stored bytes, and transactions. They are all synchronous, so that offsets follow the order of the calls.
  */
 import { type Rope, sliceRope } from '../../base/rope.ts'
 import type {
@@ -151,6 +151,8 @@ export function appendBatch(
   if (batch.header.bytes > topic.settings.segmentBytes) {
     return { error: 'RECORD_LIST_TOO_LARGE', message: 'The batch is larger than a segment (segment.bytes).' }
   }
+  const full = topic.whyFull()
+  if (full !== null) return { error: 'POLICY_VIOLATION', message: full }
   const { header, bytes } = batch
   const isTransactional = (header.attributes & transactionalBit) !== 0
   if (kafka === null) return isTransactional ? noTransactionsHere : partition.append(batch, acks)

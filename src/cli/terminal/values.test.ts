@@ -30,6 +30,7 @@ describe('a value of an option', () => {
     assert.equal(parseBytes('10KiB'), 10_240)
     assert.equal(parseBytes('1.5mib'), 1_572_864)
     assert.equal(parseBytes('1kB'), 1000)
+    assert.equal(parseBytes('50G'), 50 * 1024 ** 3)
     assertRefused(parseBytes, ['', 'x', '1 XB', '-1', '1e3'])
   })
 

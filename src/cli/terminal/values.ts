@@ -25,12 +25,18 @@ const sizes: Readonly<Record<string, number>> = {
   KIB: 1024,
   MIB: 1024 ** 2,
   GIB: 1024 ** 3,
+  TIB: 1024 ** 4,
+  K: 1024,
+  M: 1024 ** 2,
+  G: 1024 ** 3,
+  T: 1024 ** 4,
   KB: 1e3,
   MB: 1e6,
   GB: 1e9,
+  TB: 1e12,
 }
 
-/** Parses `100`, `10KiB` or `1MiB` to bytes. */
+/** Parses `100`, `10KiB`, `1MB` or `50G` (GiB) to bytes. */
 export function parseBytes(text: string): number {
   const [, count, unit = ''] = /^(\d+(?:\.\d+)?)\s*([A-Za-z]*)$/.exec(text) ?? []
   const factor = sizes[unit.toUpperCase()]

@@ -7,7 +7,9 @@ import type * as kafka from '@platformatic/kafka'
 import { exitCodes } from '../../base/errors.ts'
 import { mechanismNumbers, mechanismsByNumber } from '../../cluster/security-state.ts'
 import { iterationsOfNew, saltBytes, saltPassword, scramMechanisms } from '../../security/scram.ts'
+import { prefixOfUser } from '../../security/tenants.ts'
 import { type ClusterConnection, withCluster } from '../client/connection.ts'
+import { readTenants } from '../tenant/show.ts'
 import { attempt, CliError, kafkaErrorName } from '../terminal/failure.ts'
 import type { BrokerFlags, OutputFlags } from '../terminal/options.ts'
 import { note, show, tableOf } from '../terminal/output.ts'
@@ -53,6 +55,10 @@ export async function addUser(name: string, flags: PasswordFlags): Promise<void>
       throw new CliError(exitCodes.runtime, `user ${name} already exists; 'tidelog user password' changes the password`)
     }
     await attempt(doing, async () => givePassword(cluster, name, await readPassword(name, flags.passwordFile)))
+    const prefix = prefixOfUser(name)
+    // The prefix may be no tenant, and the broker may know no tenants.
+    const [tenant] = prefix === '' ? [] : await readTenants(flags.brokers, prefix).catch(() => [])
+    if (tenant?.superUsers.includes(name)) return note(`user ${name} added as the super user of tenant ${prefix}`)
     note(
       all.length === 0
         ? `user ${name} added as a super user; from now on all clients must authenticate`

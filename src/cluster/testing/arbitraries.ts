@@ -297,6 +297,11 @@ export function commandFor(metadata: Metadata, step: Step): Command {
         changes: [{ entity, key: 'producer_byte_rate', value: amount, isRemoved: amount % 3 === 0 }],
       }
     }
+    case 'changeTenant': {
+      const limits = [{ name: 'connections', value: amount % 4 === 0 ? -1 : amount }]
+      const action = ['add', 'set', 'remove'][amount % 3] as string
+      return { do: what, name: `tenant-${pick % 2}`, action, limits, adopts: off < 0 }
+    }
     case 'configureBrokers': {
       const configs = amount % 3 === 0 ? [] : [{ name: 'log.retention.ms', value: String(amount) }]
       return { do: what, scope: (pick % 4) - 1, version: metadata.brokerConfigs.version + Math.max(off, 0), configs }

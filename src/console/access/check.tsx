@@ -57,6 +57,9 @@ export function Check() {
 function Answer({ allowed, reason, acl }: AclDecision) {
   const why = {
     'not-enforced': 'ACLs are not enforced, because the cluster has no user.',
+    tenant: allowed
+      ? 'Every user of a tenant may write idempotently.'
+      : "This is outside the user's tenant, and no ACL overrides that.",
     'super-user': 'ACLs do not restrict a super user.',
     acl: allowed ? 'This ACL allows it, and none denies it:' : 'This ACL denies it, and a deny overrides every allow:',
     'no-matching-acl': 'The resource has ACLs, but none of them allows this.',

@@ -27,7 +27,7 @@ export async function loadSession(signal: AbortSignal): Promise<SessionInfo> {
   // If the session token has changed or expired meanwhile, load again: without a token, a client certificate may
   // identify the user.
   if (sessionToken() !== sent) return loadSession(signal)
-  setSession({ user: info.user, readOnlyReason: info.changes.reason })
+  setSession({ user: info.user, tenant: info.tenant ?? null, readOnlyReason: info.changes.reason })
   sessionInfo.set(info)
   return info
 }

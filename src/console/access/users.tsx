@@ -5,7 +5,7 @@ import { apiPath, post } from '../core/api.ts'
 import { count } from '../core/format.ts'
 import { useApi } from '../core/load.ts'
 import { href, useParam } from '../core/router.ts'
-import { useSession } from '../core/session.ts'
+import { useSession, useTenantPrefix } from '../core/session.ts'
 import { visible } from '../core/visible-text.ts'
 import { Badge } from '../ui/badge.tsx'
 import { Button } from '../ui/button.tsx'
@@ -161,7 +161,7 @@ function useNewPassword() {
 }
 
 function CreateUser({ isFirst, onClose }: { readonly isFirst: boolean; readonly onClose: () => void }) {
-  const [typed, setName] = useState('')
+  const [typed, setName] = useState(useTenantPrefix('/'))
   const { password, fields } = useNewPassword()
   const { user: self } = useSession()
   const name = typed.trim()

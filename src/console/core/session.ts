@@ -4,14 +4,21 @@ import { ObservableStore, useStore } from './store.ts'
 export interface Session {
   /** Null if the user is not authenticated. */
   readonly user: string | null
+  /** The user's tenant, or null. */
+  readonly tenant: string | null
   /** A sentence that says why changes are not allowed. Null if they are. */
   readonly readOnlyReason: string | null
 }
 
-const session = new ObservableStore<Session>({ user: null, readOnlyReason: null })
+const session = new ObservableStore<Session>({ user: null, tenant: null, readOnlyReason: null })
 
 export const setSession = (value: Session): void => session.set(value)
 export const useSession = (): Session => useStore(session)
+/** What the names of the user's tenant begin with: a dot follows it in topics and groups, and a slash in users. */
+export function useTenantPrefix(separator: '.' | '/'): string {
+  const { tenant } = useSession()
+  return tenant === null ? '' : tenant + separator
+}
 /** A suffix for phrases such as "no groups", which adds " that you may see" when ACLs may hide some. */
 export const useMaySee = (): string => (useSession().user === null ? '' : ' that you may see')
 

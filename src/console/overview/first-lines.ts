@@ -11,6 +11,8 @@ export interface Client {
   /** The host by which the browser reached this node. */
   readonly pageHost: string
   readonly user: string | null
+  /** What the topic's name must begin with, for a tenant's user. */
+  readonly prefix?: string
   /** The command that runs tidelog's CLI in this installation. */
   readonly command: string
 }
@@ -27,7 +29,7 @@ export const firstTopic = 'hello'
 const passwordMechanisms = ['SCRAM-SHA-512', 'SCRAM-SHA-256', 'PLAIN']
 
 /** Returns null for a listener that accepts only OAuth tokens. */
-export function firstLines(tool: Tool, { listener, pageHost, user, command }: Client): FirstLines | null {
+export function firstLines(tool: Tool, { listener, pageHost, user, command, prefix = '' }: Client): FirstLines | null {
   const { tls, clientCertificate, mechanisms, port } = listener
   const mechanism = passwordMechanisms.find(one => mechanisms.includes(one))
   if (mechanisms.length > 0 && mechanism === undefined) return null
@@ -55,12 +57,12 @@ export function firstLines(tool: Tool, { listener, pageHost, user, command }: Cl
   const record = `echo 'the sea is calm tonight' |`
   if (tool === 'kcat') {
     const options = settings.map(setting => ` \\\n  -X "${setting}"`).join('')
-    const kcat = (action: string) => `kcat -b ${address} -t ${firstTopic} ${action}${options}`
+    const kcat = (action: string) => `kcat -b ${address} -t ${prefix}${firstTopic} ${action}${options}`
     return { variables, produce: `${record} ${kcat('-P')}`, consume: kcat('-C -e -q') }
   }
   const isPlain = settings.length === 0
   const file = isPlain ? '' : `(umask 077; cat > ${firstTopic}.properties) <<END\n${settings.join('\n')}\nEND\n`
-  const options = `${firstTopic} -b ${address}${isPlain ? '' : ` --client-config ${firstTopic}.properties`}`
+  const options = `${prefix}${firstTopic} -b ${address}${isPlain ? '' : ` --client-config ${firstTopic}.properties`}`
   return {
     variables,
     produce: `${file}${record} ${command} produce --create ${options}`,

@@ -3,7 +3,7 @@ import type { TopicSummaries } from '../../broker/gateway/admin/types.ts'
 import type { Health, Listeners } from '../../server/http/cluster/types.ts'
 import { useApi } from '../core/load.ts'
 import { href, useParam } from '../core/router.ts'
-import { useSession } from '../core/session.ts'
+import { useSession, useTenantPrefix } from '../core/session.ts'
 import { CodeBlock } from '../ui/button.tsx'
 import { Segmented, Select } from '../ui/form.tsx'
 import { Card } from '../ui/page.tsx'
@@ -16,10 +16,13 @@ export function FirstRecord({ topics, scope }: Health) {
   const listeners = useApi<Listeners>('listeners')
   const [tool, setTool] = useParam('tool', 'tidelog')
   const [first] = useApi<TopicSummaries>(topics > 0 ? 'summaries/topics?limit=1' : null).data?.topics ?? []
+  const { tenant } = useSession()
   const none =
-    scope === 'cluster'
-      ? 'There are no topics yet.'
-      : 'There is no topic that you may see. To create one, you need an ACL for it.'
+    tenant !== null
+      ? `There is no topic that you may see. The names of your tenant begin with “${tenant}.”.`
+      : scope === 'cluster'
+        ? 'There are no topics yet.'
+        : 'There is no topic that you may see. To create one, you need an ACL for it.'
   return (
     <Card
       title="Send a first record"
@@ -40,8 +43,9 @@ export function FirstRecord({ topics, scope }: Health) {
 function Steps({ listeners, command, createsTopics, tool }: Listeners & { readonly tool: Tool }) {
   const [name, setName] = useParam('listener', listeners[0]?.name)
   const { user } = useSession()
+  const prefix = useTenantPrefix('.')
   const listener = listeners.find(one => one.name === name) ?? listeners[0]
-  const lines = listener && firstLines(tool, { listener, pageHost: location.hostname, user, command })
+  const lines = listener && firstLines(tool, { listener, pageHost: location.hostname, user, command, prefix })
   return (
     <>
       {listeners.length > 1 && (
@@ -62,7 +66,7 @@ function Steps({ listeners, command, createsTopics, tool }: Listeners & { readon
           {tool === 'kcat' && !createsTopics && (
             <li>
               This broker does not create topics automatically, so <a href={href(['topics'])}>create the topic</a>{' '}
-              <code>{firstTopic}</code>.
+              <code>{prefix + firstTopic}</code>.
             </li>
           )}
           <li>

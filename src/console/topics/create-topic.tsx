@@ -2,6 +2,7 @@
 import { useState } from 'preact/hooks'
 import { post } from '../core/api.ts'
 import { href, navigate } from '../core/router.ts'
+import { useTenantPrefix } from '../core/session.ts'
 import { FormDialog } from '../ui/dialog.tsx'
 import { Input, Select, TextArea } from '../ui/form.tsx'
 import { toast } from '../ui/toast.tsx'
@@ -26,7 +27,7 @@ const storages = [
 ] as const
 
 export function CreateTopicDialog({ hasStore, onClose }: { readonly hasStore: boolean; readonly onClose: () => void }) {
-  const [name, setName] = useState('')
+  const [name, setName] = useState(useTenantPrefix('.'))
   const [partitions, setPartitions] = useState('')
   const [factor, setFactor] = useState('')
   const [cleanup, setCleanup] = useState<string>('')

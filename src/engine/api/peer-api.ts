@@ -85,6 +85,8 @@ export const peerKeys = {
   describeLinks: 20_203,
   promoteTopic: 20_204,
   finishCopy: 20_205,
+  changeTenant: 20_230,
+  describeTenants: 20_231,
 } as const
 
 export function peerTable(name: keyof typeof peerKeys) {

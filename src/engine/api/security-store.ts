@@ -1,4 +1,4 @@
-/** Reads and changes users, ACLs and quotas for the handlers. They are metadata, so they are the same on every node. */
+/** Reads and changes users, ACLs, quotas and tenants for the handlers. They are metadata, so they are the same on every node. */
 import type { Outcome } from '../../cluster/outcome.ts'
 import type { SecurityCommand, SecurityState } from '../../cluster/security-state.ts'
 import type { KafkaErrorName } from '../../wire/kafka-errors.ts'
@@ -34,4 +34,5 @@ const errors: Readonly<Record<Extract<Outcome, { ok: false }>['error'], KafkaErr
   STALE: 'REQUEST_TIMED_OUT',
   INVALID: 'INVALID_REQUEST',
   FEATURE: 'UNSUPPORTED_VERSION',
+  LIMIT: 'POLICY_VIOLATION',
 }

@@ -332,6 +332,8 @@ export interface Topic {
   /** The target number of replicas for each partition, reached once there are enough nodes. */
   readonly replicationFactor: number
   readonly partitions: readonly PartitionStore[]
+  /** Returns why the topic's tenant may store no more records, or null if it may. */
+  readonly whyFull: () => string | null
 }
 
 /** One partition and its log. The object stays the same while its topic exists, even when the leader changes. */

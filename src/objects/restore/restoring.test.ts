@@ -67,6 +67,7 @@ describe('a lost disk', () => {
       before.security.putUser(user, { isSuper: user === 'admin', credentials: { 'SCRAM-SHA-256': keys } })
     before.security.putAcl({ ...rule, operation: 3, permission: 3 })
     before.security.putQuotas({ entity: new Map([['user', 'alice']]), limits: new Map([['producer_byte_rate', 5]]) })
+    before.security.putTenant('acme', { partitions: 7 })
     const givenUp = 'd'.repeat(32) as DiskId
     before.lostDisks.add(givenUp)
     lost.cluster.apply({
@@ -89,6 +90,7 @@ describe('a lost disk', () => {
     })
     const told = ({ security: { users, acls, quotas } }: typeof after) => [[...users], [...acls.all()], [...quotas]]
     assert.deepEqual(told(after), told(before))
+    assert.deepEqual([...after.security.tenants.byName.values()], [{ name: 'acme', limits: { partitions: 7 } }])
     assert.deepEqual(
       told(after).map(({ length }) => length),
       [2, 1, 1],

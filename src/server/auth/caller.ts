@@ -1,5 +1,6 @@
 /** The principal and the host of a client that does not use the Kafka protocol. ACLs are checked against them. */
 import type { Socket } from 'node:net'
+import type { OpenConnection } from '../../broker/access/tenant-traffic.ts'
 import { kafkaHost, plainHost } from '../../platform/sockets/address.ts'
 import type { Authenticator, ClientOrigin, Login } from '../../security/authentication.ts'
 import { anonymous, type Identity } from '../../security/principal.ts'
@@ -39,3 +40,10 @@ export const asUser = (visitor: ClientContext, login: Login): ClientContext => (
   alias: undefined,
   login,
 })
+
+/** Adapts an open socket or WebSocket for the count of a tenant's connections. */
+export function connectionOf(socket: { once(event: 'close', listener: () => void): unknown }): OpenConnection {
+  const closing = new AbortController()
+  socket.once('close', () => closing.abort())
+  return closing
+}

@@ -156,7 +156,9 @@ async function putJaasUsers(
     if (names.length > 0) log.warn({ component: 'security' }, `${what}: ${shown}; ${remedy}`)
   }
   const listed = new Set(jaasUsers.map(({ name }) => name))
-  const stored = [...store.state.users].filter(([name]) => name !== firstUser?.name)
+  const stored = [...store.state.users].filter(
+    ([name]) => name !== firstUser?.name && store.state.tenants.ofUser(name) === undefined,
+  )
   const unlisted = stored.map(([name]) => name).filter(name => !listed.has(name))
   warn('users that are not in the JAAS config can still authenticate', unlisted, "'tidelog user rm' removes a user")
   if (!broker.given.get('authorizer.class.name')) return

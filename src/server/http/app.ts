@@ -13,12 +13,13 @@ import type { LongPolls } from '../net/long-polls.ts'
 import { headersOf, isFromConsole } from './answer.ts'
 import type { HttpAuthenticator } from './authenticator.ts'
 import { acceptsGzip, gzipText } from './gzip.ts'
-import { MetricsPage } from './metrics-page.ts'
+import { MetricsPage, partOfTenant } from './metrics-page.ts'
 import { HttpProblem, problem, problemStatus } from './problem.ts'
 import type { RequestRateLimiter } from './rate-limiter.ts'
 import { EncodedResponse, type ReadCall, StreamedResponse } from './route.ts'
 import type { FoundRead, Router } from './router.ts'
 import { ResponseStreams } from './streams.ts'
+import type { CallerView } from './subject.ts'
 import { callerViewOf, type NodeAccess } from './subject.ts'
 import type { Permissions } from './write-guard.ts'
 
@@ -43,6 +44,8 @@ const quotaWaitMsMax = 5_000
  */
 const madeBytes = 64 * 1024
 const sentBytes = 4 * 1024 * 1024
+/** The same for the metrics page, which is searched for a tenant's series. */
+const searchedBytes = 1024 * 1024
 /** The limit on the total size of responses that clients have not read yet. */
 const unsentBytesMax = 64 << 20
 
@@ -95,7 +98,9 @@ class HttpReadService {
     const refusal = route.showsRecords ? permissions().records : null
     if (refusal !== null) throw new HttpProblem(refusal.code, refusal.message, refusal.hint)
     const caller = await (route.isPublic ? callers.identify(request) : callers.of(request))
-    refuseStrangers(subject, caller, isFromConsole(request) && path.startsWith('/api/') ? 'this' : path, route.rule)
+    const tenant = callers.tenantOf(caller)
+    if (tenant === null || !route.servesTenants)
+      refuseStrangers(subject, caller, isFromConsole(request) && path.startsWith('/api/') ? 'this' : path, route.rule)
     const seen = callerViewOf(subject, caller)
     const wait = new RequestAbortSignal(waits, request)
     try {
@@ -103,8 +108,8 @@ class HttpReadService {
         params,
         query,
         signal: () => wait.signal,
-        client: () => ({ ...permissions(), caller, methods: callers.methodsFor(caller) }),
-        metrics: () => this.#metricsFor(request),
+        client: () => ({ ...permissions(), caller, tenant, methods: callers.methodsFor(caller) }),
+        metrics: () => (tenant === null ? this.#metricsFor(request) : this.#metricsOfTenant(tenant, seen)),
       }
       if (route.isPublic) return await route.run(seen, call)
       const result = await withinQuota(subject, caller, () => route.run(seen, call))
@@ -135,6 +140,12 @@ class HttpReadService {
       await this.#metrics.as(isGzipped ? 'gzip' : 'text'),
       isGzipped,
     )
+  }
+
+  async #metricsOfTenant(tenant: string, seen: CallerView): Promise<EncodedResponse> {
+    const page = await this.#metrics.as('text')
+    this.#options.pace.charge(Math.floor(page.length / searchedBytes))
+    return new EncodedResponse(this.#metrics.contentType, await partOfTenant(page, tenant, seen.gateway()), false)
   }
 
   async #send(
@@ -192,16 +203,19 @@ class RequestAbortSignal {
 }
 
 function refuseStrangers(
-  { broker }: NodeAccess,
+  { broker, engine }: NodeAccess,
   { principal, alias, clientHost }: Caller,
   path: string,
   rule: AccessRule | OpenRule,
 ): void {
   if ('open' in rule || broker().gateway(principal, clientHost, alias).refusal(rule, clusterResource) === null) return
+  const isOfTenant = engine().security.state.tenants.ofClient({ principal, alias }) !== undefined
   throw new HttpProblem(
     'NOT_ALLOWED',
     `${principal} is not authorised for ${path}`,
-    `it needs an ACL that allows ${rule.operation.toUpperCase()} on the cluster`,
+    isOfTenant
+      ? 'the users of a tenant have no access to the cluster itself'
+      : `it needs an ACL that allows ${rule.operation.toUpperCase()} on the cluster`,
   )
 }
 

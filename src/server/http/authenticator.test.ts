@@ -21,7 +21,7 @@ async function open(catchUp = async () => true, isCutOff = () => false) {
   const alone = { storage, connected: () => [], askNode: async () => null, onFault: assert.ifError }
   const own = new ConsoleSessions({ ...parts, ...alone, reauthMs: 0 })
   const sessions = () => own
-  const deps = { authenticator, tls: null, users: parts.users, sessions, catchUp, isCutOff }
+  const deps = { authenticator, tls: null, users: parts.users, tenantOf: () => null, sessions, catchUp, isCutOff }
   return { known, callers: new HttpAuthenticator(deps) }
 }
 

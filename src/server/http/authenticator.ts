@@ -43,6 +43,8 @@ export interface CallerDeps {
   readonly authenticator: Authenticator
   readonly tls: TlsSettings | null
   readonly users: () => Users
+  /** Returns the name of the client's tenant, or null. */
+  readonly tenantOf: (client: ClientContext) => string | null
   readonly sessions: () => ConsoleSessions
   /** Brings `users` up to date. Returns false if that is not possible now. */
   readonly catchUp: () => Promise<boolean>
@@ -51,14 +53,16 @@ export interface CallerDeps {
 
 export class HttpAuthenticator {
   readonly sessions: () => ConsoleSessions
+  readonly tenantOf: CallerDeps['tenantOf']
   readonly #catchUp: () => Promise<boolean>
   readonly #isCutOff: () => boolean
   readonly #users: () => Users
   readonly #authenticator: Authenticator
   readonly #tls: TlsSettings | null
 
-  constructor({ authenticator, tls, users, sessions, catchUp, isCutOff }: CallerDeps) {
+  constructor({ authenticator, tls, users, tenantOf, sessions, catchUp, isCutOff }: CallerDeps) {
     this.sessions = sessions
+    this.tenantOf = tenantOf
     this.#catchUp = catchUp
     this.#isCutOff = isCutOff
     this.#users = users
@@ -194,9 +198,9 @@ export class HttpAuthenticator {
 
   /** Whether this client may see the text of the node's health problems without presenting credentials. */
   isOpenTo(request: IncomingMessage): boolean {
-    return (
-      this.certificateRefusal(request) === null && !mustAuthenticate(this.#beforeLogin(request), this.#authenticator)
-    )
+    const client = this.#beforeLogin(request)
+    if (this.tenantOf(client) !== null) return false
+    return this.certificateRefusal(request) === null && !mustAuthenticate(client, this.#authenticator)
   }
 
   #beforeLogin({ socket }: IncomingMessage): ClientContext {

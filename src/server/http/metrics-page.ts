@@ -2,6 +2,8 @@
  * Generates the Prometheus text for `/metrics`, yielding to the event loop as it goes. The text is cached for two
  * seconds, so any number of scrapers costs as much as one. It is then dropped, because it may be large.
  */
+import { accessRules } from '../../broker/access/api-permissions.ts'
+import type { Gateway } from '../../broker/gateway/gateway.ts'
 import { exporterMetrics } from './exporter-metrics.ts'
 import { gzipStream } from './gzip.ts'
 import { linesOf, type Metric } from './metric.ts'
@@ -60,4 +62,35 @@ async function* piecesOf(snapshot: Snapshot): AsyncGenerator<string> {
     }
   }
   yield text
+}
+
+/**
+ * Selects the series that a tenant's client may see: those that name a topic, a group or the tenant, and nothing that
+ * the client may not describe. It works on the shared page, so a scrape by each tenant gathers no data again.
+ */
+export async function partOfTenant(page: Buffer, tenant: string, gateway: Gateway): Promise<Buffer> {
+  const maySee = ([, label, value = '']: RegExpExecArray): boolean | null => {
+    const name = value.replace(/\\(.)/g, (_, escaped) => (escaped === 'n' ? '\n' : escaped))
+    if (label === 'tenant') return name === tenant
+    if (label === 'topic') return gateway.refusal(accessRules.metadata, name) === null
+    const isGroup = label === 'group' || label === 'consumergroup'
+    return isGroup ? gateway.refusal(accessRules.describeGroups, name) === null : null
+  }
+  const kept: string[] = []
+  let head = ''
+  for (let at = 0, lines = 1; at < page.length; lines++) {
+    const end = page.indexOf(0x0a, at) + 1
+    const line = page.toString('utf8', at, end)
+    at = end
+    if (line.startsWith('#')) head = line.startsWith('# HELP') ? line : head + line
+    else if (line.includes(tenant)) {
+      const verdicts = Array.from(line.matchAll(/(\w+)="((?:[^"\\]|\\.)*)"/gs), maySee)
+      if (verdicts.includes(true) && !verdicts.includes(false)) {
+        kept.push(head, line)
+        head = ''
+      }
+    }
+    if (lines % linesMax === 0) await yieldToEventLoop()
+  }
+  return Buffer.from(kept.join(''))
 }

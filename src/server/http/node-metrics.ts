@@ -1,5 +1,7 @@
 /** This node's metrics under tidelog's own names: requests, storage, groups and the process. */
+import type { Traffic } from '../../broker/access/tenant-traffic.ts'
 import type { Topic } from '../../engine/api/storage.ts'
+import { listLimits, type TenantUsage } from '../../security/tenants.ts'
 import { linkMetrics } from './link-metrics.ts'
 import { labelText, type Metric, type Sample } from './metric.ts'
 import { queueMetrics } from './queue-metrics.ts'
@@ -307,6 +309,48 @@ export const nodeMetrics: readonly Metric[] = [
   // Queues.
   ...queueMetrics,
 
+  // Tenants.
+  ofTenant(
+    'tidelog_tenant_partitions',
+    "Partitions of a tenant's topics, in the whole cluster.",
+    ({ partitions }) => partitions,
+  ),
+  ofTenant(
+    'tidelog_tenant_stored_bytes',
+    "Bytes of a tenant's sealed segments before replication, in the whole cluster.",
+    ({ bytes }) => bytes,
+  ),
+  ofTenant(
+    'tidelog_tenant_connections',
+    "Connections of a tenant's clients to this node.",
+    (_, { connections }) => connections,
+  ),
+  ofTenant(
+    'tidelog_tenant_refused_connections_total',
+    "Connections that this node refused because of a tenant's limit.",
+    (_, { refusedConnections }) => refusedConnections,
+  ),
+  ofTenant(
+    'tidelog_tenant_produced_bytes_total',
+    "Bytes that a tenant's clients produced through this node.",
+    (_, { produceRate }) => produceRate.bytes,
+  ),
+  ofTenant(
+    'tidelog_tenant_consumed_bytes_total',
+    "Bytes that a tenant's clients consumed through this node.",
+    (_, { consumeRate }) => consumeRate.bytes,
+  ),
+  {
+    name: 'tidelog_tenant_limit',
+    type: 'gauge',
+    help: "A tenant's limits: partitions, bytes, produceRate, consumeRate and connections. One that is not set has no series.",
+    labels: ['tenant', 'limit'],
+    tell: ({ subject }) =>
+      [...subject.engine().security.state.tenants.byName.values()].flatMap(({ name: tenant, limits }) =>
+        listLimits(limits).map(({ name: limit, value }) => ({ labels: { tenant, limit }, value })),
+      ),
+  },
+
   // The clock.
   {
     name: 'tidelog_clock_skew_seconds',
@@ -355,6 +399,17 @@ export const nodeMetrics: readonly Metric[] = [
 ]
 
 type Partition = Topic['partitions'][number]
+
+function ofTenant(name: string, help: string, figureOf: (usage: TenantUsage, traffic: Traffic) => number): Metric {
+  const tell = ({ subject }: Snapshot) => {
+    const { tenants } = subject.engine().security.state
+    return [...tenants.byName.values()].map(tenant => ({
+      labels: { tenant: tenant.name },
+      value: figureOf(tenants.usageOf(tenant.name), subject.broker().tenantTraffic.of(tenant)),
+    }))
+  }
+  return { name, type: name.endsWith('_total') ? 'counter' : 'gauge', help, labels: ['tenant'], tell }
+}
 
 function countBy(labelTexts: readonly string[]): Sample[] {
   return Array.from(

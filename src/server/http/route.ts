@@ -61,6 +61,8 @@ export interface ReadRoute<T = unknown> {
    * each topic and group themselves.
    */
   readonly rule: AccessRule | OpenRule
+  /** For a tenant's client, `run` checks the permission instead, and shows only what belongs to the tenant. */
+  readonly servesTenants?: true
   /** The response contains record keys, values or headers. On a node without users, not every client may read those. */
   readonly showsRecords?: true
   /**
@@ -79,12 +81,13 @@ export interface ReadCall {
   /** Aborts when the client disconnects or the node stops. */
   readonly signal: () => AbortSignal
   readonly client: () => Client
-  /** Returns the Prometheus metrics page, which all clients of this port share. */
+  /** Returns the Prometheus metrics page, which all clients of this port share, or a tenant's part of it. */
   readonly metrics: () => Promise<EncodedResponse>
 }
 
 export interface Client extends Permissions {
   readonly caller: HttpCaller
+  readonly tenant: string | null
   /** The authentication methods available to the client. */
   readonly methods: readonly ('password' | 'token')[]
 }

@@ -412,12 +412,15 @@ export class HttpServer {
     )
   }
 
-  /** Whether the client may see the messages of health problems. Other clients get only their codes. Never rejects. */
+  /**
+   * Whether the client may see the messages of health problems. Other clients get only their codes, and so do tenants,
+   * because a message may name any topic. Never rejects.
+   */
   async #mayHearWhy(request: IncomingMessage): Promise<boolean> {
     if (this.#isOpenTo(request)) return true
     if (!this.#callers?.areKnown || request.headers.authorization === undefined) return false
     return this.#callers.of(request).then(
-      () => true,
+      caller => this.#callers?.tenantOf(caller) === null,
       () => false,
     )
   }

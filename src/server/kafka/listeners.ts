@@ -36,6 +36,8 @@ export interface KafkaListenersOptions {
   readonly credentialsOf: (tls: TlsSettings) => Promise<TlsCredentials>
   /** Returns how long a new connection from this address is throttled. See `ListenerOptions.holdMs`. */
   readonly holdMs: (address: string) => number
+  /** See `KafkaSaslServiceOptions.admit`. */
+  readonly admit: (connection: ConnectionContext) => string | null
   readonly currentQuotas: () => ConnectionQuotas
   readonly log: Logger
   readonly authenticationLog: AuthenticationLog
@@ -211,6 +213,7 @@ async function openListener(
     authenticator,
     credentialsOf,
     holdMs,
+    admit,
     currentQuotas,
     log,
     authenticationLog,
@@ -228,6 +231,7 @@ async function openListener(
     isAlwaysAsked: isSaslProtocol(protocol),
     isEncrypted: usesTls(protocol),
     sessionMsMax: settings.broker.settings.sessionMsMax,
+    admit,
     clock: nodeClock,
     log: authenticationLog,
   })

@@ -41,6 +41,8 @@ export interface KafkaSaslServiceOptions {
   readonly isEncrypted: boolean
   /** `connections.max.reauth.ms`; 0 for no limit. */
   readonly sessionMsMax: number
+  /** Counts an authenticated connection for its tenant, or returns why it is refused. */
+  readonly admit?: (connection: ConnectionContext) => string | null
   readonly clock: Clock
   readonly log: AuthenticationLog
 }
@@ -217,7 +219,12 @@ export class KafkaSaslService implements Service {
         this.#say(connection, notTheSame)
         throw new AuthenticationFailed(notTheSame)
       }
-      return { toClient, lifetimeMs: this.#begin(visit, login) }
+      const lifetimeMs = this.#begin(visit, login)
+      const crowded = this.#options.admit?.(visit.context) ?? null
+      if (crowded === null) return { toClient, lifetimeMs }
+      visit.login = null
+      this.#say(connection, crowded)
+      throw new AuthenticationBusy(crowded)
     } catch (error) {
       visit.exchange = null
       visit.hasFailed = true

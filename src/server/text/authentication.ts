@@ -10,6 +10,8 @@ import type { WatchClient } from './connection.ts'
 
 export interface TextProtocolSessionDeps {
   readonly authenticator: Authenticator
+  /** Counts the connection for the caller's tenant, or returns why it is refused. */
+  readonly admit: (caller: Caller) => string | null
   /** Executes one command. The command has started by the time the call returns. */
   readonly run: (content: TextContent, caller: Caller, watch: WatchClient) => Promise<TextReply>
 }
@@ -47,18 +49,20 @@ export class TextProtocolSession {
     // Check the credentials before and after the command, because it may wait behind another command or for a record.
     // The periodic check closes the connection only a little later.
     if (this.whyOver !== null) return loginOver
+    const crowded = this.#deps.admit(this.#visitor)
+    if (crowded !== null) return { text: `ERR ${crowded}` }
     const reply = await run(content, this.#visitor, watch)
     if (reply.settled === undefined || this.whyOver === null) return reply
     reply.settled(false)
     return loginOver
   }
 
-  async #logIn(user: string, password: string): Promise<TextReply> {
+  async #logIn(name: string, password: string): Promise<TextReply> {
     try {
-      this.#visitor = asUser(
-        this.#visitor,
-        await this.#deps.authenticator.byPassword(user, password, this.#visitor.place),
-      )
+      const user = asUser(this.#visitor, await this.#deps.authenticator.byPassword(name, password, this.#visitor.place))
+      const crowded = this.#deps.admit(user)
+      if (crowded !== null) return { text: `ERR ${crowded}` }
+      this.#visitor = user
       return { text: 'OK' }
     } catch (error) {
       if (error instanceof AuthenticationFailed) return { text: `ERR ${error.message}` }

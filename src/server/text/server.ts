@@ -2,6 +2,7 @@
  * The listeners of the text protocol: its own port, and the WebSocket at `/text` on the HTTP port. Both use the same
  * service, so their clients share the read positions of `GET`.
  */
+import type { OpenConnection } from '../../broker/access/tenant-traffic.ts'
 import type { Broker } from '../../broker/broker.ts'
 import type { ConnectionContext } from '../../broker/request/context.ts'
 import { isChange, isQueueCommand, parseCommand, type TextCommand } from '../../broker/text/commands.ts'
@@ -12,7 +13,7 @@ import { addressText } from '../../platform/sockets/address.ts'
 import type { Authenticator } from '../../security/authentication.ts'
 import { anonymous } from '../../security/principal.ts'
 import { type TextContent, type TextFrame, TextReader } from '../../wire/text.ts'
-import { type Caller, type ClientContext, clientContextFrom } from '../auth/caller.ts'
+import { type Caller, type ClientContext, clientContextFrom, connectionOf } from '../auth/caller.ts'
 import { PerClientGatewayCache } from '../auth/caller-gateways.ts'
 import type { WebSocketRoute } from '../http/web-sockets.ts'
 import type { CommandRefusals } from '../http/write-guard.ts'
@@ -70,7 +71,8 @@ export class TextServer {
   static async open(options: TextServerOptions): Promise<TextServer> {
     const server = new TextServer(options)
     const { tls, limits, log, clock } = options
-    const clientOf = (connection: ConnectionContext) => server.#clientOf(clientContextFrom(connection, tls !== null))
+    const clientOf = (connection: ConnectionContext) =>
+      server.#clientOf(connection, clientContextFrom(connection, tls !== null))
     server.#listener = await Listener.open({
       ...options,
       tls: tls === null ? null : new TlsHandshaker(tls, new RateLimitedLog(log, clock)),
@@ -111,7 +113,7 @@ export class TextServer {
     return {
       messageBytesMax: Math.min(this.#options.limits.frameBytesMax, messageBytesLimit),
       onConnection: (socket, remote, { visitor, refusals }) =>
-        this.#sockets.accept(socket, remote, this.#clientOf(visitor, refusals)),
+        this.#sockets.accept(socket, remote, this.#clientOf(connectionOf(socket), visitor, refusals)),
     }
   }
 
@@ -134,7 +136,7 @@ export class TextServer {
    * Creates the handler of one client's commands. `refusals` is set for a WebSocket client, and says which commands the
    * HTTP port denies.
    */
-  #clientOf(visitor: ClientContext, refusals?: CommandRefusals): TextProtocolSession {
+  #clientOf(connection: OpenConnection, visitor: ClientContext, refusals?: CommandRefusals): TextProtocolSession {
     const { authenticator, pass = work => work() } = this.#options
     const run = async (content: TextContent, caller: Caller, watch: WatchClient) => {
       if (!('text' in content)) return { text: content.fault }
@@ -143,7 +145,8 @@ export class TextServer {
       if (refusal) return { text: `ERR ${refusal.message}` }
       return pass(() => this.#run(command, caller, watch))
     }
-    return new TextProtocolSession(visitor, { authenticator, run })
+    const admit = (caller: Caller) => this.#options.behind().broker.tenantTraffic.admit(caller, connection)
+    return new TextProtocolSession(visitor, { authenticator, admit, run })
   }
 
   #run(command: TextCommand, caller: Caller, watch: WatchClient): Promise<TextReply> {

@@ -36,8 +36,9 @@ const givenAcls = {
 }
 
 const empty = object({})
-const needsDescribe = 'Needs Describe on the cluster.'
-const needsAlter = 'Needs Alter on the cluster.'
+const orTenant = "A tenant's super user can do this inside the tenant."
+const needsDescribe = `Needs Describe on the cluster. ${orTenant}`
+const needsAlter = `Needs Alter on the cluster. ${orTenant}`
 
 export const accessRoutes: Routes = {
   'GET /api/v1/session': read({
@@ -76,6 +77,7 @@ export const accessRoutes: Routes = {
     query: { q: string('Only names that contain this text, in either case.'), ...pageQuery },
     response: schemas.userList,
     rule: accessRules.describeUserScramCredentials,
+    servesTenants: true,
     run: listUsers,
   }),
   'POST /api/v1/users': {
@@ -117,6 +119,7 @@ export const accessRoutes: Routes = {
     },
     response: schemas.aclList,
     rule: accessRules.describeAcls,
+    servesTenants: true,
     run: listAcls,
   }),
   'POST /api/v1/acls': {
@@ -163,6 +166,7 @@ export const accessRoutes: Routes = {
     requiredQuery: ['principal', 'operation', 'resourceType'],
     response: schemas.decision,
     rule: accessRules.describeAcls,
+    servesTenants: true,
     run: decide,
   }),
 }

@@ -7,11 +7,12 @@ import { objectIn } from '../writes/fields.ts'
 import type { NewSession, Permission, SessionInfo } from './types.ts'
 
 export function describeSession({ client }: ReadCall): SessionInfo {
-  const { caller, methods, changes, records } = client()
+  const { caller, tenant, methods, changes, records } = client()
   const { authentication, principal, session } = caller
   const isKnown = authentication !== 'none' && authentication !== 'required'
   return {
     user: isKnown ? userOf(principal) : null,
+    tenant: isKnown ? tenant : null,
     authentication,
     methods,
     expiresAtMs: session?.expiresAtMs ?? null,

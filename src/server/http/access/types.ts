@@ -23,6 +23,7 @@ export const permission = named(
 export type SessionInfo = TypeOf<typeof sessionInfo>
 export const sessionInfo = object({
   user: nullable(string('Null where the node has no users, and before a login.')),
+  tenant: nullable(string("The user's tenant.")),
   authentication: oneOf(
     ['none', 'required', 'session', 'certificate', 'header'],
     '`none`: the node asks for none. `required`: the client has yet to log in.',
@@ -79,7 +80,7 @@ export const aclList = object({
 export type AclDecision = TypeOf<typeof decision>
 export const decision = object({
   allowed: boolean(),
-  reason: oneOf(['not-enforced', 'super-user', 'acl', 'no-matching-acl', 'resource-without-acls']),
+  reason: oneOf(['not-enforced', 'super-user', 'acl', 'no-matching-acl', 'resource-without-acls', 'tenant']),
   /** The deciding ACL, if `reason` is `acl`. */
   acl: nullable(acl),
 })

@@ -230,9 +230,10 @@ export const nodeRoutes = (openApi: () => Promise<Readonly<Record<string, unknow
   'GET /metrics': read({
     id: 'getMetrics',
     summary: 'Prometheus metrics',
-    description: needsCluster,
+    description: `${needsCluster} A tenant's user gets the series of the tenant, and of its topics and groups.`,
     content: { 'text/plain': string() },
     rule: accessRules.describeLogDirs,
+    servesTenants: true,
     run: (_, { metrics }) => metrics(),
   }),
   'GET /api/v1/openapi.json': read({

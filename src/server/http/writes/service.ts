@@ -7,10 +7,12 @@
 
 import type { IncomingMessage, ServerResponse } from 'node:http'
 import type { Socket } from 'node:net'
+import type { OpenConnection } from '../../../broker/access/tenant-traffic.ts'
 import { within } from '../../../engine/api/deadline.ts'
 import { type Clock, sleep } from '../../../io/clock.ts'
 import { plainHost } from '../../../platform/sockets/address.ts'
 import type { Caller } from '../../auth/caller.ts'
+import { connectionOf } from '../../auth/caller.ts'
 import { PerClientGatewayCache } from '../../auth/caller-gateways.ts'
 import type { SharedLimits } from '../../net/listener.ts'
 import type { LongPolls } from '../../net/long-polls.ts'
@@ -40,11 +42,12 @@ export interface HttpWriteServiceDeps {
 
 const quotaWaitMsMax = 5_000
 const responseBytesMax = 1 << 20
+const closeOthers = 'close other connections, or try again in a moment'
 
 export class HttpWriteService implements Writes {
   readonly #deps: HttpWriteServiceDeps
   readonly #gateways = new PerClientGatewayCache()
-  readonly #admitted = new WeakSet<Socket>()
+  readonly #admitted = new WeakMap<Socket, OpenConnection>()
   readonly #inFlight = new Set<Promise<void>>()
 
   constructor(deps: HttpWriteServiceDeps) {
@@ -85,7 +88,13 @@ export class HttpWriteService implements Writes {
     const caller = await callers.of(request)
     const params = decoded(found.params)
     if (request.socket.destroyed) return
-    this.#admit(request.socket)
+    const connection = this.#admitted.get(request.socket) ?? this.#admit(request.socket)
+    // A tenant at its limit can still log in to the console, and read.
+    const crowded = route.isAboutSession ? null : subject.broker().tenantTraffic.admit(caller, connection)
+    if (crowded !== null) {
+      response.setHeader('connection', 'close')
+      throw new HttpProblem('BUSY', crowded, closeOthers)
+    }
     const owedMs = this.#owedMs(caller, route)
     if (owedMs > 0) await sleep(this.#deps.clock, owedMs)
     if (request.headers.expect?.toLowerCase() === '100-continue') response.writeContinue()
@@ -142,15 +151,16 @@ export class HttpWriteService implements Writes {
     }
   }
 
-  #admit(socket: Socket): void {
-    if (this.#admitted.has(socket)) return
+  #admit(socket: Socket): OpenConnection {
     const { limits, onAdmitted } = this.#deps
     const address = plainHost(socket.remoteAddress ?? '')
     const why = limits.enter(address)
-    if (why !== null) throw new HttpProblem('BUSY', why, 'close other connections, or try again in a moment')
-    this.#admitted.add(socket)
+    if (why !== null) throw new HttpProblem('BUSY', why, closeOthers)
+    const connection = connectionOf(socket)
+    this.#admitted.set(socket, connection)
     socket.once('close', () => limits.leave(address))
     onAdmitted(socket)
+    return connection
   }
 
   #owedMs(caller: Caller, { quotas }: WriteRoute): number {
