@@ -37,6 +37,11 @@ export const queueMutants = [
     ['kept job expired'],
     ['src/log/retention.ts', '!isHeld && ', ''],
   ),
+  planted('a queue forgets which jobs it has requeued', 'queues-dead-letters', cameAgain, [
+    'src/broker/queues/queue-driver.ts',
+    'retried.add(offset)',
+    '{}',
+  ]),
   planted('a rewrite drops the pages of a queue', 'queues-faults', vanished, [
     'src/coordinator/groups/share/encoded-state.ts',
     'return [encodeHead(this.state), ...this.state.pageNumbers().map(number => this.page(number))]',
@@ -47,16 +52,20 @@ export const queueMutants = [
     'const outcome = await this.#deps.append(',
     'core.deadLettersWritten(offsets)\nconst outcome = await this.#deps.append(',
   ]),
-  planted(
-    'a key is freed before the end of its record is durable',
-    'queues-faults',
-    ['key out of order'],
-    [
-      core,
-      'this.#state.finish(from, to)',
-      'this.#state.finish(from, to)\nfor (const one of this.#keys?.listed.ranges(from, to) ?? []) this.#keys.ended.add(one.from, one.to)',
-    ],
-  ),
+  // This needs a crash while one write is in flight, which few seeds have.
+  {
+    ...planted(
+      'a key is freed before the end of its record is durable',
+      'queues-faults',
+      ['key out of order'],
+      [
+        core,
+        'this.#state.finish(from, to)',
+        'this.#state.finish(from, to)\nfor (const one of this.#keys?.listed.ranges(from, to) ?? []) this.#keys.ended.add(one.from, one.to)',
+      ],
+    ),
+    seedsMax: 60,
+  },
   planted(
     'the records of a key do not wait for each other',
     'queues-faults',
