@@ -99,11 +99,24 @@ export class Tenants {
 
   /** The broker writes dead letters without an ACL check, so they must neither leave a tenant nor enter one. */
   whyNoDeadLetters(groupId: string, topic: string): string | null {
-    const tenant = this.#byName.get(prefixOf(resourceTypes.GROUP, groupId))
+    const tenant = this.#ofGroup(groupId)
     if (tenant === this.ofTopic(topic)) return null
     return tenant === undefined
       ? `The dead-letter topic ${topic} belongs to a tenant, and the group does not.`
       : `The dead-letter topic of a group of the tenant ${tenant.name} must begin with '${deadLetters}.${tenant.name}.'.`
+  }
+
+  /**
+   * A user without a tenant can use a group on a topic of another tenant. The dead-letter topic is in the group's
+   * tenant, so none can take these jobs.
+   */
+  whyNoDeadLettersFrom(groupId: string, jobTopic: string): string | null {
+    if (this.#ofGroup(groupId) === this.ofTopic(jobTopic)) return null
+    return 'Dead letters need a group and a topic of the same tenant, or both without one (docs/tenants.md).'
+  }
+
+  #ofGroup(groupId: string): Tenant | undefined {
+    return this.#byName.get(prefixOf(resourceTypes.GROUP, groupId))
   }
 }
 

@@ -406,6 +406,74 @@ test('dead letters neither leave a tenant nor enter one', async () => {
   await until(broker.close())
 })
 
+test("a job's dead letter stays in the tenant of the job's topic, whatever its group is", async () => {
+  const { broker, storage, until, clock, ask } = await world()
+  const root = broker.gateway('User:root')
+  const pairs = [
+    ['acme.a', 'globex.jobs'],
+    ['plain', 'globex.jobs'],
+    ['acme.b', 'jobs'],
+  ] as const
+  for (const [groupId, topic] of pairs) {
+    const deadLetters = `dlq.${groupId}`
+    ok(await until(root.setUpQueue(groupId, `${groupId}-own`, { deadLetters })))
+    ok(await until(root.setUpQueue(groupId, topic, {})))
+    ok(await until(root.produce(topic, 0, [{ value: Buffer.from('secret') }])))
+    const { records } = ok(await until(root.queues.take({ groupId, topic })))
+    await until(
+      root.queues.acknowledge(groupId, topic, [{ receipt: records[0]!.receipt, type: 'reject', error: 'secret' }]),
+    )
+    await clock.run(2000)
+    assert.equal(storage.topicByName(deadLetters)?.partitions[0]?.highWatermark, 0, groupId)
+    assert.match(textOf(await until(root.queues.describe(groupId))), /"deadLettersWaiting":1,[^}]*same tenant/)
+    assert.match(
+      textOf(await until(root.setUpQueue(`${groupId}2`, topic, { deadLetters }))),
+      /INVALID_CONFIG.*same tenant/,
+    )
+  }
+  const own = broker.gateway('User:acme/admin').queues
+  assert.doesNotMatch(textOf(ok(await until(own.describe('acme.a')))), /globex|secret/)
+  assert.equal(
+    (await own.list('acme.a', 'globex.jobs', { state: 'locked', limit: 1, resumeAt: null })).error,
+    'TOPIC_AUTHORIZATION_FAILED',
+  )
+
+  const configs = [{ name: 'errors.deadletterqueue.topic.name', configOperation: 1, value: null }]
+  const resources = [{ resourceType: 32, resourceName: 'plain', configs }]
+  await until(ask(apis.incrementalAlterConfigs, 1, { resources, validateOnly: false }, as('root')))
+  await clock.run(3000)
+  assert.doesNotMatch(
+    textOf(ok(await until(root.queues.describe('plain')))),
+    /"deadLettersWaiting":1/,
+    'the advice works',
+  )
+  await until(broker.close())
+})
+
+test("a retry does not deliver a tenant's record as a job of a topic outside it", async () => {
+  const { broker, until, ask, clock } = await world()
+  const root = broker.gateway('User:root')
+  const groupId = 'acme.a'
+  ok(await until(root.setUpQueue(groupId, 'acme.jobs', { deadLetters: 'dlq.acme.a' })))
+  const delivered = []
+  for (const topic of ['acme.jobs', 'globex.jobs']) {
+    ok(await until(root.setUpQueue(groupId, topic, {})))
+    ok(await until(root.produce(topic, 0, [{ value: Buffer.from('job') }])))
+    const { records } = ok(await until(root.queues.take({ groupId, topic })))
+    await until(root.queues.acknowledge(groupId, topic, [{ receipt: records[0]!.receipt, type: 'accept' }]))
+    const topics = [{ name: topic, partitions: [{ partitionIndex: 0, offset: -1 }] }]
+    await until(ask(apis.deleteRecords, 2, { topics, timeoutMs: 5000 }, as('root')))
+    await clock.run(2000)
+    const facts = Object.entries({ group: groupId, topic, partition: '0', offset: '0' })
+    const headers = facts.map(([name, value]) => [`__dlq.errors.${name}`, Buffer.from(value)] as const)
+    ok(await until(broker.gateway('User:acme/admin').produce('dlq.acme.a', 0, [{ value: Buffer.from('x'), headers }])))
+    ok(await until(root.queues.retry(groupId)))
+    delivered.push(ok(await until(root.queues.take({ groupId, topic }))).records.length)
+  }
+  assert.deepEqual(delivered, [1, 0])
+  await until(broker.close())
+})
+
 for (const rate of ['produceRate', 'consumeRate'] as const) {
   test(`the bytes of a tenant with ten users are within 10 % of its ${rate} over a minute`, async t => {
     const perSecond = 50_000

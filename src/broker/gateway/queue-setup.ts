@@ -89,6 +89,7 @@ export async function setUpQueue(
   const isNew = context.deps.storage.topicByName(topic) === undefined
   const refusal =
     (await setConfigs(context, resourceTypes.group, groupId, changes, true)) ??
+    refuseCrossing(context, groupId, topic, changes) ??
     (await setUpTopic(gateway, context, topic, partitions, delayConfig, changesOfTopic(groupId, settings))) ??
     (await setConfigs(
       context,
@@ -199,6 +200,13 @@ function changesOfGroup(gateway: Gateway, context: RequestContext, groupId: stri
   const maySee = gateway.refusal(accessRules.describeGroups, groupId) === null
   const overrides = groupConfigsOf(context.deps.storage).overrides(groupId)
   return [...wanted, ...copying].filter(([name, value]) => !maySee || overrides.get(name) !== value)
+}
+
+/** Only a new dead-letter topic is refused, so that a program which is older than the tenant still starts. */
+function refuseCrossing({ deps }: RequestContext, groupId: string, topic: string, changes: Configs): Refused | null {
+  if (changes.every(([config]) => config !== configNames.deadLetters)) return null
+  const message = deps.storage.security.state.tenants.whyNoDeadLettersFrom(groupId, topic)
+  return message === null ? null : { error: 'INVALID_CONFIG', message }
 }
 
 /** Sets up the dead-letter topic. A client needs no ACL for that topic if the group is already configured to use it. */

@@ -4,7 +4,8 @@
  * never loses one. If the append fails, the dead letter stays pending and the problem is reported.
  *
  * As in Kafka, the broker writes dead letters without a principal. To keep that safe, a group's config can only name a
- * topic that has the required prefix and whose own config allows dead letters, and that is in the group's tenant.
+ * topic that has the required prefix and whose own config allows dead letters. That topic, the group and the job's
+ * topic must have the same tenant.
  */
 import type { DeadLetterConfig, ShareGroupConfig } from '../../config/group-configs.ts'
 import type { StoredSummary } from '../../coordinator/groups/share/queue-store.ts'
@@ -123,7 +124,14 @@ export class DeadLetterWriter {
   }
 
   async #writeBatch(): Promise<string | null> {
-    const { core, partition, config, errors } = this.#source
+    const { groupId, core, partition, config, errors } = this.#source
+    const crossing = this.#deps.storage.security.state.tenants.whyNoDeadLettersFrom(groupId, this.#topicName)
+    if (crossing !== null) {
+      if (config.deadLetters !== null) return crossing
+      // No config could make these letters writable, so removing it ends their wait. The jobs still count as dead.
+      this.#finish(core.deadLetters(lettersPerBatch).map(({ offset }) => offset))
+      return null
+    }
     if (config.deadLetters === null) return 'The group has no errors.deadletterqueue.topic.name.'
     const target = await this.#target(config.deadLetters)
     if (typeof target === 'string') return target
@@ -152,9 +160,13 @@ export class DeadLetterWriter {
     const targetPartition = target.partitions[partition.index % target.partitions.length] as PartitionStore
     const outcome = await this.#deps.append(target, targetPartition, drafts)
     if (outcome.error !== 'NONE') return `${target.name} refused them with ${outcome.error}: ${outcome.message}`
-    core.deadLettersWritten(offsets)
-    for (const offset of offsets) errors.forget(offset)
+    this.#finish(offsets)
     return null
+  }
+
+  #finish(offsets: readonly number[]): void {
+    this.#source.core.deadLettersWritten(offsets)
+    for (const offset of offsets) this.#source.errors.forget(offset)
   }
 
   async #original({ offset }: DeadLetter): ReturnType<QueueReader['record']> {

@@ -211,7 +211,10 @@ class DeadLetterRetry {
     }
     const failures = await Promise.all(
       [...named.values()].map(async ({ topic, partition, offsets, letterEpochs, letters }) => {
-        const copies = letters.flatMap((letter, i) => this.#copyIn(letter, offsets[i] as number))
+        // A tenant can write any letter to its own topic. That content must not become a job outside the tenant.
+        const { tenants } = storage.security.state
+        const isCrossing = tenants.ofTopic(topic.name) !== tenants.ofTopic(this.#letterTopic.name)
+        const copies = isCrossing ? [] : letters.flatMap((letter, i) => this.#copyIn(letter, offsets[i] as number))
         const isDeleted = ({ offset }: NamedLetter) => offset < (topic.partitions[partition]?.logStartOffset ?? 0)
         const refusal = copies.some(isDeleted) ? await groupConfigsOf(storage).requireLevel(expiredRetries) : null
         if (refusal !== null) return refusal
