@@ -1,7 +1,8 @@
 import assert from 'node:assert/strict'
 import { describe, it } from 'node:test'
-import type { Offset } from '../base/ids.ts'
+import type { Offset, TopicId } from '../base/ids.ts'
 import { flattenRope, ropeOf } from '../base/rope.ts'
+import { idHeader, markedBatch, tokenOf } from '../broker/dedup/marks.ts'
 import { splitBatches } from '../broker/links/copied-batches.ts'
 import { copyBatchesApi, copyOffsetsApi, linkTopicsApi, promoteTopicApi } from '../broker/links/messages.ts'
 import { linkSummaryOf } from '../broker/links/summary.ts'
@@ -14,6 +15,7 @@ import { apis } from '../wire/api-keys.ts'
 import { type BatchOptions, buildBatch, updateBatchCrc } from '../wire/build-batch.ts'
 import { writeInt64 } from '../wire/record-batch.ts'
 import { Copier } from './copier.ts'
+import { lateSincePromotion } from './late-records.ts'
 import { catchUp, describeLinks, lateRecords, promote } from './promotion.ts'
 import { RemoteCluster } from './remote-cluster.ts'
 
@@ -41,9 +43,10 @@ async function world(set: Record<string, string> = {}) {
     return copiers.at(-1) as Copier
   }
   const topic = (name = 't') => member().engine.topicByName(name) ?? assert.fail(`there is no topic ${name}`)
-  const waiting = { clock, timeoutMs: 3000 }
+  const waits: string[] = []
+  const waiting = { clock, timeoutMs: 3000, onWait: (why: string) => void waits.push(why) }
   return {
-    ...{ node, source, reports, copier, topic, target, waiting, until, member },
+    ...{ node, source, reports, copier, topic, target, waiting, waits, until, member },
     /** Copies until the topic has all of `log`, and kills the copier. */
     async copy(log: SourceLog, name = 't') {
       const one = copier()
@@ -425,6 +428,8 @@ describe('a promotion', () => {
       })
       for (; !isOver; await w.node.wait(200)) change()
       await rejected
+      assert.equal(w.waits.length, 1)
+      assert.match(w.waits.pop() ?? '', reason)
     }
     await failsWhile(() => log.write(['x']), /t-0 still gets records at the source/)
     await failsWhile(() => {}, /group g still has members/)
@@ -438,6 +443,80 @@ describe('a promotion', () => {
     assert.match((await lateRecords(copier, caughtUp)).join(), /t-0 got offsets \d+ to \d+ at the source/)
     assert.equal(await w.copier().run(), 'promoted')
     assert.equal(w.node.partition(1).highWatermark, log.end - 1)
+  })
+
+  it('that is repeated notices late records, also at the offsets of its own abort markers', async () => {
+    await using w = await world()
+    const logs = w.source.create('t', 5) as [SourceLog, SourceLog, SourceLog, SourceLog, SourceLog]
+    const [late, hidden, committed, aborted] = logs
+    late.write(['one'])
+    for (const log of logs.slice(1)) for (const id of [1, 2]) log.write(['open'], inTransaction(id))
+    const first = w.copier()
+    await catchUp(first, w.waiting)
+    first.close()
+    await w.promote()
+    const repeat = async () => lateSincePromotion(w.copier().source, w.target, await w.promote(), w.waiting)
+    assert.deepEqual(await repeat(), [])
+    for (const log of [late, hidden]) log.write(['late'])
+    for (let i = 0; i < 3; i++) await w.produce()
+    committed.endTransaction(1, true)
+    aborted.endTransaction(2, false)
+    w.source.topics.get('t')?.partitions.push(...w.source.create('u'))
+    w.source.topics.get('u')?.partitions[0]?.write(['in a new partition', 'too'])
+    assert.deepEqual(await repeat(), [
+      't-0 has offsets 1 to 1 only at the source',
+      't-1 has offsets 2 to 2 only at the source',
+      't-2 has offsets 2 to 2 only at the source',
+      't-5 has offsets 0 to 1 only at the source',
+    ])
+  })
+
+  it('waits for the locked jobs of a tidelog source, whose workers are not members', async () => {
+    await using w = await world()
+    w.source.create('t', 1, { 'tidelog.id.window.ms': '7200000' })[0]?.write(['job'])
+    const group = { state: 'Empty' as const, isShare: true, offsets: { t: [0] }, locked: 1 }
+    w.source.groups.set('q', group)
+    const copier = w.copier()
+    await assert.rejects(catchUp(copier, w.waiting), /group q still has locked jobs of t at the source/)
+    group.locked = 0
+    await catchUp(copier, w.waiting)
+    // Apache Kafka would close the connection at a request that it does not know.
+    delete w.source.topics.get('t')?.configs['tidelog.id.window.ms']
+    group.locked = 1
+    await catchUp(copier, w.waiting)
+  })
+
+  it('names the next step for a topic that either cluster lacks', async () => {
+    await using w = await world()
+    await assert.rejects(catchUp(w.copier(), w.waiting), /lists no topic that matches.*--now/)
+    const topics = [{ name: 't', sourceTopicId: 'a'.repeat(32) as TopicId, partitions: 1, configs: [] }]
+    const link = { sourceClusterId: 'x', creates: false, replicationFactor: -1, ownConfigs: [], topics }
+    assert.match((await w.member().ask(linkTopicsApi, 0, link)).topics[0]?.errorMessage ?? '', /tidelog link copy/)
+  })
+
+  it("keeps the ids of the source's jobs, but not those that a producer copied from another topic", async () => {
+    await using w = await world()
+    const [log] = w.source.create('t', 1, { 'tidelog.id.window.ms': '7200000' }) as [SourceLog]
+    const sourceId = w.source.topics.get('t')?.id as TopicId
+    const batchOf = (id: string, topicId = sourceId) => {
+      const record = { value: Buffer.from(id), headers: [[idHeader, Buffer.from(id)] as const] }
+      return markedBatch(topicId, [record], { token: tokenOf(id), indexes: '0' }, w.node.time.nowMs())
+    }
+    const gateway = w.member().broker.gateway('User:ada')
+    const add = async (id: string) =>
+      (await gateway.addRecords('t', [{ value: Buffer.from(id), id }])).places[0]?.offset
+    log.add(batchOf('early'))
+    await w.copy(log)
+    // The leader reads its ids for this job, before the copy is complete.
+    assert.equal(await add('refused'), undefined)
+    log.add(batchOf('late'))
+    log.add(batchOf('foreign', 'b'.repeat(32) as TopicId))
+    await w.copy(log)
+    await w.promote()
+    await w.node.write(batchOf('produced'))
+    const offsets = []
+    for (const id of ['early', 'late', 'foreign', 'produced']) offsets.push(await add(id))
+    assert.deepEqual(offsets, [0, 1, 4, 5])
   })
 
   it("aborts open transactions, which no local coordinator ends before, and forgets the source's producers", async () => {

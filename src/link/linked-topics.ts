@@ -55,6 +55,8 @@ export function* slices<T>(all: readonly T[], size: number): Generator<readonly 
 
 export class LinkedTopics {
   readonly byName = new Map<string, LinkedTopic>()
+  /** Known from the configs of its topics, because tidelog does not advertise its own APIs. */
+  isSourceTidelog = false
   readonly #deps: LinkedTopicsDeps
   /** The remarks that were reported, by topic. */
   readonly #skipped = new WeakMap<LinkedTopic, string>()
@@ -115,6 +117,7 @@ export class LinkedTopics {
         else this.#deps.report(`${name}: ${reason}`)
         return []
       }
+      this.isSourceTidelog = result.configs.some(one => one.name.startsWith('tidelog.'))
       const configs = result.configs.flatMap(({ name, value, configSource }) =>
         value !== null && (configSource !== configSources.default || alwaysCopied.has(name)) ? [{ name, value }] : [],
       )

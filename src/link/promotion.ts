@@ -3,12 +3,14 @@
  * instead that they have stopped: before it begins, and again when it is done.
  */
 import { forEachConcurrently } from '../base/concurrently.ts'
+import { countQueuesApi, groupsPerRequestMax } from '../broker/internal/queue-tools.ts'
 import { describeLinksApi, type LinkStatus, promoteTopicApi } from '../broker/links/messages.ts'
 import { type Clock, sleep } from '../io/clock.ts'
 import { kafkaErrors } from '../wire/kafka-errors.ts'
 import { listOffsetsTimes } from '../wire/messages/list-offsets.ts'
 import type { Copier } from './copier.ts'
 import type { GroupRound } from './group-copier.ts'
+import { slices } from './linked-topics.ts'
 import type { PartitionCopy } from './partition-copy.ts'
 import { errorText, LinkError, messageOf, OtherClusterError, type RemoteCluster } from './remote-cluster.ts'
 import { sourceOffsets } from './source-offsets.ts'
@@ -17,6 +19,8 @@ export interface Waiting {
   readonly clock: Clock
   /** The limit on each step. */
   readonly timeoutMs: number
+  /** Says which clients of the source keep the promotion waiting: once for producers, and once for each group. */
+  onWait?(why: string): void
 }
 
 /** The promotion cannot go on. `errorCode` is set if the target has refused it. */
@@ -33,10 +37,13 @@ export interface CaughtUp extends GroupRound {
 const quietMs = 2000
 const retryMs = 300
 const topicsAtOnce = 8
+const noSourceTopic =
+  "the source lists no topic that matches; check --from and its user's ACLs, or, if the source has deleted the topics, promote their copies with --now"
 
 /** Copies until the source stays unchanged, and its groups have no members. It promotes nothing. */
 export async function catchUp(copier: Copier, waiting: Waiting): Promise<CaughtUp> {
   const ends = new Map<PartitionCopy, number>()
+  const told = new Set<string>()
   let changed: string | null = null
   return retrying(waiting, async () => {
     try {
@@ -50,9 +57,14 @@ export async function catchUp(copier: Copier, waiting: Waiting): Promise<CaughtU
       const before = new Set(offsetsIn(first))
       const busy = second.groups[offsetsIn(second).findIndex(text => !before.has(text))]
       if (busy !== undefined)
-        throw new LinkError(`group ${busy.groupId} still commits at the source; stop its consumers`)
+        throw new StillUsed(`group ${busy.groupId} still commits at the source; stop its consumers`)
       return second
     } catch (error) {
+      if (error instanceof StillUsed) {
+        const kind = error instanceof StillWritten ? 'producers' : error.message
+        if (!told.has(kind)) waiting.onWait?.(error.message)
+        told.add(kind)
+      }
       // A producer is the likely reason why the copy is behind, even if the last attempt did not see it write.
       if (error instanceof StillWritten) changed = error.message
       throw error instanceof Behind && changed !== null ? new LinkError(changed) : error
@@ -62,7 +74,10 @@ export async function catchUp(copier: Copier, waiting: Waiting): Promise<CaughtU
 
 class Behind extends LinkError {}
 
-class StillWritten extends LinkError {
+/** A client of the source has not stopped. */
+class StillUsed extends LinkError {}
+
+class StillWritten extends StillUsed {
   constructor({ name }: PartitionCopy) {
     super(`${name} still gets records at the source; stop its producers`)
   }
@@ -72,7 +87,7 @@ class StillWritten extends LinkError {
 async function checkSource(copier: Copier, seen: Map<PartitionCopy, number>): Promise<CaughtUp> {
   await copier.refresh(true)
   const topics = [...copier.topics.byName.values()]
-  if (topics.length === 0) throw new PromotionError('the source lists no topic that matches')
+  if (topics.length === 0) throw new PromotionError(noSourceTopic)
   for (const { name, state, reason } of topics) {
     if (state === 'refused') throw new PromotionError(`${name}: ${reason}`)
     if (state === 'waiting') throw new LinkError(`${name}: ${reason}`)
@@ -94,8 +109,30 @@ async function checkSource(copier: Copier, seen: Map<PartitionCopy, number>): Pr
   if (!round.isComplete) throw new LinkError('the offsets of some partitions are not copied yet')
   if (round.problems.length > 0) throw new LinkError(round.problems[0])
   const active = round.groups.find(({ isActive }) => isActive)
-  if (active !== undefined) throw new LinkError(`group ${active.groupId} still has members at the source; stop them`)
+  if (active !== undefined) throw new StillUsed(`group ${active.groupId} still has members at the source; stop them`)
+  await checkLocks(copier, round)
   return { ...round, ends }
+}
+
+/** The workers of tidelog's queues are not members of their group. Only their locks show that they are at work. */
+async function checkLocks({ source, topics }: Copier, { groups }: GroupRound): Promise<void> {
+  if (!topics.isSourceTidelog) return
+  const queues = groups.flatMap(({ groupId, isShare }) => (isShare ? groupId : []))
+  for (const groupIds of slices(queues, groupsPerRequestMax)) {
+    const response = await source.ask(null, countQueuesApi, { groupIds })
+    for (const { groupId, errorCode, partitions } of response.groups) {
+      const unknown = (why: string | null) =>
+        new LinkError(`the source does not count the locked jobs of group ${groupId}: ${why}`)
+      if (errorCode !== 0) throw unknown(errorText({ errorCode }))
+      for (const { topic, problem, counts } of partitions) {
+        if (topics.byName.get(topic)?.state !== 'copying') continue
+        if (counts === null) throw unknown(problem)
+        if (counts.locked === 0) continue
+        const advice = 'stop its workers, and let their locks end'
+        throw new StillUsed(`group ${groupId} still has locked jobs of ${topic} at the source; ${advice}`)
+      }
+    }
+  }
 }
 
 /** One sentence for each partition that got records at the source after `catchUp`. */

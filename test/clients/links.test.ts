@@ -88,6 +88,11 @@ it('groups continue behind one address, after failovers on both sides and past a
     const local = await write(atTarget)
     assert.deepEqual((await readWithKcat(target.bootstrap)).sort(), local.toSorted())
     assert.deepEqual((await readWithKafkajs(target.bootstrap, 60)).sort(), [...unread, ...local].sort())
+
+    await write(atSource)
+    const repeated = await atTarget.run(['link', 'promote', ...flags])
+    assert.equal(repeated.code, 1, repeated.stdout)
+    assert.match(repeated.stderr, /orders-0 has offsets \d+ to \d+ only at the source/)
   } finally {
     copier.child.kill('SIGKILL')
     await copier.ended()

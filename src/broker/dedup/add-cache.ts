@@ -3,12 +3,14 @@
  * cache that knows how far back it is complete. For anything older, it reads the log.
  */
 import { TidelogError } from '../../base/errors.ts'
+import type { LinkState, TopicLink } from '../../config/topic-link.ts'
 import type { PartitionStore, Storage } from '../../engine/api/storage.ts'
 import type { Clock } from '../../io/clock.ts'
 import type { Compute } from '../../io/compute.ts'
+import type { IndexedRecordBatch } from '../queues/queue-batch.ts'
 import { addedBatches } from './added-batches.ts'
 import type { IdTable } from './id-table.ts'
-import { idKeyIn, markIn } from './marks.ts'
+import { idKeyIn, type Mark, markIn } from './marks.ts'
 
 export interface AddCacheDeps {
   readonly storage: Storage
@@ -43,6 +45,7 @@ export class AddCache {
   readonly #deps: AddCacheDeps
   readonly #leaderEpoch: number
   readonly #windowMs: number | undefined
+  readonly #linkState: LinkState | undefined
   #young = new Generation()
   #old = new Generation()
   /** The generations have every batch whose timestamp is at least `#readSinceMs` and above `#forgottenMs`. */
@@ -66,6 +69,7 @@ export class AddCache {
     this.owner = owner
     this.#leaderEpoch = partition.leaderEpoch
     this.#windowMs = this.#topicWindowMs
+    this.#linkState = this.#link?.state
   }
 
   /** False for good once another node may have written to the partition, or the window has changed. */
@@ -73,6 +77,8 @@ export class AddCache {
     const { leader, leaderEpoch } = this.partition
     const isLed = leader === this.#deps.storage.nodeId && leaderEpoch === this.#leaderEpoch
     this.#isRetired ||= !isLed || this.#windowMs === undefined || this.#windowMs !== this.#topicWindowMs
+    // A link appends batches without this cache.
+    this.#isRetired ||= this.#linkState !== this.#link?.state
     return !this.#isRetired
   }
 
@@ -82,6 +88,18 @@ export class AddCache {
 
   get #topicWindowMs(): number | undefined {
     return this.#deps.storage.topicById(this.partition.topicId)?.settings.idWindowMs
+  }
+
+  get #link(): TopicLink | undefined {
+    return this.#deps.storage.topicById(this.partition.topicId)?.settings.link
+  }
+
+  /** A batch that a link has copied was added at the source, so its mark names the source's topic. */
+  #markIn(batch: IndexedRecordBatch): Mark | null {
+    const link = this.#link
+    const isCopy = link !== undefined && batch.first < (link.ends.get(this.partition.index)?.offset ?? 0)
+    const first = batch.record(batch.first, true)
+    return markIn(this.partition.topicId, first) ?? (isCopy ? markIn(link.topicId, first) : null)
   }
 
   /** Returns the batches of a request, none of which has a timestamp below `sinceMs`. */
@@ -140,7 +158,7 @@ export class AddCache {
     const unknownOutcomes = this.#unknownOutcomes
     const found: StoredBatch[] = []
     for await (const batch of addedBatches(this, sinceMs)) {
-      const mark = markIn(this.partition.topicId, batch.record(batch.first, true))
+      const mark = this.#markIn(batch)
       if (mark === null) continue
       const stored = { base: batch.first, count: batch.end - batch.first, indexes: mark.indexes }
       if (mark.token === token) found.push(stored)
@@ -161,7 +179,7 @@ export class AddCache {
     }
     for await (const batch of addedBatches(this, this.clock.nowMs() - (this.#windowMs ?? 0), this.#idsReadTo)) {
       // An id counts only in a batch that was added here. Compaction may have removed the record with the mark.
-      const isOurs = batch.isSparse || markIn(topicId, batch.record(batch.first, true)) !== null
+      const isOurs = batch.isSparse || this.#markIn(batch) !== null
       for (const offset of (isOurs ? batch.offsets() : null) ?? []) {
         const key = idKeyIn(topicId, batch.record(offset, true))
         if (key === null) continue

@@ -23,6 +23,7 @@ type Asked = Request['topics'][number]
 type Result = Draft<typeof linkTopicsApi.response>['topics'][number]
 
 const clusterIdCharsMax = 200
+const noCopy = "it has no copy in this cluster; run 'tidelog link copy' for it first, or leave it out of --topics"
 const overQuota = failure(tooManyChanges.error, tooManyChanges.message)
 
 export const linkTopicsHandler = handler({
@@ -53,8 +54,7 @@ async function link(
     return failure('TOPIC_AUTHORIZATION_FAILED', 'a link needs ACLs that allow ALTER and ALTER_CONFIGS on the topic')
   const { configs, skipped } = acceptedConfigs(asked)
   const topic = deps.storage.topicByName(asked.name)
-  if (topic === undefined && !request.creates)
-    return failure('UNKNOWN_TOPIC_OR_PARTITION', 'it has no copy in this cluster')
+  if (topic === undefined && !request.creates) return failure('UNKNOWN_TOPIC_OR_PARTITION', noCopy)
   const result = await (topic === undefined
     ? create(asked, request, configs, validator, context)
     : follow(topic, asked, request, configs, context))

@@ -2,6 +2,7 @@
 import { exitCodes } from '../../base/errors.ts'
 import type { LinkStatus } from '../../broker/links/messages.ts'
 import { Copier } from '../../link/copier.ts'
+import { lateSincePromotion } from '../../link/late-records.ts'
 import {
   catchUp,
   describeLinks,
@@ -30,7 +31,7 @@ const unfinished = 'the brokers finish each promotion that has begun; run the co
 export async function promoteTopics(flags: PromoteFlags): Promise<void> {
   const target = targetOf(flags)
   const hasTopic = matcherOf('--topics', flags.topics)
-  const waiting = { clock, timeoutMs: flags.timeout }
+  const waiting = { clock, timeoutMs: flags.timeout, onWait: (why: string) => say(`waiting: ${printable(why)}`) }
   const source = flags.now ? null : sourceOf(flags)
   const reach = (error: unknown) => {
     throw new CliError(exitCodes.unreachable, messageOf(error))
@@ -58,7 +59,7 @@ export async function promoteTopics(flags: PromoteFlags): Promise<void> {
   const caughtUp = await step(unchanged, catchUp(copier, waiting)).finally(() => copier.close())
   const linked = await describe()
   const chosen = linked.filter(({ name }) => copier.topics.byName.has(name))
-  await step(
+  const promoted = await step(
     unfinished,
     promote(
       target,
@@ -72,9 +73,15 @@ export async function promoteTopics(flags: PromoteFlags): Promise<void> {
   }
   for (const remark of caughtUp.remarks) note(printable(remark))
   const missing = linked.filter(one => one.state === 'linked' && !chosen.includes(one)).map(({ name }) => name)
-  const late = await lateRecords(copier, caughtUp).catch(error => [
-    `${messageOf(error)}, so late records cannot be ruled out`,
-  ])
+  const compared = new Set(Array.from(caughtUp.ends.keys(), ({ topic }) => topic.name))
+  const earlier = promoted.filter(({ name }) => !compared.has(name))
+  const unknown = (error: unknown) => [
+    `${error instanceof PromotionError ? error.message : messageOf(error)}, so late records cannot be ruled out`,
+  ]
+  const late = [
+    ...(await lateRecords(copier, caughtUp).catch(unknown)),
+    ...(await lateSincePromotion(source, target, earlier, waiting).catch(unknown)),
+  ]
   if (late.length > 0)
     throw new CliError(
       exitCodes.runtime,

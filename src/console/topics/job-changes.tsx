@@ -113,7 +113,9 @@ export function RetryAllDialog({ queue, onClose }: QueueDialogProps) {
     const path = apiPath(['groups', queue, 'retry'])
     const { retried, skipped } = await post<Retried>(path, {}, { timeoutMs: retryMsMax })
     const rest =
-      skipped === 0 ? '' : `; skipped ${count(skipped)} that are deleted, unfinished or were delivered again by a reset`
+      skipped === 0
+        ? ''
+        : `; skipped ${count(skipped)} that are deleted, unfinished, were delivered again by a reset, or died in an earlier topic or another cluster`
     toast(`Retried ${plural(retried, 'job')}${rest}`)
     setQuery({ after: null, job: null })
   }

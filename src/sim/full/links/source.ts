@@ -4,6 +4,7 @@
  */
 import type { TopicId } from '../../../base/ids.ts'
 import { ropeOf, sliceRope } from '../../../base/rope.ts'
+import { countQueuesApi } from '../../../broker/internal/queue-tools.ts'
 import { type Clock, sleep } from '../../../io/clock.ts'
 import type { Connection } from '../../../link/remote-cluster.ts'
 import { endOf } from '../../../log/read.ts'
@@ -68,6 +69,8 @@ export interface SourceGroup {
   state: 'Empty' | 'Stable'
   readonly isShare?: boolean
   readonly configs?: Record<string, string>
+  /** The locked jobs of each partition, as a tidelog source counts them. */
+  locked?: number
   /** By topic, the offset of each partition. */
   readonly offsets: Record<string, number[]>
 }
@@ -77,6 +80,10 @@ const serving = <A extends Api>(api: A, serve: Serve<A>) => [api as Api, serve a
 
 export const sourceAddress = { host: 'source', port: 9092 }
 const pollMs = 100
+const noJobs = {
+  ...{ ready: 0, delayed: 0, blocked: 0, dead: 0, expired: 0, oldestAgeMs: 0 },
+  ...{ deadLettersWaiting: 0, deadLetterProblem: null, badDelayHeaders: 0 },
+}
 
 export class ModelSource {
   clusterId = 'the-source-cluster'
@@ -192,6 +199,17 @@ export class ModelSource {
           }),
         })),
       })),
+    })),
+    serving(countQueuesApi, ({ groupIds }) => ({
+      groups: groupIds.map(groupId => {
+        const { offsets = {}, locked = 0 } = this.groups.get(groupId) ?? {}
+        const partitions = Object.entries(offsets).flatMap(([topic, starts]) =>
+          starts.map((startOffset, partition) => {
+            return { topic, partition, problem: null, counts: { ...noJobs, startOffset, locked } }
+          }),
+        )
+        return { groupId, errorCode: 0, message: '', partitions }
+      }),
     })),
     serving(apis.describeShareGroupOffsets, ({ groups }) => ({
       groups: groups.map(({ groupId }) => ({
