@@ -85,9 +85,13 @@ export class Tenants {
     return `The tenant ${tenant.name} has ${partitions} of its ${tenant.limits.partitions} partitions, so ${added} more do not fit.`
   }
 
+  isFull({ name, limits }: Tenant): boolean {
+    return limits.bytes !== undefined && this.usageOf(name).bytes >= limits.bytes
+  }
+
   whyNoRecords(topic: string): string | null {
     const tenant = this.ofTopic(topic)
-    if (tenant?.limits.bytes === undefined || this.usageOf(tenant.name).bytes < tenant.limits.bytes) return null
+    if (tenant?.limits.bytes === undefined || !this.isFull(tenant)) return null
     return `The tenant ${tenant.name} has reached its limit of ${bytesText(tenant.limits.bytes)}. It can produce again when records are deleted, or the limit is raised.`
   }
 

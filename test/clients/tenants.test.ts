@@ -88,11 +88,12 @@ describe('tenants', () => {
       ['alice', 'topic create orders', 4, /only names that begin with 'acme\.'/],
       ['alice', 'topic create acme.large --partitions 489', 1, /has 12 of its 500 partitions/],
       ['alice', `user add bob --password-file ${file('alice')}`, 4, /begin with 'acme\/'/],
-      ['alice', 'tenant set acme --bytes none', 4, /needs ALTER on the cluster/],
-      ['alice', 'tenant info globex', 4, /needs DESCRIBE on the cluster/],
+      ['alice', 'tenant set acme --bytes none', 4, /users of a tenant have no access to the cluster/],
+      ['alice', 'tenant info globex', 4, /can describe only their own tenant/],
+      ['alice', `backup ${file('refused')}`, 4, /users of a tenant have no access to the cluster/],
       ['admin', 'tenant info initech', 5, /there is no tenant initech/],
       ['admin', 'tenant add Initech', 2, /lowercase/],
-      ['admin', 'tenant rm acme --yes', 1, /still has users and topics/],
+      ['admin', 'tenant rm acme --yes', 1, /still has users and topics, such as acme\.orders/],
     ]
     for (const [user, words, expected, message] of refusals) {
       const { code, stderr } = await as(user).run(words.split(' '))
@@ -164,6 +165,9 @@ describe('tenants', () => {
       using lateSocket = await webSocket('acme/alice')
       assert.match(await lateSocket.say('PUT acme.orders x'), /^ERR .*limit of 4 connections/)
       assert.equal(await post(false), 503)
+      const { stderr } = await as('alice').run(['topic', 'ls'])
+      assert.match(stderr, /limit on connections/)
+      assert.doesNotMatch(stderr, /--client-config|tidelog start/)
 
       assert.equal(await line.say('AUTH admin secret'), 'OK')
       assert.equal(await late.say('AUTH acme/alice secret'), 'OK')
@@ -171,6 +175,29 @@ describe('tenants', () => {
     }
     await counted(0)
     await as('admin').text(['tenant', 'set', 'acme', '--connections', 'none'])
+  })
+
+  it('at their limit on bytes are in the health report, but not in that of another tenant', async () => {
+    await as('admin').text(['tenant', 'add', 'full', '--partitions', '1', '--bytes', '1M'])
+    await as('admin').text(['topic', 'create', 'full.t', '--partitions', '1'])
+    await as('admin').text(['user', 'add', 'full/fay', '--password-file', file('alice')])
+    const api = (user: string, path: string, body?: object) =>
+      fetch(`http://127.0.0.1:${tidelog.httpPort}/api/v1/${path}`, {
+        headers: { ...basic(user), 'content-type': 'application/json' },
+        ...(body && { method: 'POST', body: JSON.stringify(body) }),
+      }).then(response => response.text())
+    const refusal = await eventually(30_000, 'a refusal', async () => {
+      const text = await api('full/fay', 'topics/full.t/records', { records: [{ value: 'x'.repeat(400_000) }] })
+      return text.includes('has reached its limit') ? text : null
+    })
+    assert.match(refusal, /"hint":"see docs\/tenants\.md"/)
+    assert.match(await as('admin').text(['cluster', 'health']), /^note: the tenant full has reached its limit/m)
+    for (const user of ['admin', 'full/fay']) assert.match(await api(user, 'health'), /"healthy".*TENANT_FULL/)
+    assert.match(await api('acme/alice', 'health'), /"notes":\[\]/)
+    await as('admin').text(['topic', 'rm', 'full.t', '--yes'])
+    assert.doesNotMatch(await api('admin', 'health'), /TENANT_FULL/)
+    await as('admin').text(['user', 'rm', 'full/fay', '--yes'])
+    await as('admin').text(['tenant', 'rm', 'full', '--yes'])
   })
 
   it('are in a restored backup, and can be removed once they are empty', async () => {

@@ -148,6 +148,12 @@ export function outsideTenantHint(access: Access, principal: string, { resource 
   return ` The tenant ${tenant} can use only names that begin with '${tenant}.'.`
 }
 
+/** The message for a missing permission on the cluster. `needed` names it, but no ACL can give it to a tenant's user. */
+export function clusterAdvice(access: Access, principal: string, needed: string): string {
+  if (access.tenantOf?.(principal) == null) return needed
+  return 'the users of a tenant have no access to the cluster itself; ask its operator'
+}
+
 /**
  * The users and ACLs that a client may list or change: those of the cluster if it has the permission of `rule`, those of
  * a tenant if it is that tenant's super user, and otherwise null.

@@ -9,6 +9,7 @@ import type { Storage } from '../../engine/api/storage.ts'
 import { sleep } from '../../io/clock.ts'
 import { aclsOf } from '../../security/acl-spec.ts'
 import { listLimits, type TenantLimits } from '../../security/tenants.ts'
+import { problemOf } from '../../server/http/writes/refusals.ts'
 import { type Api, apis } from '../../wire/api-keys.ts'
 import { encodeRequest } from '../../wire/exchange.ts'
 import { frameLengthBytes } from '../../wire/frame.ts'
@@ -190,6 +191,7 @@ test('no API shows or changes anything of another tenant, whatever the ACLs allo
       for (const body of fc.sample(draftsOf(api.request, version), { numRuns: 8, seed: 1 }))
         responses.push(await send({ api, version, body }, user))
       assert.doesNotMatch(responses.join(), /globex/, api.name)
+      assert.doesNotMatch(responses.join(), /needs [^"]* on the cluster/, 'a tenant cannot follow this advice')
       assert.ok(!responses.some(one => errorsIn(one).includes('NONE')), `${api.name}: ${responses}`)
       assert.ok(ofNoClient.includes(api) || responses.some(isDenied), `${api.name}: ${responses}`)
     }
@@ -379,6 +381,13 @@ test("a link stays within its tenant's limits", async () => {
     )
   }
   assert.deepEqual(errors, [...Array(5).fill('NONE'), 'POLICY_VIOLATION'])
+  await link(node, 'globex.copy', 1, 'globex/admin')
+  const hints = []
+  for (const topic of ['acme.copy', 'globex.copy']) {
+    const refusal = await node.until(node.broker.gateway('User:root').produce(topic, 0, [{ value: Buffer.alloc(1) }]))
+    hints.push(refusal.error !== 'NONE' && problemOf(refusal).hint)
+  }
+  assert.deepEqual(hints, ['see docs/tenants.md', 'see docs/links.md'])
   await node.until(node.broker.close())
 })
 

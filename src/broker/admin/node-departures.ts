@@ -2,7 +2,9 @@
  * Drains, undrains or removes a node, or declares it lost: checks the ACL, changes the node's state and logs the
  * change. Shared by UnregisterBroker and the command line's own request.
  */
+
 import type { DepartureRequest, DepartureResult } from '../../engine/api/departures.ts'
+import { clusterAdvice } from '../access/acl-authorizer.ts'
 import { accessRules, clusterResource } from '../access/api-permissions.ts'
 import { logChange } from '../request/audit.ts'
 import type { RequestContext } from '../request/context.ts'
@@ -18,7 +20,11 @@ export async function changeNode(context: RequestContext, request: DepartureRequ
   const { access, storage } = context.deps
   const rule = accessRules.unregisterBroker
   if (!access.check(context.principal, rule, clusterResource)) {
-    return { error: rule.refusal, message: 'this needs the ALTER operation on the cluster', isChanged: false }
+    return {
+      error: rule.refusal,
+      message: clusterAdvice(access, context.principal, 'this needs the ALTER operation on the cluster'),
+      isChanged: false,
+    }
   }
   const { departures } = storage.health
   const result = await departures.change(request)

@@ -15,7 +15,7 @@ import type { PartitionStore, Topic } from '../../engine/api/storage.ts'
 import { noNextRecord } from '../../engine/partition/next-record-time.ts'
 import { apis } from '../../wire/api-keys.ts'
 import { kafkaErrorName, kafkaErrors } from '../../wire/kafka-errors.ts'
-import { accessRules, topicRules } from '../access/api-permissions.ts'
+import { accessRules, clusterResource, topicRules } from '../access/api-permissions.ts'
 import { type ConfigSource, describeTopicConfigs } from '../admin/described-configs.ts'
 import type { QueueSubsystem } from '../queues/node-queues.ts'
 import { queueTroubleApi, troubleNotes } from '../queues/trouble.ts'
@@ -143,6 +143,21 @@ export class BrokerOverview {
     })
     await Promise.all(asking)
     return troubleNotes(byNode, ({ groupId, topic }) => this.#maySeeGroup(groupId) && this.#mayDescribe(topic))
+  }
+
+  /** Names the tenants at their limit on bytes. A tenant's user learns only of its own. */
+  tenantNotes(): ClusterNote[] {
+    const { access, storage } = this.#deps
+    const { tenants } = storage.security.state
+    const own = access.tenantOf?.(this.#principal)?.name
+    const seesAll = access.check(this.#principal, accessRules.describeAcls, clusterResource)
+    const [first, ...others] = [...tenants.byName.values()].filter(
+      tenant => (seesAll || tenant.name === own) && tenants.isFull(tenant),
+    )
+    if (first === undefined) return []
+    const more = others.length === 0 ? '' : ` (and ${others.length} more)`
+    const message = `the tenant ${first.name}${more} has reached its limit on bytes, so its topics refuse new records. Delete records, or have the limit raised; 'tidelog tenant ls' shows the usage`
+    return [{ code: 'TENANT_FULL', message }]
   }
 
   #seen(groups: readonly ListedGroup[]): readonly ListedGroup[] {

@@ -3,6 +3,7 @@
  * index in that list, and ends it. The client never supplies a path, so it can read only the listed files. A backup
  * contains all of the node's data, so it requires CLUSTER_ACTION, the permission for requests between nodes.
  */
+
 import type { BackupService, Refusal } from '../../backup/backups.ts'
 import { ropeOf } from '../../base/rope.ts'
 import { peerApi, peerTable } from '../../engine/api/peer-api.ts'
@@ -21,6 +22,7 @@ import {
   tagged,
   uint32,
 } from '../../wire/messages/schema.ts'
+import { clusterAdvice } from '../access/acl-authorizer.ts'
 import { accessRules, clusterResource } from '../access/api-permissions.ts'
 import type { RequestContext } from '../request/context.ts'
 import { type Handler, handler } from '../request/handler.ts'
@@ -177,7 +179,11 @@ function backupHandler<A extends Api>(
         return {
           ...empty,
           errorCode: clusterAuthorizationFailed,
-          refusal: 'a backup needs the CLUSTER_ACTION operation on the cluster',
+          refusal: clusterAdvice(
+            access,
+            context.principal,
+            'a backup needs the CLUSTER_ACTION operation on the cluster',
+          ),
         }
       }
       return { ...empty, ...(await answer(storage.backups, request as Request<A>, context)) }

@@ -3,6 +3,7 @@
  * from the log if the operator accepts the loss. Any node serves it. Such records are never dropped automatically:
  * until the operator gives them up, reads of them fail and the cluster is unhealthy.
  */
+
 import { TidelogError } from '../../base/errors.ts'
 import type { Command } from '../../cluster/commands.ts'
 import type { Outcome } from '../../cluster/outcome.ts'
@@ -24,6 +25,7 @@ import {
   string,
   struct,
 } from '../../wire/messages/schema.ts'
+import { clusterAdvice } from '../access/acl-authorizer.ts'
 import { accessRules, clusterResource } from '../access/api-permissions.ts'
 import { logChange } from '../request/audit.ts'
 import type { RequestContext } from '../request/context.ts'
@@ -83,7 +85,10 @@ export const giveUpHandler = handler({
   async handle({ topic: name, partition: index, acceptsLoss }, context) {
     const { access, storage } = context.deps
     if (!access.check(context.principal, accessRules.updateFeatures, clusterResource)) {
-      return refused('CLUSTER_AUTHORIZATION_FAILED', 'this needs the ALTER operation on the cluster')
+      return refused(
+        'CLUSTER_AUTHORIZATION_FAILED',
+        clusterAdvice(access, context.principal, 'this needs the ALTER operation on the cluster'),
+      )
     }
     if (!(await storage.catchUp()))
       return refused('REQUEST_TIMED_OUT', 'this node cannot reach a majority of the cluster')

@@ -3,6 +3,7 @@
 import { recoverClusterApi, refusalOf, surveyApi } from '../../engine/api/recovery-requests.ts'
 import type { RecoveryService, Survivors } from '../../engine/api/services.ts'
 import { kafkaErrors } from '../../wire/kafka-errors.ts'
+import { clusterAdvice } from '../access/acl-authorizer.ts'
 import { accessRules, clusterResource } from '../access/api-permissions.ts'
 import { peerConnection } from '../request/context.ts'
 import { type Handler, handler } from '../request/handler.ts'
@@ -13,7 +14,7 @@ export function recoverHandler(recovery: RecoveryService, others: Survivors | nu
     async handle(request, { principal, deps, connection }) {
       if (!deps.access.check(principal, accessRules.updateFeatures, clusterResource)) {
         return refusalOf(
-          `${principal} needs the ALTER operation on the cluster`,
+          clusterAdvice(deps.access, principal, `${principal} needs the ALTER operation on the cluster`),
           kafkaErrors.CLUSTER_AUTHORIZATION_FAILED,
         )
       }

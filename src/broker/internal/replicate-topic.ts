@@ -7,6 +7,7 @@ import type { ChangeOutcome } from '../../engine/api/change-outcome.ts'
 import { peerApi, peerTable } from '../../engine/api/peer-api.ts'
 import { type KafkaErrorName, kafkaErrors } from '../../wire/kafka-errors.ts'
 import { bool, int16, int32, message, nullableString, string } from '../../wire/messages/schema.ts'
+import { clusterAdvice } from '../access/acl-authorizer.ts'
 import { accessRules, clusterResource } from '../access/api-permissions.ts'
 import { handler } from '../request/handler.ts'
 import { factorProblem, fewReplicasProblem } from '../request/replica-placement.ts'
@@ -44,7 +45,10 @@ export const replicateTopicHandler = handler({
   async handle({ name, replicationFactor: factor, unassigns }, { deps: { storage, access }, principal }) {
     const rule = accessRules.alterPartitionReassignments
     if (!access.check(principal, rule, clusterResource))
-      return refused(rule.refusal, 'this needs an ACL that allows ALTER on the cluster')
+      return refused(
+        rule.refusal,
+        clusterAdvice(access, principal, 'this needs an ACL that allows ALTER on the cluster'),
+      )
     // Catch up first, because stale metadata could make the change look unnecessary.
     if (!(await storage.catchUp())) return refused('REQUEST_TIMED_OUT', 'the broker cannot reach the controller')
     const topic = storage.topicByName(name)

@@ -1,4 +1,5 @@
 /** The requests of `tidelog tenant`. Any node serves them. */
+
 import type { NodeId } from '../../base/ids.ts'
 import { jobs } from '../../cluster/commands.ts'
 import { tenantLimits } from '../../cluster/record-tables.ts'
@@ -21,6 +22,7 @@ import {
   string,
   struct,
 } from '../../wire/messages/schema.ts'
+import { clusterAdvice } from '../access/acl-authorizer.ts'
 import { accessRules, clusterResource } from '../access/api-permissions.ts'
 import type { TenantTraffic } from '../access/tenant-traffic.ts'
 import type { BrokerOverview } from '../gateway/overview.ts'
@@ -92,17 +94,25 @@ async function change(request: Change, context: RequestContext, overview: Broker
   const { storage, access } = context.deps
   const rule = accessRules.createAcls
   if (!access.check(context.principal, rule, clusterResource))
-    return coded(rule.refusal, 'that needs ALTER on the cluster')
+    return coded(rule.refusal, clusterAdvice(access, context.principal, 'that needs ALTER on the cluster'))
   if (!(await storage.catchUp())) return noMajority
   const command = { do: 'changeTenant', ...request } as const
   // The level comes last, so that a request that is refused anyway does not prevent a downgrade.
   const refused = storage.security.state.whyNotTenant(command)
-  if (refused !== null) return coded(changeOutcomeOf(refused).error, refused.message)
+  if (refused !== null) return coded(changeOutcomeOf(refused).error, refused.message + topicLeft(request, context))
   const refusal = refuseBySettings(request, context) ?? (await refuseGroups(request, overview))
   if (refusal !== null) return refusal
   const { error, message } =
     (await groupConfigsOf(storage).requireLevel(feature)) ?? (await storage.security.change(command))
   return coded(error, message)
+}
+
+/** Ends the refusal of a removal with an example, because a dead-letter topic is easy to overlook. */
+function topicLeft({ name, action }: Change, { deps: { storage, access }, principal }: RequestContext): string {
+  if (action !== 'remove') return ''
+  const own = storage.topics().filter(topic => storage.security.state.tenants.ofTopic(topic.name)?.name === name)
+  const seen = own.find(topic => access.check(principal, accessRules.metadata, topic.name))
+  return seen === undefined ? '' : `, such as ${seen.name}`
 }
 
 /** Checks what only this node knows, and the metadata's state machine therefore cannot. */
@@ -130,7 +140,9 @@ async function describe(name: string | null, context: RequestContext, traffic: T
   const rule = accessRules.describeAcls
   const own = deps.access.tenantOf?.(principal) ?? null
   const isAllowed = own === null ? deps.access.check(principal, rule, clusterResource) : (name ?? own.name) === own.name
-  if (!isAllowed) return { ...coded(rule.refusal, 'that needs DESCRIBE on the cluster'), tenants: [] }
+  const why =
+    own === null ? 'that needs DESCRIBE on the cluster' : "a tenant's users can describe only their own tenant"
+  if (!isAllowed) return { ...coded(rule.refusal, why), tenants: [] }
   if (!(await deps.storage.catchUp())) return { ...noMajority, tenants: [] }
   const { tenants, users } = deps.storage.security.state
   const wanted = [...tenants.byName.values()].filter(one => one.name === (name ?? own?.name ?? one.name))

@@ -13,7 +13,7 @@ import { parseConfigFile } from '../../server/settings/config-file.ts'
 import type { Findings } from '../../server/settings/given-setting.ts'
 import { jaasForm, parseJaas } from '../../server/settings/jaas.ts'
 import { isSaslProtocol, securityProtocols, usesTls } from '../../server/settings/kafka-listeners.ts'
-import { CliError } from '../terminal/failure.ts'
+import { CliError, noteCredentials } from '../terminal/failure.ts'
 import { type ClientFile, readBytes, tlsIn } from './client-tls.ts'
 import { withServerName } from './server-name.ts'
 
@@ -43,6 +43,8 @@ export function clientSecurity(): ClientSecurity {
 /** The settings of `clientSecurity()`, as options for the client library. */
 export function kafkaSecurity(): ClientSecurity {
   knownForKafka ??= forLibrary(clientSecurity())
+  const { sasl, tls } = knownForKafka
+  if ((sasl ?? tls?.cert ?? tls?.pfx) !== undefined) noteCredentials()
   return knownForKafka
 }
 

@@ -1,7 +1,7 @@
 /** Turns a failure to connect or authenticate to a broker into an error with advice and an exit code. */
 import { exitCodes } from '../../base/errors.ts'
 import { type Address, addressText } from '../../platform/sockets/address.ts'
-import { CliError, everyError, failureOf } from '../terminal/failure.ts'
+import { CliError, closedLoginAdvice, everyError, failureOf } from '../terminal/failure.ts'
 
 export function unreachable(addresses: readonly Address[], error: unknown): CliError {
   const where = addresses.map(addressText).join(',')
@@ -17,6 +17,11 @@ export function unreachable(addresses: readonly Address[], error: unknown): CliE
   const isCutOff = codes.some(code => /^(?:PLT_KFK_(?:NETWORK|TIMEOUT)|ECONNRESET|EPIPE)$/.test(String(code)))
   // `broker-connection.ts` throws the errors with these two messages.
   if (isCutOff || everyError(error).some(({ message }) => message === 'closed' || message === 'no answer')) {
+    const advice = closedLoginAdvice()
+    if (advice !== null) {
+      const fact = `the server at ${where} closed the connection or did not respond`
+      return new CliError(exitCodes.unreachable, `${fact}; check the address and security.protocol; ${advice}`)
+    }
     return new CliError(
       exitCodes.unreachable,
       `the server at ${where} does not respond like a Kafka broker; if it uses TLS, add --client-config FILE, otherwise ${hint}`,

@@ -25,6 +25,19 @@ export class OutputClosed extends Error {
 /** The exit code that shells report for a program ended by Ctrl-C. */
 export const interruptedExitCode = 130
 
+let hasCredentials = false
+
+/** Records that the command logs in, so that no advice asks for credentials. */
+export function noteCredentials(): void {
+  hasCredentials = true
+}
+
+/** Null without credentials. The broker cannot give this reason: clients treat every error of a login as fatal. */
+export function closedLoginAdvice(): string | null {
+  if (!hasCredentials) return null
+  return "if the user has a tenant, that may be at its limit on connections, which the broker's log would say"
+}
+
 /**
  * Converts any thrown value to a `CliError`. If the value holds the errors of several attempts, the last error is used.
  * `doing` names the failed action, such as `create topic tides`.
@@ -39,9 +52,10 @@ export function failureOf(error: unknown, doing = ''): CliError {
   const network = all.find(isOfNetwork)
   if (network !== undefined) {
     const why = all.map(systemCode).find(code => code !== null) ?? network.message
+    const todo = closedLoginAdvice() ?? 'if it requires authentication, add --client-config FILE'
     return new CliError(
       exitCodes.unreachable,
-      `${before}the connection to the broker was lost (${why}); try again, and if it requires authentication, add --client-config FILE`,
+      `${before}the connection to the broker was lost (${why}); try again; ${todo}`,
     )
   }
   const unsupported = all.find(each => codeOf(each) === 'PLT_KFK_UNSUPPORTED_API')

@@ -85,6 +85,7 @@ export interface ClusterNote {
     | 'SCHEDULES_STUCK'
     | 'LINK_SILENT'
     | 'LINK_STOPPED'
+    | 'TENANT_FULL'
   readonly message: string
 }
 

@@ -307,7 +307,7 @@ export async function describeCluster({ see, engine, doors }: CallerView) {
     missingBytes,
     survives,
     problems,
-    notes: [...notes, ...ofQueues],
+    notes: [...notes, ...ofQueues, ...see().tenantNotes()],
     drains: view.drains.map(({ nodeId, isRemovable, ...drain }) => ({
       node: nodeId,
       ...drain,

@@ -31,7 +31,7 @@ export async function describeHealth(seen: CallerView, { query }: ReadCall): Pro
   const counts = { topics: own.length, partitions: own.reduce((sum, { partitions }) => sum + partitions.length, 0) }
   if (!maySeeCluster(seen)) {
     const problems = await problemsOfTopics(engine(), own)
-    return { status: statusOf(problems), scope: 'topics', problems, notes: [], nodes: null, ...counts }
+    return { status: statusOf(problems), scope: 'topics', problems, notes: see().tenantNotes(), nodes: null, ...counts }
   }
   const [{ status, problems, notes, nodes }, ofQueues] = await Promise.all([
     viewCurrentCluster(engine(), () => see().topics(), namedMax),
@@ -42,7 +42,7 @@ export async function describeHealth(seen: CallerView, { query }: ReadCall): Pro
     status,
     scope: 'cluster',
     problems,
-    notes: [...notes, ...ofQueues],
+    notes: [...notes, ...ofQueues, ...see().tenantNotes()],
     nodes: { total: nodes.length, up },
     ...counts,
   }

@@ -14,8 +14,15 @@ const problems: Readonly<Record<RefusalKind, readonly [ProblemCode, hint: string
   failed: ['FAILED', "see the broker's log"],
 }
 
+/** These share POLICY_VIOLATION with the limits of queues, and a leader on another node sends only code and message. */
+const policyHints: readonly (readonly [message: RegExp, hint: string])[] = [
+  [/\bThe tenant \S+ has /, 'see docs/tenants.md'],
+  [/ is a linked copy | is linked; /, 'see docs/links.md'],
+]
+
 export function problemOf({ error, message }: Refused): Problem {
-  const [code, hint] = problems[kindOfRefusal(error)]
+  const [code, usual] = problems[kindOfRefusal(error)]
+  const hint = policyHints.find(([text]) => error === 'POLICY_VIOLATION' && text.test(message))?.[1] ?? usual
   return problem(code, code === 'UNAVAILABLE' ? message.replace(/; try again\.$/, '.') : message, hint)
 }
 
