@@ -2,6 +2,7 @@
  * A scenario in which the object store of a running stateless cluster is copied, and the cluster restarts from the
  * copy.
  */
+import { TidelogError } from '../../../base/errors.ts'
 import type { NodeId } from '../../../base/ids.ts'
 import { flattenRope, ropeOf } from '../../../base/rope.ts'
 import type { ObjectEntry } from '../../../io/object-store.ts'
@@ -51,8 +52,11 @@ export const storeBackup: NodesScenario = {
     await run.pass(2000 + 6000 * prng.float())
 
     const before = acknowledged
-    const copy = await copyOf(run, bucket)
-    isWriting = false
+    const stopWriting = () => {
+      isWriting = false
+    }
+    const copy = await copyOf(run, bucket, stopWriting)
+    stopWriting()
     if (copy === null) return
     for (const nodeId of nodeIds) run.wipe(nodeId)
     // Lets the dead nodes' in-flight requests finish.
@@ -72,7 +76,15 @@ export const storeBackup: NodesScenario = {
   },
 }
 
-async function copyOf(run: NodesRun, bucket: SimulatedBucket): Promise<ReadonlyMap<string, StoredObject> | null> {
+/**
+ * The cluster trims its journals far more often than by default, so a copy from a slow store may give up. Its error
+ * advises to run it again under less load, which `reduceLoad` arranges.
+ */
+async function copyOf(
+  run: NodesRun,
+  bucket: SimulatedBucket,
+  reduceLoad: (() => void) | null,
+): Promise<ReadonlyMap<string, StoredObject> | null> {
   const direct = bucket.connect()
   const prng = run.prng.fork()
   const slowly = <T>(ask: () => Promise<T>) => run.sleep(prng.pick([5, 5, 400]) * prng.float()).then(ask)
@@ -87,7 +99,13 @@ async function copyOf(run: NodesRun, bucket: SimulatedBucket): Promise<ReadonlyM
   }
   const clock = run.scheduler.clock(() => true)
   const clusterId = run.engines[0]?.identity.clusterId ?? ''
-  const done = await run.complete(copyPointInTime({ store, clock, copy }, clusterId), copyLimitMs)
+  const copying = copyPointInTime({ store, clock, copy }, clusterId).catch(error => {
+    if (reduceLoad === null || !(error instanceof TidelogError) || error.code !== 'TIMED_OUT') throw error
+    reduceLoad()
+    return null
+  })
+  const done = await run.complete(copying, copyLimitMs)
+  if (done?.value === null) return copyOf(run, bucket, null)
   if (done === null || done.value.missing.length > 0) {
     run.broken('no backup', `the copy ${done === null ? 'does not end' : `lacks ${done.value.missing}`}`)
     return null
