@@ -1,0 +1,17 @@
+/** What the registry needs from each schema format. */
+import type { SchemaSource } from '../../io/schemas.ts'
+
+/** Every function throws an `Error` whose message tells the user what is wrong with the schema or the record. */
+export interface Format<Parsed> {
+  parse(source: SchemaSource): Parsed
+  /** Equal for schemas that differ only in white space, comments or form. It leaves out what the schema imports. */
+  canonical(schema: Parsed): string
+  /** Why `reader` cannot read all that `writer` writes. Each reason names the field and the rule. */
+  conflicts(reader: Parsed, writer: Parsed): string[]
+  /** The schema as text that every client can parse. */
+  text(schema: Parsed): string
+  /** The schema in its binary form, in base64. Absent if the format has only text. */
+  serialized?(schema: Parsed): string
+  /** One line of JSON for the bytes that follow a record's schema id. 64-bit numbers have all their digits. */
+  decode(schema: Parsed, bytes: Buffer): string
+}
