@@ -4,6 +4,8 @@ import type { SchemaSource } from '../../io/schemas.ts'
 /** Every function throws an `Error` whose message tells the user what is wrong with the schema or the record. */
 export interface Format<Parsed> {
   parse(source: SchemaSource): Parsed
+  /** Refuses faults that other registries tolerate. An imported schema is not checked, so that its records stay readable. */
+  checkNew?(schema: Parsed): void
   /** Equal for schemas that differ only in white space, comments or form. It leaves out what the schema imports. */
   canonical(schema: Parsed): string
   /** Why `reader` cannot read all that `writer` writes. Each reason names the field and the rule. */
