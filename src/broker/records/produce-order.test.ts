@@ -13,7 +13,13 @@ const refusal: Refused = { error: 'NOT_ENOUGH_REPLICAS', message: 'for a moment'
 function begin() {
   const clock = new ManualClock()
   const connection: { input: ConnectionContext['input'] } = { input: 'idle' }
-  const order = new ProduceOrderGuard(1, connection, clock)
+  let stalledMs = 0
+  const stall = (ms: number) => (stalledMs += ms)
+  const order = new ProduceOrderGuard(1, connection, {
+    nowMs: () => clock.nowMs(),
+    monotonicMs: () => clock.monotonicMs() + stalledMs,
+    setTimer: (delayMs, task) => clock.setTimer(delayMs, task),
+  })
   /** A request with one batch, whose first record has this timestamp. */
   const arrive = (baseTimestamp: number, own: Refused | null = null) => {
     const request = order.begin()
@@ -34,7 +40,7 @@ function begin() {
     return sent
   }
   const send = (baseTimestamp: number, own: Refused | null = null) => arrive(baseTimestamp, own).end()
-  return { clock, connection, arrive, send }
+  return { clock, connection, arrive, send, stall }
 }
 
 describe('the response with a retriable error', () => {
@@ -47,6 +53,17 @@ describe('the response with a retriable error', () => {
     }
     await clock.run(50)
     assert.deepEqual([first.isAnswered, send(100).isRefused], [true, false])
+  })
+
+  it('still waits for the pause after the broker itself has stalled', async () => {
+    const { clock, send, stall } = begin()
+    const first = send(1, refusal)
+    stall(500)
+    send(1)
+    await clock.run(10)
+    assert.equal(first.isAnswered, false)
+    await clock.run(40)
+    assert.deepEqual([first.isAnswered, send(1).isRefused], [true, false])
   })
 
   it('ends no fence while it waits behind an earlier response', async () => {

@@ -38,8 +38,11 @@ export const retriable: ReadonlySet<KafkaErrorName> = new Set([
  */
 const pauseMs = 40
 const checkMs = 5
-/** Maximum time that a response is held while waiting for a pause. */
-const holdMsMax = 100
+/**
+ * After this many checks (100 ms), a held response waits for no further pause. The limit is not in elapsed time, because
+ * a stall of the broker would use it up although the client has long paused.
+ */
+const holdChecksMax = 20
 /**
  * Maximum time that later batches stay fenced after the error was sent, if the client neither pauses nor sends a
  * recognizable retry.
@@ -310,20 +313,21 @@ export class ProduceOrderGuard {
   }
 
   async #hold(request: number): Promise<void> {
-    const untilMs = this.#clock.monotonicMs() + holdMsMax
+    let checks = 0
     let hasPaused = false
-    while (!hasPaused && this.#connection.input !== 'blocked' && this.#clock.monotonicMs() < untilMs) {
-      hasPaused = await this.#pauses()
+    while (!hasPaused && this.#connection.input !== 'blocked' && checks < holdChecksMax) {
+      hasPaused = await this.#pauses(() => checks++)
     }
     this.#release(request, hasPaused)
   }
 
   /** Waits `pauseMs`, and returns whether no batch was refused and no input was pending during that time. */
-  async #pauses(): Promise<boolean> {
+  async #pauses(onCheck?: () => void): Promise<boolean> {
     const refusals = this.#refusals
     const untilMs = this.#clock.monotonicMs() + pauseMs
     for (let checks = 0; checks < 2 || this.#clock.monotonicMs() < untilMs; checks++) {
       await sleep(this.#clock, checkMs)
+      onCheck?.()
       if (this.#refusals !== refusals || this.#connection.input !== 'idle') return false
     }
     return true
