@@ -27,13 +27,14 @@ export function readJson(saved: string): JsonText {
     else if (token[0] !== '"') depth--
   }
   try {
-    return { value: JSON.parse(text, /\d{16}/.test(text) ? exactInteger : undefined), text: compactJson(text) }
+    return { value: JSON.parse(text, /\d{16}|\de/i.test(text) ? exactInteger : undefined), text: compactJson(text) }
   } catch (error) {
     throw new Error(`the schema is not JSON: ${(error as Error).message}`)
   }
 }
 
 function exactInteger(_key: string, value: unknown, { source = '' } = {}): unknown {
+  if (value === Infinity || value === -Infinity) throw new Error(`the number ${source.slice(0, 30)} is too large`)
   return /^-?\d+$/.test(source) && !Number.isSafeInteger(value) ? BigInt(source) : value
 }
 

@@ -1,4 +1,4 @@
-/** How values that JSON has no type for appear in a decoded record. Each function returns JSON text. */
+/** How values that JSON has no type for appear in a decoded record. */
 import { isUtf8 } from 'node:buffer'
 
 /** Longer decimals are shown as bytes: converting them takes more than linear time. */
@@ -25,7 +25,10 @@ export function shortFloat(value: number): number {
 /** A big-endian integer in two's complement, divided by 10^scale. */
 export function decimalJson(bytes: Buffer, scale: number): string | undefined {
   if (!Number.isInteger(scale) || scale < 0 || Math.max(scale, bytes.length * 2) > decimalDigitsMax) return undefined
-  const unscaled = BigInt.asIntN(bytes.length * 8, BigInt(`0x0${bytes.toString('hex')}`))
+  return scaled(BigInt.asIntN(bytes.length * 8, BigInt(`0x0${bytes.toString('hex')}`)), scale)
+}
+
+export function scaled(unscaled: bigint, scale: number): string {
   if (scale === 0) return String(unscaled)
   const digits = String(unscaled < 0 ? -unscaled : unscaled).padStart(scale + 1, '0')
   return `${unscaled < 0 ? '-' : ''}${digits.slice(0, -scale)}.${digits.slice(-scale)}`

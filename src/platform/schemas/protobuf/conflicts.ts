@@ -1,0 +1,97 @@
+/** Compares two Protobuf files: messages by name, and their fields by number. */
+import { conflictsMax } from '../limits.ts'
+import { type Field, type LinkedFile, type LinkedMessage, oneofOf } from './descriptor.ts'
+import { isMapEntry, printOptions } from './options.ts'
+import { isMessage, isPackable } from './wire.ts'
+
+/** The types in each list read each other's values. */
+const families = [
+  ['int32', 'uint32', 'int64', 'uint64', 'bool', 'enum'],
+  ['sint32', 'sint64'],
+  ['fixed32', 'sfixed32'],
+  ['fixed64', 'sfixed64'],
+  ['string', 'bytes'],
+]
+
+export function protobufConflicts(reader: LinkedFile, writer: LinkedFile): string[] {
+  const [readerPackage, writerPackage] = [reader.file.package ?? '', writer.file.package ?? '']
+  if (readerPackage !== writerPackage)
+    return [`package: the reader has "${readerPackage}", and the writer "${writerPackage}"`]
+  const found: string[] = []
+  const report = (path: string, rule: string) => found.push(`${path.slice(1)}: ${rule}`)
+  // Fields add the imported messages that they use, since a reference may have changed.
+  const names = new Set<string>()
+  for (const [name, { file }] of writer.symbols.messages)
+    if (file === writer.file && !isMapEntry(writer.symbols, name)) names.add(name)
+
+  function compareFields(path: string, read: LinkedMessage, written: LinkedMessage): void {
+    for (const field of read.message.field) {
+      const other = written.fields.get(field.number)
+      const at = `${path}.${field.name}`
+      if (isRequired(reader, field) && !(other && isRequired(writer, other))) {
+        report(at, `the reader requires field ${field.number}, and the writer does not`)
+      }
+      if (other === undefined) continue
+      if (isMapEntry(reader.symbols, field.typeName) && isMapEntry(writer.symbols, other.typeName)) {
+        if (entries.has(field)) continue
+        entries.add(field)
+        compareFields(at, reader.symbols.messages.get(field.typeName!)!, writer.symbols.messages.get(other.typeName!)!)
+      } else if (encodingOf(reader, read, field) !== encodingOf(writer, written, other)) {
+        report(
+          at,
+          `in field ${field.number}, the reader's ${describe(reader, read, field)} cannot read the writer's ${describe(writer, written, other)}`,
+        )
+      } else if (isMessage(field)) names.add(field.typeName!)
+      else if (isPackable(field) && other.label === 'repeated' && field.label !== 'repeated') {
+        report(at, `the writer repeats field ${field.number}, and the reader expects a single number`)
+      }
+    }
+    for (const field of written.message.field.filter(each => !read.fields.has(each.number))) {
+      const oneof = oneofOf(written.message, field)?.name
+      if (isRequired(writer, field))
+        report(`${path}.${field.name}`, `the writer requires field ${field.number}, and the reader lacks it`)
+      else if (read.message.oneofDecl.some(each => each.name === oneof)) {
+        report(
+          `${path}.${field.name}`,
+          `the reader's oneof ${oneof} lacks field ${field.number}, and would appear to be unset`,
+        )
+      }
+    }
+    const shared = written.message.field.filter(each => read.fields.has(each.number))
+    for (const [oneof, fields] of Map.groupBy(shared, each => oneofOf(read.message, read.fields.get(each.number)!))) {
+      if (oneof === undefined || new Set(fields.map(each => oneofOf(written.message, each) ?? each)).size < 2) continue
+      report(
+        `${path}.${oneof.name}`,
+        `the writer can set several of ${fields.map(each => each.name).join(', ')}, and the reader's oneof keeps only one`,
+      )
+    }
+  }
+
+  // An entry that is written out as a message can contain itself.
+  const entries = new Set<Field>()
+  for (const name of names) {
+    const read = reader.symbols.messages.get(name)
+    if (read) compareFields(name, read, writer.symbols.messages.get(name)!)
+    else report(name, 'the writer has this message, and the reader lacks it')
+  }
+  return found.slice(0, conflictsMax)
+}
+
+/** Editions say with features what proto2 says with `required` and `group`. */
+const featureIn = (options: readonly string[], name: string) =>
+  new RegExp(`^features = .*\\b${name}: (\\w+)`, 'm').exec(options.join('\n'))?.[1]
+
+const isRequired = ({ symbols }: LinkedFile, field: Field) =>
+  field.label === 'required' || featureIn(printOptions(symbols, 'Field', field), 'field_presence') === 'LEGACY_REQUIRED'
+
+function describe({ symbols }: LinkedFile, { file }: LinkedMessage, field: Field): string {
+  if (field.typeName === undefined) return field.type
+  const options =
+    field.type === 'message' && file.edition
+      ? [...printOptions(symbols, 'Field', field), ...printOptions(symbols, 'File', file)]
+      : []
+  return `${featureIn(options, 'message_encoding') === 'DELIMITED' ? 'group' : field.type} ${field.typeName.slice(1)}`
+}
+
+const encodingOf = (schema: LinkedFile, owner: LinkedMessage, field: Field) =>
+  families.find(family => family.includes(field.type)) ?? describe(schema, owner, field)

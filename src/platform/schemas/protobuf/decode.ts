@@ -1,0 +1,112 @@
+/** A Protobuf record as JSON. */
+import protobufjs from 'protobufjs'
+import { bytesJson, decimalJson, doubleJson, isoTime, scaled, shortFloat, stringJson } from '../json-values.ts'
+import { checkRecordNesting } from '../limits.ts'
+import { type Field, type LinkedFile, packageOf, type Scope, type Symbols } from './descriptor.ts'
+import type { Value } from './literals.ts'
+import { isMapEntry } from './options.ts'
+import { enumNameOf, isMessage, readFields, zeroOf } from './wire.ts'
+
+/** The tag of field 1. A smaller first byte can only be a count of message indexes. */
+const tagMin = 8
+
+/** Well-known types that stand for the value of their one field. */
+const wrappers = /^\.google\.protobuf\.(?:(?:Double|Float|U?Int32|U?Int64|Bool|String|Bytes|List|)Value|Struct)$/
+
+export function decodeProtobuf(schema: LinkedFile, bytes: Buffer): string {
+  try {
+    const reader = protobufjs.Reader.create(bytes)
+    const named = bytes.length > 0 ? messageAt(schema, indexesIn(reader)) : undefined
+    if (named) return messageJson(schema.symbols, named, bytes.subarray(reader.pos), 0)
+    // kafkajs's client writes no indexes.
+    const first = (bytes[0] ?? tagMin) >= tagMin && messageAt(schema, [0])
+    if (first) return messageJson(schema.symbols, first, bytes, 0)
+    throw new Error("the record's message indexes name no message of the schema")
+  } catch (error) {
+    throw /^index out of range/.test((error as Error).message)
+      ? new Error('the record ends before its last value')
+      : error
+  }
+}
+
+function* indexesIn(reader: protobufjs.Reader): Generator<number> {
+  const count = reader.sint32()
+  // No indexes stand for the first message.
+  if (count <= 0) yield count
+  for (let left = count; left > 0; left--) yield reader.pos < reader.len ? reader.sint32() : -1
+}
+
+function messageAt({ file, symbols }: LinkedFile, indexes: Iterable<number>): string | undefined {
+  let scope: Scope = file
+  let path = packageOf(file)
+  const isEntry = ({ name }: Scope) => isMapEntry(symbols, `${path}.${name}`)
+  for (const index of indexes) {
+    let message = scope.messages[index]
+    // No record is a map entry. Confluent's JavaScript client does not count them.
+    if (message && isEntry(message)) message = scope.messages.filter(each => !isEntry(each))[index]
+    if (message === undefined) return undefined
+    scope = message
+    path += `.${message.name}`
+  }
+  return path
+}
+
+function messageJson(symbols: Symbols, typeName: string, bytes: Buffer, depth: number): string {
+  checkRecordNesting(depth)
+  const { message, file } = symbols.messages.get(typeName)!
+  const found = readFields(symbols, typeName, bytes)
+  const known = wellKnownJson(
+    typeName,
+    message.field.map(field => found.get(field)?.[0]),
+  )
+  if (known !== undefined) return known
+  const members: [name: string, json: string][] = []
+  for (const field of new Set([...message.field, ...found.keys()])) {
+    // A writer leaves out a zero of proto3, and an empty list.
+    const isImplied =
+      field.label === 'repeated' || (file.syntax === 'proto3' && field.oneofIndex === undefined && !isMessage(field))
+    if (isImplied || found.has(field))
+      members.push([field.name, fieldJson(symbols, field, found.get(field), depth + 1)])
+  }
+  if (wrappers.test(typeName) && members.length === 1) return members[0]![1]
+  return `{${members.map(([name, json]) => `"${name}":${json}`)}}`
+}
+
+function fieldJson(symbols: Symbols, field: Field, values: Value[] | undefined, depth: number): string {
+  if (field.label !== 'repeated') return valueJson(symbols, field, values?.[0] ?? zeroOf(field), depth)
+  if (!isMapEntry(symbols, field.typeName))
+    return `[${(values ?? []).map(value => valueJson(symbols, field, value, depth))}]`
+  checkRecordNesting(depth)
+  const { fields } = symbols.messages.get(field.typeName!)!
+  const entries = new Map<string, string>()
+  for (const bytes of values ?? []) {
+    const entry = readFields(symbols, field.typeName!, bytes as Buffer)
+    const [key, value] = [fields.get(1)!, fields.get(2)!].map(each =>
+      fieldJson(symbols, each, entry.get(each), depth + 1),
+    )
+    entries.set(key!.startsWith('"') ? key! : JSON.stringify(key), value!)
+  }
+  return `{${[...entries].map(entry => entry.join(':'))}}`
+}
+
+function valueJson(symbols: Symbols, field: Field, value: Value, depth: number): string {
+  if (isMessage(field)) return messageJson(symbols, field.typeName!, value as Buffer, depth)
+  if (Buffer.isBuffer(value)) return field.type === 'string' ? stringJson(value) : bytesJson(value)
+  if (typeof value === 'number') return doubleJson(field.type === 'float' ? shortFloat(value) : value)
+  if (field.typeName === '.google.protobuf.NullValue') return 'null'
+  const name = enumNameOf(symbols, field, value)
+  return name === undefined ? String(value) : `"${name}"`
+}
+
+function wellKnownJson(
+  typeName: string,
+  [first = 0n, second = 0n, third = 0n]: (Value | undefined)[],
+): string | undefined {
+  if (typeName === '.confluent.type.Decimal' && Buffer.isBuffer(first)) return decimalJson(first, Number(third))
+  const isDuration = typeName === '.google.protobuf.Duration'
+  if (!isDuration && typeName !== '.google.protobuf.Timestamp') return undefined
+  if (typeof first !== 'bigint' || typeof second !== 'bigint') return undefined
+  const nanos = first * 10n ** 9n + second
+  const time = isDuration ? scaled(nanos, 9) : isoTime(nanos, 9)
+  return time && `"${time.replace(/\.?(?:000)+$/, '')}${isDuration ? 's' : 'Z'}"`
+}
