@@ -31,6 +31,8 @@ services:
       TIDELOG_NODE_ID: 1
       # The console may read records and change things without a login: its port is published on this machine only.
       TIDELOG_HTTP_WRITES: any
+      # Other containers reach the schema registry at http://tidelog-1:8080.
+      TIDELOG_HTTP_NAMES: tidelog-1
       KAFKA_LISTENERS: OUTSIDE://:9092,INSIDE://:19092,SHARED://:9095
       KAFKA_ADVERTISED_LISTENERS: OUTSIDE://localhost:9092,INSIDE://tidelog-1:19092,SHARED://localhost:9095
     volumes: ["data-1:/var/lib/tidelog"]

@@ -17,6 +17,7 @@ const entries = {
   'compute-worker': 'platform/compute/compute-worker',
   'compaction-worker': 'platform/compute/compaction-worker',
   'search-worker': 'platform/compute/search-worker',
+  'schema-worker': 'platform/compute/schema-worker',
 }
 
 /** V8 keeps a file with any other character in two bytes for each, and reads it slower. */

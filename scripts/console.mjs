@@ -18,7 +18,7 @@ function ofPackage(path) {
 }
 
 /** The packages that become part of the console. */
-const libraries = ['preact', 'uplot', '@fontsource-variable/geist', '@fontsource-variable/geist-mono']
+const libraries = ['preact', 'uplot', 'diff', '@fontsource-variable/geist', '@fontsource-variable/geist-mono']
 const font = name => ofPackage(`@fontsource-variable/${name}/files/${name}-latin-wght-normal.woff2`)
 
 /** @returns {Promise<Record<string, Buffer>>} */

@@ -26,6 +26,7 @@ import { queueStateHandlers } from '../broker/internal/queue-state.ts'
 import { queueToolHandlers } from '../broker/internal/queue-tools.ts'
 import { queueHandlers } from '../broker/internal/queues.ts'
 import { recoverHandler, surveyHandler } from '../broker/internal/recover.ts'
+import { registryHandler } from '../broker/internal/registry.ts'
 import { repairHandlers } from '../broker/internal/repair.ts'
 import { replicaReadHandlers } from '../broker/internal/replica-reads.ts'
 import { replicateTopicHandler } from '../broker/internal/replicate-topic.ts'
@@ -242,16 +243,17 @@ export function assembleBroker(given: BrokerOptions): Broker {
     onFault: error => deps.onFault(error, 'sessions'),
   })
   const links = new NodeLinks({ storage, clock, forwarder, onFatal })
+  const gatewayOf = ({ principal, clientHost, alias }: ConnectionContext) =>
+    broker.gateway(principal, clientHost, alias)
   const forTools = [
     ...linkToolHandlers(links),
     giveUpHandler,
     changeNodeHandler,
     listNodesHandler,
     replicateTopicHandler,
-    ...queueToolHandlers(({ principal, clientHost, alias }) => broker.gateway(principal, clientHost, alias)),
-    ...scheduleToolHandlers(
-      ({ principal, clientHost, alias }) => broker.gateway(principal, clientHost, alias).schedules,
-    ),
+    ...queueToolHandlers(gatewayOf),
+    ...scheduleToolHandlers(connection => gatewayOf(connection).schedules),
+    registryHandler(gatewayOf),
     ...tenantToolHandlers(quotas.tenants, () => broker.ownOverview()),
     sweepHandler(() => storage.sweeping()),
     recoverHandler(storage.recovery, forwarder),

@@ -41,6 +41,11 @@ export const verbs: readonly Verb[] = [
     load: () => import('./acl/command.ts'),
   },
   {
+    name: 'schema',
+    summary: 'List, show, register, check and import schemas.',
+    load: () => import('./schema/command.ts'),
+  },
+  {
     name: 'tenant',
     summary: 'Add, list, describe, limit and remove tenants.',
     load: () => import('./tenant/command.ts'),

@@ -7,6 +7,7 @@
  * the cluster has finalized its feature level. The level in the envelope lets a node decide what to do even with a
  * command that it does not know.
  */
+
 import { TidelogError } from '../base/errors.ts'
 import type { TopicId } from '../base/ids.ts'
 import type { ChainCommand } from '../chain/events.ts'
@@ -55,6 +56,7 @@ import {
   topicConfigs,
   uploadedRange,
 } from './record-tables.ts'
+import { registryCommands } from './schemas/tables.ts'
 
 /** The initial feature level. A command needs only this level unless its entry in `commandTables` names another. */
 export const firstFeatureLevel = 1
@@ -118,6 +120,8 @@ export const shrinking = 13
 export const jobs = 13
 /** The feature level for linked topics. Earlier releases would let producers write to them. */
 export const links = 13
+/** The feature level for the schema registry. */
+export const schemaRegistry = 13
 /** The config that a topic has if it is or was linked (`config/topic-link.ts`). */
 export const linkStateConfig = 'tidelog.link.state'
 export const offsetsTopicName = '__consumer_offsets'
@@ -557,6 +561,9 @@ export const commandTables = {
   takeBack: row(100, 'TakeBack', { ...partition, segment: segmentId, replica, end: offset, bytes: int64 }, 0, rejoins),
   /** `action` is `add`, `set` or `remove`. With `adopts`, a new tenant may have topics from the start. */
   changeTenant: row(120, 'ChangeTenant', { name: string, action: string, limits: tenantLimits, adopts: bool }, 0, jobs),
+  registerSchema: row(121, 'RegisterSchema', registryCommands.registerSchema, 0, schemaRegistry),
+  deleteSchemas: row(122, 'DeleteSchemas', registryCommands.deleteSchemas, 0, schemaRegistry),
+  configureSubject: row(123, 'ConfigureSubject', registryCommands.configureSubject, 0, schemaRegistry),
 } as const
 
 type Tables = typeof commandTables

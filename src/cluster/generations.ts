@@ -6,6 +6,7 @@
  *
  *     ids of segments and producers    skip a million with each era
  *     leader epochs                    exceed, in every partition, any that the previous generation can have reached
+ *     schema ids                       skip when the next one is issued (`schemas/stored-registry.ts`)
  *
  * Clients ignore a leader with a lower epoch than they have seen, and assume that an equal epoch means the same
  * records. An old state does not show how far the epochs have risen since, and without an object store no other source

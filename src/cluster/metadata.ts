@@ -11,7 +11,7 @@
  *
  * This file holds the state and keeps the derived data (checksum, loads, objects to delete) up to date. The commands
  * are implemented in `node-changes.ts`, `topic-changes.ts`, `chain-changes.ts`, `generations.ts`, `losses.ts`,
- * `broker-configs.ts`, `group-configs.ts` and `security-state.ts`.
+ * `broker-configs.ts`, `group-configs.ts`, `security-state.ts` and `schemas/stored-registry.ts`.
  */
 
 import type { DiskId, NodeId, TopicId } from '../base/ids.ts'
@@ -35,7 +35,7 @@ import {
 } from './chain-changes.ts'
 import { type Command, decodeCommand, firstFeatureLevel, levelOf, tooNew } from './commands.ts'
 import { setNodeState } from './departures.ts'
-import { beginGeneration, setStore } from './generations.ts'
+import { beginGeneration, hasBegunSince, setStore } from './generations.ts'
 import { StoredGroupConfigs } from './group-configs.ts'
 import { closeJournal, followJournals, takeIn, trimJournal } from './journal-changes.ts'
 import { DisklessJournalRegistry } from './journals.ts'
@@ -46,6 +46,8 @@ import { done, type Outcome, type Refused, refused, tooOld } from './outcome.ts'
 import { type PeerRecord, setPeerAddress, takeNodeId } from './peer-records.ts'
 import type { NodeRole } from './record-tables.ts'
 import { rewriteSealed } from './rewrites.ts'
+import { StoredRegistry } from './schemas/stored-registry.ts'
+import type { RegistryCommand } from './schemas/types.ts'
 import { SecurityState } from './security-state.ts'
 import { rollSingleReplica } from './single-replica.ts'
 import { MetadataChecksum } from './state-checksum.ts'
@@ -204,6 +206,7 @@ export class Metadata {
   /** Users, ACLs, quotas and tenants. */
   readonly security = new SecurityState((entry, sign) => this.#checksum.secured(entry, sign))
   readonly groupConfigs = new StoredGroupConfigs((entry, sign) => this.#checksum.groupConfigured(entry, sign))
+  readonly registry = new StoredRegistry((entry, sign) => this.#checksum.registryChanged(entry, sign))
   readonly #touched = new Map<PartitionKey, PartitionId>()
   #bareVersions = 0
 
@@ -494,9 +497,20 @@ export class Metadata {
       case 'changeQuotas':
       case 'changeTenant':
         return this.security.change(command)
+      case 'registerSchema':
+      case 'deleteSchemas':
+      case 'configureSubject':
+        return this.#changeRegistry(command)
       default:
         return unreachable(command)
     }
+  }
+
+  #changeRegistry(command: RegistryCommand): Outcome {
+    const { registry, nextSegmentId } = this
+    const isNewGeneration = hasBegunSince(registry.segmentMark, this)
+    const result = registry.apply(command, { number: this.applied + 1, nextSegmentId, isNewGeneration })
+    return typeof result === 'number' ? done(result) : refused('STALE', result)
   }
 
   #deleteTopic(id: TopicId): Outcome {

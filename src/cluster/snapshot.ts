@@ -65,6 +65,7 @@ import {
   uploadedRange,
 } from './record-tables.ts'
 import { replicationOf } from './replication.ts'
+import { registryTable } from './schemas/tables.ts'
 import { mechanismsByNumber, type SecurityState, type User } from './security-state.ts'
 import { singleReplicaPlacement } from './single-replica.ts'
 
@@ -200,6 +201,7 @@ export const metadataState = message({
     isStateless: tagged(14, 3, bool, false),
     groupConfigs: tagged(20, 3, array(struct({ groupId: string, version: int64, configs: topicConfigs })), []),
     tenants: tagged(30, 3, array(struct({ name: string, limits: tenantLimits })), []),
+    registry: tagged(40, 3, array(registryTable), []),
   },
 })
 
@@ -405,6 +407,7 @@ function draftOf(metadata: Metadata): StateDraft {
     peers: [...metadata.peers].map(([id, record]) => ({ id, ...record })),
     journals: [...metadata.journals.records.values()],
     isStateless: metadata.isStateless,
+    registry: metadata.registry.save(),
     brokerConfigsVersion: metadata.brokerConfigs.version,
     brokerConfigs: [...metadata.brokerConfigs.scopes].map(([scope, configs]) => ({ scope, configs: listOf(configs) })),
     groupConfigs: [...metadata.groupConfigs.records].map(([groupId, { version, configs }]) => ({
@@ -445,6 +448,7 @@ function restore(state: Decoded): Metadata {
   metadata.isStateless = state.isStateless
   for (const { key, applied } of state.condemned) metadata.condemn(key, applied)
   restoreSecurity(metadata.security, state)
+  metadata.registry.load(state.registry)
   const scopes = new Map(state.brokerConfigs.map(({ scope, configs }) => [scope, mapOf(configs)]))
   metadata.brokerConfigs = { version: state.brokerConfigsVersion, scopes }
   for (const { groupId, version, configs } of state.groupConfigs) {
@@ -523,6 +527,7 @@ function restoreOneNode(file: Body<typeof metadataFile>): Metadata {
     brokerConfigsVersion: 0,
     brokerConfigs: [],
     groupConfigs: [],
+    registry: [],
   }
   return restore({ ...counters, ...store, ...members, peers: [], journals: [], topics: topics.map(toTopic), outcomes })
 }

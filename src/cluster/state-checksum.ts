@@ -76,6 +76,11 @@ export class MetadataChecksum {
     this.#add(sign * mixText(8, entry))
   }
 
+  /** Accounts for a part of the schema registry being added (1) or removed (-1). */
+  registryChanged(entry: string, sign: 1 | -1): void {
+    this.#add(sign * mixText(9, entry))
+  }
+
   /**
    * Returns the checksum, or null while the first computation over a large state is incomplete. Each call advances that
    * computation.
@@ -157,6 +162,8 @@ function digestOfCounters(metadata: Metadata): number {
     digest = mix(digest, scope)
     for (const [name, value] of configs) digest = mixText(mixText(digest, name), value)
   }
+  const { revision, segmentMark, nextId } = metadata.registry
+  if (revision > 0) digest = mixAll(digest, [revision, segmentMark, nextId])
   if (metadata.isStateless) digest = mixText(digest, 'stateless')
   // Releases without tiered storage compute the same checksum as long as there is no object store.
   const { storeUrl, era, restoredFrom } = metadata

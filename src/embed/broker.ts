@@ -12,6 +12,7 @@ import type { NewRecord } from '../broker/gateway/new-records.ts'
 import { OpenQueues } from '../client/open-queues.ts'
 import { type OpenQueue, queueOpener } from '../client/queue.ts'
 import { loadIdentity } from '../cluster/identity.ts'
+import { proposeAtLevel } from '../engine/api/propose-at-level.ts'
 import type { Engine } from '../engine/engine.ts'
 import { type Clock, sleep } from '../io/clock.ts'
 import type { Disk } from '../io/disk.ts'
@@ -293,6 +294,12 @@ export class EmbeddedBroker implements AsyncDisposable {
     return http === null ? null : addressText(http)
   }
 
+  /** The URL of the schema registry: `http://127.0.0.1:51235`. Throws `REFUSED` if HTTP is not enabled. */
+  get schemaRegistry(): string {
+    if (this.http === null) throw new TidelogError('REFUSED', 'the schema registry needs the option http: true')
+    return `${this.#tls === null ? 'http' : 'https'}://${this.http}`
+  }
+
   /**
    * The TLS options for a client, as in `ssl: broker.tlsFor()` with kafkajs. With `user`, they include a client
    * certificate for that user, for use with `tls.clientAuth`. Throws `REFUSED` if TLS is not enabled.
@@ -451,7 +458,8 @@ export class EmbeddedBroker implements AsyncDisposable {
     await this.#exchange(true, async () => {
       const { engine } = this.#server
       const clusterId = (await loadIdentity(this.#place.disk))?.clusterId as TopicId
-      // Producers keep their ids across the reset, so new ids must start above all that were given out.
+      // Clients keep producer ids and schema ids across the reset, so new ids must start above all that were given out.
+      const { nextId } = engine.node.metadata.registry
       const { first: producerIdsEnd } = await engine.allocateProducerIds(1)
       await this.#swap(() =>
         snapshot === undefined ? this.#place.clear(clusterId) : this.#place.restore(snapshot.kept),
@@ -461,6 +469,8 @@ export class EmbeddedBroker implements AsyncDisposable {
       if (snapshot === undefined) await createMissingUsers(this.engine.security, this.#users)
       const { first } = await this.#server.engine.allocateProducerIds(1)
       if (first < producerIdsEnd) await this.#server.engine.allocateProducerIds(producerIdsEnd - first)
+      const { node } = this.#server.engine
+      if (node.metadata.registry.nextId < nextId) await proposeAtLevel(node, node.metadata.registry.reservation(nextId))
       this.#faults.clear()
       this.#recorder.clear()
     })

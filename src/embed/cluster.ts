@@ -174,6 +174,12 @@ export class TestCluster implements AsyncDisposable {
     return advertise && addressText(advertise)
   }
 
+  /** The URL of the schema registry at the first broker that is serving. Every broker has the same schemas. */
+  get schemaRegistry(): string {
+    const serving = [...this.#members].find(([, member]) => member.broker !== null)
+    return this.broker(serving?.[0] ?? 1).schemaRegistry
+  }
+
   /** Like a broker's `tlsFor`. The result is valid for all brokers, also after restarts. */
   tlsFor(user?: string): ClientTls {
     return clientTls(this.#options.tls, user)

@@ -90,6 +90,7 @@ export class Engine implements Storage, AsyncDisposable {
   readonly brokerConfigs = new BrokerConfigStore({
     metadata: () => this.#node?.metadata ?? null,
     propose: command => this.#proposeAtLevel(command),
+    whenUploaded: applied => this.node.stored.waitIfPromised(applied),
   })
   readonly recovery: DisasterRecovery
   /** Null for a standalone node. */

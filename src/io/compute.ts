@@ -2,10 +2,12 @@
  * Runs CPU work that would block the event loop, as named jobs on plain data. In production a worker thread runs the
  * jobs. The simulator runs them inline, so that a seed always gives the same result.
  */
+
 import { TidelogError } from '../base/errors.ts'
 import type { Rope } from '../base/rope.ts'
 import type { FileSum, Remote, RoundStart, RoundWork } from './compaction.ts'
 import type { ScanJob, Scanned, ScanRefused } from './record-scan.ts'
+import type { SchemaWork } from './schemas.ts'
 
 export interface Compute {
   /** One message for each worker thread that has died and not yet restarted. Absent if there are no threads. */
@@ -30,7 +32,9 @@ export interface Compute {
   /** Verifies a segment file, at the same low priority. */
   fileSum(): Remote<FileSum>
   /** Selects records for the HTTP API, in a dedicated thread. Absent if the process does not serve that API. */
-  scanRecords?(job: ScanJob): Promise<Scanned | ScanRefused>
+  scanRecords?(job: ScanJob, user?: string): Promise<Scanned | ScanRefused>
+  /** Parses and compares schemas for the registry, in a dedicated thread. */
+  readonly schemaWork?: SchemaWork
   /**
    * Allocates page-aligned memory that the worker threads share. Returns null, or is absent, if no such memory is
    * available.

@@ -1,8 +1,9 @@
 /**
  * A worker thread job that scans stored batches: it decompresses them, selects records, and outputs those as previews
- * or as lines of an export. This file has only plain data types and no imports, because the browser console uses the
+ * or as lines of an export. This file has only plain data types, because the browser console uses the
  * preview types.
  */
+import type { Decoded, SchemasById } from './schemas.ts'
 
 export interface ScanJob {
   /** Whole batches in order, in memory that the job may keep. */
@@ -18,6 +19,9 @@ export interface ScanJob {
   /** The scan stops after the record that reaches `recordsMax` or `bytesMax`. */
   readonly recordsMax: number
   readonly bytesMax: number
+  readonly schemas?: SchemasById
+  /** Whether the registry has any. A search must then read each record, because its JSON may match. */
+  readonly hasSchemas?: boolean
 }
 
 export interface RecordFilter {
@@ -65,6 +69,8 @@ export interface Scanned {
   readonly reachedMs: number | null
   /** Records that were compared with the filter. */
   readonly count: number
+  /** The schema ids of keys and values that `schemas` lacks. */
+  readonly unknownIds: readonly number[]
 }
 
 /** The result of a search that cannot be run. `refusal` gives the reason. */
@@ -95,6 +101,8 @@ export interface RecordPreview {
 export type BytesPreview = ({ readonly text: string } | { readonly base64: string }) & {
   readonly bytes: number
   readonly cut: boolean
+  /** Present if the bytes begin with a schema id. Its JSON is cut like the bytes. */
+  readonly decoded?: Decoded & { readonly cut: boolean }
 }
 
 /**

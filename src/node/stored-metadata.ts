@@ -53,6 +53,7 @@ interface Waiter {
  * lost.
  */
 const askAgainMs = 250
+const promisedMsMax = 10_000
 
 /**
  * How many producer ids may be allocated beyond the metadata in the object store. A restore skips a million ids
@@ -73,6 +74,9 @@ const clientChanges: ReadonlySet<Command['do']> = new Set([
   'changeTenant',
   'configureBrokers',
   'configureGroup',
+  'registerSchema',
+  'deleteSchemas',
+  'configureSubject',
 ] as const)
 
 export class MetadataUploadTracker {
@@ -131,6 +135,11 @@ export class MetadataUploadTracker {
       const onClosed = ending(() => reject(requestError('CLOSED')))
       const cancel = this.#add({ applied, onStored: ending(resolve), onClosed })
     })
+  }
+
+  /** Like `wait`, but only in a cluster that promises to survive the loss of all disks. */
+  async waitIfPromised(applied: number): Promise<void> {
+    if (!this.has(applied) && isDurableInStore(this.#node.metadata)) await this.wait(applied, promisedMsMax)
   }
 
   /**

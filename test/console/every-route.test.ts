@@ -1,7 +1,9 @@
 /** Sends every request of the OpenAPI description, as each kind of client, and holds each response against the description. */
+
 import assert from 'node:assert/strict'
 import { describe, it } from 'node:test'
 import { topicIdText } from '../../src/base/ids.ts'
+import { serveRegistry } from '../../src/broker/registry/operations.ts'
 import type { ClusterBroker } from '../../src/embed/cluster.ts'
 import { startBroker } from '../../src/index.ts'
 import { startCluster } from '../../src/testing.ts'
@@ -88,6 +90,7 @@ function requestsFor(names: Names): Request[] {
       const path = template
         .replace('topics/{name}', `topics/${names.topic}`)
         .replace('groups/{name}', `groups/${group}`)
+        .replace('subjects/{name}', `subjects/${names.topic}-value`)
         .replace('users/{name}', `users/${encodeURIComponent(names.user ?? 'eve')}`)
         .replace('{id}', '2')
         .replace(/\{(partition|offset)\}/g, '0')
@@ -104,6 +107,7 @@ async function populate(broker: ClusterBroker, word: string, deadLetters?: strin
   const names = { topic: `${word}-topic`, group: `${word}-group`, queue: `${word}-queue` }
   await broker.createTopic(names.topic, { partitions: 2 })
   await broker.produce(names.topic, [{ key: `${word}-key`, value: `${word}-value` }], { partition: 0 })
+  await broker.withGateway(one => serveRegistry(one, 'add', { subject: `${names.topic}-value` }, { schema: '"int"' }))
   await fill(broker, names.topic, [3, 2])
   await commit(broker, names.group, names.topic, [1, 1])
   await queueWithDead(broker, names.queue, [`${word}-value`], deadLetters)

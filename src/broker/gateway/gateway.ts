@@ -137,6 +137,10 @@ export class Gateway {
     })
   }
 
+  get schemaWork(): Compute['schemaWork'] {
+    return this.#deps.compute.schemaWork
+  }
+
   /** Charges bytes produced or consumed, or ms of event loop time, to the client's quota if it has one. */
   charge(quota: SharedQuota, amount: number): void {
     const { quotas = null } = this.#deps
@@ -362,7 +366,12 @@ export class Gateway {
   scanRecords(job: ScanJob): Promise<Done<{ readonly scanned: Scanned | ScanRefused }>> {
     return this.#attempt('scanRecords', async () => {
       const refusal = 'this broker does not scan records'
-      return { error: 'NONE', scanned: (await this.#deps.compute.scanRecords?.(job)) ?? { refusal } }
+      const { compute, storage } = this.#deps
+      const hasSchemas = storage.brokerConfigs.deps.metadata()?.registry.schemas.size !== 0
+      return {
+        error: 'NONE',
+        scanned: (await compute.scanRecords?.({ ...job, hasSchemas }, this.#principal)) ?? { refusal },
+      }
     })
   }
 

@@ -14,6 +14,7 @@ import {
   retryDeadJobApi,
   retryDeadLettersApi,
 } from '../internal/queue-tools.ts'
+import { registryApi } from '../internal/registry.ts'
 import { listSchedulesApi, removeScheduleApi } from '../internal/schedules.ts'
 import { changeTenantApi, describeTenantsApi } from '../internal/tenants.ts'
 import { copyBatchesApi, copyOffsetsApi, describeLinksApi, linkTopicsApi, promoteTopicApi } from '../links/messages.ts'
@@ -118,6 +119,11 @@ export function requestsAbout(ofTopic: string, topicId: TopicId, ofRest: string)
     one(pauseQueueApi, { groupId: queue, isPaused: true }),
     one(listSchedulesApi, { topic: null }),
     one(listSchedulesApi, { topic }),
+    one(registryApi, {
+      operation: 'detail',
+      parameters: Buffer.from(`{"subject":"${name}-value"}`),
+      body: Buffer.from('{}'),
+    }),
     one(removeScheduleApi, { topic, name: 'tick' }),
     one(linkTopicsApi, {
       ...{ sourceClusterId: 'source', creates: true, replicationFactor: -1, ownConfigs: [] },

@@ -119,7 +119,7 @@ function noAnswer(url: string, error: unknown): string {
   return `${why}; give the broker’s HTTP address with --http HOST:PORT`
 }
 
-function parsed(text: string): unknown {
+export function parsed(text: string): unknown {
   try {
     return JSON.parse(text) as unknown
   } catch {

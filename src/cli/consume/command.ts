@@ -29,6 +29,9 @@ export function define(program: Command): void {
         outputFormats,
       ),
     )
+    .option('--decode', 'print keys and values that have a schema as JSON (default, except with --format)')
+    .option('--no-decode', 'print their bytes')
+    .option('--integer-keys', 'print keys of 2, 4 or 8 bytes as numbers, as Java’s serializers write them')
     .addHelpText('after', help)
     .action(async (topic, flags) => (await import('./run.ts')).consume(topic, flags))
 }

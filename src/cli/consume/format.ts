@@ -2,10 +2,12 @@
  * Formats records for `consume -f`, with kcat's tokens and escapes. The format is compiled once. The output is built as
  * bytes, so that binary keys and values are printed unchanged.
  */
+
 import { exitCodes } from '../../base/errors.ts'
+import type { DecodedFields } from '../../io/schemas.ts'
 import { CliError } from '../terminal/failure.ts'
 
-export interface ConsumedRecord {
+export interface ConsumedRecord extends DecodedFields {
   readonly topic: string
   readonly partition: number
   readonly offset: number
@@ -93,6 +95,8 @@ export function recordJson(record: ConsumedRecord) {
     timestampMs,
     ...named('key', record.key),
     ...named('value', record.value),
+    ...(record.keyDecoded && { keyDecoded: record.keyDecoded }),
+    ...(record.valueDecoded && { valueDecoded: record.valueDecoded }),
     headers: record.headers.map(({ key, value }) => ({ key, ...named('value', value) })),
   }
 }

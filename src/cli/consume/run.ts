@@ -3,7 +3,9 @@
  * (`cli/consume/partition-reader.ts`). With a group it joins as a member (`group-reader.ts`). Both readers wait until a
  * chunk is printed before they continue, so the reader of the output sets the pace.
  */
+
 import { exitCodes } from '../../base/errors.ts'
+import { parseBrokers } from '../client/brokers.ts'
 import { withCluster } from '../client/connection.ts'
 import { attempt, CliError, interruptedExitCode } from '../terminal/failure.ts'
 import { interrupted } from '../terminal/interrupt.ts'
@@ -11,6 +13,7 @@ import type { BrokerFlags } from '../terminal/options.ts'
 import { type OutputFormat, printable, timeText, write, yamlOf } from '../terminal/output.ts'
 import type { OffsetSpec } from '../terminal/values.ts'
 import { chosen } from '../topic/change.ts'
+import { RecordDecoder, withIntegerKey, withJson } from './decoder.ts'
 import { type ConsumedRecord, compileFormat, type Printer, recordJson } from './format.ts'
 
 interface ConsumeFlags extends BrokerFlags {
@@ -22,11 +25,14 @@ interface ConsumeFlags extends BrokerFlags {
   readonly isolation?: 'committed' | 'uncommitted'
   readonly format?: string
   readonly output?: OutputFormat
+  readonly decode?: boolean
+  readonly integerKeys?: boolean
 }
 
 export async function consume(name: string, flags: ConsumeFlags): Promise<void> {
   refuseContradictions(flags)
-  const print = printerOf(flags)
+  await using decoder = new RecordDecoder(parseBrokers(flags.brokers))
+  const print = printerOf(flags, decoder)
   const signal = interrupted()
   const { group, follow = false } = flags
   await withCluster(flags.brokers, async cluster => {
@@ -70,7 +76,11 @@ function refuseContradictions({ group, offset, partition, format, output }: Cons
   }
 }
 
-function printerOf({ format, output, count }: ConsumeFlags): Printer {
+function printerOf(flags: ConsumeFlags, decoder: RecordDecoder): Printer {
+  // Scripts use a format to copy bytes exactly.
+  const { format, output, count, integerKeys, decode = format === undefined && output !== 'name' } = flags
+  const keepsBytes = output === 'json' || output === 'yaml'
+  const fields = (format ?? output) === undefined ? (['value'] as const) : (['key', 'value'] as const)
   const render = renderOf(format, output)
   let left = count ?? Number.POSITIVE_INFINITY
   let isFirst = true
@@ -79,7 +89,9 @@ function printerOf({ format, output, count }: ConsumeFlags): Printer {
     if (wanted.length > 0) {
       const head = isFirst && output === 'table' ? [Buffer.from(tableHead)] : []
       isFirst = false
-      await write(Buffer.concat([...head, ...wanted.map(render)]))
+      let shown = integerKeys ? wanted.map(withIntegerKey) : wanted
+      if (decode) shown = await decoder.decode(shown, fields)
+      await write(Buffer.concat([...head, ...(keepsBytes ? shown : shown.map(withJson)).map(render)]))
     }
     left -= wanted.length
     return { count: wanted.length, goesOn: left > 0 }

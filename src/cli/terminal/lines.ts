@@ -134,7 +134,7 @@ export class LineSplitter {
   }
 }
 
-function readFailure(error: unknown, source: string): Error {
+export function readFailure(error: unknown, source: string): Error {
   const code = systemCode(error)
   if (code === 'ENOENT') return new CliError(exitCodes.notFound, `${source}: there is no such file; check the path`)
   if (code !== null) return new CliError(exitCodes.runtime, `${source} cannot be read (${code})`)

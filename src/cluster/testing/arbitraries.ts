@@ -306,6 +306,24 @@ export function commandFor(metadata: Metadata, step: Step): Command {
       const configs = amount % 3 === 0 ? [] : [{ name: 'log.retention.ms', value: String(amount) }]
       return { do: what, scope: (pick % 4) - 1, version: metadata.brokerConfigs.version + Math.max(off, 0), configs }
     }
+    case 'registerSchema':
+    case 'deleteSchemas':
+    case 'configureSubject': {
+      const subject = `subject-${pick % 2}`
+      const { revision, versions } = metadata.registry.subject(subject)
+      const basis = { subject, revision: revision + Math.max(off, 0), defaultsRevision: 0 }
+      const last = versions.at(-1)?.version ?? 0
+      if (what === 'deleteSchemas') return { do: what, ...basis, versions: [last], isPermanent: amount % 2 === 0 }
+      if (what === 'configureSubject') return { do: what, ...basis, level: 'FULL', mode: '', subjectsMax: 2 }
+      const schema = {
+        type: 'AVRO',
+        text: Buffer.from(`${amount % 4}`),
+        hash: `${amount % 4}`,
+        references: [],
+      } as const
+      const ids = { id: off < 0 ? amount : 0, reusesId: false, nextIdMin: 0, nowMs: amount }
+      return { do: what, ...basis, ...schema, ...ids, version: last + 1, isDeleted: false, bytesMax: 9, versionsMax: 9 }
+    }
     case 'configureGroup': {
       const groupId = `group-${pick % 3}`
       const configs = amount % 3 === 0 ? [] : [{ name: 'share.delivery.count.limit', value: String(amount) }]

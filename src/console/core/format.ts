@@ -105,3 +105,5 @@ export function sentence(text: string): string {
   const begun = /^[a-z]+[ ,:]/.test(text) ? text[0]!.toUpperCase() + text.slice(1) : text
   return /[.?!]$/.test(begun) ? begun : `${begun}.`
 }
+
+export const schemaTypeNames = { AVRO: 'Avro', JSON: 'JSON Schema', PROTOBUF: 'Protobuf' } as const

@@ -7,6 +7,17 @@ export function bytesOf(preview: BytesPreview): Uint8Array {
   return Uint8Array.from(atob(preview.base64), char => char.charCodeAt(0))
 }
 
+/** The JSON of bytes that were decoded with a schema. */
+export const decodedOf = ({ decoded }: BytesPreview) => (decoded && 'json' in decoded ? decoded : null)
+
+/** Replaces a key of 2, 4 or 8 bytes with its number, as Java's serializers write it: signed and big-endian. */
+export function withIntegerKey<R extends { readonly key: BytesPreview | null }>(record: R): R {
+  const { key } = record
+  if (key === null || ![2, 4, 8].includes(key.bytes)) return record
+  const number = BigInt.asIntN(8 * key.bytes, BigInt(`0x${hexOf(bytesOf(key)).replaceAll(' ', '')}`))
+  return { ...record, key: { text: String(number), bytes: key.bytes, cut: false } }
+}
+
 export const hexOf = (bytes: Uint8Array): string =>
   Array.from(bytes, byte => byte.toString(16).padStart(2, '0')).join(' ')
 

@@ -104,6 +104,7 @@ export function FilterControls() {
           onChange={(next: (typeof fields)[number][0]) => setFilter({ in: next })}
         />
       )}
+      <Checkbox label="Integer keys" value={query.has('integers')} onChange={on => setQuery({ integers: on && 1 })} />
       <Checkbox
         label="Hide aborted"
         value={query.has('aborted')}

@@ -1,13 +1,15 @@
 /** Shows records as table rows. A row expands in place, or links to the record in its topic. */
+
 import type { ComponentChildren } from 'preact'
 import type { PageRecord } from '../../broker/gateway/browse/types.ts'
 import type { BytesPreview, SearchField, SearchMatch } from '../../io/record-scan.ts'
 import { bytes, clockTime, dateTime, zoneAt } from '../core/format.ts'
+import { usePlace } from '../core/router.ts'
 import { Badge } from '../ui/badge.tsx'
 import { Icon } from '../ui/icon.tsx'
 import { type Column, Table } from '../ui/table.tsx'
 import { Text } from '../ui/text.tsx'
-import { bytesOf, hexOf } from './bytes.ts'
+import { bytesOf, decodedOf, hexOf, withIntegerKey } from './bytes.ts'
 import { idOf } from './filter.ts'
 import { TransactionBadge } from './record.tsx'
 
@@ -24,6 +26,7 @@ export interface RecordListProps {
 }
 
 export function RecordList({ label, records, onOpen, detail, openId }: RecordListProps) {
+  const { query } = usePlace()
   const opener = (record: PageRecord) => (
     <button
       type="button"
@@ -55,7 +58,7 @@ export function RecordList({ label, records, onOpen, detail, openId }: RecordLis
       <Table
         {...{ label, columns }}
         {...(detail && { detail })}
-        rows={records}
+        rows={query.has('integers') ? records.map(withIntegerKey) : records}
         rowKey={idOf}
         pageSize={Number.POSITIVE_INFINITY}
         onRowClick={onOpen}
@@ -106,7 +109,7 @@ function ValueCell({ record }: { readonly record: PageRecord }) {
           </>
         )}
         {value === null && <Badge>tombstone</Badge>}
-        {value !== null && !('text' in value) && <Badge>binary</Badge>}
+        {value !== null && !('text' in value) && !decodedOf(value) && <Badge>binary</Badge>}
         {value !== null && <Preview content={value} match={matchIn(record, 'value')} />}
       </div>
     </>
@@ -124,6 +127,8 @@ function Preview({ content, match }: { readonly content: BytesPreview | null; re
   if (content === null) return null
   if (content.bytes === 0) return <span class="muted">empty</span>
   if (match !== null) return <Excerpt match={match} />
+  const decoded = decodedOf(content)
+  if (decoded !== null) return <Line text={decoded.json} />
   if ('text' in content) return <Line text={oneLine(content.text)} />
   return <span class="text clip mono muted">{hexOf(bytesOf(content).subarray(0, rowCharsMax / 3))}</span>
 }

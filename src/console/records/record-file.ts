@@ -185,7 +185,7 @@ const isObject = (value: unknown): value is Fields =>
 
 const fieldNames = [
   ...['key', 'keyBase64', 'value', 'valueBase64', 'headers', 'partition', 'timestampMs'],
-  ...['topic', 'offset', 'transaction', 'end', 'problem'],
+  ...['topic', 'offset', 'transaction', 'end', 'problem', 'keyDecoded', 'valueDecoded'],
 ]
 
 /**

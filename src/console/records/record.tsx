@@ -1,20 +1,22 @@
 /**
  * Shows one record in full: its value and key (as a tree, text or hex dump), its headers, its partition and its offset.
  */
+
 import type { ComponentChildren } from 'preact'
 import { useMemo, useState } from 'preact/hooks'
 import type { PageRecord } from '../../broker/gateway/browse/types.ts'
 import type { BytesPreview, TransactionState } from '../../io/record-scan.ts'
 import { type ApiProblem, apiPath, problemOf } from '../core/api.ts'
-import { ago, bytes, dateTime, plural } from '../core/format.ts'
+import { ago, bytes, dateTime, plural, schemaTypeNames } from '../core/format.ts'
 import { useApi } from '../core/load.ts'
+import { usePlace } from '../core/router.ts'
 import { Badge, type Tone } from '../ui/badge.tsx'
 import { Button, CopyButton } from '../ui/button.tsx'
 import { Segmented } from '../ui/form.tsx'
 import { Facts } from '../ui/page.tsx'
 import { Loaded, Notice, ProblemNotice } from '../ui/state.tsx'
 import { Text } from '../ui/text.tsx'
-import { bytesOf, download, hexLines, hexOf } from './bytes.ts'
+import { bytesOf, decodedOf, download, hexLines, hexOf, withIntegerKey } from './bytes.ts'
 import { type RecordPlace, recordHref } from './filter.ts'
 import { parseJson } from './json.ts'
 import { JsonTree } from './json-tree.tsx'
@@ -48,12 +50,13 @@ export interface RecordViewProps {
 export function RecordView({ topic, place, highlight }: RecordViewProps) {
   const segments = ['topics', topic, 'partitions', place.partition, 'records', place.offset]
   const loading = useApi<PageRecord>(apiPath(segments))
+  const data = usePlace().query.has('integers') && loading.data ? withIntegerKey(loading.data) : loading.data
   const fileOf = (field: string) => ({
     path: apiPath([...segments, field]),
     name: `${topic}-${place.partition}-${place.offset}.${field}`,
   })
   return (
-    <Loaded from={loading}>
+    <Loaded from={{ ...loading, data }}>
       {record => (
         <div class="record">
           <div class="stack">
@@ -82,7 +85,7 @@ export function RecordView({ topic, place, highlight }: RecordViewProps) {
   )
 }
 
-const isShort = (key: BytesPreview) => 'text' in key && key.bytes <= 80
+const isShort = (key: BytesPreview) => 'text' in key && key.bytes <= 80 && !key.decoded
 
 function factsOf(record: PageRecord, highlight: string | undefined): [string, ComponentChildren][] {
   const { key, timestampMs, transaction } = record
@@ -156,8 +159,11 @@ const looksBinary = (text: string) =>
   (text.slice(0, 200).match(/[^\P{Cc}\t\n\r]/gu)?.length ?? 0) > text.slice(0, 200).length / 5
 
 function Content({ name, content, file, highlight }: ContentProps) {
-  const text = 'text' in content ? content.text : null
-  const json = useMemo(() => (text === null || content.cut ? null : parseJson(text)), [text, content.cut])
+  const decoded = decodedOf(content)
+  const text = decoded?.json ?? ('text' in content ? content.text : null)
+  const { cut } = decoded ?? content
+  const json = useMemo(() => (text === null || cut ? null : parseJson(text)), [text, cut])
+  const kind = json ? 'JSON' : text === null ? 'binary' : 'text'
   const views: View[] = [...(json ? ['Tree' as const] : []), ...(text === null ? [] : ['Text' as const]), 'Hex']
   const [view, setView] = useState<View>(text !== null && looksBinary(text) ? 'Hex' : (views[0] as View))
   const [shownMax, setShownMax] = useState(1)
@@ -174,13 +180,13 @@ function Content({ name, content, file, highlight }: ContentProps) {
       <div class="record-content-head">
         <strong>{name}</strong>
         <span class="muted small">
-          {json ? 'JSON' : text === null ? 'binary' : 'text'} · {bytes(content.bytes)}
+          {decoded ? `${schemaTypeNames[decoded.type]}, schema ${decoded.id}` : kind} · {bytes(content.bytes)}
         </span>
         <span class="push" />
         {views.length > 1 && <Segmented label={`${name} as`} options={views} value={view} onChange={setView} />}
-        {!content.cut && (
+        {!cut && (
           <CopyButton
-            text={'text' in content ? content.text : content.base64}
+            text={decoded?.json ?? ('text' in content ? content.text : content.base64)}
             label={`Copy the ${name.toLowerCase()}${text === null ? ' as base64' : ''}`}
           />
         )}
@@ -198,6 +204,12 @@ function Content({ name, content, file, highlight }: ContentProps) {
           </button>
         )}
       </section>
+      {content.decoded && 'problem' in content.decoded && (
+        <div class="record-content-foot muted">
+          <Text value={`Not decoded with schema ${content.decoded.id}: ${content.decoded.problem}`} />
+        </div>
+      )}
+      {decoded?.cut && <div class="record-content-foot muted">The JSON is cut. An export has all of it.</div>}
       {content.cut && (
         <div class="record-content-foot">
           <span class="muted">

@@ -15,10 +15,12 @@ export interface BrokerConfigStoreDeps {
   readonly metadata: () => Metadata | null
   /** Proposes a command, after raising the feature level if needed. */
   readonly propose: (command: Command) => Promise<Outcome>
+  /** Waits until the object store has this many commands, if the cluster's durability rests on it. */
+  readonly whenUploaded: (applied: number) => Promise<void>
 }
 
 export class BrokerConfigStore {
-  /** Exposed because group configs are read and changed through the same functions. */
+  /** Exposed because group configs and schemas are read and changed through the same functions. */
   readonly deps: BrokerConfigStoreDeps
   readonly #known = new Map<NodeId, DynamicConfigs>()
 

@@ -86,6 +86,7 @@ export interface ClusterNote {
     | 'LINK_SILENT'
     | 'LINK_STOPPED'
     | 'TENANT_FULL'
+    | 'REGISTRY_FILLING'
   readonly message: string
 }
 

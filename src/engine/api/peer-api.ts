@@ -87,6 +87,7 @@ export const peerKeys = {
   finishCopy: 20_205,
   changeTenant: 20_230,
   describeTenants: 20_231,
+  schemaRegistry: 20_240,
 } as const
 
 export function peerTable(name: keyof typeof peerKeys) {

@@ -1,10 +1,13 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
+import { Metadata } from '../../cluster/metadata.ts'
 import { sizeNotes } from './metadata-size.ts'
 
 function notesOf(partitions: number, segmentsEach: number): string[] {
   const topic = { partitions: new Array(partitions).fill({ chain: { length: segmentsEach } }) }
-  return sizeNotes({ topics: new Map([['a', topic]]) as never }).map(({ message }) => message.split(':')[0] as string)
+  return sizeNotes({ registry: new Metadata().registry, topics: new Map([['a', topic]]) as never }).map(
+    ({ message }) => message.split(':')[0] as string,
+  )
 }
 
 test('health notes a cluster that comes near the sizes that it is built for, and one that has passed them', () => {

@@ -2,14 +2,16 @@
  * Warns when the metadata nears the largest tested size; nothing is refused beyond it. Every node keeps all metadata in
  * memory and reads all of it at startup.
  */
+
 import type { Metadata } from '../../cluster/metadata.ts'
+import { registryLimits } from '../../cluster/schemas/types.ts'
 import type { ClusterNote } from '../api/cluster-findings.ts'
 
 export const partitionsMax = 20_000
 export const segmentsMax = 200_000
 const nearShare = 0.8
 
-export function sizeNotes({ topics }: Pick<Metadata, 'topics'>): ClusterNote[] {
+export function sizeNotes({ topics, registry }: Pick<Metadata, 'topics' | 'registry'>): ClusterNote[] {
   let [partitions, segments] = [0, 0]
   for (const topic of topics.values()) {
     partitions += topic.partitions.length
@@ -18,6 +20,7 @@ export function sizeNotes({ topics }: Pick<Metadata, 'topics'>): ClusterNote[] {
   return [
     ...noteOn(partitions, partitionsMax, 'partitions', 'delete topics, or put new ones on another cluster'),
     ...noteOn(segments, segmentsMax, 'segments', 'raise segment.bytes and segment.ms, or shorten retention'),
+    ...registryNotes(registry),
   ]
 }
 
@@ -25,4 +28,13 @@ function noteOn(count: number, max: number, what: string, advice: string): Clust
   if (count < nearShare * max) return []
   const message = `the cluster has ${count} ${what}, ${count > max ? 'more than' : 'close to'} the ${max} that it is built for: ${advice}`
   return [{ code: 'METADATA_LARGE', message }]
+}
+
+/** Unlike the other parts of the metadata, the schema registry refuses what exceeds its limits. */
+function registryNotes({ bytes, versionCount, subjects }: Metadata['registry']): ClusterNote[] {
+  const { bytesMax, versionsMax, subjectsMax } = registryLimits
+  const share = Math.max(bytes / bytesMax, versionCount / versionsMax, subjects.size / subjectsMax)
+  if (share < nearShare) return []
+  const message = `the schema registry is ${Math.floor(100 * share)} % full, and refuses new schemas at ${bytesMax >> 20} MiB or ${versionsMax} versions: permanently delete versions that no record uses`
+  return [{ code: 'REGISTRY_FILLING', message }]
 }

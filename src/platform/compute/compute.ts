@@ -1,24 +1,33 @@
 /**
  * Runs CPU work off the event loop, in three threads. The first does the work that clients are waiting for, in order of
  * arrival. The second runs compaction, which is slow and not urgent. The third scans records for the HTTP API.
+ * Two more work on schemas: one for the registry, and one for scans that decode records.
  */
+
+import { TidelogError } from '../../base/errors.ts'
 import type { Rope } from '../../base/rope.ts'
 import type { Clock } from '../../io/clock.ts'
 import type { FileSum, Remote, RoundStart, RoundWork } from '../../io/compaction.ts'
 import type { Codec, Compute, RecordTimes, StatedRecords } from '../../io/compute.ts'
 import type { ScanJob, Scanned, ScanRefused } from '../../io/record-scan.ts'
+import type { SchemaWork } from '../../io/schemas.ts'
 import { alignedMemory } from '../disk/aligned-memory.ts'
 import type { Job as CompactionJob } from './compaction-worker.ts'
 import type { Job } from './compute-worker.ts'
+import type { SchemaThread } from './schema-thread.ts'
 import { WorkerThread } from './worker-thread.ts'
 
 export class CpuWorkerThreads implements Compute {
   readonly #prompt: WorkerThread
   readonly #patient: WorkerThread
   readonly #search: WorkerThread
+  readonly #clock: Clock
+  #forSchemas: Readonly<Record<'registry' | 'scans', SchemaThread>> | null = null
+  #isClosed = false
   #nextWork = 0
 
   constructor(clock: Clock) {
+    this.#clock = clock
     this.#prompt = new WorkerThread(clock, 'compute')
     this.#patient = new WorkerThread(clock, 'compaction')
     this.#search = new WorkerThread(clock, 'search')
@@ -56,9 +65,18 @@ export class CpuWorkerThreads implements Compute {
     return this.#remote<FileSum>(of => ({ do: 'sum', of }))
   }
 
-  scanRecords(job: ScanJob): Promise<Scanned | ScanRefused> {
-    return this.#search.do(job, [job.batches.buffer as ArrayBuffer]) as Promise<Scanned | ScanRefused>
+  async scanRecords(job: ScanJob, user = ''): Promise<Scanned | ScanRefused> {
+    const transfer = [job.batches.buffer as ArrayBuffer]
+    const decodes = [...(job.schemas ?? [])].some(([, source]) => typeof source !== 'string')
+    if (!decodes) return this.#search.do(job, transfer) as Promise<Scanned | ScanRefused>
+    return (await this.#schemaThreads()).scans.do(user, 'scan', job, transfer).catch(error => {
+      if (error.code !== 'TOO_LARGE' && error.code !== 'REFUSED') throw error
+      return { refusal: `the records could not be decoded: ${error.message}` }
+    })
   }
+
+  readonly schemaWork: SchemaWork = async (user, name, job) =>
+    (await this.#schemaThreads()).registry.do(user, name, job as never) as never
 
   sharedPages(bytes: number): Buffer | null {
     return alignedMemory(bytes, { shared: true })
@@ -66,7 +84,19 @@ export class CpuWorkerThreads implements Compute {
 
   /** Ends the threads; jobs that wait are rejected with `CLOSED`. */
   async close(): Promise<void> {
-    await Promise.all([this.#prompt.close(), this.#patient.close(), this.#search.close()])
+    this.#isClosed = true
+    const all = [this.#prompt, this.#patient, this.#search, ...Object.values(this.#forSchemas ?? {})]
+    await Promise.all(all.map(thread => thread.close()))
+  }
+
+  async #schemaThreads() {
+    const { SchemaThread, cpuMsMax } = await import('./schema-thread.ts')
+    if (this.#isClosed) throw new TidelogError('CLOSED', 'schemas: the node is closing')
+    this.#forSchemas ??= {
+      registry: new SchemaThread(this.#clock, cpuMsMax.schema),
+      scans: new SchemaThread(this.#clock, cpuMsMax.records),
+    }
+    return this.#forSchemas
   }
 
   #do(job: Job): Promise<unknown> {

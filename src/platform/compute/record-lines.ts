@@ -3,8 +3,10 @@
  * json` prints. CSV is for spreadsheets, which evaluate or convert text that resembles a formula, a number or a date;
  * such text is prefixed with an apostrophe.
  */
+
 import { isUtf8 } from 'node:buffer'
 import type { ExportFormat, TransactionState, UnreadableBatch } from '../../io/record-scan.ts'
+import type { Decoded, DecodedFields } from '../../io/schemas.ts'
 import { csvSeparators } from '../../wire/record-export.ts'
 import type { KafkaRecord } from '../../wire/records.ts'
 
@@ -14,18 +16,22 @@ export interface LineTarget {
   readonly partition: number
 }
 
-export function recordLine(target: LineTarget, record: KafkaRecord, transaction: TransactionState | null): string {
+export function recordLine(
+  target: LineTarget,
+  record: KafkaRecord & DecodedFields,
+  transaction: TransactionState | null,
+): string {
   const { as, topic, partition } = target
-  const { offset, timestampMs, key, value } = record
+  const { offset, timestampMs, key, value, keyDecoded, valueDecoded } = record
   const headers = record.headers.map(header => ({ key: header.key, ...jsonField('value', header.value) }))
   if (as === 'jsonl') {
-    const contents = { ...jsonField('key', key), ...jsonField('value', value), headers }
+    const contents = { ...jsonField('key', key), ...jsonField('value', value), keyDecoded, valueDecoded, headers }
     return `${JSON.stringify({ topic, partition, offset, timestampMs, ...contents, ...(transaction && { transaction }) })}\n`
   }
   const notes = value === null ? ['tombstone'] : []
   const cells = [
-    contentCell('key', key, notes),
-    contentCell('value', value, notes),
+    contentCell('key', key, keyDecoded, notes),
+    contentCell('value', value, valueDecoded, notes),
     cutToCell('headers', headers.length === 0 ? '' : JSON.stringify(headers), notes),
   ]
   return csvRow(target, record, [...cells, transaction ?? '', notes.join(' / ')])
@@ -54,8 +60,12 @@ const isControl = (byte: number) => byte < 0x20 && byte !== 0x09 && byte !== 0x0
 /** A cell of Excel holds 32,767 characters. The rest would spill into the next row, outside the quotes. */
 const cellCharsMax = 32_000
 
-function contentCell(name: string, bytes: Buffer | null, notes: string[]): string {
+function contentCell(name: string, bytes: Buffer | null, decoded: Decoded | undefined, notes: string[]): string {
   if (bytes === null) return ''
+  if (decoded !== undefined && 'json' in decoded) {
+    notes.push(`${name} decoded with schema ${decoded.id}`)
+    return cutToCell(name, decoded.json, notes)
+  }
   const head = bytes.subarray(0, 4 * (cellCharsMax + 1))
   const isText = isUtf8(bytes) && !head.some(isControl)
   if (!isText) notes.push(`${name} in base64`)

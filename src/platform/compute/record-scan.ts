@@ -2,6 +2,7 @@
  * Runs the scans of `io/record-scan.ts` synchronously, for use in a worker thread. One batch is decompressed at a time,
  * and only selected records become objects, so memory is bounded by the largest batch and the job's limits.
  */
+
 import { isUtf8 } from 'node:buffer'
 import { createContext, Script } from 'node:vm'
 import { ropeOf } from '../../base/rope.ts'
@@ -16,6 +17,7 @@ import type {
   TransactionState,
   UnreadableBatch,
 } from '../../io/record-scan.ts'
+import { type Decoded, type DecodedFields, schemaIdOf, unknownSchema } from '../../io/schemas.ts'
 import { ProtocolError } from '../../wire/protocol-error.ts'
 import { WireReader } from '../../wire/reader.ts'
 import {
@@ -36,6 +38,11 @@ const sliceMs = 100
 /** The time limit of a search. Even linear-time matching can take minutes for a large pattern and a large value. */
 const searchMsMaxDefault = 5_000
 const headersMax = 1 << 16
+/** Binary keys can resemble any number of schema ids. */
+const unknownIdsMax = 100_000
+
+/** `decode` is needed if `schemas` has a source. */
+type Job = ScanJob & { readonly decode?: (id: number, bytes: Buffer) => Decoded }
 
 const timed = new Script('work()')
 /** The last compiled search, which the next job probably uses too. RE2 gets faster as it builds up its states. */
@@ -47,7 +54,7 @@ let compiled: { readonly key: string; readonly finder: Finder | string } | null 
 let tooSlow: (ScanRefused & { readonly key: string; readonly untilMs: number }) | null = null
 let timedContext: { work?: (() => Scanned) | null } | undefined
 
-export function scanRecords(job: ScanJob, searchMsMax = searchMsMaxDefault): Scanned | ScanRefused {
+export function scanRecords(job: Job, searchMsMax = searchMsMaxDefault): Scanned | ScanRefused {
   const { search } = job.filter
   if (search === null) return new RecordScan(job, null).run()
   const key = JSON.stringify(search)
@@ -72,17 +79,18 @@ export function scanRecords(job: ScanJob, searchMsMax = searchMsMaxDefault): Sca
 }
 
 class RecordScan {
-  readonly #job: ScanJob
+  readonly #job: Job
   readonly #finder: Finder | null
   readonly #entries: (RecordPreview | UnreadableBatch)[] = []
   readonly #parts: Buffer[] = []
+  readonly #unknownIds = new Set<number>()
   #selected = 0
   #bytes = 0
   #count = 0
   #reached: number
   #reachedMs: number | null = null
 
-  constructor(job: ScanJob, finder: Finder | null) {
+  constructor(job: Job, finder: Finder | null) {
     this.#job = job
     this.#finder = finder
     this.#reached = job.isBackward ? job.to : job.from
@@ -112,6 +120,7 @@ class RecordScan {
       reached: isWhole ? (isBackward ? from : to) : this.#reached,
       reachedMs: this.#reachedMs,
       count: this.#count,
+      unknownIds: [...this.#unknownIds],
     }
   }
 
@@ -155,7 +164,8 @@ class RecordScan {
     const { from, to, isBackward, filter, recordsMax } = this.#job
     const { sinceMs = Number.NEGATIVE_INFINITY } = filter
     const isInRange = header.baseOffset >= from && endOf(header) <= to
-    if (isInRange && this.#finder?.mayBeIn(plain) === false) {
+    const mayBeInBytes = !isInRange || this.#finder?.mayBeIn(plain) !== false
+    if (!mayBeInBytes && !this.#job.hasSchemas) {
       this.#count += header.recordCount
       this.#reachedMs = header.maxTimestamp
       return []
@@ -175,7 +185,8 @@ class RecordScan {
       this.#count++
       if (isFirst || !isBackward) this.#reachedMs = record.timestampMs
       isFirst = false
-      if (record.timestampMs < sinceMs || (this.#finder !== null && this.#matchIn(record) === null)) continue
+      if (record.timestampMs < sinceMs || (this.#finder !== null && this.#matchIn(record, mayBeInBytes) === null))
+        continue
       starts.push(start)
       if (!isBackward && starts.length === recordsMax) break
       if (starts.length === 2 * recordsMax) starts = starts.slice(recordsMax)
@@ -183,15 +194,21 @@ class RecordScan {
     return starts.slice(-recordsMax)
   }
 
-  #matchIn({ key, value, headers }: KafkaRecord): { field: SearchMatch['field']; bytes: Buffer } | null {
+  #matchIn(
+    { key, value, headers }: KafkaRecord,
+    mayBeInBytes = true,
+  ): { field: SearchMatch['field']; bytes: Buffer } | null {
     const finder = this.#finder as Finder
     for (const field of this.#job.filter.search?.fields ?? []) {
       if (field !== 'headers') {
         const bytes = field === 'key' ? key : value
-        if (bytes !== null && finder.isIn(bytes)) return { field, bytes }
+        const decoded = this.#decoded(bytes)
+        const json = decoded !== undefined && 'json' in decoded ? Buffer.from(decoded.json) : null
+        if (json !== null && finder.isIn(json)) return { field, bytes: json }
+        if (mayBeInBytes && bytes !== null && finder.isIn(bytes)) return { field, bytes }
         continue
       }
-      for (const header of headers) {
+      for (const header of mayBeInBytes ? headers : []) {
         const bytes = [Buffer.from(header.key), header.value].find(one => one !== null && finder.isIn(one))
         if (bytes) return { field, bytes }
       }
@@ -199,17 +216,30 @@ class RecordScan {
     return null
   }
 
+  #decoded(bytes: Buffer | null): Decoded | undefined {
+    const id = schemaIdOf(bytes)
+    if (id === null) return undefined
+    const source = this.#job.schemas?.get(id)
+    if (typeof source === 'object') return this.#job.decode?.(id, bytes as Buffer)
+    if (source === undefined && this.#unknownIds.size < unknownIdsMax) this.#unknownIds.add(id)
+    return { id, problem: source ?? unknownSchema }
+  }
+
   #add(record: KafkaRecord, header: BatchHeader, transaction: TransactionState | null): void {
     const { output } = this.#job
     this.#selected++
+    const fieldBytesMax = output.as === 'previews' ? output.fieldBytesMax : 0
+    const isShown = 'topic' in output || fieldBytesMax > 0
+    const shown = isShown
+      ? { ...record, keyDecoded: this.#decoded(record.key), valueDecoded: this.#decoded(record.value) }
+      : record
     if ('topic' in output) {
-      this.#write(Buffer.from(recordLine(output, record, transaction)))
+      this.#write(Buffer.from(recordLine(output, shown, transaction)))
       return
     }
-    const fieldBytesMax = output.as === 'previews' ? output.fieldBytesMax : 0
     const found = this.#finder === null ? null : this.#matchIn(record)
     const match = found && { field: found.field, ...(this.#finder as Finder).excerpt(found.bytes) }
-    const contents = previewsOf(record, fieldBytesMax)
+    const contents = previewsOf(shown, fieldBytesMax)
     const { offset, timestampMs } = record
     const entry = { offset, timestampMs, ...contents, transaction, compression: codecOfBatch(header) ?? '', match }
     this.#entries.push(entry)
@@ -236,7 +266,7 @@ const endOf = ({ baseOffset, lastOffsetDelta }: BatchHeader) => baseOffset + las
  * Builds truncated previews of a record's key, value and headers. The key gets a quarter of the value's byte limit, and
  * all headers together get half.
  */
-function previewsOf(record: KafkaRecord, valueBytesMax: number) {
+function previewsOf(record: KafkaRecord & DecodedFields, valueBytesMax: number) {
   const headers: RecordPreview['headers'][number][] = []
   let left = valueBytesMax / 2
   for (const { key, value } of record.headers) {
@@ -247,19 +277,24 @@ function previewsOf(record: KafkaRecord, valueBytesMax: number) {
     left -= key.length + Math.min(shown?.bytes ?? 0, valueBytesMax / 8) + 32
   }
   return {
-    key: previewOf(record.key, valueBytesMax / 4),
-    value: previewOf(record.value, valueBytesMax),
+    key: previewOf(record.key, valueBytesMax / 4, record.keyDecoded),
+    value: previewOf(record.value, valueBytesMax, record.valueDecoded),
     headers,
     headersLeftOut: record.headers.length - headers.length,
   }
 }
 
-function previewOf(whole: Buffer | null, bytesMax: number): BytesPreview | null {
+function previewOf(whole: Buffer | null, bytesMax: number, decoded?: Decoded): BytesPreview | null {
   if (whole === null) return null
   let end = Math.min(whole.length, Math.floor(bytesMax))
-  const about = { bytes: whole.length, cut: end < whole.length }
+  const about = { bytes: whole.length, cut: end < whole.length, ...(decoded && { decoded: cutTo(decoded, bytesMax) }) }
   if (!isUtf8(whole)) return { base64: whole.toString('base64', 0, end), ...about }
   // Do not truncate in the middle of a UTF-8 character.
   while (((whole[end] ?? 0) & 0xc0) === 0x80) end--
   return { text: whole.toString('utf8', 0, end), ...about }
+}
+
+function cutTo(decoded: Decoded, charsMax: number) {
+  if (!('json' in decoded) || decoded.json.length <= charsMax) return { ...decoded, cut: false }
+  return { ...decoded, json: decoded.json.slice(0, charsMax).toWellFormed(), cut: true }
 }

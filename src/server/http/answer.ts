@@ -3,7 +3,7 @@
 import type { IncomingMessage, ServerResponse } from 'node:http'
 import type { Duplex } from 'node:stream'
 import { nowMs } from '../../platform/real-time.ts'
-import { type Problem, problemStatus } from './problem.ts'
+import { type Problem, problemStatus, responseTo } from './problem.ts'
 
 /** Loads `node:http` without an ES import, which would also load Node's whole fetch and WebSocket client. */
 const http = process.getBuiltinModule('node:http')
@@ -15,7 +15,8 @@ export function refuse(request: IncomingMessage, response: ServerResponse, refus
   if ((hasBody(request) && !request.readableEnded) || refusal.code === 'BAD_REQUEST')
     response.setHeader('connection', 'close')
   response.setHeaders(new Map(Object.entries(headersOf(refusal, request, allow))))
-  sendJson(request, response, problemStatus[refusal.code], refusal)
+  const { status, body } = responseTo(request.url, refusal)
+  sendJson(request, response, status, body)
 }
 
 /** Sends a JSON response, and returns the size of its body. */

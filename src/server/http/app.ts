@@ -14,7 +14,7 @@ import { headersOf, isFromConsole } from './answer.ts'
 import type { HttpAuthenticator } from './authenticator.ts'
 import { acceptsGzip, gzipText } from './gzip.ts'
 import { MetricsPage, partOfTenant } from './metrics-page.ts'
-import { HttpProblem, problem, problemStatus } from './problem.ts'
+import { HttpProblem, isRegistryPath, problem, problemStatus, responseTo } from './problem.ts'
 import type { RequestRateLimiter } from './rate-limiter.ts'
 import { EncodedResponse, type ReadCall, StreamedResponse } from './route.ts'
 import type { FoundRead, Router } from './router.ts'
@@ -28,6 +28,7 @@ export type App = (request: IncomingMessage, response: ServerResponse, permissio
 export interface AppOptions {
   readonly subject: NodeAccess
   readonly router: Router
+  readonly loadRegistry: () => Promise<Router>
   /** Tracks long-polling requests, and aborts them when the node stops. */
   readonly waits: LongPolls
   readonly callers: HttpAuthenticator
@@ -67,10 +68,10 @@ class HttpReadService {
 
   /** Serves one GET or HEAD request. Never rejects: an error becomes an error response. */
   async serve(request: IncomingMessage, response: ServerResponse, permissions: () => Permissions): Promise<void> {
-    const { router, onFault } = this.#options
+    const { router, loadRegistry, onFault } = this.#options
     const { url = '' } = request
     try {
-      const found = router.findRead(url)
+      const found = (isRegistryPath(url) ? await loadRegistry() : router).findRead(url)
       if (found === 'malformed') return refuseMalformed(response, url)
       if (found === null) throw new HttpProblem('UNKNOWN_PATH', `there is nothing at ${pathOf(url)}`, seeDocs)
       const result = await this.#run(request, response, found, permissions)
@@ -78,8 +79,8 @@ class HttpReadService {
     } catch (error) {
       const refusal = error instanceof HttpProblem ? error.problem : failed
       if (refusal.code === 'FAILED') onFault(error, pathOf(url))
-      const status = problemStatus[refusal.code]
-      await this.#send(response, status, refusal, headersOf(refusal, request)).catch(() => response.destroy())
+      const { status, body } = responseTo(url, refusal)
+      await this.#send(response, status, body, headersOf(refusal, request)).catch(() => response.destroy())
     }
   }
 
@@ -167,7 +168,12 @@ class HttpReadService {
       const encoding = isGzipped && { 'content-encoding': 'gzip' }
       write(response, status, { 'content-type': contentType, ...headers, ...encoding }, bytes)
     } else {
-      write(response, problemStatus[busy.code], { 'content-type': jsonType, ...headers }, `${JSON.stringify(busy)}\n`)
+      write(
+        response,
+        problemStatus[busy.code],
+        { 'content-type': jsonType, ...headers },
+        `${JSON.stringify(responseTo(response.req.url, busy).body)}\n`,
+      )
     }
   }
 }
@@ -291,7 +297,12 @@ class UnsentResponses {
 
 function refuseMalformed(response: ServerResponse, url: string): void {
   const refusal = problem('BAD_REQUEST', `'${url}' is not a valid url component`, seeDocs)
-  write(response, problemStatus[refusal.code], { 'content-type': jsonType }, JSON.stringify(refusal))
+  write(
+    response,
+    problemStatus[refusal.code],
+    { 'content-type': jsonType },
+    JSON.stringify(responseTo(url, refusal).body),
+  )
 }
 
 /** Writes a response. For HEAD it omits the body, but sends the body's `content-length`. */

@@ -14,6 +14,7 @@ export const problemStatus = {
   UNKNOWN_NODE: 404,
   UNKNOWN_USER: 404,
   UNKNOWN_RECORD: 404,
+  UNKNOWN_SUBJECT: 404,
   METHOD_NOT_ALLOWED: 405,
   TOO_SLOW: 408,
   LOCK_LOST: 409,
@@ -40,6 +41,8 @@ export interface Problem {
   readonly message: string
   /** What to do about it. */
   readonly hint: string
+  /** The schema registry's own code, which begins with the HTTP status. */
+  readonly registryCode?: number
 }
 
 /** A route throws this to send an error response. */
@@ -47,10 +50,25 @@ export class HttpProblem extends Error {
   override readonly name = 'HttpProblem'
   readonly problem: Problem
 
-  constructor(code: ProblemCode, message: string, hint: string) {
+  constructor(code: ProblemCode, message: string, hint: string, registryCode?: number) {
     super(message)
-    this.problem = { code, message, hint }
+    this.problem = { code, message, hint, ...(registryCode !== undefined && { registryCode }) }
   }
 }
 
 export const problem = (code: ProblemCode, message: string, hint: string): Problem => ({ code, message, hint })
+
+/** Newer serializers first ask under `/associations`, and need the registry's 404 there. */
+export const isRegistryPath = (url = ''): boolean =>
+  /^\/+(?:schemas|subjects|compatibility|config|mode|contexts|associations)(?:[/?]|$)/.test(url)
+
+export const statusOfRegistryCode = (code: number): number => (code < 1000 ? code : Math.floor(code / 100))
+
+/** The status and body of an error response. Clients of the schema registry expect that API's form for every error. */
+export function responseTo(url: string | undefined, refusal: Problem): { status: number; body: object } {
+  const { registryCode, ...body } = refusal
+  const status = problemStatus[body.code]
+  if (!isRegistryPath(url)) return { status, body }
+  const message = registryCode === undefined ? `${body.message}; ${body.hint}` : body.message
+  return { status: statusOfRegistryCode(registryCode ?? status), body: { error_code: registryCode ?? status, message } }
+}

@@ -140,6 +140,8 @@ export interface WriteRoute {
   readonly action: string | null
   /** Programs call this route constantly, so it is logged only for requests from web pages. */
   readonly isRoutine?: true
+  /** Producers need this route, so a node whose console is read-only serves it to programs. */
+  readonly isOfProducers?: true
   /** The route manages a session and changes nothing in the cluster, so a read-only node serves it too. */
   readonly isAboutSession?: true
   /** The quotas that the client waits for before the route runs. */
@@ -154,6 +156,8 @@ export interface WriteCall {
   /** The topic or group in the path. */
   readonly name: string
   readonly params: PathParams
+  /** The path with its query. */
+  readonly url: string | undefined
   readonly caller: HttpCaller
   readonly sessions: ConsoleSessions
   /** Returns a view of the node, filtered by the client's ACLs. */

@@ -1,7 +1,7 @@
 /** Matches requests against the route table with find-my-way. */
 import findMyWay, { type HTTPMethod } from 'find-my-way'
 import type { Query } from './paging.ts'
-import type { FixedRoute, FoundRoute, PathParams, ReadRoute, Routes } from './route.ts'
+import type { FixedRoute, FoundRoute, PathParams, ReadRoute, Routes, WriteRoute } from './route.ts'
 
 export interface FoundRead {
   readonly route: ReadRoute | FixedRoute
@@ -24,9 +24,12 @@ const writeMethods = ['POST', 'PUT', 'PATCH', 'DELETE'] as const
 const unused = () => {}
 
 export class Router {
-  readonly #router = findMyWay({ maxParamLength: pathBytesMax, onBadUrl: unused })
+  readonly #router
 
-  constructor(routes: Routes) {
+  /** With `ignoresSlashes`, a path also matches with a doubled slash, or with one at its end. */
+  constructor(routes: Routes | Readonly<Record<string, ReadRoute | WriteRoute>>, ignoresSlashes = false) {
+    const slashes = { ignoreTrailingSlash: ignoresSlashes, ignoreDuplicateSlashes: ignoresSlashes }
+    this.#router = findMyWay({ maxParamLength: pathBytesMax, onBadUrl: unused, ...slashes })
     for (const [key, route] of Object.entries(routes)) {
       const [method, path] = key.split(' ') as [HTTPMethod, string]
       if (!('isHealthCheck' in route)) this.#router.on(method, path, unused, { key, path, route })

@@ -12,7 +12,7 @@ import { bodyBytesMax } from '../../wire/json-bytes.ts'
 import type { ConsoleMode, HttpWrites } from '../settings/types.ts'
 import { hasBody, isFromConsole } from './answer.ts'
 import { type AllowedHosts, authorityOf, hostOf, isLocalName } from './hosts.ts'
-import { type Problem, problem } from './problem.ts'
+import { isRegistryPath, type Problem, problem } from './problem.ts'
 
 export interface GuardedRequest {
   readonly request: IncomingMessage
@@ -131,11 +131,15 @@ function isLocal({ request: { socket, headers, httpVersion }, host }: GuardedReq
 
 const isSameOrigin = (origin = '', host = '') => host !== '' && authorityOf(origin) === host.toLowerCase()
 
+/** The schema registry's own media types need a preflight too. */
+const jsonTypes = /^application\/(vnd\.schemaregistry(?:\.v1)?\+)?json\s*(?:;\s*charset="?utf-?8"?\s*)?$/i
+
 function bodyRefusal(request: IncomingMessage): Problem | null {
   const { headers, method } = request
   // A cross-origin page cannot send a DELETE without a CORS preflight, whatever its content type.
   if (method === 'DELETE' && !hasBody(request)) return null
-  if (!/^application\/json\s*(?:;\s*charset="?utf-?8"?\s*)?$/i.test(headers['content-type'] ?? '')) return notJson
+  const type = jsonTypes.exec(headers['content-type'] ?? '')
+  if (type === null || (type[1] !== undefined && !isRegistryPath(request.url))) return notJson
   if ((headers['content-encoding'] ?? 'identity').toLowerCase() !== 'identity') return compressed
   return Number(headers['content-length'] ?? 0) > bodyBytesMax ? bodyTooLarge : null
 }

@@ -14,7 +14,8 @@ type Backup = ReadonlyMap<string, Buffer>
 /** Time for the markers of the last transactions to be written. */
 const settleMs = 500
 
-export async function restoreFromBackups(run: NodesRun): Promise<void> {
+/** With `between`, the same backups are restored a second time after it. */
+export async function restoreFromBackups(run: NodesRun, between?: () => Promise<void>): Promise<void> {
   const { prng, scheduler } = run
   await run.pauseClients()
   await run.mustBeHealthy(prng.pick(run.nodeIds))
@@ -33,6 +34,14 @@ export async function restoreFromBackups(run: NodesRun): Promise<void> {
     backups.set(nodeId, backup)
     await run.pass(prng.pick([50, 1000, 2500]) * prng.float())
   }
+  await restoreAll(run, backups, safe)
+  await between?.()
+  if (between !== undefined && !run.isBroken) await restoreAll(run, backups, safe)
+}
+
+/** `safe` has, for each partition of the main topic, the offset below which every backup has the records. */
+async function restoreAll(run: NodesRun, backups: ReadonlyMap<number, Backup>, safe: readonly number[]): Promise<void> {
+  const { prng, scheduler } = run
   for (const nodeId of run.nodeIds) run.kill(nodeId)
   // Lets the last responses arrive.
   await run.pass(100)

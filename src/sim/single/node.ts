@@ -2,6 +2,7 @@
  * The node under test: the storage engine with the coordinators on top, configured with the run's sizes. This is the
  * only place where the simulator knows how a node is opened.
  */
+
 import { gunzipSync, gzipSync, zstdCompressSync, zstdDecompressSync } from 'node:zlib'
 import { TidelogError } from '../../base/errors.ts'
 import { flattenRope, ropeOf } from '../../base/rope.ts'
@@ -34,6 +35,7 @@ import type { EngineSettings } from '../../engine/settings.ts'
 import { type Clock, sleep } from '../../io/clock.ts'
 import type { Compute } from '../../io/compute.ts'
 import type { Random } from '../../io/random.ts'
+import type { SchemaJobs } from '../../io/schemas.ts'
 import type { Codecs } from '../../log/compaction/clean-batch.ts'
 import { compactionInPlace } from '../../log/compaction/round-work.ts'
 import { timesOfRecords } from '../../wire/record-times.ts'
@@ -287,9 +289,17 @@ export function simulatedCompute(clock: Clock, random: Random): Compute {
     decompress: (codec, bytes, bytesMax) => later(() => inlineCompute.decompress(codec, bytes, bytesMax)),
     timesOf: (...job) => later(() => inlineCompute.timesOf(...job)),
     compress: (codec, level, bytes) => later(() => inlineCompute.compress(codec, level, bytes)),
+    schemaWork: (_user, name, job) => later(async () => schemaJobs[name](job as never) as never),
     // Compaction has its own thread in production. Here all jobs share one queue.
     ...compactionInPlace(codecs, later),
   }
+}
+
+/** A stand-in for the parsers. The schema `b after a` is compatible only with the one that begins with `a`. */
+const schemaJobs: SchemaJobs = {
+  identify: ({ source: { text } }) => ({ hash: text, text, problem: null }),
+  conflicts: ({ reader, writer }) => (reader.text.endsWith(` after ${writer.text.split(' ')[0]}`) ? [] : ['not next']),
+  convert: ({ source }) => source.text,
 }
 
 /** Only the codecs that are built into Node. */

@@ -5,8 +5,10 @@
  * A log can only be read forward. A backward step therefore estimates how many offsets fit its byte budget, starts that
  * far back, and corrects the estimate from the result.
  */
+
 import type { ScanJob, Scanned } from '../../../io/record-scan.ts'
 import type { Done, Refused } from '../outcomes.ts'
+import { ScanSchemas } from './scan-schemas.ts'
 import { type BatchSource, joined, readStored, type StoredBatches } from './stored-batches.ts'
 
 export interface OffsetRange {
@@ -24,6 +26,7 @@ export const stepBytesMax = 1 << 20
 
 export class PartitionScan {
   readonly #source: BatchSource
+  readonly #schemas: ScanSchemas
   readonly #isBackward: boolean
   readonly #end: number
   #start: number
@@ -35,6 +38,7 @@ export class PartitionScan {
   /** `position` lies between two offsets: a scan forward begins with the record at it, a scan backward with the one before. */
   constructor(source: BatchSource, range: OffsetRange, position: number, isBackward: boolean, stepBytes: number) {
     this.#source = source
+    this.#schemas = new ScanSchemas(source.gateway)
     this.#isBackward = isBackward
     this.#start = range.start
     this.#end = range.end
@@ -60,11 +64,28 @@ export class PartitionScan {
     if (read.error === 'OFFSET_OUT_OF_RANGE') return this.#followTrim(read)
     if (read.error !== 'NONE') return read
     const { bytes: batches, transactions, base: from, end: to } = read
-    const isBackward = this.#isBackward
-    const done = await this.#source.gateway.scanRecords({ ...step, batches, transactions, from, to, isBackward })
+    const [isBackward, schemas] = [this.#isBackward, this.#schemas.known]
+    const done = await this.#source.gateway.scanRecords({
+      ...step,
+      batches,
+      transactions,
+      from,
+      to,
+      isBackward,
+      schemas,
+    })
     if (done.error !== 'NONE') return done
     const { scanned } = done
-    if ('refusal' in scanned) return { error: 'INVALID_REGULAR_EXPRESSION', message: scanned.refusal }
+    if ('refusal' in scanned) {
+      // A search that went on without decoding would miss records, and not say so.
+      if (step.filter.search === null && this.#schemas.giveUp(scanned.refusal)) return this.step(step)
+      return { error: 'INVALID_REGULAR_EXPRESSION', message: scanned.refusal }
+    }
+    if (scanned.unknownIds.length > 0) {
+      const added = await this.#schemas.add(scanned.unknownIds)
+      if (added.error !== 'NONE') return added
+      if (added.isChanged) return this.step(step)
+    }
     this.#position = scanned.reached
     if (scanned.reached === (isBackward ? from : to)) this.#stepBytes = Math.min(this.#stepBytes * 4, stepBytesMax)
     return { error: 'NONE', scanned }

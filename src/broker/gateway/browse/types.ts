@@ -2,6 +2,7 @@
  * Response types of the routes that read records. This file imports nothing from Node, because the browser console uses
  * it too.
  */
+
 import {
   array,
   boolean,
@@ -17,12 +18,18 @@ import {
   type TypeOf,
 } from '../../../base/json-schema.ts'
 import { type BytesPreview, type RecordPreview, searchFields } from '../../../io/record-scan.ts'
+import { schemaTypes } from '../../../io/schemas.ts'
 
 const size = { bytes: integer('The whole length.'), cut: boolean('Only the beginning is here.') }
+const id = integer('The schema id with which the bytes begin.')
+const readable = { id, type: oneOf(schemaTypes), json: string('64-bit numbers have all their digits.') }
+const unfit = { id, problem: string('Why the bytes could not be decoded.') }
+export const decoded = named('Decoded', either(object(readable), object(unfit)))
+const withSchema = { decoded: either(object({ ...readable, cut: size.cut }), object({ ...unfit, cut: size.cut })) }
 const preview: Schema<BytesPreview | null> = nullable(
   named(
     'BytesPreview',
-    either(object({ text: string(), ...size }), object({ base64: string(), ...size })),
+    either(object({ text: string(), ...size }, withSchema), object({ base64: string(), ...size }, withSchema)),
     'A key or a value: `text` if it is UTF-8, else `base64`.',
   ),
 )

@@ -44,6 +44,8 @@ const line = object(
     key: nullable(string()),
     keyBase64: string(),
     ...value,
+    keyDecoded: schemas.decoded,
+    valueDecoded: schemas.decoded,
     headers: array(object({ key: string() }, value)),
     transaction: schemas.transaction,
     end: schemas.unreadable.end,

@@ -2,6 +2,8 @@
  * Finds the route of a request that may change something. The queue routes are loaded from the start, so that producers
  * and workers never wait for code to load. The others are loaded by the first request that could match one.
  */
+
+import { isRegistryPath } from '../problem.ts'
 import type { WriteRoute } from '../route.ts'
 import type { Router } from '../router.ts'
 import type { WritePath, WritePaths } from '../server.ts'
@@ -26,13 +28,25 @@ export class RouteTable implements WritePaths {
   }
 
   at(method: string, path: string): WritePath | null | Promise<WritePath | null> {
-    if (!path.startsWith('/api/v1/')) return null
+    if (!path.startsWith('/api/v1/')) {
+      if (!isRegistryPath(path) || isReading(method)) return null
+      return loadRegistry().then(router => writePathAt(router, method, path))
+    }
     const queuePath = queuePathAt(path)
     if (queuePath !== null && method === 'POST') return queuePath
     if (queuePath === null && isReading(method)) return null
     if (this.#router !== null) return writePathAt(this.#router, method, path)
     return this.load().then(router => writePathAt(router, method, path))
   }
+}
+
+let registryRouter: Router | undefined
+
+/** The schema registry has a router of its own, so that only its clients load it. */
+export async function loadRegistry(): Promise<Router> {
+  const [{ Router }, { registryRoutes }] = await Promise.all([import('../router.ts'), import('./registry.ts')])
+  registryRouter ??= new Router(registryRoutes, true)
+  return registryRouter
 }
 
 const isReading = (method: string) => method === 'GET' || method === 'HEAD'
@@ -55,5 +69,5 @@ function writePathAt(router: Router, method: string, path: string): WritePath | 
   const found = writes.get(method)
   if (found === undefined) return { allow, found: null }
   const isPreview = found.route.action === null || found.route.isAboutSession
-  return { allow, found: { ...found, kind: isPreview ? 'preview' : 'change' } }
+  return { allow, found: { ...found, kind: isPreview ? 'preview' : found.route.isOfProducers ? 'queue' : 'change' } }
 }

@@ -111,6 +111,7 @@ export class HttpWriteService implements Writes {
           route.run({
             gateway,
             name: params.name,
+            url: request.url,
             params,
             caller,
             sessions: callers.sessions(),

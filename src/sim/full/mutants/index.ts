@@ -2,6 +2,7 @@
  * Planted bugs in code that only the whole-node simulator runs: the layers between the cores and the disk.
  * `sim/single/mutants.ts` describes how bugs are planted.
  */
+
 import { mkdtempSync, rmSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
@@ -23,6 +24,7 @@ import { queueMutants } from './queues.ts'
 import { rackMutants } from './racks.ts'
 import { refusedDiskMutants } from './refused-disks.ts'
 import { scheduleMutants } from './schedules.ts'
+import { schemaMutants } from './schemas.ts'
 import { statelessMutants } from './stateless.ts'
 import { zoneMutants } from './zones.ts'
 
@@ -293,6 +295,7 @@ export const nodesMutants: readonly NodesMutant[] = [
   ...addMutants,
   ...linkMutants,
   ...scheduleMutants,
+  ...schemaMutants,
 ]
 
 /** Runs seeds until one finds the bug. Returns null if none does. */

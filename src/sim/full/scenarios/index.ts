@@ -18,6 +18,7 @@ import { queueScenarios } from './queues.ts'
 import { rackScenarios } from './racks.ts'
 import { refusedDiskScenarios } from './refused-disks.ts'
 import { scheduleScenarios } from './schedules.ts'
+import { schemaScenarios } from './schemas.ts'
 import { statelessScenarios } from './stateless.ts'
 import { volumeScenarios } from './volumes.ts'
 import { zoneScenarios } from './zones.ts'
@@ -111,6 +112,7 @@ export const nodesScenarios: readonly NodesScenario[] = [
   ...addScenarios,
   ...scheduleScenarios,
   ...linkScenarios,
+  ...schemaScenarios,
 ]
 
 /** Injects a fault a random number of times, with a pause before each. */

@@ -139,7 +139,7 @@ function leaderOf(run: NodesRun, topic: string): number {
   return run.prng.pick(known.length > 0 ? known : run.nodeIds)
 }
 
-function heal(run: NodesRun): void {
+export function heal(run: NodesRun): void {
   run.heal()
   run.bucket?.heal()
   for (const nodeId of run.nodeIds) run.start(nodeId)

@@ -1,0 +1,111 @@
+/**
+ * Reads the parts of a request to the schema registry. Unknown fields and parameters are ignored, because each release
+ * of the clients sends more of them. Those that ask for a missing feature are refused.
+ */
+import { type SchemaReference, schemaIdMax } from '../../cluster/schemas/types.ts'
+import { type SchemaType, schemaTypes } from '../../io/schemas.ts'
+import { RegistryError, type registryErrors } from './errors.ts'
+import { referencesMax, tooManyReferences } from './view.ts'
+
+/** The path parameters and the query, or the fields of a body. */
+export type Fields = Readonly<Record<string, unknown>>
+
+export interface GivenSchema {
+  readonly type: SchemaType
+  readonly text: string
+  readonly references: readonly Omit<SchemaReference, 'id'>[]
+}
+
+const schemaBytesMax = 512 * 1024
+const nameCharsMax = 255
+
+export const levels = [
+  ...['BACKWARD', 'BACKWARD_TRANSITIVE', 'FORWARD', 'FORWARD_TRANSITIVE'],
+  ...['FULL', 'FULL_TRANSITIVE', 'NONE'],
+]
+export const modes = ['READWRITE', 'READONLY', 'IMPORT']
+
+type Kind = keyof typeof registryErrors
+
+export function fieldsIn(value: unknown, what: string): Fields {
+  if (typeof value === 'object' && value !== null && !Array.isArray(value)) return value as Fields
+  throw new RegistryError('invalidRequest', `${what} must be a JSON object.`)
+}
+
+export const textIn = (value: unknown): string => (typeof value === 'string' ? value : '')
+
+/** Python's client writes `True`. */
+export const isSet = (value: unknown): boolean => value === true || textIn(value).toLowerCase() === 'true'
+
+export function choiceIn<T extends string>(value: unknown, field: string, choices: readonly T[], kind: Kind): T {
+  const chosen = choices.find(choice => choice === textIn(value).toUpperCase())
+  if (chosen === undefined) throw new RegistryError(kind, `${field} must be one of ${choices.join(', ')}.`)
+  return chosen
+}
+
+export function numberIn(value: unknown, field: string, min: number, kind: Kind = 'invalidRequest'): number {
+  const number = typeof value === 'number' || /^-?\d+$/.test(textIn(value)) ? Number(value) : Number.NaN
+  if (Number.isInteger(number) && number >= min && number <= schemaIdMax) return number
+  throw new RegistryError(kind, `${field} must be a whole number from ${min} to ${schemaIdMax}.`)
+}
+
+/** -1 is the latest. */
+export function versionIn(value: unknown): number {
+  const isLatest = value === 'latest' || value === '-1' || value === -1
+  return isLatest ? -1 : numberIn(value, "A version other than 'latest'", 1, 'invalidVersion')
+}
+
+export function subjectIn(value: unknown): string {
+  // `:.:` names the default context, which is the only one.
+  const subject = nameIn(textIn(value).replace(/^:\.:/, ''), 'A subject', 'invalidSubject')
+  if (/^:[.*]/.test(subject)) throw new RegistryError('invalidSubject', `Contexts are not supported: ${subject}`)
+  return subject
+}
+
+function nameIn(name: string, what: string, kind: Kind): string {
+  if (name !== '' && name.length <= nameCharsMax && !/[\p{Cc}\p{Cs}]/u.test(name)) return name
+  throw new RegistryError(kind, `${what} has 1 to ${nameCharsMax} characters, and no control characters.`)
+}
+
+export function schemaIn(body: Fields): GivenSchema {
+  const { schema: text, schemaType, references } = body
+  refuseUnsupported(body, ['ruleSet', 'metadata'])
+  const type = choiceIn(schemaType || 'AVRO', 'schemaType', schemaTypes, 'invalidSchema')
+  if (typeof text !== 'string' || text.trim() === '' || !text.isWellFormed())
+    throw new RegistryError('invalidSchema', "The field 'schema' must have the schema's text, as a JSON string.")
+  if (Buffer.byteLength(text) > schemaBytesMax)
+    throw new RegistryError(
+      'tooLarge',
+      `A schema has at most ${schemaBytesMax / 1024} KiB. Move parts into references.`,
+    )
+  const list = references ?? []
+  if (!Array.isArray(list)) throw new RegistryError('invalidSchema', "The field 'references' must be an array.")
+  if (list.length > referencesMax) throw tooManyReferences()
+  return { type, text, references: list.map(referenceIn) }
+}
+
+function referenceIn(value: unknown): GivenSchema['references'][number] {
+  const { name, subject, version } = fieldsIn(value, 'A reference')
+  return {
+    name: nameIn(textIn(name), "A reference's name", 'invalidSchema'),
+    subject: subjectIn(subject),
+    version: versionIn(version),
+  }
+}
+
+/** To ignore a rule could leave a field unencrypted. Clients send empty ones, which ask for nothing. */
+export function refuseUnsupported(body: Fields, names: readonly string[]): void {
+  const used = names.find(name => hasContent(body[name]))
+  if (used !== undefined) throw new RegistryError('invalidRequest', `The field '${used}' is not supported.`)
+}
+
+export function hasContent(value: unknown): boolean {
+  const partsOf = (whole: unknown) => (typeof whole === 'object' ? Object.values(whole ?? {}) : whole ? [whole] : [])
+  return partsOf(value).some(part => partsOf(part).length > 0)
+}
+
+/** Applies `offset` and `limit`. A negative limit means none. */
+export function paged<T>(all: readonly T[], { offset = 0, limit = -1 }: Fields): T[] {
+  const [from, count] = [numberIn(offset, 'offset', 0), numberIn(limit, 'limit', -1)]
+  return all.slice(from, count < 0 ? undefined : from + count)
+}

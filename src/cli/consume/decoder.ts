@@ -1,0 +1,100 @@
+/**
+ * Decodes consumed keys and values that begin with a schema id. The parsers run in a thread with limits, as at the
+ * broker, and load only when a record needs them. What cannot be decoded stays as it is, with the reason.
+ */
+import { exitCodes } from '../../base/errors.ts'
+import { type Decoded, type SchemaSource, schemaIdOf, unknownSchema } from '../../io/schemas.ts'
+import { nodeClock } from '../../platform/clock.ts'
+import { cpuMsMax, SchemaThread } from '../../platform/compute/schema-thread.ts'
+import type { Address } from '../../platform/sockets/address.ts'
+import { askRegistry } from '../client/registry.ts'
+import { failureOf } from '../terminal/failure.ts'
+import { note, printable } from '../terminal/output.ts'
+import type { ConsumedRecord } from './format.ts'
+
+const fieldsPerJob = 2_000
+/** Binary keys can resemble any number of ids. */
+const rememberedMax = 100_000
+const notesMax = 3
+/** After a failure, the registry is not asked for this long. Apache Kafka has none. */
+const pauseMs = 10_000
+
+export class RecordDecoder implements AsyncDisposable {
+  readonly #addresses: readonly Address[]
+  readonly #thread = new SchemaThread(nodeClock, cpuMsMax.records)
+  /** Null for an id that the registry does not have. */
+  readonly #schemas = new Map<number, SchemaSource | null>()
+  readonly #noted = new Set<number>()
+  #failure = { message: '', untilMs: 0 }
+
+  constructor(addresses: readonly Address[]) {
+    this.#addresses = addresses
+  }
+
+  async decode(
+    records: readonly ConsumedRecord[],
+    names: readonly ('key' | 'value')[],
+  ): Promise<readonly ConsumedRecord[]> {
+    const fields = names.flatMap(name => records.map(record => record[name]).filter(one => schemaIdOf(one) !== null))
+    if (fields.length === 0) return records
+    const decoded = new Map<Buffer | null, Decoded>()
+    for (let at = 0; at < fields.length; at += fieldsPerJob) {
+      const byId = Map.groupBy(fields.slice(at, at + fieldsPerJob) as Buffer[], one => schemaIdOf(one) as number)
+      await this.#fetch([...byId.keys()])
+      for (const [id, some] of byId)
+        for (const [index, result] of (await this.#decode(id, some)).entries())
+          decoded.set(some[index] as Buffer, result)
+    }
+    for (const one of decoded.values()) {
+      if (!('problem' in one) || this.#noted.has(one.id) || this.#noted.size >= notesMax) continue
+      this.#noted.add(one.id)
+      note(printable(`not decoded with schema ${one.id}: ${one.problem}`))
+    }
+    return records.map(one => ({ ...one, keyDecoded: decoded.get(one.key), valueDecoded: decoded.get(one.value) }))
+  }
+
+  [Symbol.asyncDispose](): Promise<void> {
+    return this.#thread.close()
+  }
+
+  async #fetch(all: readonly number[]): Promise<void> {
+    if (this.#schemas.size > rememberedMax) this.#schemas.clear()
+    const ids = all.filter(id => !this.#schemas.has(id))
+    if (ids.length === 0 || nodeClock.monotonicMs() < this.#failure.untilMs) return
+    try {
+      const readable = new Set(await askRegistry<number[]>(this.#addresses, 'readable', { ids }))
+      for (const id of ids)
+        this.#schemas.set(id, readable.has(id) ? await askRegistry(this.#addresses, 'source', { id }) : null)
+    } catch (error) {
+      const { exitCode, message } = failureOf(error)
+      const isSilent = exitCode === exitCodes.unreachable
+      this.#failure = {
+        message: isSilent ? 'no broker has a schema registry that responds' : message,
+        untilMs: nodeClock.monotonicMs() + pauseMs,
+      }
+    }
+  }
+
+  async #decode(id: number, some: readonly Buffer[]): Promise<Decoded[]> {
+    const source = this.#schemas.get(id)
+    const failed = (problem: string) => some.map(() => ({ id, problem }))
+    if (source == null) return failed(source === null ? unknownSchema : this.#failure.message)
+    // A view would take its whole fetch response to the thread.
+    const job = { schemas: new Map([[id, source]]), fields: some.map(one => new Uint8Array(one)) }
+    return this.#thread.do('', 'decode', job).catch(error => failed(error.message))
+  }
+}
+
+/** Replaces the decoded key and value with their JSON. */
+export function withJson(record: ConsumedRecord): ConsumedRecord {
+  const { keyDecoded, valueDecoded } = record
+  if (keyDecoded === undefined && valueDecoded === undefined) return record
+  const jsonOf = (decoded?: Decoded) => (decoded && 'json' in decoded ? Buffer.from(decoded.json) : null)
+  return { ...record, key: jsonOf(keyDecoded) ?? record.key, value: jsonOf(valueDecoded) ?? record.value }
+}
+
+export function withIntegerKey(record: ConsumedRecord): ConsumedRecord {
+  const { key } = record
+  if (key === null || ![2, 4, 8].includes(key.length)) return record
+  return { ...record, key: Buffer.from(String(key.length === 8 ? key.readBigInt64BE() : key.readIntBE(0, key.length))) }
+}

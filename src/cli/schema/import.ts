@@ -1,0 +1,97 @@
+/**
+ * `schema import`: copies another registry with its ids. Each version is one change, and one that is already here is
+ * skipped, so the command keeps no state and can be repeated.
+ */
+import { exitCodes } from '../../base/errors.ts'
+import { RegistryError } from '../../broker/registry/errors.ts'
+import { hasContent, schemaIn } from '../../broker/registry/request.ts'
+import { schemaIdMax } from '../../cluster/schemas/types.ts'
+import { withCluster } from '../client/connection.ts'
+import { askRegistry } from '../client/registry.ts'
+import { CliError } from '../terminal/failure.ts'
+import type { BrokerFlags, OutputFlags } from '../terminal/options.ts'
+import { counted, note, printable, show } from '../terminal/output.ts'
+import { readText } from './files.ts'
+import { SourceRegistry, type SourceVersion } from './source-registry.ts'
+
+interface ImportFlags extends BrokerFlags, OutputFlags {
+  readonly from: string
+  readonly fromCredentials?: string
+  readonly reuseDeletedIds?: boolean
+}
+
+/** The source may go on registering schemas, so this registry leaves it the next ids. */
+const reservedIds = 100_000
+
+const nameOf = ({ subject, version }: Pick<SourceVersion, 'subject' | 'version'>) => `version ${version} of ${subject}`
+
+export async function importSchemas(flags: ImportFlags): Promise<void> {
+  const source = new SourceRegistry(flags.from, flags.fromCredentials && (await readText(flags.fromCredentials)).trim())
+  await withCluster(flags.brokers, async ({ addresses }) => {
+    const { versions, levels } = await source.read()
+    const nextIdMin = Math.min(versions.reduce((max, { id }) => Math.max(max, id), 0) + reservedIds, schemaIdMax)
+    const added: SourceVersion[] = []
+    const refused = new Set<string>()
+    let unchanged = 0
+    /** A refusal concerns one item. Any other failure would meet the rest too, and ends the command. */
+    const attempt = (what: string, copy: () => Promise<unknown>) =>
+      copy().catch(error => {
+        if (!(error instanceof RegistryError) && error.exitCode !== exitCodes.runtime) throw error
+        refused.add(what)
+        note(printable(`${what} was not imported: ${error.message}`))
+      })
+    for (const one of referencesFirst(versions)) {
+      const { subject, isDeleted, metadata, ...body } = one
+      await attempt(nameOf(one), async () => {
+        // This registry may have another schema under that version, which would give this id another meaning.
+        const missing = one.references?.map(nameOf).find(name => refused.has(name))
+        if (missing !== undefined) throw new CliError(exitCodes.runtime, `It refers to ${missing}.`)
+        schemaIn(body)
+        const parameters = { subject, isDeleted, nextIdMin, reusesId: flags.reuseDeletedIds }
+        const { isNew, problem } = await askRegistry<{ isNew: boolean; problem: string | null }>(
+          addresses,
+          'import',
+          parameters,
+          body,
+        )
+        if (!isNew) return unchanged++
+        if (problem !== null) note(printable(`${nameOf(one)} was imported, but is not valid: ${problem}`))
+        if (hasContent(metadata)) note(printable(`${nameOf(one)} was imported without its metadata`))
+        return added.push(one)
+      })
+    }
+    for (const [subject, compatibility] of levels) {
+      await attempt(`the compatibility level of ${subject || 'the registry'}`, () =>
+        askRegistry(addresses, subject === '' ? 'PUT /config' : 'PUT /config/:subject', { subject }, { compatibility }),
+      )
+    }
+    const subjects = [...new Set(added.map(({ subject }) => subject))].sort()
+    const schemas = new Set(added.map(({ id }) => id)).size
+    const before = unchanged === 0 ? '' : `; ${counted(unchanged, 'version')} imported earlier`
+    await show(flags.output, {
+      data: { schemas, subjects: subjects.length, versions: added.length, unchanged, refused: [...refused] },
+      names: () => subjects,
+      table: () =>
+        `${counted(schemas, 'schema')} in ${counted(subjects.length, 'subject')} imported with their ids${before}\n`,
+    })
+    if (refused.size === 0) return
+    throw new CliError(
+      exitCodes.runtime,
+      `the import is incomplete, with ${counted(refused.size, 'refusal')}; keep clients on the other registry, and see 'Import another registry' in docs/schemas.md`,
+    )
+  })
+}
+
+function referencesFirst(versions: readonly SourceVersion[]): SourceVersion[] {
+  const left = new Map(versions.toSorted((a, b) => a.version - b.version).map(one => [nameOf(one), one]))
+  const ordered: SourceVersion[] = []
+  const add = (name: string) => {
+    const one = left.get(name)
+    if (one === undefined) return
+    left.delete(name)
+    for (const reference of one.references ?? []) add(nameOf(reference))
+    ordered.push(one)
+  }
+  for (const name of left.keys()) add(name)
+  return ordered
+}

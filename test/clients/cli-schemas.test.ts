@@ -1,0 +1,131 @@
+/** `tidelog schema`, and `tidelog consume` with schemas. */
+import assert from 'node:assert/strict'
+import { once } from 'node:events'
+import { writeFile } from 'node:fs/promises'
+import { createServer } from 'node:http'
+import type { AddressInfo } from 'node:net'
+import { join } from 'node:path'
+import { it } from 'node:test'
+import { startBroker } from '../../src/index.ts'
+import { Cli } from '../support/cli.ts'
+import { basic } from '../support/openapi.ts'
+import { avroOf, framed, longMax, referring, registryAt } from '../support/registry.ts'
+import { tempDir } from '../support/temp-dir.ts'
+
+it('registers, checks and prints schema files however they were saved, without an HTTP port', async () => {
+  await using dir = await tempDir()
+  await using broker = await startBroker()
+  const cli = new Cli(broker.bootstrap)
+  const saved = async (name: string, content: string | Buffer) => {
+    await writeFile(join(dir.path, name), content)
+    return join(dir.path, name)
+  }
+  const { schema } = avroOf('a')
+  const edited = `\ufeff/* Größe */\r\n${schema.replaceAll(',', ',\r\n')}\r\n`
+  for (const path of [
+    await saved('a.avsc', schema),
+    await saved('a.json', edited),
+    await saved('A.AVSC', Buffer.from(edited, 'utf16le')),
+  ])
+    assert.equal(await cli.text(['schema', 'add', 's', path]), 's has the schema as version 1, with id 1\n')
+  assert.match(
+    (await cli.run(['schema', 'add', 's', await saved('b.avsc', Buffer.from(edited.slice(1), 'latin1'))])).stderr,
+    /not UTF-8/,
+  )
+  const fromInput = ['-', '--type', 'avro']
+  await cli.text(['schema', 'add', 'whole', ...fromInput, '--reference', 'Order=s:1'], referring('s').schema)
+  assert.match(await cli.text(['schema', 'check', 's', ...fromInput], avroOf('b?').schema), /is compatible with s/)
+  const refused = await cli.run(['schema', 'check', 's', ...fromInput], avroOf('fresh').schema)
+  assert.match(`${refused.code} ${refused.stdout}`, /^1 .*fresh.*default/)
+  assert.match(await cli.text(['schema', 'ls']), /\ns +AVRO +1 +1 +BACKWARD\nwhole +AVRO +1 +2 /)
+  for (const words of [['s'], ['--id', '1']]) assert.equal(await cli.text(['schema', 'get', ...words]), `${schema}\n`)
+})
+
+it('consume prints records as JSON, and keeps their bytes for scripts', async () => {
+  await using broker = await startBroker({ http: true })
+  await registryAt(broker.schemaRegistry).add('t-value', avroOf('a'))
+  await broker.createTopic('t')
+  await broker.produce('t', [
+    { key: Buffer.from('8000000000000001', 'hex'), value: framed(1, longMax) },
+    { value: framed(7, '41') },
+  ])
+  const cli = new Cli(broker.bootstrap)
+  const json = '{"a":9223372036854775807}'
+  const { stdout, stderr } = await cli.run(['consume', 't'])
+  assert.equal(stdout, `${json}\n\0\0\0\0\x07A\n`)
+  assert.match(stderr, /^not decoded with schema 7: .*no schema with this id/)
+  const first = (...words: string[]) => cli.text(['consume', 't', '-n', '1', ...words])
+  assert.equal(await first('-f', '%k %s', '--decode', '--integer-keys'), `-9223372036854775807 ${json}`)
+  for (const words of [['-f', '%s\\n'], ['--no-decode']]) assert.equal(await first(...words), `${framed(1, longMax)}\n`)
+  const { valueBase64, valueDecoded } = JSON.parse(await first('--output', 'json'))
+  assert.deepEqual([valueBase64, valueDecoded], [framed(1, longMax).toString('base64'), { id: 1, type: 'AVRO', json }])
+})
+
+it('imports a registry with its ids, reports conflicts, and can be repeated', async () => {
+  await using source = await startBroker({ http: true, users: { admin: 'p@ss' } })
+  await using target = await startBroker({ http: true })
+  const [old, own] = [registryAt(source.schemaRegistry, basic('admin', 'p@ss')), registryAt(target.schemaRegistry)]
+  await old.add('z/part', avroOf('a'))
+  await old.add('a-whole', referring('z/part'))
+  await old.add('gone', avroOf('gone'))
+  await old.ok('DELETE /subjects/gone')
+  await old.ok('PUT /config/a-whole', { compatibility: 'FULL' })
+  const cli = new Cli(target.bootstrap)
+  const from = ['schema', 'import', '--from', source.schemaRegistry]
+  assert.match((await cli.run(from)).stderr, /401.*--from-credentials/)
+  const run = (...more: string[]) => cli.run([...from, '--from-credentials', '-', ...more], 'admin:p@ss\r\n')
+
+  await own.add('z/part', avroOf('early'))
+  const { code, stderr } = await run()
+  assert.match(`${code} ${stderr}`, /^1 .*Id 1 belongs to another schema.*\n.*a-whole.*refers to version 1 of z\/part/)
+  await own.refuses(40403, 'GET /schemas/ids/2')
+  for (const path of ['', '?permanent=true']) await own.ok(`DELETE /subjects/z%2Fpart${path}`)
+  assert.match((await run()).stderr, /--reuse-deleted-ids/)
+  assert.equal(
+    (await run('--reuse-deleted-ids')).stdout,
+    '2 schemas in 2 subjects imported with their ids; 1 version imported earlier\n',
+  )
+  for (const path of ['/schemas', '/schemas?deleted=true', '/config/a-whole'])
+    assert.deepEqual(await own.ok(`GET ${path}`), await old.ok(`GET ${path}`))
+
+  await own.add('here', avroOf('here'))
+  const late = await old.add('late', avroOf('late'))
+  assert.deepEqual(
+    (await Promise.all([run(), run()])).map(one => one.code),
+    [0, 0],
+  )
+  assert.deepEqual(await own.ok(`GET /schemas/ids/${late}`), avroOf('late'))
+})
+
+it("imports from a registry that throttles and cuts lists, and does not take a proxy's 404 for a deletion", async () => {
+  const subjects = Array.from({ length: 120 }, (_, n) => `s${n + 1}`)
+  const sloppy = JSON.stringify({ type: 'record', name: 'Old', fields: [{ name: 'a', type: 'int', default: null }] })
+  let [count, isProxyConfused] = [0, true]
+  await using server = createServer((request, response) => {
+    const { pathname, searchParams } = new URL(request.url ?? '', 'http://localhost')
+    const [, , area, subject, , version] = pathname.split('/')
+    const send = (status: number, body: unknown) => void response.writeHead(status).end(JSON.stringify(body))
+    if (++count % 100 === 0) send(429, {})
+    else if (area === 'config') send(404, { error_code: 40408 })
+    else if (subject === undefined) send(200, subjects.slice(Number(searchParams.get('offset'))).slice(0, 100))
+    else if (version !== undefined)
+      send(200, { id: Number(subject.slice(1)), schema: subject === 's1' ? sloppy : '"int"' })
+    else if (isProxyConfused && !searchParams.has('deleted')) send(404, 'no route')
+    else send(200, [1])
+  }).listen(0, '127.0.0.1')
+  await once(server, 'listening')
+  await using target = await startBroker({ http: true })
+  const run = () =>
+    new Cli(target.bootstrap).run([
+      'schema',
+      'import',
+      '--from',
+      `http://127.0.0.1:${(server.address() as AddressInfo).port}/prefix/`,
+    ])
+  assert.match((await run()).stderr, /status 404.*nothing was imported/)
+  isProxyConfused = false
+  const { stdout, stderr } = await run()
+  assert.match(stderr + stdout, /^version 1 of s1 was imported, but is not valid.*\n120 schemas in 120 subjects/)
+  const own = registryAt(target.schemaRegistry)
+  assert.deepEqual([await own.add('s1', { schema: ` ${sloppy}` }), await own.add('s9', { schema: '"int"' })], [1, 9])
+})
