@@ -33,7 +33,7 @@ export interface Compute {
   fileSum(): Remote<FileSum>
   /** Selects records for the HTTP API, in a dedicated thread. Absent if the process does not serve that API. */
   scanRecords?(job: ScanJob, user?: string): Promise<Scanned | ScanRefused>
-  /** Parses and compares schemas for the registry, in a dedicated thread. */
+  /** Parses and compares schemas for the registry, in a child process. */
   readonly schemaWork?: SchemaWork
   /**
    * Allocates page-aligned memory that the worker threads share. Returns null, or is absent, if no such memory is

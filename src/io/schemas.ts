@@ -1,4 +1,4 @@
-/** Schemas as the registry passes them to the code that parses them, which runs in a thread of its own. */
+/** Schemas as the registry passes them to the code that parses them, which runs in a process of its own. */
 export const schemaTypes = ['AVRO', 'JSON', 'PROTOBUF'] as const
 export type SchemaType = (typeof schemaTypes)[number]
 

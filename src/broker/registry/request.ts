@@ -81,7 +81,8 @@ export function schemaIn(body: Fields): GivenSchema {
   const list = references ?? []
   if (!Array.isArray(list)) throw new RegistryError('invalidSchema', "The field 'references' must be an array.")
   if (list.length > referencesMax) throw tooManyReferences()
-  return { type, text, references: list.map(referenceIn) }
+  // Go's client lists a public import twice.
+  return { type, text, references: [...new Map(list.map(referenceIn).map(one => [JSON.stringify(one), one])).values()] }
 }
 
 function referenceIn(value: unknown): GivenSchema['references'][number] {

@@ -1,11 +1,11 @@
 /**
- * Decodes consumed keys and values that begin with a schema id. The parsers run in a thread with limits, as at the
+ * Decodes consumed keys and values that begin with a schema id. The parsers run in a process with limits, as at the
  * broker, and load only when a record needs them. What cannot be decoded stays as it is, with the reason.
  */
 import { exitCodes } from '../../base/errors.ts'
 import { type Decoded, type SchemaSource, schemaIdOf, unknownSchema } from '../../io/schemas.ts'
 import { nodeClock } from '../../platform/clock.ts'
-import { cpuMsMax, SchemaThread } from '../../platform/compute/schema-thread.ts'
+import { SchemaProcess } from '../../platform/compute/schema-process.ts'
 import type { Address } from '../../platform/sockets/address.ts'
 import { askRegistry } from '../client/registry.ts'
 import { failureOf } from '../terminal/failure.ts'
@@ -21,7 +21,7 @@ const pauseMs = 10_000
 
 export class RecordDecoder implements AsyncDisposable {
   readonly #addresses: readonly Address[]
-  readonly #thread = new SchemaThread(nodeClock, cpuMsMax.records)
+  readonly #parsers = new SchemaProcess(nodeClock)
   /** Null for an id that the registry does not have. */
   readonly #schemas = new Map<number, SchemaSource | null>()
   readonly #noted = new Set<number>()
@@ -54,7 +54,7 @@ export class RecordDecoder implements AsyncDisposable {
   }
 
   [Symbol.asyncDispose](): Promise<void> {
-    return this.#thread.close()
+    return this.#parsers.close()
   }
 
   async #fetch(all: readonly number[]): Promise<void> {
@@ -79,9 +79,8 @@ export class RecordDecoder implements AsyncDisposable {
     const source = this.#schemas.get(id)
     const failed = (problem: string) => some.map(() => ({ id, problem }))
     if (source == null) return failed(source === null ? unknownSchema : this.#failure.message)
-    // A view would take its whole fetch response to the thread.
-    const job = { schemas: new Map([[id, source]]), fields: some.map(one => new Uint8Array(one)) }
-    return this.#thread.do('', 'decode', job).catch(error => failed(error.message))
+    const job = { schemas: new Map([[id, source]]), fields: some }
+    return this.#parsers.do('', 'decode', job).catch(error => failed(error.message))
   }
 }
 

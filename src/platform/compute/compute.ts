@@ -1,10 +1,11 @@
 /**
  * Runs CPU work off the event loop, in three threads. The first does the work that clients are waiting for, in order of
  * arrival. The second runs compaction, which is slow and not urgent. The third scans records for the HTTP API.
- * Two more work on schemas: one for the registry, and one for scans that decode records.
+ * Two child processes work on schemas: one for the registry, and one for scans that decode records.
  */
 
 import { TidelogError } from '../../base/errors.ts'
+import { memoryLimit } from '../../base/memory-budget.ts'
 import type { Rope } from '../../base/rope.ts'
 import type { Clock } from '../../io/clock.ts'
 import type { FileSum, Remote, RoundStart, RoundWork } from '../../io/compaction.ts'
@@ -14,7 +15,7 @@ import type { SchemaWork } from '../../io/schemas.ts'
 import { alignedMemory } from '../disk/aligned-memory.ts'
 import type { Job as CompactionJob } from './compaction-worker.ts'
 import type { Job } from './compute-worker.ts'
-import type { SchemaThread } from './schema-thread.ts'
+import type { SchemaProcess } from './schema-process.ts'
 import { WorkerThread } from './worker-thread.ts'
 
 export class CpuWorkerThreads implements Compute {
@@ -22,7 +23,7 @@ export class CpuWorkerThreads implements Compute {
   readonly #patient: WorkerThread
   readonly #search: WorkerThread
   readonly #clock: Clock
-  #forSchemas: Readonly<Record<'registry' | 'scans', SchemaThread>> | null = null
+  #forSchemas: Readonly<Record<'registry' | 'scans', SchemaProcess>> | null = null
   #isClosed = false
   #nextWork = 0
 
@@ -69,14 +70,14 @@ export class CpuWorkerThreads implements Compute {
     const transfer = [job.batches.buffer as ArrayBuffer]
     const decodes = [...(job.schemas ?? [])].some(([, source]) => typeof source !== 'string')
     if (!decodes) return this.#search.do(job, transfer) as Promise<Scanned | ScanRefused>
-    return (await this.#schemaThreads()).scans.do(user, 'scan', job, transfer).catch(error => {
+    return (await this.#schemaProcesses()).scans.do(user, 'scan', job).catch(error => {
       if (error.code !== 'TOO_LARGE' && error.code !== 'REFUSED') throw error
       return { refusal: `the records could not be decoded: ${error.message}` }
     })
   }
 
   readonly schemaWork: SchemaWork = async (user, name, job) =>
-    (await this.#schemaThreads()).registry.do(user, name, job as never) as never
+    (await this.#schemaProcesses()).registry.do(user, name, job as never) as never
 
   sharedPages(bytes: number): Buffer | null {
     return alignedMemory(bytes, { shared: true })
@@ -89,13 +90,14 @@ export class CpuWorkerThreads implements Compute {
     await Promise.all(all.map(thread => thread.close()))
   }
 
-  async #schemaThreads() {
-    const { SchemaThread, cpuMsMax } = await import('./schema-thread.ts')
+  async #schemaProcesses() {
+    const { SchemaProcess } = await import('./schema-process.ts')
     if (this.#isClosed) throw new TidelogError('CLOSED', 'schemas: the node is closing')
-    this.#forSchemas ??= {
-      registry: new SchemaThread(this.#clock, cpuMsMax.schema),
-      scans: new SchemaThread(this.#clock, cpuMsMax.records),
-    }
+    if (this.#forSchemas !== null) return this.#forSchemas
+    const registry = new SchemaProcess(this.#clock)
+    // A small container has the memory for only one.
+    const isSmall = memoryLimit() > 0 && memoryLimit() < 2 ** 30
+    this.#forSchemas = { registry, scans: isSmall ? registry : new SchemaProcess(this.#clock) }
     return this.#forSchemas
   }
 

@@ -1,4 +1,4 @@
-/** Parses, compares and converts schemas, and decodes records. Only the threads of `schema-thread.ts` load this. */
+/** Parses, compares and converts schemas, and decodes records. Only `schema-worker.ts` loads this. */
 import { createHash } from 'node:crypto'
 import { asError, TidelogError } from '../../base/errors.ts'
 import {
@@ -21,6 +21,14 @@ const formats: Readonly<Record<SchemaType, Format<unknown>>> = { AVRO: avro, JSO
 const messageCharsMax = 1000
 const shortened = (text: string) => text.slice(0, messageCharsMax).toWellFormed()
 const messageOf = (error: unknown) => shortened(asError(error).message)
+
+/** The broker holds each result in its own memory, and a small schema or record can repeat a long name many times. */
+const resultCharsMax = 8 << 20
+
+function bounded(text: string): string {
+  if (text.length > resultCharsMax) throw new Error(`the result is longer than ${resultCharsMax >> 20} MiB`)
+  return text
+}
 
 const hashOf = (...parts: unknown[]) => createHash('sha256').update(JSON.stringify(parts)).digest('base64url')
 
@@ -69,7 +77,7 @@ export const schemaJobs: SchemaJobs = {
   convert({ source, isSerialized }) {
     const format = formats[source.type]
     try {
-      return (isSerialized ? format.serialized?.(parse(source)) : undefined) ?? format.text(parse(source))
+      return bounded((isSerialized ? format.serialized?.(parse(source)) : undefined) ?? format.text(parse(source)))
     } catch (error) {
       throw new TidelogError('REFUSED', `The schema could not be converted: ${messageOf(error)}`)
     }
@@ -95,7 +103,7 @@ export function decoderOf(schemas: SchemasById): (id: number, bytes: Buffer) => 
       return {
         id,
         type: source.type,
-        json: formats[source.type].decode(schema.parsed, bytes.subarray(schemaPrefixBytes)),
+        json: bounded(formats[source.type].decode(schema.parsed, bytes.subarray(schemaPrefixBytes))),
       }
     } catch (error) {
       return { id, problem: `the bytes do not fit the schema: ${messageOf(error)}` }

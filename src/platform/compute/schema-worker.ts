@@ -1,23 +1,18 @@
-/** The worker of `schema-thread.ts`. It is the only place where the text of a schema reaches a parser. */
-import { TidelogError } from '../../base/errors.ts'
+/** The child of `schema-process.ts`. It is the only place where the text of a schema reaches a parser. */
+import { spawnSync } from 'node:child_process'
+import { readFileSync, writeFileSync } from 'node:fs'
+import { createContext, Script } from 'node:vm'
+import { asError } from '../../base/errors.ts'
 import type { ScanJob } from '../../io/record-scan.ts'
 import { type Decoded, type SchemasById, schemaIdOf } from '../../io/schemas.ts'
+import { garbageCheck } from '../garbage.ts'
 import { lowerPriority } from '../priority.ts'
 import { scanRecords } from './record-scan.ts'
 import { decoderOf, schemaJobs } from './schema-jobs.ts'
-import { serveJobs } from './worker-port.ts'
-
-// As in the search thread, so that producers keep their share of the CPU.
-if (process.platform === 'linux') lowerPriority(5)
 
 const jobs = {
   ...schemaJobs,
-  scan(job: ScanJob) {
-    const scanned = scanRecords({ ...job, decode: decoderOf(job.schemas ?? new Map()) })
-    // The garbage collector does not account for transferred buffers.
-    ;(job.batches.buffer as ArrayBuffer).transfer(0)
-    return scanned
-  },
+  scan: (job: ScanJob) => scanRecords({ ...job, decode: decoderOf(job.schemas ?? new Map()) }),
   /** Each of `fields` has the id of a source in `schemas`. */
   decode({ schemas, fields }: { schemas: SchemasById; fields: readonly Uint8Array[] }): Decoded[] {
     const decode = decoderOf(schemas)
@@ -27,14 +22,39 @@ const jobs = {
 
 export type Jobs = typeof jobs
 
-serveJobs(
-  ({ name, job }: { name: keyof Jobs; job: never }) => {
-    try {
-      return jobs[name](job)
-    } catch (error) {
-      // Any other error would stop the node. These jobs change nothing, so a failure concerns only its request.
-      throw new TidelogError('REFUSED', error instanceof TidelogError ? error.message : String(error))
-    }
-  },
-  () => [],
-)
+export type Reply = { readonly result: unknown } | { readonly problem: string }
+
+const [heapMibMax = 0, jobMsMax = 0] = process.argv.slice(2).map(Number)
+const reply = (message: Reply) => process.send?.(message)
+
+/**
+ * V8 notices that an allocation exceeds its limit only afterwards, when the container may be out of memory. So the
+ * kernel gets a limit too. If the container still runs out, this process goes first.
+ */
+function limitMemory(): void {
+  try {
+    const usedKib = Number(/VmData:\s*(\d+)/.exec(readFileSync('/proc/self/status', 'latin1'))?.[1])
+    spawnSync('prlimit', [`--pid=${process.pid}`, '--core=0', `--data=${(usedKib + 1536 * heapMibMax) * 1024}`])
+    writeFileSync('/proc/self/oom_score_adj', '1000')
+  } catch {
+    // Only Linux has these. V8's limit still ends this process.
+  }
+}
+
+// As for searches, so that producers keep their share of the CPU.
+lowerPriority(5)
+limitMemory()
+const checkGarbage = garbageCheck(3 * heapMibMax * 2 ** 20)
+const [script, context] = [new Script('work()'), createContext({})]
+process.on('message', ({ name, job }: { name: keyof Jobs; job: never }) => {
+  try {
+    // The timeout matters if the broker is killed, and cannot end an endless job.
+    reply({
+      result: script.runInContext(Object.assign(context, { work: () => jobs[name](job) }), { timeout: jobMsMax }),
+    })
+  } catch (error) {
+    reply({ problem: asError(error).message })
+  }
+  checkGarbage()
+})
+reply({ result: 'ready' })

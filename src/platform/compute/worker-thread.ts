@@ -17,7 +17,7 @@ const probeMs = 10_000
 /** In the repository the TypeScript sources run directly; in the package they are compiled. */
 const ending = import.meta.filename.endsWith('.ts') ? 'ts' : 'js'
 
-type ThreadName = 'compute' | 'compaction' | 'search' | 'schema'
+type ThreadName = 'compute' | 'compaction' | 'search'
 
 interface Waiting {
   readonly resolve: (result: unknown) => void
@@ -29,7 +29,6 @@ export class WorkerThread {
   failure: string | null = null
   readonly #clock: Clock
   readonly #name: ThreadName
-  readonly #heapMibMax: number | undefined
   readonly #waiting = new Map<number, Waiting>()
   #worker: Worker | null = null
   #idleTimer: Timer | null = null
@@ -38,8 +37,7 @@ export class WorkerThread {
   #nextId = 0
   #closed = false
 
-  constructor(clock: Clock, name: ThreadName, heapMibMax?: number) {
-    this.#heapMibMax = heapMibMax
+  constructor(clock: Clock, name: ThreadName) {
     this.#clock = clock
     this.#name = name
   }
@@ -53,12 +51,6 @@ export class WorkerThread {
       this.hold()
       this.#running()?.postMessage({ id, job } satisfies Numbered<object>, transfer)
     })
-  }
-
-  /** The thread's CPU time so far, also while it runs a job. Unknown if it has ended, and before Node 24.6. */
-  async usage(): Promise<{ readonly cpuMs?: number }> {
-    const used = await this.#worker?.cpuUsage?.().catch(() => undefined)
-    return used === undefined ? {} : { cpuMs: (used.user + used.system) / 1000 }
   }
 
   /** Keeps the thread from ending when idle, until a matching `letGo`. */
@@ -94,11 +86,7 @@ export class WorkerThread {
     if (this.#worker !== null) return this.#worker
     const file = new URL(`./${this.#name}-worker.${ending}`, import.meta.url)
     try {
-      const resourceLimits =
-        this.#heapMibMax === undefined
-          ? {}
-          : { maxOldGenerationSizeMb: this.#heapMibMax, maxYoungGenerationSizeMb: this.#heapMibMax / 8 }
-      const worker = new Worker(file, { name: `tidelog-${this.#name}`, workerData: memoryLimit(), resourceLimits })
+      const worker = new Worker(file, { name: `tidelog-${this.#name}`, workerData: memoryLimit() })
       const lose = (cause: unknown) => this.#worker === worker && this.#lose(cause)
       worker.unref()
       worker.on('message', answer => this.#settle(answer))

@@ -3,7 +3,7 @@ import type { SchemaSource, SchemasById } from '../../../io/schemas.ts'
 import type { Gateway } from '../gateway.ts'
 import type { Done } from '../outcomes.ts'
 
-/** Every step of the scan copies the schemas to a thread. */
+/** Every step of the scan copies the schemas to another process. */
 const charsMax = 8 << 20
 
 export class ScanSchemas {

@@ -1,0 +1,147 @@
+/**
+ * A child process for work on schemas, whose cost their authors control. A thread would not do: one large allocation
+ * beyond its heap limit aborts the whole broker. The child runs one job at a time, so a job that exceeds its CPU time or
+ * memory fails alone. It starts with the first job, and ends when idle. Users take turns.
+ */
+import { type ChildProcess, fork } from 'node:child_process'
+import { readFile } from 'node:fs/promises'
+import { join } from 'node:path'
+import { TidelogError } from '../../base/errors.ts'
+import { memoryLimit } from '../../base/memory-budget.ts'
+import { within } from '../../engine/api/deadline.ts'
+import type { Clock, Timer } from '../../io/clock.ts'
+import type { Jobs, Reply } from './schema-worker.ts'
+
+/** For one schema or a pair, and for decoding a batch of records. */
+const cpuMsMax = { identify: 2_000, conflicts: 2_000, convert: 2_000, scan: 5_000, decode: 5_000 }
+/** A job is judged by its CPU time, because a container may have a tenth of a core. This bounds every wait. */
+const waitMsMax = 20_000
+const waitingMax = 1000
+const checkMs = 250
+const idleMsMax = 30_000
+
+/** `ended` has the signal or the error with which the child ended. */
+type Event = Reply | { readonly ended: string }
+
+export class SchemaProcess {
+  readonly #clock: Clock
+  readonly #heapMibMax = Math.round(Math.min(256, Math.max(memoryLimit() / 2 ** 20 / 6 || 256, 40)))
+  /** The jobs that wait, by user. The first user is next. */
+  readonly #waiting = new Map<string, (() => void)[]>()
+  #child: ChildProcess | null = null
+  #exited: Promise<unknown> = Promise.resolve()
+  #onEvent: (event: Event) => void = () => {}
+  #idleTimer: Timer | null = null
+  #isBusy = false
+  #isClosed = false
+
+  constructor(clock: Clock) {
+    this.#clock = clock
+  }
+
+  /** Rejects as `SchemaWork` does. */
+  async do<Name extends keyof Jobs>(
+    user: string,
+    name: Name,
+    job: Parameters<Jobs[Name]>[0],
+  ): Promise<ReturnType<Jobs[Name]>> {
+    const sinceMs = this.#clock.monotonicMs()
+    if (this.#isBusy) {
+      const own = this.#waiting.get(user) ?? []
+      if (own.length >= waitingMax) throw busy()
+      this.#waiting.set(user, own)
+      await new Promise<void>(go => own.push(go))
+    }
+    this.#isBusy = true
+    this.#idleTimer?.cancel()
+    try {
+      if (this.#isClosed) throw new TidelogError('CLOSED', 'schemas: the node is closing')
+      if (this.#clock.monotonicMs() - sinceMs > waitMsMax) throw busy()
+      return (await this.#run(this.#child ?? (await this.#start()), name, job)) as ReturnType<Jobs[Name]>
+    } finally {
+      if (this.#child !== null) this.#idleTimer = this.#clock.setTimer(idleMsMax, () => this.#kill())
+      this.#startNext()
+    }
+  }
+
+  async close(): Promise<void> {
+    this.#isClosed = true
+    this.#kill()
+    await this.#exited
+  }
+
+  async #start(): Promise<ChildProcess> {
+    const ready = this.#nextEvent()
+    // The broker's credentials and preloaded agents stay out, except where Yarn's loader finds the packages.
+    const names = ['PATH', 'LD_LIBRARY_PATH', 'SystemRoot', ...('pnp' in process.versions ? ['NODE_OPTIONS'] : [])]
+    const file = join(import.meta.dirname, `schema-worker.${import.meta.filename.endsWith('.ts') ? 'ts' : 'js'}`)
+    const child = fork(file, [String(this.#heapMibMax), String(2 * waitMsMax)], {
+      execArgv: [`--max-old-space-size=${this.#heapMibMax}`, '--max-semi-space-size=2', '--v8-pool-size=1'],
+      env: Object.fromEntries(names.map(name => [name, process.env[name]])),
+      serialization: 'advanced',
+      stdio: ['ignore', 'ignore', 'ignore', 'ipc'],
+    })
+    this.#child = child
+    child.on('message', reply => this.#child === child && this.#onEvent(reply as Reply))
+    this.#exited = new Promise<string>(resolve => {
+      child.on('error', error => resolve(error.message))
+      child.on('exit', (code, signal) => resolve(signal ?? `exit code ${code}`))
+    }).then(why => this.#child === child && this.#kill(why))
+    const event = (await within(this.#clock, waitMsMax, ready)) ?? { ended: 'it did not start in time' }
+    if (!('ended' in event)) return child
+    this.#kill()
+    throw ended(event.ended)
+  }
+
+  async #run(child: ChildProcess, name: keyof Jobs, job: object): Promise<unknown> {
+    const clock = this.#clock
+    const [replied, untilMs] = [this.#nextEvent(), clock.monotonicMs() + waitMsMax]
+    // A failure to send shows as the child's exit.
+    child.send({ name, job }, () => {})
+    let event = await within(clock, checkMs, replied)
+    for (let firstMs: number | undefined; event === null; event = await within(clock, checkMs, replied)) {
+      const cpuMs = (await cpuMsOf(child)) ?? clock.monotonicMs()
+      firstMs ??= cpuMs
+      const isTooCostly = checkMs + cpuMs - firstMs >= cpuMsMax[name]
+      if (this.#child !== child || (!isTooCostly && clock.monotonicMs() < untilMs)) continue
+      this.#kill()
+      throw isTooCostly ? tooCostly(`${cpuMsMax[name] / 1000} s`) : ended('the machine is too busy')
+    }
+    if ('result' in event) return event.result
+    if ('problem' in event) throw new TidelogError('REFUSED', event.problem)
+    const wasStopped = /^(?:stopped|SIGTERM|SIGINT|SIGHUP|SIGKILL)$/.test(event.ended)
+    throw wasStopped ? ended(event.ended) : tooCostly(`${this.#heapMibMax} MiB of memory`)
+  }
+
+  #nextEvent(): Promise<Event> {
+    return new Promise(resolve => {
+      this.#onEvent = resolve
+    })
+  }
+
+  #kill(why = 'stopped'): void {
+    this.#idleTimer?.cancel()
+    this.#child?.kill('SIGKILL')
+    this.#child = null
+    this.#onEvent({ ended: why })
+  }
+
+  #startNext(): void {
+    const [user, own] = this.#waiting.entries().next().value ?? ['', []]
+    this.#isBusy = this.#waiting.delete(user)
+    own.shift()?.()
+    if (own.length > 0) this.#waiting.set(user, own)
+  }
+}
+
+const busy = () => new TidelogError('OVERLOADED', 'Too many requests wait for the parser of schemas; try again.')
+const ended = (why: string) =>
+  new TidelogError('OVERLOADED', `The process that parses schemas has ended (${why}); try again.`)
+const tooCostly = (limit: string) => new TidelogError('TOO_LARGE', `The work on the schema took more than ${limit}.`)
+
+/** Null where there is no /proc. Linux counts in hundredths of a second. */
+async function cpuMsOf({ pid }: ChildProcess): Promise<number | null> {
+  const stat = await readFile(`/proc/${pid}/stat`, 'latin1').catch(() => null)
+  const [user, system] = stat?.slice(stat.lastIndexOf(')')).split(' ').slice(12) ?? []
+  return stat === null ? null : 10 * (Number(user) + Number(system))
+}
