@@ -32,7 +32,7 @@ function usedMb(): { heap: number; buffers: number } {
 
 const { startBroker } = await import('../src/index.ts')
 const dir = await mkdtemp(join(tmpdir(), 'tidelog-bench-'))
-const broker = await startBroker({ http: true, dir })
+const broker = await startBroker({ http: true, storage: { dir } })
 try {
   await broker.createTopic('orders')
   await broker.produce('orders', [{ value: 'plain' }])

@@ -14,7 +14,7 @@ import { isClosed, isTransient, TidelogError } from '../base/errors.ts'
 import { type NodeId, type TopicId, topicIdText } from '../base/ids.ts'
 import { InvariantViolation } from '../base/invariant.ts'
 import { forgetProducers } from '../chain/queries.ts'
-import { type Command, tieredStorage } from '../cluster/commands.ts'
+import type { Command } from '../cluster/commands.ts'
 import {
   journalDiskOf,
   loadIdentity,
@@ -64,7 +64,7 @@ import { OpenTopicRegistry, reportUnknown, whenTakenOver } from './open-topics.t
 import { DecompressionLimit } from './partition/decompression-limit.ts'
 import { rebuildProducers } from './partition/rebuild-producers.ts'
 import { quorumOf, whenAllVote } from './quorum.ts'
-import { knownAtStart, startsSlowly } from './recovery/metadata-at-start.ts'
+import { knownAtStart, needsSnapshotAtStop } from './recovery/metadata-at-start.ts'
 import { afterLostJournal, afterLostSeal, beginGenerationIfNeeded, noteSegmentId } from './recovery/new-generation.ts'
 import { DisasterRecovery } from './recovery/recovery.ts'
 import { RestoredReplicaReconciler } from './recovery/restored-node.ts'
@@ -352,6 +352,7 @@ export class Engine implements Storage, AsyncDisposable {
             if (this.#nodeList.haveStatesChanged(this.node.metadata.nodes)) this.#tellListeners()
             this.#news.update(this.node)
           },
+          onLongLog: () => void this.#saveMetadataIfPossible(),
           onLeader: () => {
             this.recovery.watch.leaderChanged()
             this.#news.update(this.node)
@@ -560,7 +561,7 @@ export class Engine implements Storage, AsyncDisposable {
     this.recovery.watch.close()
     this.#restored?.close()
     await this.#services.stopWhileLeading(!this.#failed)
-    await this.#leaveSnapshot()
+    if (!this.#failed && needsSnapshotAtStop(this.node)) await this.#saveMetadataIfPossible()
     await Promise.all([this.#services.stopWithNode(), this.node.stop()])
     this.#gate.close()
     for (const topic of this.#topics.all()) for (const partition of topic.partitions) partition.close()
@@ -576,14 +577,8 @@ export class Engine implements Storage, AsyncDisposable {
     if (isRelaxed && isClean) await this.#disk?.noteStop()
   }
 
-  /**
-   * Saves a metadata snapshot at shutdown, for two reasons. The next start then has little of the Raft log to replay.
-   * And releases that predate tiered storage cannot read this release's registration entry, but can start from the
-   * snapshot as long as they support the feature level. A full disk does not prevent the shutdown.
-   */
-  async #leaveSnapshot(): Promise<void> {
-    const { isRegistered, metadata } = this.node
-    if (this.#failed || !isRegistered || (metadata.featureLevel >= tieredStorage && !startsSlowly(this.node))) return
+  /** On a full disk, the journal keeps the entries. */
+  async #saveMetadataIfPossible(): Promise<void> {
     await this.saveMetadata().catch(error => {
       if (!isTransient(error)) this.#fail(error)
     })

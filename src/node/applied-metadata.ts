@@ -17,10 +17,14 @@ interface Saved {
   readonly data: Buffer
 }
 
+/** Raft keeps its log in memory, and a start reads all of it. A command with a schema can have 512 KiB. */
+const logBytesMax = 8 << 20
+
 export class AppliedMetadata {
   readonly #ports: NodePorts
   #state: Metadata
   #snapshotIndex: number
+  #logBytes = 0
   /** The count of deleted users that the hooks were last notified of. */
   #departures = 0
   #groupConfigChanges = 0
@@ -52,6 +56,7 @@ export class AppliedMetadata {
   apply(entry: RaftEntry): { readonly requestId: TopicId; readonly outcome: Outcome } | null {
     this.#ports.observer?.onEntry(entry)
     if (entry.type !== entryTypes.command) return null
+    this.#logBytes += entry.data.length
     const decoded = decodeCommand(entry.data)
     const command = 'command' in decoded ? decoded.command : null
     const boot = command?.do === 'registerNode' || command?.do === 'registerWithRole' ? command : null
@@ -83,8 +88,8 @@ export class AppliedMetadata {
   }
 
   /**
-   * Notifies the hooks of changed topics or group configs, and of deleted users. `touched` is null after a snapshot,
-   * when anything may have changed.
+   * Notifies the hooks of changed topics or group configs, of deleted users, and of a long log. `touched` is null after
+   * a snapshot, when anything may have changed.
    */
   announce(touched: readonly PartitionId[] | null): void {
     const { hooks } = this.#ports
@@ -99,6 +104,9 @@ export class AppliedMetadata {
     const areUsersGone = touched === null || departures !== this.#departures
     this.#departures = departures
     if (areUsersGone) hooks.onUsersGone?.()
+    if (this.#logBytes < logBytesMax) return
+    this.#logBytes = 0
+    hooks.onLongLog?.()
   }
 
   /**

@@ -116,6 +116,8 @@ export interface NodeHooks {
   readonly onTopics?: (changed: ReadonlySet<TopicId> | null) => void
   /** Entries of the metadata's log were applied. */
   readonly onApplied?: () => void
+  /** The metadata's log has grown by so many bytes that a snapshot should replace it. */
+  readonly onLongLog?: () => void
   /**
    * This node found data of these partitions at startup, but the cluster has no such topics. The data is now deleted.
    */

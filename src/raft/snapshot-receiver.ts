@@ -7,7 +7,7 @@ import type { LogIndex } from '../base/ids.ts'
 import { invariant } from '../base/invariant.ts'
 import type { Snapshot } from './events.ts'
 import { acknowledge, advanceTo, dropProposals } from './follower.ts'
-import { compact, hasEntry, replace, termAt } from './log.ts'
+import { compact, entriesBetween, hasEntry, replace, termAt } from './log.ts'
 import { compactMemberships, membershipAfter, restartMemberships } from './membership-history.ts'
 import type { SnapshotChunk } from './messages.ts'
 import type { IncomingSnapshot, Raft } from './state.ts'
@@ -77,6 +77,8 @@ function install(context: StepContext, snapshot: Snapshot): void {
   saveSnapshot(context, snapshot, true)
 }
 
+const trailingBytesMax = 4 << 20
+
 /**
  * Saves a snapshot of the local state machine and compacts the log up to it. A few trailing entries are kept for
  * slightly lagging followers.
@@ -89,6 +91,12 @@ export function onSnapshotTaken(context: StepContext, index: LogIndex, data: Buf
   invariant(term !== null, 'what is behind the snapshot is in the log')
   const membership = membershipAfter(raft, index)
   saveSnapshot(context, { index, term, membership, data, checksum: crc32c(data) }, false)
-  compact(raft.log, Math.max(raft.log.beforeIndex, index - raft.settings.trailingEntries) as LogIndex)
+  const oldest = Math.max(raft.log.beforeIndex, index - raft.settings.trailingEntries) as LogIndex
+  let bytes = 0
+  const excess = entriesBetween(raft.log, oldest, index).findLast(entry => {
+    bytes += entry.data.length
+    return bytes > trailingBytesMax
+  })
+  compact(raft.log, excess?.index ?? oldest)
   compactMemberships(raft, index)
 }

@@ -1,6 +1,8 @@
 /** Schemas and records that are small, but expensive to parse or to decode, at a real process. */
 import assert from 'node:assert/strict'
+import { join } from 'node:path'
 import { it } from 'node:test'
+import { builtPackage } from '../support/built-package.ts'
 import { MemoryGroup } from '../support/memory-group.ts'
 import { apiAt } from '../support/openapi.ts'
 import { avroOf, framed, registryAt } from '../support/registry.ts'
@@ -68,3 +70,24 @@ for (const limitMib of [0, 256]) {
     assert.deepEqual([(await broker.stop()).code, group?.kills ?? 0], [0, 0])
   })
 }
+
+it('a full registry whose schemas keep changing fits into 256 MiB, also after a kill', async t => {
+  await using group = MemoryGroup.make(256 << 20)
+  if (group === null) return t.skip('this user may not make a memory cgroup')
+  await using dir = await tempDir()
+  await using built = await builtPackage()
+  const program = join(built.path, 'bin', 'tidelog.cjs')
+  const options = { program, dataDir: dir.path, httpPort: 0, under: [...group.under, process.execPath] }
+  await using first = await Tidelog.start(options)
+  const { add, ok } = registryAt(`http://127.0.0.1:${first.httpPort}`)
+  for (let n = 0; n < 400; n++) {
+    await add(`s${n}`, avro({ type: 'int', doc: `${n}${long.repeat(5)}` }))
+    if (n >= 30) for (const query of ['', '?permanent=true']) await ok(`DELETE /subjects/s${n - 30}${query}`)
+  }
+  await first.kill()
+  await using second = await Tidelog.start(options)
+  assert.deepEqual(
+    [(await registryAt(`http://127.0.0.1:${second.httpPort}`).ok('GET /subjects')).length, group.kills],
+    [30, 0],
+  )
+})

@@ -2,6 +2,7 @@
  * The pages are true: what they have one type is typed here, in that order, and does what they say. A line that is neither run nor named below
  * with the reason fails, on whatever page it is.
  */
+
 import assert from 'node:assert/strict'
 import { existsSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
@@ -11,6 +12,7 @@ import { loadLanguage, prepare, reasonAgainst } from '../../conformance/harness/
 import { unique } from '../../conformance/harness/stage.ts'
 import { toolsAt } from '../../conformance/kafka-tools/language.ts'
 import type { Tool } from '../../conformance/kafka-tools/tools.ts'
+import { avroOf } from '../support/registry.ts'
 import { filesIn, root } from '../support/source.ts'
 import { eventually } from '../support/waiting.ts'
 import { blocksOf, commandsOf, operationHeadings, type Typed } from './page.ts'
@@ -67,6 +69,7 @@ const typedElsewhere: Readonly<Record<string, string>> = {
   'Move from Kafka': 'test/operations/links.test.ts',
   'A standby region': 'test/operations/links.test.ts',
   'Add a tenant': 'test/clients/tenants.test.ts',
+  'Import another registry': 'test/clients/cli-schemas.test.ts',
   'The disk is full': 'test/clients/disk-full.test.ts',
 }
 
@@ -160,6 +163,19 @@ describe('what one types who runs a broker', () => {
     await reader.type('tidelog topic create orders')
     const found = () => reader.type(find ?? '', [0, 1])
     await eventually(30_000, 'a line about the topic', async () => /"topic created"/.test(await found()))
+  })
+
+  it('docs/schemas.md', async () => {
+    await using reader = await Reader.at({ 'order.avsc': avroOf('a').schema, 'order-2.avsc': avroOf('a', 'b?').schema })
+    const [{ doors }] = JSON.parse(await reader.type('tidelog cluster info -o json')).nodes
+    await typeAll(
+      reader,
+      typedOf('docs/schemas.md', /^curl /).map(one => ({
+        ...one,
+        command: one.command.replace('localhost:8080', doors.http),
+      })),
+    )
+    assert.match(await reader.type('tidelog schema ls'), / FULL\n/)
   })
 
   it('docs/compaction.md, running.md, object-storage.md, cli.md and deploy/', async () => {

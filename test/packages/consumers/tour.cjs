@@ -4,7 +4,7 @@
 const assert = require('node:assert/strict')
 const { generateKeyPairSync, sign } = require('node:crypto')
 const { mkdtempSync, rmSync, writeFileSync } = require('node:fs')
-const { get } = require('node:http')
+const { request: httpRequest } = require('node:http')
 const { connect } = require('node:net')
 const { tmpdir } = require('node:os')
 const { join } = require('node:path')
@@ -20,15 +20,19 @@ async function valuesOf(records) {
   return values
 }
 
-function httpGet(address, path) {
+/** With `json`, it is a POST. */
+function askHttp(address, path, json) {
+  const post = json && { method: 'POST', headers: { 'content-type': 'application/json' } }
   return new Promise((resolve, reject) => {
-    get(`http://${address}${path}`, { agent: false }, response => {
+    httpRequest(`http://${address}${path}`, { agent: false, ...post }, response => {
       let body = ''
       response.on('data', chunk => {
         body += chunk
       })
       response.on('end', () => resolve({ status: response.statusCode, body }))
-    }).on('error', reject)
+    })
+      .on('error', reject)
+      .end(JSON.stringify(json))
   })
 }
 
@@ -84,8 +88,12 @@ async function useBroker(broker) {
   const written = ['own', 'kafka', 'text', 'websocket']
   assert.deepEqual(await valuesOf(broker.read('orders')), written)
 
-  for (const path of ['/readyz', '/metrics']) assert.equal((await httpGet(broker.http, path)).status, 200, path)
-  assert.match((await httpGet(broker.http, '/api/v1/topics')).body, /"orders"/)
+  for (const path of ['/readyz', '/metrics']) assert.equal((await askHttp(broker.http, path)).status, 200, path)
+  assert.match((await askHttp(broker.http, '/api/v1/topics')).body, /"orders"/)
+  assert.equal((await askHttp(broker.http, '/subjects/s/versions', { schema: '"int"' })).body, '{"id":1}\n')
+  await broker.createTopic('avro')
+  await broker.produce('avro', { value: Buffer.from('000000000154', 'hex') })
+  assert.match((await askHttp(broker.http, '/api/v1/topics/avro/export')).body, /"json":"42"/)
   // It ends only if the monotonic clock goes on.
   await assert.rejects(broker.waitForLag('absent', 0, { timeoutMs: 20 }), { code: 'TIMED_OUT' })
 
