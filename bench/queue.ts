@@ -2,21 +2,30 @@
  * Jobs of 100 B through `tidelog/queue`, beside BullMQ on a Redis that syncs every write: jobs a second and CPU time per job, for adding and
  * for working.
  *
- *     node bench/queue.ts [tidelog] [bullmq] [--rounds 3] [--scale 1]
+ *     node bench/queue.ts [tidelog] [bullmq] [--against DIR] [--rounds 3] [--warm 1] [--scale 1] [--single]
  *
- * `--scale` multiplies the numbers of jobs. Needs Linux, `redis-server` on PATH or in REDIS_SERVER, and npm, which installs BullMQ into a cache.
+ * `--against` adds the broker and client of another checkout. `--warm` rounds are not counted. `--scale` multiplies the numbers of jobs, and
+ * `--single` runs only the steps with one job at a time. A last round counts the kernel's events, where `perf` may.
+ * Needs Linux, `redis-server` on PATH or in REDIS_SERVER, and npm, which installs BullMQ into a cache.
  */
-import { join } from 'node:path'
+import { join, resolve } from 'node:path'
 import { parseArgs } from 'node:util'
 import { tempDir } from '../test/support/temp-dir.ts'
 import { within } from '../test/support/waiting.ts'
+import { startEvents } from './loads/meter.ts'
 import { printMachine } from './machine.ts'
 import { exactCpuMs } from './process.ts'
 import { type JobQueue, type Payload, startBullMq, startTidelog } from './queue/contenders.ts'
-import { columns, Figures, inDigits, tableOf } from './table/figures.ts'
+import { type Column, columns, Figures, inDigits, tableOf } from './table/figures.ts'
 
 const { values, positionals } = parseArgs({
-  options: { rounds: { type: 'string', default: '3' }, scale: { type: 'string', default: '1' } },
+  options: {
+    rounds: { type: 'string', default: '3' },
+    scale: { type: 'string', default: '1' },
+    warm: { type: 'string', default: '1' },
+    against: { type: 'string' },
+    single: { type: 'boolean' },
+  },
   allowPositionals: true,
 })
 
@@ -59,6 +68,7 @@ async function round(queue: JobQueue, figures: Figures): Promise<void> {
   const addBulk = () => queue.addBulk(Array.from({ length: bulkJobs }, payload))
   note(steps.addOne, await costOf(queue, singleJobs, () => repeat(singleJobs, 1, add)))
   note(steps.workOne, await work(queue, singleJobs, 1))
+  if (values.single) return
   note(steps.addMany, await costOf(queue, manyJobs, () => repeat(manyJobs, 100, add)))
   const adding = await costOf(queue, manyJobs, () => repeat(manyJobs / bulkJobs, 1, addBulk))
   note(steps.addBulk, adding)
@@ -66,6 +76,19 @@ async function round(queue: JobQueue, figures: Figures): Promise<void> {
   note(steps.workMany, working)
   const sum = (part: keyof Cost) => adding[part] + working[part]
   note(steps.whole, { ms: sum('ms'), serverMs: sum('serverMs'), clientMs: sum('clientMs') })
+}
+
+/** Counting slows the processes down, so it has a round of its own. */
+async function countEvents(queue: JobQueue, figures: Figures): Promise<void> {
+  const runs = {
+    [steps.addOne]: () => repeat(singleJobs, 1, () => queue.add(payload())),
+    [steps.workOne]: () => work(queue, singleJobs, 1),
+  }
+  for (const [step, run] of Object.entries(runs)) {
+    const stop = await startEvents([queue.pid, process.pid])
+    await run()
+    for (const [event, count] of await stop()) figures.note(`${step}: ${event}`, queue.column, count / singleJobs)
+  }
 }
 
 /** Works off the last `count` jobs, and checks that each came once and that none is left. */
@@ -96,11 +119,11 @@ async function costOf({ pid, column }: JobQueue, jobs: number, run: () => Promis
   return { ms: ms / jobs, serverMs: (exactCpuMs(pid) - serverMs) / jobs, clientMs: (user + system) / 1000 / jobs }
 }
 
-function print(figures: Figures): void {
-  const both = [columns.tidelog, columns.bullMq]
+function print(figures: Figures, other: Column): void {
+  const both = [columns.tidelog, other]
   const shown = (value: number | null) => (value === null ? '' : inDigits(value))
-  const ratio = (row: string) => shown(figures.ratio([row, columns.tidelog], [row, columns.bullMq]))
-  const lines = Object.values(steps).map(step => [
+  const ratio = (row: string) => shown(figures.ratio([row, columns.tidelog], [row, other]))
+  const lines = (values.single ? [steps.addOne, steps.workOne] : Object.values(steps)).map(step => [
     step,
     ...both.map(column => shown(figures.median([`${step} rate`, column]))),
     ratio(`${step} rate`),
@@ -110,8 +133,8 @@ function print(figures: Figures): void {
     }),
     ratio(`${step} cpu`),
   ])
-  const head = ['jobs/s: tidelog', 'BullMQ', 'ratio', 'CPU µs per job (server): tidelog', 'BullMQ', 'ratio']
-  console.log(`\n${tableOf(['', ...head], lines)}\n\nThe goal is a ratio of at least 3 in jobs/s with 100 workers.`)
+  const head = ['jobs/s: tidelog', other, 'ratio', 'CPU µs per job (server): tidelog', other, 'ratio']
+  console.log(`\n${tableOf(['', ...head], lines)}`)
 }
 
 printMachine()
@@ -122,9 +145,16 @@ for (const [name, start] of Object.entries({ tidelog: startTidelog, bullmq: star
   const queue = positionals.length > 0 && !positionals.includes(name) ? null : await start(join(dir.path, name))
   if (queue !== null) queues.push(stack.use(queue))
 }
-const figures = new Figures()
-// The first round only warms up.
-for (let i = 0; i <= Number(values.rounds); i++) {
-  for (const queue of queues) await round(queue, i === 0 ? new Figures() : figures)
+if (values.against !== undefined)
+  queues.push(stack.use(await startTidelog(join(dir.path, 'against'), resolve(values.against))))
+const [figures, events] = [new Figures(), new Figures()]
+for (let i = -Number(values.warm); i < Number(values.rounds); i++) {
+  for (const queue of queues) await round(queue, i < 0 ? new Figures() : figures)
 }
-print(figures)
+for (const queue of queues) await countEvents(queue, events)
+print(figures, columns.bullMq)
+console.log(
+  '\nThe goals: 3 × the jobs/s with 100 workers; with one job at a time, 1 × the jobs/s and at most 1.5 × the CPU time.',
+)
+if (values.against !== undefined) print(figures, columns.against)
+console.log(`\nFor each job, in the server and the client together:\n\n${events}`)

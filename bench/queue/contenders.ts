@@ -4,7 +4,7 @@ import { type EventEmitter, once } from 'node:events'
 import { existsSync, mkdirSync, renameSync, writeFileSync } from 'node:fs'
 import { createRequire } from 'node:module'
 import { join } from 'node:path'
-import { connect } from '../../src/queue.ts'
+import { pathToFileURL } from 'node:url'
 import { root } from '../../test/support/source.ts'
 import { Tidelog } from '../../test/support/tidelog.ts'
 import { startRedis } from '../systems/publishers.ts'
@@ -35,12 +35,16 @@ export interface JobWorker extends AsyncDisposable {
 const name = 'jobs'
 const packages = { bullmq: '6.9.0', ioredis: '6.2.0' }
 
-export async function startTidelog(folder: string): Promise<JobQueue> {
+/** `checkout` has another version of the broker and the client. */
+export async function startTidelog(folder: string, checkout?: string): Promise<JobQueue> {
+  const program = join(checkout ?? root, 'bin', 'tidelog')
+  const client = pathToFileURL(join(checkout ?? root, 'src', 'queue.ts'))
+  const { connect }: typeof import('../../src/queue.ts') = await import(client.href)
   const stack = new AsyncDisposableStack()
-  const tidelog = stack.use(await Tidelog.start({ dataDir: folder, httpPort: 0 }))
+  const tidelog = stack.use(await Tidelog.start({ dataDir: folder, httpPort: 0, program }))
   const queue = await stack.use(connect(`http://127.0.0.1:${tidelog.httpPort}`)).queue<Payload>(name)
   return {
-    column: columns.tidelog,
+    column: checkout === undefined ? columns.tidelog : columns.against,
     pid: tidelog.pid,
     add: value => queue.add({ value }),
     addBulk: values => queue.add(values.map(value => ({ value }))),
