@@ -3,6 +3,7 @@
  * tests, tools and the simulator's clients. Batches from Kafka producers are stored as they arrive.
  */
 import { crc32c } from '../base/crc32c.ts'
+import { invariant } from '../base/invariant.ts'
 import { flattenRope } from '../base/rope.ts'
 import { type Codec, codecs } from '../io/compute.ts'
 import {
@@ -49,18 +50,20 @@ export interface BatchOptions {
   readonly compression?: { readonly codec: Codec; readonly compress: (records: Buffer) => Buffer }
 }
 
+const blankHeader = Buffer.alloc(batchHeaderBytes)
+
 /** Builds a batch with magic 2 and a valid checksum. */
 export function buildBatch(records: readonly RecordDraft[], options: BatchOptions = {}): Buffer {
   const baseTimestamp = options.baseTimestamp ?? records[0]?.timestampMs ?? 0
   const plain = encodeRecords(records, baseTimestamp)
-  const body = options.compression === undefined ? plain : options.compression.compress(plain)
+  const compressed = options.compression?.compress(plain.subarray(batchHeaderBytes))
+  const batch = compressed === undefined ? plain : Buffer.concat([blankHeader, compressed])
   const lastOffsetDelta = records.reduce((last, record) => record.offsetDelta ?? last + 1, -1)
   const maxTimestamp = records.reduce(
     (max, { timestampMs = baseTimestamp }) => Math.max(max, timestampMs),
     Number.NEGATIVE_INFINITY,
   )
 
-  const batch = Buffer.alloc(batchHeaderBytes + body.length)
   writeInt64(batch, options.baseOffset ?? 0, 0)
   batch.writeInt32BE(batch.length - batchPrefixBytes, 8)
   batch.writeInt32BE(options.leaderEpoch ?? -1, 12)
@@ -73,7 +76,6 @@ export function buildBatch(records: readonly RecordDraft[], options: BatchOption
   batch.writeInt16BE(options.producerEpoch ?? -1, 51)
   batch.writeInt32BE(options.baseSequence ?? -1, 53)
   batch.writeInt32BE(options.recordCount ?? records.length, 57)
-  body.copy(batch, batchHeaderBytes)
   return updateBatchCrc(batch)
 }
 
@@ -92,35 +94,52 @@ function attributesOf(options: BatchOptions): number {
   )
 }
 
+/** Leaves room for the header. The sizes come first, so that each byte is written once, into one buffer. */
 function encodeRecords(records: readonly RecordDraft[], baseTimestamp: number): Buffer {
-  const to = new WireWriter()
   let offsetDelta = -1
-  for (const record of records) {
-    offsetDelta = record.offsetDelta ?? offsetDelta + 1
-    const body = encodeRecord(record, (record.timestampMs ?? baseTimestamp) - baseTimestamp, offsetDelta)
-    to.varint(body.length)
-    to.bytes(body)
-  }
-  return flattenRope(to.finish())
-}
-
-function encodeRecord(record: RecordDraft, timestampDelta: number, offsetDelta: number): Buffer {
-  const to = new WireWriter()
-  to.int8(0)
-  to.varlong(timestampDelta)
-  to.varint(offsetDelta)
-  writeText(to, record.key ?? null)
-  writeText(to, record.value ?? null)
-  const headers = record.headers ?? []
-  to.varint(headers.length)
-  for (const [key, value] of headers) {
+  let total = batchHeaderBytes
+  const sizes = records.map(({ key, value, headers = [], timestampMs = baseTimestamp, offsetDelta: given }) => {
+    offsetDelta = given ?? offsetDelta + 1
+    let size = 1 + zigzagBytes(timestampMs - baseTimestamp) + zigzagBytes(offsetDelta | 0)
+    size += textBytes(key) + textBytes(value) + zigzagBytes(headers.length)
+    for (const [name, content] of headers) size += textBytes(name) + textBytes(content)
+    total += zigzagBytes(size) + size
+    return size
+  })
+  const to = new WireWriter(total)
+  to.bytes(blankHeader)
+  offsetDelta = -1
+  records.forEach(({ key, value, headers = [], timestampMs = baseTimestamp, offsetDelta: given }, at) => {
+    offsetDelta = given ?? offsetDelta + 1
+    to.varint(sizes[at] as number)
+    to.int8(0)
+    to.varlong(timestampMs - baseTimestamp)
+    to.varint(offsetDelta)
     writeText(to, key)
     writeText(to, value)
-  }
+    to.varint(headers.length)
+    for (const [name, content] of headers) {
+      writeText(to, name)
+      writeText(to, content)
+    }
+  })
+  invariant(to.length === total, 'records have the size that was computed for them')
   return flattenRope(to.finish())
 }
 
-function writeText(to: WireWriter, text: Text): void {
+function zigzagBytes(value: number): number {
+  const magnitude = value < 0 ? -(value + 1) : value
+  let bytes = 1
+  for (let limit = 64; magnitude >= limit && bytes < 10; limit *= 128) bytes++
+  return bytes
+}
+
+function textBytes(text: Text = null): number {
+  const length = typeof text === 'string' ? Buffer.byteLength(text) : (text?.length ?? 0)
+  return zigzagBytes(length) + length
+}
+
+function writeText(to: WireWriter, text: Text = null): void {
   const bytes = typeof text === 'string' ? Buffer.from(text) : text
   to.varint(bytes === null ? -1 : bytes.length)
   if (bytes !== null) to.bytes(bytes)

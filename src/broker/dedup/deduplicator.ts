@@ -80,12 +80,8 @@ export class Deduplicator implements Deduplicating {
     const { storage, clock, random } = this.#deps
     if (once === undefined) {
       this.#client ??= random.bytes(16).toString('base64url')
-      const name = { client: this.#client, sequence: this.#sequence++, isRetry: false }
-      return this.#add(
-        topic,
-        records,
-        planOf({ ...name, sinceMs: Math.floor(clock.nowMs()), partitions: topic.partitions.length }),
-      )
+      const name = { client: this.#client, sequence: this.#sequence++, sinceMs: Math.floor(clock.nowMs()) }
+      return this.#add(topic, records, planOf(name, topic.partitions.length))
     }
     // Another node may have told the client of partitions that this one does not know yet.
     if (once.partitions > topic.partitions.length && !(await storage.catchUp()))
@@ -95,9 +91,9 @@ export class Deduplicator implements Deduplicating {
     const ageMs = clock.nowMs() - once.sinceMs
     const isStale = !once.isRetry && (once.partitions !== partitions || ageMs > behindMsMax || ageMs < -aheadMsMax)
     // A topic has fewer partitions than a retry says only if it was created again, and then it has no earlier copy.
-    const plan = planOf({ ...once, partitions: Math.min(once.partitions, partitions) || partitions })
+    const plan = planOf(once, Math.min(once.partitions, partitions) || partitions)
     const added = isStale ? { places: [], refusal: stale } : await this.#add(current, records, plan)
-    return { ...added, basis: { nowMs: Math.floor(clock.nowMs()), partitions } }
+    return { places: added.places, refusal: added.refusal, basis: { nowMs: Math.floor(clock.nowMs()), partitions } }
   }
 
   close(): void {
@@ -134,7 +130,8 @@ export class Deduplicator implements Deduplicating {
         // A leader searches its log from `sinceMs`, so the batch must not be older, even if this node's clock is behind.
         const bytes = markedBatch(topic.id, batch, mark, Math.max(Math.floor(nowMs), sinceMs))
         const response = await this.#send({
-          ...mark,
+          token,
+          indexes: mark.indexes,
           topicId: topic.id,
           partition,
           sinceMs,
@@ -166,14 +163,15 @@ export class Deduplicator implements Deduplicating {
   }
 }
 
-function planOf({ client, sequence, sinceMs, partitions }: Once): Plan {
-  const keylessSlot = partitionOfKey(Buffer.from(client), 2 ** 31) + (sequence % 2 ** 31)
+function planOf({ client, sequence, sinceMs }: Omit<Once, 'partitions' | 'isRetry'>, partitions: number): Plan {
+  const keylessSlot = partitions === 1 ? 0 : partitionOfKey(Buffer.from(client), 2 ** 31) + (sequence % 2 ** 31)
   return { token: tokenOf(`${client} ${sequence}`), sinceMs, partitions, keylessSlot }
 }
 
 function problemIn(records: readonly AddedRecord[]): Refused | null {
   let last = -1
-  for (const [at, { id, index = at, timestampMs }] of records.entries()) {
+  for (let at = 0; at < records.length; at++) {
+    const { id, index = at, timestampMs } = records[at] as AddedRecord
     if (index <= last || index > indexMax) return invalid(`The indexes of the records must ascend, up to ${indexMax}.`)
     last = index
     // The leader finds earlier copies by their timestamps.

@@ -185,7 +185,7 @@ export class DeduplicatingLeader {
     const topic = storage.topicById(topicId)
     // What the search found holds only while no other leader has written.
     if (topic === undefined || !cache.isCurrent()) return notLeader
-    const missing = [...places.keys()].filter(at => places[at] === null)
+    const missing = places.map((_, at) => at).filter(at => places[at] === null)
     const newIds = idKeys.length === 0 ? 0 : missing.filter(at => idKeys[at] !== null).length
     if (newIds > 0 && !this.#caches.hasCapacityFor(this.#pendingIds + newIds)) return this.#tooManyIds(topic)
     const { maxTimestamp } = readBatchHeader(request.batch)
@@ -202,9 +202,10 @@ export class DeduplicatingLeader {
     const { baseOffset: base, logAppendTimeMs } = outcome
     const timestampMs = logAppendTimeMs < 0 ? maxTimestamp : logAppendTimeMs
     cache.noteBatch(token, { base, count: missing.length, indexes: mark.indexes }, timestampMs)
-    for (const [i, at] of missing.entries()) {
+    for (let i = 0; i < missing.length; i++) {
+      const at = missing[i] as number
       places[at] = { partition: partition.index, offset: base + i }
-      const key = idKeys[at]
+      const key = newIds === 0 ? null : idKeys[at]
       if (key != null) cache.noteId(key, base + i, timestampMs)
     }
     return null

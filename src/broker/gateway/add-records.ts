@@ -97,11 +97,11 @@ export async function addRecords(
   }
   const records = given.map(record => withDelay(record, nowMs))
   let unkeyed: number | undefined
-  const byPartition = Map.groupBy(given.keys(), index => {
-    const { partition, key = null } = given[index] as AddedRecord
-    if (partition !== undefined || key !== null) return partition ?? writer.partitionFor(key)
-    unkeyed ??= writer.partitionFor(null)
-    return unkeyed
+  const byPartition = new Map<number, number[]>()
+  given.forEach(({ partition, key = null }, index) => {
+    if (partition === undefined && key === null) unkeyed ??= writer.partitionFor(null)
+    const chosen = partition ?? (key === null ? (unkeyed as number) : writer.partitionFor(key))
+    if (byPartition.get(chosen)?.push(index) === undefined) byPartition.set(chosen, [index])
   })
   const places: (RecordPlace | null)[] = records.map(() => null)
   const refusals = await Promise.all(
