@@ -1,15 +1,17 @@
 /**
- * Sends JSON requests to one of a cluster's nodes. Handles credentials, keep-alive connections, timeouts and failover
- * to another node.
+ * Sends JSON requests to one of a cluster's nodes, as frames where it can and otherwise over HTTP. Handles credentials,
+ * keep-alive connections, timeouts and failover to another node.
  */
-import type { Agent, ClientRequest, RequestOptions } from 'node:http'
+import type { Agent } from 'node:http'
 import type { Duplex } from 'node:stream'
 import type { ConnectionOptions } from 'node:tls'
 import { asError, TidelogError } from '../base/errors.ts'
 import { nodeClock } from '../platform/clock.ts'
 import { keepAlive } from '../platform/real-time.ts'
 import { checkOptions } from './arguments.ts'
+import { idleMsMax, type JsonRequest, type JsonResponse, lastResponseMsMax } from './json-request.ts'
 import { setWaitTimer } from './stopwatch.ts'
+import { type Post, Upgrader } from './upgrader.ts'
 
 export interface ConnectOptions {
   readonly user?: string
@@ -18,20 +20,8 @@ export interface ConnectOptions {
   readonly token?: string | (() => string | Promise<string>)
   /** As for `tls.connect`: `ca` for a private CA, `cert` and `key` for a client certificate. */
   readonly tls?: ConnectionOptions
-}
-
-export interface JsonRequest {
-  readonly path: string
-  /** The body of a POST. Without a body the request is a GET. */
-  readonly body?: string
-  readonly timeoutMs: number
-  /** Aborting asks the broker to end its long poll. A response that is already in flight is still returned. */
-  readonly signal?: AbortSignal
-}
-
-export interface JsonResponse {
-  readonly status: number
-  readonly body: unknown
+  /** False sends every call as an HTTP request of its own, instead of upgrading to one lasting connection. */
+  readonly upgrade?: boolean
 }
 
 /** The body of each error response of tidelog. */
@@ -49,13 +39,10 @@ interface Node {
   readonly agent: Agent
   /** Connections that are closed when their request ends. */
   readonly retired: WeakSet<Duplex>
-  readonly request: (options: RequestOptions) => ClientRequest
+  readonly post: Post
+  readonly upgrader: Upgrader | null
 }
 
-/** How long an idle keep-alive connection stays open. Shorter than the broker's timeout for idle connections. */
-const idleMsMax = 55_000
-/** How long to wait for a last response after the client has half-closed the socket to end a long poll. */
-const lastResponseMsMax = 1_000
 /** Error codes that are not retried, because a wrong certificate or URL scheme will not fix itself. */
 const permanentFault = /CERT|_SSL_|_TLS_|^EPROTO$|^HPE_|UNABLE_TO_|^ERR_INVALID_/
 const unknownAuthority = /SELF_SIGNED|UNABLE_TO_(GET_ISSUER|VERIFY_LEAF)|CERT_SIGNATURE_FAILURE/
@@ -68,7 +55,8 @@ export class HttpClient {
   #isClosed = false
 
   constructor(urls: readonly (string | URL)[], options: ConnectOptions) {
-    checkOptions(options, ['user', 'password', 'token', 'tls'], 'connect()')
+    checkOptions(options, ['user', 'password', 'token', 'tls', 'upgrade'], 'connect()')
+    if (typeof (options.upgrade ?? true) !== 'boolean') throw wrongOption('upgrade must be true or false.')
     if (urls.length === 0) throw wrongOption('connect() needs the URL of at least one node.')
     this.#nodes = urls.map(url => nodeAt(urlOf(url, options), options))
     this.#authorization = authorizationOf(options)
@@ -83,17 +71,25 @@ export class HttpClient {
   async send(request: JsonRequest): Promise<JsonResponse> {
     const given = this.#authorization()
     const authorization = typeof given === 'object' ? await tokenInTime(given, request) : given
-    if (this.#isClosed) throw new TidelogError('CLOSED', 'The connection is closed.')
     const index = this.#current
     const node = this.#nodes[index] as Node
+    const upgrading = node.upgrader?.prepare(request, authorization)
+    if (upgrading) await upgrading
+    if (this.#isClosed) throw new TidelogError('CLOSED', 'The connection is closed.')
+    const frames = node.upgrader?.socketFor(request, authorization)
     const leave = () => {
       if (request.signal?.aborted === true) return
       retireConnections(node)
       if (this.#current === index) this.#current = (index + 1) % this.#nodes.length
     }
     try {
-      const response = await exchange(node, request, authorization)
+      const response = await (frames?.send(request) ?? exchange(node, request, authorization))
       if (response.status >= 500) leave()
+      else if (response.status === 401) {
+        node.upgrader?.retire()
+        // The connection's credentials may be those that a proxy added to the upgrade, and has renewed since.
+        if (frames) return this.send(request)
+      } else if (!frames && response.status === 200) node.upgrader?.served(authorization)
       return response
     } catch (error) {
       if (!(error instanceof RequestTooLarge)) leave()
@@ -103,7 +99,10 @@ export class HttpClient {
 
   close(): void {
     this.#isClosed = true
-    for (const { agent } of this.#nodes) agent.destroy()
+    for (const { agent, upgrader } of this.#nodes) {
+      agent.destroy()
+      upgrader?.close()
+    }
   }
 }
 
@@ -124,24 +123,19 @@ function tokenInTime(token: Promise<string>, { timeoutMs, signal }: JsonRequest)
 }
 
 /** A balancer or a Kubernetes Service ties each connection to one node, so only a new connection can reach another. */
-function retireConnections({ agent, retired }: Node): void {
+function retireConnections({ agent, retired, upgrader }: Node): void {
+  upgrader?.failed()
   for (const socket of Object.values(agent.freeSockets).flat()) socket?.destroy()
   for (const socket of Object.values(agent.sockets).flat()) if (socket !== undefined) retired.add(socket)
 }
 
 function exchange(
-  { url, agent, request: open }: Node,
+  { url, post }: Node,
   { path, body, timeoutMs, signal }: JsonRequest,
   authorization: string | undefined,
 ): Promise<JsonResponse> {
   return new Promise((resolve, reject) => {
-    const headers = {
-      ...(body !== undefined && { 'content-type': 'application/json', 'content-length': Buffer.byteLength(body) }),
-      ...(authorization !== undefined && { authorization }),
-    }
-    const method = body === undefined ? 'GET' : 'POST'
-    const host = url.hostname.replace(/^\[|\]$/g, '')
-    const request = open({ agent, host, port: url.port, method, path: url.pathname + path, headers })
+    const request = post(path, authorization, { 'content-length': Buffer.byteLength(body) })
     const giveUp = () => request.destroy(new TidelogError('TIMED_OUT', `${url.origin} did not respond in time.`))
     let timer = setWaitTimer(nodeClock, timeoutMs, giveUp)
     // Ends a long poll by half-closing the socket. The broker then has either responded already, or sees that the
@@ -230,7 +224,7 @@ function urlOf(given: string | URL, { tls, password }: ConnectOptions): URL {
   return url
 }
 
-function nodeAt(url: URL, { tls }: ConnectOptions): Node {
+function nodeAt(url: URL, { tls, upgrade = true }: ConnectOptions): Node {
   // Use `getBuiltinModule`, because an `import` of node:http would also load Node's whole fetch and WebSocket client.
   const module =
     url.protocol === 'https:' ? process.getBuiltinModule('node:https') : process.getBuiltinModule('node:http')
@@ -238,7 +232,16 @@ function nodeAt(url: URL, { tls }: ConnectOptions): Node {
   const retired = new WeakSet<Duplex>()
   const keep = agent.keepSocketAlive.bind(agent)
   agent.keepSocketAlive = socket => !retired.has(socket) && keep(socket)
-  return { url, agent, retired, request: module.request }
+  const host = url.hostname.replace(/^\[|\]$/g, '')
+  const post: Post = (path, authorization, more) => {
+    const headers = {
+      'content-type': 'application/json',
+      ...more,
+      ...(authorization !== undefined && { authorization }),
+    }
+    return module.request({ agent, host, port: url.port, method: 'POST', path: url.pathname + path, headers })
+  }
+  return { url, agent, retired, post, upgrader: upgrade ? new Upgrader(post, url.origin, nodeClock) : null }
 }
 
 function authorizationOf({ user, password, token }: ConnectOptions): () => string | undefined | Promise<string> {

@@ -2,7 +2,8 @@
 import { type ErrorCode, TidelogError } from '../base/errors.ts'
 import { nodeClock } from '../platform/clock.ts'
 import { bodyBytesMax, type JsonBytes } from '../wire/json-bytes.ts'
-import { type HttpClient, type JsonRequest, type JsonResponse, type Problem, RequestTooLarge } from './http-client.ts'
+import { type HttpClient, type Problem, RequestTooLarge } from './http-client.ts'
+import type { JsonRequest, JsonResponse } from './json-request.ts'
 import {
   type Acknowledgement,
   type AcknowledgeResult,

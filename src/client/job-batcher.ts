@@ -138,7 +138,8 @@ export class JobBatcher {
       const member = members[at] as number
       if (place !== null) written(batch.calls[member] as Call, batch.indexes[member] as number, place)
     }
-    if (basis !== undefined) this.#basis = { ...basis, arrivedMs: clock.monotonicMs() }
+    if (basis !== undefined)
+      this.#basis = { nowMs: basis.nowMs, partitions: basis.partitions, arrivedMs: clock.monotonicMs() }
     // No broker has stored a record under a name that is stale or had no basis.
     if (error === null || isStale || once.partitions === 0) this.#batch = null
     else batch.once = { ...once, isRetry: true }

@@ -7,6 +7,7 @@ import type { AddressInfo } from 'node:net'
 import { join } from 'node:path'
 import { json } from 'node:stream/consumers'
 import { after, before, describe, it } from 'node:test'
+import { FrameSocket } from '../../src/client/frame-socket.ts'
 import { connect, type Queue } from '../../src/queue.ts'
 import { startHttpHaproxy } from '../support/haproxy.ts'
 import { startNginx } from '../support/nginx.ts'
@@ -28,33 +29,71 @@ before(async () => {
 after(() => owned.disposeAsync())
 
 interface Proxy {
+  readonly passesUpgrades: boolean
   /** `bytesMax` limits the body of a request. */
   start(dir: string, port: number, node: string, bytesMax?: number): Promise<AsyncDisposable>
   startWithoutRoute(dir: string, port: number): Promise<AsyncDisposable>
 }
 
-const proxies: Record<string, Proxy> = {
-  nginx: {
-    start: (dir, port, node, bytesMax) =>
-      startNginx(dir, port, [
-        bytesMax === undefined ? '' : `client_max_body_size ${bytesMax};`,
-        `location / { proxy_pass http://${node}; }`,
-      ]),
-    startWithoutRoute: (dir, port) => startNginx(dir, port, ['return 404;']),
-  },
-  haproxy: {
-    start: (dir, port, node, bytesMax = 1_000_000) =>
-      startHttpHaproxy(dir, port, [
-        'option abortonclose',
-        `http-request deny deny_status 413 if { req.hdr_val(content-length) gt ${bytesMax} }`,
-        `server node ${node}`,
-      ]),
-    startWithoutRoute: (dir, port) => startHttpHaproxy(dir, port, ['http-request deny deny_status 404']),
-  },
+/** The lines of the manual. */
+const nginxUpgrades =
+  'proxy_http_version 1.1; proxy_set_header Upgrade $http_upgrade; proxy_set_header Connection $http_connection;'
+
+const nginx = (passesUpgrades: boolean): Proxy => ({
+  passesUpgrades,
+  start: (dir, port, node, bytesMax) =>
+    startNginx(dir, port, [
+      bytesMax === undefined ? '' : `client_max_body_size ${bytesMax};`,
+      passesUpgrades
+        ? `${nginxUpgrades} location = /api/v1/frames { proxy_pass http://${node}; proxy_read_timeout 3s; }`
+        : '',
+      `location / { proxy_pass http://${node}; }`,
+    ]),
+  startWithoutRoute: (dir, port) => startNginx(dir, port, ['return 404;']),
+})
+
+const haproxy = (passesUpgrades: boolean): Proxy => ({
+  passesUpgrades,
+  start: (dir, port, node, bytesMax = 1_000_000) =>
+    startHttpHaproxy(dir, port, [
+      'option abortonclose',
+      passesUpgrades ? 'timeout tunnel 3s' : 'http-request del-header upgrade',
+      `http-request deny deny_status 413 if { req.hdr_val(content-length) gt ${bytesMax} }`,
+      `server node ${node}`,
+    ]),
+  startWithoutRoute: (dir, port) => startHttpHaproxy(dir, port, ['http-request deny deny_status 404']),
+})
+
+const proxies = {
+  nginx: nginx(false),
+  'nginx-upgrading': nginx(true),
+  haproxy: haproxy(false),
+  'haproxy-upgrading': haproxy(true),
 }
 
 for (const [name, proxy] of Object.entries(proxies)) {
-  describe(`a queue behind ${name}`, { skip: skipWithout(name) }, () => {
+  describe(`a queue behind ${name}`, { skip: skipWithout(name.replace('-upgrading', '')) }, () => {
+    it(proxy.passesUpgrades ? 'uses frames, and outlasts their idle timeout' : 'uses HTTP', async t => {
+      await using dir = await tempDir()
+      const port = await steadyPort()
+      await using _ = await proxy.start(dir.path, port, address)
+      await using connection = connect(`http://127.0.0.1:${port}`)
+      const { mock: sent } = t.mock.method(FrameSocket.prototype, 'send')
+      const framed = (action: string) => sent.calls.find(call => call.arguments[0].path.endsWith(action))
+      const errors: unknown[] = []
+      const queue = await connection.queue(`idle-${name}`, { onError: error => void errors.push(error) })
+      const { promise: ran, resolve } = Promise.withResolvers()
+      const worker = queue.work(job => resolve(job.attempt))
+      if (proxy.passesUpgrades) {
+        const take = await eventually(waitMsMax, 'a take in a frame', () => framed('take') ?? null)
+        await assert.rejects(async () => take.result, { code: 'OVERLOADED' })
+      }
+      await queue.add({ value: 1 })
+      assert.equal(await ran, 1)
+      await worker.stop()
+      assert.deepEqual([errors, sent.callCount() > 0], [[], proxy.passesUpgrades])
+    })
+
     it('outlasts a missing route and a missing broker', async () => {
       await using dir = await tempDir()
       const port = await steadyPort()
@@ -135,6 +174,7 @@ async function startGateway(
 ) {
   const sockets: unknown[] = []
   const server = createServer(async (request, response) => {
+    if (request.headers.upgrade !== undefined) return void response.writeHead(404).end()
     const body = (await json(request)) as Asked['body']
     const action = request.url?.split('/').at(-1) ?? ''
     let reply = await intercept({ action, body, connection: sockets.indexOf(request.socket) })

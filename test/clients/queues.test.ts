@@ -206,37 +206,38 @@ describe('the limits of HTTP clients', () => {
     for (const agent of agents) agent.destroy()
   })
 
-  it('are users and ACLs, over TLS', async () => {
-    await using broker = await startBroker({ http: true, tls: true, users: { admin: 'secret-a', app: 'secret-b' } })
-    const as = (user: string, password: string) =>
-      connect(`https://${broker.http}`, { user, password, tls: broker.tlsFor() })
-    const settings = { group: 'senders', attempts: 3, deadLetters: 'dlq.mail' }
-    await using admin = as('admin', 'secret-a')
-    await using app = as('app', 'secret-b')
-    await using wrong = as('app', 'wrong')
-    await using distrustful = connect(`https://${broker.http}`)
-    await assert.rejects(wrong.queue('mail'), { code: 'REFUSED', message: /LOGIN_REQUIRED/ })
-    await assert.rejects(distrustful.queue('mail'), { code: 'CONFIG', message: /certificate.*tls\.ca/ })
-    await using withPath = connect(`https://${broker.http}`, { tls: { ca: 'ca.pem' } })
-    await assert.rejects(withPath.queue('mail'), { code: 'CONFIG', message: /tls\.ca.*not its path/ })
-    await assert.rejects(app.queue('mail'), /NOT_ALLOWED/)
-    await admin.queue('mail', settings)
+  for (const upgrade of [true, false])
+    it(`are users and ACLs, over TLS, with upgrade: ${upgrade}`, async () => {
+      await using broker = await startBroker({ http: true, tls: true, users: { admin: 'secret-a', app: 'secret-b' } })
+      const as = (user: string, password: string) =>
+        connect(`https://${broker.http}`, { user, password, tls: broker.tlsFor(), upgrade })
+      const settings = { group: 'senders', attempts: 3, deadLetters: 'dlq.mail' }
+      await using admin = as('admin', 'secret-a')
+      await using app = as('app', 'secret-b')
+      await using wrong = as('app', 'wrong')
+      await using distrustful = connect(`https://${broker.http}`)
+      await assert.rejects(wrong.queue('mail'), { code: 'REFUSED', message: /LOGIN_REQUIRED/ })
+      await assert.rejects(distrustful.queue('mail'), { code: 'CONFIG', message: /certificate.*tls\.ca/ })
+      await using withPath = connect(`https://${broker.http}`, { tls: { ca: 'ca.pem' } })
+      await assert.rejects(withPath.queue('mail'), { code: 'CONFIG', message: /tls\.ca.*not its path/ })
+      await assert.rejects(app.queue('mail'), /NOT_ALLOWED/)
+      await admin.queue('mail', settings)
 
-    await broker.addRule({ user: 'app', operations: 'write', topic: 'mail' })
-    const producer = await app.queue('mail', { group: 'senders' })
-    await producer.add({ value: 1 })
-    await assert.rejects(producer.take(), /NOT_ALLOWED/)
-    await assert.rejects(producer.info(), /NOT_ALLOWED/)
-    await broker.addRule({ user: 'app', operations: 'read', topic: 'mail' })
-    await broker.addRule({ user: 'app', operations: 'read', group: 'senders' })
-    const [job] = await (await app.queue('mail', settings)).take({ waitMs: 20_000 })
-    await job?.accept()
-    assert.equal(job?.value, 1)
-    await assert.rejects(
-      app.queue('mail', { ...settings, attempts: 9 }),
-      /share\.delivery\.count\.limit.*ALTER_CONFIGS/,
-    )
-  })
+      await broker.addRule({ user: 'app', operations: 'write', topic: 'mail' })
+      const producer = await app.queue('mail', { group: 'senders' })
+      await producer.add({ value: 1 })
+      await assert.rejects(producer.take(), /NOT_ALLOWED/)
+      await assert.rejects(producer.info(), /NOT_ALLOWED/)
+      await broker.addRule({ user: 'app', operations: 'read', topic: 'mail' })
+      await broker.addRule({ user: 'app', operations: 'read', group: 'senders' })
+      const [job] = await (await app.queue('mail', settings)).take({ waitMs: 20_000 })
+      await job?.accept()
+      assert.equal(job?.value, 1)
+      await assert.rejects(
+        app.queue('mail', { ...settings, attempts: 9 }),
+        /share\.delivery\.count\.limit.*ALTER_CONFIGS/,
+      )
+    })
 
   it('are quotas, and --http-writes', async () => {
     await using dir = await tempDir()
@@ -349,18 +350,19 @@ describe('tidelog/queue', () => {
     )
   }
 
-  it('outlasts a restart of its broker', async () => {
-    await using dir = await tempDir()
-    let broker = await startBroker({ storage: { dir: dir.path }, http: true })
-    const http = Number(broker.http?.split(':')[1])
-    await using connection = connect(`http://127.0.0.1:${http}/`)
-    await loseNothing(await connection.queue('jobs'), async progress => {
-      await progress()
-      await broker.close()
-      broker = await startBroker({ storage: { dir: dir.path }, http })
-      await progress()
-    }).finally(() => broker.close())
-  })
+  for (const upgrade of [true, false])
+    it(`outlasts a restart of its broker, with upgrade: ${upgrade}`, async () => {
+      await using dir = await tempDir()
+      let broker = await startBroker({ storage: { dir: dir.path }, http: true })
+      const http = Number(broker.http?.split(':')[1])
+      await using connection = connect(`http://127.0.0.1:${http}/`, { upgrade })
+      await loseNothing(await connection.queue('jobs'), async progress => {
+        await progress()
+        await broker.close()
+        broker = await startBroker({ storage: { dir: dir.path }, http })
+        await progress()
+      }).finally(() => broker.close())
+    })
 
   for (const way of ['fails over between URLs', 'works in a test cluster']) {
     it(`${way} while each node is killed in turn`, async () => {

@@ -39,8 +39,8 @@ class WorkerProcess {
   readonly #closed: Promise<unknown[]>
   #errors = ''
 
-  constructor(urls: readonly string[], runs: Run[]) {
-    this.#child = spawn(process.execPath, [join(import.meta.dirname, 'queue-worker.ts'), ...urls])
+  constructor(urls: readonly string[], runs: Run[], transport: 'frames' | 'http') {
+    this.#child = spawn(process.execPath, [join(import.meta.dirname, 'queue-worker.ts'), transport, ...urls])
     this.#closed = once(this.#child, 'close')
     this.#child.stderr.on('data', text => (this.#errors += text))
     createInterface(this.#child.stdout).on('line', line => {
@@ -83,7 +83,13 @@ class Load implements AsyncDisposable {
   }
 
   startWorker(): void {
-    this.workers.push(new WorkerProcess(rotated(this.#urls, this.workers.length), this.runs))
+    this.workers.push(
+      new WorkerProcess(
+        rotated(this.#urls, this.workers.length),
+        this.runs,
+        this.workers.length === 1 ? 'http' : 'frames',
+      ),
+    )
   }
 
   /** Adds jobs during the fault, and returns the runs that another run of the same job has followed. */
@@ -247,7 +253,9 @@ it('20,000 jobs with ids and a schedule of every second are added once, and run 
   const links = await Promise.all(cluster.nodes.map(async ({ httpPort }) => stack.use(await Link.to(httpPort))))
   const linkUrls = links.map(({ port }) => urlOf(port))
   const open = (at: number, more: object) =>
-    stack.use(connect(rotated(linkUrls, at))).queue<string>('jobs', { timeoutMs: waitMsMax, ...more })
+    stack
+      .use(connect(rotated(linkUrls, at), { upgrade: at !== 1 }))
+      .queue<string>('jobs', { timeoutMs: waitMsMax, ...more })
   const producers = await Promise.all(urls.map((_, at) => open(at, { lockMs: 20_000 })))
   const queue = producers[0] as Queue<string>
   await using load = new Load(urls, producers)

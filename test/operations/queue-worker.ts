@@ -1,6 +1,6 @@
 /**
- * A program that works on the queue of `queue-restarts.test.ts`. Its arguments are the nodes' URLs. It prints a line for
- * each start of a job, before the job has any effect, and stops gracefully when its input ends.
+ * A program that works on the queue of `queue-restarts.test.ts`. Its arguments are `frames` or `http`, and the nodes' URLs.
+ * It prints a line for each start of a job, before the job has any effect, and stops gracefully when its input ends.
  */
 import { EventEmitter, once } from 'node:events'
 import { writeSync } from 'node:fs'
@@ -10,7 +10,7 @@ import { connect } from '../../src/queue.ts'
 const input = new EventEmitter().setMaxListeners(0)
 process.stdin.on('data', () => input.emit('finish'))
 
-await using tidelog = connect(process.argv.slice(2))
+await using tidelog = connect(process.argv.slice(3), { upgrade: process.argv[2] === 'frames' })
 const jobs = await tidelog.queue<string>('jobs', { timeoutMs: 120_000 })
 await jobs.schedule('each-second', { cron: '* * * * * *' }, { value: 'tick' })
 await using _worker = jobs.work(

@@ -12,13 +12,17 @@ const callersMax = 1_000
 export class PerClientGatewayCache {
   #broker: Broker | null = null
   #byCaller = new BoundedMap<string, Gateway>(callersMax)
+  #last: { readonly caller: Caller; readonly gateway: Gateway } | null = null
 
-  of(broker: Broker, { principal, clientHost, alias }: Caller): Gateway {
+  of(broker: Broker, caller: Caller): Gateway {
+    if (this.#broker === broker && this.#last?.caller === caller) return this.#last.gateway
+    const { principal, clientHost, alias } = caller
     if (this.#broker !== broker) this.#byCaller = new BoundedMap(callersMax)
     this.#broker = broker
     const key = JSON.stringify([clientHost, principal, alias])
     const gateway = this.#byCaller.get(key) ?? broker.gateway(principal, clientHost, alias)
     this.#byCaller.set(key, gateway)
+    this.#last = { caller, gateway }
     return gateway
   }
 }

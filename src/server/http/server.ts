@@ -26,6 +26,7 @@ import { handshakeFault, serverOptions } from '../tls/handshake.ts'
 import { hasBody, methods, refuse, refuseRaw, sendJson } from './answer.ts'
 import type { App } from './app.ts'
 import { certificateOn, type HttpAuthenticator } from './authenticator.ts'
+import { asksForFrames, type FrameGate } from './frame-gate.ts'
 import type { NodeReadiness } from './health.ts'
 import { type AllowedHosts, hostOf } from './hosts.ts'
 import { declineUpgrade } from './passed-over.ts'
@@ -64,6 +65,8 @@ export interface HttpOptions {
 export interface WritePaths {
   /** Finds the write route at a path. Returns null if the request is left to the read routes (`App`). */
   at(method: string, path: string): WritePath | null | Promise<WritePath | null>
+  /** Finds the route at a frame's path, which has no leading slash. Frames serve only producers and workers. */
+  queueRouteAt(path: string): FoundRoute | null
 }
 
 export interface WritePath {
@@ -86,6 +89,7 @@ export interface Pages {
 /** The routes that change something. They receive only requests that passed `HttpWriteGuard`, and have their own limits. */
 export interface Writes {
   serve(request: IncomingMessage, response: ServerResponse, found: FoundRoute): void
+  upgrade(request: IncomingMessage, head: Buffer, gate: FrameGate): void
   /** Ends the waiting requests. */
   stop(): void
   /** Ends the waiting requests of users that have been deleted. */
@@ -138,6 +142,7 @@ export class HttpServer {
    * Connections of producers and queue workers. They count against the Kafka port's limits instead of `connectionsMax`.
    */
   readonly #admitted = new Set<Socket>()
+  readonly #closeFrames = new WeakMap<Socket, () => void>()
   readonly #guard: HttpWriteGuard
   #writes: Writes | null = null
   readonly #inFlight = new WeakMap<Socket, number>()
@@ -216,7 +221,10 @@ export class HttpServer {
     this.stop()
     const closed = this.#servers.map(server => new Promise<void>(resolve => server.close(() => resolve())))
     // Close idle connections, clients that are slow to send a request, and WebSockets that their route left open.
-    for (const socket of this.#sockets) if ((this.#inFlight.get(socket) ?? 0) === 0) socket.destroy()
+    for (const socket of this.#sockets) {
+      if (this.#closeFrames.has(socket)) this.#closeFrames.get(socket)?.()
+      else if ((this.#inFlight.get(socket) ?? 0) === 0) socket.destroy()
+    }
     const timer = this.#options.clock.setTimer(bounds.closeMsMax, () => {
       for (const socket of [...this.#sockets, ...this.#greeting.values()]) socket.destroy()
     })
@@ -245,7 +253,10 @@ export class HttpServer {
     server.on(tls === null ? 'connection' : 'secureConnection', (socket: Socket) => this.#onConnection(socket))
     server.on('upgrade', (request, socket, head) => {
       if (request.headers.upgrade?.toLowerCase() === 'websocket') this.#onUpgrade(request, socket, head)
-      else this.#whenAnswered(socket as Socket, () => declineUpgrade(server, request, socket, head))
+      else if (asksForFrames(request) && this.#options.writePaths !== undefined) {
+        socket.on('error', () => socket.destroy())
+        this.#whenAnswered(request.socket, () => this.#upgradeToFrames(request, head))
+      } else this.#whenAnswered(socket as Socket, () => declineUpgrade(server, request, socket, head))
     })
     // Handle `Expect` here, so that Node sends no `100 Continue` for a body that will be rejected.
     server.on('checkContinue', (request, response) => this.#onRequest(request, response))
@@ -367,8 +378,37 @@ export class HttpServer {
   #writeRefusal(request: IncomingMessage, asked: RequestTarget, { found, allow }: WritePath): Problem | null {
     if (found === null)
       return problem('METHOD_NOT_ALLOWED', `${request.method} is not served here`, `send one of ${allow}`)
+    return this.#kindRefusal(request, asked, found.kind)
+  }
+
+  #kindRefusal(request: IncomingMessage, asked: RequestTarget, kind: WriteKind): Problem | null {
     if (!this.#options.health.isReady || this.#writes === null) return this.#notReady(request)
-    return this.#guard.refusalOf(this.#guarded(request, asked), found.kind)
+    return this.#guard.refusalOf(this.#guarded(request, asked), kind)
+  }
+
+  #upgradeToFrames(request: IncomingMessage, head: Buffer): void {
+    const { socket } = request
+    const { log, health, writePaths } = this.#options
+    const asked = takeTarget(request)
+    if ('refusal' in asked) return void refuseRaw(socket, asked.refusal)
+    const check = () => this.#clientRefusal(request, asked) ?? this.#kindRefusal(request, asked, 'queue')
+    const [refusal, hadUsers] = [check(), this.#callers?.areKnown]
+    const gate: FrameGate = {
+      bounds,
+      log,
+      // The headers and the certificate stay the same, so the verdict changes only with the node's state or its users.
+      refusal: () => (health.isReady && this.#writes !== null && this.#callers?.areKnown === hadUsers ? null : check()),
+      routeAt: path => writePaths?.queueRouteAt(path) ?? null,
+      refuse: (why, send) =>
+        this.pace.enter(
+          () => send(why),
+          () => send(tooMany),
+          socket.remoteAddress,
+        ),
+      onOpen: close => this.#closeFrames.set(socket, close),
+    }
+    if (refusal === null) this.#writes?.upgrade(request, head, gate)
+    else gate.refuse(refusal, why => refuseRaw(socket, why))
   }
 
   #guarded(request: IncomingMessage, { host }: RequestTarget): GuardedRequest {

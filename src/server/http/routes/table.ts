@@ -3,15 +3,20 @@
  * and workers never wait for code to load. The others are loaded by the first request that could match one.
  */
 
+import { BoundedMap } from '../../../base/bounded-map.ts'
 import { isRegistryPath } from '../problem.ts'
-import type { WriteRoute } from '../route.ts'
+import type { FoundRoute, WriteRoute } from '../route.ts'
 import type { Router } from '../router.ts'
 import type { WritePath, WritePaths } from '../server.ts'
 import { queueHandlers } from '../writes/queue-routes.ts'
 import { scheduleHandlers } from '../writes/schedule-routes.ts'
 
+const recentMax = 1_000
+const recentCharsMax = 300
+
 export class RouteTable implements WritePaths {
   readonly #hasConsole: boolean
+  readonly #recent = new BoundedMap<string, FoundRoute>(recentMax)
   /** Null until the routes are loaded. */
   #router: Router | null = null
 
@@ -25,6 +30,14 @@ export class RouteTable implements WritePaths {
     const routes = await loadRoutes(this.#hasConsole)
     this.#router ??= new Router(routes)
     return this.#router
+  }
+
+  queueRouteAt(path: string): FoundRoute | null {
+    const known = this.#recent.get(path)
+    if (known !== undefined) return known
+    const found = queuePathAt(`/${path}`)?.found ?? null
+    if (found !== null && path.length <= recentCharsMax) this.#recent.set(path, found)
+    return found
   }
 
   at(method: string, path: string): WritePath | null | Promise<WritePath | null> {

@@ -64,22 +64,10 @@ export class RequestBody implements BudgetMember {
     })
   }
 
-  /** An empty body counts as an empty object. */
   parse(): unknown {
     const bytes = this.#chunks.length === 1 ? (this.#chunks[0] as Buffer) : Buffer.concat(this.#chunks)
     this.#chunks = []
-    if (bytes.length === 0) return {}
-    if (bytes[0] === 0 || bytes[1] === 0 || bytes[0] === 0xff || bytes[0] === 0xfe) throw notJson('it is UTF-16')
-    if (!isUtf8(bytes)) throw notJson('it is not UTF-8')
-    if (bytes.length > valuesMax && countValues(bytes) > valuesMax) {
-      throw new HttpProblem('BODY_TOO_LARGE', `the body has more than ${valuesMax} values`, bodyTooLarge.hint)
-    }
-    const hasMark = bytes[0] === 0xef && bytes[1] === 0xbb && bytes[2] === 0xbf
-    try {
-      return JSON.parse(bytes.toString('utf8', hasMark ? 3 : 0))
-    } catch (error) {
-      throw notJson((error as Error).message.slice(0, 200))
-    }
+    return parseBody(bytes)
   }
 
   release(): void {
@@ -87,6 +75,22 @@ export class RequestBody implements BudgetMember {
     this.#budget.forget(this)
     this.#budget.release(this.#bytes)
     this.#bytes = 0
+  }
+}
+
+/** An empty body counts as an empty object. */
+export function parseBody(bytes: Buffer): unknown {
+  if (bytes.length === 0) return {}
+  if (bytes[0] === 0 || bytes[1] === 0 || bytes[0] === 0xff || bytes[0] === 0xfe) throw notJson('it is UTF-16')
+  if (!isUtf8(bytes)) throw notJson('it is not UTF-8')
+  if (bytes.length > valuesMax && countValues(bytes) > valuesMax) {
+    throw new HttpProblem('BODY_TOO_LARGE', `the body has more than ${valuesMax} values`, bodyTooLarge.hint)
+  }
+  const hasMark = bytes[0] === 0xef && bytes[1] === 0xbb && bytes[2] === 0xbf
+  try {
+    return JSON.parse(bytes.toString('utf8', hasMark ? 3 : 0))
+  } catch (error) {
+    throw notJson((error as Error).message.slice(0, 200))
   }
 }
 

@@ -60,7 +60,7 @@ async function produce({ gateway, name, body, bodyBytes }: WriteCall): Promise<R
   const once = fields.once == null ? undefined : onceIn(fields.once)
   gateway.charge('producer_byte_rate', bodyBytes)
   const { places, refusal, basis } = await gateway.addRecords(name, records, once)
-  if (refusal === null) return { ...ok({ records: places, basis }), logged: { records: places.length } }
+  if (refusal === null) return { status: 200, body: { records: places, basis }, logged: { records: places.length } }
   if (refusal.error === 'STALE_MEMBER_EPOCH') {
     const stale = problem('STALE_BASIS', refusal.message, 'send the records as a new request, with this basis')
     return { status: problemStatus.STALE_BASIS, body: { ...stale, basis } }

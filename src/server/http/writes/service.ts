@@ -16,14 +16,16 @@ import { connectionOf } from '../../auth/caller.ts'
 import { PerClientGatewayCache } from '../../auth/caller-gateways.ts'
 import type { SharedLimits } from '../../net/listener.ts'
 import type { LongPolls } from '../../net/long-polls.ts'
-import { refuse, sendJson } from '../answer.ts'
+import { refuseRaw } from '../answer.ts'
 import type { HttpAuthenticator, HttpCaller } from '../authenticator.ts'
+import type { FrameGate } from '../frame-gate.ts'
 import { HttpProblem, problem, problemStatus } from '../problem.ts'
 import type { FoundRoute, PathParams, Reply, WriteRoute } from '../route.ts'
 import type { Writes } from '../server.ts'
 import { callerViewOf, type NodeAccess } from '../subject.ts'
 import type { HttpAuditLog } from './audit-log.ts'
-import { RequestBody } from './body.ts'
+import { type Exchange, HttpExchange } from './exchange.ts'
+import { switchToFrames } from './frame-upgrade.ts'
 
 export interface HttpWriteServiceDeps {
   readonly subject: NodeAccess
@@ -48,6 +50,8 @@ export class HttpWriteService implements Writes {
   readonly #deps: HttpWriteServiceDeps
   readonly #gateways = new PerClientGatewayCache()
   readonly #admitted = new WeakMap<Socket, OpenConnection>()
+  /** The callers of upgraded connections, if `isValid` notices all that authenticating them again would. */
+  readonly #lasting = new WeakMap<IncomingMessage, HttpCaller>()
   readonly #inFlight = new Set<Promise<void>>()
 
   constructor(deps: HttpWriteServiceDeps) {
@@ -55,16 +59,18 @@ export class HttpWriteService implements Writes {
   }
 
   serve(request: IncomingMessage, response: ServerResponse, found: FoundRoute): void {
-    // The socket's idle timeout also fires during a long poll. So close the connection on a timeout only if the
-    // response has begun, which means that the client is not reading it.
-    response.on('timeout', () => response.headersSent && request.socket.destroy())
-    const serving = this.#serve(request, response, found)
-      .catch(error => {
-        if (!(error instanceof HttpProblem)) this.#deps.onFault(error, found.key)
-        if (!response.headersSent) refuse(request, response, error instanceof HttpProblem ? error.problem : failed)
-      })
-      .then(() => void this.#inFlight.delete(serving))
-    this.#inFlight.add(serving)
+    this.#start(new HttpExchange(request, response, this.#deps.limits), found)
+  }
+
+  upgrade(request: IncomingMessage, head: Buffer, gate: FrameGate): void {
+    const { limits, clock, onFault } = this.#deps
+    this.#admitUpgrade(request).then(
+      () => switchToFrames(request, head, gate, { limits, clock, run: this.#start.bind(this) }),
+      error => {
+        if (!(error instanceof HttpProblem)) onFault(error, `POST ${request.url}`)
+        refuseRaw(request.socket, error instanceof HttpProblem ? error.problem : failed)
+      },
+    )
   }
 
   /** Ends the pending long polls for records. */
@@ -82,27 +88,52 @@ export class HttpWriteService implements Writes {
     await within(this.#deps.clock, graceMs, Promise.all(this.#inFlight))
   }
 
-  async #serve(request: IncomingMessage, response: ServerResponse, found: FoundRoute): Promise<void> {
-    const { callers, limits, pass, subject, changes } = this.#deps
-    const { route } = found
+  #start(exchange: Exchange, found: FoundRoute): void {
+    const end = () => {
+      exchange.release()
+      this.#inFlight.delete(serving)
+    }
+    const serving: Promise<void> = this.#serve(exchange, found).then(end, error => {
+      end()
+      if (!(error instanceof HttpProblem)) this.#deps.onFault(error, found.key)
+      exchange.refuse(error instanceof HttpProblem ? error.problem : failed)
+    })
+    this.#inFlight.add(serving)
+  }
+
+  async #admitUpgrade(request: IncomingMessage): Promise<void> {
+    const { callers, subject } = this.#deps
     const caller = await callers.of(request)
+    if (request.socket.destroyed) return
+    const connection = this.#admitted.get(request.socket) ?? this.#admit(request.socket)
+    const crowded = subject.broker().tenantTraffic.admit(caller, connection)
+    if (crowded !== null) throw new HttpProblem('BUSY', crowded, closeOthers)
+    // Not for a token, whose signing key may be withdrawn.
+    const hasPassword = caller.authentication === 'header' && caller.proof?.keysHash != null
+    if (hasPassword || request.headers.authorization === undefined) this.#lasting.set(request, caller)
+  }
+
+  async #serve(exchange: Exchange, found: FoundRoute): Promise<void> {
+    const { callers, limits, pass, subject, changes, waits } = this.#deps
+    const { request } = exchange
+    const { route } = found
+    const known = this.#lasting.get(request)
+    const caller = known !== undefined && callers.isValid(known) ? known : await callers.of(request)
     const params = decoded(found.params)
     if (request.socket.destroyed) return
     const connection = this.#admitted.get(request.socket) ?? this.#admit(request.socket)
     // A tenant at its limit can still log in to the console, and read.
     const crowded = route.isAboutSession ? null : subject.broker().tenantTraffic.admit(caller, connection)
     if (crowded !== null) {
-      response.setHeader('connection', 'close')
+      exchange.closeAfter?.()
       throw new HttpProblem('BUSY', crowded, closeOthers)
     }
     const owedMs = this.#owedMs(caller, route)
     if (owedMs > 0) await sleep(this.#deps.clock, owedMs)
-    if (request.headers.expect?.toLowerCase() === '100-continue') response.writeContinue()
-    const body = new RequestBody(request, limits.requests)
-    const ends: (() => void)[] = []
+    let wait = null as AbortController | null
     const change = { request, caller, route, params }
     try {
-      if (!(await body.read())) return
+      if (!(await exchange.read())) return
       // Check the credentials again, because the body may have taken seconds to arrive.
       callers.confirm(caller)
       const reply = await pass(() => {
@@ -116,26 +147,27 @@ export class HttpWriteService implements Writes {
             caller,
             sessions: callers.sessions(),
             seen: () => callerViewOf(subject, caller),
-            body: body.parse(),
-            bodyBytes: body.bytes,
+            body: exchange.parse(),
+            bodyBytes: exchange.bytes,
             responseBytesMax: Math.min(limits.responses.roomBytes, responseBytesMax),
             signal: () => {
               // Free the body before a long poll, because producers need the request memory.
-              body.release()
-              return this.#signalOf(request.socket, caller, ends)
+              exchange.release()
+              wait ??= waits.begin(() => callers.isValid(caller))
+              exchange.watch(wait)
+              return wait.signal
             },
           }),
         )
       })
-      if (ends.length > 0) this.#confirmAfterWait(caller, reply)
+      if (wait !== null) this.#confirmAfterWait(caller, reply)
       changes.note(change, reply)
-      this.#respond(request, response, reply)
+      exchange.respond(reply)
     } catch (error) {
       changes.note(change, { status: problemStatus[error instanceof HttpProblem ? error.problem.code : 'FAILED'] })
       throw error
     } finally {
-      body.release()
-      for (const end of ends) end()
+      if (wait !== null) waits.end(wait)
     }
   }
 
@@ -169,41 +201,6 @@ export class HttpWriteService implements Writes {
     if (owedMs <= quotaWaitMsMax) return owedMs
     const hint = `try again in ${Math.ceil(owedMs / 1000)} seconds`
     throw new HttpProblem('TOO_MANY', `${caller.principal} has exceeded a quota`, hint)
-  }
-
-  /** Creates the abort signal of a long poll, and adds its cleanup function to `ends`. */
-  #signalOf(socket: Socket, caller: HttpCaller, ends: (() => void)[]): AbortSignal {
-    const wait = this.#deps.waits.begin(() => this.#deps.callers.isValid(caller))
-    const abort = () => wait.abort()
-    if (!socket.writable) abort()
-    socket.on('close', abort)
-    ends.push(() => {
-      this.#deps.waits.end(wait)
-      socket.off('close', abort)
-    })
-    return wait.signal
-  }
-
-  #respond(request: IncomingMessage, response: ServerResponse, { status, body, onUnsent }: Reply): void {
-    const { socket } = request
-    const { responses } = this.#deps.limits
-    if (!socket.writable) {
-      onUnsent?.()
-      return
-    }
-    const bytes = sendJson(request, response, status, body)
-    responses.charge(bytes)
-    // Also listen on the socket: a response queued behind another gets no event when the connection closes.
-    const settle = (isSent: boolean) => {
-      response.off('finish', onSent)
-      socket.off('close', onClosed)
-      responses.release(bytes)
-      if (!isSent) onUnsent?.()
-    }
-    const onSent = () => settle(true)
-    const onClosed = () => settle(false)
-    response.on('finish', onSent)
-    socket.on('close', onClosed)
   }
 }
 

@@ -1,0 +1,132 @@
+/**
+ * The client's end of the lasting connection (decision 91): sends requests as frames, and matches the responses by
+ * their ids. It keeps the process alive only while a request is in flight.
+ */
+import type { Socket } from 'node:net'
+import { asError, TidelogError } from '../base/errors.ts'
+import type { Clock } from '../io/clock.ts'
+import { setImmediate } from '../platform/real-time.ts'
+import { FrameReader } from '../wire/frame.ts'
+import { decodeFrame, encodeFrame, frameIdMax, framesInFlightMax } from '../wire/queue-frames.ts'
+import { idleMsMax, type JsonRequest, type JsonResponse, lastResponseMsMax } from './json-request.ts'
+import { setWaitTimer } from './stopwatch.ts'
+
+/** A new connection lets a balancer choose a node again, and lets a proxy check the credentials or finish a reload. */
+const ageMsMax = 300_000
+const checkMs = 5_000
+
+export class FrameSocket {
+  readonly #socket: Socket
+  readonly #origin: string
+  readonly #clock: Clock
+  readonly #frames = new FrameReader({ bytesMin: 0, bytesMax: 2 ** 31 - 1 })
+  readonly #inFlight = new Map<number, (outcome: JsonResponse | TidelogError) => void>()
+  #unwritten: Buffer[] = []
+  #lastId = 0
+  #idleMs = 0
+  #isRetired = false
+
+  constructor(socket: Socket, origin: string, clock: Clock) {
+    this.#socket = socket
+    this.#origin = origin
+    this.#clock = clock
+    const openedMs = clock.monotonicMs()
+    const check = () => {
+      timer = clock.setTimer(checkMs, check)
+      this.#idleMs += checkMs
+      if (this.#idleMs >= idleMsMax || clock.monotonicMs() - openedMs >= ageMsMax) this.retire()
+    }
+    let timer = clock.setTimer(checkMs, check)
+    socket.setTimeout(0).setNoDelay().unref()
+    socket.on('data', chunk => this.#onData(chunk))
+    // An error is always followed by `close`.
+    socket.on('error', () => {})
+    socket.on('end', () => socket.destroy())
+    socket.on('close', () => {
+      timer.cancel()
+      const cause = socket.errored ?? new Error('the connection was closed')
+      const error = new TidelogError('OVERLOADED', `The request to ${origin} failed: ${cause.message}.`, cause)
+      for (const settle of this.#inFlight.values()) settle(error)
+    })
+  }
+
+  get isOpen(): boolean {
+    return !this.#isRetired && !this.#socket.destroyed
+  }
+
+  get hasCapacity(): boolean {
+    return this.isOpen && this.#inFlight.size < framesInFlightMax
+  }
+
+  /** Needs `hasCapacity`. Rejects with `OVERLOADED` or `TIMED_OUT`. */
+  send({ path, body, timeoutMs, signal }: JsonRequest): Promise<JsonResponse> {
+    return new Promise((resolve, reject) => {
+      if (signal?.aborted === true) return reject(this.#timeoutError())
+      const id = ++this.#lastId % frameIdMax
+      const settle = (outcome: JsonResponse | TidelogError) => {
+        timer.cancel()
+        signal?.removeEventListener('abort', endWait)
+        this.#inFlight.delete(id)
+        this.#rest()
+        if (outcome instanceof TidelogError) reject(outcome)
+        else resolve(outcome)
+      }
+      const cancel = () => this.#write(encodeFrame(id, 'cancel', ''))
+      // The connection may be dead. If it is not, the broker still counts this request, and must lock no job for it.
+      const giveUp = () => {
+        cancel()
+        this.retire()
+        settle(this.#timeoutError())
+      }
+      const endWait = () => {
+        cancel()
+        timer.cancel()
+        timer = setWaitTimer(this.#clock, lastResponseMsMax, giveUp)
+      }
+      let timer = setWaitTimer(this.#clock, timeoutMs, giveUp)
+      signal?.addEventListener('abort', endWait)
+      if (this.#inFlight.size === 0) this.#socket.ref()
+      this.#inFlight.set(id, settle)
+      this.#idleMs = 0
+      this.#write(encodeFrame(id, path, body))
+    })
+  }
+
+  /** Takes no more requests, and closes when those in flight have ended. */
+  retire(): void {
+    this.#isRetired = true
+    this.#rest()
+  }
+
+  #rest(): void {
+    if (this.#inFlight.size > 0) return
+    if (this.#isRetired) this.#socket.destroy()
+    else this.#socket.unref()
+  }
+
+  /** The frames of one iteration of the event loop share a packet, as a job's acknowledgement and the next take do. */
+  #write(frame: Buffer): void {
+    if (this.#unwritten.push(frame) > 1) return
+    setImmediate(() => {
+      const frames = this.#unwritten
+      this.#unwritten = []
+      this.#socket.write(frames.length === 1 ? frame : Buffer.concat(frames))
+    })
+  }
+
+  #onData(chunk: Buffer): void {
+    this.#frames.push(chunk)
+    try {
+      for (let frame = this.#frames.next(); frame !== null; frame = this.#frames.next()) {
+        const { id, word, body } = decodeFrame(frame.chunks)
+        this.#inFlight.get(id)?.({ status: Number(word), body: JSON.parse(body.toString()) })
+      }
+    } catch (error) {
+      this.#socket.destroy(asError(error))
+    }
+  }
+
+  #timeoutError(): TidelogError {
+    return new TidelogError('TIMED_OUT', `${this.#origin} did not respond in time.`)
+  }
+}
