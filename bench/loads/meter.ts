@@ -38,7 +38,7 @@ export function eventLoopCpuMs({ tidelogs }: Deployment): number {
 
 /** Starts counting. The returned function ends it, and gives the counts by name. */
 export async function startCounts(deployment: Deployment): Promise<() => Promise<Map<string, number>>> {
-  const stopEvents = await startEvents(deployment)
+  const stopEvents = await startEvents(deployment.nodes.map(({ pid }) => pid))
   const before = await allocatedBytes(deployment)
   return async () => {
     const [counts, after] = await Promise.all([stopEvents(), allocatedBytes(deployment)])
@@ -47,10 +47,9 @@ export async function startCounts(deployment: Deployment): Promise<() => Promise
 }
 
 /** Counts nothing where `perf` is missing or lacks the permission. */
-async function startEvents({ nodes }: Deployment): Promise<() => Promise<Map<string, number>>> {
-  const pids = nodes.map(({ pid }) => pid).join()
+export async function startEvents(pids: readonly number[]): Promise<() => Promise<Map<string, number>>> {
   // perf counts while `cat` runs, and the echo shows that it has begun.
-  const perf = spawn('perf', ['stat', '-x', ',', '-e', Object.values(events).join(), '-p', pids, '--', 'cat'])
+  const perf = spawn('perf', ['stat', '-x', ',', '-e', Object.values(events).join(), '-p', pids.join(), '--', 'cat'])
   let output = ''
   perf.stderr.setEncoding('utf8').on('data', (text: string) => {
     output += text
