@@ -2,9 +2,9 @@
 import type { IncomingMessage } from 'node:http'
 import { plainHost } from '../../../platform/sockets/address.ts'
 import { framesProtocol } from '../../../wire/queue-frames.ts'
-import type { FrameGate } from '../frame-gate.ts'
 import { problem } from '../problem.ts'
 import type { FoundRoute } from '../route.ts'
+import type { FrameGate } from '../upgrades.ts'
 import type { Exchange } from './exchange.ts'
 import { FrameConnection, type FrameHost } from './frame-connection.ts'
 
