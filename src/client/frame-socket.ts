@@ -6,8 +6,7 @@ import type { Socket } from 'node:net'
 import { asError, TidelogError } from '../base/errors.ts'
 import type { Clock } from '../io/clock.ts'
 import { setImmediate } from '../platform/real-time.ts'
-import { FrameReader } from '../wire/frame.ts'
-import { decodeFrame, encodeFrame, frameIdMax, framesInFlightMax } from '../wire/queue-frames.ts'
+import { decodeFrame, encodeFrame, frameIdMax, framesInFlightMax, lengthBytes } from '../wire/queue-frames.ts'
 import { idleMsMax, type JsonRequest, type JsonResponse, lastResponseMsMax } from './json-request.ts'
 import { setWaitTimer } from './stopwatch.ts'
 
@@ -19,8 +18,10 @@ export class FrameSocket {
   readonly #socket: Socket
   readonly #origin: string
   readonly #clock: Clock
-  readonly #frames = new FrameReader({ bytesMin: 0, bytesMax: 2 ** 31 - 1 })
   readonly #inFlight = new Map<number, (outcome: JsonResponse | TidelogError) => void>()
+  /** The start of an incomplete frame, and how many more bytes it is known to need. */
+  #arrived: Buffer[] = []
+  #missingBytes = 0
   #unwritten: Buffer[] = []
   #lastId = 0
   #idleMs = 0
@@ -114,13 +115,21 @@ export class FrameSocket {
     })
   }
 
+  /** The broker's `FrameReader` would bring its buffer pools and codec into the client. */
   #onData(chunk: Buffer): void {
-    this.#frames.push(chunk)
+    this.#arrived.push(chunk)
+    this.#missingBytes -= chunk.length
+    if (this.#missingBytes > 0) return
+    const bytes = this.#arrived.length === 1 ? chunk : Buffer.concat(this.#arrived)
+    const endOf = (at: number) => at + lengthBytes + (at + lengthBytes > bytes.length ? 0 : bytes.readUInt32BE(at))
     try {
-      for (let frame = this.#frames.next(); frame !== null; frame = this.#frames.next()) {
-        const { id, word, body } = decodeFrame(frame.chunks)
+      let at = 0
+      for (; endOf(at) <= bytes.length; at = endOf(at)) {
+        const { id, word, body } = decodeFrame([bytes.subarray(at + lengthBytes, endOf(at))])
         this.#inFlight.get(id)?.({ status: Number(word), body: JSON.parse(body.toString()) })
       }
+      this.#arrived = at === bytes.length ? [] : [bytes.subarray(at)]
+      this.#missingBytes = endOf(at) - bytes.length
     } catch (error) {
       this.#socket.destroy(asError(error))
     }

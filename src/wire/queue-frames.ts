@@ -19,7 +19,7 @@ export interface QueueFrame {
   readonly body: Buffer
 }
 
-const lengthBytes = 4
+export const lengthBytes = 4
 const newline = 0x0a
 
 export function encodeFrame(id: number, word: string | number, body: string): Buffer {
@@ -31,7 +31,7 @@ export function encodeFrame(id: number, word: string | number, body: string): Bu
   return frame
 }
 
-/** Takes a frame as `FrameReader` returns it. Throws `ProtocolError`. */
+/** Takes a frame without its length. Throws `ProtocolError`. */
 export function decodeFrame(chunks: readonly Buffer[]): QueueFrame {
   const bytes = chunks.length === 1 ? (chunks[0] as Buffer) : Buffer.concat(chunks)
   const end = bytes.indexOf(newline)
