@@ -78,6 +78,7 @@ const examples = [
   ['closed', 'test'],
   ['cluster', 'test'],
   ['exactly-once', 'test'],
+  ['avro', 'test'],
   ['mail', 'test'],
   ['log', 'start'],
 ] as const

@@ -29,6 +29,9 @@ export const symbolsOf = (type: AvroType) => type.attributes['symbols'] as reado
 const namedKinds: readonly unknown[] = ['record', 'error', 'enum', 'fixed']
 const primitives: readonly unknown[] = ['null', 'boolean', 'int', 'long', 'float', 'double', 'bytes', 'string']
 
+/** Java accepts a union without branches, and avsc does not. This type stands in for it. */
+const emptyUnion = avsc.Type.forSchema({ type: 'null' })
+
 /** The schema's own type, followed by all that it contains. */
 export function parseTypes(schema: unknown, imports: readonly unknown[]): AvroType[] {
   const registry: Record<string, avsc.Type> = Object.create(null)
@@ -40,6 +43,7 @@ export function parseTypes(schema: unknown, imports: readonly unknown[]): AvroTy
   // avsc calls this for every type, and then again for what this passes back to it.
   const typeHook = (json: unknown, options: Partial<avsc.ForSchemaOptions>): avsc.Type | undefined => {
     if (json === undefined) throw new Error('a field has no type, an array no items or a map no values')
+    if (Array.isArray(json) && json.length === 0) return emptyUnion
     if (json === prepared || Array.isArray(json)) return undefined
     const parse = (part: unknown) => {
       prepared = part
@@ -80,7 +84,7 @@ export function parseTypes(schema: unknown, imports: readonly unknown[]): AvroTy
   const typeOf = (parsed: avsc.Type): AvroType => {
     const { attributes = {}, file: definedIn } = definitions.get(parsed) ?? {}
     const type = types.get(parsed) ?? {
-      kind: parsed.typeName.replace(/:.*/, '').replace('error', 'record'),
+      kind: parsed === emptyUnion ? 'union' : parsed.typeName.replace(/:.*/, '').replace('error', 'record'),
       name: parsed.name && unescaped(parsed.name),
       aliases: parsed.name
         ? aliasesOf(attributes).map(each => fullName(each, namespaceOf(unescaped(parsed.name!))))

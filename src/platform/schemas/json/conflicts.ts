@@ -70,7 +70,7 @@ class Comparison {
     const branches = reader[keyword]?.filter(branch => !isDisjoint(branch, written, 0))
     if (branches === undefined) return []
     const index = branches.findIndex(branch => this.#accept(branch, written).length === 0)
-    const isExcluded = (branch: Rule) => written.excluded.some(rule => isSame(branch, rule))
+    const isExcluded = (branch: Rule) => this.#isExcluded(branch, written)
     if (index >= 0 && (keyword === 'anyOf' || branches.toSpliced(index, 1).every(isExcluded))) return []
     if (written.rules.some(rule => isSame(reader[keyword], rule[keyword]))) return []
     if (index >= 0) {
@@ -88,6 +88,14 @@ class Comparison {
       if (found.length > 0) return found
     }
     return [`: no branch of the reader's "${keyword}" accepts the writer's ${describe(written)}`]
+  }
+
+  /** Whether the values that the case shares with `branch` match two branches of the writer's `oneOf`, and so are never written. */
+  #isExcluded(branch: Rule, { rules, excluded, kind }: Case): boolean {
+    if (excluded.some(rule => isSame(branch, rule))) return true
+    return casesOf([...rules, branch])
+      .filter(shared => shared.kind === kind)
+      .every(shared => excluded.some(rule => this.#accept(rule, { ...shared, excluded: [] }).length === 0))
   }
 
   #properties(reader: Rule, written: Case): Conflicts {

@@ -10,13 +10,16 @@ import { checkEnums, link } from './link.ts'
 import { printFile } from './print.ts'
 
 export interface ProtobufSchema extends LinkedFile {
-  /** Undefined for a descriptor. */
+  /** Undefined if the file has to be printed. */
   readonly text: string | undefined
 }
 
 /** It defines the options, so every schema needs it. It is linked once. */
 const descriptorPath = 'google/protobuf/descriptor.proto'
 let descriptorSymbols: Symbols | undefined
+
+/** Other registries print what a compiler generates for maps and optional fields. Compilers refuse such text. */
+const generatedParts = /\boption map_entry = true;|\boneof _\w+ \{\s*optional /
 
 export const protobuf: Format<ProtobufSchema> = {
   parse({ text, imports }) {
@@ -38,7 +41,11 @@ export const protobuf: Format<ProtobufSchema> = {
       link(file, symbols)
       return file
     }
-    return { file: load(read(text)), symbols, text: isBase64(text) ? undefined : cleaned(text) }
+    return {
+      file: load(read(text)),
+      symbols,
+      text: isBase64(text) || generatedParts.test(text) ? undefined : cleaned(text),
+    }
   },
   checkNew: ({ file }) => checkEnums(file),
   canonical: ({ file, symbols }) => canonicalFile(file, symbols),

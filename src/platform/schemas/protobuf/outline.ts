@@ -22,7 +22,7 @@ interface Token {
 }
 
 export function outlineOf(text: string): Outline {
-  const tokens = tokensOf(text)
+  const tokens = withoutGeneratedOneofs(tokensOf(text))
   const header: Header = { dependency: [], publicDependency: [], weakDependency: [], optionDependency: [] }
   const positions = new Map<string, number>()
   const options = new Map<string, string[][]>()
@@ -99,6 +99,27 @@ function tokensOf(text: string): Token[] {
     else tokens.push({ text: token, line })
   }
   return tokens
+}
+
+/** Karapace has schemas with `oneof _a { optional int32 a = 1; }` for an optional field. */
+function withoutGeneratedOneofs(tokens: readonly Token[]): Token[] {
+  const kept: Token[] = []
+  let depth = 0
+  for (let at = 0; at < tokens.length; at++) {
+    const { text } = tokens[at]!
+    if (
+      text === 'oneof' &&
+      tokens[at + 3]?.text === 'optional' &&
+      tokens[at + 1]!.text === `_${tokens[at + 5]?.text}`
+    ) {
+      at += 2
+      depth = 1
+      continue
+    }
+    if (depth > 0 && text === '{') depth++
+    if (depth === 0 || text !== '}' || --depth > 0) kept.push(tokens[at]!)
+  }
+  return kept
 }
 
 function nameIn(statement: readonly string[]): string {
