@@ -88,7 +88,13 @@ function schemaOf(choices: readonly number[]): string {
     }
     const field = (name: string) => {
       const { type, value } = part()
-      return { name, type, default: pick(value, value, undefined), aliases: pick([], [], [], ['a']) }
+      // Java throws on a field that is its own alias; docs/differences.md lists that.
+      return {
+        name,
+        type,
+        default: pick(value, value, undefined),
+        aliases: pick([], [], [], [name === 'a' ? 'd' : 'a']),
+      }
     }
     const record = () =>
       named('record', undefined, () => ({

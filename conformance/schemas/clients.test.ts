@@ -7,6 +7,7 @@
 import assert from 'node:assert/strict'
 import { before, describe, it } from 'node:test'
 import { schemaTypes } from '../../src/io/schemas.ts'
+import { Cli } from '../../test/support/cli.ts'
 import { Cluster } from '../../test/support/cluster.ts'
 import { tempDir } from '../../test/support/temp-dir.ts'
 import { Tidelog } from '../../test/support/tidelog.ts'
@@ -56,6 +57,7 @@ describe('registry clients', () => {
     const written: Written[] = []
     for (const [version, writer] of writers.entries()) written.push(...(await evolve(url, writer, version)))
     await checkAll([url], written)
+    await checkDecoded(url, broker.address, written)
   })
 
   it('do so on three nodes, each of which is killed', async () => {
@@ -72,6 +74,7 @@ describe('registry clients', () => {
       await eventually(waitMs, 'all nodes', () => cluster.recoveries >= version)
     }
     await checkAll(urls, written)
+    await checkDecoded(urls[0]!, `127.0.0.1:${cluster.node(ids[1]!).kafka}`, written)
   })
 })
 
@@ -119,6 +122,20 @@ async function checkAll(urls: readonly string[], written: readonly Written[]): P
       assert.deepEqual(await call(`${url}/subjects/${topic}-value/versions`), [1, 2, 3, 4])
     assert.deepEqual(await call(`${url}/subjects/shop%2Fcustomer.proto/versions`), [1])
   }
+}
+
+/** `tidelog consume` reads every client's records. */
+async function checkDecoded(url: string, bootstrap: string, written: readonly Written[]): Promise<void> {
+  const cli = new Cli(bootstrap)
+  await cli.text(['topic', 'create', 'orders'])
+  await call(`${url}/api/v1/topics/orders/records`, {
+    records: written.map(each => ({ partition: 0, value: { base64: each.record } })),
+  })
+  const lines = (await cli.text(['consume', 'orders'])).trim().split('\n')
+  assert.deepEqual(
+    lines.map(line => JSON.parse(line)),
+    written.map(each => each.value),
+  )
 }
 
 async function resultsOf(client: Client, url: string, requests: readonly Request[]): Promise<unknown[]> {

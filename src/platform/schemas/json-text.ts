@@ -14,13 +14,15 @@ export interface JsonText {
 const bracketsPerLevel = 5
 
 const strings = /"[^"\\]*(?:\\.[^"\\]*)*"?/.source
-const stringsAndComments = new RegExp(`${strings}|//[^\\r\\n]*|/\\*[^]*?\\*/|^\\ufeff`, 'g')
+const stringsAndComments = new RegExp(`${strings}|//[^\\r\\n]*|/\\*[^]*?\\*/|(/\\*[^]*)|^\\ufeff`, 'g')
 const stringsAndBrackets = new RegExp(`${strings}|[[\\]{}]`, 'g')
 const stringsAndSpace = new RegExp(`(${strings})|\\s+`, 'g')
 
 export function readJson(saved: string): JsonText {
   // Comments become spaces, so that a syntax error has its position in the saved text.
-  const text = saved.replace(stringsAndComments, found => (found[0] === '"' ? found : found.replace(/./g, ' ')))
+  const text = saved.replace(stringsAndComments, (found, unclosed) =>
+    found[0] === '"' || unclosed ? found : found.replace(/./g, ' '),
+  )
   let depth = 0
   for (const [token] of text.matchAll(stringsAndBrackets)) {
     if (token === '[' || token === '{') checkNesting(++depth / bracketsPerLevel)

@@ -81,6 +81,7 @@ describe('an Avro schema', () => {
     ]
     for (const [schema, cause] of cases) assert.throws(() => parse(schema), cause)
     assert.throws(() => read('['.repeat(100_000)), /deeper than 100/)
+    assert.throws(() => read(`"int" ${'/* '.repeat(170_000)}`), /not JSON/)
     assert.throws(() => read('{"type":'), /not JSON/)
   })
 

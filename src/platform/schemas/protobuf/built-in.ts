@@ -103,5 +103,5 @@ export function builtInFile(path: string): File | undefined {
   if (!json) return undefined
   const root = new protobufjs.Root()
   root.addJSON(json.nested!)
-  return fileOf(root, outlineOf(header + preamble))
+  return fileOf(root.define('google.protobuf'), outlineOf(header + preamble))
 }

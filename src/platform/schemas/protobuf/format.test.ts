@@ -128,7 +128,7 @@ describe('a Protobuf record', () => {
     )
     assert.equal(
       decode(protoSamples['legacy.proto']!, '00 4802 5b0a01615c a00601'),
-      '{"kind":"TWO","searchresult":[{"url":"a"}],"flags":{},"[extra]":[1]}',
+      '{"kind":"TWO","searchresult":[{"url":"a"}],"flags":{},"[late.extra]":[1]}',
     )
   })
 

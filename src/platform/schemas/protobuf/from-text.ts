@@ -10,10 +10,12 @@ import { isScalar } from './wire.ts'
 export function parseText(text: string): File {
   const outline = outlineOf(text)
   if (outline.positions.size === 0) throw new Error('the schema is empty')
-  return fileOf(protobufjs.parse(outline.rest, { keepCase: true }).root, outline)
+  // A root would add each extension to the first thing with the extended name, even a field. Linking resolves them instead.
+  const root = Object.assign(new protobufjs.Root(), { _handleAdd() {} })
+  return fileOf(protobufjs.parse(outline.rest, root, { keepCase: true }).root, outline)
 }
 
-export function fileOf(root: protobufjs.Root, { header, options, positions }: Outline): File {
+export function fileOf(top: protobufjs.NamespaceBase, { header, options, positions }: Outline): File {
   const element = (scope: string, name: string): Element => ({ name, written: options.get(`${scope}.${name}`) ?? [] })
 
   function scopeOf(
@@ -33,7 +35,7 @@ export function fileOf(root: protobufjs.Root, { header, options, positions }: Ou
 
   function messageOf(type: protobufjs.Type, scope: string): Message {
     const path = `${scope}.${type.name}`
-    const fields = type.fieldsArray.filter(each => !each.declaringField)
+    const fields = type.fieldsArray
     const oneofs = type.oneofsArray
       .filter(each => !each.fieldsArray[0]?.extend)
       .sort((a, b) => Number(isOptional(a.fieldsArray[0])) - Number(isOptional(b.fieldsArray[0])))
@@ -81,7 +83,6 @@ export function fileOf(root: protobufjs.Root, { header, options, positions }: Ou
     value: Object.entries(type.values).map(([name, number]) => ({ ...element(`${scope}.${type.name}`, name), number })),
   })
 
-  const top = header.package ? root.define(header.package) : root
   const service = top.nestedArray
     .filter(each => each instanceof protobufjs.Service)
     .map(({ name, methodsArray }) => ({

@@ -52,6 +52,8 @@ export function link(file: File, symbols: Symbols): void {
       element.type = symbols.enums.has(element.typeName) ? 'enum' : element.type === 'group' ? 'group' : 'message'
     }
     completeField(symbols, file, element, path)
+    const isMember = symbols.messages.get(scope)?.fields.get(element.number) === element
+    check(isMember === !element.extendee, path, 'must be either a field or an extension')
     if (!element.extendee) continue
     element.extendee = typeNamed(element.extendee)
     const extensions = symbols.extended.get(element.extendee) ?? new Map<number, Field>()
@@ -91,6 +93,7 @@ function checkReserved(
   path: string,
   pastEnd: number,
 ): void {
+  for (const range of owner.reservedRange) check(range.start < range.end + pastEnd, path, 'reserves an empty range')
   for (const { name, number } of members) {
     const isReserved = owner.reservedRange.some(({ start, end }) => number >= start && number < end + pastEnd)
     check(!isReserved && !owner.reservedName.includes(name), `${path}.${name}`, 'has a reserved name or number')

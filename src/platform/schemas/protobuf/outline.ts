@@ -11,7 +11,7 @@ export interface Outline {
   readonly header: Header
   readonly positions: ReadonlyMap<string, number>
   readonly options: ReadonlyMap<string, string[][]>
-  /** The text without comments and options, on the same lines. */
+  /** The text without comments, options and package, on the same lines. */
   readonly rest: string
 }
 
@@ -67,7 +67,10 @@ export function outlineOf(text: string): Outline {
       if (token === '{')
         blocks.push({ path: declared, scope: /^(?:oneof|extend)$/.test(statement[0]!) ? scope : declared })
       if (token === '}' && blocks.length > 1) blocks.pop()
-      if (token === ';' && statement.length === 0) tokens[at]!.isTaken = true
+      // The library refuses a package after a message, and empty statements in some places.
+      if (token === ';' && (statement.length === 0 || (blocks.length === 1 && statement[0] === 'package'))) {
+        for (const each of tokens.slice(at - statement.length, at + 1)) each.isTaken = true
+      }
       checkNesting(blocks.length - 2)
       statement = []
     } else statement.push(token)
@@ -132,7 +135,8 @@ function addToHeader(header: Header, statement: readonly string[]): void {
   const value = unquote(statement.at(-1) ?? '').toString()
   if (keyword === 'syntax') header.syntax = value
   if (keyword === 'edition') Object.assign(header, { syntax: 'editions', edition: value })
-  if (keyword === 'package') header.package = second
+  if (keyword === 'package' && header.package !== undefined) throw new Error('the schema has two packages')
+  if (keyword === 'package') header.package = statement.slice(1).join(' ')
   if (keyword !== 'import' || header.dependency.includes(value)) return
   if (second === 'public' || second === 'weak') header[`${second}Dependency`].push(header.dependency.length)
   header[second === 'option' ? 'optionDependency' : 'dependency'].push(value)

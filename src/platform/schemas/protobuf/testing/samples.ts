@@ -66,7 +66,8 @@ message Legacy {
   extend Legacy { optional Kind inner = 101; }
 }
 extend Legacy { repeated int32 extra = 100 [packed = true]; optional group More = 102 {} }
-message Last {}
+message Last { optional int32 Legacy = 1; extend .late.Legacy { optional Last last = 103; } }
+package late;
 `,
   'edition.proto': `edition = "2023";
 package next;
