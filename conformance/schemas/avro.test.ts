@@ -5,9 +5,11 @@ import fc from '../../src/base/testing/fast-check.ts'
 import { avro } from '../../src/platform/schemas/avro/format.ts'
 import { outputOf, prepared } from './tools.ts'
 
-const pairCount = 10_000
+const verdictsMin = 10_000
+/** Java has no verdict for some pairs, as docs/differences.md says. */
+const pairCount = 13_000
 
-it(`${pairCount} pairs of Avro schemas get Java's verdict, and Java's text of a schema is the same schema`, async t => {
+it(`${verdictsMin} pairs of Avro schemas get Java's verdict, and Java's text of a schema is the same schema`, async t => {
   const pairs = generatedPairs()
   const output = await outputOf(['java', `@${(await prepared('java')).cache}/arguments`, 'Verdicts'], pairs.join('\n'))
   const lines = String(output)
@@ -21,7 +23,7 @@ it(`${pairCount} pairs of Avro schemas get Java's verdict, and Java's text of a 
     const [verdict, text] = lines[index]!
     avro.checkNew!(reader!)
     assert.equal(avro.canonical(parse(text)), avro.canonical(reader!))
-    return (avro.conflicts(reader!, writer!).length === 0) !== (verdict === 'COMPATIBLE')
+    return verdict !== 'AMBIGUOUS' && (avro.conflicts(reader!, writer!).length === 0) !== (verdict === 'COMPATIBLE')
   })
   assert.equal(
     differing.length,
@@ -29,7 +31,9 @@ it(`${pairCount} pairs of Avro schemas get Java's verdict, and Java's text of a 
     `${differing.length} differ, such as ${differing.sort((a, b) => a.length - b.length)[0]}`,
   )
   const compatible = lines.filter(([verdict]) => verdict === 'COMPATIBLE').length
-  t.diagnostic(`${compatible} pairs are compatible`)
+  const judged = lines.filter(([verdict]) => verdict !== 'AMBIGUOUS').length
+  t.diagnostic(`Java judged ${judged} pairs, and ${compatible} are compatible`)
+  assert.ok(judged >= verdictsMin)
   assert.ok(compatible > pairCount / 5 && compatible < (pairCount * 4) / 5, 'both verdicts must be common')
 })
 
@@ -88,12 +92,11 @@ function schemaOf(choices: readonly number[]): string {
     }
     const field = (name: string) => {
       const { type, value } = part()
-      // Java throws on a field that is its own alias; docs/differences.md lists that.
       return {
         name,
         type,
         default: pick(value, value, undefined),
-        aliases: pick([], [], [], [name === 'a' ? 'd' : 'a']),
+        aliases: pick([], [], [], ['a']),
       }
     }
     const record = () =>

@@ -68,6 +68,7 @@ message Order {
   ${total} total = 1; // Before tax.
   Customer customer = 2;
   map<string, string> tags = 3 [deprecated = true];
+  message Line { enum Unit { PIECE = 0; } Unit unit = 1; }
   ${notes.map((note, n) => `optional string ${note} = ${n + 4};`).join('\n  ')}
 }
 ${hasReference ? '' : customer}

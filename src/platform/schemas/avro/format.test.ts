@@ -107,6 +107,12 @@ describe('Avro compatibility', () => {
     for (const [reader, writer] of pairs) assert.deepEqual(conflicts(reader, writer), [])
   })
 
+  it('refuses aliases that match two fields, but not a field that is its own alias', () => {
+    const writer = record('Order', { name: 'a', type: 'int' }, { name: 'b', type: 'int' })
+    assert.match(conflicts(order('int', { aliases: ['b'] }), writer)[0]!, /both a and b/)
+    assert.deepEqual(conflicts(order('int', { aliases: ['a'] }), writer), [])
+  })
+
   it('names the field and the rule', () => {
     const lines = (...fields: object[]) => order(['null', array(record('Line', ...fields))])
     const reader = lines({ name: 'n', type: 'int' }, { name: 's', type: suit('A') }, { name: 'x', type: 'int' })

@@ -25,6 +25,8 @@ export function link(file: File, symbols: Symbols): void {
     checkName(element.name)
     check(!paths.has(path), path, 'is defined twice')
     paths.add(path)
+    // Editions write reserved names without quotes.
+    if (file.edition && 'reservedName' in element) element.reservedName.forEach(checkName)
     if (kind === 'Field' && element.extendee) symbols.extensions.set(path, element)
     if (kind === 'Enum') {
       check(element.value.length > 0, path, 'has no values')

@@ -93,7 +93,7 @@ export function printFile(file: File, symbols: Symbols): string {
   const reserved = ({ reservedRange, reservedName }: Reserving, pastEnd: number) =>
     [
       ...reservedRange.map(each => range(each, pastEnd)),
-      ...reservedName.map(name => (file.syntax === 'editions' && /^\w+$/.test(name) ? name : quote(name))),
+      ...reservedName.map(name => (file.syntax === 'editions' ? name : quote(name))),
     ].map(each => `reserved ${each};`)
 
   const services = file.service.flatMap(service =>
