@@ -1,5 +1,8 @@
 /** The schema registry's REST API, on embedded brokers. The formats have their own tests. */
+
 import assert from 'node:assert/strict'
+import { cp } from 'node:fs/promises'
+import { join } from 'node:path'
 import { describe, it } from 'node:test'
 import type { PageRecord } from '../src/broker/gateway/browse/types.ts'
 import { restOperations } from '../src/broker/registry/operations.ts'
@@ -9,6 +12,7 @@ import { startCluster } from '../src/testing.ts'
 import { addTenant, portOf } from './console/groups.ts'
 import { apiAt, basic } from './support/openapi.ts'
 import { avroOf, framed, longMax, referring, registryAt } from './support/registry.ts'
+import { tempDir } from './support/temp-dir.ts'
 
 async function started(options: Parameters<typeof startBroker>[0] = {}) {
   const broker = await startBroker({ http: true, ...options })
@@ -133,11 +137,13 @@ describe('the schema registry', () => {
     for (const path of ['', '?permanent=true']) await r.ok(`DELETE /subjects/own${path}`)
     for (const one of [given(70, 3, 'c'), given(70, 4, 'c'), given(71, 3, 'a'), given(1, 4, 'c'), avroOf('c')])
       await r.refuses(42205, 'POST /subjects/s/versions', one)
-    assert.deepEqual([await r.ok('GET /subjects/s/versions'), await r.add('next', avroOf('c'))], [[1, 3], 71])
+    assert.deepEqual(await r.ok('GET /subjects/s/versions'), [1, 3])
+    const next = await r.add('next', avroOf('c'))
+    assert.ok(next > 1_000_070, 'the registry that issued id 70 has issued id 71 too')
     await r.add('s', given(2 ** 31 - 1, 9, 'last'))
-    assert.equal(await r.add('wrapped', avroOf('d')), 2)
+    assert.ok((await r.add('wrapped', avroOf('d'))) < 2 ** 26)
     await r.ok('PUT /mode', { mode: 'READONLY' })
-    assert.equal(await r.add('next', avroOf('c')), 71)
+    assert.equal(await r.add('next', avroOf('c')), next)
     await r.refuses(42205, 'POST /subjects/next/versions', avroOf('c?'))
     await r.refuses(42205, 'DELETE /subjects/next')
     await r.refuses(42205, 'PUT /config/next', { compatibility: 'NONE' })
@@ -295,6 +301,27 @@ describe('the schema registry', () => {
     ]
     await Promise.all(unsure.map(path => left.refuses(503, `GET ${path}`)))
     await Promise.all([left.ok('GET /schemas/ids/20'), left.ok('GET /subjects/s/versions/20')])
+  })
+
+  it('issues no id twice when a copy of the data directory is put back, which no node can detect', async () => {
+    await using folder = await tempDir()
+    const [dir, copy] = [join(folder.path, 'data'), join(folder.path, 'copy')]
+    await (await startBroker({ storage: { dir } })).close()
+    await cp(dir, copy, { recursive: true })
+    const ids = []
+    for (const [n, one] of [dir, copy].entries()) {
+      await using r = await started({ storage: { dir: one } })
+      ids.push(await r.add('s', avroOf(`f${n}`)))
+    }
+    assert.notEqual(ids[0], ids[1])
+  })
+
+  it('finds a subject whose slashes a proxy has decoded', async () => {
+    await using r = await started()
+    await r.ok('POST /subjects/a/versions/b.proto/versions?normalize=false', proto)
+    await r.ok('PUT /config/a/versions/b.proto', { compatibility: 'FULL' })
+    assert.equal((await r.ok('GET /subjects/a/versions/b.proto/versions/1')).subject, 'a/versions/b.proto')
+    assert.deepEqual(await r.ok('GET /config/a%2Fversions%2Fb.proto'), { compatibilityLevel: 'FULL' })
   })
 
   it('keeps schemas through a stateless restart, and goes on with other ids', async () => {

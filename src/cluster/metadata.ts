@@ -509,7 +509,8 @@ export class Metadata {
   #changeRegistry(command: RegistryCommand): Outcome {
     const { registry, nextSegmentId } = this
     const isNewGeneration = hasBegunSince(registry.segmentMark, this)
-    const result = registry.apply(command, { number: this.applied + 1, nextSegmentId, isNewGeneration })
+    const restarts = [...this.nodes.values()].reduce((sum, { incarnation }) => sum + Math.max(incarnation - 1, 0), 0)
+    const result = registry.apply(command, { number: this.applied + 1, nextSegmentId, restarts, isNewGeneration })
     return typeof result === 'number' ? done(result) : refused('STALE', result)
   }
 

@@ -162,8 +162,8 @@ function digestOfCounters(metadata: Metadata): number {
     digest = mix(digest, scope)
     for (const [name, value] of configs) digest = mixText(mixText(digest, name), value)
   }
-  const { revision, segmentMark, nextId } = metadata.registry
-  if (revision > 0) digest = mixAll(digest, [revision, segmentMark, nextId])
+  const { revision, segmentMark, restartMark, nextId } = metadata.registry
+  if (revision > 0) digest = mixAll(digest, [revision, segmentMark, restartMark, nextId])
   if (metadata.isStateless) digest = mixText(digest, 'stateless')
   // Releases without tiered storage compute the same checksum as long as there is no object store.
   const { storeUrl, era, restoredFrom } = metadata

@@ -129,3 +129,30 @@ it("imports from a registry that throttles and cuts lists, and does not take a p
   const own = registryAt(target.schemaRegistry)
   assert.deepEqual([await own.add('s1', { schema: ` ${sloppy}` }), await own.add('s9', { schema: '"int"' })], [1, 9])
 })
+
+it('two registries that import each other issue different ids, and read all of them', async () => {
+  await using east = await startBroker({ http: true })
+  await using west = await startBroker({ http: true })
+  const both = [east, west].map(one => registryAt(one.schemaRegistry))
+  const copy = (from: typeof east, to: typeof east) =>
+    new Cli(to.bootstrap).text(['schema', 'import', '--from', from.schemaRegistry])
+  await copy(east, west)
+  const parts = new Map<number, string>()
+  for (const round of [1, 2]) {
+    for (const [n, registry] of both.entries()) {
+      const part = avroOf(`f${round}${n}?`)
+      await registry.add('part', part)
+      parts.set(await registry.add('whole', referring('part', -1)), part.schema)
+    }
+    await copy(east, west)
+    await copy(west, east)
+  }
+  assert.equal(parts.size, 4)
+  for (const { ok } of both) {
+    for (const [id, schema] of parts) {
+      const [{ version }] = (await ok(`GET /schemas/ids/${id}`)).references
+      assert.equal((await ok(`GET /subjects/part/versions/${version}`)).schema, schema)
+    }
+  }
+  assert.match(await copy(east, west), /^0 schemas/)
+})

@@ -45,7 +45,10 @@ export async function register(view: RegistryView, subject: string, given: Given
   return known ?? { id, version }
 }
 
-export type Imported = Pick<Registration, 'id' | 'version' | 'isDeleted' | 'reusesId' | 'nextIdMin'>
+export type Imported = Pick<Registration, 'id' | 'version' | 'isDeleted' | 'reusesId'> & {
+  /** If its version number is taken, it gets the next one. */
+  readonly mayRenumber: boolean
+}
 
 /**
  * Adds a version of another registry under its id; version 0 is the next one. Records already depend on the schema, so
@@ -58,8 +61,10 @@ export async function importVersion(view: RegistryView, subject: string, given: 
     const candidate = new Candidate(view, given, true)
     const { problem, ...schema } = await candidate.identified()
     const versions = view.versions(subject, imported.version > 0)
-    const there = versions.findLast(one => (imported.version > 0 ? one.version === imported.version : one.id === id))
-    const version = there?.version ?? (imported.version || nextVersion(view, subject))
+    const numbered = versions.find(one => one.version === imported.version)
+    const isRenumbered = imported.version === 0 || (imported.mayRenumber && (numbered?.id ?? id) !== id)
+    const there = isRenumbered ? versions.findLast(one => one.id === id) : numbered
+    const version = there?.version ?? (isRenumbered ? nextVersion(view, subject) : imported.version)
     Object.assign(result, { version, problem, isNew: there === undefined })
     if (there === undefined) {
       requireMode(view, subject, 'READWRITE', 'IMPORT')
@@ -67,10 +72,19 @@ export async function importVersion(view: RegistryView, subject: string, given: 
     }
     if (there.id !== id)
       throw new RegistryError('notPermitted', `Version ${version} of ${subject} has id ${there.id} here.`)
-    if ((await candidate.findIn([there])) === undefined) throw idTaken(id)
+    if ((await candidate.findIn([there])) === undefined) throw idTaken(view, id)
     return null
   })
   return result
+}
+
+/** Keeps new ids far from those of a registry that is imported, and that may go on issuing ids after `highestId`. */
+export async function reserveIds(view: RegistryView, highestId: number): Promise<void> {
+  await change(view, defaults, async () => {
+    const { nextId, restartMark } = view.stored
+    const isClear = nextId > highestId + (restartMark < 0 ? 0 : registryLimits.versionsMax)
+    return isClear ? null : view.stored.reservation(highestId + 1, true)
+  })
 }
 
 /** Deletes one version, or with null all. Returns their numbers. */
@@ -119,7 +133,10 @@ export async function configure(view: RegistryView, subject: string, name: Setti
 export function requireMode(view: RegistryView, subject: string, ...allowed: string[]): void {
   const mode = view.setting('mode', subject)
   if (allowed.includes(mode)) return
-  const why = { READWRITE: 'takes no given id or version', IMPORT: 'takes only schemas with an id' }[mode]
+  const why = {
+    READWRITE: 'takes no given id or version',
+    IMPORT: 'takes only schemas with an id until an operator sets READWRITE',
+  }[mode]
   const what = subject === defaults ? 'The registry' : `Subject ${subject}`
   throw new RegistryError('notPermitted', `${what} is in mode ${mode}, so it ${why ?? 'cannot be changed'}.`)
 }
@@ -132,7 +149,7 @@ function nextVersion(view: RegistryView, subject: string): number {
 
 function registration(view: RegistryView, schema: StoredSchema, version: number): Registration {
   const nowMs = Math.floor(view.context.deps.clock.nowMs())
-  const fresh = { id: 0, isDeleted: false, reusesId: false, nextIdMin: 0 }
+  const fresh = { id: 0, isDeleted: false, reusesId: false }
   return {
     do: 'registerSchema',
     ...schema,
@@ -160,7 +177,7 @@ function change(view: RegistryView, subject: string, plan: () => Promise<Subject
       const command = { ...planned, ...basis }
       const obstacle = view.stored.obstacle(command)
       if (obstacle === 'stale') continue
-      if (obstacle !== null) throw refusalOf(obstacle, command)
+      if (obstacle !== null) throw refusalOf(view, obstacle, command)
       const refusal = await groupConfigsOf(storage).requireLevel(feature)
       if (refusal !== null) throw new RegistryError('unavailable', refusal.message)
       const outcome = await storage.brokerConfigs.deps.propose(command)
@@ -173,14 +190,20 @@ function change(view: RegistryView, subject: string, plan: () => Promise<Subject
   return own.finally(() => line.get(subject) === own && line.delete(subject))
 }
 
-const idTaken = (id: number) => new RegistryError('notPermitted', `Id ${id} belongs to another schema here.`)
+function idTaken(view: RegistryView, id: number): RegistryError {
+  const subject = view.stored.subjectsOf(id).find(one => view.may('DESCRIBE', one))
+  return new RegistryError(
+    'notPermitted',
+    `Id ${id} belongs to another schema here${subject ? `, in subject ${subject}` : ''}.`,
+  )
+}
 
-function refusalOf(obstacle: Exclude<Obstacle, 'stale'>, command: RegistryCommand): RegistryError {
+function refusalOf(view: RegistryView, obstacle: Exclude<Obstacle, 'stale'>, command: RegistryCommand): RegistryError {
   const id = 'id' in command ? command.id : 0
   const { bytesMax, versionsMax, subjectsMax } = registryLimits
   switch (obstacle) {
     case 'id taken':
-      return idTaken(id)
+      return idTaken(view, id)
     case 'id deleted':
       return new RegistryError(
         'notPermitted',

@@ -9,7 +9,7 @@ import { schemaTypes } from '../../io/schemas.ts'
 import type { Operation as Permission } from '../access/api-permissions.ts'
 import type { Gateway } from '../gateway/gateway.ts'
 import { Candidate } from './candidate.ts'
-import { configure, deleteVersions, importVersion, register, requireMode } from './changes.ts'
+import { configure, deleteVersions, importVersion, register, requireMode, reserveIds } from './changes.ts'
 import { RegistryError, registryErrors } from './errors.ts'
 import {
   choiceIn,
@@ -167,15 +167,20 @@ const operations = {
     return all.filter(id => view.isReadable(id))
   },
   source: async (view, given) => view.sourceOf(await view.schemaById(idIn(given))),
+  reserve: onRegistry(async (view, _, { highestId }) => {
+    view.requireOperator()
+    await reserveIds(view, numberIn(highestId, 'highestId', 0))
+    return null
+  }),
   /** Needs no mode, so an interrupted import leaves none behind. */
-  import: onSubject('WRITE', (view, subject, { isDeleted, reusesId, nextIdMin }, body) => {
+  import: onSubject('WRITE', (view, subject, { isDeleted, reusesId }, body) => {
     view.requireOperator()
     return importVersion(view, subject, schemaIn(body), {
       id: numberIn(body['id'], 'id', 1),
       version: numberIn(body['version'], 'version', 1),
       isDeleted: isSet(isDeleted),
       reusesId: isSet(reusesId),
-      nextIdMin: numberIn(nextIdMin, 'nextIdMin', 0),
+      mayRenumber: true,
     })
   }),
 } satisfies Record<string, Operation>
@@ -275,7 +280,7 @@ async function addVersion(view: RegistryView, subject: string, _: Fields, body: 
   // Ids belong to the whole registry, so Write on one topic is not enough to choose one.
   view.requireOperator()
   await new Candidate(view, schema, true).parsed()
-  await importVersion(view, subject, schema, { id, version, isDeleted: false, reusesId: false, nextIdMin: 0 })
+  await importVersion(view, subject, schema, { id, version, isDeleted: false, reusesId: false, mayRenumber: false })
   return { id }
 }
 

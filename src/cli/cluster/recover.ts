@@ -108,7 +108,7 @@ export function planText(
 ): string {
   const lines = isWhole
     ? [
-        `Surviving: ${nodesText(survivors)}. The cluster continues with the metadata of node ${source}; later changes of topics, users and ACLs are lost.`,
+        `Surviving: ${nodesText(survivors)}. The cluster continues with the metadata of node ${source}; later changes of topics, schemas, users and ACLs are lost.`,
         `Given up for good: the data of ${nodesText(missingNodes)}. Make sure that none of them runs anywhere with its old data directory.`,
       ]
     : [

@@ -15,6 +15,8 @@ import type { ConsumedRecord } from './format.ts'
 const fieldsPerJob = 2_000
 /** Binary keys can resemble any number of ids. */
 const rememberedMax = 100_000
+/** With `--follow`, an unknown id may be imported meanwhile. */
+const rememberedMs = 10_000
 const notesMax = 3
 /** After a failure, the registry is not asked for this long. Apache Kafka has none. */
 const pauseMs = 10_000
@@ -25,6 +27,7 @@ export class RecordDecoder implements AsyncDisposable {
   /** Null for an id that the registry does not have. */
   readonly #schemas = new Map<number, SchemaSource | null>()
   readonly #noted = new Set<number>()
+  #rememberedUntilMs = 0
   #failure = { message: '', untilMs: 0 }
 
   constructor(addresses: readonly Address[]) {
@@ -58,7 +61,10 @@ export class RecordDecoder implements AsyncDisposable {
   }
 
   async #fetch(all: readonly number[]): Promise<void> {
-    if (this.#schemas.size > rememberedMax) this.#schemas.clear()
+    if (this.#schemas.size > rememberedMax || nodeClock.monotonicMs() > this.#rememberedUntilMs) {
+      this.#schemas.clear()
+      this.#rememberedUntilMs = nodeClock.monotonicMs() + rememberedMs
+    }
     const ids = all.filter(id => !this.#schemas.has(id))
     if (ids.length === 0 || nodeClock.monotonicMs() < this.#failure.untilMs) return
     try {

@@ -27,6 +27,12 @@ export async function readText(path: string): Promise<string> {
 /** The body of a request for the schema in a file. */
 export async function readSchema(path: string, { type, reference: references }: FileFlags): Promise<object> {
   const schema = await readText(path)
+  // That would be a valid JSON Schema, which allows everything.
+  if (/^\s*\{[^{]*"schema"\s*:\s*"/.test(schema))
+    throw new CliError(
+      exitCodes.usage,
+      `${path} is a request or response of the REST API; give the content of its field 'schema'`,
+    )
   // Avro schemas are often saved as .json too. No JSON Schema has one of these types.
   const isAvro = /"type"\s*:\s*"(?:record|enum|fixed)"/.test(schema)
   const endings: Record<string, string> = { '.avsc': 'avro', '.proto': 'protobuf', '.json': isAvro ? 'avro' : 'json' }

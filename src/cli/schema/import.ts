@@ -5,7 +5,6 @@
 import { exitCodes } from '../../base/errors.ts'
 import { RegistryError } from '../../broker/registry/errors.ts'
 import { hasContent, schemaIn } from '../../broker/registry/request.ts'
-import { schemaIdMax } from '../../cluster/schemas/types.ts'
 import { withCluster } from '../client/connection.ts'
 import { askRegistry } from '../client/registry.ts'
 import { CliError } from '../terminal/failure.ts'
@@ -20,16 +19,15 @@ interface ImportFlags extends BrokerFlags, OutputFlags {
   readonly reuseDeletedIds?: boolean
 }
 
-/** The source may go on registering schemas, so this registry leaves it the next ids. */
-const reservedIds = 100_000
-
 const nameOf = ({ subject, version }: Pick<SourceVersion, 'subject' | 'version'>) => `version ${version} of ${subject}`
 
 export async function importSchemas(flags: ImportFlags): Promise<void> {
   const source = new SourceRegistry(flags.from, flags.fromCredentials && (await readText(flags.fromCredentials)).trim())
   await withCluster(flags.brokers, async ({ addresses }) => {
     const { versions, levels } = await source.read()
-    const nextIdMin = Math.min(versions.reduce((max, { id }) => Math.max(max, id), 0) + reservedIds, schemaIdMax)
+    await askRegistry(addresses, 'reserve', { highestId: versions.reduce((max, { id }) => Math.max(max, id), 0) })
+    /** The number that each version of the source has here. */
+    const numbers = new Map<string, number>()
     const added: SourceVersion[] = []
     const refused = new Set<string>()
     let unchanged = 0
@@ -41,20 +39,25 @@ export async function importSchemas(flags: ImportFlags): Promise<void> {
         note(printable(`${what} was not imported: ${error.message}`))
       })
     for (const one of referencesFirst(versions)) {
-      const { subject, isDeleted, metadata, ...body } = one
+      const { subject, isDeleted, metadata, ...fields } = one
+      const references = one.references?.map(to => ({ ...to, version: numbers.get(nameOf(to)) }))
+      const body = { ...fields, references }
       await attempt(nameOf(one), async () => {
         // This registry may have another schema under that version, which would give this id another meaning.
-        const missing = one.references?.map(nameOf).find(name => refused.has(name))
-        if (missing !== undefined) throw new CliError(exitCodes.runtime, `It refers to ${missing}.`)
+        const missing = one.references?.map(nameOf).find(name => !numbers.has(name))
+        if (missing !== undefined)
+          throw new CliError(exitCodes.runtime, `It refers to ${missing}, which was not imported.`)
         schemaIn(body)
-        const parameters = { subject, isDeleted, nextIdMin, reusesId: flags.reuseDeletedIds }
-        const { isNew, problem } = await askRegistry<{ isNew: boolean; problem: string | null }>(
-          addresses,
-          'import',
-          parameters,
-          body,
-        )
+        const parameters = { subject, isDeleted, reusesId: flags.reuseDeletedIds }
+        const { version, isNew, problem } = await askRegistry<{
+          version: number
+          isNew: boolean
+          problem: string | null
+        }>(addresses, 'import', parameters, body)
+        numbers.set(nameOf(one), version)
         if (!isNew) return unchanged++
+        if (version !== one.version)
+          note(printable(`${nameOf(one)} is version ${version} here, because its number was taken`))
         if (problem !== null) note(printable(`${nameOf(one)} was imported, but is not valid: ${problem}`))
         if (hasContent(metadata)) note(printable(`${nameOf(one)} was imported without its metadata`))
         return added.push(one)

@@ -20,6 +20,8 @@ export type Obstacle = 'stale' | 'full' | 'id taken' | 'id deleted' | 'reference
 export interface Position {
   readonly number: number
   readonly nextSegmentId: number
+  /** How often the nodes have restarted, together. */
+  readonly restarts: number
   /** Whether a cluster generation has begun since `segmentMark`. */
   readonly isNewGeneration: boolean
 }
@@ -29,9 +31,10 @@ const absent: Subject = { revision: 0, level: '', mode: '', versions: [] }
 const deletedMax = 20_000
 
 /**
- * A restored cluster may have forgotten ids that records still carry, so its first new id skips a million. One backup
- * can be restored twice, and only the clock tells the two clusters apart. So the id also skips one for each
- * millisecond, in a period of nine hours (decision 89).
+ * Records may carry ids that this registry does not know: after a restore, after a start from a file system snapshot,
+ * which looks like any restart, and after an import. So the next id then skips a million. Two clusters can have the same
+ * state, and only the clock tells them apart. So it also skips one for each millisecond, in a period of nine hours
+ * (decision 89).
  */
 const skippedIds = (nowMs: number) => 1_000_000 + (Math.abs(nowMs) % 2 ** 25)
 
@@ -40,6 +43,8 @@ export class StoredRegistry {
   revision = 0
   /** The cluster's next segment id when the last schema id was issued. Segment ids jump with each generation. */
   segmentMark = 0
+  /** The nodes' restarts at that time. -1 if the next id must skip because of an import. */
+  restartMark = 0
   bytes = 0
   versionCount = 0
   nextId = 1
@@ -90,10 +95,18 @@ export class StoredRegistry {
   }
 
   /** The command after which no id below `nextId` is issued. */
-  reservation(nextId: number): RegistryCommand {
+  reservation(nextId: number, skips = false): RegistryCommand {
     const { revision, level, mode } = this.subject(defaults)
     const basis = { subject: defaults, revision, defaultsRevision: revision }
-    return { do: 'configureSubject', ...basis, level, mode, subjectsMax: 0, nextIdMin: Math.min(nextId, schemaIdMax) }
+    return {
+      do: 'configureSubject',
+      ...basis,
+      level,
+      mode,
+      subjectsMax: 0,
+      skips,
+      nextIdMin: Math.min(nextId, schemaIdMax),
+    }
   }
 
   /** Returns why the command cannot be applied, or null. */
@@ -129,13 +142,14 @@ export class StoredRegistry {
       const { version, isDeleted } = command
       const id = this.#knownId(command) ?? this.#issueId(command.nowMs, position)
       if (!this.#schemas.has(id)) this.#putSchema(id, command)
-      this.nextId = Math.max(this.nextId, command.id + 1, command.nextIdMin)
+      if (command.id >= this.nextId) [this.nextId, this.restartMark] = [command.id + 1, -1]
       put({ versions: [...before.versions, { version, id, isDeleted }].sort((a, b) => a.version - b.version) })
       return id
     }
     if (command.do === 'configureSubject') {
       put({ level: command.level, mode: command.mode })
       this.nextId = Math.max(this.nextId, command.nextIdMin ?? 0)
+      if (command.skips) this.restartMark = -1
     } else {
       const chosen = new Set(command.versions)
       const versions = command.isPermanent
@@ -153,7 +167,8 @@ export class StoredRegistry {
     const schemas = Array.from(this.#schemas, ([id, schema]) => ({ id, ...schema, text: Buffer.from(schema.text) }))
     const subjects = Array.from(this.#subjects, ([name, subject]) => ({ name, ...subject }))
     const deleted = Array.from(this.#deleted, ([id, hash]) => ({ id, hash }))
-    return [{ revision: this.revision, nextId: this.nextId, segmentMark: this.segmentMark, schemas, subjects, deleted }]
+    const { revision, nextId, segmentMark, restartMark } = this
+    return [{ revision, nextId, segmentMark, restartMark, schemas, subjects, deleted }]
   }
 
   /** Fills an empty registry with the result of `save`. */
@@ -161,6 +176,7 @@ export class StoredRegistry {
     if (saved === undefined) return
     this.revision = saved.revision
     this.segmentMark = saved.segmentMark
+    this.restartMark = saved.restartMark
     this.nextId = saved.nextId
     for (const schema of saved.schemas) this.#putSchema(schema.id, schema)
     for (const { name, ...subject } of saved.subjects) this.#putSubject(name, subject)
@@ -183,12 +199,14 @@ export class StoredRegistry {
     return id > 0 ? id : this.#idsByHash.get(hash)?.[0]
   }
 
-  #issueId(nowMs: number, { isNewGeneration, nextSegmentId }: Position): number {
+  #issueId(nowMs: number, { isNewGeneration, nextSegmentId, restarts }: Position): number {
+    const skips = isNewGeneration || restarts !== this.restartMark
     const wrapped = (id: number) => ((id - 1) % schemaIdMax) + 1
-    let id = wrapped(this.nextId + (isNewGeneration ? skippedIds(nowMs) : 0))
+    let id = wrapped(this.nextId + (skips ? skippedIds(nowMs) : 0))
     while (this.#schemas.has(id) || this.#deleted.has(id)) id = wrapped(id + 1)
     this.nextId = id + 1
     this.segmentMark = nextSegmentId
+    this.restartMark = restarts
     return id
   }
 

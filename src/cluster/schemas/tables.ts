@@ -22,19 +22,26 @@ export const registryCommands = {
     /** 0 unless the schema is imported. */
     id: int32,
     reusesId: bool,
-    nextIdMin: int32,
     nowMs: int64,
     bytesMax: int64,
     versionsMax: int32,
   },
   deleteSchemas: { ...basis, versions: array(int32), isPermanent: bool },
-  configureSubject: { ...basis, level: string, mode: string, subjectsMax: int32, nextIdMin: withDefault(int32, 0) },
+  configureSubject: {
+    ...basis,
+    level: string,
+    mode: string,
+    subjectsMax: int32,
+    nextIdMin: withDefault(int32, 0),
+    skips: withDefault(bool, false),
+  },
 }
 
 export const registryTable = struct({
   revision: int64,
   nextId: int64,
   segmentMark: int64,
+  restartMark: int64,
   schemas: array(struct({ id: int32, ...schema })),
   subjects: array(
     struct({

@@ -48,8 +48,6 @@ export interface Registration extends EncodedSchema, SubjectVersion {
   readonly do: 'registerSchema'
   /** An imported schema may take the id of another that was deleted permanently. */
   readonly reusesId: boolean
-  /** Reserves the ids below it, for the rest of an import. */
-  readonly nextIdMin: number
   readonly nowMs: number
   readonly bytesMax: number
   readonly versionsMax: number
@@ -64,6 +62,7 @@ export type SubjectChange =
       readonly mode: string
       readonly subjectsMax: number
       readonly nextIdMin?: number | undefined
+      readonly skips?: boolean | undefined
     }
 
 export type RegistryCommand = SubjectChange & {
@@ -76,6 +75,7 @@ export interface SavedRegistry {
   readonly revision: number
   readonly nextId: number
   readonly segmentMark: number
+  readonly restartMark: number
   readonly schemas: readonly (EncodedSchema & { readonly id: number })[]
   readonly subjects: readonly (Subject & { readonly name: string })[]
   readonly deleted: readonly { readonly id: number; readonly hash: string }[]

@@ -321,7 +321,7 @@ export function commandFor(metadata: Metadata, step: Step): Command {
         hash: `${amount % 4}`,
         references: [],
       } as const
-      const ids = { id: off < 0 ? amount : 0, reusesId: false, nextIdMin: 0, nowMs: amount }
+      const ids = { id: off < 0 ? amount : 0, reusesId: false, nowMs: amount }
       return { do: what, ...basis, ...schema, ...ids, version: last + 1, isDeleted: false, bytesMax: 9, versionsMax: 9 }
     }
     case 'configureGroup': {

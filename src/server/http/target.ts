@@ -27,7 +27,7 @@ export function takeTarget(request: IncomingMessage): RequestTarget | { readonly
   if (host === undefined && httpVersion === '1.1') return { refusal: noHost }
   if (host !== undefined && host !== '' && hostOf(host) === null) return { refusal: badHost }
   if (url.startsWith('/') || url === '*') {
-    request.url = withDotNames(url)
+    request.url = withWholeSubject(withDotNames(url))
     return { host }
   }
   const [, authority, path = ''] = /^http:\/\/([^/?#]+)([/?].*)?$/i.exec(url) ?? []
@@ -43,4 +43,12 @@ export function takeTarget(request: IncomingMessage): RequestTarget | { readonly
 function withDotNames(url: string): string {
   if (!url.includes('/%FF.')) return url
   return url.replace(/^(\/api\/v1\/[^?]*\/)%FF(\.\.?)(?=[/?]|$)/, (_, head, dots) => head + '%2E'.repeat(dots.length))
+}
+
+const subjectPath =
+  /^(\/(?:(?:compatibility\/)?subjects|config|mode)\/)([^/?][^?]*?)((?:\/versions(?:\/[\w-]+){0,2})?\/?(?:\?.*)?)$/
+
+/** Encodes the slashes in a subject of the schema registry again. nginx decodes them when it removes a path prefix. */
+function withWholeSubject(url: string): string {
+  return url.replace(subjectPath, (_, head, subject, tail) => head + subject.replaceAll('/', '%2F') + tail)
 }

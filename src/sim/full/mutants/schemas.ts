@@ -13,7 +13,7 @@ export const schemaMutants: readonly NodesMutant[] = [
     'restore',
     'id with two schemas',
     stored,
-    'isNewGeneration ? skippedIds(nowMs) : 0',
+    'skips ? skippedIds(nowMs) : 0',
     '0',
   ),
   planted(
