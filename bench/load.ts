@@ -1,11 +1,12 @@
 /**
  * One ordinary load on one node or three: CPU time of all threads and nodes, and counts for each request. The table has the same loads.
  *
- *     node bench/load.ts java|kafkajs|group|fetch [--nodes 3] [--against DIR] [--kafka] [--together] [--profile] [--set NAME=VALUE] [--warm 6] [--seconds 2] [--rounds 3]
+ *     node bench/load.ts java|kafkajs|group|fetch [--nodes 3] [--against DIR] [--kafka] [--together] [--profile] [--set NAME=VALUE] [--rate 20000] [--idle] [--warm 6] [--seconds 2] [--rounds 3]
  *
  * `--against` measures another checkout in turns with this one, or at the same time with `--together`. `--set` gives this checkout a broker
  * config, so `--against .` compares with the default. `--profile` ends with a profile of this checkout. Needs Linux and kcat, `perf` for the
- * kernel's counts, and Java 17 and Maven for `java` and `group`.
+ * kernel's counts, and Java 17 and Maven for `java` and `group`. `--rate` is the records a second of `java`. `--idle` measures the time
+ * from 5 to 15 s after each turn instead of the turn.
  */
 import { resolve } from 'node:path'
 import { setTimeout as sleep } from 'node:timers/promises'
@@ -13,21 +14,24 @@ import { parseArgs } from 'node:util'
 import { root } from '../test/support/source.ts'
 import { tempDir } from '../test/support/temp-dir.ts'
 import { type Checkout, type Deployment, deployKafka, deployTidelog } from './loads/deployments.ts'
-import { javaGroup, javaProducer, stopJava } from './loads/java.ts'
+import { javaGroup, javaProducerAt, stopJava } from './loads/java.ts'
 import { singleRecords } from './loads/kafkajs.ts'
 import type { Load } from './loads/load.ts'
 import { printProfile, profiledNodeOptions, recordProfile } from './loads/profile.ts'
 import { fetchOver } from './loads/sessions.ts'
-import { cpuRow, during, measureInTurns, measureWindow, type Opened, openLoad } from './loads/turns.ts'
+import {
+  cpuRow,
+  during,
+  measureIdle,
+  measureInTurns,
+  measureWindow,
+  type Opened,
+  openLoad,
+  rowOf,
+} from './loads/turns.ts'
 import { printMachine } from './machine.ts'
 import { columns, Figures, inDigits } from './table/figures.ts'
 
-const known: Readonly<Record<string, readonly Load[]>> = {
-  java: [javaProducer],
-  kafkajs: [singleRecords],
-  group: [javaGroup],
-  fetch: [fetchOver(10), fetchOver(1000)],
-}
 const profileSeconds = 4
 
 const { values, positionals } = parseArgs({
@@ -38,12 +42,20 @@ const { values, positionals } = parseArgs({
     together: { type: 'boolean', default: false },
     profile: { type: 'boolean', default: false },
     set: { type: 'string', multiple: true, default: [] },
+    rate: { type: 'string', default: '20000' },
+    idle: { type: 'boolean', default: false },
     warm: { type: 'string', default: '6' },
     seconds: { type: 'string', default: '2' },
     rounds: { type: 'string', default: '3' },
   },
   allowPositionals: true,
 })
+const known: Readonly<Record<string, readonly Load[]>> = {
+  java: [javaProducerAt(Number(values.rate))],
+  kafkajs: [singleRecords],
+  group: [javaGroup],
+  fetch: [fetchOver(10), fetchOver(1000)],
+}
 const nodes = Number(values.nodes)
 const loads = known[positionals[0] ?? '']
 
@@ -69,9 +81,10 @@ async function main(loads: readonly Load[]): Promise<void> {
   for (const load of loads) profile = await measure(load, deployments, figures, load === loads.at(-1))
   if (profile !== null) await printProfile(profile)
   console.log(`\n${figures}\n`)
-  for (const row of loads.map(load => cpuRow(load, nodes))) {
+  for (const row of loads.flatMap(load => [cpuRow(load, nodes), rowOf(load, nodes, 'median ms')])) {
     for (const { column } of deployments.slice(1)) {
-      console.log(`${row}: ${inDigits(figures.ratio([row, columns.tidelog], [row, column]) as number)} × ${column}`)
+      const ratio = figures.ratio([row, columns.tidelog], [row, column])
+      if (ratio !== null) console.log(`${row}: ${inDigits(ratio)} × ${column}`)
     }
   }
 }
@@ -90,7 +103,7 @@ async function measure(load: Load, deployments: readonly Deployment[], figures: 
   const all: Opened[] = []
   for (const deployment of deployments) all.push(stack.use(await openLoad(load, deployment)))
   const [rounds, turnMs] = [Number(values.rounds), Number(values.seconds) * 1000]
-  const isSteady = values.together || all.length === 1
+  const isSteady = !values.idle && (values.together || all.length === 1)
   await during(all, async () => {
     await sleep(Number(values.warm) * 1000)
     // In a load that never stops, each window has the late work of the one before.
@@ -99,7 +112,8 @@ async function measure(load: Load, deployments: readonly Deployment[], figures: 
         noteCpu(0)
     }
   })
-  if (!isSteady) await measureInTurns(all, { rounds, turnMs }, figures)
+  if (values.idle) await measureIdle(all, { rounds, turnMs }, figures)
+  else if (!isSteady) await measureInTurns(all, { rounds, turnMs }, figures)
   let profile: string | null = null
   if (values.profile && isLast) {
     const pids = deployments[0]?.nodes.map(({ pid }) => pid) ?? []

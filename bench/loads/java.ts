@@ -4,15 +4,15 @@ import { addressOf } from './deployments.ts'
 import { Kcat } from './kcat.ts'
 import { type Clients, expectAllConsumed, type Load, type Progress } from './load.ts'
 
-/** Like `kafka-producer-perf-test --record-size 1000 --throughput 20000`, with kcat reading at the end of the log. */
-export const javaProducer: Load = {
+/** Like `kafka-producer-perf-test --record-size 1000 --throughput N`, with kcat reading at the end of the log. */
+export const javaProducerAt = (recordsPerSecond: number): Load => ({
   name: 'Java producer',
   unit: { cpu: 'ms per MB', fromMsPerRecord: 1e6 / valueBytes },
   request: 'produce request',
   partitions: 100,
   settleMs: 4000,
   async open(deployment, topic) {
-    const java = await openClients(addressOf(deployment), topic, { members: 0, recordsPerSecond: 20_000 })
+    const java = await openClients(addressOf(deployment), topic, { members: 0, recordsPerSecond })
     const kcat = new Kcat(addressOf(deployment), topic)
     return {
       ...java,
@@ -24,7 +24,9 @@ export const javaProducer: Load = {
       },
     }
   },
-}
+})
+
+export const javaProducer = javaProducerAt(20_000)
 
 /** Ten members with 100 partitions each, of which one gets 100 records a second. */
 export const javaGroup: Load = {

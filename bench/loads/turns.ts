@@ -1,9 +1,10 @@
 /** Measures a load on several deployments in turns. */
 import { setTimeout as sleep } from 'node:timers/promises'
+import { watchIdle } from '../machine.ts'
 import type { Figures } from '../table/figures.ts'
 import { createTopic, type Deployment, deleteTopic } from './deployments.ts'
 import type { Clients, Load } from './load.ts'
-import { eventLoopCpuMs, lateCpuMs, startCounts, usedCpuMs } from './meter.ts'
+import { eventLoopCpuMs, lateCpuMs, startCounts, startEvents, usedCpuMs } from './meter.ts'
 
 export interface Opened extends AsyncDisposable {
   readonly load: Load
@@ -72,6 +73,31 @@ export async function measureInTurns(
   await takeTurns(all, { rounds, settleMs }, one => measureWindow(one, () => during([one], () => sleep(turnMs)), into))
 }
 
+/** All deployments have the load together, and are measured from 5 to 15 s after it. Their clients stay connected. */
+export async function measureIdle(
+  all: readonly Opened[],
+  { rounds, turnMs }: { readonly rounds: number; readonly turnMs: number },
+  into: Figures,
+): Promise<void> {
+  const [settleMs, seconds] = [5000, 10]
+  const measure = async ({ load, deployment }: Opened) => {
+    const { column, nodes } = deployment
+    const note = (what: string, total: number) =>
+      into.note(rowOf(load, nodes.length, `idle afterwards, ${what} a second`), column, total / seconds)
+    const stopEvents = await startEvents(nodes.map(({ pid }) => pid))
+    const [cpuMs, loopMs] = [usedCpuMs(deployment), eventLoopCpuMs(deployment)]
+    await sleep(seconds * 1000)
+    note('CPU ms', usedCpuMs(deployment) - cpuMs)
+    note('event loop ms', eventLoopCpuMs(deployment) - loopMs)
+    for (const [name, count] of await stopEvents()) note(name, count)
+  }
+  for (let round = 0; round < rounds; round++) {
+    await during(all, () => sleep(turnMs))
+    await sleep(settleMs)
+    await Promise.all(all.map(measure))
+  }
+}
+
 /** Counts what a deployment does while `window` runs. */
 export async function measureWindow(opened: Opened, window: () => Promise<unknown>, into: Figures): Promise<NoteCpu> {
   const { load, deployment, clients } = opened
@@ -83,7 +109,9 @@ export async function measureWindow(opened: Opened, window: () => Promise<unknow
   })
   const stopCounts = await startCounts(deployment)
   const before = await sample()
+  const idleSince = watchIdle()
   await window()
+  const idleShare = idleSince()
   const after = await sample()
   const counts = await stopCounts()
   const grown = (part: 'records' | 'requests' | 'cpuMs' | 'loopMs' | 'ms') => after[part] - before[part]
@@ -94,6 +122,7 @@ export async function measureWindow(opened: Opened, window: () => Promise<unknow
   if (grown('loopMs') > 0) note(`event loop, ${load.unit.cpu}`, inUnit(grown('loopMs')))
   if (load.request === 'produce request') note('records/s', (grown('records') / grown('ms')) * 1000)
   note('requests/s', (grown('requests') / grown('ms')) * 1000)
+  note('cores idle, %', idleShare * 100)
   for (const [name, count] of counts) note(`${name} per ${load.request}`, count / grown('requests'))
   if (after.medianMs !== undefined) note('median ms', after.medianMs)
   if (after.p99Ms !== undefined) note('p99 ms', after.p99Ms)

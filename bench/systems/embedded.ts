@@ -1,7 +1,7 @@
 /** Logs inside a program: writers that append a record each, and the next when that is synced. tidelog's, and that of the crate walrus-rust. */
 import { execFileSync } from 'node:child_process'
 import { join } from 'node:path'
-import { openLog } from '../../src/index.ts'
+import { type Log, openLog } from '../../src/index.ts'
 import { root } from '../../test/support/source.ts'
 import { tempDir } from '../../test/support/temp-dir.ts'
 import { findTool } from '../../test/support/tools.ts'
@@ -33,18 +33,28 @@ export function buildWalrus(): string | null {
 
 export async function measureEmbedded(walrus: string | null, seconds: number, figures: Figures): Promise<void> {
   for (const writers of writerCounts) {
-    await using dir = await tempDir()
-    const ours = await append(join(dir.path, 'ours'), writers, seconds)
-    figures.note(embeddedRow(writers), columns.tidelog, ours / seconds)
+    figures.note(embeddedRow(writers), columns.tidelog, (await appendToNewLog(writers, seconds)) / seconds)
     if (walrus === null) continue
-    const env = { WALRUS_DATA_DIR: join(dir.path, 'walrus'), WALRUS_QUIET: '1' }
-    const theirs = execFileSync(walrus, [writers, seconds, valueBytes].map(String), { encoding: 'utf8', env })
-    figures.note(embeddedRow(writers), columns.walrus, Number(theirs) / seconds)
+    figures.note(embeddedRow(writers), columns.walrus, (await appendToWalrus(walrus, writers, seconds)) / seconds)
   }
 }
 
-async function append(folder: string, writers: number, seconds: number): Promise<number> {
-  await using log = await openLog(folder)
+/** Returns the number of records. */
+export async function appendToWalrus(program: string, writers: number, seconds: number): Promise<number> {
+  await using dir = await tempDir()
+  const env = { WALRUS_DATA_DIR: join(dir.path, 'walrus'), WALRUS_QUIET: '1' }
+  return Number(execFileSync(program, [writers, seconds, valueBytes].map(String), { encoding: 'utf8', env }))
+}
+
+async function appendToNewLog(writers: number, seconds: number): Promise<number> {
+  await using dir = await tempDir()
+  await using log = await openLog(dir.path)
+  return await appendFor(log, writers, seconds)
+}
+
+/** Returns the number of records. */
+export async function appendFor(log: Log, writers: number, seconds: number): Promise<number> {
+  const { end } = log.stats()
   const value = 'x'.repeat(valueBytes)
   const untilMs = performance.now() + seconds * 1000
   let appended = 0
@@ -52,5 +62,6 @@ async function append(folder: string, writers: number, seconds: number): Promise
     for (; performance.now() < untilMs; appended++) await log.append(value)
   }
   await Promise.all(Array.from({ length: writers }, write))
+  if (log.stats().end !== end + appended) throw new Error('the log did not grow by the acknowledged records')
   return appended
 }
