@@ -344,7 +344,7 @@ const otherConfigs = [
     default: '4',
     min: 0,
     max: 50,
-    doc: 'A node that receives over 1,500 records a second in overlapping requests syncs them at this interval, as long as that does not lower their rate. This saves CPU time, and delays an acknowledgement by at most the interval. With `0` the node never waits. An embedded broker never does.',
+    doc: 'A node that receives over 1,500 records a second in overlapping requests syncs them at this interval, as long as that does not lower their rate. This saves CPU time, and delays an acknowledgement by at most the interval. Unless you set a value, the node waits only while it is short of CPU time or its disk is saturated with syncs. With `0` the node never waits. An embedded broker never does.',
   },
   {
     name: 'tidelog.ids.max',

@@ -97,6 +97,8 @@ export function nodeLogSettings(options: {
    * the process alive, because the wait's timer does not.
    */
   readonly commitIntervalMs?: number
+  /** If given, a commit waits only during a shortage of CPU time or of syncs. */
+  readonly isCpuShort?: (() => boolean) | undefined
 }): LogStoreSettings {
   const fileBytes = Math.min(32 * mib, Math.max(4 * mib, Math.floor(options.journalBytes / 8 / 4096) * 4096))
   return {
@@ -111,7 +113,7 @@ export function nodeLogSettings(options: {
       // more memory in flight.
       groupBytesMax: 2 * mib,
       markDelayMs: 25,
-      pace: commitPaceSettings(options.commitIntervalMs ?? 0),
+      pace: commitPaceSettings(options.commitIntervalMs ?? 0, options.isCpuShort),
     },
     cacheBytes: options.cacheBytes,
     readAhead: { readBytesMin: 256 * 1024, bytesMax: Math.min(32 * mib, Math.floor(options.cacheBytes / 8)) },

@@ -12,13 +12,16 @@ const syncMs = 0.5
 const body = ropeOf(Buffer.alloc(100))
 
 /** A journal whose writes take `syncMs`, in simulated time. */
-async function setUp(interval = intervalMs) {
+async function setUp(interval = intervalMs, isCpuShort?: () => boolean) {
+  const disk = { syncMs }
   const clock = new ManualClock()
   let isTimed = false
   const sizes = { fileBytes: 4 << 20, firstFileBytes: 4 << 20, bytesMax: 8 << 20, groupBytesMax: 1 << 20 }
   const { journal } = await freshJournal(
-    { clock, settings: { ...sizes, pace: commitPaceSettings(interval) } },
-    { schedule: (_operation, _stallMs, task) => void (isTimed ? clock.setTimer(syncMs, task) : setImmediate(task)) },
+    { clock, settings: { ...sizes, pace: commitPaceSettings(interval, isCpuShort) } },
+    {
+      schedule: (_operation, _stallMs, task) => void (isTimed ? clock.setTimer(disk.syncMs, task) : setImmediate(task)),
+    },
   )
   isTimed = true
   const tookMs: number[] = []
@@ -38,7 +41,7 @@ async function setUp(interval = intervalMs) {
     }
   }
   const sendInTurn = (thinkMs: number) => append(() => clock.setTimer(thinkMs, () => sendInTurn(thinkMs)))
-  return { clock, journal, tookMs, append, sendSteadily, sendInTurn }
+  return { clock, disk, journal, tookMs, append, sendSteadily, sendInTurn }
 }
 
 describe('the commit interval', () => {
@@ -50,6 +53,33 @@ describe('the commit interval', () => {
     await clock.run(400)
     assert.equal(journal.stats.groups - before, 400 / intervalMs)
     assert.ok(Math.max(...tookMs) <= intervalMs + syncMs + 0.01, `${Math.max(...tookMs)} ms`)
+  })
+
+  it('by default applies only while CPU time is short', async () => {
+    let isShort = false
+    const { clock, tookMs, sendSteadily } = await setUp(intervalMs, () => isShort)
+    sendSteadily(1200)
+    for (isShort of [false, true, false]) {
+      await clock.run(200)
+      tookMs.length = 0
+      await clock.run(200)
+      assert.equal(Math.max(...tookMs) > 2 * syncMs, isShort)
+    }
+  })
+
+  it('by default applies while the disk is saturated, but not after a few slow syncs', async () => {
+    const { clock, disk, journal, sendSteadily } = await setUp(intervalMs, () => false)
+    sendSteadily(3400)
+    const groupsAfter = async (forMs: number, eachMs: number) => {
+      disk.syncMs = eachMs
+      await clock.run(forMs)
+      const before = journal.stats.groups
+      await clock.run(100)
+      return journal.stats.groups - before
+    }
+    assert.equal(await groupsAfter(200, 2), 100 / 2)
+    assert.equal(await groupsAfter(500, 2), 100 / intervalMs)
+    assert.equal(await groupsAfter(2200, syncMs), 100)
   })
 
   it('never delays a lone producer, also one whose requests have several batches', async () => {

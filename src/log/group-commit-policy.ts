@@ -3,6 +3,8 @@
  * work that follows: responses, fetches and acknowledgements between nodes
  * (docs/internals/decisions/0070-a-busy-journal-commits-at-intervals.md).
  *
+ * By default it waits only while the node is short of CPU time, or the disk of syncs.
+ *
  * Bound: a group begins at most `intervalMs` after the previous one began.
  *
  * Waiting costs nothing for producers that send at their own rate, but slows those that wait for each response. So the
@@ -23,16 +25,18 @@ export interface CommitPaceSettings {
   readonly groupsMin: number
   /** Once this many bytes are queued, the group is written without further waiting. */
   readonly bytesMax: number
+  /** If given, the journal waits only while this returns true or the disk is saturated. Asked only under load. */
+  readonly isCpuShort?: (() => boolean) | undefined
 }
 
 /** Undefined for an interval of 0. */
-export function commitPaceSettings(intervalMs: number): CommitPaceSettings | undefined {
+export function commitPaceSettings(intervalMs: number, isCpuShort?: () => boolean): CommitPaceSettings | undefined {
   if (intervalMs === 0) return undefined
   const periodMs = 100
   // Delay commits even at half the commit rate that the interval allows, because the node still saves network messages
   // and event loop ticks.
   const groupsMin = periodMs / intervalMs / 2
-  return { intervalMs, periodMs, recordsMin: 150, groupsMin, bytesMax: 512 << 10 }
+  return { intervalMs, periodMs, recordsMin: 150, groupsMin, bytesMax: 512 << 10, isCpuShort }
 }
 
 /**
@@ -51,6 +55,12 @@ const vainWaitsMax = 10
  */
 const pausePeriodsMin = 2
 const pausePeriodsMax = 256
+/**
+ * The disk is saturated if the journal was syncing for this share of the time, in each of its last few periods without
+ * delays. A single slow sync therefore starts no delays.
+ */
+const saturatedShare = 0.9
+const saturatedPeriodsMin = 5
 
 export class GroupCommitPolicy {
   readonly #clock: Clock
@@ -64,6 +74,8 @@ export class GroupCommitPolicy {
   #records = 0
   #groups = 0
   #overlaps = 0
+  #syncingMs = 0
+  #saturatedPeriods = 0
   /**
    * The current trial of delayed group commits, or null while commits are not delayed. `before` is the batch count of
    * the period before the trial, and `batches` the total of the periods since.
@@ -139,26 +151,34 @@ export class GroupCommitPolicy {
   }
 
   noteSynced(): void {
+    if (this.#isWritingBatches) this.#syncingMs += this.#clock.monotonicMs() - this.#beganMs
     this.#isWritingBatches = false
   }
 
   #beginPeriod(period: number): void {
     const attempt = this.#attempt
-    const { recordsMin, groupsMin } = this.#settings
-    if (period !== this.#period + 1) this.#attempt = null
-    else if (attempt === null) {
+    const { recordsMin, groupsMin, periodMs } = this.#settings
+    if (period !== this.#period + 1) {
+      this.#attempt = null
+      this.#saturatedPeriods = 0
+    } else if (attempt === null) {
+      this.#saturatedPeriods = this.#syncingMs >= saturatedShare * periodMs ? this.#saturatedPeriods + 1 : 0
       const isBusy = this.#records >= recordsMin && this.#groups >= groupsMin && this.#overlaps > 1
       const mayTry = period % periodsPerComparison !== 0 && this.#clock.monotonicMs() >= this.#pausedUntilMs
-      if (isBusy && mayTry) this.#attempt = { before: this.#batches, batches: 0, periods: 0 }
+      if (isBusy && mayTry && this.#isNeeded()) this.#attempt = { before: this.#batches, batches: 0, periods: 0 }
     } else {
       attempt.batches += this.#batches
       attempt.periods++
       if (attempt.batches / attempt.periods < lowestRate(attempt.before)) this.#pause()
-      else if (period % periodsPerComparison === 0) this.#attempt = null
+      else if (period % periodsPerComparison === 0 || !this.#isNeeded()) this.#attempt = null
       if (attempt.periods >= periodsPerComparison / 4 && this.#attempt !== null) this.#pausePeriods = pausePeriodsMin
     }
     this.#period = period
-    this.#batches = this.#records = this.#groups = this.#overlaps = 0
+    this.#batches = this.#records = this.#groups = this.#overlaps = this.#syncingMs = 0
+  }
+
+  #isNeeded(): boolean {
+    return (this.#settings.isCpuShort?.() ?? true) || this.#saturatedPeriods >= saturatedPeriodsMin
   }
 
   #pause(): void {

@@ -5,6 +5,7 @@ import type { Clock } from '../io/clock.ts'
 import type { Disk } from '../io/disk.ts'
 import type { LogStoreSettings } from '../log/log-store.ts'
 import { nodeClock } from '../platform/clock.ts'
+import { CpuShortage } from '../platform/cpu-shortage.ts'
 import { openFilesLimit } from '../platform/open-files.ts'
 import { type EnterCluster, enterCluster } from './cluster.ts'
 import { kafkaService } from './kafka/dispatch.ts'
@@ -46,6 +47,8 @@ export function processHost({ broker, acceptDataLoss }: Settings): Host {
       acceptDataLoss,
       clusterWritesOnce: broker.settings.clusterWritesOnce,
       commitIntervalMs: broker.settings.commitIntervalMs,
+      // An interval that the operator has set applies without a shortage too.
+      isCpuShort: broker.given.has('tidelog.commit.interval.ms') ? undefined : new CpuShortage().isShort,
     }),
     usesAddOns: true,
     service: kafkaService,
