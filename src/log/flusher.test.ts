@@ -162,6 +162,13 @@ describe('the flusher takes', () => {
     assert.deepEqual(diary, ['long'])
   })
 
+  it('what a load has left behind in long pieces, once no more batches come', async () => {
+    const { clock, diary, make } = setUp(8 * pieceBytes)
+    make('left', 11 * pieceBytes, () => clock.advance(150))
+    await clock.run(5000)
+    assert.equal(diary.length, 4, 'three short pieces with their rests, then one for the other eight')
+  })
+
   it('a long run in pieces with a rest after each, until somebody waits for room', async () => {
     const { clock, diary, make, flusher } = setUp(8 * pieceBytes)
     make('long', 12 * pieceBytes, () => clock.advance(2))

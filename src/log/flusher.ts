@@ -62,6 +62,8 @@ const calmPressure = 1 / 16
 const steadyIdleTimes = 5
 const steadyPressure = 1 / 4
 const steadyPieceBytes = 8 * pieceBytes
+/** After this long without new batches, short pieces protect no producer, and would only cost CPU time. */
+const quietMs = 500
 /**
  * How long the flusher works without pauses after an append has requested memory or journal space. An append that still
  * waits repeats its request within this time.
@@ -85,6 +87,7 @@ export class Flusher {
   #running: Promise<void> | null = null
   #timer: Timer | null = null
   #again = false
+  #addedAtMs = 0
   /**
    * Set when an append has waited for memory. Every partition is then flushed, however small its backlog, until none is
    * left.
@@ -124,7 +127,8 @@ export class Flusher {
 
   /** Notifies the flusher that this partition has something new to flush or seal. */
   add(log: PartitionFlusher): void {
-    if (!this.#dirty.has(log)) this.#dirty.set(log, this.#clock.monotonicMs())
+    this.#addedAtMs = this.#clock.monotonicMs()
+    if (!this.#dirty.has(log)) this.#dirty.set(log, this.#addedAtMs)
     const isDue = log.awaitsSeal || log.unflushedBytes >= this.#settings.runBytes
     if (isDue) this.#next = []
     if (isDue || this.#isHurried || this.#pressure() >= urgentPressure || this.#journal.isLong()) this.kick()
@@ -208,14 +212,14 @@ export class Flusher {
     const beganMs = this.#clock.monotonicMs()
     const isCalm = this.#mayRest(log, beganMs)
     if (isCalm && !this.#stopped) this.#pace.relax()
-    const { isSteady } = this.#inflow
-    const calmBytes = isSteady ? steadyPieceBytes : pieceBytes
+    const isLong = this.#inflow.isSteady || beganMs - this.#addedAtMs >= quietMs
+    const calmBytes = isLong ? steadyPieceBytes : pieceBytes
     const bytesMax = Math.min(isCalm ? calmBytes : Number.POSITIVE_INFINITY, this.#settings.runBytesMax)
     // Remove the partition from `#dirty` first. If the flush makes no progress, the partition is picked again only
     // after a change, and that change may arrive during the flush.
     const since = this.#dirty.get(log) ?? beganMs
     this.#dirty.delete(log)
-    const didSomething = await log.flushNext(bytesMax, isCalm && !isSteady ? this.#pace : null).catch(error => {
+    const didSomething = await log.flushNext(bytesMax, isCalm && !isLong ? this.#pace : null).catch(error => {
       this.#dirty.set(log, since)
       throw error
     })
