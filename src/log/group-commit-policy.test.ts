@@ -82,6 +82,17 @@ describe('the commit interval', () => {
     assert.equal(await groupsAfter(2200, syncMs), 100)
   })
 
+  it('reports a load for which it does not wait, and marks the last group only when that has ended', async () => {
+    const { clock, journal, tookMs, sendSteadily } = await setUp(intervalMs, () => false)
+    const before = journal.stats.groups
+    const marks = () => journal.stats.groups - before - tookMs.length
+    sendSteadily(300)
+    await clock.run(300)
+    assert.deepEqual([journal.isLoaded, marks()], [true, 0])
+    await clock.run(300)
+    assert.deepEqual([journal.isLoaded, marks()], [false, 1])
+  })
+
   it('never delays a lone producer, also one whose requests have several batches', async () => {
     const { clock, journal, tookMs, append } = await setUp()
     const request = () => {

@@ -81,6 +81,7 @@ export class GroupCommitPolicy {
    * the period before the trial, and `batches` the total of the periods since.
    */
   #attempt: { readonly before: number; batches: number; periods: number } | null = null
+  #loadedUntilMs = Number.NEGATIVE_INFINITY
   #vainWaits = 0
   #pausePeriods = pausePeriodsMin
   #pausedUntilMs = Number.NEGATIVE_INFINITY
@@ -98,6 +99,11 @@ export class GroupCommitPolicy {
 
   get isWaiting(): boolean {
     return this.#attempt !== null
+  }
+
+  /** Whether many records that may wait are arriving, even if the journal does not wait for them. */
+  get isLoaded(): boolean {
+    return this.#clock.monotonicMs() < this.#loadedUntilMs
   }
 
   /** Whether the queued entries must be written now. */
@@ -173,6 +179,7 @@ export class GroupCommitPolicy {
       else if (period % periodsPerComparison === 0 || !this.#isNeeded()) this.#attempt = null
       if (attempt.periods >= periodsPerComparison / 4 && this.#attempt !== null) this.#pausePeriods = pausePeriodsMin
     }
+    if (this.#records >= recordsMin) this.#loadedUntilMs = this.#clock.monotonicMs() + 2 * periodMs
     this.#period = period
     this.#batches = this.#records = this.#groups = this.#overlaps = this.#syncingMs = 0
   }

@@ -135,6 +135,7 @@ export class Journal {
   #provenBefore: number
   #running: Promise<void> | null = null
   #markTimer: Timer | null = null
+  #markDueMs = 0
   #markWanted = false
   #stalled = false
   /** How many times the journal has waited for a free file since it last got one. */
@@ -181,6 +182,11 @@ export class Journal {
   /** Whether the journal is busy and commits at intervals. */
   get isPaced(): boolean {
     return this.#pace?.isWaiting === true && this.#running !== null && !this.#stalled
+  }
+
+  /** Whether the journal receives enough records to consider the commit interval. */
+  get isLoaded(): boolean {
+    return this.#pace?.isLoaded === true
   }
 
   /** Whether batches are waiting for a file, because the size limit is reached or the disk is full. */
@@ -542,10 +548,17 @@ export class Journal {
 
   #scheduleMark(): void {
     if (this.#closing || this.#provenBefore === this.#durableBefore) return
-    this.#markTimer?.cancel()
-    this.#markTimer = this.#clock.setTimer(this.#settings.markDelayMs, () => {
+    this.#markDueMs = this.#clock.monotonicMs() + this.#settings.markDelayMs
+    // A running timer is extended when it fires, which is cheaper than a new timer after every commit.
+    if (this.#markTimer === null) this.#awaitMark(this.#settings.markDelayMs)
+  }
+
+  #awaitMark(delayMs: number): void {
+    this.#markTimer = this.#clock.setTimer(delayMs, () => {
       this.#markTimer = null
       if (this.#running !== null || this.#closing || this.#failed) return
+      const leftMs = Math.round(this.#markDueMs - this.#clock.monotonicMs())
+      if (leftMs > 0) return this.#awaitMark(leftMs)
       this.#markWanted = true
       this.#start()
     })

@@ -162,6 +162,10 @@ export class DiskBackedNodeStore implements NodeStore {
     return this.#deps.store.journal.durableThrough
   }
 
+  get isLoaded(): boolean {
+    return this.#deps.store.journal.isLoaded
+  }
+
   get isPaced(): boolean {
     return this.#deps.store.journal.isPaced
   }

@@ -88,7 +88,7 @@ export class Node implements NodeView {
     this.#ticker = new Ticker(ports.clock, settings, {
       tick: (nowMs, raftTicks) => this.#enter(() => this.#tick(nowMs, raftTicks)),
       pace: () => this.#pace,
-      isPaced: () => ports.store.isPaced === true,
+      isPaced: () => ports.store.isPaced === true || (ports.store.isLoaded === true && !this.#hasRacks),
     })
     this.#applied = new AppliedMetadata(ports, raft.snapshot)
     this.#witnesses = new DiskRollbackDetector(this)
@@ -603,6 +603,11 @@ export class Node implements NodeView {
     this.#chain.feed({ type: 'tick', nowMs, wallMs: this.ports.clock.nowMs() })
     this.#proposals.tick(nowMs)
     this.#reads.tick(nowMs)
+  }
+
+  /** Without racks no consumer reads from a follower, so none waits for the commit offsets that a tick sends. */
+  get #hasRacks(): boolean {
+    return [...this.metadata.nodes.values()].some(({ rack }) => rack !== '')
   }
 
   get #pace(): Pace {

@@ -81,6 +81,8 @@ export interface NodeStore extends SegmentStore {
   readonly durableGroup?: number
   /** True while the journal commits at intervals. Defaults to false. */
   readonly isPaced?: boolean
+  /** Whether a steady stream of records is arriving. Defaults to false. */
+  readonly isLoaded?: boolean
   /** The disk's space as of a few seconds ago. Null or absent if unknown. */
   readonly space?: Space | null
   /** Whether a dropped replica still has files. `hasFilesOf` checks the same for all replicas of a topic. */

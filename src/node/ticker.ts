@@ -20,8 +20,8 @@ export interface TickerPorts {
   /** The slowest tick rate that is sufficient now. */
   pace(): Pace
   /**
-   * Whether the journal commits at intervals. Appends then carry the commit offsets that a tick would send. Defaults to
-   * false.
+   * Whether a busy node may tick less often, because the commit offsets that a tick would send can wait or travel with
+   * appends. Defaults to false.
    */
   isPaced?(): boolean
 }
