@@ -31,14 +31,18 @@ export class FatalErrorState {
   }
 
   /** Returns the result of `work`, or rejects with the fatal error if the engine stops first. */
-  async unlessMet<T>(work: () => Promise<T>): Promise<T> {
-    if (this.#error !== null) throw this.#error
-    const { promise, reject } = Promise.withResolvers<never>()
+  unlessMet<T>(work: () => Promise<T>): Promise<T> {
+    if (this.#error !== null) return Promise.reject(this.#error)
+    return new Promise((resolve, reject) => void this.#settle(work, resolve, reject))
+  }
+
+  async #settle<T>(work: () => Promise<T>, resolve: (result: T) => void, reject: (error: unknown) => void) {
     this.#waiting.add(reject)
     try {
-      return await Promise.race([work(), promise])
-    } finally {
-      this.#waiting.delete(reject)
+      resolve(await work())
+    } catch (error) {
+      reject(error)
     }
+    this.#waiting.delete(reject)
   }
 }
