@@ -164,9 +164,14 @@ describe('the flusher takes', () => {
 
   it('what a load has left behind in long pieces, once no more batches come', async () => {
     const { clock, diary, make } = setUp(8 * pieceBytes)
-    make('left', 11 * pieceBytes, () => clock.advance(150))
+    const beganMs: number[] = []
+    make('left', 19 * pieceBytes, () => {
+      beganMs.push(clock.monotonicMs())
+      clock.advance(150)
+    })
     await clock.run(5000)
-    assert.equal(diary.length, 4, 'three short pieces with their rests, then one for the other eight')
+    assert.equal(diary.length, 5, 'three short pieces with their rests, then two for the other sixteen')
+    assert.equal(beganMs[4]! - beganMs[3]!, 150, 'without a rest')
   })
 
   it('a long run in pieces with a rest after each, until somebody waits for room', async () => {

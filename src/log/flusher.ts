@@ -62,7 +62,7 @@ const calmPressure = 1 / 16
 const steadyIdleTimes = 5
 const steadyPressure = 1 / 4
 const steadyPieceBytes = 8 * pieceBytes
-/** After this long without new batches, short pieces protect no producer, and would only cost CPU time. */
+/** After this long without new batches, short pieces and pauses would protect no producer. */
 const quietMs = 500
 /**
  * How long the flusher works without pauses after an append has requested memory or journal space. An append that still
@@ -212,7 +212,8 @@ export class Flusher {
     const beganMs = this.#clock.monotonicMs()
     const isCalm = this.#mayRest(log, beganMs)
     if (isCalm && !this.#stopped) this.#pace.relax()
-    const isLong = this.#inflow.isSteady || beganMs - this.#addedAtMs >= quietMs
+    const isQuiet = beganMs - this.#addedAtMs >= quietMs
+    const isLong = this.#inflow.isSteady || isQuiet
     const calmBytes = isLong ? steadyPieceBytes : pieceBytes
     const bytesMax = Math.min(isCalm ? calmBytes : Number.POSITIVE_INFINITY, this.#settings.runBytesMax)
     // Remove the partition from `#dirty` first. If the flush makes no progress, the partition is picked again only
@@ -226,7 +227,7 @@ export class Flusher {
     // If the size limit left some batches unflushed, they are due at once.
     if (didSomething && log.needsFlush)
       this.#dirty.set(log, log.unflushedBytes >= bytesMax ? Number.NEGATIVE_INFINITY : this.#clock.monotonicMs())
-    if (isCalm && didSomething) await this.#pace.rest(beganMs, restPerWork * this.#journal.flushSlack())
+    if (isCalm && !isQuiet && didSomething) await this.#pace.rest(beganMs, restPerWork * this.#journal.flushSlack())
   }
 
   /**
