@@ -1,10 +1,11 @@
 /**
  * One ordinary load on one node or three: CPU time of all threads and nodes, and counts for each request. The table has the same loads.
  *
- *     node bench/load.ts java|kafkajs|group|fetch [--nodes 3] [--against DIR] [--kafka] [--together] [--profile] [--set NAME=VALUE] [--rate 20000] [--idle] [--warm 6] [--seconds 2] [--rounds 3]
+ *     node bench/load.ts java|kafkajs|group|fetch [--nodes 3] [--against DIR] [--kafka] [--together] [--profile] [--set NAME=VALUE] [--set-other NAME=VALUE] [--rate 20000] [--idle] [--warm 6] [--seconds 2] [--rounds 3]
  *
  * `--against` measures another checkout in turns with this one, or at the same time with `--together`. `--set` gives this checkout a broker
- * config, so `--against .` compares with the default. `--profile` ends with a profile of this checkout. Needs Linux and kcat, `perf` for the
+ * config, so `--against .` compares with the default; `--set-other` gives one to the other.
+ * `--profile` ends with a profile of this checkout. Needs Linux and kcat, `perf` for the
  * kernel's counts, and Java 17 and Maven for `java` and `group`. `--rate` is the records a second of `java`. `--idle` measures the time
  * from 5 to 15 s after each turn instead of the turn.
  */
@@ -42,6 +43,7 @@ const { values, positionals } = parseArgs({
     together: { type: 'boolean', default: false },
     profile: { type: 'boolean', default: false },
     set: { type: 'string', multiple: true, default: [] },
+    'set-other': { type: 'string', multiple: true, default: [] },
     rate: { type: 'string', default: '20000' },
     idle: { type: 'boolean', default: false },
     warm: { type: 'string', default: '6' },
@@ -90,11 +92,14 @@ async function main(loads: readonly Load[]): Promise<void> {
 }
 
 function checkouts(): Checkout[] {
-  const set = Object.fromEntries(values.set.map(setting => setting.split(/=(.*)/)))
+  const configs = (settings: string[]) => Object.fromEntries(settings.map(setting => setting.split(/=(.*)/)))
   const nodeOptions = values.profile ? profiledNodeOptions : ''
-  const ours = { column: columns.tidelog, dir: root, set, nodeOptions }
+  const ours = { column: columns.tidelog, dir: root, set: configs(values.set), nodeOptions }
   if (values.against === undefined) return [ours]
-  return [ours, { column: columns.against, dir: resolve(values.against), nodeOptions }]
+  return [
+    ours,
+    { column: columns.against, dir: resolve(values.against), set: configs(values['set-other']), nodeOptions },
+  ]
 }
 
 /** Returns the file of the profile, if it made one. */

@@ -10,7 +10,8 @@ export const javaProducerAt = (recordsPerSecond: number): Load => ({
   unit: { cpu: 'ms per MB', fromMsPerRecord: 1e6 / valueBytes },
   request: 'produce request',
   partitions: 100,
-  settleMs: 4000,
+  // Release 001570d flushes for seven seconds, which must not pass for its idle rate.
+  settleMs: 7000,
   async open(deployment, topic) {
     const java = await openClients(addressOf(deployment), topic, { members: 0, recordsPerSecond })
     const kcat = new Kcat(addressOf(deployment), topic)
