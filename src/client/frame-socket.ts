@@ -75,7 +75,7 @@ export class FrameSocket {
       const cancel = () => this.#write(encodeFrame(id, 'cancel', ''))
       // The connection may be dead. If it is not, the broker still counts this request, and must lock no job for it.
       const giveUp = () => {
-        cancel()
+        if (signal?.aborted !== true) cancel()
         this.retire()
         settle(this.#timeoutError())
       }

@@ -92,6 +92,15 @@ describe('the broker', () => {
     assert.equal((await queue.take({ waitMs: waitMsMax }))[0]?.attempt, 1)
   })
 
+  it("refuses a proxy's open connection once the broker has no users", async () => {
+    await using broker = await startBroker({ http: true })
+    const empty = await broker.snapshot()
+    await broker.addUser('admin', 'secret')
+    const send = await framesTo(broker.http, { ...basic('admin'), via: '1.1 proxy' })
+    await broker.reset(empty)
+    assert.equal(await send('groups/g/setup', { topic: 't' }), 'WRITES_DISABLED')
+  })
+
   it('confines a tenant, and counts its connection', async () => {
     await using broker = await startBroker({ http: true, users: { admin: 'secret' } })
     const limits = listLimits({ connections: 1 })
@@ -197,6 +206,22 @@ describe('tidelog/queue', () => {
     assert.deepEqual(relay.posts, ['records', 'info', 'info'])
     await connection.close()
     await eventually(waitMsMax, 'the end of all connections', () => relay.clients.every(({ closed }) => closed))
+  })
+
+  it('upgrades over TLS', async t => {
+    await using broker = await startBroker({ http: true, tls: true, users: { admin: 'secret' } })
+    await using connection = connect(`https://${broker.http}`, {
+      user: 'admin',
+      password: 'secret',
+      tls: broker.tlsFor(),
+    })
+    const { mock: sent } = t.mock.method(FrameSocket.prototype, 'send')
+    const queue = await connection.queue('t')
+    const { result } = await eventually(waitMsMax, 'a call in a frame', async () => {
+      await queue.info()
+      return sent.calls.find(call => call.arguments[0].path.endsWith('info')) ?? null
+    })
+    assert.equal((await result)?.status, 200)
   })
 
   it('stays on HTTP with upgrade: false', async () => {

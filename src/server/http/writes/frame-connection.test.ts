@@ -63,6 +63,7 @@ describe('a connection of frames', () => {
     ['shorter than any header', Buffer.of(255, 0, 0, 0)],
     ['does not begin with an id', Buffer.alloc(4)],
     ['the same id', Buffer.concat([frames(1), frames(1)])],
+    ['more cancels than', Buffer.concat([frames(1), ...Array(2).fill(encodeFrame(0, 'cancel', ''))])],
     ['more than 64 requests', frames(65)],
   ] as const) {
     it(`is closed with "${why}"`, async () => {

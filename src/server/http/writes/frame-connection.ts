@@ -59,6 +59,7 @@ export class FrameConnection implements BudgetMember {
   #arrivingMs = 0
   #idleMs = 0
   #isNew = true
+  #cancelsLeft = 0
   #timer: Timer
 
   /** `head` has the bytes that arrived with the request. */
@@ -129,6 +130,9 @@ export class FrameConnection implements BudgetMember {
 
   #begin({ id, word, body }: QueueFrame, followsAnother: boolean): void {
     const known = this.#inFlight.get(id)
+    // No quota covers a cancel, so their number is bounded.
+    this.#cancelsLeft = Math.min(this.#cancelsLeft + (word === 'cancel' ? -1 : 1), framesInFlightMax)
+    if (this.#cancelsLeft < 0) throw new ProtocolError('it sent more cancels than requests')
     if (word === 'cancel') return void known?.cancel()
     if (known !== undefined) throw new ProtocolError('two requests in flight have the same id')
     if (this.#inFlight.size >= framesInFlightMax)
