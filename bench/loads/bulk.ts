@@ -4,12 +4,14 @@ import { setTimeout as sleep } from 'node:timers/promises'
 import { promisify } from 'node:util'
 import { TestAuthority, tlsFlags } from '../../test/support/certificates.ts'
 import { tempDir } from '../../test/support/temp-dir.ts'
+import { diskReadBytes } from '../process.ts'
 import { buildClient, type Client } from '../rdkafka.ts'
 import { forgetFiles } from '../systems/throughput.ts'
 import { Figures } from '../table/figures.ts'
 import { addressOf, type Checkout, createTopic, type Deployment, deleteTopic, deployTidelog } from './deployments.ts'
 import { expectAllConsumed } from './load.ts'
-import { usedCpuMs } from './meter.ts'
+import { startCounts, usedCpuMs } from './meter.ts'
+import { printProfile, startProfile } from './profile.ts'
 import { takeTurns } from './turns.ts'
 
 export interface Bulk {
@@ -17,14 +19,21 @@ export interface Bulk {
   /** Of sizes and times; less than 1 only to check that a part works. */
   readonly scale: number
   readonly figures: Figures
+  /** Prints a profile of the first deployment's last turn. */
+  readonly isProfiled?: boolean
+  /** Of librdkafka, for the consumers that catch up. */
+  readonly settings?: Readonly<Record<string, string>>
 }
 
-const rowsOf = (name: string) => ({ cpu: `${name}: CPU ms per MB`, rate: `${name}: MB/s` })
+const rowsOf = (name: string) => ({ name, cpu: `${name}: CPU ms per MB`, rate: `${name}: MB/s` })
 const bothRows = (how: string) => ({ produce: rowsOf(`produce, ${how}`), consume: rowsOf(`consume, ${how}`) })
 
 export const bulkRows = {
   large: rowsOf('large batches, 3 nodes'),
   cold: rowsOf('cold reads'),
+  warm: rowsOf('reads that others made before'),
+  fresh: rowsOf('reads of what was just written'),
+  written: rowsOf('large batches, 1 node'),
   clear: bothRows('plaintext'),
   tls: bothRows('TLS'),
 } as const
@@ -65,13 +74,41 @@ export async function measureLarge(deployments: readonly Deployment[], bulk: Bul
   }
 }
 
-/** Neither the log cache nor the page cache has the records. */
-export async function measureCold(deployments: readonly Deployment[], bulk: Bulk): Promise<void> {
+/** Each turn produces to a new topic, and reads it once. The log cache has the last third. */
+export async function measureFresh(deployments: readonly Deployment[], bulk: Bulk): Promise<void> {
   await using clients = await BulkClients.build()
-  const ways = deployments.map(deployment => ({ deployment, address: addressOf(deployment) }))
+  const ways = consumersOf(deployments, bulk)
+  const records = recordsIn(3 * turnMegabytes * bulk.scale)
+  // The topics stay, because freeing their space would burden the following turns.
+  await inTurns(ways, bulk, 0, () => bulkRows.fresh, {
+    move: (way, round) => clients.consume(way, `fresh-${round}`, records),
+    before: async ({ deployment, address }, round) => {
+      await createTopic(deployment, `fresh-${round}`, partitions)
+      const beforeMs = usedCpuMs(deployment)
+      const { ms } = await clients.produce({ deployment, address }, `fresh-${round}`, records)
+      await Promise.all([sleep(settleMs), run('sync')])
+      if (round === 0) return
+      const megabytes = (records * valueBytes) / 1e6
+      bulk.figures.note(bulkRows.written.rate, deployment.column, (megabytes / ms) * 1000)
+      bulk.figures.note(bulkRows.written.cpu, deployment.column, (usedCpuMs(deployment) - beforeMs) / megabytes)
+    },
+  })
+}
+
+/** Neither the log cache nor the page cache has the records. */
+export const measureCold = (deployments: readonly Deployment[], bulk: Bulk) => measureOld('cold', deployments, bulk)
+/** The log cache lacks the records, and two consumers have read them before. */
+export const measureWarm = (deployments: readonly Deployment[], bulk: Bulk) => measureOld('warm', deployments, bulk)
+
+const consumersOf = (deployments: readonly Deployment[], { settings = {} }: Bulk): Way[] =>
+  deployments.map(deployment => ({ deployment, address: addressOf(deployment), settings }))
+
+async function measureOld(kind: 'cold' | 'warm', deployments: readonly Deployment[], bulk: Bulk): Promise<void> {
+  await using clients = await BulkClients.build()
+  const ways = consumersOf(deployments, bulk)
   const records = recordsIn(3 * turnMegabytes * bulk.scale)
   // The second topic pushes the first out of the log cache.
-  const topics = { cold: records, later: records / 2 }
+  const topics = { [kind]: records, [`after-${kind}`]: records / 2 }
   for (const way of ways) {
     for (const [topic, count] of Object.entries(topics)) {
       await createTopic(way.deployment, topic, partitions)
@@ -79,10 +116,11 @@ export async function measureCold(deployments: readonly Deployment[], bulk: Bulk
     }
   }
   await sleep(settleMs)
-  await inTurns(ways, bulk, 0, () => bulkRows.cold, {
-    move: way => clients.consume(way, 'cold', records),
-    before: async ({ deployment }) => {
-      for (const { dataDir } of deployment.nodes) forgetFiles(dataDir)
+  await inTurns(ways, bulk, 0, () => bulkRows[kind], {
+    move: way => clients.consume(way, kind, records),
+    before: async (way, round) => {
+      if (kind === 'cold') for (const { dataDir } of way.deployment.nodes) forgetFiles(dataDir)
+      else if (round === 0) await clients.consume(way, kind, records)
     },
   })
   for (const { deployment } of ways) for (const topic of Object.keys(topics)) await deleteTopic(deployment, topic)
@@ -143,20 +181,31 @@ const recordsIn = (megabytes: number) => Math.ceil(megabytes / 2) * 2000
 /** A first round warms up. */
 function inTurns(
   ways: readonly Way[],
-  { rounds, figures }: Bulk,
+  { rounds, figures, isProfiled = false }: Bulk,
   settleMs: number,
   rows: (way: Way) => ReturnType<typeof rowsOf>,
-  { move, before }: { move(way: Way): Promise<Moved>; before?(way: Way): Promise<unknown> },
+  {
+    move,
+    before,
+  }: { move(way: Way, round: number): Promise<Moved>; before?(way: Way, round: number): Promise<unknown> },
 ): Promise<void> {
   return takeTurns(ways, { rounds: rounds + 1, settleMs }, async (way, round) => {
-    await before?.(way)
+    await before?.(way, round)
     const { deployment } = way
-    const beforeMs = usedCpuMs(deployment)
-    const { records, ms } = await move(way)
+    const pids = deployment.nodes.map(({ pid }) => pid)
+    const readBytes = () => pids.reduce((sum, pid) => sum + diskReadBytes(pid), 0)
+    const stopProfile = isProfiled && way === ways[0] && round === rounds ? await startProfile(pids) : null
+    const stopCounts = await startCounts(deployment)
+    const [beforeMs, beforeBytes] = [usedCpuMs(deployment), readBytes()]
+    const { records, ms } = await move(way, round)
     const cpuMs = usedCpuMs(deployment) - beforeMs
+    const counts = (await stopCounts()).set('MB from the disk', (readBytes() - beforeBytes) / 1e6)
+    if (stopProfile !== null) await printProfile(await stopProfile())
     const megabytes = (records * valueBytes) / 1e6
     const into = round === 0 ? new Figures() : figures
     into.note(rows(way).rate, deployment.column, (megabytes / ms) * 1000)
+    for (const [name, count] of counts)
+      into.note(`${rows(way).name}: ${name} per GB`, deployment.column, (count / megabytes) * 1000)
     return lateMs => into.note(rows(way).cpu, deployment.column, (cpuMs + lateMs) / megabytes)
   })
 }

@@ -10,6 +10,7 @@ const events = {
   'system calls': 'raw_syscalls:sys_enter',
   'socket sends': 'sock:sock_send_length',
   'context switches': 'context-switches',
+  'page faults': 'page-faults',
 }
 
 const idleSampleMs = 1500
@@ -39,10 +40,11 @@ export function eventLoopCpuMs({ tidelogs }: Deployment): number {
 /** Starts counting. The returned function ends it, and gives the counts by name. */
 export async function startCounts(deployment: Deployment): Promise<() => Promise<Map<string, number>>> {
   const stopEvents = await startEvents(deployment.nodes.map(({ pid }) => pid))
-  const before = await allocatedBytes(deployment)
+  const before = await heapCounts(deployment)
   return async () => {
-    const [counts, after] = await Promise.all([stopEvents(), allocatedBytes(deployment)])
-    return after > before ? counts.set('KB allocated', (after - before) / 1000) : counts
+    const [counts, after] = await Promise.all([stopEvents(), heapCounts(deployment)])
+    if (deployment.tidelogs.length === 0) return counts
+    return counts.set('KB allocated', (after.bytes - before.bytes) / 1000).set('full collections', after.full)
   }
 }
 
@@ -70,12 +72,14 @@ export async function startEvents(pids: readonly number[]): Promise<() => Promis
 
 const asked = new WeakMap<Tidelog, number>()
 
-async function allocatedBytes({ tidelogs }: Deployment): Promise<number> {
+async function heapCounts({ tidelogs }: Deployment): Promise<{ bytes: number; full: number }> {
   const ofNode = async (tidelog: Tidelog) => {
     const count = (asked.get(tidelog) ?? 0) + 1
     asked.set(tidelog, count)
     tidelog.signal('SIGURG')
-    return Number((await tidelog.logs(new RegExp(`^allocated ${count}: (\\S+)\n`, 'm')))[1])
+    return tidelog.logs(new RegExp(`^allocated ${count}: (\\S+) (\\d+)\n`, 'm'))
   }
-  return (await Promise.all(tidelogs.map(ofNode))).reduce((sum, bytes) => sum + bytes, 0)
+  const lines = await Promise.all(tidelogs.map(ofNode))
+  const sumOf = (field: number) => lines.reduce((sum, line) => sum + Number(line[field]), 0)
+  return { bytes: sumOf(1), full: sumOf(2) }
 }

@@ -1,8 +1,10 @@
 /** Samples all threads of a deployment with `perf`, in the kernel, in native code and in JavaScript, and prints the largest items. */
-import { execFile } from 'node:child_process'
+import { type ChildProcessWithoutNullStreams, execFile } from 'node:child_process'
+import { once } from 'node:events'
 import { mkdtempSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
+import { setTimeout as sleep } from 'node:timers/promises'
 import { promisify } from 'node:util'
 
 /** Makes V8 write the names of compiled functions to /tmp/perf-PID.map, where perf finds them. */
@@ -28,10 +30,25 @@ const perf = (...args: string[]) => promisify(execFile)('perf', args, { maxBuffe
 
 /** Returns the file with the samples. */
 export async function recordProfile(pids: readonly number[], seconds: number): Promise<string> {
+  const stop = await startProfile(pids)
+  await sleep(seconds * 1000)
+  return stop()
+}
+
+/** The returned function ends the sampling, and gives the file with the samples. */
+export async function startProfile(pids: readonly number[]): Promise<() => Promise<string>> {
   const file = join(mkdtempSync(join(tmpdir(), 'tidelog-profile-')), 'perf.data')
   const how = ['-e', 'cpu-clock', '-F', '1999', '-g', '--no-buildid', '--no-buildid-cache']
-  await perf('record', ...how, '-o', file, '-p', pids.join(), '--', 'sleep', String(seconds))
-  return file
+  // perf samples while `cat` runs, and the echo shows that it has begun.
+  const recording = perf('record', ...how, '-o', file, '-p', pids.join(), '--', 'cat')
+  const { stdin, stdout } = recording.child as ChildProcessWithoutNullStreams
+  stdin.write('\n')
+  await Promise.race([once(stdout, 'data'), recording])
+  return async () => {
+    stdin.end()
+    await recording
+    return file
+  }
 }
 
 export async function printProfile(file: string): Promise<void> {

@@ -5,6 +5,8 @@ import { median } from '../machine.ts'
 export const columns = {
   tidelog: 'tidelog',
   fromLibrdkafka: 'tidelog, from librdkafka',
+  sendfile: 'tidelog with sendfile',
+  replicated: 'tidelog with replicated topics',
   release: 'release c701309',
   against: 'the other checkout',
   kafka: 'Kafka',
@@ -41,6 +43,14 @@ export class Figures {
       return beside.length < others.length ? [] : [value / Math.min(...beside)]
     })
     return pairs.length === 0 ? null : median(pairs)
+  }
+
+  /** For each matching row that has both columns. */
+  printRatios(rows: RegExp, column: Column, other: Column): void {
+    for (const row of this.#rows.keys()) {
+      const ratio = rows.test(row) ? this.ratio([row, column], [row, other]) : null
+      if (ratio !== null) console.log(`${row}: ${column} has ${inDigits(ratio)} × ${other}`)
+    }
   }
 
   #all([row, column]: Cell): readonly number[] {

@@ -1,6 +1,7 @@
 /**
  * Loaded into a broker's process, where SIGUSR2 begins a stretch of time and the next one ends it: then it says on standard error how long the
- * event loop stood still at most, and what is in memory after a forced collection. SIGURG begins and ends a count of allocated bytes.
+ * event loop stood still at most, and what is in memory after a forced collection. SIGURG begins and ends a count of allocated bytes
+ * and full collections.
  */
 import { monitorEventLoopDelay } from 'node:perf_hooks'
 import { GCProfiler, getHeapSpaceStatistics, getHeapStatistics, setFlagsFromString } from 'node:v8'
@@ -36,12 +37,14 @@ function countAllocations(): void {
   let signals = 0
   process.on('SIGURG', () => {
     const used = getHeapStatistics().used_heap_size
-    const freed = (profiler?.stop().statistics ?? []).reduce(
+    const collections = profiler?.stop().statistics ?? []
+    const full = collections.filter(({ gcType }) => gcType === 'MarkSweepCompact').length
+    const freed = collections.reduce(
       (sum, { beforeGC, afterGC }) => sum + beforeGC.heapStatistics.usedHeapSize - afterGC.heapStatistics.usedHeapSize,
       0,
     )
     profiler = profiler === null ? new GCProfiler() : null
     profiler?.start()
-    console.error(`allocated ${++signals}: ${used + freed}`)
+    console.error(`allocated ${++signals}: ${used + freed} ${full}`)
   })
 }
