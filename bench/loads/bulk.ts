@@ -42,6 +42,8 @@ const partitions = 6
 const valueBytes = 1000
 /** By then tidelog has written what was produced to its segment files. */
 const settleMs = 3_000
+/** For this long after a read, tidelog writes through the page cache, which would favour the next read. */
+const readersGoneMs = 10_000
 const clientSecondsMax = 120
 /** Fits in the log cache. */
 const turnMegabytes = 200
@@ -79,10 +81,12 @@ export async function measureFresh(deployments: readonly Deployment[], bulk: Bul
   await using clients = await BulkClients.build()
   const ways = consumersOf(deployments, bulk)
   const records = recordsIn(3 * turnMegabytes * bulk.scale)
+  const quiet = new Map<Deployment, Promise<void>>()
   // The topics stay, because freeing their space would burden the following turns.
   await inTurns(ways, bulk, 0, () => bulkRows.fresh, {
-    move: (way, round) => clients.consume(way, `fresh-${round}`, records),
+    move: (way, round) => clients.consume(way, `fresh-${round}`, records).finally(() => void quiet.set(way.deployment, sleep(readersGoneMs))),
     before: async ({ deployment, address }, round) => {
+      await quiet.get(deployment)
       await createTopic(deployment, `fresh-${round}`, partitions)
       const beforeMs = usedCpuMs(deployment)
       const { ms } = await clients.produce({ deployment, address }, `fresh-${round}`, records)
