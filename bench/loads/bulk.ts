@@ -84,7 +84,10 @@ export async function measureFresh(deployments: readonly Deployment[], bulk: Bul
   const quiet = new Map<Deployment, Promise<void>>()
   // The topics stay, because freeing their space would burden the following turns.
   await inTurns(ways, bulk, 0, () => bulkRows.fresh, {
-    move: (way, round) => clients.consume(way, `fresh-${round}`, records).finally(() => void quiet.set(way.deployment, sleep(readersGoneMs))),
+    move: (way, round) =>
+      clients
+        .consume(way, `fresh-${round}`, records)
+        .finally(() => void quiet.set(way.deployment, sleep(readersGoneMs))),
     before: async ({ deployment, address }, round) => {
       await quiet.get(deployment)
       await createTopic(deployment, `fresh-${round}`, partitions)

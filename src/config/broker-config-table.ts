@@ -375,6 +375,12 @@ const otherConfigs = [
     doc: 'The minimum time between the starts of two scrubber passes.',
   },
   {
+    name: 'tidelog.huge.pages',
+    type: 'boolean',
+    default: 'true',
+    doc: 'Whether a C add-on asks Linux for transparent huge pages for the buffers of file I/O that bypasses the page cache. This speeds up large writes, and consumers that catch up. Needs a C compiler.',
+  },
+  {
     name: 'tidelog.time.slices',
     type: 'boolean',
     default: 'true',

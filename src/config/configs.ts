@@ -52,6 +52,7 @@ export interface BrokerSettings {
   readonly fetchSendsFiles: boolean
   readonly sumsByAddOn: boolean
   readonly asksForSlices: boolean
+  readonly asksForHugePages: boolean
   readonly ioRing: 'auto' | 'on' | 'off'
   readonly fetchSessionsMax: number
   readonly idsMax: number
@@ -371,6 +372,7 @@ function resolveBroker(given: ReadonlyMap<string, string>): BrokerConfigs {
       fetchWaitMsMax: number('tidelog.fetch.wait.max.ms'),
       fetchSendsFiles: flag('tidelog.fetch.sendfile'),
       sumsByAddOn: flag('tidelog.checksums.add.on'),
+      asksForHugePages: flag('tidelog.huge.pages'),
       asksForSlices: flag('tidelog.time.slices'),
       ioRing: text('tidelog.io.uring') as BrokerSettings['ioRing'],
       idsMax: number('tidelog.ids.max'),

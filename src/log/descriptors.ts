@@ -5,6 +5,7 @@
  */
 import { isDiskFull, systemCode, TidelogError } from '../base/errors.ts'
 import type { Disk, DiskFile, OpenMode } from '../io/disk.ts'
+import { IndexPageCache } from './index-page-cache.ts'
 import { syncFile } from './whole-file.ts'
 
 interface OpenDescriptor {
@@ -17,6 +18,8 @@ interface OpenDescriptor {
 export class FileDescriptorCache {
   /** Called when a read finds a file missing or corrupt. The file may simply have been deleted a moment ago. */
   onUnreadable: (path: string) => void = () => {}
+  /** Of the seal files that are read through these descriptors. */
+  readonly indexPages = new IndexPageCache()
   readonly #disk: Disk
   readonly #limit: number
   /** Least recently used first. */

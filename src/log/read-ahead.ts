@@ -44,8 +44,8 @@ interface Bookmark {
 }
 
 interface Read extends SegmentRead {
-  /** The batch boundary after the records; null if there are none. */
-  readonly end: BatchBoundary | null
+  /** As `readFile` reports them. The last is the boundary after the records; there is none without records. */
+  readonly borders: readonly BatchBoundary[]
 }
 
 export class ReadAhead {
@@ -72,14 +72,20 @@ export class ReadAhead {
   }
 
   /** Like `readFile`, with read-ahead. */
-  async read(replica: SegmentReplica, request: SegmentReadRequest): Promise<SegmentRead> {
-    if (request.bytesMax < this.#settings.readBytesMin) return readFile(replica, this.#deps, request)
+  async read(
+    replica: SegmentReplica,
+    request: SegmentReadRequest,
+    borders: BatchBoundary[] = [],
+  ): Promise<SegmentRead> {
+    if (request.bytesMax < this.#settings.readBytesMin) return readFile(replica, this.#deps, request, null, borders)
     const bookmark = this.#take(replica, request)
     const read = (await this.#readyAt(bookmark, request)) ?? (await this.#readNow(replica, request, bookmark))
     // Do not read ahead after a batch that exceeds the requested size, because the next one would probably not fit
     // either.
     const fits = read.records.length <= Math.min(request.bytesMax, windowBytesFor(request.bytesMax))
-    if (read.end !== null && fits) this.#leave(replica, read.end, request, bookmark !== null)
+    const end = read.borders.at(-1)
+    if (end !== undefined && fits) this.#leave(replica, end, request, bookmark !== null)
+    borders.push(...read.borders)
     return read
   }
 
@@ -108,7 +114,8 @@ export class ReadAhead {
     this.#reservedBytes -= memoryOf(bookmark)
     // This read's offset limit may be lower than the one used for the read-ahead, as with `read_committed`. Records
     // that are known to be lost are never served.
-    if (read?.end != null && read.end.offset <= limit && bookmark.replica.holes.length === 0) {
+    const end = read?.borders.at(-1)
+    if (end !== undefined && end.offset <= limit && bookmark.replica.holes.length === 0) {
       this.hits++
       return read
     }
@@ -119,7 +126,7 @@ export class ReadAhead {
   async #readNow(replica: SegmentReplica, request: SegmentReadRequest, bookmark: Bookmark | null): Promise<Read> {
     const borders: BatchBoundary[] = []
     const read = await readFile(replica, this.#deps, request, bookmark?.border, borders)
-    return { ...read, end: borders.at(-1) ?? null }
+    return { ...read, borders }
   }
 
   #leave(replica: SegmentReplica, border: BatchBoundary, request: SegmentReadRequest, isSequential: boolean): void {
@@ -156,7 +163,7 @@ export class ReadAhead {
     this.#underWay--
     replica.endRead()
     this.#beginNext()
-    return read === null ? null : { ...read, end: borders.at(-1) ?? null }
+    return read === null ? null : { ...read, borders }
   }
 
   #stopWaiting(bookmark: Bookmark): void {

@@ -87,7 +87,8 @@ async function readUnseen(
     }
   }
   const borders: BatchBoundary[] = []
-  const read = await readFile(replica, deps, request, null, borders)
+  const read = await (deps.readAhead?.read(replica, request, borders) ??
+    readFile(replica, deps, request, null, borders))
   checked.note(replica, borders)
   return read
 }

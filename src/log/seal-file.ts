@@ -3,12 +3,14 @@
  * (producers, holes, aborted transactions, the directory of pages), then a footer. It is written once, when the segment
  * file is complete and synced, and its presence is the proof of that.
  *
- * An index lookup reads at most one page, which it finds through the directory in memory.
+ * An index lookup reads at most one page, which it finds through the directory in memory. Pages that were used
+ * recently are cached (`index-page-cache.ts`).
  */
+import { countWhere } from '../base/binary-search.ts'
 import { crc32c } from '../base/crc32c.ts'
 import { TidelogError } from '../base/errors.ts'
 import type { Offset, Position } from '../base/ids.ts'
-import type { Disk } from '../io/disk.ts'
+import type { Disk, DiskFile } from '../io/disk.ts'
 import {
   array,
   type Body,
@@ -141,30 +143,41 @@ export class SealFile {
 
   /** The first index point after a file position. */
   async behind(position: Position): Promise<IndexPoint | null> {
-    const isBehind = (point: { position: number }) => point.position > position
-    const index = this.body.pages.findLastIndex(page => !isBehind(page))
-    const inPage = (await this.#page(Math.max(index, 0))).find(isBehind)
-    return inPage ?? (index + 1 < this.body.pages.length ? (await this.#page(index + 1)).find(isBehind) : null) ?? null
+    const { pages } = this.body
+    const isBefore = (point: Point) => point.position <= position
+    const count = countWhere(pages.length, i => isBefore(pages[i] as Point))
+    for (let index = Math.max(count - 1, 0); index < pages.length; index++) {
+      const { page, points } = await this.#page(index)
+      const place = countWhere(points, i => isBefore(pointAt(page, i)))
+      if (place < points) return pointAt(page, place)
+    }
+    return null
   }
 
-  async #lastWhere(holds: (point: { offset: number; maxTimestampBefore: number }) => boolean): Promise<IndexPoint> {
-    const index = this.body.pages.findLastIndex(holds)
-    const points = await this.#page(Math.max(index, 0))
-    return points.findLast(holds) ?? (points[0] as IndexPoint)
+  /** `holds` must be true for a prefix of the points. Falls back to the first point. */
+  async #lastWhere(holds: (point: Point) => boolean): Promise<IndexPoint> {
+    const { pages, base } = this.body
+    if (pages.length === 0) return { offset: base as Offset, position: 0 as Position, maxTimestampBefore: -1 }
+    const { page, points } = await this.#page(Math.max(countWhere(pages.length, i => holds(pages[i] as Point)) - 1, 0))
+    return pointAt(page, Math.max(countWhere(points, i => holds(pointAt(page, i))) - 1, 0))
   }
 
-  async #page(index: number): Promise<IndexPoint[]> {
-    const entry = this.body.pages[index]
-    if (entry === undefined)
-      return [{ offset: this.body.base as Offset, position: 0 as Position, maxTimestampBefore: -1 }]
-    return this.#descriptors.use(this.#path, 'read', async file => {
+  async #page(index: number): Promise<{ readonly page: Buffer; readonly points: number }> {
+    const entry = this.body.pages[index] as SealBody['pages'][number]
+    const { indexPages } = this.#descriptors
+    const read = async (file: DiskFile) => {
       const page = await readExactly(file, headerBytes + index * pageBytes, pageBytes, this.#path)
       if (crc32c(page) !== entry.crc)
         throw new TidelogError('CORRUPT', `page ${index} of ${this.#path} does not match its checksum`)
-      return decodePage(page, entry.points)
-    })
+      indexPages.add(entry, page)
+      return page
+    }
+    const page = indexPages.get(entry) ?? (await this.#descriptors.use(this.#path, 'read', read))
+    return { page, points: entry.points }
   }
 }
+
+type Point = Readonly<Record<keyof IndexPoint, number>>
 
 function fileHeader(): Buffer {
   const header = Buffer.alloc(headerBytes)
@@ -204,12 +217,12 @@ function encodePage(points: readonly IndexPoint[]): Buffer {
   return page
 }
 
-function decodePage(page: Buffer, count: number): IndexPoint[] {
-  return Array.from({ length: count }, (_, i) => ({
+function pointAt(page: Buffer, i: number): IndexPoint {
+  return {
     offset: readInt64(page, i * pointBytes) as Offset,
     position: readInt64(page, i * pointBytes + 8) as Position,
     maxTimestampBefore: readInt64(page, i * pointBytes + 16),
-  }))
+  }
 }
 
 async function readExactly(
@@ -219,7 +232,8 @@ async function readExactly(
   path: string,
 ): Promise<Buffer> {
   if (position < 0 || length < 0) throw new TidelogError('CORRUPT', `${path} is too short`)
-  const bytes = Buffer.allocUnsafe(length)
+  // A cached page must not keep Node's shared pool of small buffers alive.
+  const bytes = Buffer.allocUnsafeSlow(length)
   if ((await file.read(bytes, position)) < length) throw new TidelogError('CORRUPT', `${path} is too short`)
   return bytes
 }

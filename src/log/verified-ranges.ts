@@ -8,6 +8,7 @@
  * forgotten. Forgotten ranges are read and verified again.
  */
 
+import { countWhere } from '../base/binary-search.ts'
 import type { Offset, Position } from '../base/ids.ts'
 import type { BatchBoundary } from './read.ts'
 import type { SegmentReplica } from './segment-replica.ts'
@@ -142,19 +143,4 @@ function join(stretches: VerifiedRange[], borders: readonly BatchBoundary[]): nu
   }
   if (to - from !== 1) stretches.splice(from, to - from, one)
   return one.offsets.length - before
-}
-
-/**
- * Binary search: counts the leading indexes below `length` for which `holds` is true. `holds` must be false for all
- * later indexes.
- */
-function countWhere(length: number, holds: (place: number) => boolean): number {
-  let low = 0
-  let high = length
-  while (low < high) {
-    const middle = (low + high) >>> 1
-    if (holds(middle)) low = middle + 1
-    else high = middle
-  }
-  return low
 }

@@ -30,9 +30,40 @@ export function alignedMemory(bytes: number, { shared = false } = {}): Buffer | 
   }
 }
 
+/** Asks for huge pages for `bytes` from the first huge page boundary in `memory` on. Returns that boundary's offset. */
+export type AdviseHugePages = (memory: Buffer, bytes: number) => number
+
+export const hugePageBytes = 2 << 20
+let advise: AdviseHugePages | null = null
+/** The memory that was allocated since `setHugePages`. */
+const advised = new WeakSet<ArrayBufferLike>()
+
+export function setHugePages(routine: AdviseHugePages): void {
+  advise = routine
+}
+
+/** Like `alignedMemory`, but in huge pages if they are in use. */
+export function bulkMemory(bytes: number): Buffer | null {
+  if (advise === null) return alignedMemory(bytes)
+  // The surplus is never touched, so it takes only address space.
+  const memory = alignedMemory(bytes + hugePageBytes)
+  if (memory === null) return null
+  advised.add(memory.buffer)
+  try {
+    return memory.subarray(advise(memory, bytes)).subarray(0, bytes)
+  } catch {
+    // Ordinary pages work too.
+    return memory.subarray(0, bytes)
+  }
+}
+
+/** Whether `memory` should be replaced, because it was allocated before huge pages came into use. */
+export const isOutdated = (memory: Buffer): boolean => advise !== null && !advised.has(memory.buffer)
+
 /** Returns `lentBytes` of aligned memory with arbitrary contents. */
 export function takeMemory(): Buffer | null {
-  return idle.pop() ?? alignedMemory(lentBytes)
+  const memory = idle.pop() ?? null
+  return memory === null || isOutdated(memory) ? (bulkMemory(lentBytes) ?? memory) : memory
 }
 
 export function giveMemory(memory: Buffer): void {

@@ -10,8 +10,8 @@
 import { invariant } from '../../base/invariant.ts'
 import { withinBudget } from '../../base/memory-budget.ts'
 import { monotonicMs } from '../real-time.ts'
-import { alignedMemory } from './aligned-memory.ts'
-import { readDirect } from './direct-reads.ts'
+import { bulkMemory, isOutdated } from './aligned-memory.ts'
+import { DirectReader } from './direct-reads.ts'
 import type { FileCalls } from './file-calls.ts'
 
 const blockBytes = 1 << 20
@@ -45,6 +45,9 @@ export class DirectReadAhead {
   readonly #cold = new Set<number>()
   readonly #held = new Map<number, Block>()
   readonly #loading = new Set<Promise<unknown>>()
+  /** Open while the file holds or fills a block, so there are no more of these than blocks. */
+  #reader: DirectReader | null = null
+  #closing: Promise<unknown> | null = null
 
   constructor(calls: () => FileCalls, fd: number) {
     this.#calls = calls
@@ -97,6 +100,7 @@ export class DirectReadAhead {
   async close(): Promise<void> {
     this.forgetFrom(0)
     await Promise.all(this.#loading)
+    await this.#closing
   }
 
   #load(index: number): Block | null {
@@ -107,7 +111,10 @@ export class DirectReadAhead {
   }
 
   #take(index: number): Block | null {
-    blocks ??= makeBlocks()
+    if (blocks === null || (blocks[0] !== undefined && isOutdated(blocks[0].memory))) {
+      for (const block of blocks ?? []) block.holder?.release(block)
+      blocks = makeBlocks()
+    }
     const idleBefore = monotonicMs() - idleMsMax
     const block = blocks.find(({ users, holder, usedAtMs }) => users === 0 && (!holder || usedAtMs < idleBefore))
     if (block === undefined) return null
@@ -116,12 +123,14 @@ export class DirectReadAhead {
     block.index = index
     this.#held.set(index, block)
     block.users++
-    const loading = readDirect(this.#calls(), this.#fd, block.memory, index * blockBytes).then(count => {
+    this.#reader ??= new DirectReader(this.#fd)
+    const loading = this.#reader.read(this.#calls(), block.memory, index * blockBytes).then(count => {
       const isWhole = count === blockBytes
       block.users--
       this.#loading.delete(loading)
       // Fall back to a normal read, which reports the error.
       if (!isWhole) this.#forget(index)
+      this.#closeIdleReader()
       return isWhole
     })
     this.#loading.add(loading)
@@ -139,12 +148,20 @@ export class DirectReadAhead {
   release(block: Block): void {
     this.#held.delete(block.index)
     block.holder = null
+    this.#closeIdleReader()
+  }
+
+  #closeIdleReader(): void {
+    if (this.#reader === null || this.#held.size + this.#loading.size > 0) return
+    const closing = this.#reader.close()
+    this.#closing = this.#closing?.then(() => closing) ?? closing
+    this.#reader = null
   }
 }
 
 function makeBlocks(): Block[] {
   const count = Math.floor(withinBudget('coldBlocks', blocksMax * blockBytes) / blockBytes)
-  const memory = alignedMemory(count * blockBytes)
+  const memory = bulkMemory(count * blockBytes)
   if (memory === null) return []
   return Array.from({ length: count }, (_, i) => ({
     memory: memory.subarray(i * blockBytes, (i + 1) * blockBytes),

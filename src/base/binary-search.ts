@@ -1,0 +1,14 @@
+/**
+ * Binary search: counts the leading indexes below `length` for which `holds` is true. `holds` must be false for all
+ * later indexes.
+ */
+export function countWhere(length: number, holds: (place: number) => boolean): number {
+  let low = 0
+  let high = length
+  while (low < high) {
+    const middle = (low + high) >>> 1
+    if (holds(middle)) low = middle + 1
+    else high = middle
+  }
+  return low
+}
