@@ -16,6 +16,7 @@ export const wipedByte = 0xdb
 
 /** Maps an `ArrayBuffer` to its pooled buffer, so that code which has only a view can add a reference to the buffer. */
 const byMemory = new WeakMap<ArrayBufferLike, PooledBuffer>()
+const reused = new WeakMap<ArrayBufferLike, () => () => void>()
 
 export class BufferPool {
   readonly #idleBytesMax: number
@@ -95,6 +96,11 @@ export class PooledBuffer {
     this.bytes = Buffer.allocUnsafeSlow(size)
     this.#pool = pool
     byMemory.set(this.bytes.buffer, this)
+    const giveBack = () => this.giveBack()
+    registerReused(this.bytes, () => {
+      this.hold()
+      return giveBack
+    })
   }
 
   /** Adds a reference. The buffer is not reused until every holder has called `giveBack`. */
@@ -121,14 +127,19 @@ export function pooledUnder(view: Buffer): PooledBuffer | undefined {
   return byMemory.get(view.buffer)
 }
 
+/** Lets `holdMemory` protect `bytes`, which are reused without a pool. `hold` returns a function that releases them. */
+export function registerReused(bytes: Buffer, hold: () => () => void): void {
+  reused.set(bytes.buffer, hold)
+}
+
 /**
- * Adds a reference to every pooled buffer under `views`. Returns a function that releases them; call it exactly once.
+ * Adds a reference to every pooled or registered buffer under `views`. Returns a function that releases them; call it
+ * exactly once.
  */
 export function holdMemory(views: readonly Buffer[]): () => void {
-  const held = views.map(pooledUnder).filter(buffer => buffer !== undefined)
-  for (const buffer of held) buffer.hold()
+  const releases = views.map(view => reused.get(view.buffer)?.())
   return () => {
-    for (const buffer of held) buffer.giveBack()
+    for (const release of releases) release?.()
   }
 }
 

@@ -8,7 +8,7 @@
  * first, and their bookkeeping overhead counts toward eviction too. Unflushed batches are never evicted. When they
  * alone fill the budget, `makeRoom` returns false and appends wait for the flusher.
  */
-import { freeMemory, type PooledBuffer, pooledUnder, wipedByte } from '../base/buffer-pool.ts'
+import { freeMemory, type PooledBuffer, pooledUnder, registerReused, wipedByte } from '../base/buffer-pool.ts'
 import { invariant } from '../base/invariant.ts'
 import { type Rope, ropeFrom } from '../base/rope.ts'
 
@@ -246,7 +246,9 @@ export class LogCache {
   }
 
   #newSlab(): Slab {
-    return { bytes: Buffer.allocUnsafeSlow(this.#slabBytes), batches: 0, readers: 0, onUnread: null }
+    const slab = { bytes: Buffer.allocUnsafeSlow(this.#slabBytes), batches: 0, readers: 0, onUnread: null }
+    registerReused(slab.bytes, () => lend([slab]))
+    return slab
   }
 
   #release(cached: CachedBytes): void {

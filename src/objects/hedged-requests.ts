@@ -11,7 +11,7 @@
  * carries a request twice, and that duration then becomes the expected one.
  *
  * A put may be executed twice, so a conditional put may find its own object. Its body must stay unchanged even after
- * the response, because not every store can cancel a request.
+ * the response, because not every store can cancel a request (`holdingBody`).
  */
 import { nextBackoffMs } from '../base/backoff.ts'
 import { TidelogError } from '../base/errors.ts'

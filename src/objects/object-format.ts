@@ -7,7 +7,7 @@ import { crc32c, joinCrc32c } from '../base/crc32c.ts'
 import { TidelogError } from '../base/errors.ts'
 import type { Offset } from '../base/ids.ts'
 import { invariant } from '../base/invariant.ts'
-import { flattenRope, type Rope, ropeFrom, ropeOf, sliceRope } from '../base/rope.ts'
+import { crc32cOfRope, flattenRope, type Rope, ropeFrom, sliceRope } from '../base/rope.ts'
 import type { PartitionId, Segment, UploadedRange } from '../chain/segment.ts'
 import { leaderEpoch, offset, segmentId } from '../cluster/record-tables.ts'
 import { producerTable } from '../log/producer-table.ts'
@@ -15,6 +15,7 @@ import { noteBatch, type ProducerState, type ProducerTable } from '../log/produc
 import { TransactionScan } from '../log/transaction-scan.ts'
 import { noneKnown, type SegmentTransactions } from '../log/transactions.ts'
 import { decodeOrThrowCorrupt } from '../log/whole-file.ts'
+import { batchesIn } from '../wire/batches-in-chunks.ts'
 import { transactionPart } from '../wire/control-batch.ts'
 import {
   array,
@@ -30,14 +31,7 @@ import {
   uuid,
 } from '../wire/messages/schema.ts'
 import { encodeRecord, onDisk } from '../wire/on-disk.ts'
-import {
-  batchHeaderBytes,
-  batchUnsummedBytes,
-  noTimestamp,
-  readBatchHeader,
-  readInt64,
-  writeInt64,
-} from '../wire/record-batch.ts'
+import { batchUnsummedBytes, noTimestamp, readInt64, writeInt64 } from '../wire/record-batch.ts'
 import type { ClusterId, ObjectName, ObjectRef } from './keys.ts'
 
 const magic = Buffer.from('TIDEBLOB')
@@ -189,18 +183,23 @@ export class PartitionObjectWriter {
 
   /** Adds whole batches that continue at `end`. Each must just have been verified against its own checksum. */
   add(batches: Buffer, seenAtMs: number): void {
-    let at = 0
-    let summedTo = 0
-    while (at < batches.length) {
-      invariant(batches.length - at >= batchHeaderBytes, 'an object takes whole batches')
-      const header = readBatchHeader(batches, at)
+    this.addChunks([batches], seenAtMs)
+  }
+
+  /** Like `add`, but a batch may span chunks. Returns the number of batches. */
+  addChunks(chunks: readonly Buffer[], seenAtMs: number): number {
+    const all = ropeFrom(chunks)
+    let [at, summedTo, count] = [0, 0, 0]
+    const sumTo = (to: number) => {
+      if (to > summedTo) this.#join(crc32cOfRope(all, summedTo, to), to - summedTo)
+      summedTo = to
+    }
+    for (const { header, bytes } of batchesIn(chunks)) {
       invariant(header.baseOffset === this.#end, 'batches follow each other in an object')
       invariant(header.leaderEpoch === this.#about.leaderEpoch, 'a segment has one leader epoch')
-      invariant(at + header.bytes <= batches.length, 'an object takes whole batches')
       const block = this.#blocks.at(-1)
       if (block === undefined || this.#isCut || block.length + header.bytes > blockBytesMax) {
-        this.#sum(batches.subarray(summedTo, at))
-        summedTo = at
+        sumTo(at)
         this.#blocks.push({ offset: this.#end, position: this.#size, length: 0, maxTimestamp: noTimestamp, crc: 0 })
         this.#isCut = false
       }
@@ -211,22 +210,24 @@ export class PartitionObjectWriter {
         this.#maxTimestamp = header.maxTimestamp
         this.#maxTimestampBase = header.baseOffset
       }
-      this.#checksum = crc32c(batches.subarray(at, at + batchUnsummedBytes), this.#checksum)
+      this.#checksum = crc32cOfRope(bytes, 0, batchUnsummedBytes, this.#checksum)
       this.#records += header.recordCount
       this.#end = (header.baseOffset + header.lastOffsetDelta + 1) as Offset
-      const part = transactionPart(header, ropeOf(batches.subarray(at, at + header.bytes)))
+      const part = transactionPart(header, bytes)
       this.scan.note(header.producerId, header.baseOffset, part)
       noteBatch(this.#producers, header, header.baseOffset, this.#end, seenAtMs, part)
       if (header.bytes >= joinedBytesMin) {
-        const summedFrom = at + batchUnsummedBytes
-        this.#sum(batches.subarray(summedTo, summedFrom))
-        summedTo = at + header.bytes
-        this.#join(header.crc, summedTo - summedFrom)
+        sumTo(at)
+        this.#join(crc32cOfRope(bytes, 0, batchUnsummedBytes), batchUnsummedBytes)
+        this.#join(header.crc, header.bytes - batchUnsummedBytes)
+        summedTo += header.bytes
       }
       at += header.bytes
+      count++
     }
-    this.#sum(batches.subarray(summedTo))
-    this.#chunks.push(batches)
+    sumTo(at)
+    for (const chunk of chunks) this.#chunks.push(chunk)
+    return count
   }
 
   /** Marks the offsets up to `to` as lost. */
@@ -283,14 +284,9 @@ export class PartitionObjectWriter {
   }
 
   /**
-   * Adds bytes to the last block. They are checksummed once, and the result is combined into the checksums of the
-   * block, of all blocks and of the whole object.
+   * Adds `length` bytes to the last block. They are checksummed once, and the result is combined into the checksums of
+   * the block, of all blocks and of the whole object.
    */
-  #sum(bytes: Buffer): void {
-    if (bytes.length > 0) this.#join(crc32c(bytes), bytes.length)
-  }
-
-  /** Adds `length` bytes whose checksum is already known. */
   #join(crc: number, length: number): void {
     const block = this.#blocks.at(-1) as Mutable<ObjectBlock>
     block.crc = joinCrc32c(block.crc, crc, length)

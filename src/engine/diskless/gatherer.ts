@@ -9,7 +9,7 @@
  */
 import { backoffMs } from '../../base/backoff.ts'
 import { TidelogError } from '../../base/errors.ts'
-import type { Offset, SegmentId } from '../../base/ids.ts'
+import type { SegmentId } from '../../base/ids.ts'
 import { commitAsWriter } from '../../chain/queries.ts'
 import { isInJournal } from '../../chain/segment.ts'
 import { sharedObjectsMax } from '../../cluster/journal-changes.ts'
@@ -21,7 +21,8 @@ import type { SentObject } from '../../objects/journal/queue.ts'
 import { putShared, SharedObjectWriter } from '../../objects/journal/shared-object.ts'
 import { journalObjectKey, type ObjectRef, sharedObjectKey } from '../../objects/keys.ts'
 import { withRetries } from '../../objects/retry.ts'
-import { readBatchHeader } from '../../wire/record-batch.ts'
+import { UploadMemory } from '../../objects/upload-memory.ts'
+import { batchesIn } from '../../wire/batches-in-chunks.ts'
 import { proposeOrNull } from '../tiering/deps.ts'
 import { type DisklessDeps, whenStored } from './deps.ts'
 
@@ -49,6 +50,8 @@ interface Shared {
  * headroom while the rolled segments are uploaded.
  */
 const rollFromCount = 48
+/** How many times its own size a shared object may hold of the log cache's buffers, which its batches do not quite fill. */
+const heldTimesMax = 1.25
 const rollsMax = 256
 const pieceBytes = 2 << 20
 /** Building a shared object yields to the event loop after this many batch ranges. */
@@ -189,12 +192,13 @@ export class JournalTrimmer {
     let place = before
     const added: Shared[] = []
     if (this.#isDue) {
+      const memory = new UploadMemory(this.#deps.logs.readBuffers, this.#ledger.ungatheredBytes * heldTimesMax)
       const gathered = this.#ledger.gather(id => this.#pending(id) !== null)
       from = gathered.from
       this.#gatheredBelow = this.#acknowledgedBelow
       if (gathered.isAll) place = this.#nextPlace ?? before
       this.#sinceMs = gathered.isAll ? null : this.#deps.clock.monotonicMs()
-      added.push(...(await this.#put(gathered.stretches)))
+      added.push(...(await this.#put(gathered.stretches, memory).finally(() => memory.release())))
     }
     const shared = [...this.#needed(), ...added]
     const dropped = this.#shared.filter(one => !shared.includes(one))
@@ -211,11 +215,11 @@ export class JournalTrimmer {
     this.#delete(before.store, numbers, dropped).catch(this.#hooks.onError)
   }
 
-  async #put(stretches: readonly Gathered[]): Promise<Shared[]> {
+  async #put(stretches: readonly Gathered[], memory: UploadMemory): Promise<Shared[]> {
     const { clusterId, nextName, urgentStore, lifetime } = this.#deps
     const writer = new SharedObjectWriter(clusterId, this.#journal, nextName())
     for (const [i, stretch] of stretches.entries()) {
-      const batches = await this.#read(stretch)
+      const batches = await this.#read(stretch, memory)
       const found = this.#pending(stretch.segment)
       if (found !== null) writer.add(found.partition, found.segment, { ...stretch, batches })
       if ((i + 1) % rangesPerStep === 0) await this.#pause(0)
@@ -234,17 +238,17 @@ export class JournalTrimmer {
    * Reads a batch range from the cache copy. Returns fewer batches if the copy is gone or corrupt, which is an error
    * only if the segment still needs the journal.
    */
-  async #read({ segment, base, end }: Gathered): Promise<Buffer[]> {
+  async #read({ segment, base, end }: Gathered, memory: UploadMemory): Promise<Buffer[]> {
     const batches: Buffer[] = []
     for (let from = base; from < end; ) {
       const found = this.#deps.replicas.find(segment)
       if (found === undefined) break
       const read = await found.log.readReplica(found.replica, { from, bytesMax: pieceBytes, minOne: true }, end)
-      const piece = Buffer.concat(read.records.chunks)
+      const piece = memory.keep(read.records.chunks)
       read.release?.()
       if (piece.length === 0) break
-      batches.push(piece)
-      from = endOfBatches(piece)
+      batches.push(...piece)
+      for (const { header } of batchesIn(piece)) from = endOf(header)
       if (from < end) await this.#pause(0)
     }
     return batches
@@ -305,9 +309,3 @@ export class JournalTrimmer {
 }
 
 const removalsMax = 6
-
-function endOfBatches(batches: Buffer): Offset {
-  let header = readBatchHeader(batches)
-  for (let at = header.bytes; at < batches.length; at += header.bytes) header = readBatchHeader(batches, at)
-  return endOf(header)
-}

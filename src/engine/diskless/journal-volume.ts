@@ -3,11 +3,13 @@
  * deletes journals whose takeover is complete. While the volume is unusable, the journal is in the object store, which
  * is slower but equally safe.
  */
+
 import { crc32c } from '../../base/crc32c.ts'
 import { ropeOf } from '../../base/rope.ts'
 import { isStoreError, type ObjectStore, pagesOf } from '../../io/object-store.ts'
 import type { MountedVolume, Volume } from '../../io/volume.ts'
 import { isSeal, parseJournalKey } from '../../objects/keys.ts'
+import { holdingBody } from '../../objects/upload-memory.ts'
 import { type DisklessDeps, whenStored } from './deps.ts'
 
 /** A put that takes longer counts as failed. */
@@ -110,7 +112,7 @@ export class JournalVolume {
       put: async (...request) => {
         const timer = clock.setTimer(silentMs, () => this.#failed(`a write takes more than ${silentMs} ms`, restMs))
         try {
-          return await lifetime.within(() => store.put(...request))
+          return await holdingBody(request[1], () => lifetime.within(() => store.put(...request)))
         } catch (error) {
           if (isStoreError(error)) this.#failed(error.message, restMs)
           throw error

@@ -10,10 +10,11 @@
  * On any permanent failure the journal is closed. The takeover then recovers it from the store alone.
  */
 
+import { holdMemory } from '../../base/buffer-pool.ts'
 import { isClosed, TidelogError } from '../../base/errors.ts'
 import type { Offset, SegmentId } from '../../base/ids.ts'
 import { InvariantViolation } from '../../base/invariant.ts'
-import type { Rope } from '../../base/rope.ts'
+import { peekRope, type Rope, ropeOf, sliceRope } from '../../base/rope.ts'
 import type { Batch } from '../../chain/messages.ts'
 import { sequenced } from '../../chain/replica.ts'
 import type { Journal } from '../../cluster/journals.ts'
@@ -24,6 +25,8 @@ import { JournalUploadQueue, type SentObject } from '../../objects/journal/queue
 import { hasBody } from '../../objects/journal/shared-object.ts'
 import { journalObjectKey } from '../../objects/keys.ts'
 import { withRetries } from '../../objects/retry.ts'
+import { UploadMemory } from '../../objects/upload-memory.ts'
+import { batchHeaderBytes } from '../../wire/record-batch.ts'
 import { proposeOrNull } from '../tiering/deps.ts'
 import { type DisklessDeps, whenStored } from './deps.ts'
 import { type JournalPlace, JournalTrimmer } from './gatherer.ts'
@@ -148,9 +151,11 @@ export class JournalWriter {
     const { producers } = known ?? this.#begin(id, batch.base, tableOf(atBase ?? []), openedAt)
     const { base, end, producerId } = batch
     noteBatch(producers, sequenced(batch), base, end, clock.nowMs(), batch.transaction ?? null)
-    // Copy the bytes, because the log cache reuses its memory while a put that timed out may still be sending.
-    const bytes = Buffer.concat(cached.chunks)
-    this.#queue.add({ segment: id, base, end, bytes, producer: producers.get(producerId) ?? null, atBase })
+    // Copy the header, because a batch that is appended again after a roll gets its new offset and epoch in place.
+    const header = Buffer.from(peekRope(cached, 0, batchHeaderBytes))
+    const bytes = ropeOf(header, ...sliceRope(cached, batchHeaderBytes, cached.length).chunks)
+    const release = holdMemory(cached.chunks)
+    this.#queue.add({ segment: id, base, end, bytes, release, producer: producers.get(producerId) ?? null, atBase })
     this.#schedule()
   }
 
@@ -240,18 +245,20 @@ export class JournalWriter {
   }
 
   async #put(object: SentObject, place: JournalPlace): Promise<void> {
-    if (!this.#deps.storeCheck.isPassed) await this.#deps.storeCheck.whenPassed(() => !this.#isStopped)
     const { store } = place
-    const { clusterId, lifetime } = this.#deps
+    const { clusterId, lifetime, logs, storeCheck } = this.#deps
     const key = journalObjectKey(clusterId, this.id, object.number)
-    const { body, crc32c } = encodeJournalObject(clusterId, this.#journal, object)
+    // No limit is needed, because the log cache keeps unacknowledged batches anyway.
+    const memory = new UploadMemory(logs.readBuffers, Number.POSITIVE_INFINITY)
+    const { body, crc32c } = encodeJournalObject(clusterId, this.#journal, object, memory)
+    if (!storeCheck.isPassed) await storeCheck.whenPassed(() => !this.#isStopped)
     // If the response to an earlier attempt was lost, the key already holds this same object, which counts as success.
     const put = async () => (await store.put(key, body, crc32c, true)) === 'stored' || (await hasBody(store, key, body))
     const isStored = await withRetries(put, async waitMs => {
       await lifetime.sleep(Math.min(waitMs, retryMsMax))
       if (this.#isStopped || this.#place !== place)
         throw new TidelogError('CLOSED', 'the journal is closed, or has moved')
-    })
+    }).finally(() => memory.release())
     if (this.#place !== place) return
     if (!isStored) this.close('another node has sealed it')
     if (this.#isStopped) return
@@ -271,6 +278,7 @@ export class JournalWriter {
       }
     }
     this.gatherer.acknowledged(object)
+    object.release?.()
     if (this.#heldBytes === 0) this.#progress()
   }
 

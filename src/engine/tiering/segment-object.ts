@@ -1,7 +1,8 @@
 /**
  * Builds an object from the replicas of a segment. Batches are read from the segment file in pieces and verified as for
  * a consumer, directly into the buffers that are sent to the store. Corruption on this disk is thus detected while
- * other replicas may still have the records.
+ * other replicas may still have the records. A diskless segment's file is only a cache, so its batches come from
+ * the log cache while that has them.
  *
  * Records that are missing or corrupt on this node are read from other replicas. Records that no replica has become a
  * hole.
@@ -17,12 +18,13 @@ import { toAborted } from '../../log/checkpoint.ts'
 import type { PartitionLog } from '../../log/partition-log.ts'
 import { toProducers } from '../../log/producer-table.ts'
 import type { ProducerState } from '../../log/producers.ts'
-import type { BatchBoundary, SegmentRead } from '../../log/read.ts'
+import type { BatchBoundary, FileRead, SegmentRead } from '../../log/read.ts'
 import type { SealBody } from '../../log/seal-file.ts'
 import type { SegmentReplica } from '../../log/segment-replica.ts'
 import { openAmong, type SegmentTransactions } from '../../log/transactions.ts'
 import type { ByteRateLimiter } from '../../objects/byte-rate-limiter.ts'
 import type { KnownAtEnd, PartitionObjectWriter } from '../../objects/object-format.ts'
+import { UploadMemory } from '../../objects/upload-memory.ts'
 import { batchCrcMatches, batchHeaderBytes, readBatchHeader } from '../../wire/record-batch.ts'
 import { otherReplicas } from '../api/segment-place.ts'
 import type { TieringDeps } from './deps.ts'
@@ -34,6 +36,8 @@ import type { TieringDeps } from './deps.ts'
 const pieceBytesMax = 2 << 20
 const pieceBytesMin = 64 * 1024
 const pieceBatchesMax = 2000
+/** How many times its own size a segment may hold of the log cache's buffers, which it shares with other partitions. */
+const heldTimesMax = 2
 
 export interface ObjectSource {
   readonly partition: PartitionId
@@ -76,6 +80,7 @@ export class SegmentObjectBuilder {
   readonly #source: ObjectSource
   readonly #pool: BufferPool
   readonly #held: (() => void)[] = []
+  readonly #cached: UploadMemory
   /** The size of the next read, adapted to the sizes of the batches read so far. */
   #pieceBytes = pieceBytesMin
 
@@ -83,6 +88,7 @@ export class SegmentObjectBuilder {
     this.#deps = deps
     this.#source = source
     this.#pool = pool
+    this.#cached = new UploadMemory(pool, Math.min(source.segment.bytes * heldTimesMax, deps.settings.objectBytes))
     this.writer = writer
   }
 
@@ -103,10 +109,16 @@ export class SegmentObjectBuilder {
         continue
       }
       const request = { from: writer.end, limit: end, bytesMax: Math.min(this.#pieceBytes, room), minOne: isFirst }
-      const read = await log.readFileOf(replica, request, this.#pool, border)
+      const isInMemory = replica.isCache && request.from >= replica.cachedFrom
+      const read: FileRead = await (isInMemory
+        ? log.readReplica(replica, request, end)
+        : log.readFileOf(replica, request, this.#pool, border))
       border = null
       if (read.error !== 'NONE') await this.#pass()
-      else if (read.records.length > 0) {
+      else if (read.records.length > 0 && isInMemory) {
+        await this.#addCached(read)
+        await pace.take(read.records.length)
+      } else if (read.records.length > 0) {
         const piece = this.#keep(read)
         await this.#add(piece)
         if (read.position !== undefined)
@@ -114,7 +126,7 @@ export class SegmentObjectBuilder {
         await pace.take(piece.length)
       } else if (request.bytesMax < room) {
         // The next batch is larger than the read size, so retry with a larger read.
-        this.#pieceBytes = room
+        this.#pieceBytes = isInMemory ? 2 * this.#pieceBytes : room
       } else if (isFirst) throw new TidelogError('CORRUPT', `there is nothing at offset ${request.from}`)
       else return
     }
@@ -151,6 +163,7 @@ export class SegmentObjectBuilder {
    */
   giveBack(): void {
     for (const release of this.#held.splice(0)) release()
+    this.#cached.release()
   }
 
   /**
@@ -187,7 +200,7 @@ export class SegmentObjectBuilder {
 
   /** Adds batches to the object, and yields to the event loop if there are very many. */
   async #add(batches: Buffer): Promise<void> {
-    const seenAtMs = Math.min(this.#deps.clock.nowMs(), this.#source.endedMs)
+    const seenAtMs = this.#seenAtMs
     let [from, count, countAll] = [0, 0, 0]
     for (let at = 0; at < batches.length; ) {
       at += readBatchHeader(batches, at).bytes
@@ -198,7 +211,23 @@ export class SegmentObjectBuilder {
       count = 0
       if (at < batches.length) await this.#deps.lifetime.sleep(0)
     }
-    const wanted = Math.floor(batches.length / countAll) * pieceBatchesMax
+    this.#adaptPieces(batches.length / countAll)
+  }
+
+  /** A read from memory waits for nothing, so this yields to the event loop. */
+  async #addCached({ records, release }: SegmentRead): Promise<void> {
+    const chunks = this.#cached.keep(records.chunks)
+    release?.()
+    this.#adaptPieces(records.length / this.writer.addChunks(chunks, this.#seenAtMs))
+    await this.#deps.lifetime.sleep(0)
+  }
+
+  get #seenAtMs(): number {
+    return Math.min(this.#deps.clock.nowMs(), this.#source.endedMs)
+  }
+
+  #adaptPieces(batchBytes: number): void {
+    const wanted = Math.floor(batchBytes) * pieceBatchesMax
     this.#pieceBytes = Math.min(Math.max(wanted, pieceBytesMin), pieceBytesMax)
   }
 

@@ -10,6 +10,7 @@ import type { TopicId } from '../../base/ids.ts'
 import type { Clock } from '../../io/clock.ts'
 import { isDenied, isStoreError, type ObjectStore } from '../../io/object-store.ts'
 import { topicOfKey } from '../../objects/keys.ts'
+import { holdingBody } from '../../objects/upload-memory.ts'
 import type { ServiceLifetime } from './lifetime.ts'
 import { StoreRequestLimiter, type StoreUse } from './request-limiter.ts'
 
@@ -114,7 +115,9 @@ export class ObjectStoreRequestMeter {
         return store.traits
       },
       put: async (key, body, crc32c, onlyNew, signal) => {
-        const outcome = await this.#ask('put', use, key, () => store.put(key, body, crc32c, onlyNew, signal))
+        const outcome = await holdingBody(body, () =>
+          this.#ask('put', use, key, () => store.put(key, body, crc32c, onlyNew, signal)),
+        )
         this.#sentBytes += body.length
         return outcome
       },

@@ -18,6 +18,7 @@ import { encodeRecord, onDisk } from '../../wire/on-disk.ts'
 import { loadEnd } from '../directory.ts'
 import type { ClusterId } from '../keys.ts'
 import { encodeFooter, encodeHeader, objectHeaderBytes, readFooter } from '../object-format.ts'
+import type { UploadMemory } from '../upload-memory.ts'
 
 const journalDirectory = message({
   name: 'JournalDirectory',
@@ -48,7 +49,7 @@ export interface JournalPart {
   readonly segment: SegmentId
   readonly base: Offset
   readonly end: Offset
-  /** Each buffer holds whole batches. */
+  /** Whole batches. Except in a decoded object, a batch may span buffers. */
   readonly batches: readonly Buffer[]
   /**
    * The state as of `end` of the producers that wrote in this part, or with `knowsProducers` of all the partition's
@@ -73,17 +74,16 @@ type Owner = Pick<Journal, 'id' | 'nodeId' | 'incarnation'>
 
 export const bytesOf = (batches: readonly Buffer[]): number => batches.reduce((sum, { length }) => sum + length, 0)
 
-/**
- * Batches of at least this average size are uploaded without copying. Smaller ones are concatenated, so that a put does
- * not write thousands of chunks.
- */
-const uncopiedBytesMin = 64 * 1024
-
-export function encodeJournalObject(clusterId: ClusterId, journal: Owner, object: JournalObject): Encoded {
+/** The body is valid until `memory` is released. */
+export function encodeJournalObject(
+  clusterId: ClusterId,
+  journal: Owner,
+  object: JournalObject,
+  memory: UploadMemory,
+): Encoded {
   const { number, storedBelow } = object
   const header = encodeHeader({ kind: 'j', clusterId, name: { ...journal, number } })
-  const all = ropeFrom(object.parts.flatMap(part => part.batches))
-  const batches = all.length >= all.chunks.length * uncopiedBytesMin ? all : ropeOf(Buffer.concat(all.chunks))
+  const batches = ropeFrom(memory.keep(object.parts.flatMap(part => part.batches)))
   const parts = object.parts.map(part => ({ ...part, length: bytesOf(part.batches) }))
   const crc = crc32cOfRope(batches, 0, batches.length)
   const directory = encodeRecord(journalDirectory, { journal: journal.id, number, storedBelow, crc, parts })

@@ -1,6 +1,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import type { Offset, SegmentId } from '../../base/ids.ts'
+import { ropeOf } from '../../base/rope.ts'
 import { noTransaction } from '../../log/producers.ts'
 import { SharedObjectPlanner } from './ledger.ts'
 import { JournalUploadQueue, putsMax, type SentObject } from './queue.ts'
@@ -13,7 +14,7 @@ function queueOf(count: number) {
   for (let n = 0; n < count; n++) {
     const producer = { producerId: n, epoch: 0, seenAtMs: 0, batches: [], ...noTransaction }
     const [base, end] = [n as Offset, (n + 1) as Offset]
-    queue.add({ segment, base, end, bytes: Buffer.alloc(10), producer, atBase: n === 0 ? [] : null })
+    queue.add({ segment, base, end, bytes: ropeOf(Buffer.alloc(10)), producer, atBase: n === 0 ? [] : null })
   }
   return { queue, sent: Array.from({ length: count }, () => queue.take(0)) }
 }

@@ -6,6 +6,7 @@
  * and ignores later objects.
  */
 import type { Offset, SegmentId } from '../../base/ids.ts'
+import type { Rope } from '../../base/rope.ts'
 import type { ProducerState } from '../../log/producers.ts'
 import type { JournalObject, JournalPart } from './journal-object.ts'
 
@@ -13,7 +14,9 @@ export interface QueuedBatch {
   readonly segment: SegmentId
   readonly base: Offset
   readonly end: Offset
-  readonly bytes: Buffer
+  readonly bytes: Rope
+  /** Releases the memory of `bytes`. */
+  readonly release?: () => void
   /** The state of the batch's producer after this batch. Null if it has no producer id. */
   readonly producer: ProducerState | null
   /** The full producer state before this batch. Set only for the first batch of a segment. */
@@ -29,6 +32,8 @@ export interface QueueLimits {
 
 export interface SentObject extends JournalObject {
   readonly bytes: number
+  /** Releases the memory of its batches. */
+  readonly release?: () => void
 }
 
 /** The most objects in flight, counted from the oldest unconfirmed one. */
@@ -72,14 +77,18 @@ export class JournalUploadQueue {
     let count = 0
     while (count < this.#waiting.length && bytes < this.#limits.objectBytes)
       bytes += (this.#waiting[count++] as QueuedBatch).bytes.length
-    const bySegment = Map.groupBy(this.#waiting.slice(0, count), ({ segment }) => segment)
+    const batches = this.#waiting.slice(0, count)
+    const bySegment = Map.groupBy(batches, ({ segment }) => segment)
     this.#waiting = this.#waiting.slice(count)
     this.#waitingBytes -= bytes
     this.#sentBytes += bytes
     this.#sentMs = nowMs
     const storedBelow = this.#storedBelow
     const parts = Array.from(bySegment.values(), partOf)
-    const object = { number: storedBelow + this.#sent.length, storedBelow, parts, bytes }
+    const release = () => {
+      for (const batch of batches) batch.release?.()
+    }
+    const object = { number: storedBelow + this.#sent.length, storedBelow, parts, bytes, release }
     this.#sent.push({ object, isStored: false })
     return object
   }
@@ -129,7 +138,7 @@ function partOf(batches: readonly QueuedBatch[]): JournalPart {
     segment,
     base,
     end: (batches.at(-1) as QueuedBatch).end,
-    batches: batches.map(({ bytes }) => bytes),
+    batches: batches.flatMap(({ bytes }) => bytes.chunks),
     producers: [...producers.values()],
     knowsProducers: atBase !== null,
   }

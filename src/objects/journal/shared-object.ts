@@ -13,7 +13,6 @@ import type { ObjectStore } from '../../io/object-store.ts'
 import { decodeOrThrowCorrupt } from '../../log/whole-file.ts'
 import { array, type Body, int64, message, struct, uint32 } from '../../wire/messages/schema.ts'
 import { encodeRecord, onDisk } from '../../wire/on-disk.ts'
-import { readBatchHeader } from '../../wire/record-batch.ts'
 import { orNull } from '../coordinator-logs.ts'
 import { encodeSharedPart, loadEnd, sharedPartBytes } from '../directory.ts'
 import { type ClusterId, type ObjectName, type ObjectRef, sharedObjectKey, sharedRef } from '../keys.ts'
@@ -25,6 +24,7 @@ import {
   objectTailBytes,
   PartitionObjectWriter,
 } from '../object-format.ts'
+import { uncopiedBytesMin } from '../upload-memory.ts'
 import { bytesOf, type Encoded, type JournalPart } from './journal-object.ts'
 
 const sharedDirectory = message({
@@ -87,7 +87,7 @@ export class SharedObjectWriter {
   add(partition: PartitionId, { id, leaderEpoch }: Pick<Segment, 'id' | 'leaderEpoch'>, content: JournalPart): void {
     const { base, end, batches, producers, knowsProducers } = content
     const writer = new PartitionObjectWriter(this.#clusterId, this.#name, { partition, id, leaderEpoch, base })
-    for (const some of batches) writer.add(some, 0)
+    const count = writer.addChunks(batches, 0)
     const transactions = writer.scan.found
     if (writer.end !== end || transactions === null)
       throw new TidelogError('CORRUPT', `segment ${id} lacks batches between offsets ${base} and ${end}`)
@@ -99,7 +99,6 @@ export class SharedObjectWriter {
     for (const some of batches) this.#keep(some)
     this.#crc = joinCrc32c(this.#crc, crc, length)
     this.#append(encodeSharedPart({ ...part, blocks }))
-    const count = batches.reduce((sum, some) => sum + countBatches(some), 0)
     this.#stretches.push({ segment: id, base, end, position, length, crc, maxTimestamp, checksum, batches: count })
   }
 
@@ -123,7 +122,7 @@ export class SharedObjectWriter {
 
   #keep(bytes: Buffer): void {
     this.#size += bytes.length
-    const isShort = bytes.length < shortBytesMax
+    const isShort = bytes.length < uncopiedBytesMin
     if (isShort) this.#short.push(bytes)
     if (!isShort || this.#short.length === shortCountMax) this.#joinShort()
     if (!isShort) this.#chunks.push(bytes)
@@ -135,15 +134,8 @@ export class SharedObjectWriter {
   }
 }
 
-const shortBytesMax = 16 * 1024
 const shortCountMax = 256
 const readBacksMax = 3
-
-function countBatches(batches: Buffer): number {
-  let count = 0
-  for (let at = 0; at < batches.length; at += readBatchHeader(batches, at).bytes) count++
-  return count
-}
 
 /**
  * Uploads the object and reads its tail back. Rejects with `STORE_UNKNOWN` if that differs, so that the caller retries.

@@ -10,7 +10,7 @@
 import * as http from 'node:http'
 import * as https from 'node:https'
 import { AwsV4Signer } from 'aws4fetch'
-import { BufferPool } from '../../base/buffer-pool.ts'
+import { BufferPool, holdMemory } from '../../base/buffer-pool.ts'
 import { TidelogError } from '../../base/errors.ts'
 import { emptyRope, type Rope, ropeFrom } from '../../base/rope.ts'
 import type { Clock } from '../../io/clock.ts'
@@ -189,6 +189,8 @@ export const isSuccessStatus = (status: number) => status >= 200 && status < 300
 
 /** Writes the request body. Failures are reported by the request's `error` event. */
 function sendBody(sent: http.ClientRequest, body: Rope, onProgress: () => void): void {
+  // A server may respond before it has the whole body.
+  sent.once('finish', holdMemory(body.chunks))
   if (isLong(body)) {
     void sendLong(sent, body, onProgress).then(isSent => isSent && sent.end())
     return

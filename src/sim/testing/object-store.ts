@@ -159,7 +159,11 @@ export class SimulatedBucket {
     return {
       put: (key, body, crc32c, onlyNew) => {
         const bytes = Buffer.from(flattenRope(body))
-        const put = () => this.#put(key, bytes, crc32c, onlyNew, giver)
+        const put = () => {
+          // A real store may read the body this late.
+          if (!flattenRope(body).equals(bytes)) this.#hooks.onMisuse?.(`the body of ${key} changed during its put`)
+          return this.#put(key, bytes, crc32c, onlyNew, giver)
+        }
         return ask({ kind: 'put', key, bytes: bytes.length, run: put, late: put })
       },
       get: (key, range) => ask({ kind: 'get', key, bytes: 0, run: () => this.#get(key, range) }),
