@@ -7,6 +7,7 @@
  * All parts by default. The options from `--gb` on are those of `cost`: `--against` adds stateless nodes of another checkout, and
  * `--only-diskless` leaves out the replicated nodes. Needs Linux, versitygw, Java 17 and Maven. Nothing leaves loopback.
  */
+import { rmSync } from 'node:fs'
 import { rm } from 'node:fs/promises'
 import { join, resolve } from 'node:path'
 import { setTimeout as sleep } from 'node:timers/promises'
@@ -153,6 +154,8 @@ function deploymentOf(column: Column, machines: Machines): Deployment {
 
 async function startStateless(checkout: string, stack: AsyncDisposableStack) {
   const dir = stack.use(await tempDir())
+  // Gigabytes must not stay behind when the run is interrupted.
+  process.once('exit', () => rmSync(dir.path, { recursive: true, force: true, maxRetries: 3 }))
   const server = stack.use(await S3Server.start(join(dir.path, 's3')))
   const store = stack.use(await SlowS3.before(server.endpoint))
   const flags = ['--stateless', '--store', server.storeUrl().replace(server.endpoint, store.endpoint)]

@@ -36,7 +36,7 @@ export interface FlushJournal {
   isLong(): boolean
   /** Whether this partition pins the oldest journal file. */
   holdsOldest(log: PartitionFlusher): boolean
-  /** Bytes written to the journal since the start. */
+  /** Bytes appended since the start, through the journal or past it. */
   bytesSoFar(): number
   /** A factor for the flusher's pauses: 1 while the journal is short, falling to 0 as it nears its size limit. */
   flushSlack(): number
@@ -213,7 +213,8 @@ export class Flusher {
     const isCalm = this.#mayRest(log, beganMs)
     if (isCalm && !this.#stopped) this.#pace.relax()
     const isQuiet = beganMs - this.#addedAtMs >= quietMs
-    const isLong = this.#inflow.isSteady || isQuiet
+    // Diskless batches come in bursts, one for each put, so the rate of the moment says little about them.
+    const isLong = this.#inflow.isSteady || isQuiet || log.isCacheNext
     const calmBytes = isLong ? steadyPieceBytes : pieceBytes
     const bytesMax = Math.min(isCalm ? calmBytes : Number.POSITIVE_INFINITY, this.#settings.runBytesMax)
     // Remove the partition from `#dirty` first. If the flush makes no progress, the partition is picked again only

@@ -142,6 +142,8 @@ export class LogStore {
   readonly room: DiskFullTracker
   readonly descriptors: FileDescriptorCache
   readonly readBuffers: BufferPool
+  /** Bytes appended to cache copies since the start. They reach the flusher without the journal. */
+  cacheCopyBytes = 0
   readonly checked: VerifiedRanges
   readonly readAhead: ReadAhead | null
   readonly files: JournalFiles
@@ -209,7 +211,7 @@ export class LogStore {
       journal: {
         isLong: () => this.#isJournalLong(),
         holdsOldest: flush => !this.#forwarding.isUnderWay && this.#holdsOldest(flush),
-        bytesSoFar: () => (this.#journal?.stats.bytes ?? 0) + this.straight.bytes,
+        bytesSoFar: () => (this.#journal?.stats.bytes ?? 0) + this.straight.bytes + this.cacheCopyBytes,
         flushSlack: () => this.#flushSlack(),
         trim: () => this.#trim(),
       },

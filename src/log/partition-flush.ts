@@ -51,6 +51,11 @@ export class PartitionFlusher {
     return false
   }
 
+  /** Whether the oldest replica with work left is a cache copy. */
+  get isCacheNext(): boolean {
+    return this.#log.firstUnflushed()?.isCache === true
+  }
+
   get needsFlush(): boolean {
     return this.awaitsSeal || this.unflushedBytes > 0
   }

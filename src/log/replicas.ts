@@ -110,6 +110,7 @@ export function appendToReplica(
   batch.mayWait = mayWait
   replica.add(batch)
   if (replica.isCache) {
+    log.store.cacheCopyBytes += bytes.length
     replica.settle(batch)
     replica.noteReadable(batch)
     // A cache copy is not a replica, so nothing waits for this write and no notification is needed.
