@@ -13,6 +13,7 @@ class FakeLog {
   readonly name: string
   unflushedBytes: number
   awaitsSeal = false
+  isCacheNext = false
   /** What the next flush meets. */
   trouble: unknown = null
   /** Runs while it is being flushed. */
@@ -172,6 +173,13 @@ describe('the flusher takes', () => {
     await clock.run(5000)
     assert.equal(diary.length, 5, 'three short pieces with their rests, then two for the other sixteen')
     assert.equal(beganMs[4]! - beganMs[3]!, 150, 'without a rest')
+  })
+
+  it('a long run of a cache copy in one piece, whatever the load of the moment', async () => {
+    const { diary, add, clock } = setUp(8 * pieceBytes)
+    add(Object.assign(new FakeLog('cache', 8 * pieceBytes, diary), { isCacheNext: true }))
+    await clock.run(1000)
+    assert.deepEqual(diary, ['cache'])
   })
 
   it('a long run in pieces with a rest after each, until somebody waits for room', async () => {

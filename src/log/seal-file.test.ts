@@ -119,6 +119,35 @@ describe('a seal file', () => {
     assert.equal((await seal.beforeTime(5)).position, 0)
   })
 
+  it('reads an index page once while it is hot, and caches 4 MiB of pages', async () => {
+    let reads = 0
+    const fault = ({ kind }: Operation) => {
+      if (kind === 'read') reads++
+      return null
+    }
+    const seal = await open(await written(points(170 * 1025), emptyDisk({ fault })))
+    const lookUp = (page: number) => seal.atOffset((100 + page * 1700) as Offset)
+    reads = 0
+    for (let page = 1; page < 1025; page++) for (const one of [0, page]) await lookUp(one)
+    await lookUp(2)
+    assert.equal(reads, 1025)
+    await lookUp(1)
+    assert.equal(reads, 1026)
+  })
+
+  it('uses no cached page of a file that it has replaced, and caches no corrupt page', async () => {
+    const disk = await written(points(10))
+    const descriptors = new FileDescriptorCache(disk, 10)
+    assert.equal((await (await SealFile.open(path, descriptors)).atOffset(150 as Offset)).position, 500)
+    await written(points(3), disk)
+    descriptors.reopen(path)
+    const seal = await SealFile.open(path, descriptors)
+    disk.files.flip(path, 20, 1)
+    for (let i = 0; i < 2; i++) await assert.rejects(seal.atOffset(150 as Offset), { code: 'CORRUPT' })
+    disk.files.flip(path, 20, 1)
+    assert.equal((await seal.atOffset(150 as Offset)).position, 200)
+  })
+
   it('is refused with any byte flipped: at once, or when the page is read', async () => {
     const list = points(175)
     const disk = await written(list)

@@ -72,6 +72,30 @@ function written(steps: readonly Step[], piece: number): { batches: Buffer[]; ob
   return { batches, object: writer.finish(null, true) }
 }
 
+it('an object is the same wherever the chunks of its batches end', () => {
+  const lengths = fc.array(fc.oneof(fc.nat(80), fc.nat(200_000)), { maxLength: 30 })
+  fc.assert(
+    fc.property(fc.array(step, { minLength: 1, maxLength: 6 }), lengths, (steps, lengths) => {
+      const { batches, object } = written(
+        steps.map(one => ({ ...one, hole: 0 })),
+        1,
+      )
+      let rest = Buffer.concat(batches)
+      const chunks = [...lengths, rest.length].map(length => {
+        const chunk = rest.subarray(0, length)
+        rest = rest.subarray(length)
+        return chunk
+      })
+      const writer = new PartitionObjectWriter(clusterId, name, about)
+      assert.equal(writer.addChunks(chunks, 77), batches.length)
+      const { body, crc32c: sum } = writer.finish(null, true)
+      assert.ok(flattenRope(body).equals(flattenRope(object.body)))
+      assert.equal(sum, crc32c(flattenRope(body)))
+    }),
+    { numRuns: 40 },
+  )
+})
+
 /** A store that has one object. */
 function storeOf(bytes: Buffer, asked: unknown[] = []): ObjectStore {
   const refuse = () => Promise.reject(new Error('not asked for here'))

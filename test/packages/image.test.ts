@@ -8,6 +8,7 @@ import { chmodSync, mkdirSync, symlinkSync } from 'node:fs'
 import { join } from 'node:path'
 import { after, before, describe, it } from 'node:test'
 import { useFastSums } from '../../src/platform/native/fast-sums.ts'
+import { useHugePages } from '../../src/platform/native/huge-pages.ts'
 import { withoutRing } from '../support/both-ways.ts'
 import { mustRun, type Outcome, run } from '../support/commands.ts'
 import { imageEnvironment, imageHealthcheck } from '../support/dockerfile.ts'
@@ -18,6 +19,7 @@ import { skipWithout } from '../support/tools.ts'
 
 const sandbox = await run({ cwd: root }, 'bwrap', '--ro-bind', '/', '/', '--unshare-all', 'true').catch(() => null)
 /** It depends on the processor. */
+const hasHugePages = await useHugePages({ tell: () => undefined })
 const hasFastSums = await useFastSums({ tell: () => undefined })
 const skip = sandbox?.status === 0 ? skipWithout('cc') : 'bubblewrap cannot make a sandbox here'
 
@@ -94,6 +96,7 @@ describe('the container image', { skip }, () => {
       'time slices',
       'sendfile',
       ...(withoutRing ? [] : ['io_uring']),
+      ...(hasHugePages ? ['huge pages'] : []),
       ...(hasFastSums ? ['checksums'] : []),
     ]
     assert.deepEqual(used.toSorted(), expected.toSorted(), output)

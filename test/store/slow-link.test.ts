@@ -6,6 +6,7 @@ import { createServer, type IncomingMessage, type ServerResponse } from 'node:ht
 import type { AddressInfo } from 'node:net'
 import { describe, it, type TestContext } from 'node:test'
 import { setImmediate as turn } from 'node:timers/promises'
+import { BufferPool } from '../../src/base/buffer-pool.ts'
 import { ropeOf } from '../../src/base/rope.ts'
 import { withSecondAttempts } from '../../src/objects/hedged-requests.ts'
 import { openStore } from '../../src/platform/store/open.ts'
@@ -35,6 +36,22 @@ async function polled(): Promise<void> {
 }
 
 describe('a slow link to the store', { timeout: 50_000 }, () => {
+  it('keeps the memory of an upload that it still sends after the response', async t => {
+    const { store, nextRequest } = await linked(t)
+    const pool = new BufferPool(0)
+    const [buffer, small] = [pool.take(48 << 20), pool.take(4096)]
+    for (const sent of [small, buffer]) {
+      const putting = store.put('key', ropeOf(sent.bytes.fill(7)), 0, false)
+      const [request, response] = await nextRequest()
+      request.pause()
+      response.writeHead(200, { 'content-length': 0 }).flushHeaders()
+      assert.equal(await putting, 'stored')
+      sent.giveBack()
+      if (sent === small) response.end()
+    }
+    assert.equal(pool.lentBytes, 48 << 20)
+  })
+
   for (const [bytes, bytesPerSecond] of [
     [500_000, 16_000],
     [24 << 20, 100_000],

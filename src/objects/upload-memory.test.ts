@@ -1,0 +1,52 @@
+import assert from 'node:assert/strict'
+import { describe, it } from 'node:test'
+import { BufferPool } from '../base/buffer-pool.ts'
+import { Prng } from '../base/prng.ts'
+import { ropeOf } from '../base/rope.ts'
+import { LogCache } from '../log/log-cache.ts'
+import { holdingBody, UploadMemory } from './upload-memory.ts'
+
+describe('the memory of an upload', () => {
+  for (const heldBytesMax of [0, 200_000, Number.POSITIVE_INFINITY]) {
+    it(`keeps batches that the log cache evicts, and holds ${heldBytesMax} bytes of its buffers at most`, () => {
+      const [prng, pool, cache] = [new Prng(1), new BufferPool(1 << 20, true), new LogCache(2 << 20, true)]
+      const memory = new UploadMemory(pool, heldBytesMax)
+      const [batches, kept, ofCache] = [[] as Buffer[], [] as Buffer[], new Set<ArrayBufferLike>()]
+      const requests = new BufferPool(1 << 20, true)
+      for (let i = 0; i < 100; i++) {
+        const batch = prng.bytes(prng.pick([70, 5000, 40_000, 65_000, 300_000]))
+        const request = requests.take(batch.length)
+        const cached = cache.admit(ropeOf(request.bytes.subarray(0, batch.copy(request.bytes))))
+        request.giveBack()
+        batches.push(batch)
+        kept.push(...memory.keep(cached.rope.chunks))
+        for (const { buffer } of cached.rope.chunks) ofCache.add(buffer)
+        cache.dropUnflushed(cached)
+      }
+      assert.ok(Buffer.concat(kept).equals(Buffer.concat(batches)))
+      const held = ofCache.intersection(new Set(kept.map(({ buffer }) => buffer)))
+      const heldBytes = [...held].reduce((sum, { byteLength }) => sum + byteLength, 0)
+      assert.ok(heldBytes <= heldBytesMax && heldBytes >= Math.min(heldBytesMax / 2, 5e6), `${heldBytes} bytes`)
+      memory.release()
+      assert.deepEqual([pool.lentBytes, requests.lentBytes], [0, 0])
+    })
+  }
+
+  for (const [outcome, isReused] of [
+    ['stored', true],
+    ['exists', false],
+    [new Error('a timeout'), false],
+  ] as const) {
+    it(`is ${isReused ? 'reused' : 'never reused'} after a put has ended with ${outcome}`, async () => {
+      const pool = new BufferPool(1 << 20)
+      const buffer = pool.take(4096)
+      const putting = holdingBody(ropeOf(buffer.bytes), async () =>
+        outcome instanceof Error ? Promise.reject(outcome) : outcome,
+      )
+      buffer.giveBack()
+      assert.notEqual(pool.take(4096), buffer)
+      assert.equal(await putting.catch(error => error), outcome)
+      assert.equal(pool.take(4096) === buffer, isReused)
+    })
+  }
+})
