@@ -118,6 +118,8 @@ export class PartitionFiles {
   async #fillIndex(replica: SegmentReplica): Promise<void> {
     const interval = Math.max(this.#indexIntervalBytes(), 1)
     for (const gap of replica.index?.gaps(Math.max(sparseGapBytes, interval), replica.progress.flushedBytes) ?? []) {
+      // Later gaps are just long batches, and a scan would read the whole file for nothing.
+      if (gap.from.position >= replica.indexedFrom) return
       const points: IndexPoint[] = []
       let maxTimestampBefore = gap.from.maxTimestampBefore
       let last = gap.from.position

@@ -8,6 +8,7 @@ import { FileDescriptorCache } from './descriptors.ts'
 import { noTransaction } from './producers.ts'
 import { SealFile, writeSealFile } from './seal-file.ts'
 import type { IndexPoint } from './segment-index.ts'
+import { TestPartition, testBatch } from './testing/log.ts'
 
 const path = 'topics/t-0/00000000000000000100.7.seal'
 
@@ -117,6 +118,20 @@ describe('a seal file', () => {
     const seal = await open(await written([]))
     assert.deepEqual(await seal.atOffset(4000 as Offset), { offset: 100, position: 0, maxTimestampBefore: -1 })
     assert.equal((await seal.beforeTime(5)).position, 0)
+  })
+
+  it('is written without reading the long batches that this process appended', async () => {
+    let reads = 0
+    const fault = ({ kind, path }: Operation) => {
+      if (kind === 'read' && path.endsWith('.log')) reads++
+      return null
+    }
+    const { disk, chain } = await TestPartition.fresh()
+    const t = await TestPartition.open(disk.kill({ fault }), chain)
+    for (let i = 0; i < 3; i++) await t.acknowledged(testBatch({ records: 1, fill: 70_000 }))
+    await t.roll()
+    await t.flush()
+    assert.deepEqual([reads, (await t.log.replicas[0]?.seal())?.body.pages[0]?.points], [0, 3])
   })
 
   it('reads an index page once while it is hot, and caches 4 MiB of pages', async () => {

@@ -127,6 +127,8 @@ export class SegmentReplica {
   #readers = 0
   #onUnread: (() => void) | null = null
   #index: SegmentIndex | null
+  /** This process has appended, and so indexed, every batch from this position on. */
+  readonly indexedFrom: Position
   #seal: Promise<SealFile> | null = null
   /** True if the seal file's summary is known, because this process has read or written it. */
   #knowsSummary = false
@@ -163,6 +165,7 @@ export class SegmentReplica {
     this.maxTimestamp = this.progress.maxTimestamp
     this.maxTimestampBase = this.progress.maxTimestampBase
     this.#maxTimestampGiven = this.progress.maxTimestamp
+    this.indexedFrom = this.progress.flushedBytes
     this.#index = new SegmentIndex(record.base, options.indexIntervalBytes, options.points)
     if (this.progress.flushedBytes > 0) this.#noteBorder(this.progress.flushedEnd)
     this.trackTransactions()

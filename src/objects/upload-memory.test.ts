@@ -24,8 +24,8 @@ describe('the memory of an upload', () => {
         cache.dropUnflushed(cached)
       }
       assert.ok(Buffer.concat(kept).equals(Buffer.concat(batches)))
-      const held = ofCache.intersection(new Set(kept.map(({ buffer }) => buffer)))
-      const heldBytes = [...held].reduce((sum, { byteLength }) => sum + byteLength, 0)
+      const held = [...ofCache].filter(one => kept.some(({ buffer }) => buffer === one))
+      const heldBytes = held.reduce((sum, { byteLength }) => sum + byteLength, 0)
       assert.ok(heldBytes <= heldBytesMax && heldBytes >= Math.min(heldBytesMax / 2, 5e6), `${heldBytes} bytes`)
       memory.release()
       assert.deepEqual([pool.lentBytes, requests.lentBytes], [0, 0])

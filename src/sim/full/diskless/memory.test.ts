@@ -35,7 +35,7 @@ for (const [what, folder] of [
     using ground = await DisklessFixture.start({ sharedMs: 500 }, 2 << 20)
     await ground.createStored('stored', 1, { 'segment.bytes': String(1 << 20) })
     const proceed = delayNextPut(ground, folder)
-    for (const letter of letters) await ground.finish(ground.append('stored', 0, `<${letter}>`.padEnd(100_000)))
+    for (const letter of letters) await ground.finish(ground.append('stored', 0, `<${letter}>`.padEnd(100_000, letter)))
     proceed()
     await ground.finish(ground.run.sleep(1000))
     ground.run.kill(journalOf(ground).nodeId)
