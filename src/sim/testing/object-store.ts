@@ -7,7 +7,7 @@
  */
 import { TidelogError } from '../../base/errors.ts'
 import type { Prng } from '../../base/prng.ts'
-import { crc32cOfRope, flattenRope, type Rope, ropeOf } from '../../base/rope.ts'
+import { crc32cOfRope, flattenRope, type Rope, ropeFrom, ropeOf } from '../../base/rope.ts'
 import type { Clock } from '../../io/clock.ts'
 import type {
   ListStart,
@@ -160,8 +160,9 @@ export class SimulatedBucket {
       put: (key, body, crc32c, onlyNew) => {
         const bytes = Buffer.from(flattenRope(body))
         const put = () => {
-          // A real store may read the body this late.
-          if (!flattenRope(body).equals(bytes)) this.#hooks.onMisuse?.(`the body of ${key} changed during its put`)
+          // A real store may read the body this late. Memory that was freed has no length.
+          if (ropeFrom(body.chunks).length !== bytes.length || !flattenRope(body).equals(bytes))
+            this.#hooks.onMisuse?.(`the body of ${key} changed during its put`)
           return this.#put(key, bytes, crc32c, onlyNew, giver)
         }
         return ask({ kind: 'put', key, bytes: bytes.length, run: put, late: put })
