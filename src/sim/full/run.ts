@@ -182,9 +182,13 @@ export class NodesRun extends NodesCluster {
       return this.broken('no answer', 'what was appended is not committed')
     }
     if (this.isBroken) return
-    const read = new Promise<void>(resolve => clients.readEverything(resolve))
-    if ((await this.complete(read, readLimitMs)) === null && !this.isBroken) {
-      return this.broken('unreadable', 'the last reads do not end')
+    // Requests that have timed out at their clients may still wait for admission. What they add must be read too.
+    for (let committed = -1; committed < this.#committedRecords && !this.isBroken; ) {
+      committed = this.#committedRecords
+      const read = new Promise<void>(resolve => clients.readEverything(resolve))
+      if ((await this.complete(read, readLimitMs)) === null && !this.isBroken) {
+        return this.broken('unreadable', 'the last reads do not end')
+      }
     }
     if (this.isBroken) return
     this.#oracle.finish()
@@ -205,6 +209,13 @@ export class NodesRun extends NodesCluster {
       })
       return this.engines.length === this.machines.size && new Set(ends).size === 1
     })
+  }
+
+  /** The sum of the main topic's high watermarks. */
+  get #committedRecords(): number {
+    const endOf = (index: number) =>
+      Math.max(0, ...this.engines.map(engine => engine.topicByName(topicName)?.partitions[index]?.highWatermark ?? 0))
+    return [...Array(this.partitions).keys()].reduce((sum, index) => sum + endOf(index), 0)
   }
 
   /** Each node's view of the partitions, as readable text. */

@@ -130,7 +130,12 @@ export class CompactionOracle {
     const acknowledged = this.#sent.filter(({ offset }) => offset !== null)
     const found: Found[] = []
     const end = store.highWatermark
-    for (let next = store.logStartOffset; next < end; ) {
+    // A compaction during a slow read may remove a record whose successor lies beyond `end`. The read must find it.
+    const mustReadOn = (next: Offset) =>
+      leader.version !== version &&
+      next < store.highWatermark &&
+      this.#missing(acknowledged, found, end).some(one => one.isLost)
+    for (let next = store.logStartOffset; next < end || mustReadOn(next); ) {
       const answer = await leader.ask(() => store.read({ from: next, bytesMax: readBytesMax, minOne: true }))
       if (answer === null) return
       const { error, records, release } = answer.value
@@ -185,20 +190,27 @@ export class CompactionOracle {
     const known = new Set(this.#sent.map(({ key, value }) => `${key}=${value}`))
     const stranger = found.find(({ key, value }) => !known.has(`${key}=${value}`))
     if (stranger !== undefined) ground.broken('compaction: made up', JSON.stringify(stranger))
+    for (const { key, value, sentMs, offset, isLost } of this.#missing(acknowledged, found, end)) {
+      const ageMs = ground.wallMs - sentMs
+      if (isLost) ground.broken('compaction: lost', `${key}=${value} at offset ${offset}, the newest of its key`)
+      else if (ageMs < this.#plan.minLagMs) ground.broken('compaction: too early', `offset ${offset}, ${ageMs} ms old`)
+    }
+  }
+
+  /** The acknowledged records below `end` that were not found. One is lost if nothing explains its removal. */
+  #missing(acknowledged: readonly Sent[], found: readonly Found[], end: number): (Sent & { isLost: boolean })[] {
     const newest = new Map<string, number>()
     for (const { key, offset } of found) newest.set(key, offset)
     const deletedTo = this.#deletedTo()
     const here = new Set(found.map(({ offset }) => offset))
-    for (const { key, value, sentMs, offset } of acknowledged) {
-      if (offset === null || offset >= end || here.has(offset)) continue
-      const ageMs = ground.wallMs - sentMs
+    return acknowledged.flatMap(sent => {
+      const { key, offset } = sent
+      if (offset === null || offset >= end || here.has(offset)) return []
       const isReplaced = (newest.get(key) ?? -1) > offset
       // A tombstone may have replaced the record and then been removed itself.
       const isDeleted = (deletedTo.get(key) ?? -1) >= offset
-      if (!isReplaced && !isDeleted)
-        ground.broken('compaction: lost', `${key}=${value} at offset ${offset}, the newest of its key`)
-      else if (ageMs < this.#plan.minLagMs) ground.broken('compaction: too early', `offset ${offset}, ${ageMs} ms old`)
-    }
+      return { ...sent, isLost: !isReplaced && !isDeleted }
+    })
   }
 
   /** For each key, the offset up to which an expired tombstone may have removed its records. */
