@@ -6,6 +6,8 @@ export CI=true NO_COLOR=1
 
 node_test=(node_modules/.bin/node --require ./test/support/compile-cache.cjs --require ./test/support/must-end.cjs --test --test-reporter=spec)
 wanted=()
+# The folder in which results are kept, if any.
+results=
 # The suites whose failed files get a second run. Only the gate names any, and only suites of real processes.
 repeatable=()
 passed=()
@@ -71,6 +73,21 @@ record() {
     124 | 137) failed+=("$name (not done within $minutes min)") ;;
     *) failed+=("$name (exit $status after $took)") ;;
   esac
+  [ -n "$results" ] && mkdir -p "$results" || return 0
+  local verdict=passed
+  [ "$status" -eq 0 ] || { verdict=FAILED && cp "$said/$name" "$results/$name.$TEST_SEED.log"; }
+  echo "$verdict in $took with seed $TEST_SEED, clock bounds ${TEST_CLOCK_BOUNDS:-on}" >>"$results/$name"
+}
+
+# show_results NAME...: ends the script. A pass does not make up for an earlier failure.
+show_results() {
+  local name status=0
+  echo "$results"
+  for name in "$@"; do
+    if [ -e "$results/$name" ]; then sed "s/^/$name: /" "$results/$name"; else echo "$name: not run"; fi
+    grep -qs '^passed.* on$' "$results/$name" && ! grep -q ^FAILED "$results/$name" || status=1
+  done
+  exit $status
 }
 
 # again NAME: whether up to three failed files of a repeatable suite pass when they run once more, alone. A busy machine can starve real

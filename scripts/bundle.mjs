@@ -49,6 +49,14 @@ function bundle({ names, format, ending, bundled = [] }) {
       dynamicImportInCjs: false,
       keepNames: true,
       comments: false,
+      // Only test runners load this second copy of the broker. Its functions keep their names for stack traces.
+      ...(format === 'cjs' && {
+        minify: {
+          mangle: { toplevel: false, keepNames: { function: true, class: true } },
+          compress: false,
+          codegen: { removeWhitespace: false },
+        },
+      }),
     },
   })
 }

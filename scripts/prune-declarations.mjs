@@ -2,7 +2,7 @@
 // other declarations are removed from dist/. They are followed by name: one public type must not bring its file's other types
 // along, and with those most of the broker.
 import { readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
-import { dirname, join } from 'node:path'
+import { basename, dirname, join } from 'node:path'
 import { fileURLToPath } from 'node:url'
 
 const root = fileURLToPath(new URL('..', import.meta.url))
@@ -19,13 +19,19 @@ const all = '*'
 /** By path: the statements of each file that is needed, and the names that are needed in it. */
 const files = new Map()
 
-for (const { types } of Object.values(exports)) if (types !== undefined) need(join(root, types), all)
+for (const { types } of Object.values(exports)) if (types !== undefined) need(join(root, types.require), all)
 for (const name of readdirSync(dist, { recursive: true })) {
   if (!name.endsWith('.d.ts')) continue
   const path = join(dist, name)
   const file = files.get(path)
   if (file === undefined) rmSync(path)
   else if (!file.needed.has(all)) writeFileSync(path, neededTextOf(file))
+}
+// The declarations count as CommonJS, which both kinds of module can import. So `import` and `require` share their classes.
+writeFileSync(join(dist, 'types', 'package.json'), '{ "type": "commonjs" }\n')
+for (const { types } of Object.values(exports)) {
+  if (types !== undefined)
+    writeFileSync(join(root, types.default), `export * from './types/${basename(types.require, '.d.ts')}.js';\n`)
 }
 
 function need(path, name) {

@@ -142,7 +142,7 @@ describe('the manual names only what exists', () => {
       'rule.met',
       'worker.done',
     ])
-    const isFile = (name: string) => /\.(?:pem|key|properties|json|ya?ml|ts|js|md|log|conf|service)$/.test(name)
+    const isFile = (name: string) => /\.(?:pem|key|properties|json|ya?ml|m?ts|js|md|log|conf|service)$/.test(name)
     const exists = (name: string) =>
       ofBroker.has(name) ||
       topicDefinition(name) !== undefined ||

@@ -10,6 +10,9 @@ import { oneLine, say } from './terminal/say.ts'
 import { version } from './terminal/version.ts'
 import { verbs } from './verbs.ts'
 
+/** `start --help` shows these first. */
+const commonOptions = ['data-dir', 'host', 'advertise', 'port', 'http-port', 'first-user-file', 'set', 'config']
+
 async function run(words: readonly string[]): Promise<number> {
   let exitCode: number | null = null
   const program = new Command('tidelog')
@@ -76,7 +79,7 @@ function startCommand(action: (flags: Flags) => Promise<void>): Command {
   configure(command)
   for (const option of optionTable as readonly OptionDefinition[]) {
     if (option.isSecret === true) continue
-    command.addOption(flagOf(option))
+    command.addOption(flagOf(option).helpGroup(commonOptions.includes(option.name) ? 'Common options:' : 'Options:'))
     command.on(`option:${option.name}`, (text: string | null) => {
       flags.set(option.name, [...(flags.get(option.name) ?? []), text ?? 'true'])
     })

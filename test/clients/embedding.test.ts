@@ -112,6 +112,7 @@ describe('the other doors of a broker inside', () => {
 describe('the documentation', () => {
   const outputs = {
     openLog: /^0 something happened\n$/,
+    '.queue(': /^sent Welcome!\n$/,
     startBroker: /^\d 0 ada \{"amount":3\}\n$/,
     startCluster: /^before\nafter\n$/,
   }

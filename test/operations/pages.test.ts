@@ -32,6 +32,7 @@ const elsewhere: readonly (readonly [page: string, beginning: string, why: strin
   ['', 'sudo ', 'changes the machine'],
   ['', 'journalctl ', 'takes a systemd; test/clients/failed-sync.test.ts has a disk that fails'],
   ['README.md', 'npm ', 'is how these tests are run'],
+  ['README.md', 'echo ', 'test/packages/release.test.ts produces and consumes with the installed package'],
   ['docs/operations.md', 'npm install ', 'changes the machine; test/packages/ installs what is packed'],
   [
     'docs/security.md',
@@ -136,8 +137,8 @@ describe('what one types who runs a broker', () => {
       ['bin/tidelog cluster start', 'bin/tidelog cluster add'],
     )
     assert.deepEqual(
-      typedOf('README.md').map(({ command }) => command),
-      [start?.command],
+      typedOf('README.md', /^npx /).map(({ command }) => command.replace('npx ', 'bin/')),
+      ['bin/tidelog start', start?.command],
     )
     const printed = await reader.type(`${start?.command} --base-port 0 --no-restart`)
     assert.equal(shapeOf(printed), shapeOf(start?.output ?? ''))

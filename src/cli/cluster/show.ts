@@ -1,8 +1,10 @@
 /** `cluster info` and `cluster health`: print any node's `/api/v1/cluster` response, for people and scripts. */
+
 import { bytesText } from '../../base/bytes-text.ts'
 import { exitCodes } from '../../base/errors.ts'
 import type { Survival, Tolerance } from '../../engine/health/survival.ts'
 import type { Address } from '../../platform/sockets/address.ts'
+import type { Nodes } from '../../server/http/cluster/types.ts'
 import { parseBrokers } from '../client/brokers.ts'
 import { findHttpEndpoint } from '../client/http-address.ts'
 import { askApi, isObject, requireSameBroker } from '../client/http-api.ts'
@@ -27,6 +29,8 @@ interface ShownNode {
   readonly leads: number
   readonly copies: number
   readonly behind: number
+  /** Null if the node does not report it. */
+  readonly version?: string | null
   /** Left out by older releases. */
   readonly load?: { readonly bytesInPerSecond: number; readonly bytesOutPerSecond: number } | null
 }
@@ -66,12 +70,21 @@ interface ClusterFacts {
 type Flags = BrokerFlags & HttpFlags & OutputFlags
 
 export async function showCluster(flags: Flags): Promise<void> {
-  const cluster = await askCluster(flags)
+  const facts = await askCluster(flags)
+  const versions = await askVersions(flags)
+  const cluster = { ...facts, nodes: facts.nodes.map(node => ({ ...node, version: versions.get(node.id) ?? null })) }
   await show(flags.output, {
     data: cluster as unknown as Json,
     names: () => cluster.nodes.map(({ id }) => String(id)),
     table: () => clusterText(cluster),
   })
+}
+
+/** The route is missing in older releases, and with `--console off`. */
+async function askVersions(flags: Flags): Promise<Map<number, string | undefined>> {
+  const { address } = await findHttpEndpoint(flags)
+  const { nodes = [] } = (await askApi(address, '/api/v1/cluster/nodes').catch(() => ({}))) as Partial<Nodes>
+  return new Map(nodes.map(({ id, facts }) => [id, facts?.version]))
 }
 
 export function clusterText(cluster: ClusterFacts): string {
@@ -184,6 +197,9 @@ function nodeTable(nodes: readonly ShownNode[]): string {
       { title: 'kafka', of: ({ doors }) => doors.kafka ?? null },
       { title: 'http', of: ({ doors }) => doors.http ?? null },
       { title: 'rack', of: ({ rack }) => rack },
+      ...(nodes.some(({ version }) => version)
+        ? [{ title: 'version', of: ({ version = null }: ShownNode) => version }]
+        : []),
     ],
     nodes,
   )

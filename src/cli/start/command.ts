@@ -6,6 +6,7 @@
  * On a fatal error the process logs one line and exits at once with that error's exit code. There is no graceful
  * shutdown, because no further write may be acknowledged.
  */
+
 import { readFileSync } from 'node:fs'
 import { flushCompileCache } from 'node:module'
 import { exitCodes, isDiskFull, systemCode, TidelogError } from '../../base/errors.ts'
@@ -24,6 +25,7 @@ import type { Reopening } from '../../server/stateless.ts'
 import { reportToParent } from '../shards/refusal.ts'
 import { oneLine, say } from '../terminal/say.ts'
 import { stopSignal } from '../terminal/stop-signal.ts'
+import { version } from '../terminal/version.ts'
 import { restartForSmallMemory } from './allocator.ts'
 import { countBuffersWithHeap } from './external-memory.ts'
 import { watchStart } from './overdue.ts'
@@ -81,6 +83,7 @@ export async function start(flags: ReadonlyMap<string, readonly string[]>): Prom
         const opening = Server.open({ settings, log, onFatal, signal, reopening })
         await using server = await watchStart(opening, stopped, nodeClock, () => giveUpStart(log))
         process.stdout.write(`tidelog ready ${listenersText(server.endpoints)} data=${settings.dataDir}\n`)
+        log.info({ component: 'server', version: version() }, 'started')
         const url = consoleUrl(server.endpoints, settings)
         if (url !== null) log.info({ component: 'http' }, `the console is at ${url}`)
         keepCompiled()

@@ -1,7 +1,7 @@
 /**
  * Builds and loads C add-ons for features that Node lacks. Each add-on is one C file in this folder, compiled on the
  * broker's machine at the first start that needs it. The result is kept in the user's cache, under a name that
- * identifies its source and platform. The container image has no compiler, and ships the add-ons prebuilt
+ * identifies its source and platform. Releases and the container image have the add-ons prebuilt
  * (`scripts/build-add-ons.ts`).
  *
  * The broker serves clients during the build. A child process tests an add-on before this process loads it. If anything
@@ -88,31 +88,33 @@ interface Running {
  * Compiles an add-on into the package in `folder`. The self-test runs at each broker start instead of here, because the
  * image build machine may forbid the add-on's system calls.
  */
-export async function prebuild(name: string, folder: string): Promise<void> {
-  const path = await prebuiltPath(folder, name)
+export async function prebuild(name: string, folder: string, arch: string, compiler: string): Promise<void> {
+  const path = await prebuiltPath(folder, name, arch)
   await mkdir(dirname(path), { recursive: true })
-  await compile(sourcePath(name), path, { signal: undefined })
+  await compile(sourcePath(name), path, { signal: undefined }, compiler)
   await chmod(path, 0o755)
 }
 
 /** The hash keeps a file that was built from another version of the source from being loaded. */
-async function prebuiltPath(folder: string, name: string): Promise<string> {
+async function prebuiltPath(folder: string, name: string, arch?: string): Promise<string> {
   const hash = createHash('sha256').update(await readFile(sourcePath(name)))
-  return join(folder, 'add-ons', fileName(name, hash))
+  return join(folder, 'add-ons', fileName(name, hash, arch))
 }
 
-const fileName = (name: string, hash: Hash) =>
-  `${name}-${hash.digest('hex').slice(0, 32)}-${process.arch}-napi${nodeApiVersion}.node`
+const fileName = (name: string, hash: Hash, arch: string = process.arch) =>
+  `${name}-${hash.digest('hex').slice(0, 32)}-${arch}-napi${nodeApiVersion}.node`
 
 /**
- * Returns the path of the prebuilt add-on, or null if the package has none. It is trusted like the package's other
- * code.
+ * Returns the path of the prebuilt add-on, or null if the package has none that loads with this system's C library. It
+ * is trusted like the package's other code.
  */
 async function prebuilt(addOn: Found, scratch: string, running: Running): Promise<string | null> {
   const path = await prebuiltPath(packageFolder(), addOn.name)
   if ((await stat(path).catch(() => null)) === null) return null
-  await mustWork(path, addOn, running, scratch)
-  return path
+  return mustWork(path, addOn, running, scratch).then(
+    () => path,
+    error => (String(error.stderr).includes('ERR_DLOPEN_FAILED') ? null : Promise.reject(error)),
+  )
 }
 
 /**
@@ -143,10 +145,10 @@ async function compiled(cache: string, addOn: Found, running: Running): Promise<
   return path
 }
 
-async function compile(source: string, target: string, running: Running): Promise<void> {
+async function compile(source: string, target: string, running: Running, compiler = 'cc'): Promise<void> {
   const { include_dir: headers } = require('node-api-headers') as { readonly include_dir: string }
   const options = ['-shared', '-fPIC', '-O2', `-DNAPI_VERSION=${nodeApiVersion}`, '-I', headers]
-  await run('cc', [...options, '-o', target, source], { ...running, timeout: compileMsMax })
+  await run(compiler, [...options, '-o', target, source], { ...running, timeout: compileMsMax })
 }
 
 /**

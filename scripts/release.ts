@@ -1,0 +1,150 @@
+/**
+ * `npm run release [-- FOLDER]` builds everything that would be published, and publishes nothing:
+ *
+ *     tidelog-VERSION.tgz                   the package, with the add-ons for Linux on both architectures
+ *     tidelog-queue-VERSION.tgz             the queue client alone
+ *     tidelog-VERSION-linux-ARCH.tar.gz     the package with its dependencies and Node
+ *     SHA256SUMS
+ *
+ * It needs Linux, a registry, and a C compiler for each architecture (docs/internals/hacking.md).
+ */
+import { execFileSync } from 'node:child_process'
+import { createHash } from 'node:crypto'
+import {
+  cpSync,
+  existsSync,
+  globSync,
+  mkdirSync,
+  mkdtempDisposableSync,
+  readdirSync,
+  readFileSync,
+  rmSync,
+  symlinkSync,
+  writeFileSync,
+} from 'node:fs'
+import { tmpdir } from 'node:os'
+import { dirname, join, resolve } from 'node:path'
+
+const root = join(import.meta.dirname, '..')
+const target = resolve(process.argv[2] ?? join(root, 'release'))
+const architectures = ['x64', 'arm64']
+// Without the scripts, no package manager asks for permission to run them.
+const {
+  scripts: _s,
+  workspaces: _w,
+  devDependencies: _d,
+  devEngines: _e,
+  ...manifest
+} = JSON.parse(readFileSync(join(root, 'package.json'), 'utf8'))
+
+using work = mkdtempDisposableSync(join(tmpdir(), 'tidelog-release-'))
+const built = folder('built')
+run(root, process.execPath, 'scripts/prepare.cjs')
+const whole = packBroker()
+packQueueClient()
+for (const arch of architectures) packArchive(arch)
+const sums = readdirSync(built).map(
+  name =>
+    `${createHash('sha256')
+      .update(readFileSync(join(built, name)))
+      .digest('hex')}  ${name}\n`,
+)
+writeFileSync(join(built, 'SHA256SUMS'), sums.join(''))
+cpSync(built, target, { recursive: true })
+console.log(`${sums.join('')}in ${target}`)
+
+function packBroker(): string {
+  const stage = folder('broker', ['README.md', 'LICENSE', ...globSync(manifest.files, { cwd: root })])
+  for (const arch of architectures) run(root, process.execPath, 'scripts/build-add-ons.ts', stage, arch)
+  pack(stage, manifest)
+  return stage
+}
+
+/** It has the very files that `tidelog/queue` loads. */
+function packQueueClient(): void {
+  const { version, license, type, engines, exports, dependencies } = manifest
+  const { types, ...programs } = exports['./queue']
+  const files = new Set<string>([types.default, ...Object.values(programs)].map(path => join(path)))
+  for (const file of files) {
+    for (const [, name = ''] of readFileSync(join(root, file), 'utf8').matchAll(
+      /(?:from |import ?\(?|require\()["'](\.[^"']+)["']/g,
+    ))
+      files.add(join(dirname(file), file.endsWith('.d.ts') ? name.replace(/\.[jt]s$/, '.d.ts') : name))
+  }
+  const stage = folder('queue', ['LICENSE', 'dist/types/package.json', ...files])
+  cpSync(join(root, 'src/client/README.md'), join(stage, 'README.md'))
+  pack(stage, {
+    name: 'tidelog-queue',
+    description: "The client for tidelog's job queues, without the broker",
+    ...{ version, license, type, engines, main: programs.require, types: types.require },
+    exports: { '.': exports['./queue'], './package.json': './package.json' },
+    dependencies: { '@types/node': dependencies['@types/node'] },
+  })
+}
+
+/** The dependencies and Node have the versions of the lock file, with which the tests ran. */
+function packArchive(arch: string): void {
+  const name = `tidelog-${manifest.version}-linux-${arch}`
+  const stage = folder(name, [
+    'package.json',
+    'package-lock.json',
+    'scripts/runtime/package.json',
+    'bin/tidelog',
+    'docs',
+    'deploy',
+  ])
+  run(
+    stage,
+    'npm',
+    'ci',
+    '--omit=dev',
+    '--ignore-scripts',
+    '--no-bin-links',
+    '--no-audit',
+    '--no-fund',
+    '--os=linux',
+    `--cpu=${arch}`,
+  )
+  const unused = ['tidelog-runtime', '@types', '**/*-musl', 'node-linux-*/{include,share,CHANGELOG.md}'].map(
+    path => `node_modules/${path}`,
+  )
+  for (const path of globSync([...unused, 'package-lock.json', 'scripts'], { cwd: stage }))
+    rmSync(join(stage, path), { recursive: true })
+  cpSync(whole, stage, { recursive: true })
+  const node = join(stage, 'node_modules/.bin/node')
+  mkdirSync(dirname(node), { recursive: true })
+  symlinkSync(`../node-linux-${arch}/bin/node`, node)
+  // npm leaves out an optional dependency that it cannot download, without an error.
+  const native = ['@node-rs/crc32', '@napi-rs/snappy', '@antoniomuso/lz4-napi'].map(one =>
+    join(stage, 'node_modules', `${one}-linux-${arch}-gnu`),
+  )
+  for (const path of [node, ...native]) if (!existsSync(path)) throw new Error(`npm did not install ${path}`)
+  run(
+    work.path,
+    'tar',
+    '--sort=name',
+    '--owner=0',
+    '--group=0',
+    '--mode=go=rX',
+    '-czf',
+    join(built, `${name}.tar.gz`),
+    name,
+  )
+}
+
+function pack(stage: string, fields: object): void {
+  writeFileSync(join(stage, 'package.json'), `${JSON.stringify(fields, null, 2)}\n`)
+  run(stage, 'npm', 'pack', '--loglevel=error', '--pack-destination', built)
+}
+
+/** A new folder with copies of these paths of the checkout. */
+function folder(name: string, paths: readonly string[] = []): string {
+  const made = join(work.path, name)
+  mkdirSync(made)
+  for (const path of paths) cpSync(join(root, path), join(made, path), { recursive: true })
+  return made
+}
+
+function run(cwd: string, command: string, ...words: string[]): void {
+  execFileSync(command, words, { cwd, stdio: ['ignore', 'ignore', 'inherit'] })
+}

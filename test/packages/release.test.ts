@@ -1,0 +1,160 @@
+/** What `npm run release` builds, used as a stranger would use it: outside the checkout, without a compiler, and without Node. */
+import assert from 'node:assert/strict'
+import { existsSync, mkdirSync, readdirSync, readFileSync, symlinkSync, writeFileSync } from 'node:fs'
+import { join } from 'node:path'
+import { after, before, describe, it } from 'node:test'
+import { version } from '../../src/platform/version.ts'
+import { Cli } from '../support/cli.ts'
+import { mustRun } from '../support/commands.ts'
+import { ask } from '../support/http.ts'
+import { avroOf, registryAt } from '../support/registry.ts'
+import { repositoryIn } from '../support/repository.ts'
+import { root } from '../support/source.ts'
+import { type TempDir, tempDir } from '../support/temp-dir.ts'
+import { Tidelog } from '../support/tidelog.ts'
+import { skipWithout } from '../support/tools.ts'
+
+const [otherArch, otherMachine] = process.arch === 'x64' ? ['arm64', 'aarch64'] : ['x64', 'x86_64']
+const skip = skipWithout(`${otherMachine}-linux-gnu-gcc`) || skipWithout(`qemu-${otherMachine}`)
+const programsOf = (page: string) =>
+  [...readFileSync(page, 'utf8').matchAll(/```ts\n(.*?)```/gs)].map(([, text = '']) => text)
+
+describe('a release', { skip }, () => {
+  let dir: TempDir
+  const built = (name: string, ending = '.tgz') => join(dir.path, 'release', `${name}-${version()}${ending}`)
+
+  before(async () => {
+    dir = await tempDir()
+    const cwd = join(dir.path, 'checkout')
+    await repositoryIn(cwd)
+    symlinkSync(join(root, 'node_modules'), join(cwd, 'node_modules'))
+    await mustRun({ cwd }, 'npm', 'run', 'release', '--', join(dir.path, 'release'))
+  })
+  after(() => dir[Symbol.asyncDispose]())
+
+  async function projectWith(name: string, ...packages: string[]) {
+    const cwd = join(dir.path, name)
+    mkdirSync(cwd)
+    writeFileSync(join(cwd, 'package.json'), '{ "private": true }')
+    await mustRun({ cwd }, 'npm', 'install', '--no-audit', '--no-fund', '--prefer-offline', ...packages)
+    const node = (program: string) => {
+      writeFileSync(join(cwd, 'example.mts'), program)
+      return mustRun({ cwd }, process.execPath, 'example.mts')
+    }
+    return { cwd, node }
+  }
+
+  async function unpacked(arch: string): Promise<string> {
+    await mustRun({ cwd: dir.path }, 'tar', 'xzf', built('tidelog', `-linux-${arch}.tar.gz`))
+    return join(dir.path, `tidelog-${version()}-linux-${arch}`)
+  }
+
+  /** Each codec has a native package, and so have the checksums. */
+  async function storesRecords({ address, httpPort }: Tidelog): Promise<void> {
+    const cli = new Cli(address)
+    for (const codec of ['snappy', 'lz4']) {
+      await cli.text(['topic', 'create', codec, '--config', `compression.type=${codec}`])
+      await cli.text(['produce', codec], 'high\n')
+      assert.equal(await cli.text(['consume', codec]), 'high\n')
+    }
+    assert.ok((await ask(httpPort, '/metrics')).text.includes(`version="${version()}"`))
+    assert.ok((await cli.text(['cluster', 'info'])).endsWith(` ${version()}\n`))
+  }
+
+  it('has a checksum for each of its four files', async () => {
+    const cwd = join(dir.path, 'release')
+    assert.deepEqual(
+      [
+        (await mustRun({ cwd }, 'sha256sum', '--check', 'SHA256SUMS')).match(/: OK$/gm)?.length,
+        readdirSync(cwd).length,
+      ],
+      [4, 5],
+    )
+  })
+
+  it('has packages that pass publint and attw', async () => {
+    const place = await projectWith('linters', 'publint@0.3.25', '@arethetypeswrong/cli@0.18.5')
+    for (const name of ['tidelog', 'tidelog-queue']) {
+      await mustRun({ cwd: place.cwd }, 'node_modules/.bin/publint', 'run', '--strict', built(name))
+      await mustRun({ cwd: place.cwd }, 'node_modules/.bin/attw', '--no-definitely-typed', built(name))
+    }
+  })
+
+  for (const source of ['the package', 'git']) {
+    it(`runs the README's command and examples when installed from ${source}`, async () => {
+      const { cwd, node } = await projectWith(
+        source,
+        source === 'git' ? `git+file://${dir.path}/checkout` : built('tidelog'),
+      )
+      const outputs = []
+      for (const program of programsOf(join(root, 'README.md'))) outputs.push(await node(program))
+      assert.match(outputs.join('|'), /^\d 0 ada \{"amount":3\}\n\|sent Welcome!\n\|before\nafter\n$/)
+      assert.equal(
+        await mustRun({ cwd }, 'npx', '--loglevel=error', '--no-install', 'tidelog', '--version'),
+        `${version()}\n`,
+      )
+      const program = join(cwd, 'node_modules/.bin/tidelog')
+      await using broker = await Tidelog.start({
+        under: [process.execPath],
+        program,
+        dataDir: join(cwd, 'data'),
+        httpPort: 0,
+      })
+      await storesRecords(broker)
+    })
+  }
+
+  it('has a queue client that needs no broker code and no native package', async () => {
+    const { cwd, node } = await projectWith('queue', built('tidelog-queue'))
+    assert.deepEqual(
+      readdirSync(join(cwd, 'node_modules')).filter(name => name[0] !== '.'),
+      ['@types', 'tidelog-queue', 'undici-types'],
+    )
+    await using broker = await Tidelog.start({ dataDir: join(cwd, 'data'), httpPort: 0 })
+    const [program = ''] = programsOf(join(cwd, 'node_modules/tidelog-queue/README.md'))
+    assert.equal(await node(program.replace('8080', String(broker.httpPort))), 'sent Welcome!\n')
+    const required = ['--no-experimental-require-module', '-p', 'typeof require("tidelog-queue").connect']
+    assert.equal(await mustRun({ cwd }, process.execPath, ...required), 'function\n')
+  })
+
+  it('has an archive that runs with its add-ons where there is neither Node nor a compiler', async () => {
+    const home = await unpacked(process.arch)
+    const PATH = join(dir.path, 'path')
+    mkdirSync(PATH)
+    for (const tool of ['find', 'readlink'])
+      symlinkSync(existsSync(`/usr/bin/${tool}`) ? `/usr/bin/${tool}` : `/bin/${tool}`, join(PATH, tool))
+    symlinkSync(join(home, 'bin/tidelog'), join(PATH, 'tidelog'))
+    await using broker = await Tidelog.start({
+      program: join(PATH, 'tidelog'),
+      dataDir: join(home, 'data'),
+      httpPort: 0,
+      env: { PATH, XDG_CACHE_HOME: join(home, 'cache') },
+      set: { 'tidelog.fetch.sendfile': 'true' },
+    })
+    await broker.logs(/old records go to consumers by sendfile/)
+    await broker.logs(new RegExp(`"version":"${version()}"`))
+    await storesRecords(broker)
+    assert.equal(await registryAt(`http://127.0.0.1:${broker.httpPort}`).add('s', avroOf('a')), 1)
+  })
+
+  it(`has an archive for ${otherArch}, which runs under qemu`, async () => {
+    const home = await unpacked(otherArch)
+    const under = [
+      `qemu-${otherMachine}`,
+      '-L',
+      `/usr/${otherMachine}-linux-gnu`,
+      join(home, 'node_modules/.bin/node'),
+    ] as const
+    // The broker tests an add-on in a child process, which qemu does not emulate. So they are loaded here.
+    const addOns = readdirSync(join(home, 'add-ons')).filter(name => name.includes(`-${otherArch}-`))
+    const loading = `${JSON.stringify(addOns)}.filter(name => Object.getOwnPropertyNames(require('./add-ons/' + name)).length > 0).join()`
+    assert.match(await mustRun({ cwd: home }, ...under, '-p', loading), /io-ring.*send-file.*time-slices/)
+    await using broker = await Tidelog.start({
+      under,
+      program: join(home, 'bin/tidelog.cjs'),
+      dataDir: join(home, 'data'),
+      httpPort: 0,
+    })
+    await storesRecords(broker)
+  })
+})
