@@ -56,7 +56,7 @@ const listBytesMin = 4_096
 
 const unnamedMs = 10_000
 
-/** The fields that a node of release 001570d leaves out. */
+/** The fields that a node of release 0.3.0 leaves out. */
 const olderInfo: Partial<QueueInfo> = { lastError: null, isPaused: false, holdsLog: false }
 
 export class HttpTransport implements Transport {
@@ -199,7 +199,7 @@ function halvesOf<T>(items: readonly T[]): [T[], T[]] {
   return [items.slice(0, items.length >> 1), items.slice(items.length >> 1)]
 }
 
-/** The nearest acknowledgement that release 001570d knows. */
+/** The nearest acknowledgement that release 0.3.0 knows. */
 function inOlderForm(acknowledgement: Acknowledgement): Acknowledgement {
   const { error, ...known } = acknowledgement
   if (known.type === 'giveBack') return { ...known, type: 'release', delayMs: 0 }

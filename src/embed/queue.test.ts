@@ -421,7 +421,7 @@ it('a broker closes although a handler waits for that', async () => {
   assert.equal((await closed.promise).signal.aborted, true)
 })
 
-it('a program that uses nothing new leaves the feature level where release 001570d can follow', async () => {
+it('a program that uses nothing new leaves the feature level where release 0.3.0 can follow', async () => {
   await using broker = await startBroker()
   const queue = await broker.queue('mail')
   await queue.add([{ value: 1 }, { value: 2, delayMs: 86_400_000 }])

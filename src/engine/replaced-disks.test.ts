@@ -37,7 +37,7 @@ async function fetchError(world: OperatedCluster, topic: string, fetchOffset: nu
 const read = async (world: OperatedCluster, topic: string, from = 0) =>
   (await readCommitted(await world.leaderOf(topic), topic, from)).values
 
-/** Waits only until the node votes and has the open segments: what c701309 called healthy. */
+/** Waits only until the node votes and has the open segments: what 0.2.0 called healthy. */
 async function replaceImpatiently(world: OperatedCluster, id: number): Promise<void> {
   await world.replaceDisk(id)
   const isOpenWhole = () =>

@@ -1,5 +1,5 @@
 /**
- * Replicas and objects that lack producer state, as release c701309 could write them: their seal file or directory lists no producer and
+ * Replicas and objects that lack producer state, as release 0.2.0 could write them: their seal file or directory lists no producer and
  * no aborted transaction, although the batches have both. A read_committed consumer must get the same records as from complete ones.
  */
 

@@ -46,7 +46,7 @@ export interface ClockSkew {
 export interface SkewedNode {
   readonly nodeId: NodeId
   readonly aheadMs: number
-  /** True if the node runs release c701309 or earlier, which always uses its own clock. */
+  /** True if the node runs release 0.2.0 or earlier, which always uses its own clock. */
   readonly isOldRelease: boolean
 }
 

@@ -79,7 +79,7 @@ const partTable = struct({
   /** The transactions that are open at the segment's end and began before the end of this offset range. */
   open: tagged(0, 0, array(struct({ producerId: int64, firstOffset: offset })), []),
   /**
-   * True if the uploader verified `aborted` and `open` against the transaction markers in this range. Release c701309
+   * True if the uploader verified `aborted` and `open` against the transaction markers in this range. Release 0.2.0
    * did not (`part-scans.ts`).
    */
   isChecked: tagged(1, 0, bool, false),

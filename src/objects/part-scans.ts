@@ -1,5 +1,5 @@
 /**
- * Handles objects whose directory may lack transactions and producers. Release c701309 could upload a segment from a
+ * Handles objects whose directory may lack transactions and producers. Release 0.2.0 could upload a segment from a
  * replica without producer state. Such an object has the markers, but its directory lists no aborted and no open
  * transaction, and the segment's last part lists no producer either. The missing state is derived from the object's
  * batches.

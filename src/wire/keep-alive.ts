@@ -119,7 +119,7 @@ const otherChannelsFactor = 12
 
 /**
  * Returns the keep-alive timing of one connection. `version` is its inter-node protocol version; version 0, which
- * release c701309 speaks, has no idle mode.
+ * release 0.2.0 speaks, has no idle mode.
  */
 export function timingOf(
   { aliveMs, silentMsMax, idleMs }: PeerKeepAlive,

@@ -93,7 +93,7 @@ test('any node tells the rates and the lag of all; an idle cluster does no work 
   assert.notEqual(current, null)
 })
 
-test('a node of release c701309 is not asked, and its part is not known', async t => {
+test('a node of release 0.2.0 is not asked, and its part is not known', async t => {
   await using world = await timedCluster(2)
   const { cluster } = world
   for (const id of cluster.running) record(world, id)

@@ -103,7 +103,7 @@ export class ClusterMetricsCollector {
   }
 
   /**
-   * Returns the other nodes that are up, connected, and new enough to serve activity requests (after release c701309).
+   * Returns the other nodes that are up, connected, and new enough to serve activity requests (after release 0.2.0).
    */
   peers(): NodeId[] {
     const node = this.#running?.engine.node

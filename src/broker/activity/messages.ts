@@ -1,6 +1,6 @@
 /**
  * The internal requests by which a node collects the other nodes' traffic rates, lag history and node events. Nodes of
- * release c701309 support none of them.
+ * release 0.2.0 support none of them.
  */
 import { peerApi, peerTable } from '../../engine/api/peer-api.ts'
 import {
@@ -89,7 +89,7 @@ export const nodeEventsApi = api(
 )
 
 /**
- * Returns the node's counts of object store requests in the last `measuredMs`. A node of release 001570d counts from
+ * Returns the node's counts of object store requests in the last `measuredMs`. A node of release 0.3.0 counts from
  * its start instead.
  */
 export const storeUseApi = api(

@@ -33,7 +33,7 @@ export interface ClusterRoutingDeps {
   readonly producerIds: ProducerIdAllocator
   readonly random: Random
   readonly local: StandaloneRouting
-  /** Whether the node can serve NearOffset requests. False if it is down or runs release c701309. */
+  /** Whether the node can serve NearOffset requests. False if it is down or runs release 0.2.0. */
   readonly knowsNearOffsets: (nodeId: NodeId) => boolean
 }
 

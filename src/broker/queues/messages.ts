@@ -318,7 +318,7 @@ export const handOverApi = peerApi(
 )
 
 /**
- * What the queues of release 001570d lack. Whatever that release safely ignores needs only the support of all nodes,
+ * What the queues of release 0.3.0 lack. Whatever that release safely ignores needs only the support of all nodes,
  * and so does not prevent a downgrade.
  */
 export const jobControls: Feature = { level: jobs, name: 'These functions of queues' }

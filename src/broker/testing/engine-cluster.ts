@@ -44,7 +44,7 @@ export interface EngineClusterOptions {
   /** In place of the machine's. */
   readonly clockOf?: (nodeId: number) => Clock
   readonly onEvent?: (nodeId: number, event: BrokerEvent) => void
-  /** Nodes that go by their own clock, and that the others take for those of release c701309. */
+  /** Nodes that go by their own clock, and that the others take for those of release 0.2.0. */
   readonly oldNodes?: readonly number[]
 }
 

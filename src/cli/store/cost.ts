@@ -147,7 +147,7 @@ const recentOf = {
 }
 
 /**
- * Extrapolates one broker's recent rate of a counter to a day. Release 001570d lacks the gauges in `recentOf`, so for
+ * Extrapolates one broker's recent rate of a counter to a day. Release 0.3.0 lacks the gauges in `recentOf`, so for
  * such a broker the totals since startup are used.
  */
 export function perDayAt(

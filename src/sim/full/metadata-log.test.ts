@@ -58,7 +58,7 @@ test('a restore has what any node was told is stored, from the log; after its cl
   run.end()
 })
 
-test('below level 11 the store has snapshots only, as release c701309 expects', async () => {
+test('below level 11 the store has snapshots only, as release 0.2.0 expects', async () => {
   const { run, create, keysIn, restoredTopics } = await clusterAt(diskless - 1)
   await create('a')
   await run.pass(2000)
