@@ -127,6 +127,9 @@ async function turn(deployment: Deployment, store: SlowS3 | null, round: number,
   if (errors > 0) throw new Error(`the producer of ${topic} had ${errors} errors`)
   await settled(store)
   const msPerMegabyte = (usedCpuMs(deployment) - beforeMs) / (gb * 1000)
+  console.log(
+    `round ${round}, ${column}: ${megabytesPerSecond.toFixed(0)} MB/s, CPU ${msPerMegabyte.toFixed(1)} ms per MB`,
+  )
   const note = (row: string, value: number) => figures.note(row, column, value)
   note('CPU ms per MB', msPerMegabyte)
   note('MB/s', megabytesPerSecond)
