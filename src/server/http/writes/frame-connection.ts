@@ -7,7 +7,6 @@
 import type { IncomingMessage } from 'node:http'
 import type { Socket } from 'node:net'
 import type { Clock, Timer } from '../../../io/clock.ts'
-import { setImmediate } from '../../../platform/real-time.ts'
 import { FrameReader } from '../../../wire/frame.ts'
 import { ProtocolError } from '../../../wire/protocol-error.ts'
 import {
@@ -112,7 +111,7 @@ export class FrameConnection implements BudgetMember {
     this.#frames.push(chunk)
     try {
       for (let frame = this.#frames.next(); frame !== null; frame = this.#frames.next()) {
-        this.#begin(decodeFrame(frame.chunks), hasCompleted)
+        this.#begin(decodeFrame(frame.chunks))
         hasCompleted = true
       }
     } catch (error) {
@@ -128,7 +127,7 @@ export class FrameConnection implements BudgetMember {
     this.onRoom()
   }
 
-  #begin({ id, word, body }: QueueFrame, followsAnother: boolean): void {
+  #begin({ id, word, body }: QueueFrame): void {
     const known = this.#inFlight.get(id)
     // No quota covers a cancel, so their number is bounded.
     this.#cancelsLeft = Math.min(this.#cancelsLeft + (word === 'cancel' ? -1 : 1), framesInFlightMax)
@@ -147,8 +146,6 @@ export class FrameConnection implements BudgetMember {
     this.#inFlight.set(id, exchange)
     // No quota covers a ping, so only the first frame may be one.
     if (word === 'ping' && this.#isNew) exchange.respond({ status: 200, body: {} })
-    // An acknowledgement in the same packet reaches the disk first, and the take is served during its sync.
-    else if (followsAnother && word.endsWith('/take')) setImmediate(() => this.#host.serve(exchange, word))
     else this.#host.serve(exchange, word)
     this.#isNew = false
   }
