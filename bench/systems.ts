@@ -5,7 +5,7 @@
  *     node bench/systems.ts [quick] [PARTS...] [--rounds 5] [--release DIR] [--write]
  *
  * `quick` takes ten minutes. Parts, all by default: large, small, even, commits, reader, footprint, embedded, partitions.
- * `--release` adds an installed checkout of release c701309. `--write` puts the results into docs/benchmarks.md.
+ * `--release` adds an installed checkout of the last release. `--write` puts the results into docs/benchmarks.md.
  *
  * Linux, a C compiler and librdkafka (Debian: gcc, librdkafka-dev). Kafka needs Java 17 and Maven, which fetches it. `nats-server` and
  * `redis-server` are looked for on PATH, or are where NATS_SERVER and REDIS_SERVER say; cargo fetches walrus-rust. Who is missing is named, and
@@ -85,7 +85,6 @@ async function main(): Promise<number> {
 function report(rounds: string): void {
   const minutes = ((performance.now() - beganMs) / 60_000).toFixed(1)
   const told = `${machine}; ${rounds} in ${minutes} minutes, CPUs idle for ${(idleShare() * 100).toFixed(0)} %`
-  const text = `${told}\n\n${goalsTable(figures)}\n\n${figures}`
-  console.log(`\n${text}`)
-  if (values.write) writeBlock('systems', text)
+  console.log(`\n${told}\n\n${goalsTable(figures)}\n\n${figures}`)
+  if (values.write) writeBlock('systems', `${told}\n\n${figures}`)
 }

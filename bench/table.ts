@@ -1,10 +1,10 @@
 /**
- * The table of docs/benchmarks.md: tidelog beside release c701309 and Apache Kafka, under ordinary loads first, in turns in one run.
+ * The table of docs/benchmarks.md: tidelog beside its last release and Apache Kafka, under ordinary loads first, in turns in one run.
  *
  *     node bench/table.ts [quick] [PARTS...] [--release DIR] [--write] [--rounds 5] [--minutes N] [--no-kafka]
  *
  * Parts, all by default: java, kafkajs, cold, group, fetch, java-3, kafkajs-3, large-3, group-3, tls, diskless, queues. They take about 18 minutes.
- * `--release` names an installed checkout of c701309. `--write` puts each part into the page and the README as soon as it is measured, and keeps the rows of the
+ * `--release` names an installed checkout of that release. `--write` puts each part into the page and the README as soon as it is measured, and keeps the rows of the
  * other parts. `--minutes` skips the parts that would end later. `quick` only checks that the parts work, with one tiny round.
  *
  * Needs Linux, kcat, a C compiler and librdkafka (Debian: gcc, librdkafka-dev), Java 17 and Maven, and versitygw for `diskless`. Without `perf`,

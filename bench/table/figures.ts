@@ -7,7 +7,7 @@ export const columns = {
   fromLibrdkafka: 'tidelog, from librdkafka',
   sendfile: 'tidelog with sendfile',
   replicated: 'tidelog with replicated topics',
-  release: 'release c701309',
+  release: 'last release',
   against: 'the other checkout',
   kafka: 'Kafka',
   syncedKafka: 'Kafka, `flush.messages=1`',
