@@ -31,18 +31,14 @@ export class FatalErrorState {
   }
 
   /** Returns the result of `work`, or rejects with the fatal error if the engine stops first. */
-  unlessMet<T>(work: () => Promise<T>): Promise<T> {
-    if (this.#error !== null) return Promise.reject(this.#error)
-    return new Promise((resolve, reject) => void this.#settle(work, resolve, reject))
-  }
-
-  async #settle<T>(work: () => Promise<T>, resolve: (result: T) => void, reject: (error: unknown) => void) {
+  async unlessMet<T>(work: () => Promise<T>): Promise<T> {
+    if (this.#error !== null) throw this.#error
+    const { promise, reject } = Promise.withResolvers<never>()
     this.#waiting.add(reject)
     try {
-      resolve(await work())
-    } catch (error) {
-      reject(error)
+      return await Promise.race([work(), promise])
+    } finally {
+      this.#waiting.delete(reject)
     }
-    this.#waiting.delete(reject)
   }
 }

@@ -2,7 +2,7 @@
  * Keeps the process alive while an operation is in progress. The engine's timers do not keep Node's event loop running,
  * so without an open socket the program would exit in the middle of an `await`.
  */
-import { keepAlive, nextTick } from '../platform/real-time.ts'
+import { keepAlive } from '../platform/real-time.ts'
 
 export class ProcessKeepAlive {
   #underWay = 0
@@ -14,14 +14,10 @@ export class ProcessKeepAlive {
     try {
       return await work()
     } finally {
-      // A caller that awaits one operation after another has begun the next by then, which reuses the timer.
-      if (--this.#underWay === 0) nextTick(this.#releaseIfIdle)
+      if (--this.#underWay === 0) {
+        this.#release?.()
+        this.#release = null
+      }
     }
-  }
-
-  readonly #releaseIfIdle = (): void => {
-    if (this.#underWay > 0) return
-    this.#release?.()
-    this.#release = null
   }
 }

@@ -207,7 +207,7 @@ class LogDirectory {
     if (known !== undefined) return known
     const send = async (records: readonly NewRecord[]) => {
       const { gateway } = this
-      return await this.during(() => gateway.produce(name, 0, records))
+      return this.during(() => gateway.produce(name, 0, records))
     }
     const turn = new AppendBatcher(send, () => this.topic(name).settings)
     this.#turns.set(name, turn)
@@ -269,7 +269,7 @@ export class Log implements AsyncDisposable {
    * durable.
    */
   async append(record: Bytes | ProducerRecord): Promise<number> {
-    return await this.#turn.append(draftOf(record))
+    return this.#turn.append(draftOf(record))
   }
 
   /**

@@ -530,12 +530,7 @@ export class Gateway {
 
   #append(topic: Topic, partition: PartitionStore, records: readonly NewRecord[]) {
     const nowMs = this.#deps.clock.nowMs()
-    const dated = records.map(({ key = null, value, headers = [], timestampMs = nowMs }) => ({
-      key,
-      value,
-      headers,
-      timestampMs,
-    }))
+    const dated = records.map(record => ({ ...record, timestampMs: record.timestampMs ?? nowMs }))
     return this.#deps.routing.append(topic, partition, dated, nowMs)
   }
 
