@@ -29,7 +29,9 @@ const root = join(import.meta.dirname, '..')
 const target = resolve(process.argv[2] ?? join(root, 'release'))
 const architectures = ['x64', 'arm64']
 // Without the scripts, no package manager asks for permission to run them.
+// The checkout is private only because Yarn 1 refuses workspaces otherwise.
 const {
+  private: _p,
   scripts: _s,
   workspaces: _w,
   devDependencies: _d,
