@@ -385,7 +385,10 @@ describe('health', () => {
     }
     await settled(world, name)
     const harm = flipIn(0, 70)
+    // Otherwise the first node may repair its replica from one that is not damaged yet.
+    world.cluster.refusesCalls = true
     await world.damageAtRest({ 1: harm, 2: harm, 3: harm }, world.pathOf(1, name))
+    world.cluster.refusesCalls = false
     await allSay(world, 'failing', /__consumer_offsets-0 offset 1\)/)
     assert.deepEqual(await giveUp(world, name, 0), [[1, 2, true, true]])
     await allSay(world, 'healthy', /^$/)

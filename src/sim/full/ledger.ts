@@ -92,7 +92,13 @@ export class Ledger {
       }
       if (!(await cluster.poll(takes, 200, startLimitMs)))
         return cluster.broken('L2 writable again', this.#stateOf(book))
-      const found = (await cluster.complete(this.#read(book), startLimitMs))?.value
+      let found: ReadonlyMap<number, string> | undefined
+      // Appends that waited for a leader may be acknowledged during the read, beyond the end that it chose.
+      for (let count = 0; count < book.acknowledged.length; ) {
+        count = book.acknowledged.length
+        found = (await cluster.complete(this.#read(book), startLimitMs))?.value
+        if (found === undefined) break
+      }
       if (cluster.isBroken) return
       if (found === undefined) return cluster.broken('unreadable', this.#stateOf(book))
       for (const entry of book.acknowledged) {
