@@ -41,6 +41,15 @@ describe('nodes over sockets', () => {
     return nodes
   }
 
+  it('know a node by its new incarnation if that began while it was dialling', async t => {
+    const a = await cluster.start(1)
+    const gained = t.mock.method(a, 'gainPeer')
+    const b = await cluster.start(2)
+    b.open({ clusterId: b.peers.facts.clusterId as TopicId, diskId: diskOf(2), incarnation: 2 })
+    await a.until(() => gained.mock.callCount() > 0)
+    assert.equal(gained.mock.calls[0]?.arguments[0].incarnation, 2)
+  })
+
   it('hear each other, in order, with every byte of a batch', async () => {
     const [a, b] = await pair({ secret: 'open sesame' })
     const sizes = [10, 70_000, 1_000_000, 1, 300]

@@ -355,12 +355,15 @@ export class PeerNetwork implements Network<PeerMessage>, Calls {
 
   async #connect(nodeId: NodeId): Promise<void> {
     const [first, ...others] = sessionChannels
+    const { incarnation } = this.#facts
     const greeting = await this.#dial(nodeId, first as PeerChannel)
     // A refusal is not authenticated, so follow up with an identity query, which is. The query proves either to this
     // node that its disk was declared lost, or to a peer with an empty data directory that a cluster exists.
     const isUnproved = greeting.is === 'refused' && (greeting.why === 'lost disk' || greeting.peer?.clusterId === null)
     if (isUnproved) return this.#knock(nodeId)
     if (greeting.is !== 'agreed') return this.#note(nodeId, greeting)
+    // The peer would know this node by its old incarnation for the whole session, so dial again.
+    if (incarnation !== this.#facts.incarnation) return greeting.stream.destroy()
     const session = this.#begin(greeting.agreement, greeting.stream)
     const more = await Promise.all(others.map(channel => this.#dial(nodeId, channel)))
     for (const one of more) {
