@@ -109,6 +109,8 @@ export function machineOf({ addresses }: Addressed, nodes: Iterable<Addressed>):
   return [...nodes].filter(other => isSame(other.addresses[0])).length > 1 ? peer.host : first.host
 }
 
+export const hasRacks = (nodes: Metadata['nodes']): boolean => [...nodes.values()].some(({ rack }) => rack !== '')
+
 /**
  * The addresses of a node's client listeners. The text and HTTP listeners get the node's own host, even if its Kafka
  * listener advertises a load balancer.

@@ -17,7 +17,7 @@ import type { Command } from '../cluster/commands.ts'
 import type { FreeSpace } from '../cluster/control/free-space.ts'
 import type { ChainOrder } from '../cluster/control/round.ts'
 import { hasLeft } from '../cluster/departures.ts'
-import { Metadata } from '../cluster/metadata.ts'
+import { hasRacks, Metadata } from '../cluster/metadata.ts'
 import type { Outcome } from '../cluster/outcome.ts'
 import type { RaftStatus } from '../cluster/raft-status.ts'
 import { lostStateText, RefusedDiskError } from '../cluster/refused-disk.ts'
@@ -88,7 +88,8 @@ export class Node implements NodeView {
     this.#ticker = new Ticker(ports.clock, settings, {
       tick: (nowMs, raftTicks) => this.#enter(() => this.#tick(nowMs, raftTicks)),
       pace: () => this.#pace,
-      isPaced: () => ports.store.isPaced === true || (ports.store.isLoaded === true && !this.#hasRacks),
+      // Without racks no consumer reads from a follower, so none waits for the commit offsets that a tick sends.
+      isPaced: () => ports.store.isPaced === true || (ports.store.isLoaded === true && !hasRacks(this.metadata.nodes)),
     })
     this.#applied = new AppliedMetadata(ports, raft.snapshot)
     this.#witnesses = new DiskRollbackDetector(this)
@@ -603,11 +604,6 @@ export class Node implements NodeView {
     this.#chain.feed({ type: 'tick', nowMs, wallMs: this.ports.clock.nowMs() })
     this.#proposals.tick(nowMs)
     this.#reads.tick(nowMs)
-  }
-
-  /** Without racks no consumer reads from a follower, so none waits for the commit offsets that a tick sends. */
-  get #hasRacks(): boolean {
-    return [...this.metadata.nodes.values()].some(({ rack }) => rack !== '')
   }
 
   get #pace(): Pace {

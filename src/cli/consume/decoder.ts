@@ -15,7 +15,7 @@ import type { ConsumedRecord } from './format.ts'
 const fieldsPerJob = 2_000
 /** Binary keys can resemble any number of ids. */
 const rememberedMax = 100_000
-/** With `--follow`, an unknown id may be imported meanwhile. */
+/** With `--follow`, an id may be imported meanwhile, or deleted permanently. */
 const rememberedMs = 10_000
 const notesMax = 3
 /** After a failure, the registry is not asked for this long. Apache Kafka has none. */

@@ -5,7 +5,7 @@
  */
 import type { NodeId } from '../../base/ids.ts'
 import { isDiskless, type Partition, type Replica, type Segment, unsealed } from '../../chain/segment.ts'
-import { type Metadata, machineOf } from '../../cluster/metadata.ts'
+import { hasRacks, type Metadata, machineOf } from '../../cluster/metadata.ts'
 import { groupsOf, needsReplicas } from '../../cluster/segment-groups.ts'
 import { runSteps, type Steps, WorkSliceCounter } from '../../io/steps.ts'
 import type { Node } from '../../node/node.ts'
@@ -87,11 +87,10 @@ function toleranceOf({ nodes }: Metadata, exposures: readonly Exposure[]): Toler
   const machines = new Map([...nodes].map(([nodeId, node]) => [nodeId, machineOf(node, nodes.values())]))
   const least = (domainOf: (nodeId: NodeId) => string | null) =>
     exposures.reduce((count, one) => Math.min(count, domainsSurvived(one, domainOf)), Number.POSITIVE_INFINITY)
-  const hasRacks = [...nodes.values()].some(({ rack }) => rack !== '')
   return {
     nodes: least(String),
     machines: least(nodeId => machines.get(nodeId) ?? null),
-    racks: hasRacks ? least(nodeId => nodes.get(nodeId)?.rack || null) : null,
+    racks: hasRacks(nodes) ? least(nodeId => nodes.get(nodeId)?.rack || null) : null,
   }
 }
 

@@ -3,7 +3,9 @@
  * reads them within seconds. The controller deletes them by age, whichever node wrote them. That also removes the
  * objects of a dead node, and those from before a restore.
  */
+
 import { crc32cOfRope, type Rope } from '../../base/rope.ts'
+import { hasRacks } from '../../cluster/metadata.ts'
 import { isStoreError, pagesOf } from '../../io/object-store.ts'
 import { spreadKey } from '../../objects/keys.ts'
 import type { RelayStore } from '../api/services.ts'
@@ -59,9 +61,9 @@ export class RelayObjects implements RelayStore, TieringTask {
   async check(): Promise<void> {
     const { node, clock } = this.#deps
     const { isLeader, metadata, load } = node()
-    const hasRacks = [...metadata.nodes.values()].some(({ rack }) => rack !== '')
+    const mayRelay = hasRacks(metadata.nodes) && metadata.journals.records.size > 0
     if (!isLeader) this.#checkedMs = Number.NEGATIVE_INFINITY
-    if (!isLeader || (!this.#mayHaveObjects && (!hasRacks || metadata.journals.records.size === 0))) return
+    if (!isLeader || (!this.#mayHaveObjects && !mayRelay)) return
     const hasTraffic = (load.status?.loads.length ?? 0) > 0
     const sinceMs = clock.monotonicMs() - this.#checkedMs
     if (sinceMs < (hasTraffic || this.#mayHaveObjects ? ageMs / 4 : idleCheckMs)) return
