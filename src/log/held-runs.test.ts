@@ -97,6 +97,20 @@ describe('a large run of a copy of which something may yet be cut off', () => {
     return { disk, still, goOn }
   }
 
+  it('waits until the journal records its replica, so that a crash leaves no file that looks corrupt', async () => {
+    const { disk, still, goOn } = stillable()
+    const replicas = await Copies.open(disk, { straight })
+    still()
+    replicas.append(replicas.begin(1), large('first '))
+    await rest(60)
+    const wasWritten = has(replicas, 'first ', '.log')
+    goOn()
+    await replicas.settled()
+    const where = ['.log', '.journal'].filter(ending => has(replicas, 'first ', ending))
+    await replicas.store.close()
+    assert.deepEqual([wasWritten, where], [false, ['.log']])
+  })
+
   it('does not overtake what the journal is yet to say of the copy before it', async () => {
     const { disk, still, goOn } = stillable()
     const replicas = await Copies.open(disk, { straight })

@@ -158,7 +158,7 @@ export class JournalBypass {
   }
 
   /**
-   * Starts the segment file writes that are ready. Called when a write has ended, or when a replica's earlier batches
+   * Starts the segment file writes that are ready. Called when a write has ended, or when a replica's earlier entries
    * have become durable in the journal.
    */
   check(): void {
@@ -278,7 +278,7 @@ export class JournalBypass {
 /** Whether everything before the queue's first batch is in the file, or durable in the journal. */
 function isNext({ replica, waiting }: BypassQueue): boolean {
   const [first] = waiting
-  return first !== undefined && first.base <= Math.max(replica.durableEnd, replica.held.end)
+  return first !== undefined && !replica.isOpening && first.base <= Math.max(replica.durableEnd, replica.held.end)
 }
 
 function bytesOf(batches: readonly CachedBatch[]): number {

@@ -57,7 +57,11 @@ export function openReplica(log: PartitionLog, begun: NewReplica, write: number)
   }
   const replica = log.newReplica(record, producers === null ? null : tableOf(producers))
   log.insert(replica)
-  note(log, replica, entryKinds.copy, base, write, encodeReplica(facts))
+  replica.isOpening = true
+  note(log, replica, entryKinds.copy, base, write, encodeReplica(facts), false, () => {
+    replica.isOpening = false
+    if (log.store.straight.has(replica)) log.store.straight.check()
+  })
   return replica
 }
 

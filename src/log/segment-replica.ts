@@ -121,6 +121,11 @@ export class SegmentReplica {
    * truncated batches are still valid and must stay in the file.
    */
   cutsUnderWay = 0
+  /**
+   * True until the journal entry that opens the replica is durable. It gets no file meanwhile, because recovery would
+   * take that file for a sealed replica that has lost its seal file.
+   */
+  isOpening = false
   /** True once the replica is dropped. Nothing is written to it any more. */
   isDropped = false
   /** The number of active readers. A dropped replica's files are removed only when there is none. */

@@ -177,9 +177,8 @@ async function recoverOne(
  * Finds sealed replicas whose seal file is missing. They are opened like those with a corrupt seal file, so that their
  * batches stay readable until they are repaired; other replicas may lack those batches.
  *
- * A short file of a replica that was never complete is not corruption. The flusher may write committed batches before
- * this node's journal records the replica, and a crash may interrupt it. That replica never counted, and repair
- * rebuilds it.
+ * A short file of a replica that was never complete is not corruption. Up to release 0.3.0, batches could bypass the
+ * journal before it had recorded their replica. That replica never counted, and repair rebuilds it.
  */
 async function withoutSeal(
   { store, newest, self }: RecoveryInput,
