@@ -25,8 +25,8 @@ Names, defaults and ranges are the same as in Kafka, except for \`tidelog.*\`, \
 - Set broker configs at startup, with \`--set NAME=VALUE\`, the environment or a config file. Those in the column "broker"
   are the defaults for topics. [Some can be changed](#dynamic-broker-configs) while the broker runs.
 - Configs marked *No effect here* are still validated, stored and reported, because tools copy configs between clusters.
-- A config marked *Read-only* accepts only its default. The broker rejects any other value and gives the reason.
-- [Log compaction](compaction.md) describes \`cleanup.policy=compact\`.
+- A config marked *Read-only* accepts only its default, unless its row says how to set it.
+- Some default sizes are lower under a [memory limit](running.md#memory).
 
 (\`REWRITE=1 node --test test/config-docs.test.ts\` generates this page from the tables in \`src/config\`.)
 `

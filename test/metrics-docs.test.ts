@@ -24,11 +24,10 @@ scrape_configs:
       - targets: ["localhost:9404"]
 \`\`\`
 
+If the cluster has users, add \`basic_auth\` for a user with Describe on the cluster. [Operations](operations.md#monitoring-and-alerts) has alerts and a dashboard.
 The HTTP port serves \`/metrics\` too, but it also serves records and changes, so do not publish it for monitoring.
 
-The target must be \`localhost\`, an IP address or one of \`--http-names\` (see [http.md](http.md#safety)). Metric names end with their
-unit, such as \`_seconds\` or \`_bytes\`. Counters end with \`_total\` and count from the node's start. The broker caches the page for two
-seconds, and compresses it if the client asks.
+The target must be an [allowed host name](http.md#safety) or an IP address. The broker caches the page for two seconds, and compresses it if the client asks.
 
 ## Limit the number of series
 

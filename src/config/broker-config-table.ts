@@ -358,7 +358,7 @@ const otherConfigs = [
     type: 'string',
     default: 'auto',
     oneOf: ['auto', 'on', 'off'],
-    doc: 'Whether file I/O uses io_uring, through a C add-on. `auto` switches to it shortly after startup; `on` delays startup to use it for recovery too. With `off`, or if io_uring is unavailable, file I/O uses threads. Needs Linux 5.12 and a C compiler.',
+    doc: 'Whether file I/O uses io_uring, through a C add-on. `auto` switches to it shortly after startup; `on` delays startup to use it for recovery too. With `off`, or if io_uring is unavailable, file I/O uses threads. Needs Linux 5.12.',
   },
   {
     name: 'tidelog.scrub.bytes.per.second',
@@ -378,25 +378,25 @@ const otherConfigs = [
     name: 'tidelog.huge.pages',
     type: 'boolean',
     default: 'true',
-    doc: 'Whether a C add-on asks Linux for transparent huge pages for the buffers of file I/O that bypasses the page cache. This speeds up large writes, and consumers that catch up. Needs a C compiler.',
+    doc: 'Whether a C add-on asks Linux for transparent huge pages for the buffers of file I/O that bypasses the page cache. This speeds up large writes, and consumers that catch up. Needs transparent huge pages set to `madvise` or `always`.',
   },
   {
     name: 'tidelog.time.slices',
     type: 'boolean',
     default: 'true',
-    doc: "Whether a C add-on asks Linux for short scheduler time slices for the threads on the data path, and long ones for V8's threads. This lowers the latency of single records. Needs Linux 6.12 and a C compiler.",
+    doc: "Whether a C add-on asks Linux for short scheduler time slices for the threads on the data path, and long ones for V8's threads. This lowers the latency of single records. Needs Linux 6.12.",
   },
   {
     name: 'tidelog.checksums.add.on',
     type: 'boolean',
     default: 'true',
-    doc: 'Whether a C add-on computes checksums, which is three times as fast. It is compiled after the first start. Needs Linux on x86-64 and a C compiler.',
+    doc: 'Whether a C add-on computes checksums, which is three times as fast. Needs Linux on x86-64.',
   },
   {
     name: 'tidelog.fetch.sendfile',
     type: 'boolean',
     default: 'false',
-    doc: 'Whether old records are sent to consumers with sendfile. Records that were verified since startup are not verified again. Needs Linux and a C compiler, and does not apply to TLS connections.',
+    doc: 'Whether old records are sent to consumers with sendfile. Records that were verified since startup are not verified again. Needs Linux, and does not apply to TLS connections.',
   },
   {
     name: 'tidelog.fetch.wait.max.ms',
