@@ -1,4 +1,7 @@
-/** The user's manual can be searched by Kafka's terms, and every flag, config, variable and metric that it names exists. */
+/**
+ * The user's manual can be searched by Kafka's terms, every flag, config, variable and metric that it names exists, and
+ * its tables agree with the code.
+ */
 import assert from 'node:assert/strict'
 import { readFileSync } from 'node:fs'
 import { basename, dirname, join } from 'node:path'
@@ -6,13 +9,16 @@ import { describe, it } from 'node:test'
 import { Command } from 'commander'
 import { takeClientConfig } from '../src/cli/client/client-config.ts'
 import { verbs } from '../src/cli/verbs.ts'
+import { newestFeatureLevel } from '../src/cluster/commands.ts'
 import { brokerConfigNames, topicDefinition } from '../src/config/configs.ts'
 import { groupDefinition } from '../src/config/group-configs.ts'
 import { exporterMetrics } from '../src/server/http/exporter-metrics.ts'
 import { nodeMetrics } from '../src/server/http/node-metrics.ts'
 import { readEnvironment } from '../src/server/settings/environment.ts'
 import { isOfListener } from '../src/server/settings/listener-settings.ts'
-import { optionTable } from '../src/server/settings/settings.ts'
+import { withinMemory } from '../src/server/settings/memory-limit.ts'
+import { optionTable, readSettings } from '../src/server/settings/settings.ts'
+import { blocksOf } from './operations/page.ts'
 import { filesIn, root } from './support/source.ts'
 
 const textOf = (page: string) => readFileSync(join(root, page), 'utf8')
@@ -28,7 +34,7 @@ function codeOf(page: string): string[] {
   const typed = [...text.matchAll(codeBlock)].flatMap(([, language = '', block = '']) => {
     const lines = block.replaceAll('\\\n', ' ').split('\n')
     if (language === 'console') return lines.filter(line => /^[$>] /.test(line)).map(line => line.slice(2))
-    return ['sh', 'properties'].includes(language) ? lines : []
+    return ['sh', 'properties', 'yaml'].includes(language) ? lines : []
   })
   const inline = [...text.replace(codeBlock, '').matchAll(/`([^`]+)`/g)].map(([, code = '']) => code)
   return [...typed, ...inline].map(code => code.trim())
@@ -172,5 +178,38 @@ describe('the manual names only what exists', () => {
     metrics.add('tidelog_zone')
     const exists = (name: string) => metrics.has(name.replace(/_(?:bucket|count|sum)$/, '')) || metrics.has(name)
     assert.deepEqual(unknownNames(/\b(?:tidelog|kafka_(?:consumergroup|topic|broker))_[a-z_]*[a-z]\b/g, exists), [])
+  })
+})
+
+describe('the manual agrees with the code', () => {
+  it('on buffer sizes under a memory limit', () => {
+    const rows = [...textOf('docs/running.md').matchAll(/^\| `(\S+)` \| (\d+) \| (\d+) \| \d+ \|$/gm)]
+    for (const [column, limitMib] of [256, 1024].entries()) {
+      assert.deepEqual(
+        rows.map(([, name, ...sizes]) => [name, Number(sizes[column]) << 20]),
+        withinMemory(limitMib << 20).map(({ name, text }) => [name, Number(text)]),
+      )
+    }
+  })
+
+  it('on this release and its feature levels', () => {
+    const page = textOf('docs/upgrading.md')
+    const { version } = JSON.parse(textOf('package.json'))
+    assert.match(page, new RegExp(`^\\| ${version} \\|.*\\| ${newestFeatureLevel} \\|$`, 'm'))
+    for (let level = 2; level <= newestFeatureLevel; level++) assert.ok(page.includes(`\n| ${level} | `), `${level}`)
+  })
+
+  it('on the alerts', () => {
+    const alertsIn = (path: string) => new Set(textOf(path).match(/\bTidelog[A-Z]\w+/g))
+    assert.deepEqual(alertsIn('docs/operations.md'), alertsIn('deploy/prometheus/alerts.yaml'))
+  })
+
+  it('on the example of two listeners', () => {
+    const { text } = blocksOf('docs/security.md').find(({ heading }) => heading === 'Listeners') ?? assert.fail()
+    const flags = new Map(['config', 'tls-cert', 'tls-key'].map(name => [name, [name]]))
+    const { settings } = readSettings({ flags, environment: {}, readFile: () => Buffer.from(text) })
+    const [inside, outside] = settings.listeners ?? []
+    assert.deepEqual([inside?.host, outside?.host], ['localhost', '0.0.0.0'])
+    assert.deepEqual(outside?.advertise, { host: 'broker.example', port: 9094 })
   })
 })
