@@ -50,14 +50,14 @@ const elsewhere: readonly (readonly [page: string, beginning: string, why: strin
     'takes three machines; closing.test.ts and upgrade.test.ts restart one node after the other',
   ],
 ]
-/** Whole sections that other tests type. */
+/** Whole sections that have tests of their own. */
 const typedElsewhere: Readonly<Record<string, string>> = {
   'Produce and consume': 'test/clients/readme.test.ts',
   'Command line': 'test/clients/cli-session.test.ts',
   'Enable TLS and SASL with rolling restarts': 'test/operations/closing.test.ts',
   'Scale on Kubernetes': 'test/operations/kubernetes.test.ts',
   ...Object.fromEntries(operationHeadings.map(heading => [heading, 'test/operations/growing.test.ts'])),
-  'One machine with many cores': 'test/clients/shards.test.ts',
+  'One machine with many cores': 'test/operations/pages.test.ts',
   'Try tiered storage and restore a lost disk': 'test/clients/object-storage.test.ts',
   'Use S3': 'test/clients/cli-store.test.ts',
   'Try it without a cloud': 'test/operations/diskless.test.ts',
@@ -65,7 +65,7 @@ const typedElsewhere: Readonly<Record<string, string>> = {
   'Acknowledge in milliseconds with a volume': 'test/operations/diskless.test.ts',
   'What a month costs': 'test/operations/diskless.test.ts',
   'Run it on several machines': 'test/clients/stateless.test.ts',
-  'Back up a stateless cluster': 'test/clients/stateless-backup.test.ts',
+  'Back up a stateless cluster': 'test/operations/pages.test.ts',
   'A data directory is refused': 'test/clients/refused-disks.test.ts',
   'Move from Kafka': 'test/operations/links.test.ts',
   'A standby region': 'test/operations/links.test.ts',
@@ -111,6 +111,15 @@ async function typeAll(reader: Reader, typed: readonly Typed[]): Promise<void> {
   }
 }
 
+const linesUnder = (page: string, title: string) =>
+  commandsOf(page).flatMap(({ heading, command }) => (heading === title ? [command] : []))
+
+/** Starts a broker on free ports, and returns the command that reaches it. */
+async function startOnFreePorts(reader: Reader, line: string): Promise<string> {
+  const ready = await reader.type(`${line} --port 0 --http-port 0`)
+  return `TIDELOG_BROKERS=${/ kafka=(\S+)/.exec(ready)?.[1]} tidelog`
+}
+
 const password = 'low water'
 const login = `security.protocol=SASL_PLAINTEXT
 sasl.mechanism=SCRAM-SHA-512
@@ -154,6 +163,27 @@ describe('what one types who runs a broker', () => {
     })
     assert.equal(shapeOf(said), shapeOf(output ?? ''))
     await typeAll(reader, more)
+  })
+
+  it('docs/cluster.md: four shards', async () => {
+    await using reader = await Reader.at()
+    const [start = '', ...more] = linesUnder('docs/cluster.md', 'One machine with many cores')
+    assert.deepEqual(more, [])
+    const tidelog = await startOnFreePorts(reader, start)
+    await reader.type(`${tidelog} cluster health --wait 30s`)
+    const info = await reader.type(`${tidelog} cluster info`)
+    assert.deepEqual(info.match(/\d+(?= +up )/g), ['1', '101', '201', '301'])
+    assert.ok(existsSync(reader.path('data/shard-3')))
+  })
+
+  it('docs/backup.md: a stateless backup, with folders for the buckets', async () => {
+    await using reader = await Reader.at()
+    const original = await startOnFreePorts(reader, 'tidelog start --stateless --store ./tide')
+    await reader.type(`echo ebb | ${original} produce tides --create`)
+    for (const line of linesUnder('docs/backup.md', 'Back up a stateless cluster'))
+      await reader.type(line.replace(/'s3:\/\/logs\/(\w+)\S*'/, './$1'))
+    const restored = await startOnFreePorts(reader, 'tidelog start --stateless --store ./restored --data-dir empty')
+    assert.match(await reader.type(`${restored} consume tides`), /^ebb$/m)
   })
 
   it('docs/log.md: a log that is watched and kept', async () => {
