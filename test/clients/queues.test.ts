@@ -17,6 +17,7 @@ import { type EmbeddedBroker, type Queue, startBroker } from '../../src/index.ts
 import { connect } from '../../src/queue.ts'
 import { startCluster } from '../../src/testing.ts'
 import { apis } from '../../src/wire/api-keys.ts'
+import { blocksOf, commandsOf } from '../operations/page.ts'
 import { KafkaClient } from '../support/kafka-client.ts'
 import { root } from '../support/source.ts'
 import { tempDir } from '../support/temp-dir.ts'
@@ -400,5 +401,30 @@ describe('tidelog/queue', () => {
     const { stdout, stderr } = await promisify(execFile)(process.execPath, [file])
     assert.equal(stdout, `${printed}\n`)
     assert.match(stderr, /job mail-0@0, attempt 1: Error: the mail server is down/)
+  })
+
+  it('runs the other examples of its page as one program', async () => {
+    await using broker = await startBroker({ http: true, users: { mailer: 'secret' } })
+    const [, ...examples] = blocksOf('docs/queues.md').map(({ text }) => text)
+    const program =
+      `const [password, reminders, user, tomorrow] = ['secret', [{}], { id: 7 }, new Date(Date.now() + 864e5)]
+      const { promise: sent, resolve: send } = Promise.withResolvers()
+      const isAddress = () => true
+      ${examples.join('')}
+      console.log((await sent).subject, (await mail.schedules()).length, await mail.cancel(reminder))`
+        .replace('tidelog/queue', pathToFileURL(join(root, 'src/queue.ts')).href)
+        .replaceAll(/https:[^']+/g, `http://${broker.http}`)
+    const { stdout } = await promisify(execFile)(process.execPath, ['--input-type=module-typescript', '-e', program])
+    assert.equal(stdout, 'Welcome 2 finished\n')
+  })
+
+  it('runs the examples of docs/http.md', async () => {
+    await using broker = await startBroker({ http: true })
+    const session = commandsOf('docs/http.md')
+    assert.ok(session.length > 0)
+    for (const { command, output } of session) {
+      const { stdout } = await promisify(execFile)('sh', ['-c', command.replace('localhost:8080', `${broker.http}`)])
+      assert.equal(stdout.trim(), output?.trim())
+    }
   })
 })
