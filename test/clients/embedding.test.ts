@@ -10,6 +10,7 @@ import { pathToFileURL } from 'node:url'
 import { Consumer, Producer, stringDeserializers, stringSerializers } from '@platformatic/kafka'
 import kafkajs from 'kafkajs'
 import { type EmbeddedBroker, startBroker } from '../../src/index.ts'
+import { blocksOf } from '../operations/page.ts'
 import { root } from '../support/source.ts'
 import { tempDir } from '../support/temp-dir.ts'
 import { eventually, within } from '../support/waiting.ts'
@@ -110,6 +111,18 @@ describe('the other doors of a broker inside', () => {
 })
 
 describe('the documentation', () => {
+  it('docs/embedding.md: a producer gets through the examples of users and faults', () => {
+    const fragments = blocksOf('docs/embedding.md').filter(({ text }) => !text.startsWith('import '))
+    const output = run(`import { Kafka } from '${import.meta.resolve('kafkajs')}'
+      ${fragments.map(({ text }) => text).join('')}
+      const producer = kafka.producer()
+      await producer.connect()
+      await producer.send({ topic: 'orders', messages: [{ value: 'x' }] })
+      await producer.disconnect()
+      console.log(broker.calls.filter(({ api }) => api === 'Produce').length, 'attempts')`)
+    assert.match(output, /^2 attempts$/m)
+  })
+
   const outputs = {
     openLog: /^0 something happened\n$/,
     '.queue(': /^sent Welcome!\n$/,
