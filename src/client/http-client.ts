@@ -175,7 +175,9 @@ function exchange(
 function faultOf(error: Error, { origin }: URL): TidelogError {
   if (error instanceof TidelogError) return error
   const { code = '' } = error as NodeJS.ErrnoException
-  const advice = unknownAuthority.test(code) ? ` ${caAdvice}` : ''
+  // A Kafka port closes the connection, but so does a node that fails. The request is therefore retried.
+  const portAdvice = code === 'ECONNRESET' ? ' If it always does, check that this is the HTTP port.' : ''
+  const advice = unknownAuthority.test(code) ? ` ${caAdvice}` : portAdvice
   const message = `The request to ${origin} failed: ${error.message.trim() || code}.${advice}`
   return new TidelogError(permanentFault.test(code) ? 'CONFIG' : 'OVERLOADED', message, error)
 }

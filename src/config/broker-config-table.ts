@@ -243,7 +243,7 @@ const otherConfigs = [
     name: 'process.roles',
     type: 'list',
     default: 'broker,controller',
-    fixed: 'every node is both broker and controller',
+    fixed: 'tidelog sets the roles of a node with --roles',
     doc: 'The roles of this process.',
   },
   {

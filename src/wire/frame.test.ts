@@ -157,6 +157,11 @@ describe('a length that cannot be', () => {
       assert.throws(() => framesOf([Buffer.from(header)], new FrameReader(strict)), /PROXY protocol.*send-proxy/)
   })
 
+  test('HTTP is named', () => {
+    for (const line of ['GET / HTTP/1.1', 'POST /api/v1'])
+      assert.throws(() => framesOf([Buffer.from(line)], new FrameReader(strict)), /not the HTTP port/)
+  })
+
   test('an HTTP request and a TLS hello are refused at once', () => {
     const kafka = { bytesMin: 8, bytesMax: 100 * 1024 * 1024 }
     for (const hello of ['GET / HTTP/1.1\r\n', '\x16\x03\x01\x02\x00\x01\x00\x01']) {

@@ -249,5 +249,7 @@ function tooLong(length: number, bytesMax: number): string {
   // The PROXY protocol starts with `PROX` in version 1, and with two CRLFs in version 2.
   if (length === 0x50524f58 || length === 0x0d0a0d0a)
     return 'a load balancer sends the PROXY protocol, which is not supported (turn off send-proxy)'
+  // `GET ` and `POST`.
+  if (length === 0x47455420 || length === 0x504f5354) return 'it uses HTTP, and this is not the HTTP port (--http-port)'
   return `a frame of ${length} bytes is longer than the limit of ${bytesMax}`
 }

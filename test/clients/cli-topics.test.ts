@@ -271,7 +271,12 @@ describe('at the command line', { concurrency: 2 }, () => {
       const { port } = noKafka.address() as { port: number }
       try {
         await Promise.all([
-          assertRefused(nobody, ['topic', 'ls'], 3, /no broker listens at 127\.0\.0\.1:1; start one .* --brokers/),
+          assertRefused(
+            nobody,
+            ['topic', 'ls'],
+            3,
+            /no broker listens at 127\.0\.0\.1:1; give .* --brokers .* tidelog start if/,
+          ),
           assertRefused(at.cli, ['topic', 'ls', '-b', `127.0.0.1:${port}`], 3, /does not respond like a Kafka broker/),
           assertRefused(at.cli, ['topic', 'ls', '-b', 'host:port'], 2, /'host:port' is not HOST:PORT/),
           assertRefused(at.cli, ['topic', 'info', 'none'], 5, /there is no topic 'none'/),

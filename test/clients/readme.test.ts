@@ -1,10 +1,13 @@
 /** The first pages are true: the session of docs/getting-started.md runs as written, and docs/running.md names every option. */
+
 import assert from 'node:assert/strict'
 import { spawnSync } from 'node:child_process'
 import { readFileSync } from 'node:fs'
 import { createConnection } from 'node:net'
 import { join } from 'node:path'
 import { describe, it } from 'node:test'
+import { pathToFileURL } from 'node:url'
+import { connect } from '../../src/queue.ts'
 import { optionTable } from '../../src/server/settings/settings.ts'
 import { withoutKcat } from '../support/kcat.ts'
 import { root } from '../support/source.ts'
@@ -71,6 +74,24 @@ describe('docs/getting-started.md', () => {
     } finally {
       await tidelog.kill()
     }
+  })
+})
+
+describe('the job of the README', () => {
+  it('runs in another process with the URL of the HTTP port; with the Kafka port, both sides name the mistake', async () => {
+    await using dir = await tempDir()
+    await using tidelog = await Tidelog.start({ dataDir: dir.path, httpPort: 0 })
+    const readme = readFileSync(join(root, 'README.md'), 'utf8')
+    const [, call = '', program = ''] = /with `(connect\(.*?\))`.*?```ts\n.*?\n(.*?)```/s.exec(readme) ?? []
+    const source = `import { connect } from '${pathToFileURL(join(root, 'src/queue.ts'))}'
+      ${program.replace('startBroker()', call.replace('8080', String(tidelog.httpPort)))}`
+    const args = ['--input-type=module', '--eval', source]
+    const { stdout, stderr } = spawnSync(process.execPath, args, { encoding: 'utf8', timeout: 120_000 })
+    assert.equal(stdout, 'sent Welcome!\n', stderr)
+
+    await using mistaken = connect(tidelog.address)
+    await assert.rejects(mistaken.queue('mail', { timeoutMs: 2000 }), /check that this is the HTTP port/)
+    await tidelog.logs(/it uses HTTP, and this is not the HTTP port/)
   })
 })
 

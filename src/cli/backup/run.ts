@@ -2,6 +2,7 @@
  * `tidelog backup`: asks the broker for a point-in-time view, reuses unchanged files from the previous backup,
  * downloads the rest and verifies the new files.
  */
+
 import * as fs from 'node:fs/promises'
 import { join } from 'node:path'
 import { setTimeout } from 'node:timers/promises'
@@ -20,6 +21,7 @@ import { lockDataDir } from '../../server/data-dir/lock.ts'
 import { type BrokerConnection, withBroker } from '../client/broker-connection.ts'
 import { parseBrokers } from '../client/brokers.ts'
 import { isOneAddress } from '../client/one-address.ts'
+import { noBrokerAdvice } from '../client/unreachable.ts'
 import { verdictOf } from '../inspect/run.ts'
 import { CliError, everyError, interruptedExitCode } from '../terminal/failure.ts'
 import { interrupted } from '../terminal/interrupt.ts'
@@ -114,8 +116,10 @@ async function brokerOf({ brokers }: BrokerFlags): Promise<Address> {
       `${fact}; give each node’s own address with --brokers HOST:PORT, or the store of a stateless cluster with --store URL`,
     )
   }
-  const hint = 'start one with tidelog start, or give its address with --brokers HOST:PORT'
-  throw new CliError(exitCodes.unreachable, `no broker responds at ${given.map(addressText).join(',')}; ${hint}`)
+  throw new CliError(
+    exitCodes.unreachable,
+    `no broker responds at ${given.map(addressText).join(',')}; ${noBrokerAdvice}`,
+  )
 }
 
 async function whileMomentsLast(folder: string, address: Address, signal: AbortSignal): Promise<FinishedBackup> {

@@ -3,6 +3,7 @@
  * its HTTP address. The default port is tried if the broker does not report one, because it is an older release, or is
  * still starting and listens only on HTTP.
  */
+
 import { connect } from 'node:net'
 import { exitCodes } from '../../base/errors.ts'
 import { type Address, addressText, parseAddress } from '../../platform/sockets/address.ts'
@@ -11,7 +12,7 @@ import type { BrokerFlags, HttpFlags } from '../terminal/options.ts'
 import { brokerConfigAt } from './broker-connection.ts'
 import { parseBrokers } from './brokers.ts'
 import { askApi, type HttpEndpoint, isObject } from './http-api.ts'
-import { unreachable } from './unreachable.ts'
+import { noBrokerAdvice, unreachable } from './unreachable.ts'
 
 const httpPort = 8080
 const answerMsMax = 3_000
@@ -42,8 +43,10 @@ export async function findHttpEndpoint(flags: BrokerFlags & HttpFlags, usualPort
   }
   const usual = { host: brokers[0]!.host, port: usualPort }
   if (!isAnswered && !(await isOpen(usual))) {
-    const hint = 'start one with tidelog start, or give its address with --brokers HOST:PORT'
-    throw new CliError(exitCodes.unreachable, `no broker responds at ${brokers.map(addressText).join(',')}; ${hint}`)
+    throw new CliError(
+      exitCodes.unreachable,
+      `no broker responds at ${brokers.map(addressText).join(',')}; ${noBrokerAdvice}`,
+    )
   }
   return { address: usual, isCertain: false, isBrokerSilent: !isAnswered }
 }

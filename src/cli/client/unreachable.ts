@@ -3,14 +3,17 @@ import { exitCodes } from '../../base/errors.ts'
 import { type Address, addressText } from '../../platform/sockets/address.ts'
 import { CliError, closedLoginAdvice, everyError, failureOf } from '../terminal/failure.ts'
 
+/** A node of a cluster may only be down. A new broker would then take its port, and its clients. */
+export const noBrokerAdvice =
+  'give the address of a running broker with --brokers HOST:PORT, or run tidelog start if you have none yet'
+
 export function unreachable(addresses: readonly Address[], error: unknown): CliError {
   const where = addresses.map(addressText).join(',')
   const codes = everyError(error).map(each => (each as { code?: unknown }).code)
-  const hint = 'start one with tidelog start, or give its address with --brokers HOST:PORT'
   if (codes.includes('ECONNREFUSED'))
-    return new CliError(exitCodes.unreachable, `no broker listens at ${where}; ${hint}`)
+    return new CliError(exitCodes.unreachable, `no broker listens at ${where}; ${noBrokerAdvice}`)
   if (codes.includes('ENOTFOUND') || codes.includes('EAI_AGAIN')) {
-    return new CliError(exitCodes.unreachable, `${where}: no such host; ${hint}`)
+    return new CliError(exitCodes.unreachable, `${where}: no such host; ${noBrokerAdvice}`)
   }
   const refusal = loginRefusal(error) ?? certificateRefusal(error)
   if (refusal !== null) return new CliError(exitCodes.denied, `${where}: ${refusal}`)
@@ -24,7 +27,7 @@ export function unreachable(addresses: readonly Address[], error: unknown): CliE
     }
     return new CliError(
       exitCodes.unreachable,
-      `the server at ${where} does not respond like a Kafka broker; if it uses TLS, add --client-config FILE, otherwise ${hint}`,
+      `the server at ${where} does not respond like a Kafka broker; if it uses TLS, add --client-config FILE, otherwise ${noBrokerAdvice}`,
     )
   }
   return failureOf(error, `broker ${where}`)

@@ -1,4 +1,5 @@
 /** `store sweep`: shows why the sweep of orphaned objects has stopped, and resumes it with `--yes`. */
+
 import { exitCodes } from '../../base/errors.ts'
 import { sweepStoreApi } from '../../broker/internal/sweep-store.ts'
 import type { Address } from '../../platform/sockets/address.ts'
@@ -7,6 +8,7 @@ import { allNodes } from '../client/all-nodes.ts'
 import { type BrokerConnection, withBroker } from '../client/broker-connection.ts'
 import { parseBrokers } from '../client/brokers.ts'
 import { sharingAt, withWantedNode } from '../client/one-address.ts'
+import { noBrokerAdvice } from '../client/unreachable.ts'
 import { CliError } from '../terminal/failure.ts'
 import type { BrokerFlags, OutputFlags } from '../terminal/options.ts'
 import { note, show, tableOf } from '../terminal/output.ts'
@@ -70,6 +72,5 @@ async function controllerInMetadata(given: readonly Address[], brokers: string):
     if (leader === undefined) throw noController()
     return { host: leader.host, port: leader.port }
   }
-  const hint = 'start one with tidelog start, or give its address with --brokers HOST:PORT'
-  throw new CliError(exitCodes.unreachable, `no broker responds at ${brokers}; ${hint}`)
+  throw new CliError(exitCodes.unreachable, `no broker responds at ${brokers}; ${noBrokerAdvice}`)
 }

@@ -70,7 +70,7 @@ for (const platform of process.platform === 'linux' ? (['linux', 'darwin'] as co
         await assert.rejects(lockDataDir(dataDir, platform), {
           code: 'DATA_DIR_IN_USE',
           exitCode: 78,
-          message: `data directory ${dataDir}: process ${holder.pid} uses it; stop that one, or give this one another directory`,
+          message: `data directory ${dataDir}: process ${holder.pid} uses it; stop that one, or give this one another directory (--data-dir on the command line)`,
         })
       } finally {
         await kill(holder)
@@ -126,7 +126,7 @@ describe('the lock of a data directory, for containers that share it', { skip: w
         assert.equal(await firstLine(inside), 'locked')
         await assert.rejects(lockDataDir(dir.path), {
           code: 'DATA_DIR_IN_USE',
-          message: `data directory ${dir.path}: another process, maybe in another container or on another machine, uses it; stop that one, or give this one another directory`,
+          message: `data directory ${dir.path}: another process, maybe in another container or on another machine, uses it; stop that one, or give this one another directory (--data-dir on the command line)`,
         })
       } finally {
         await kill(inside)

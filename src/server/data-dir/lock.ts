@@ -91,7 +91,7 @@ function inUse(path: string, holder: string | null): TidelogError {
   const who = holder === null || holder === '' ? unknown : `process ${holder}`
   return new TidelogError(
     'DATA_DIR_IN_USE',
-    `data directory ${path}: ${who} uses it; stop that one, or give this one another directory`,
+    `data directory ${path}: ${who} uses it; stop that one, or give this one another directory (--data-dir on the command line)`,
   )
 }
 
