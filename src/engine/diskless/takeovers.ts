@@ -14,7 +14,7 @@ import { missingVolumeText } from '../../objects/journal/restore-journals.ts'
 import type { JournalStore } from '../../objects/journal/sealing.ts'
 import { lossLines, pendingSegments, takeInCommands, takeOverJournal } from '../../objects/journal/takeover.ts'
 import { retryingStore } from '../../objects/retry.ts'
-import { proposeOrNull } from '../tiering/deps.ts'
+import { confirmMetadata, proposeOrNull } from '../tiering/deps.ts'
 import { type DisklessDeps, whenStored } from './deps.ts'
 
 interface Watched {
@@ -108,7 +108,7 @@ export class JournalTakeovers {
 
   #tell(journal: Journal, watched: Watched, why: string): void {
     const { clock, report } = this.#deps
-    watched.problem = `the stored partitions of node ${journal.nodeId} wait for the takeover of its journal: ${why}`
+    watched.problem = waitingText(journal, why)
     if (clock.monotonicMs() - watched.toldMs < tellAgainMs) return
     watched.toldMs = clock.monotonicMs()
     report({ event: 'archive problem', what: watched.problem })
@@ -133,9 +133,12 @@ export class JournalTakeovers {
       watched.problem = null
     } catch (error) {
       if (error instanceof InvariantViolation) fail(error)
+      if (isClosed(error)) return
       // Another node may have finished, and deleted what this one was reading.
-      if (isClosed(error) || node().metadata.journals.records.get(journal.id)?.state !== 'closed') return
-      this.#tell(journal, watched, (error as Error).message)
+      const isCurrent = await confirmMetadata(this.#deps)
+      if (node().metadata.journals.records.get(journal.id)?.state !== 'closed') return
+      if (isCurrent) this.#tell(journal, watched, (error as Error).message)
+      else watched.problem ??= waitingText(journal, 'the controller does not respond')
     } finally {
       watched.isUnderWay = false
       watched.sinceMs = clock.monotonicMs()
@@ -205,3 +208,6 @@ export class JournalTakeovers {
     )
   }
 }
+
+const waitingText = ({ nodeId }: Journal, why: string) =>
+  `the stored partitions of node ${nodeId} wait for the takeover of its journal: ${why}`

@@ -99,3 +99,11 @@ export interface MetadataSnapshotsView {
   /** A problem to show to the operator, or null if there is none. */
   readonly problem: string | null
 }
+
+/**
+ * Brings this node's metadata up to date, and resolves to whether a quorum has confirmed it. Call it before reporting
+ * an object as lost: while this node was paused or cut off, the cluster may have released and deleted the object.
+ */
+export async function confirmMetadata({ node }: Pick<TieringDeps, 'node'>): Promise<boolean> {
+  return node().isAlone || node().catchUp()
+}

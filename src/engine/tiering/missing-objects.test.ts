@@ -3,6 +3,7 @@ import { test } from 'node:test'
 import { setImmediate } from 'node:timers/promises'
 import type { TieringDeps } from './deps.ts'
 import { MissingObjectDetector } from './missing-objects.ts'
+import { MemoryStore } from './testing/tiering.ts'
 
 test('a controller that learned after its start that the cluster is stateless checks as soon as health asks', async () => {
   const metadata = { isStateless: false, restoredFrom: 0, topics: new Map(), allPartitions: () => [] }
@@ -16,4 +17,32 @@ test('a controller that learned after its start that the cluster is stateless ch
   assert.equal(missing.problems()[0]?.code, 'CATCHING_UP')
   await setImmediate()
   assert.deepEqual(missing.problems(), [])
+})
+
+test('an object counts as missing only if a quorum confirms the metadata that references it', async () => {
+  const topicId = 'a'.repeat(32)
+  const archive = [{ object: 'p1-1-1', base: 0, end: 1, length: 100 }]
+  const partition = { chain: [{ state: 'sealed', archive, replicas: [] }] }
+  const metadata = {
+    isStateless: true,
+    topics: new Map([[topicId, { name: 't', isDeleting: false, partitions: [partition] }]]),
+    allPartitions: () => [{ topicId, index: 0 }],
+    partition: () => partition,
+  }
+  for (const isCurrent of [true, false]) {
+    const { promise: checked, resolve } = Promise.withResolvers<void>()
+    let isReported = false
+    const missing = new MissingObjectDetector({
+      clusterId: topicId,
+      node: () => ({ metadata, isLeader: true, catchUp: async () => isCurrent }),
+      lifetime: { sleep: () => new Promise(() => resolve()) },
+      storeFor: () => new MemoryStore(),
+      report: () => (isReported = true),
+    } as unknown as TieringDeps)
+    await Promise.race([missing.check(), checked])
+    assert.deepEqual(
+      [missing.problems()[0]?.code, isReported],
+      [isCurrent ? 'OBJECTS_MISSING' : 'CATCHING_UP', isCurrent],
+    )
+  }
 })

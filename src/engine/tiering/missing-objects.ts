@@ -14,7 +14,7 @@ import {
   rangeText,
 } from '../../objects/inventory.ts'
 import type { NodeProblem } from '../api/cluster-findings.ts'
-import type { TieringDeps, TieringTask } from './deps.ts'
+import { confirmMetadata, type TieringDeps, type TieringTask } from './deps.ts'
 
 const idleMs = 250
 const retryMs = 2000
@@ -87,6 +87,7 @@ export class MissingObjectDetector implements TieringTask {
     const partitions = before && new Map(before.map(({ partition }) => [partitionKey(partition), partition]))
     const some = partitions === null ? undefined : [...partitions.values()]
     const found = await missingRanges(storeFor('scrub'), clusterId, node().metadata, some)
+    if (found.length > 0 && !(await confirmMetadata(this.#deps))) return
     this.#missing = found.filter(one => isNeeded(node().metadata, one))
     if (before === null) for (const what of missingLines(this.#missing)) report({ event: 'archive problem', what })
   }

@@ -1,5 +1,5 @@
 import assert from 'node:assert/strict'
-import { describe, it } from 'node:test'
+import { describe, it, mock } from 'node:test'
 import { TidelogError } from '../../base/errors.ts'
 import type { NodeId } from '../../base/ids.ts'
 import { ropeOf } from '../../base/rope.ts'
@@ -200,6 +200,10 @@ describe('the scrubber', () => {
     const settings = { ...deps.settings, scrubMs: 1 }
     const told: string[] = []
     const report = ({ what }: { readonly what: string }) => told.push(what)
+    const unconfirmed = mock.method(engine.node, 'catchUp', async () => false)
+    await new ObjectScrubber({ ...deps, settings, report }, { ...open, scrubbed: { next: 0, atMs: 1 } }).check()
+    assert.equal(told.length, 0, 'a controller that may have been replaced reports nothing')
+    unconfirmed.mock.restore()
     const scrubber = new ObjectScrubber({ ...deps, settings, report }, { ...open, scrubbed: { next: 0, atMs: 1 } })
     await scrubber.check()
     assert.deepEqual(told, [

@@ -13,7 +13,7 @@ import { isStoreError } from '../../io/object-store.ts'
 import { isOfObject } from '../../objects/directory.ts'
 import type { ObjectPart } from '../../objects/object-format.ts'
 import { isValidBlock, type PlacedBlock, type TieredPart, tieredPart } from '../../objects/object-part.ts'
-import type { TieringDeps, TieringTask } from './deps.ts'
+import { confirmMetadata, type TieringDeps, type TieringTask } from './deps.ts'
 import type { MetadataSnapshots } from './metadata-snapshots.ts'
 import { ObjectUploader } from './object-uploader.ts'
 import { directoryOf, type ReferencedObject } from './referenced-object.ts'
@@ -152,8 +152,8 @@ export class ObjectScrubber implements TieringTask {
   }
 
   /**
-   * Verifies one object and repairs it if needed. Returns false if the store did not respond or no longer belongs to
-   * this cluster.
+   * Verifies one object and repairs it if needed. Returns false if the store or the quorum did not respond, or the store
+   * no longer belongs to this cluster.
    */
   async #check(named: ReferencedObject): Promise<boolean> {
     let damaged: readonly CorruptRange[] = []
@@ -169,7 +169,9 @@ export class ObjectScrubber implements TieringTask {
       if (damaged.length === 0) break
     }
     this.checked++
-    if (damaged.length === 0 || !this.#isNamed(named)) return true
+    if (damaged.length === 0) return true
+    if (!(await confirmMetadata(this.#deps))) return false
+    if (!this.#isNamed(named)) return true
     // The store may have been emptied, or taken over by another cluster instance. Upload nothing in that case.
     if (!(await this.#snapshots.checkAgain())) return false
     this.#tell(named, damaged, await this.#isRepaired(named))

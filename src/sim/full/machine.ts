@@ -102,6 +102,8 @@ export class Machine {
   readonly corrupted = new Set<string>()
   /** What its nodes have logged about a missing majority, a recovery or a restore. */
   readonly warnings: string[] = []
+  /** The errors that the node has logged about the object store. */
+  readonly storeProblems: string[] = []
   /** Whether the cluster has given up this machine's disk. A refused start is then expected. */
   mayBeRefused = false
   /** Why a start failed while `mayBeRefused`. */
@@ -272,7 +274,10 @@ export class Machine {
         }
       },
       onEvent,
-      onTiering: note,
+      onTiering: event => {
+        note(event)
+        if (event.event === 'archive problem') this.storeProblems.push(event.what)
+      },
       onRecovery: message => {
         note({ message })
         this.warnings.push(message)

@@ -1,6 +1,6 @@
 /** Stored topics where they meet deletions, corruption, backups and operators. */
 import assert from 'node:assert/strict'
-import { test } from 'node:test'
+import { mock, test } from 'node:test'
 import type { NodeId } from '../../../base/ids.ts'
 import { whyNotState } from '../../../cluster/departures.ts'
 import { viewCurrentCluster } from '../../../engine/health/cluster-view.ts'
@@ -103,10 +103,38 @@ test('a cluster is not healthy while records wait for the object store or for a 
   run.start(nodeId)
   await run.pass(8000)
   assert.deepEqual(await problemsAt(ground, other), ['RECORDS_OFFLINE'])
+  assert.match(run.nodeIds.flatMap(id => run.machine(id).storeProblems).join(), /is missing; put the object back/)
   bucket.giveBack()
   await run.pass(4000)
   assert.deepEqual(await problemsAt(ground, other), [])
   assert.equal(await valuesOf(ground, 'stored'), 'abcd')
+})
+
+test('a node that was cut off reports no loss when another has taken over a journal and deleted it', async () => {
+  using ground = await DisklessFixture.start({ taskIntervalMs: 100 })
+  const { run, bucket } = ground
+  await ground.createStored('stored', 1)
+  await appendAll(ground, 'stored', 'ab')
+  const { id, nodeId } = journalOf(ground)
+  const first = journalObjectKey(run.clusterId, id, 0)
+  const { promise: until, resolve: release } = Promise.withResolvers<void>()
+  const { urgentStore } = engineOf(ground, nodeId).tiering?.deps ?? assert.fail('there is a store')
+  const { get } = urgentStore
+  const held = mock.method(urgentStore, 'get', (...request: Parameters<typeof get>) =>
+    until.then(() => get.apply(urgentStore, request)),
+  )
+  void engineOf(ground, nodeId).node.propose({ do: 'closeJournal', journal: id })
+  assert.ok(await run.until(() => held.mock.callCount() > 0, 2000))
+  run.part(
+    [nodeId],
+    run.nodeIds.filter(other => other !== nodeId),
+  )
+  assert.ok(await run.until(() => !bucket.objects.has(first), 60_000))
+  release()
+  await run.pass(3000)
+  run.heal()
+  await run.pass(3000)
+  assert.deepEqual([run.machine(nodeId).storeProblems, await valuesOf(ground, 'stored')], [[], 'ab'])
 })
 
 test('with --accept-data-loss a takeover ends the partition before the missing object, and it takes records again', async () => {
