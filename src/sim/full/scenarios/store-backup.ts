@@ -19,7 +19,7 @@ const copyLimitMs = 300_000
 
 /**
  * One client writes round-robin to one partition on each node, and waits for each acknowledgement. A point-in-time copy
- * must hold a prefix of that sequence.
+ * must hold a prefix of that sequence, and no record that was sent after its moment.
  */
 export const storeBackup: NodesScenario = {
   name: 'stateless-backup',
@@ -34,16 +34,20 @@ export const storeBackup: NodesScenario = {
   run: async run => {
     const { prng, nodeIds } = run
     const bucket = run.bucket as SimulatedBucket
-    const configs = new Map(Object.entries({ 'tidelog.segment.records': '10', 'file.delete.delay.ms': '0' }))
+    // Short segments are merged and deleted during the copy. Only long ones stay open, and can end too late in it.
+    const records = prng.pick(['10', '1000'])
+    const configs = new Map(Object.entries({ 'tidelog.segment.records': records, 'file.delete.delay.ms': '0' }))
     const assignments = nodeIds.map(nodeId => [nodeId as NodeId])
     const spec = { name: topic, partitions: nodeIds.length, replicationFactor: 1, configs, assignments }
     await run.complete(Promise.resolve(run.engines[0]?.createTopic(spec)), startLimitMs)
     let acknowledged = 0
+    const sentMs: number[] = []
     let isWriting = true
     run.spawn(async () => {
       while (isWriting) {
         const bytes = buildBatch([{ value: 'x' }])
         const batch = { header: readBatchHeader(bytes), bytes: ropeOf(bytes) }
+        sentMs[acknowledged] ??= run.scheduler.wallMs
         const outcome = await leaderOf(run, acknowledged % nodeIds.length)?.append(batch, -1)
         if (outcome?.error === 'NONE') acknowledged++
         else await run.sleep(50)
@@ -62,7 +66,7 @@ export const storeBackup: NodesScenario = {
     // Lets the dead nodes' in-flight requests finish.
     await run.pass(2000)
     bucket.objects.clear()
-    for (const [key, object] of copy) bucket.objects.set(key, object)
+    for (const [key, object] of copy.objects) bucket.objects.set(key, object)
     run.forgetMetadata()
     for (const nodeId of nodeIds) run.start(nodeId)
     if (!(await run.until(() => nodeIds.every((_, index) => leaderOf(run, index) !== undefined), startLimitMs)))
@@ -70,6 +74,8 @@ export const storeBackup: NodesScenario = {
     const ends = nodeIds.map((_, index) => leaderOf(run, index)?.highWatermark ?? 0)
     const total = ends.reduce((sum: number, end) => sum + end, 0)
     if (total < before) run.broken('lost', `${before} records were acknowledged before the copy, which has ${total}`)
+    const sent = sentMs.filter(ms => ms < copy.atMs).length
+    if (total > sent) run.broken('no point in time', `${sent} records were sent before the copy, which has ${total}`)
     if (ends.some((end, index) => end !== Math.ceil((total - index) / ends.length)))
       run.broken('no point in time', `the partitions end at ${ends}`)
     await run.mustBeHealthy(1)
@@ -84,7 +90,7 @@ async function copyOf(
   run: NodesRun,
   bucket: SimulatedBucket,
   reduceLoad: (() => void) | null,
-): Promise<ReadonlyMap<string, StoredObject> | null> {
+): Promise<{ readonly atMs: number; readonly objects: ReadonlyMap<string, StoredObject> } | null> {
   const direct = bucket.connect()
   const prng = run.prng.fork()
   const slowly = <T>(ask: () => Promise<T>) => run.sleep(prng.pick([5, 5, 400]) * prng.float()).then(ask)
@@ -111,7 +117,8 @@ async function copyOf(
     return null
   }
   run.count('objects copied in vain', objects.size - done.value.keys.length)
-  return new Map(done.value.keys.map(key => [key, objects.get(key) as StoredObject]))
+  const { atMs, keys } = done.value
+  return { atMs, objects: new Map(keys.map(key => [key, objects.get(key) as StoredObject])) }
 }
 
 const leaderOf = (run: NodesRun, index: number) =>
