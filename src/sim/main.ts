@@ -14,10 +14,14 @@
  *
  * If a run fails, it prints the command that reproduces the run and exits with status 1.
  */
+
+import { availableParallelism } from 'node:os'
 import { parseArgs } from 'node:util'
+import { forEachConcurrently } from '../base/concurrently.ts'
 import { clusterMutants } from './cores/mutants/mutant-list.ts'
 import { findClusterMutant } from './cores/mutants/mutants.ts'
-import { findNodesMutant, nodesMutants } from './full/mutants/index.ts'
+import { findNodesMutant } from './full/mutants/find.ts'
+import { nodesMutants } from './full/mutants/index.ts'
 import { mutants } from './single/mutant-list.ts'
 import { findMutant } from './single/mutants.ts'
 import { sweepFaults, sweepScenario, sweepSeed } from './single/scenarios/sweep.ts'
@@ -47,13 +51,13 @@ const { values } = parseArgs({
 
 /** A search stops after this many failed runs. */
 const badRunsMax = 10
-/** Catches only runs that hang. A whole-node run with all features takes half a minute on a busy machine. */
-const runLimitMs = 120_000
+/** How many planted bugs of whole nodes are searched for at once. Each search takes about half a gigabyte. */
+const searchesMax = 4
 
 // Exits quietly when the reader of a pipe, such as `head`, closes it.
 process.stdout.on('error', () => process.exit())
 
-const watchdog = startWatchdog(runLimitMs)
+const watchdog = startWatchdog()
 process.exitCode = await main()
 await watchdog.stop()
 
@@ -150,7 +154,8 @@ function isReached(counts: Counts): boolean {
 
 function plant(): Promise<number> {
   const isWanted = ({ scenario }: Planted) => scenario === (values.scenario ?? scenario)
-  if (values.nodes) return plantAll(nodesMutants.filter(isWanted), findNodesMutant)
+  if (values.nodes)
+    return plantAll(nodesMutants.filter(isWanted), findNodesMutant, Math.min(availableParallelism(), searchesMax))
   if (values.cluster) return plantAll(clusterMutants, findClusterMutant)
   return plantAll(mutants, async (mutant, onSeed) => {
     const report = await findMutant(mutant, onSeed)
@@ -171,15 +176,16 @@ async function plantAll<M extends Planted>(
     mutant: M,
     onSeed: (seed: number) => void,
   ) => Promise<{ readonly seed: number; readonly kind: string; readonly text: string } | null>,
+  concurrency = 1,
 ): Promise<number> {
   let missed = 0
-  for (const mutant of planted) {
+  await forEachConcurrently(concurrency, planted, async mutant => {
     const found = await find(mutant, seed => watchdog.begin(seed))
     if (found === null) missed += 1
     const what =
       found === null ? `MISSED in ${mutant.seedsMax} seeds` : `seed ${found.seed}: ${found.kind}, ${found.text}`
     console.log(`${mutant.name.padEnd(64)} ${mutant.scenario.padEnd(24)} ${what.split('\n')[0]?.slice(0, 140)}`)
-  }
+  })
   return missed > 0 ? 1 : 0
 }
 

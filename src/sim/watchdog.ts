@@ -4,6 +4,9 @@
  */
 import { Worker } from 'node:worker_threads'
 
+/** Catches only runs that hang. A whole-node run with all features takes half a minute on a busy machine. */
+const runLimitMs = 120_000
+
 const watcher = `
   const { workerData } = require('node:worker_threads')
   const { shared, limitMs } = workerData
@@ -27,7 +30,7 @@ export interface Watchdog {
 /**
  * Prints the seed and kills the process when a run takes too long. A hang is detected after one to two times `limitMs`.
  */
-export function startWatchdog(limitMs: number): Watchdog {
+export function startWatchdog(limitMs = runLimitMs): Watchdog {
   const shared = new SharedArrayBuffer(8)
   const beats = new Int32Array(shared)
   const worker = new Worker(watcher, { eval: true, workerData: { shared, limitMs } })

@@ -3,14 +3,7 @@
  * `sim/single/mutants.ts` describes how bugs are planted.
  */
 
-import { mkdtempSync, rmSync } from 'node:fs'
-import { tmpdir } from 'node:os'
-import { join } from 'node:path'
-import { pathToFileURL } from 'node:url'
-import { invariant } from '../../../base/invariant.ts'
-import type { Found } from '../../cores/mutants/mutants.ts'
 import type { Edit } from '../../single/mutant.ts'
-import { copyMutated } from '../../single/mutants.ts'
 import { addMutants } from './adds.ts'
 import { disklessMutants } from './diskless.ts'
 import { forwardingMutants } from './forwarding.ts'
@@ -297,25 +290,3 @@ export const nodesMutants: readonly NodesMutant[] = [
   ...scheduleMutants,
   ...schemaMutants,
 ]
-
-/** Runs seeds until one finds the bug. Returns null if none does. */
-export async function findNodesMutant(mutant: NodesMutant, onSeed: (seed: number) => void): Promise<Found | null> {
-  const folder = mkdtempSync(join(tmpdir(), 'tidelog-mutant-'))
-  try {
-    const copy = copyMutated(folder, mutant.edits)
-    const from = (file: string) => import(pathToFileURL(join(copy, 'src/sim/full', file)).href)
-    const { runNodes }: typeof import('../run.ts') = await from('run.ts')
-    const { nodesScenarios }: typeof import('../scenarios/index.ts') = await from('scenarios/index.ts')
-    const scenario = nodesScenarios.find(other => other.name === mutant.scenario)
-    invariant(scenario !== undefined, 'a mutant names a scenario that exists')
-    for (let seed = 1; seed <= mutant.seedsMax; seed++) {
-      onSeed(seed)
-      const [first] = (await runNodes({ seed, scenario })).anomalies
-      if (first !== undefined && (mutant.kinds?.includes(first.kind) ?? true))
-        return { seed, kind: first.kind, text: first.text }
-    }
-    return null
-  } finally {
-    rmSync(folder, { recursive: true, force: true })
-  }
-}

@@ -1,0 +1,57 @@
+/**
+ * Searches for a planted bug in a process of its own, which runs this file from the edited copy of the sources. One
+ * process could neither use several cores nor unload a hundred copies.
+ */
+import { fork } from 'node:child_process'
+import { once } from 'node:events'
+import { mkdtempSync, rmSync } from 'node:fs'
+import { tmpdir } from 'node:os'
+import { join } from 'node:path'
+import { invariant } from '../../../base/invariant.ts'
+import type { Found } from '../../cores/mutants/mutants.ts'
+import { copyMutated } from '../../single/mutants.ts'
+import { startWatchdog } from '../../watchdog.ts'
+import { runNodes } from '../run.ts'
+import { nodesScenarios } from '../scenarios/index.ts'
+import type { NodesMutant } from './mutant.ts'
+
+/** Folders are used again, because Node's compile cache knows a file by its path and contents. */
+const idleFolders: string[] = []
+
+/** Runs seeds until one finds the bug. Returns null if none does. */
+export async function findNodesMutant(mutant: NodesMutant, onSeed: (seed: number) => void): Promise<Found | null> {
+  const folder = idleFolders.pop() ?? newFolder()
+  const copy = copyMutated(join(folder, 'copy'), mutant.edits)
+  const env = { ...process.env, NODE_COMPILE_CACHE: join(folder, 'cache') }
+  const child = fork(join(copy, 'src/sim/full/mutants/find.ts'), [JSON.stringify(mutant)], { env })
+  let found: Found | null = null
+  child.on('message', (message: number | Found) => {
+    if (typeof message === 'number') onSeed(message)
+    else found = message
+  })
+  const [code, signal] = await once(child, 'close')
+  if (code !== 0) throw new Error(`the search for "${mutant.name}" ended with ${signal ?? code}`)
+  rmSync(copy, { recursive: true })
+  idleFolders.push(folder)
+  return found
+}
+
+function newFolder(): string {
+  const folder = mkdtempSync(join(tmpdir(), 'tidelog-mutant-'))
+  process.on('exit', () => rmSync(folder, { recursive: true, force: true }))
+  return folder
+}
+
+async function search(mutant: NodesMutant, tell: (message: number | Found) => void): Promise<void> {
+  const scenario = nodesScenarios.find(({ name }) => name === mutant.scenario)
+  invariant(scenario !== undefined, 'a mutant names a scenario that exists')
+  const watchdog = startWatchdog()
+  for (let seed = 1; seed <= mutant.seedsMax; seed++) {
+    watchdog.begin(seed)
+    tell(seed)
+    const [first] = (await runNodes({ seed, scenario })).anomalies
+    if (first !== undefined && (mutant.kinds?.includes(first.kind) ?? true)) return tell({ seed, ...first })
+  }
+}
+
+if (import.meta.main) await search(JSON.parse(process.argv[2] as string), message => process.send?.(message))
