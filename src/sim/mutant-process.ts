@@ -1,5 +1,5 @@
 /**
- * Searches for a planted bug in a process of its own, which runs this file from the edited copy of the sources. One
+ * Searches for a planted bug of whole nodes in a child process, which runs this file from the edited sources. One
  * process could neither use several cores nor unload a hundred copies.
  */
 import { fork } from 'node:child_process'
@@ -7,13 +7,13 @@ import { once } from 'node:events'
 import { mkdtempSync, rmSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
-import { invariant } from '../../../base/invariant.ts'
-import type { Found } from '../../cores/mutants/mutants.ts'
-import { copyMutated } from '../../single/mutants.ts'
-import { startWatchdog } from '../../watchdog.ts'
-import { runNodes } from '../run.ts'
-import { nodesScenarios } from '../scenarios/index.ts'
-import type { NodesMutant } from './mutant.ts'
+import { invariant } from '../base/invariant.ts'
+import type { Found } from './cores/mutants/mutants.ts'
+import type { NodesMutant } from './full/mutants/mutant.ts'
+import { runNodes } from './full/run.ts'
+import { nodesScenarios } from './full/scenarios/index.ts'
+import { copyMutated } from './single/mutants.ts'
+import { startWatchdog } from './watchdog.ts'
 
 /** Folders are used again, because Node's compile cache knows a file by its path and contents. */
 const idleFolders: string[] = []
@@ -23,7 +23,7 @@ export async function findNodesMutant(mutant: NodesMutant, onSeed: (seed: number
   const folder = idleFolders.pop() ?? newFolder()
   const copy = copyMutated(join(folder, 'copy'), mutant.edits)
   const env = { ...process.env, NODE_COMPILE_CACHE: join(folder, 'cache') }
-  const child = fork(join(copy, 'src/sim/full/mutants/find.ts'), [JSON.stringify(mutant)], { env })
+  const child = fork(join(copy, 'src/sim/mutant-process.ts'), [JSON.stringify(mutant)], { env })
   let found: Found | null = null
   child.on('message', (message: number | Found) => {
     if (typeof message === 'number') onSeed(message)
