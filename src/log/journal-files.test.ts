@@ -44,6 +44,21 @@ describe('a spare file that nobody waits for', () => {
     await files.close()
   })
 
+  it('stops the node as soon as its sync fails, although the failing disk does not close it', async () => {
+    const isOfSpare = ({ kind, path }: Operation, wanted: string) => kind === wanted && path.endsWith('000003.journal')
+    const { journal, files, failures } = await freshJournal(
+      { settings: { firstFileBytes, fileBytes: pieceBytes, bytesMax: 16 * pieceBytes } },
+      {
+        fault: operation => (isOfSpare(operation, 'sync') ? { error: 'EIO' } : null),
+        schedule: (operation, _stallMs, task) => void (isOfSpare(operation, 'close') || setImmediate(task)),
+      },
+    )
+    await until(() => failures.length > 0, 'the failure')
+    assert.match(String(failures[0]), /the sync of journal\/000003.journal failed/)
+    await journal.close()
+    await files.close()
+  })
+
   it('is finished without a rest as soon as the journal is full', async () => {
     const { journal, files, done } = await setUp()
     await until(() => done('sync') === 1, 'the first piece')

@@ -426,7 +426,8 @@ export class JournalFiles {
       await syncFolder(this.#disk, journalFolder)
     } catch (error) {
       if (isFailedSync(error) || !(isTransient(error) || isClosed(error))) {
-        await file.close().catch(() => {})
+        // The node must stop at once, and a failing disk may take long to close the file.
+        void file.close().catch(() => {})
         throw error
       }
       await file.close()
