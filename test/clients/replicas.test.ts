@@ -20,7 +20,13 @@ describe('replicas of three nodes', () => {
   let admin: Admin
 
   before(async () => {
-    cluster = await Cluster.start(['--set', 'auto.leader.rebalance.enable=false'])
+    // A node that forwards batches refuses none. `planned-moves.test.ts` covers that default.
+    cluster = await Cluster.start([
+      '--set',
+      'auto.leader.rebalance.enable=false',
+      '--set',
+      'tidelog.produce.forward=false',
+    ])
     const brokers = [...cluster.nodes.values()].map(node => `localhost:${node.kafka}`)
     kafka = new Kafka({ brokers, logLevel: logLevel.NOTHING })
     admin = kafka.admin()
