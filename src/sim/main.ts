@@ -10,7 +10,7 @@
  *   npm run sim -- [--cluster|--nodes] --hunt 30             run fresh seeds for 30 minutes
  *   npm run sim -- --sweep 7                                 repeat a small run with a fault at every 7th disk call
  *   npm run sim -- [--cluster|--nodes] --mutants             check that every planted bug is found
- *   npm run sim -- --nodes --mutants --scenario NAME         only the planted bugs of one scenario
+ *   … --mutants --scenario NAME                              only the planted bugs of one scenario
  *
  * If a run fails, it prints the command that reproduces the run and exits with status 1.
  */
@@ -156,8 +156,8 @@ function plant(): Promise<number> {
   const isWanted = ({ scenario }: Planted) => scenario === (values.scenario ?? scenario)
   if (values.nodes)
     return plantAll(nodesMutants.filter(isWanted), findNodesMutant, Math.min(availableParallelism(), searchesMax))
-  if (values.cluster) return plantAll(clusterMutants, findClusterMutant)
-  return plantAll(mutants, async (mutant, onSeed) => {
+  if (values.cluster) return plantAll(clusterMutants.filter(isWanted), findClusterMutant)
+  return plantAll(mutants.filter(isWanted), async (mutant, onSeed) => {
     const report = await findMutant(mutant, onSeed)
     const first = report?.anomalies[0]
     return report === null || first === undefined ? null : { seed: report.seed, ...first }

@@ -222,11 +222,7 @@ export const mutants: readonly Mutant[] = [
     name: 'hands out what it has read ahead after it has given the memory back',
     scenario: 'read-ahead',
     seedsMax: 20,
-    bug: edit(
-      'log/read-ahead.ts',
-      'this.hits++',
-      'read.release?.(); return { error: read.error, records: read.records, end: read.end }',
-    ),
+    bug: edit('log/read-ahead.ts', 'this.hits++', 'read.release?.(); return { ...read, release: undefined }'),
   },
   {
     name: 'keeps a segment less than it should',
