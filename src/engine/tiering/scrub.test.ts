@@ -200,15 +200,14 @@ describe('the scrubber', () => {
     const settings = { ...deps.settings, scrubMs: 1 }
     const told: string[] = []
     const report = ({ what }: { readonly what: string }) => told.push(what)
-    const unconfirmed = mock.method(engine.node, 'catchUp', async () => false)
-    await new ObjectScrubber({ ...deps, settings, report }, { ...open, scrubbed: { next: 0, atMs: 1 } }).check()
-    assert.equal(told.length, 0, 'a controller that may have been replaced reports nothing')
-    unconfirmed.mock.restore()
+    const toldAtQuestions: number[] = []
+    mock.method(engine.node, 'catchUp', async () => toldAtQuestions.push(told.length) > 2, { times: 3 })
     const scrubber = new ObjectScrubber({ ...deps, settings, report }, { ...open, scrubbed: { next: 0, atMs: 1 } })
     await scrubber.check()
     assert.deepEqual(told, [
       'offsets 0 to 0 of t-0 were corrupt in the object store; they were repaired from a replica',
     ])
+    assert.deepEqual(toldAtQuestions, [0, 0, 0], 'it reports nothing until a quorum has confirmed its metadata')
     assert.match(range()?.object ?? '', /^p1-\d+-1\d{12}$/)
     const after = [...store.objects].find(([one]) => one !== key && parsePartitionKey(one) !== null)?.[1]
     // But for the name in the header.

@@ -170,7 +170,11 @@ export class ObjectScrubber implements TieringTask {
     }
     this.checked++
     if (damaged.length === 0) return true
-    if (!(await confirmMetadata(this.#deps))) return false
+    // The next pass is months away, so ask again. A controller without a quorum soon steps down.
+    while (!(await confirmMetadata(this.#deps))) {
+      await this.#deps.lifetime.sleep(0)
+      if (!this.#isWanted) return false
+    }
     if (!this.#isNamed(named)) return true
     // The store may have been emptied, or taken over by another cluster instance. Upload nothing in that case.
     if (!(await this.#snapshots.checkAgain())) return false
