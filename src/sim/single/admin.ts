@@ -1,6 +1,8 @@
 /** The simulated administrator, and the verification of all partitions that runs while the clients are paused. */
+
 import type { Prng } from '../../base/prng.ts'
 import type { StoredBatch } from './batches.ts'
+import { haveMoved, type Marks } from './history.ts'
 import type { Partition, TopicPlan, Workload } from './workload.ts'
 import type { Process } from './world.ts'
 
@@ -62,7 +64,8 @@ async function replaceTopic(workload: Workload, prng: Prng, partition: Partition
 
 /**
  * Reads all records and runs timestamp lookups. Returns false if the process ended meanwhile. No other client may be
- * active. Retention may advance the log start offset, in which case that partition is read again.
+ * active. Retention may advance the log start offset, and a batch with `acks=0` the high watermark. That partition is
+ * then read again.
  */
 export async function verifyAll(workload: Workload, prng: Prng): Promise<boolean> {
   for (const partition of [...workload.partitions]) {
@@ -70,12 +73,12 @@ export async function verifyAll(workload: Workload, prng: Prng): Promise<boolean
     if (process === null) return false
     const topic = process.node.storage.topicById(partition.topicId)
     if (topic !== undefined) workload.checkConfigs(topic, partition.plan)
-    const start = await drain(workload, process, partition)
+    const marks = await drain(workload, process, partition)
     if (!process.alive) return false
     const { damaged, bucket } = workload.world
-    if (start === null || damaged || (bucket?.lost.size ?? 0) > 0) continue
+    if (marks === null || damaged || (bucket?.lost.size ?? 0) > 0) continue
     for (const timestampMs of timesToAsk(workload, prng)) {
-      await workload.findByTime(process, partition, timestampMs, start)
+      await workload.findByTime(process, partition, timestampMs, marks)
     }
   }
   return workload.world.process !== null
@@ -88,21 +91,20 @@ function timesToAsk(workload: Workload, prng: Prng): (number | null)[] {
 }
 
 /**
- * Reads a partition to its end, and returns the log start offset at which it began. Returns null if the partition is
+ * Reads a partition to its end, and returns the offsets between which it read. Returns null if the partition is
  * missing or cannot be read.
  */
-async function drain(workload: Workload, process: Process, partition: Partition): Promise<number | null> {
+async function drain(workload: Workload, process: Process, partition: Partition): Promise<Marks | null> {
   const { world } = workload
   for (let attempt = 0; attempt < 20; attempt++) {
     const store = workload.store(process, partition)
     if (store === null || !process.alive) return null
     workload.noteMarks(process, partition)
-    const start: number = store.logStartOffset
-    const drained = await readThrough(workload, process, partition, start, store.highWatermark)
-    if (drained === null || store.logStartOffset !== start) continue
-    const marks = { highWatermark: store.highWatermark, logStartOffset: start }
+    const marks = { highWatermark: store.highWatermark, logStartOffset: store.logStartOffset }
+    const drained = await readThrough(workload, process, partition, marks.logStartOffset, marks.highWatermark)
+    if (drained === null || haveMoved(marks, store)) continue
     world.record({ type: 'drained', partition: partition.key, marks, ...drained })
-    return start
+    return marks
   }
   if (process.alive) world.broken('stuck', `${partition.key} cannot be read to its end`)
   return null

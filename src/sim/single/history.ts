@@ -119,3 +119,6 @@ const openOutcomes: ReadonlySet<KafkaErrorName> = new Set([
   'NOT_ENOUGH_REPLICAS_AFTER_APPEND',
   'NETWORK_EXCEPTION',
 ])
+
+export const haveMoved = (before: Marks, now: Marks): boolean =>
+  before.logStartOffset !== now.logStartOffset || before.highWatermark !== now.highWatermark

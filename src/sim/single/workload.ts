@@ -12,7 +12,7 @@ import type { Acks, FoundRecord, PartitionStore, ReadOutcome, Topic } from '../.
 import { readBatchHeader } from '../../wire/record-batch.ts'
 import { RecordsInFile } from '../../wire/records-in-file.ts'
 import { fingerprint, makeBatch, type PartitionRules, readBatches, type StoredBatch } from './batches.ts'
-import type { FoundOffset, Marks, PartitionKey, SentBatch } from './history.ts'
+import { type FoundOffset, haveMoved, type Marks, type PartitionKey, type SentBatch } from './history.ts'
 import { formatError, type Process, type World } from './world.ts'
 
 export interface Partition {
@@ -391,17 +391,17 @@ export class Workload {
   }
 
   /**
-   * Looks up an offset by timestamp. Valid only while no other client is active, after a drain that began at `start`.
+   * Looks up an offset by timestamp. Valid only while no other client is active, after a drain between `marks`.
    */
-  async findByTime(process: Process, partition: Partition, timestampMs: number | null, start: number): Promise<void> {
+  async findByTime(process: Process, partition: Partition, timestampMs: number | null, marks: Marks): Promise<void> {
     const store = this.store(process, partition)
-    if (store === null || store.logStartOffset !== start) return
+    if (store === null || haveMoved(marks, store)) return
     const answer = await this.world.ask(process, () =>
       timestampMs === null ? store.findMaxTimestamp() : store.findByTime(timestampMs),
     )
     if (answer.kind === 'failed') this.#noteFailure('find by time', answer.error)
-    // Skips the check if retention advanced the log start offset meanwhile, because either result is then correct.
-    if (answer.kind !== 'answered' || store.logStartOffset !== start) return
+    // Skips the check if the log has changed meanwhile, because either result is then correct.
+    if (answer.kind !== 'answered' || haveMoved(marks, store)) return
     this.world.count('searches by time')
     const found = toFound(answer.value)
     if (timestampMs === null) this.world.record({ type: 'found latest', partition: partition.key, found })
