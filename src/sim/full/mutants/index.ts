@@ -66,9 +66,8 @@ export const nodesMutants: readonly NodesMutant[] = [
   },
   {
     name: 'what was cut off is alive in the file after a crash',
-    scenario: 'nodes-power-losses',
-    // Only one run in eighty truncates such a file and then crashes soon enough.
-    seedsMax: 300,
+    scenario: 'nodes-truncated-files',
+    seedsMax: 30,
     edits: [
       {
         file: 'src/log/log-store.ts',

@@ -38,6 +38,27 @@ const powerLosses: NodesScenario = {
   run: run => again(run, () => crash(run, nodeId => run.losePower(nodeId))),
 }
 
+const truncatedFiles: NodesScenario = {
+  name: 'nodes-truncated-files',
+  title: 'a node loses power when its journal has recorded a truncation that its segment file still lacks',
+  // Only the tiering of an engine shows its replicas.
+  storeShare: 1,
+  tuning: () => ({ clusterWritesOnce: true, straightBytesMin: 1 }),
+  run: run =>
+    again(run, async () => {
+      const truncating = () =>
+        run.engines.find(({ tiering }) => tiering?.deps.replicas.all().some(one => one.cutsUnderWay > 0))
+      await partitionNetwork(run)
+      await run.until(() => truncating() !== undefined, 1000)
+      const engine = truncating()
+      if (engine === undefined) return
+      await run.until(() => truncating() !== engine, 1000)
+      run.count('power losses after a truncation')
+      run.losePower(engine.nodeId)
+      run.start(engine.nodeId)
+    }),
+}
+
 const partitions: NodesScenario = {
   name: 'nodes-partitions',
   title: 'nodes are cut off from the others, and clients reach them all the same',
@@ -113,6 +134,7 @@ export const nodesScenarios: readonly NodesScenario[] = [
   ...scheduleScenarios,
   ...linkScenarios,
   ...schemaScenarios,
+  truncatedFiles,
 ]
 
 /** Injects a fault a random number of times, with a pause before each. */
