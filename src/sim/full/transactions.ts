@@ -230,9 +230,15 @@ export class KafkaServer implements Server {
     })
     const told = answer.responses[0]?.partitions[0]
     const error = this.#client.noting(topic, partition, told?.errorCode ?? answer.errorCode)
+    const bytes = flattenRope(told?.records ?? ropeOf())
+    // A relay that has not heard from the leader reports its offsets as unknown, and consumers then fetch again.
+    const { hasZones, hasOneAddress } = this.#client.cluster.plan.wishes
+    const isUnknown =
+      error === 'NONE' && bytes.length === 0 && told?.highWatermark === -1 && told.lastStableOffset === -1
+    if (isUnknown && (hasZones || hasOneAddress)) throw noAnswer
     return {
       error,
-      bytes: flattenRope(told?.records ?? ropeOf()),
+      bytes,
       aborted: told?.abortedTransactions ?? [],
       lastStableOffset: told?.lastStableOffset ?? -1,
       highWatermark: told?.highWatermark ?? -1,

@@ -91,6 +91,25 @@ async function killRelay(run: NodesRun): Promise<void> {
   run.start(sender)
 }
 
+/**
+ * Delays the puts of relay objects, so that several are in flight, and breaks all connections as half of them end.
+ * Their batches are lost on the way, and those of the next object arrive.
+ */
+async function loseDeliveries(run: NodesRun): Promise<void> {
+  const bucket = run.bucket as SimulatedBucket
+  const lose = () => {
+    run.part(...run.nodeIds.map(nodeId => [nodeId]))
+    void run.sleep(10).then(() => run.heal())
+  }
+  bucket.intercept = ({ kind, key }) => {
+    if (kind !== 'put' || !key.includes('/z/')) return null
+    return { until: run.sleep(400).then(run.prng.chance(0.5) ? lose : undefined), isAfter: true }
+  }
+  await run.pass(3000)
+  bucket.intercept = null
+  await run.pass(500)
+}
+
 async function loseZone(run: NodesRun): Promise<void> {
   const zone = run.prng.pick(zones)
   const nodeIds = run.nodeIds.filter(nodeId => run.machine(nodeId).rack === zone)
@@ -126,6 +145,7 @@ function troubles(run: NodesRun): Promise<void> {
       await run.pass(1000 * run.prng.float())
       await run.prng.pick(faults)(run)
     }
+    await loseDeliveries(run)
   })
 }
 
