@@ -134,7 +134,12 @@ describe('docs/cluster.md', { skip: withoutPrivateNetworks() }, () => {
       site.start('h.example', firstUnder('Several data disks')),
     ])
     const last = await site.check(6)
-    for (const row of [/f\.example:9092 .* east$/m, / broker .* g\.example:9092/, /h\.example:9092/, /h\.example:9192/])
+    for (const row of [
+      /f\.example:9092 .* east +[\d.]+$/m,
+      / broker .* g\.example:9092/,
+      /h\.example:9092/,
+      /h\.example:9192/,
+    ])
       assert.match(last, row)
   })
 
