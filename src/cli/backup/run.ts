@@ -21,7 +21,7 @@ import { lockDataDir } from '../../server/data-dir/lock.ts'
 import { type BrokerConnection, withBroker } from '../client/broker-connection.ts'
 import { parseBrokers } from '../client/brokers.ts'
 import { isOneAddress } from '../client/one-address.ts'
-import { noBrokerAdvice } from '../client/unreachable.ts'
+import { noBrokerResponds } from '../client/unreachable.ts'
 import { verdictOf } from '../inspect/run.ts'
 import { CliError, everyError, interruptedExitCode } from '../terminal/failure.ts'
 import { interrupted } from '../terminal/interrupt.ts'
@@ -116,10 +116,7 @@ async function brokerOf({ brokers }: BrokerFlags): Promise<Address> {
       `${fact}; give each node’s own address with --brokers HOST:PORT, or the store of a stateless cluster with --store URL`,
     )
   }
-  throw new CliError(
-    exitCodes.unreachable,
-    `no broker responds at ${given.map(addressText).join(',')}; ${noBrokerAdvice}`,
-  )
+  throw noBrokerResponds(given.map(addressText).join(','))
 }
 
 async function whileMomentsLast(folder: string, address: Address, signal: AbortSignal): Promise<FinishedBackup> {

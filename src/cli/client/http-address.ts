@@ -12,7 +12,7 @@ import type { BrokerFlags, HttpFlags } from '../terminal/options.ts'
 import { brokerConfigAt } from './broker-connection.ts'
 import { parseBrokers } from './brokers.ts'
 import { askApi, type HttpEndpoint, isObject } from './http-api.ts'
-import { noBrokerAdvice, unreachable } from './unreachable.ts'
+import { noBrokerResponds, unreachable } from './unreachable.ts'
 
 const httpPort = 8080
 const answerMsMax = 3_000
@@ -43,10 +43,7 @@ export async function findHttpEndpoint(flags: BrokerFlags & HttpFlags, usualPort
   }
   const usual = { host: brokers[0]!.host, port: usualPort }
   if (!isAnswered && !(await isOpen(usual))) {
-    throw new CliError(
-      exitCodes.unreachable,
-      `no broker responds at ${brokers.map(addressText).join(',')}; ${noBrokerAdvice}`,
-    )
+    throw noBrokerResponds(brokers.map(addressText).join(','))
   }
   return { address: usual, isCertain: false, isBrokerSilent: !isAnswered }
 }

@@ -4,8 +4,11 @@ import { type Address, addressText } from '../../platform/sockets/address.ts'
 import { CliError, closedLoginAdvice, everyError, failureOf } from '../terminal/failure.ts'
 
 /** A node of a cluster may only be down. A new broker would then take its port, and its clients. */
-export const noBrokerAdvice =
+const noBrokerAdvice =
   'give the address of a running broker with --brokers HOST:PORT, or run tidelog start if you have none yet'
+
+export const noBrokerResponds = (where: string): CliError =>
+  new CliError(exitCodes.unreachable, `no broker responds at ${where}; ${noBrokerAdvice}`)
 
 export function unreachable(addresses: readonly Address[], error: unknown): CliError {
   const where = addresses.map(addressText).join(',')

@@ -8,7 +8,7 @@ import { allNodes } from '../client/all-nodes.ts'
 import { type BrokerConnection, withBroker } from '../client/broker-connection.ts'
 import { parseBrokers } from '../client/brokers.ts'
 import { sharingAt, withWantedNode } from '../client/one-address.ts'
-import { noBrokerAdvice } from '../client/unreachable.ts'
+import { noBrokerResponds } from '../client/unreachable.ts'
 import { CliError } from '../terminal/failure.ts'
 import type { BrokerFlags, OutputFlags } from '../terminal/options.ts'
 import { note, show, tableOf } from '../terminal/output.ts'
@@ -72,5 +72,5 @@ async function controllerInMetadata(given: readonly Address[], brokers: string):
     if (leader === undefined) throw noController()
     return { host: leader.host, port: leader.port }
   }
-  throw new CliError(exitCodes.unreachable, `no broker responds at ${brokers}; ${noBrokerAdvice}`)
+  throw noBrokerResponds(brokers)
 }
