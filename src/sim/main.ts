@@ -51,7 +51,7 @@ const { values } = parseArgs({
 
 /** A search stops after this many failed runs. */
 const badRunsMax = 10
-/** How many planted bugs of whole nodes are searched for at once. Each search takes about half a gigabyte. */
+/** How many planted bugs of whole nodes are searched for at once. Each search is a process. */
 const searchesMax = 4
 
 // Exits quietly when the reader of a pipe, such as `head`, closes it.
