@@ -62,4 +62,12 @@ describe("the client's connection of frames", () => {
     }
     assert.equal(socket.destroyed, true)
   })
+
+  it('takes no request after its process was frozen for longer than a connection may be idle', t => {
+    const { socket, clock, frames } = open()
+    t.mock.method(clock, 'monotonicMs', () => 70_000)
+    assert.equal(frames.hasCapacity, false)
+    clock.advance(5_000)
+    assert.equal(socket.destroyed, true)
+  })
 })

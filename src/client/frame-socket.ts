@@ -24,18 +24,19 @@ export class FrameSocket {
   #missingBytes = 0
   #unwritten: Buffer[] = []
   #lastId = 0
-  #idleMs = 0
+  readonly #openedMs: number
+  #usedMs: number
   #isRetired = false
 
   constructor(socket: Socket, origin: string, clock: Clock) {
     this.#socket = socket
     this.#origin = origin
     this.#clock = clock
-    const openedMs = clock.monotonicMs()
+    this.#openedMs = clock.monotonicMs()
+    this.#usedMs = this.#openedMs
     const check = () => {
       timer = clock.setTimer(checkMs, check)
-      this.#idleMs += checkMs
-      if (this.#idleMs >= idleMsMax || clock.monotonicMs() - openedMs >= ageMsMax) this.retire()
+      if (!this.isOpen) this.retire()
     }
     let timer = clock.setTimer(checkMs, check)
     socket.setTimeout(0).setNoDelay().unref()
@@ -51,8 +52,11 @@ export class FrameSocket {
     })
   }
 
+  /** Reads the clock: no timer runs while a serverless host freezes the process, and a NAT forgets the connection. */
   get isOpen(): boolean {
-    return !this.#isRetired && !this.#socket.destroyed
+    const nowMs = this.#clock.monotonicMs()
+    const isFresh = nowMs - this.#usedMs < idleMsMax && nowMs - this.#openedMs < ageMsMax
+    return isFresh && !this.#isRetired && !this.#socket.destroyed
   }
 
   get hasCapacity(): boolean {
@@ -88,7 +92,7 @@ export class FrameSocket {
       signal?.addEventListener('abort', endWait)
       if (this.#inFlight.size === 0) this.#socket.ref()
       this.#inFlight.set(id, settle)
-      this.#idleMs = 0
+      this.#usedMs = this.#clock.monotonicMs()
       this.#write(encodeFrame(id, path, body))
     })
   }

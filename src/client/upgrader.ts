@@ -103,7 +103,8 @@ export class Upgrader {
     const socket = await new Promise<Socket | null>(resolve => {
       request.on('socket', socket => socket.unref())
       request.on('upgrade', (_response, socket) => resolve(socket))
-      request.on('response', response => response.resume())
+      // A proxy may hold the connection for a tunnel although its response does not say so.
+      request.on('response', () => request.destroy())
       request.on('error', () => resolve(null))
       request.on('close', () => resolve(null))
       request.end()

@@ -144,7 +144,14 @@ describe('the broker', () => {
   })
 })
 
-type Way = 'passes it' | 'never answers it' | 'closes the connection' | 'passes nothing after it'
+const ways = [
+  'passes it',
+  'never answers it',
+  'closes the connection',
+  'passes nothing after it',
+  'answers it with 200 and keeps a tunnel',
+] as const
+type Way = (typeof ways)[number]
 
 /** A TCP proxy that treats an upgrade in that way. `posts` has the last word of each HTTP request's path. */
 async function startRelay(address: string | null, way: Way = 'passes it') {
@@ -159,6 +166,10 @@ async function startRelay(address: string | null, way: Way = 'passes it') {
       if (word !== undefined) posts.push(word)
       if (word === 'frames' && way === 'closes the connection') client.destroy()
       if (word === 'frames' && way === 'never answers it') forgotten.add(client)
+      if (word === 'frames' && way === 'answers it with 200 and keeps a tunnel') {
+        client.write('HTTP/1.1 200 OK\r\ncontent-length: 0\r\n\r\n')
+        forgotten.add(client)
+      }
       if (!forgotten.has(client)) broker.write(chunk)
       if (word === 'frames' && way === 'passes nothing after it') forgotten.add(client)
     })
@@ -232,7 +243,7 @@ describe('tidelog/queue', () => {
     assert.deepEqual(relay.posts, ['setup', 'info'])
   })
 
-  for (const way of ['passes it', 'never answers it', 'closes the connection', 'passes nothing after it'] as const) {
+  for (const way of ways) {
     it(`tries one upgrade, works under fake timers and lets its process exit, if a proxy ${way}`, async () => {
       await using broker = await startBroker({ http: true })
       using relay = await startRelay(broker.http, way)
@@ -253,6 +264,16 @@ describe('tidelog/queue', () => {
       assert.doesNotMatch(ran.stderr, /tidelog (queue|job)/)
     })
   }
+
+  it('sends no request on the connection of a failed upgrade', async () => {
+    await using broker = await startBroker({ http: true })
+    using relay = await startRelay(broker.http, 'answers it with 200 and keeps a tunnel')
+    await using connection = connect(relay.url)
+    const queue = await connection.queue('t')
+    await queue.info()
+    await queue.info()
+    assert.deepEqual(relay.posts, ['setup', 'frames', 'info', 'info'])
+  })
 
   it('leaves a connection that was silently forgotten, and upgrades another', async () => {
     await using broker = await startBroker({ http: true })
