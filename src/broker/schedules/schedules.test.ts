@@ -98,6 +98,28 @@ describe('a schedule', () => {
     ])
   })
 
+  it('stays removed if the former coordinator shortens the log while the next one loads it', async t => {
+    await using world = await QueueWorld.start({ nodes: 2 })
+    ok(await set(world, { everyMs: dayMs }))
+    ok(await world.until(at(world).remove(topic, 'report')))
+    const log = stateLog(world)
+    const afterRemoval = log.highWatermark
+    ok(await set(world, { everyMs: dayMs }, job, 'kept'))
+    const read = log.read.bind(log)
+    t.mock.method(log, 'read').mock.mockImplementationOnce(async request => {
+      const firstBatch = await read({ ...request, bytesMax: 1 })
+      await log.deleteRecords(afterRemoval)
+      return firstBatch
+    })
+    world.cluster.lead(schedulesTopicName, 0, log.leader === 1 ? 2 : 1)
+    await world.clock.run(2000)
+    assert.equal(log.logStartOffset, afterRemoval)
+    assert.deepEqual(
+      (await list(world)).map(({ name }) => name),
+      ['kept'],
+    )
+  })
+
   it('keeps a tick that is due when its job or timing changes', async () => {
     await using world = await QueueWorld.start()
     ok(await set(world, { everyMs: minuteMs }))

@@ -125,6 +125,12 @@ export interface ReplayHandler<R> {
   marker?(marker: ProducerIdentity & { readonly isCommit: boolean }): void
 }
 
+/**
+ * The log start offset has passed a replay, because the former leader's request to move it took effect late. The
+ * deleted records may have had tombstones and markers for those replayed so far, so the caller must discard its state.
+ */
+export class OutdatedReplay extends Error {}
+
 /** A transaction whose marker the replay has not reached yet, and the offset of its first replayed batch. */
 interface Open {
   readonly producer: ProducerIdentity
@@ -229,7 +235,7 @@ export class CoordinatorStateLog<R> {
    * Passes every record from the log start offset to the high watermark to `to`, in order. Lost ranges and unknown
    * records are reported and skipped. If a transaction's marker is lost, its outcome is taken from the partition's
    * transaction state. A failed read is retried as long as the disk, another replica or the object store may still
-   * supply the records, or until the log is closed.
+   * supply the records, or until the log is closed. Rejects with `OutdatedReplay` if the log start offset passes it.
    */
   async replay(to: ReplayHandler<R>): Promise<void> {
     const { store } = this.#deps
@@ -242,6 +248,7 @@ export class CoordinatorStateLog<R> {
     let failedReads = 0
     for (let at = store.logStartOffset; at < end && !this.#isOver(); ) {
       const outcome = await this.#read(at)
+      if (outcome.error !== 'NONE' && at < store.logStartOffset) throw new OutdatedReplay()
       // No replica of this segment is left. Keep waiting: only the operator may decide to continue without it.
       if (outcome.error === 'CORRUPT_MESSAGE' && store.redundancy.unreadable.some(range => isWithin(range, at))) {
         await sleep(this.#deps.clock, retryReadMs)
@@ -264,7 +271,6 @@ export class CoordinatorStateLog<R> {
       lostFrom = null
       if (outcome.error === 'UNKNOWN_TOPIC_OR_PARTITION') return
       if (outcome.error !== 'NONE') {
-        at = advance(store.logStartOffset, Math.max(0, at - store.logStartOffset))
         // KAFKA_STORAGE_ERROR is normal while a node restarts or the object store is unreachable, so it is reported
         // only if it persists.
         if (outcome.error !== 'KAFKA_STORAGE_ERROR') odd.note(`a read ended with ${outcome.error}`)

@@ -10,6 +10,7 @@
 import type { NodeId, TopicId } from '../../base/ids.ts'
 import type { PartitionStore, Storage, Topic } from '../../engine/api/storage.ts'
 import type { KafkaErrorName } from '../../wire/kafka-errors.ts'
+import { OutdatedReplay } from './state-log.ts'
 
 /** A shard: the groups or transactions that the leader of one partition coordinates. */
 export interface StateShard {
@@ -126,14 +127,23 @@ export class CoordinatorTopicPartitions<P extends StateShard> {
     }
   }
 
-  async #loadOne({ shard, loading }: LedShard<P>): Promise<void> {
+  async #loadOne(led: LedShard<P>): Promise<void> {
     try {
-      await shard.load()
-      loading.resolve('settled')
+      await led.shard.load()
+      led.loading.resolve('settled')
     } catch (error) {
-      this.#deps.fail(error)
+      if (error instanceof OutdatedReplay) this.#replace(led)
+      else this.#deps.fail(error)
     }
     this.#loaders--
     this.#load()
+  }
+
+  /** Closes a shard and loads a new one, unless its leader epoch has ended meanwhile. */
+  #replace(led: LedShard<P>): void {
+    const index = this.#led.indexOf(led)
+    if (index === -1 || this.#isClosed) return
+    this.#end(index, led)
+    this.led(index)
   }
 }
