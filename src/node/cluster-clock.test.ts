@@ -11,6 +11,7 @@ function clusterOf(aheadMs: number[], oneWayMs = 1) {
   const time = new ManualClock()
   const ids = aheadMs.map((_, id) => id as NodeId)
   const logged: number[][] = []
+  const heldMs = { askTime: 0, time: 0 }
   const clocks: ClusterClock[] = ids.map(
     nodeId =>
       new ClusterClock({
@@ -21,15 +22,17 @@ function clusterOf(aheadMs: number[], oneWayMs = 1) {
           setTimer: (delayMs, task) => time.setTimer(delayMs, task),
         },
         network: {
-          send: (to, _channel, message) =>
-            time.setTimer(oneWayMs, () => clocks[to]!.receive(nodeId, message as ClockMessage)),
+          send(to, _channel, sent) {
+            const message = sent as ClockMessage
+            time.setTimer(oneWayMs + heldMs[message.type], () => clocks[to]!.receive(nodeId, message))
+          },
         },
         others: () => ids.filter(id => id !== nodeId),
         onSkew: ({ nodes }) => nodeId === 0 && logged.push(nodes.map(node => node.nodeId)),
       }),
   )
   return {
-    ...{ time, clocks, logged },
+    ...{ time, clocks, logged, heldMs },
     connect(...some: number[]) {
       for (const a of some) for (const b of some) if (a !== b) clocks[a]!.gainPeer(b as NodeId, 1)
       time.advance(2 * oneWayMs + 1500)
@@ -109,6 +112,16 @@ test('a response that took seconds confirms nothing', () => {
   const { connect, states } = clusterOf([0, 0, 0], 4000)
   connect(0, 1, 2)
   assert.deepEqual(states(), ['0 none', '0 none', '0 none'])
+})
+
+test('a message that the network holds in one direction does not move the time', () => {
+  for (const type of ['askTime', 'time'] as const) {
+    const { connect, clocks, time, heldMs } = clusterOf([hourMs, 0, 5])
+    connect(0, 1, 2)
+    heldMs[type] = 1900
+    time.advance(5000)
+    for (const clock of clocks) assert.ok(Math.abs(clock.nowMs() - time.nowMs()) <= 10, type)
+  }
 })
 
 test('no timer is left after the end', () => {

@@ -18,7 +18,7 @@ const askEveryMs = 1_000
  * set, and that node then measures all others at once.
  */
 const askedMax = 4
-/** A clock measurement with a longer round trip counts as inexact. Its error is at most half of its round trip. */
+/** A clock measurement with a longer round trip counts as inexact. Its error is at most its round trip. */
 const roundTripMsMax = 2_000
 /** A smaller clock difference is measurement noise: it is not corrected, and does not mean that a clock was set. */
 const noiseMs = 250
@@ -196,7 +196,9 @@ export class ClusterClock implements Clock {
     if (peer === undefined || !(roundTripMs >= 0) || !Number.isFinite(wallMs)) return
     const isExact = roundTripMs <= roundTripMsMax && sentAtMs >= this.#setAtMs
     if (!isExact && peer.reading?.isExact === true) return
-    const readAtMs = isExact ? atMs - roundTripMs / 2 : atMs
+    // The peer read its clock at some moment of the round trip, and a stalled network may have delayed only one
+    // direction. Assume the moment that changes the cluster's time least.
+    const readAtMs = isExact ? Math.min(Math.max(wallMs - this.#time.clusterMs, sentAtMs), atMs) : atMs
     peer.reading = { nodeId, wallMs: wallMs - readAtMs, clusterMs: clusterMs && clusterMs - readAtMs, isExact }
     this.#decide()
   }
