@@ -77,7 +77,11 @@ export class SharePartitionQueue {
   #keys: PerKeyOrdering | null = null
   /** The queue reads and delivers nothing until this version of its state is durable. */
   #requiredVersion = 0
-  #lastLockId = 0
+  /**
+   * Starts from the clock. Owner epochs and offsets repeat if an operator replaces the data directory, and a worker's old
+   * receipt must not match another job's lock then.
+   */
+  #lastLockId: number
   #isMemoryFull = false
   #logStart = 0
   /**
@@ -105,6 +109,7 @@ export class SharePartitionQueue {
     this.#config = config
     this.#clock = clock
     this.#prng = prng
+    this.#lastLockId = Math.floor(clock.nowMs()) % 1e9
     this.#unwritten = new UnwrittenQueueChanges(state)
     this.#unsorted.addAll(state.unfinished)
     for (const { from, to } of state.details.deadRanges()) this.#letters.add(from, to)

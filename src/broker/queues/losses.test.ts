@@ -19,6 +19,17 @@ async function loseTail(world: QueueWorld, from: number): Promise<void> {
   assert.equal(world.partition().logEndOffset, from)
 }
 
+test('a receipt from before a data directory was replaced does not finish the job that now has its offset', async () => {
+  await using former = await QueueWorld.start()
+  await former.add(['lost'])
+  const stale = await former.take()
+  await using world = await QueueWorld.start()
+  await world.clock.run(1000)
+  await world.add(['new'])
+  const taken = await world.take()
+  assert.deepEqual(await world.acknowledge([...stale, ...taken]), ['INVALID_RECORD_STATE', 'NONE'])
+})
+
 test('records that get the offsets of lost ones are delivered, however late the queue is loaded', async () => {
   await using world = await QueueWorld.start({ nodes: 3 })
   for (const value of ['accepted', 'held', 'lost', 'lost too']) await world.add([value])
