@@ -178,6 +178,10 @@ async function plantAll<M extends Planted>(
   ) => Promise<{ readonly seed: number; readonly kind: string; readonly text: string } | null>,
   concurrency = 1,
 ): Promise<number> {
+  if (planted.length === 0) {
+    console.log(`no planted bug has the scenario ${values.scenario}; whole nodes need --nodes, and cores --cluster`)
+    return 1
+  }
   let missed = 0
   await forEachConcurrently(concurrency, planted, async mutant => {
     const found = await find(mutant, seed => watchdog.begin(seed))
