@@ -47,6 +47,8 @@ interface Node {
 const permanentFault = /CERT|_SSL_|_TLS_|^EPROTO$|^HPE_|UNABLE_TO_|^ERR_INVALID_/
 const unknownAuthority = /SELF_SIGNED|UNABLE_TO_(GET_ISSUER|VERIFY_LEAF)|CERT_SIGNATURE_FAILURE/
 const caAdvice = "Set tls.ca to the certificate of the broker's CA: the contents of the PEM file, not its path."
+const resetAdvice = 'If it always does, check that this is the HTTP port, and whether it needs https://.'
+const plaintextAdvice = 'That port does not use TLS: check the port, or use http://.'
 
 export class HttpClient {
   readonly #nodes: readonly Node[]
@@ -176,8 +178,9 @@ function faultOf(error: Error, { origin }: URL): TidelogError {
   if (error instanceof TidelogError) return error
   const { code = '' } = error as NodeJS.ErrnoException
   // A Kafka port closes the connection, but so does a node that fails. The request is therefore retried.
-  const portAdvice = code === 'ECONNRESET' ? ' If it always does, check that this is the HTTP port.' : ''
-  const advice = unknownAuthority.test(code) ? ` ${caAdvice}` : portAdvice
+  const portAdvice = code === 'ECONNRESET' ? ` ${resetAdvice}` : ''
+  const tlsAdvice = error.message.includes('wrong version number') ? ` ${plaintextAdvice}` : ''
+  const advice = unknownAuthority.test(code) ? ` ${caAdvice}` : portAdvice + tlsAdvice
   const message = `The request to ${origin} failed: ${error.message.trim() || code}.${advice}`
   return new TidelogError(permanentFault.test(code) ? 'CONFIG' : 'OVERLOADED', message, error)
 }

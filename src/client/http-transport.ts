@@ -56,6 +56,9 @@ const listBytesMin = 4_096
 
 const unnamedMs = 10_000
 
+const earlierRelease = 'the node runs an earlier release, which lacks this feature'
+const unknownRouteAdvice = `either the URL of connect() leads to another port or path than the HTTP API's, or ${earlierRelease}`
+
 /** The fields that a node of release 0.3.0 leaves out. */
 const olderInfo: Partial<QueueInfo> = { lastError: null, isPaused: false, holdsLog: false }
 
@@ -213,9 +216,9 @@ function bodyOf<T>(response: JsonResponse): T {
 
 function errorOf({ status, body }: JsonResponse): TidelogError {
   const { code = `status ${status}`, message = 'The response is not from tidelog.', hint } = body as Partial<Problem>
-  const isUnknown =
-    code === 'METHOD_NOT_ALLOWED' || code === 'UNKNOWN_PATH' || unknownFieldIn({ status, body }) !== null
-  const advice = isUnknown ? 'the node runs an earlier release, which lacks this feature' : hint
+  const isUnknownRoute = code === 'METHOD_NOT_ALLOWED' || code === 'UNKNOWN_PATH'
+  const isUnknownField = unknownFieldIn({ status, body }) !== null
+  const advice = isUnknownRoute ? unknownRouteAdvice : isUnknownField ? earlierRelease : hint
   const text = `${message.replace(/\.$/, '')}${advice === undefined ? '' : `; ${advice}`} (${code})`
   return new TidelogError(errorCodes[code] ?? (status > 500 ? 'OVERLOADED' : 'REFUSED'), text)
 }

@@ -235,6 +235,19 @@ describe('tidelog/queue', () => {
     assert.equal((await result)?.status, 200)
   })
 
+  it('says what may be wrong with a URL', async () => {
+    await using plain = await startBroker({ http: true })
+    await using secure = await startBroker({ http: true, tls: true })
+    for (const [url, message] of [
+      [`https://${plain.http}`, /does not use TLS.* http:\/\//],
+      [`http://${secure.http}`, /HTTP port.* https:\/\//],
+      [`http://${plain.http}/api/v1`, /URL.* another port or path/],
+    ] as const) {
+      await using connection = connect(url)
+      await assert.rejects(connection.queue('t', { timeoutMs: 2_000 }), { message })
+    }
+  })
+
   it('stays on HTTP with upgrade: false', async () => {
     await using broker = await startBroker({ http: true })
     using relay = await startRelay(broker.http)

@@ -6,7 +6,7 @@
 import * as fs from 'node:fs/promises'
 import { join } from 'node:path'
 import { setTimeout } from 'node:timers/promises'
-import { exitCodes, systemCode, TidelogError } from '../../base/errors.ts'
+import { exitCodes, TidelogError } from '../../base/errors.ts'
 import { flattenRope } from '../../base/rope.ts'
 import {
   beginBackupApi,
@@ -21,9 +21,9 @@ import { lockDataDir } from '../../server/data-dir/lock.ts'
 import { type BrokerConnection, withBroker } from '../client/broker-connection.ts'
 import { parseBrokers } from '../client/brokers.ts'
 import { isOneAddress } from '../client/one-address.ts'
-import { noBrokerResponds } from '../client/unreachable.ts'
+import { credentialsAdvice, isConnectionRefused, noBrokerResponds } from '../client/unreachable.ts'
 import { verdictOf } from '../inspect/run.ts'
-import { CliError, everyError, interruptedExitCode } from '../terminal/failure.ts'
+import { CliError, interruptedExitCode } from '../terminal/failure.ts'
 import { interrupted } from '../terminal/interrupt.ts'
 import type { BrokerFlags, OutputFlags } from '../terminal/options.ts'
 import { bytesText, counted, note, show, tableOf } from '../terminal/output.ts'
@@ -106,9 +106,9 @@ async function brokerOf({ brokers }: BrokerFlags): Promise<Address> {
     try {
       if (!(await isOneAddress(address))) return address
     } catch (error) {
-      if (everyError(error).some(each => systemCode(each) === 'ECONNREFUSED')) continue
-      const hint = 'if it uses SASL or TLS, add --client-config FILE'
-      throw new CliError(exitCodes.unreachable, `${addressText(address)} does not respond like a broker; ${hint}`)
+      if (isConnectionRefused(error)) continue
+      const fact = `${addressText(address)} does not respond like a broker`
+      throw new CliError(exitCodes.unreachable, `${fact}; ${credentialsAdvice}`)
     }
     const fact = `${addressText(address)} is one address for a whole cluster, and a backup is of one node`
     throw new CliError(

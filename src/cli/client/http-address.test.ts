@@ -39,7 +39,17 @@ it('the usual port is tried where no broker answers yet: one that starts has onl
   }
   await assert.rejects(findHttpEndpoint({ brokers }, port), {
     exitCode: 3,
-    message: /^no broker responds at 127\.0\.0\.1:\d+; /,
+    message: /^no broker responds at 127\.0\.0\.1:\d+; give the address/,
+  })
+})
+
+it('advises credentials when the broker closes the connection, as one with users does', async t => {
+  const broker = createServer(socket => socket.on('data', () => socket.destroy()))
+  t.after(() => broker.close())
+  const brokers = `127.0.0.1:${await closedPort()},127.0.0.1:${await listening(broker)}`
+  await assert.rejects(findHttpEndpoint({ brokers }, await closedPort()), {
+    exitCode: 3,
+    message: /; if it uses SASL or TLS, add --client-config FILE/,
   })
 })
 

@@ -26,8 +26,12 @@ export async function findHttpEndpoint(flags: BrokerFlags & HttpFlags, usualPort
   if (flags.http !== undefined) return { address: parseHttp(flags.http), isCertain: true }
   const brokers = parseBrokers(flags.brokers)
   let isAnswered = false
+  const errors: unknown[] = []
   for (const broker of brokers) {
-    const told = await brokerConfigAt(broker, configName).catch(error => throwIfDenied(broker, error))
+    const told = await brokerConfigAt(broker, configName).catch(error => {
+      errors.push(error)
+      return throwIfDenied(broker, error)
+    })
     if (told === undefined) continue
     isAnswered = true
     if (told.value === '') {
@@ -43,7 +47,7 @@ export async function findHttpEndpoint(flags: BrokerFlags & HttpFlags, usualPort
   }
   const usual = { host: brokers[0]!.host, port: usualPort }
   if (!isAnswered && !(await isOpen(usual))) {
-    throw noBrokerResponds(brokers.map(addressText).join(','))
+    throw noBrokerResponds(brokers.map(addressText).join(','), errors)
   }
   return { address: usual, isCertain: false, isBrokerSilent: !isAnswered }
 }

@@ -1,5 +1,5 @@
 /** Turns a failure to connect or authenticate to a broker into an error with advice and an exit code. */
-import { exitCodes } from '../../base/errors.ts'
+import { exitCodes, systemCode } from '../../base/errors.ts'
 import { type Address, addressText } from '../../platform/sockets/address.ts'
 import { CliError, closedLoginAdvice, everyError, failureOf } from '../terminal/failure.ts'
 
@@ -7,13 +7,23 @@ import { CliError, closedLoginAdvice, everyError, failureOf } from '../terminal/
 const noBrokerAdvice =
   'give the address of a running broker with --brokers HOST:PORT, or run tidelog start if you have none yet'
 
-export const noBrokerResponds = (where: string): CliError =>
-  new CliError(exitCodes.unreachable, `no broker responds at ${where}; ${noBrokerAdvice}`)
+export const credentialsAdvice = 'if it uses SASL or TLS, add --client-config FILE'
+
+export const isConnectionRefused = (error: unknown): boolean =>
+  everyError(error).some(each => systemCode(each) === 'ECONNREFUSED')
+
+/** `errors` says why each address failed. A broker with users closes the connection of a client without credentials. */
+export function noBrokerResponds(where: string, errors: readonly unknown[] = []): CliError {
+  const advice = errors.every(isConnectionRefused)
+    ? noBrokerAdvice
+    : `${credentialsAdvice}, otherwise ${noBrokerAdvice}`
+  return new CliError(exitCodes.unreachable, `no broker responds at ${where}; ${advice}`)
+}
 
 export function unreachable(addresses: readonly Address[], error: unknown): CliError {
   const where = addresses.map(addressText).join(',')
   const codes = everyError(error).map(each => (each as { code?: unknown }).code)
-  if (codes.includes('ECONNREFUSED'))
+  if (isConnectionRefused(error))
     return new CliError(exitCodes.unreachable, `no broker listens at ${where}; ${noBrokerAdvice}`)
   if (codes.includes('ENOTFOUND') || codes.includes('EAI_AGAIN')) {
     return new CliError(exitCodes.unreachable, `${where}: no such host; ${noBrokerAdvice}`)

@@ -65,12 +65,14 @@ async function controllerOf({ brokers }: BrokerFlags): Promise<WithNode> {
 const noController = () => new CliError(exitCodes.unhealthy, 'the cluster has no controller at the moment')
 
 async function controllerInMetadata(given: readonly Address[], brokers: string): Promise<Address> {
+  const errors: unknown[] = []
   for (const address of given) {
-    const told = await withBroker(address, broker => broker.ask(apis.metadata, 1, { topics: [] })).catch(() => null)
-    if (told === null) continue
+    const asking = withBroker(address, broker => broker.ask(apis.metadata, 1, { topics: [] }))
+    const told = await asking.catch(error => void errors.push(error))
+    if (told === undefined) continue
     const leader = told.brokers.find(({ nodeId }) => nodeId === told.controllerId)
     if (leader === undefined) throw noController()
     return { host: leader.host, port: leader.port }
   }
-  throw noBrokerResponds(brokers)
+  throw noBrokerResponds(brokers, errors)
 }

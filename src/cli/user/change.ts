@@ -72,7 +72,9 @@ export async function changePassword(name: string, flags: PasswordFlags): Promis
     const doing = `change the password of ${name}`
     await attempt(doing, () => existing(cluster, [name]))
     await attempt(doing, async () => givePassword(cluster, name, await readPassword(name, flags.passwordFile)))
-    note(`the password of user ${name} was changed; existing connections stay authenticated`)
+    note(
+      `the password of user ${name} was changed; open Kafka connections stay authenticated, but queue workers and other HTTP clients need the new password now`,
+    )
   })
 }
 

@@ -128,6 +128,8 @@ export class HttpAuthenticator {
     const isValid = this.isValid(caller)
     if (!isValid && session === null && proof?.keysHash === null)
       throw loginRequired('the token is no longer valid', tokenHint)
+    if (!isValid && session === null)
+      throw loginRequired('the users or their passwords have changed', 'check the user and the password')
     if (!isValid || (session !== null && this.sessions().use(session.id) === null)) throw sessionEnded()
   }
 
