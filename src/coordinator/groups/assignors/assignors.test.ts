@@ -156,6 +156,12 @@ describe('range', () => {
 })
 
 describe('the assignor of share groups', () => {
+  it('moves the former sole consumer of a partition, if that evens out the members of the partitions', () => {
+    const both = { memberId: 'm4', topics: ['a', 'c'], previous: new Map([['c', new Set([0])]]) }
+    const members = [...newMembers(2, ['c']), ...newMembers(2, ['a'], 2), both]
+    assert.deepEqual(sharersOf(shareAssignor(members, countsOf({ a: 2, c: 1 }))).sort(), [1, 2, 2])
+  })
+
   it('gives every member a partition if its topics have any', () => {
     fc.assert(
       fc.property(anyGroup, ({ members, counts }) => {
