@@ -62,6 +62,8 @@ describe('processes of a cluster', () => {
     process.kill(pidOf(2), 'SIGKILL')
     await seen(/^node 2 ended \(SIGKILL\)/)
     await seen(/^whole again$/)
+    process.kill(Number(/node 2 now has the process id (\d+)/.exec(told.join())?.[1]), 'SIGKILL')
+    await seen(/^whole again$/, 2)
     stop()
     assert.equal(await ended, 0)
     assert.equal(told.filter(text => text.endsWith('| stopping')).length, 2)

@@ -61,9 +61,13 @@ export function runProcesses(options: ProcessesOptions, onStop: (ask: () => void
     const later = (ms: number, event: SupervisorEvent) => setTimeout(() => happen(event), ms)
     const perform = (effect: SupervisorEffect): void => {
       switch (effect.do) {
-        case 'spawn':
-          children.set(effect.node, start({ ...options, commands }, effect.node, happen))
+        case 'spawn': {
+          const child = start({ ...options, commands }, effect.node, happen)
+          if (children.has(effect.node) && child.pid !== undefined)
+            options.say(`node ${effect.node} now has the process id ${child.pid}`)
+          children.set(effect.node, child)
           return
+        }
         case 'ask to stop':
           children.get(effect.node)?.kill('SIGTERM')
           return
