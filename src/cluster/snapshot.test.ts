@@ -55,7 +55,7 @@ describe('a snapshot', () => {
           for (const { chain } of topic.partitions) sealed += chain.filter(segment => segment.end !== null).length
         }
       }),
-      { numRuns: 200 },
+      { numRuns: 500 },
     )
     assert.ok(sealed > 100, `only ${sealed} sealed segments`)
   })

@@ -42,7 +42,7 @@ it('keeps no login whose password was changed while it was checked', async () =>
   await new Promise(resolve => setImmediate(resolve))
   known.set('ada', changed)
   const caller = await checking
-  assert.throws(() => callers.confirm(caller), /has ended/)
+  assert.throws(() => callers.confirm(caller), /passwords have changed/)
 })
 
 it('keeps a session when the metadata is loaded again, and refuses it for a WebSocket', async () => {
