@@ -95,6 +95,13 @@ it('a good token is accepted', async () => {
   assert.deepEqual(await converse(byToken(issuer.token(claims))), { principal: 'User:alice', faults: [] })
 })
 
+it('a token that never expires, or at a fraction of a millisecond, is accepted', async () => {
+  for (const exp of [2 ** 63, claims.exp + 0.0005]) {
+    const token = issuer.token({ ...claims, exp })
+    assert.deepEqual(await converse(byToken(token)), { principal: 'User:alice', faults: [] })
+  }
+})
+
 it('a token with any header or claims is accepted only with a name, an expiry and our audience', async () => {
   const changes = (...names: string[]) => fc.dictionary(fc.constantFrom(...names), fc.jsonValue(), { maxKeys: 2 })
   const [ofClaims, ofHeader] = [changes('sub', 'aud', 'exp', 'nbf', 'iat'), changes('alg', 'kid', 'crit', 'b64', 'jwk')]

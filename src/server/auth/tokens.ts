@@ -42,7 +42,8 @@ export class OAuthTokenValidator implements Tokens {
     })
     const { exp = 0, [nameClaim]: name } = verified.payload
     if (typeof name !== 'string' || name === '') throw refusal()
-    return { principal: principalOf(name), expiresAtMs: exp * 1000 }
+    // `exp` may be any number, and responses carry the expiry as an integer.
+    return { principal: principalOf(name), expiresAtMs: Math.min(Math.floor(exp * 1000), Number.MAX_SAFE_INTEGER) }
   }
 }
 
