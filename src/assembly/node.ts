@@ -53,6 +53,7 @@ export interface PeerConnections extends Calls, Pick<ClusterConfig['network'], '
   /** Rejects when another node refuses this one permanently. */
   readonly whenRefused: Promise<never>
   refuseDisks?(diskIds: ReadonlySet<DiskId>): void
+  noteRegistered?(): void
 }
 
 /** Extracts the engine's settings from the broker configs. */
@@ -119,6 +120,7 @@ export class BrokerNode implements AsyncDisposable {
       throw error instanceof RefusedDiskError ? await engine.noteRefusal(error) : error
     })
     await Promise.race([engine.whenRegistered, whenRefused])
+    peers.noteRegistered?.()
     whenRefused.catch(this.#onFatal)
   }
 

@@ -50,6 +50,17 @@ describe('nodes over sockets', () => {
     assert.equal(gained.mock.calls[0]?.arguments[0].incarnation, 2)
   })
 
+  it('say that a node has lost state until it is registered, also after it has opened its connections', async () => {
+    const [a, b] = await pair()
+    const identity = { clusterId: b.peers.facts.clusterId as TopicId, diskId: diskOf(2), incarnation: 2 }
+    const address = a.peers.addresses.find(({ nodeId }) => nodeId === two) ?? assert.fail()
+    b.peers.introduce({ ...identity, hasLostState: true })
+    b.open(identity)
+    assert.equal((await a.peers.ask(address))?.hasLostState, true)
+    b.peers.noteRegistered()
+    assert.equal((await a.peers.ask(address))?.hasLostState, undefined)
+  })
+
   it('hear each other, in order, with every byte of a batch', async () => {
     const [a, b] = await pair({ secret: 'open sesame' })
     const sizes = [10, 70_000, 1_000_000, 1, 300]

@@ -193,6 +193,14 @@ export class PeerNetwork implements Network<PeerMessage>, Calls {
     this.#facts = { ...this.#facts, clusterId, diskId, incarnation, hasLostState }
   }
 
+  /**
+   * Called when the cluster has registered this node. Until then, a node that has lost state must not pass for an intact
+   * one: the others would rejoin as new disks, and might leave no majority to accept them.
+   */
+  noteRegistered(): void {
+    this.#facts = { ...this.#facts, hasLostState: false }
+  }
+
   describe(stateless: StatelessFacts): void {
     this.#facts = { ...this.#facts, stateless }
   }
@@ -213,7 +221,7 @@ export class PeerNetwork implements Network<PeerMessage>, Calls {
 
   /** Connects to all other nodes. Called again when the node continues as a new incarnation. */
   open(identity: PeerIdentity, listener: PeerListener, answerCall: PeerCallHandler): void {
-    this.introduce(identity)
+    this.introduce({ ...identity, hasLostState: this.#facts.hasLostState === true })
     this.#listener = listener
     this.#answerCall = answerCall
     for (const session of [...this.#sessions.values()]) session.close('this node has restarted')
