@@ -64,6 +64,20 @@ describe('nodes find each other', { timeout: 60_000 }, () => {
     })
   }
 
+  it('when two nodes have exchanged addresses, know no other, and start one after the other', async t => {
+    const three = await TestCluster.of(1, 2, 3)
+    t.after(() => three.close())
+    const seeker = await three.start(2)
+    seeker.peers.follow(three.peersOf(2), 'disk')
+    three.swap(1, 3)
+    for (const nodeId of [3, 1]) {
+      const moved = await three.listen(nodeId)
+      moved.peers.follow([], 'disk')
+      moved.open({ clusterId, diskId: diskOf(nodeId), incarnation: 1 })
+      await seeker.heard(`up ${nodeId}`)
+    }
+  })
+
   for (const [removed, stays] of [
     [1, 2],
     [2, 1],

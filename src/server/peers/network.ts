@@ -403,11 +403,11 @@ export class PeerNetwork implements Network<PeerMessage>, Calls {
     const found = factsOf(greeting)
     if (found?.nodeId === nodeId && !this.#isForeign(found)) return greeting
     // A different node of this cluster responded, so remember this address for that node. Nodes that have swapped
-    // addresses have no other way to find each other. The next handshake verifies the address.
-    if (found !== null && this.#hasMoved(greeting) && this.#routes.to(found.nodeId) !== undefined) {
-      this.#routes.learn({ nodeId: found.nodeId, ...address })
-    }
-    for (const alternative of alternatives) {
+    // addresses have no other way to find each other. The next handshake verifies the address. Also try where that node
+    // was: once it is connected, nothing else dials there.
+    const other = found !== null && this.#hasMoved(greeting) ? this.#routes.to(found.nodeId) : undefined
+    other?.announce(address)
+    for (const alternative of other === undefined ? alternatives : [...alternatives, other.firstAddress]) {
       if (this.#isClosed) break
       const second = await dialAt(alternative)
       // Skip an address that fails. A `lost disk` refusal is not skipped, because that is how this node learns that it

@@ -8,6 +8,8 @@
 import { type Address, addressText } from '../../platform/sockets/address.ts'
 
 export class PeerRoute {
+  /** Where the node was when this one learned of it. */
+  readonly firstAddress: Address
   #address: Address
   /**
    * The address that the other node announced as its own when it last responded at `address`. The two differ behind a
@@ -21,7 +23,8 @@ export class PeerRoute {
   #waitMs: number
 
   constructor({ host, port }: Address, firstWaitMs: number, waitMsMax: number) {
-    this.#address = { host, port }
+    this.firstAddress = { host, port }
+    this.#address = this.firstAddress
     this.#firstWaitMs = Math.min(firstWaitMs, waitMsMax)
     this.#waitMsMax = waitMsMax
     this.#waitMs = this.#firstWaitMs

@@ -168,6 +168,15 @@ export class TestCluster {
     this.#addresses[this.#addresses.indexOf(this.#addressOf(nodeId))] = { nodeId: nodeId as NodeId, host, port }
   }
 
+  /** Exchanges the addresses of two nodes that have not started. Only nodes that start from now on know that. */
+  swap(a: number, b: number): void {
+    const [first, second] = [this.#addressOf(a), this.#addressOf(b)]
+    this.#addresses[this.#addresses.indexOf(first)] = { ...second, nodeId: first.nodeId }
+    this.#addresses[this.#addresses.indexOf(second)] = { ...first, nodeId: second.nodeId }
+    const keepers = [this.#keepers.get(a), this.#keepers.get(b)] as [net.Server, net.Server]
+    this.#keepers.set(a, keepers[1]).set(b, keepers[0])
+  }
+
   /** Puts a wire between a node and all who look for it from now on. */
   async wireTo(nodeId: number): Promise<Wire> {
     const address = this.#addressOf(nodeId)
