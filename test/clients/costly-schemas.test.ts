@@ -66,7 +66,8 @@ for (const limitMib of [0, 256]) {
     await api('POST', '/api/v1/topics/many/records', {
       records: [{ value: { base64: framed(id, '0262').toString('base64') } }],
     })
-    assert.equal(JSON.parse((await api('GET', '/api/v1/topics/many/export?search=%22b%22')).text).offset, 100_000)
+    for (let left = 4; left > 0; left--)
+      assert.equal(JSON.parse((await api('GET', '/api/v1/topics/many/export?search=%22b%22')).text).offset, 100_000)
     assert.deepEqual([(await broker.stop()).code, group?.kills ?? 0], [0, 0])
   })
 }

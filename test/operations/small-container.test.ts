@@ -163,3 +163,26 @@ describe('a broker in 256 MiB runs all features together, also after a kill with
     await workIn256MiB(t, dir.path, server.storeUrl())
   })
 })
+
+it('a broker in 256 MiB searches and compacts a small segment that decompresses to more than that', async t => {
+  await using group = MemoryGroup.make(256 * mib)
+  if (group === null) return t.skip('needs the right to make a memory cgroup')
+  await using dir = await tempDir()
+  await using built = await builtPackage()
+  const [program, under] = [join(built.path, 'bin', 'tidelog.cjs'), [...group.under, process.execPath]]
+  await using tidelog = await Tidelog.start({ program, under, dataDir: dir.path, httpPort: 0, set })
+  const api = apiAt(tidelog.httpPort)
+  const work = async () => {
+    await api('POST', '/api/v1/topics', { name: 'table', configs: { 'compression.type': 'lz4' } })
+    for (let n = 0; n <= 400; n++) {
+      const records = [{ key: 'k', value: n < 400 ? 'a'.repeat(900_000) : 'the last' }]
+      assert.equal((await api('POST', '/api/v1/topics/table/records', { records })).status, 200)
+    }
+    assert.equal(JSON.parse((await api('GET', '/api/v1/topics/table/export?search=last')).text).offset, 400)
+    const configs = Object.entries(topics.table).flatMap(([name, value]) => ['--set', `${name}=${value}`])
+    await new Cli(tidelog.address).text(['topic', 'config', 'table', ...configs])
+    const isCompacted = async () => (await metric(tidelog, 'tidelog_compaction_removed_records_total')) === 400
+    await eventually(waitMs, 'compaction', isCompacted, 500)
+  }
+  await Promise.race([work(), tidelog.exited.then(() => assert.fail(`${group.kills} kills for lack of memory`))])
+})

@@ -7,6 +7,7 @@
 import { systemCode, TidelogError } from '../../base/errors.ts'
 import type { Offset, SegmentId } from '../../base/ids.ts'
 import { invariant } from '../../base/invariant.ts'
+import { memoryLimit } from '../../base/memory-budget.ts'
 import { mayDeleteByAge } from '../../io/clock.ts'
 import type {
   AbortedTransaction,
@@ -131,15 +132,30 @@ interface Sources extends FeedContext {
   readonly store: RoundStore | null
 }
 
+/**
+ * The share of a memory limit that one job of the thread gets as stored bytes. lz4 expands them up to 255 times, and
+ * the buffers of native codecs are freed only between jobs.
+ */
+const jobShare = 1 / 4096
+
 function feedSegment(
   segment: SealedSegment,
   sources: Sources,
   take: (piece: FilePiece) => Promise<boolean>,
 ): Promise<void> {
   const { id, base, end, leaderEpoch, bytes, place } = segment
-  if (place === 'disk') return feed(replicaOf(sources.log, segment), sources, take)
+  const takeAll = memoryLimit() === 0 ? take : inPartsOf(Math.ceil(memoryLimit() * jobShare), take)
+  if (place === 'disk') return feed(replicaOf(sources.log, segment), sources, takeAll)
   const file = { path: `segment ${id} in the object store`, base, end, leaderEpoch, bytes }
-  return feedFrom(storeOf(sources).batchesOf(segment), file, sources, take)
+  return feedFrom(storeOf(sources).batchesOf(segment), file, sources, takeAll)
+}
+
+function inPartsOf(bytesMax: number, take: (piece: FilePiece) => Promise<boolean>) {
+  return async ({ file, position, bytes }: FilePiece) => {
+    for (let at = 0; at < bytes.length; at += bytesMax)
+      if (!(await take({ file, position: position + at, bytes: bytes.subarray(at, at + bytesMax) }))) return false
+    return true
+  }
 }
 
 function storeOf({ store }: Sources): RoundStore {

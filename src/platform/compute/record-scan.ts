@@ -1,6 +1,6 @@
 /**
  * Runs the scans of `io/record-scan.ts` synchronously, for use in a worker thread. One batch is decompressed at a time,
- * and only selected records become objects, so memory is bounded by the largest batch and the job's limits.
+ * and only selected records become objects, so memory is bounded by the largest batch, a slice and the job's limits.
  */
 
 import { isUtf8 } from 'node:buffer'
@@ -35,6 +35,8 @@ import { type Finder, finderOf } from './record-search.ts'
 
 /** After this time a scan stops at the end of its current batch, so that the scans of other clients can run. */
 const sliceMs = 100
+/** Likewise after it has decompressed this much. The buffers of native codecs are freed only between jobs. */
+const sliceBytes = 8 << 20
 /** The time limit of a search. Even linear-time matching can take minutes for a large pattern and a large value. */
 const searchMsMaxDefault = 5_000
 const headersMax = 1 << 16
@@ -87,6 +89,7 @@ class RecordScan {
   #selected = 0
   #bytes = 0
   #count = 0
+  #decompressedBytes = 0
   #reached: number
   #reachedMs: number | null = null
 
@@ -108,7 +111,7 @@ class RecordScan {
     if (isBackward) starts.reverse()
     const untilMs = monotonicMs() + sliceMs
     const isWhole = starts.every((at, index) => {
-      if (index > 0 && (this.#isFull || monotonicMs() > untilMs)) return false
+      if (index > 0 && (this.#isFull || this.#decompressedBytes >= sliceBytes || monotonicMs() > untilMs)) return false
       const header = readBatchHeader(all, at)
       if (!this.#scanBatch(header, all.subarray(at + batchHeaderBytes, at + header.bytes))) return false
       this.#reached = isBackward ? Math.max(header.baseOffset, from) : Math.min(endOf(header), to)
@@ -140,6 +143,7 @@ class RecordScan {
       const codec = codecOfBatch(header)
       if (codec === null) throw new ProtocolError('the batch has an unknown compression codec')
       plain = decompress(codec, body, codec === 'none' ? body.length : decompressedBytesMax)
+      if (codec !== 'none') this.#decompressedBytes += plain.length
       starts = this.#select(header, plain)
     } catch (error) {
       if (!(error instanceof ProtocolError || isPermanentDecompressionError(error))) throw error
