@@ -179,7 +179,7 @@ it('a broker in 256 MiB searches and compacts a small segment that decompresses 
       assert.equal((await api('POST', '/api/v1/topics/table/records', { records })).status, 200)
     }
     assert.equal(JSON.parse((await api('GET', '/api/v1/topics/table/export?search=last')).text).offset, 400)
-    const configs = Object.entries(topics.table).flatMap(([name, value]) => ['--set', `${name}=${value}`])
+    const configs = Object.entries(topics.table).flatMap(([name, value]) => ['--add-config', `${name}=${value}`])
     await new Cli(tidelog.address).text(['topic', 'config', 'table', ...configs])
     const isCompacted = async () => (await metric(tidelog, 'tidelog_compaction_removed_records_total')) === 400
     await eventually(waitMs, 'compaction', isCompacted, 500)
