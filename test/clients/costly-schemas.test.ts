@@ -60,6 +60,15 @@ for (const limitMib of [0, 256]) {
     await registry.add('wide', avroOf(...times(2000, n => `field${n}`)))
     const id = await registry.add('text', avro('string'))
     const value = { base64: framed(id, `d00f${'61'.repeat(1000)}`).toString('base64') }
+    for (const name of ['lz4', 'snappy', 'zstd', 'gzip']) {
+      await api('POST', '/api/v1/topics', { name, configs: { 'compression.type': name } })
+      await api('POST', `/api/v1/topics/${name}/records`, { records: [{ value }] })
+      assert.match(
+        (await api('GET', `/api/v1/topics/${name}/export?search=%22a`)).text,
+        /"valueDecoded":.*"AVRO"/,
+        name,
+      )
+    }
     await api('POST', '/api/v1/topics', { name: 'many', configs: { 'compression.type': 'lz4' } })
     for (let left = 200; left > 0; left--)
       await api('POST', '/api/v1/topics/many/records', { records: times(500, () => ({ value })) })

@@ -23,6 +23,11 @@ export function nativeCodec<Name extends keyof Modules>(codec: Name): Modules[Na
   return found as Modules[Name]
 }
 
+/** Each codec's allocator reserves 32 MiB or more when it is loaded, and uses little of that. */
+export function loadNativeCodecs(): void {
+  for (const codec of Object.keys(packages) as (keyof Modules)[]) loaded.set(codec, load(codec))
+}
+
 function load(codec: keyof Modules): unknown {
   try {
     return require(packages[codec])

@@ -7,6 +7,7 @@ import type { ScanJob } from '../../io/record-scan.ts'
 import { type Decoded, type SchemasById, schemaIdOf } from '../../io/schemas.ts'
 import { garbageCheck } from '../garbage.ts'
 import { lowerPriority } from '../priority.ts'
+import { loadNativeCodecs } from './native-codecs.ts'
 import { scanRecords } from './record-scan.ts'
 import { decoderOf, schemaJobs } from './schema-jobs.ts'
 
@@ -43,6 +44,8 @@ function limitMemory(): void {
 
 // As for searches, so that producers keep their share of the CPU.
 lowerPriority(5)
+// First, so that what the codecs only reserve does not count against the limit.
+loadNativeCodecs()
 limitMemory()
 const checkGarbage = garbageCheck(3 * heapMibMax * 2 ** 20)
 const [script, context] = [new Script('work()'), createContext({})]
