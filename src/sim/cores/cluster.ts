@@ -214,7 +214,7 @@ export class Cluster {
   }
 
   #greet(node: SimNode, other: SimNode): void {
-    if (!other.isGone) node.gainPeer(other.peer)
+    if (!other.isGone) node.gainPeer(other)
   }
 
   /** Simulates SIGKILL or a power loss. Some or all unsynced writes are lost, depending on `keeps`. */
@@ -246,14 +246,13 @@ export class Cluster {
   #end(host: Host): void {
     const { node } = host
     if (node === null) return
-    const { peer } = node
     for (const [token, waiting] of this.#waiting) if (waiting.node === node) this.#waiting.delete(token)
     node.end()
     host.node = null
     for (const other of this.live) {
       // Sometimes a peer does not notice the disconnect, and must rely on timeouts and leases.
       if (this.prng.chance(0.2)) continue
-      this.#notice(() => other.losePeer(peer), other)
+      this.#notice(() => other.losePeer(node), other)
     }
   }
 

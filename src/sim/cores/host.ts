@@ -12,6 +12,7 @@ export class Host {
   readonly clock: NodeClock
   disk: SimDisk
   node: SimNode | null = null
+  starts = 0
   /** Whether the node is a founding member, known to all from the start. A node on a new disk has to join instead. */
   isFounder = true
   /** Whether the last process exit left its unsealed segments clean or dirty. */

@@ -65,13 +65,16 @@ export class SimNode implements DiskUser {
   readonly #world: NodeWorld
   readonly #prng: Prng
   readonly #store: SimStore
-  /** The incarnation of each connected peer. */
+  /** Counts the host's starts. An incarnation can repeat, after a crash before it was synced or on a new disk. */
+  readonly #start: number
+  /** The start of each connected peer. */
   readonly #connected = new Map<NodeId, number>()
   readonly #shown = new Map<number, Shown>()
   readonly #traffic = new Map<number, { bytesIn: number; bytesOut: number }>()
 
   constructor(host: Host, world: NodeWorld, prng: Prng) {
     this.host = host
+    this.#start = ++host.starts
     this.#world = world
     this.#prng = prng
     const { tuning, witness } = world
@@ -197,14 +200,15 @@ export class SimNode implements DiskUser {
     this.node.receive(from, message)
   }
 
-  gainPeer(peer: Peer): void {
-    this.#connected.set(peer.nodeId, peer.incarnation)
-    this.node.gainPeer(peer)
+  gainPeer(other: SimNode): void {
+    this.#connected.set(other.host.nodeId, other.#start)
+    this.node.gainPeer(other.peer)
   }
 
-  /** Reports a lost connection, unless a later incarnation of the peer has already reconnected. */
-  losePeer({ nodeId, incarnation }: Peer): void {
-    if ((this.#connected.get(nodeId) ?? incarnation) > incarnation) return
+  /** Reports a lost connection, unless the peer has started again and already reconnected. */
+  losePeer(other: SimNode): void {
+    const { nodeId } = other.host
+    if ((this.#connected.get(nodeId) ?? 0) > other.#start) return
     this.#connected.delete(nodeId)
     this.node.losePeer(nodeId)
   }

@@ -131,8 +131,8 @@ class LargeRun {
     if (noticedMs.includes(undefined) || givenUpMs.size > 2) this.#fail(`given up: ${[...givenUpMs.keys()]}`)
     cluster.heal([writer], [replica])
     const [a, b] = [cluster.host(writer).node as SimNode, cluster.host(replica).node as SimNode]
-    a.gainPeer(b.peer)
-    b.gainPeer(a.peer)
+    a.gainPeer(b)
+    b.gainPeer(a)
     this.#wait('the link is back', 1000)
     return Math.max(...(noticedMs as number[])) - cutMs
   }

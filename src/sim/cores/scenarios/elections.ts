@@ -147,9 +147,9 @@ const leaderAndWriter = story(
     stage.begin()
     const { cluster } = stage
     const dead = stage.leadAmong([stage.writer])
-    const boot = stage.node(dead)?.peer
+    const boot = stage.node(dead)
     cluster.crash(dead)
-    for (const node of cluster.live) if (boot !== undefined) node.losePeer(boot)
+    for (const node of cluster.live) if (boot !== null) node.losePeer(boot)
     stage.until('another one leads', () => cluster.leader !== null)
     const sinceMs = cluster.nowMs
     stage.until('another one writes', () => stage.writer !== dead && stage.writing()?.phase === 'writing')

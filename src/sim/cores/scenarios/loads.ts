@@ -99,15 +99,15 @@ const lastingCut = (from: 'writer' | 'controller'): ClusterScenario =>
       const [one, two] = [stage.node(follower), stage.node(other)]
       if (one === null || two === null) return stage.cut('a node is down')
       cluster.cut([follower], [other])
-      one.losePeer(two.peer)
-      two.losePeer(one.peer)
+      one.losePeer(two)
+      two.losePeer(one)
       stage.wait(3000)
       const { id } = stage.open
       keepsCommitting(stage, 3 * cluster.tuning.controller.growPauseMs)
       stage.promise(stage.open.id === id, 'segments keep rolling during the cut')
       cluster.heal([follower], [other])
-      one.gainPeer(two.peer)
-      two.gainPeer(one.peer)
+      one.gainPeer(two)
+      two.gainPeer(one)
       stage.until('there are all copies again', () => stage.open.replicas.length === cluster.tuning.replicas)
       stage.untilWritten()
     },
