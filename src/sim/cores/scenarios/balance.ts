@@ -53,10 +53,12 @@ const drains = story(
 
 const steady = story(
   'steady-load-moves-nothing',
-  'one node serves all busy partitions: they are spread out, and then nothing moves while the load only wavers',
+  'one node serves all busy partitions: after 20 s they are spread out, and then nothing moves while the load only wavers',
   { tuning: { nodes: 3, partitions, tickMs: 40 }, clients: { ...quiet, producerPauseMs: 2000 } },
   stage => {
     const { cluster, prng } = stage
+    // The plan that follows the nodes' start may come before or after the first measurement, so the load begins later.
+    stage.wait(7000)
     const hot = stage.writer
     const rates = writersOf(stage).map(writer => (writer === hot ? 6_000_000 : 0))
     const small = rates.indexOf(0)
@@ -73,6 +75,8 @@ const steady = story(
     rates[small] = 6_000_000
     rates[writersOf(stage).findIndex(writer => writer !== hot && writer !== cluster.writerOf(small))] = 6_000_000
     const first = writersOf(stage)
+    serve(19, () => 0)
+    stage.promise(`${writersOf(stage)}` === `${first}`, 'partitions moved before the load had been uneven for 20 s')
     serve(12, () => 0)
     const before = writersOf(stage)
     const moved = before.filter((writer, index) => writer !== first[index]).length
