@@ -125,17 +125,19 @@ export class Tools implements AsyncDisposable {
     return succeeded(tool, args, { exit: exit ?? 1, out, err })
   }
 
-  /** Starts a tool that goes on; the answer ends it in order, as Ctrl-C does. */
-  background(tool: Tool, args: readonly string[]): () => Promise<void> {
+  /** Starts a tool that goes on. `lines` grows as it prints, and `stop` ends it in order, as Ctrl-C does. */
+  background(tool: Tool, args: readonly string[]): { readonly lines: readonly string[]; stop(): Promise<void> } {
     const child = this.#spawn(MAIN_CLASSES[tool], this.#argumentsOf(tool, args))
-    child.stdout.resume()
+    const lines: string[] = []
+    createInterface({ input: child.stdout }).on('line', line => lines.push(line))
     child.stderr.resume()
-    return async () => {
+    const stop = async () => {
       if (child.exitCode !== null || child.signalCode !== null) return
       const ended = once(child, 'close')
       child.kill('SIGTERM')
       await ended
     }
+    return { lines, stop }
   }
 
   async [Symbol.asyncDispose](): Promise<void> {

@@ -34,7 +34,7 @@ async function play(tools: Tools, { unique }: CheckContext, kind: Kind): Promise
   const ends = await endsOf(tools, topic)
   same('the records of both partitions', ends[0]! + ends[1]!, 20)
 
-  const leave = tools.background('kafka-console-consumer', [
+  const member = tools.background('kafka-console-consumer', [
     '--topic',
     topic,
     '--group',
@@ -44,7 +44,10 @@ async function play(tools: Tools, { unique }: CheckContext, kind: Kind): Promise
     `group.protocol=${kind.protocol}`,
   ])
   await withMember(tools, group, topic, kind)
-  await leave()
+  // A group is stable before its member has fetched, and a member commits only what it has read.
+  const hasReadAll = () => member.lines.filter(line => line.startsWith('value ')).length === 20
+  await eventually(JOINED_MS, 'that the member has read all records', hasReadAll)
+  await member.stop()
   await listed(tools, group, kind)
   await withoutMember(tools, group, topic, ends)
   await moved(tools, group, topic, ends)
