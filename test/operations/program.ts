@@ -21,6 +21,7 @@ export interface ProgramOptions {
 }
 
 export class Program implements AsyncDisposable {
+  readonly #options: ProgramOptions
   readonly #topic: string
   readonly #producer: Producer
   readonly #consumer: Consumer
@@ -28,15 +29,19 @@ export class Program implements AsyncDisposable {
   readonly #processed: Set<string>
   readonly #errors: unknown[] = []
   #writing: Promise<void> = Promise.resolve()
+  #joins = 0
   #isOver = false
   #leaving: Promise<unknown> | null = null
 
-  private constructor({ config, topic, group, processed }: ProgramOptions) {
+  private constructor(options: ProgramOptions) {
+    const { config, topic, group, processed } = options
+    this.#options = options
     const kafka = new Kafka({ ...config, logLevel: logLevel.NOTHING })
     this.#topic = topic
     this.#processed = processed
     this.#producer = kafka.producer({ createPartitioner: Partitioners.DefaultPartitioner })
     this.#consumer = kafka.consumer({ groupId: group, ...soon })
+    this.#consumer.on('consumer.group_join', () => this.#joins++)
     this.#consumer.on('consumer.crash', ({ payload }) => this.#errors.push(payload.error))
   }
 
@@ -55,6 +60,18 @@ export class Program implements AsyncDisposable {
       const written = this.#acknowledged.slice(0, due)
       return written.length === due && written.every(value => this.#processed.has(value))
     })
+  }
+
+  /**
+   * A second instance joins the group, writes, reads and leaves. Call this between restarts of brokers: kafkajs 2.2.4 counts a consumer's five
+   * retries from one rebalance to the next, however well it reads in between, so many restarts use them up by chance.
+   */
+  async rebalance(): Promise<void> {
+    await using other = await Program.start(this.#options)
+    const joins = this.#joins
+    await other.stop()
+    // A coordinator stores the members when a rebalance ends. If it stopped before, the next one would wait for the member that has left.
+    await eventually(readMsMax, 'the rebalance', () => this.#joins > joins)
   }
 
   /** Ends it in order; its group must have read all that it wrote; gives how much that was. */

@@ -22,9 +22,10 @@ const { UPGRADE_FROM } = process.env
 const commits = UPGRADE_FROM === undefined ? [withoutUsers, 'c701309', '001570d'] : [UPGRADE_FROM]
 const todays = { program, under: [] }
 
-async function restart(node: Machine, options: Parameters<Machine['restart']>[0]): Promise<void> {
+async function restart(node: Machine, options: Parameters<Machine['restart']>[0], service: Program): Promise<void> {
   await node.restart(options)
   await new Cli(`127.0.0.1:${node.port}`).text(['cluster', 'health', '--wait', '1m'])
+  await service.rebalance()
 }
 
 for (const commit of commits)
@@ -41,12 +42,12 @@ for (const commit of commits)
       const config = { brokers: cluster.address.split(',') }
       await using service = await Program.start({ config, topic: 'orders', group: 'billing', processed: new Set() })
 
-      for (const node of cluster.nodes) await restart(node, todays)
-      await restart(cluster.node(1), earlier)
+      for (const node of cluster.nodes) await restart(node, todays, service)
+      await restart(cluster.node(1), earlier, service)
       const addUser = ['user', 'add', 'admin', '-b', `127.0.0.1:${cluster.node(2).port}`]
       if (commit === withoutUsers)
         assert.match((await cli.run(addUser, 'low water')).stderr, /node 1 knows level \d only/)
-      for (const node of cluster.nodes.slice(1)) await restart(node, earlier)
+      for (const node of cluster.nodes.slice(1)) await restart(node, earlier, service)
       test.diagnostic(`${await service.stop()} records written and read`)
     })
   })
@@ -67,7 +68,7 @@ describe('a cluster of 001570d at feature level 12', { skip: isHistoryMissing('0
       const config = { brokers: cluster.address.split(',') }
       await using service = await Program.start({ config, topic: 'orders', group: 'billing', processed: new Set() })
 
-      for (const options of [todays, earlier]) for (const node of cluster.nodes) await restart(node, options)
+      for (const options of [todays, earlier]) for (const node of cluster.nodes) await restart(node, options, service)
       await assertJobs(cluster.node(1).httpPort)
       test.diagnostic(`${await service.stop()} records written and read`)
     })
