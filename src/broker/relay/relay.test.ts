@@ -16,6 +16,7 @@ import { handlers } from '../handlers/index.ts'
 import { machineClock } from '../testing/engine-broker.ts'
 import { EngineCluster, type EngineClusterOptions } from '../testing/engine-cluster.ts'
 import { type Asker, batchOf, errorIn, testConnection } from '../testing/test-broker.ts'
+import { ForwardedCallTransport } from './calls.ts'
 import { envelopeApi } from './messages.ts'
 import { routes } from './routes.ts'
 
@@ -145,6 +146,21 @@ describe('a broker that does not lead a partition', () => {
     cluster.refusesCalls = false
     assert.deepEqual((await producing).errors, ['NONE', 'NONE', 'NONE'])
   })
+})
+
+it("a relay reports a leader's earlier offsets beside other records, but not after it has waited in vain", async t => {
+  await using cluster = await withTopic({ hostOf: () => 'balancer' })
+  await produce(cluster, 1, 'first')
+  const endsOf = async (...wanted: [partition: number, fetchOffset: number][]) => {
+    const partitions = wanted.map(([partition, fetchOffset]) => ({ partition, fetchOffset, partitionMaxBytes: 999 }))
+    const request = { maxWaitMs: 0, minBytes: 1, topics: [{ topic: 't', partitions }] }
+    const { responses } = await cluster.node(1).ask(apis.fetch, 12, request)
+    return responses[0]?.partitions.map(one => one.highWatermark)
+  }
+  assert.deepEqual(await endsOf([1, 1]), [1])
+  t.mock.method(ForwardedCallTransport.prototype, 'call', () => new Promise(() => {}))
+  assert.deepEqual(await endsOf([0, 0], [1, 1]), [1, 1])
+  assert.deepEqual(await endsOf([1, 1]), [-1])
 })
 
 describe('behind one address', () => {

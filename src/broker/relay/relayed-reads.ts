@@ -147,7 +147,7 @@ export class FetchRelay {
       signal.removeEventListener('abort', end)
     }
     const bytesMax = Math.max(0, Math.min(request.maxBytes, fetchBytesMax))
-    const taken = this.#take(relayed, request, bytesMax, context.connection.answerMemory)
+    const taken = this.#take(relayed, request, bytesMax, here.some(isNews), context.connection.answerMemory)
     // Records from other nodes get the response's byte budget first, because they are expensive to read again and are
     // not available for every fetch.
     let left = bytesMax - bytesOf([...taken.values()])
@@ -234,10 +234,18 @@ export class FetchRelay {
 
   /**
    * Takes the available results, keyed by their index in the request. Results that do not fit are kept for the next
-   * fetch.
+   * fetch. A partition without a result has its leader's latest offsets, unless the fetch has waited for that leader in
+   * vain: they may then be of any age.
    */
-  #take(relayed: readonly Relayed[], request: FetchRequest, bytesMax: number, memory?: ResponseMemory) {
+  #take(
+    relayed: readonly Relayed[],
+    request: FetchRequest,
+    bytesMax: number,
+    hasOwnNews: boolean,
+    memory?: ResponseMemory,
+  ) {
     const taken = new Map<number, ReadResult>()
+    const isEarly = hasOwnNews || relayed.some(one => readOf(one, request)?.found != null)
     let bytes = 0
     for (const one of relayed) {
       const { place, asked, reading } = one
@@ -246,7 +254,8 @@ export class FetchRelay {
       if (found === null || (bytes > 0 && length > 0 && bytes + length > bytesMax)) {
         // Omit stale offsets: a consumer that sees a log end below its position may stop or reset its position.
         const isBehind = reading.ends.highWatermark < asked.fetchOffset
-        taken.set(place, isBehind ? nothingFound('NONE') : reading.ends)
+        const isUnanswered = !isEarly && reading.read !== null
+        taken.set(place, isBehind || isUnanswered ? nothingFound('NONE') : reading.ends)
         continue
       }
       this.#forget(reading)
