@@ -4,7 +4,7 @@
  *
  * - A1 Named exists: every object that a segment's record or the newest metadata snapshot names is in the store.
  * - A2 Covered stays: the uploaded range of a segment only grows, until the log start offset passes it or its topic
- *   disables tiered storage.
+ *   stops using the store.
  * - A3 No last copy: a segment without replicas on disk is fully uploaded, and a metadata snapshot in the store says
  *   so.
  *
@@ -114,14 +114,15 @@ export class TieringOracle {
   }
 
   /**
-   * Whether the segment may have left the store: its topic has disabled tiered storage, perhaps only between two
+   * Whether the segment may have left the store: its topic is no longer tiered or diskless, perhaps only between two
    * checks, and enough replicas have it.
    */
   #mayHaveLeft({ topics }: Metadata, { segment, partition }: Named): boolean {
     const topic = [...topics.values()].find(({ id }) => partition.startsWith(id))
-    const isTiered = topic?.configs.get('remote.storage.enable')
-    if (topic === undefined || isTiered === undefined || isDiskless(segment)) return false
-    const wasDisabled = isTiered === 'false' || topic.version !== this.#topicVersions.get(topic.id)
+    const [isTiered, flush] = ['remote.storage.enable', 'tidelog.flush'].map(name => topic?.configs.get(name))
+    if (topic === undefined || (isTiered ?? flush) === undefined || isDiskless(segment)) return false
+    const usesStore = isTiered === 'true' || flush === 'store'
+    const wasDisabled = !usesStore || topic.version !== this.#topicVersions.get(topic.id)
     return wasDisabled && (segment.complete?.length ?? 0) >= segment.ackQuorum
   }
 
