@@ -390,7 +390,7 @@ export class Engine implements Storage, AsyncDisposable {
    * served.
    */
   async handOver(): Promise<void> {
-    if (this.diskless?.hasVolume === true) await this.diskless.leaveVolume()
+    await this.diskless?.leave()
     await this.#node?.stop()
   }
 

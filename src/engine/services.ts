@@ -149,7 +149,7 @@ export class BackgroundServices {
     this.health.stop()
     this.#replication.stop()
     if (isClean && this.diskless?.isWaiting === true) await this.diskless.drain()
-    if (isClean && this.diskless?.hasVolume === true) await this.diskless.leaveVolume()
+    if (isClean && this.diskless?.hasVolume === true) await this.diskless.leave()
     await Promise.all([this.tiering?.close(isClean).then(() => this.diskless?.close()), this.backups.close()])
   }
 

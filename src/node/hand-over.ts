@@ -1,15 +1,15 @@
 /**
  * The hand-over at a graceful shutdown. The node announces that it is leaving, so that it is assigned nothing new. It
- * then moves each segment that it writes to another replica, with many planned rolls at a time. Finally it transfers
- * the Raft leadership. Clients thus lack a leader only for the duration of one roll, not for as long as it takes to
- * detect a dead node.
+ * then moves each segment that it writes to another replica, with many planned rolls at a time, and waits until its
+ * sealed diskless segments are uploaded. Finally it transfers the Raft leadership. Clients thus lack a leader only for
+ * the duration of one roll, not for as long as it takes to detect a dead node.
  *
  * A partition without another live replica is not moved. The move would only make its existing records unreadable,
  * instead of making it unwritable.
  */
 import type { NodeId } from '../base/ids.ts'
 import type { Chain } from '../chain/core.ts'
-import { isDiskless, type PartitionId, type Placement, type Segment, unsealed } from '../chain/segment.ts'
+import { isDiskless, isInJournal, type PartitionId, type Placement, type Segment, unsealed } from '../chain/segment.ts'
 import { type FreeSpace, withMostFreeSpace } from '../cluster/control/free-space.ts'
 import type { ChainOrder } from '../cluster/control/round.ts'
 import { mayWrite } from '../cluster/eligibility.ts'
@@ -39,8 +39,8 @@ const againMs = 200
 /** The most rolls in progress at once. Their partitions have no decided writer meanwhile. */
 const rollsMax = 256
 /**
- * After this share of the shutdown timeout, segment rolls no longer wait for in-flight batches. Running out of time
- * would leave the partition without a leader, and clients would wait longer.
+ * After this share of the shutdown timeout, the hand-over no longer waits for in-flight batches or for uploads. Running
+ * out of time would leave a partition or the cluster without a leader, and clients would wait longer.
  */
 const patientShare = 0.7
 /**
@@ -89,7 +89,20 @@ export class ShutdownHandOver {
   #hasWork(nowMs: number): boolean {
     if (!this.#node.others.some(nodeId => this.#ports.isStaying(nodeId))) return false
     this.#say(nowMs)
-    return this.#rollAway(nowMs >= this.#urgentMs) || this.#handOverLead(nowMs)
+    const isUrgent = nowMs >= this.#urgentMs
+    return this.#rollAway(isUrgent) || (!isUrgent && this.#isUploading()) || this.#handOverLead(nowMs)
+  }
+
+  /**
+   * Whether a sealed diskless segment is still only in this node's journal and cache. If the node stopped now, nobody
+   * could read that segment until another node had taken over the journal.
+   */
+  #isUploading(): boolean {
+    const { journals } = this.#node.metadata
+    const { nodeId, incarnation } = this.#node.peer
+    const journal = journals.openOf(nodeId, incarnation)
+    const segments = journal === undefined ? [] : journals.segmentsOf(journal.id)
+    return segments.some(({ segment }) => segment.state === 'sealed' && isInJournal(segment))
   }
 
   #say(nowMs: number): void {

@@ -44,6 +44,8 @@ const warnMs = 10_000
 const fullMsMax = 30_000
 const drainMsMax = 2000
 const leaveMsMax = 5000
+/** The check interval of a node that is stopping, whose hand-over waits for the uploads. */
+const leaveCheckMs = 50
 
 export class DisklessService implements CacheWatcher {
   readonly #deps: DisklessDeps
@@ -147,14 +149,15 @@ export class DisklessService implements CacheWatcher {
 
   /**
    * Before a graceful stop, moves the journal from the `--journal-store` volume to the object store, so that its
-   * takeover needs no volume.
+   * takeover needs no volume. From now on, sealed segments are uploaded without delay.
    */
-  async leaveVolume(): Promise<void> {
+  async leave(): Promise<void> {
     if (this.#isLeaving) return
     const { clock, lifetime } = this.#deps
     const untilMs = clock.monotonicMs() + leaveMsMax
     this.#isLeaving = true
     this.#writer?.followPlace()
+    if (this.#writer !== null) this.#checkIn(leaveCheckMs)
     while (this.#writer?.mayBeOnVolume === true && !lifetime.isOver && clock.monotonicMs() < untilMs)
       await lifetime.sleep(20)
   }
@@ -277,7 +280,8 @@ export class DisklessService implements CacheWatcher {
       this.#takeovers.check()
       this.#checkOwnJournal()
       this.#checkVolume()
-      if (this.#writer !== null || this.#takeovers.count > 0 || this.hasVolume) this.#checkIn(checkMsMax)
+      if (this.#writer !== null || this.#takeovers.count > 0 || this.hasVolume)
+        this.#checkIn(this.#isLeaving ? leaveCheckMs : checkMsMax)
     })
   }
 

@@ -3,6 +3,7 @@ import { test } from 'node:test'
 import type { NodeId } from '../../../base/ids.ts'
 import type { Journal } from '../../../cluster/journals.ts'
 import type { Engine } from '../../../engine/engine.ts'
+import { handOverMs } from '../../../node/settings.ts'
 import { isSeal, journalObjectKey, parseJournalKey } from '../../../objects/keys.ts'
 import { runNodes } from '../run.ts'
 import { disklessScenarios } from '../scenarios/diskless.ts'
@@ -35,6 +36,35 @@ test('a store that is away during a takeover holds up the stored topic alone, an
   assert.ok(run.engines.every(({ tiering }) => tiering?.warning != null))
   bucket.heal()
   assert.ok((await ground.finish(ground.append('stored', 0, '<b>'))) < 8000)
+  assert.equal(await ground.valuesOf('stored'), 'ab')
+})
+
+test('a graceful stop uploads the segments that it seals, so that nobody waits for the takeover', async () => {
+  using ground = await DisklessFixture.start()
+  const { run } = ground
+  await ground.createStored('stored', 1)
+  for (const value of ['<a>', '<b>']) await ground.finish(ground.append('stored', 0, value))
+  const sinceMs = ground.nowMs
+  await run.stop(journalOf(ground).nodeId)
+  assert.ok(ground.nowMs - sinceMs < 500)
+  assert.equal(await ground.valuesOf('stored'), 'ab')
+  assert.ok((await ground.finish(ground.append('stored', 0, '<c>'))) < 1000)
+})
+
+test('a graceful stop leaves its segments to the takeover when the store does not respond', async () => {
+  using ground = await DisklessFixture.start()
+  const { run, bucket } = ground
+  await ground.createStored('stored', 1)
+  await ground.finish(ground.append('stored', 0, '<a>'))
+  const { nodeId } = journalOf(ground)
+  bucket.trouble = 'silent'
+  const sinceMs = ground.nowMs
+  await ground.finish((run.engines.find(engine => engine.nodeId === nodeId) as Engine).handOver())
+  assert.ok(ground.nowMs - sinceMs < handOverMs, 'time is left for the Raft leadership')
+  run.kill(nodeId)
+  bucket.heal()
+  await run.until(() => run.engines.some(({ diskless }) => diskless?.figures.takeovers === 1), 20_000)
+  await ground.finish(ground.append('stored', 0, '<b>'))
   assert.equal(await ground.valuesOf('stored'), 'ab')
 })
 
