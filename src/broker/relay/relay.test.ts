@@ -148,7 +148,7 @@ describe('a broker that does not lead a partition', () => {
   })
 })
 
-it("a relay reports a leader's earlier offsets beside other records, but not after it has waited in vain", async t => {
+it("a relay reports a leader's earlier offsets beside other records, unless they are old or it has waited in vain", async t => {
   await using cluster = await withTopic({ hostOf: () => 'balancer' })
   await produce(cluster, 1, 'first')
   const endsOf = async (...wanted: [partition: number, fetchOffset: number][]) => {
@@ -161,6 +161,9 @@ it("a relay reports a leader's earlier offsets beside other records, but not aft
   t.mock.method(ForwardedCallTransport.prototype, 'call', () => new Promise(() => {}))
   assert.deepEqual(await endsOf([0, 0], [1, 1]), [1, 1])
   assert.deepEqual(await endsOf([1, 1]), [-1])
+  const monotonicMs = machineClock.monotonicMs.bind(machineClock)
+  t.mock.method(machineClock, 'monotonicMs', () => monotonicMs() + 10_000)
+  assert.deepEqual(await endsOf([0, 0], [1, 1]), [1, -1])
 })
 
 describe('behind one address', () => {

@@ -34,7 +34,7 @@ const travelMsMax = 8000
  * A fetch without results waits this much longer than its `maxWaitMs`, for leaders' responses that are still in flight.
  */
 const graceMs = 2000
-/** How long a poll's records are kept for the next fetch. */
+/** How long a poll's records and offsets are kept for the next fetch. */
 const keptMs = 10_000
 /**
  * Memory budget on each side: for the results that the forwarding node keeps for later fetches, and for the records
@@ -59,6 +59,7 @@ interface Reading {
   read: Read | null
   /** The high watermark, last stable offset and log start offset from the leader's latest response, without records. */
   ends: ReadResult
+  endsAtMs: number
 }
 
 interface Relayed {
@@ -110,7 +111,7 @@ export class FetchRelay {
       const topic = findTopic(context, accessRules.fetch, context.version >= topicIdsSince, asked.topic, asked.topicId)
       const partition = typeof topic === 'string' ? undefined : topic.partitions[asked.partition]
       if (partition === undefined || !isRelayed(partition) || seen.has(partition)) return []
-      const reading = readings.get(partition) ?? { read: null, ends: nothingFound('NONE') }
+      const reading = readings.get(partition) ?? { read: null, ends: nothingFound('NONE'), endsAtMs: 0 }
       readings.set(partition, reading)
       seen.add(partition)
       // Copy `asked`, because a later request may change the session while this one waits.
@@ -133,11 +134,16 @@ export class FetchRelay {
     signal.addEventListener('abort', end, { once: true })
     if (signal.aborted) end()
     const waitMs = request.minBytes > 0 ? waitMsWithin(context, Math.min(request.maxWaitMs, fetchWaitMsMax)) : 0
-    const polling = this.#poll(relayed, request, waitMs, ended.signal).then(isEarly => isEarly && end())
+    let isEarly = false
+    const endEarly = () => {
+      isEarly = true
+      end()
+    }
+    const polling = this.#poll(relayed, request, waitMs, ended.signal).then(hasResult => hasResult && endEarly())
     let here: readonly ReadResult[] = []
     try {
       if (own.length > 0) here = await this.#readHere(own, request, { ...context, endOfWait: ended.signal })
-      if (here.some(isNews)) end()
+      if (here.some(isNews)) endEarly()
       await polling
       // The local read returns no records if its wait was aborted, even if some have arrived, so read again without
       // waiting.
@@ -147,7 +153,7 @@ export class FetchRelay {
       signal.removeEventListener('abort', end)
     }
     const bytesMax = Math.max(0, Math.min(request.maxBytes, fetchBytesMax))
-    const taken = this.#take(relayed, request, bytesMax, here.some(isNews), context.connection.answerMemory)
+    const taken = this.#take(relayed, request, bytesMax, isEarly, context.connection.answerMemory)
     // Records from other nodes get the response's byte budget first, because they are expensive to read again and are
     // not available for every fetch.
     let left = bytesMax - bytesOf([...taken.values()])
@@ -224,7 +230,10 @@ export class FetchRelay {
       else if (reading.read === read && told !== undefined) {
         const { errorCode, records, aborted, ...ends } = told
         const found = { ...ends, error: kafkaErrorName(errorCode), records: records ?? emptyRope }
-        if (found.error === 'NONE') reading.ends = withoutRecords(found)
+        if (found.error === 'NONE') {
+          reading.ends = withoutRecords(found)
+          reading.endsAtMs = this.#clock.monotonicMs()
+        }
         if (isNews(found)) this.#keep(reading, read, { ...found, aborted: (aborted ?? []) as AbortedTransaction[] })
         else reading.read = null
       }
@@ -234,18 +243,18 @@ export class FetchRelay {
 
   /**
    * Takes the available results, keyed by their index in the request. Results that do not fit are kept for the next
-   * fetch. A partition without a result has its leader's latest offsets, unless the fetch has waited for that leader in
-   * vain: they may then be of any age.
+   * fetch. A partition without a result has its leader's latest offsets, unless they are old or the fetch has waited
+   * for that leader in vain. `isEarly` says that a result has cut the wait short.
    */
   #take(
     relayed: readonly Relayed[],
     request: FetchRequest,
     bytesMax: number,
-    hasOwnNews: boolean,
+    isEarly: boolean,
     memory?: ResponseMemory,
   ) {
     const taken = new Map<number, ReadResult>()
-    const isEarly = hasOwnNews || relayed.some(one => readOf(one, request)?.found != null)
+    const nowMs = this.#clock.monotonicMs()
     let bytes = 0
     for (const one of relayed) {
       const { place, asked, reading } = one
@@ -255,7 +264,8 @@ export class FetchRelay {
         // Omit stale offsets: a consumer that sees a log end below its position may stop or reset its position.
         const isBehind = reading.ends.highWatermark < asked.fetchOffset
         const isUnanswered = !isEarly && reading.read !== null
-        taken.set(place, isBehind || isUnanswered ? nothingFound('NONE') : reading.ends)
+        const isOld = nowMs - reading.endsAtMs >= keptMs
+        taken.set(place, isBehind || isUnanswered || isOld ? nothingFound('NONE') : reading.ends)
         continue
       }
       this.#forget(reading)
