@@ -15,7 +15,7 @@
 import { ropeOf } from '../../base/rope.ts'
 import { isDiskless, isGivenUp, isUploaded, partitionKey, type Segment, uploadedEnd } from '../../chain/segment.ts'
 import { diskless } from '../../cluster/commands.ts'
-import type { Metadata } from '../../cluster/metadata.ts'
+import type { Metadata, Topic } from '../../cluster/metadata.ts'
 import { decodeMetadata } from '../../cluster/snapshot.ts'
 import { parseMetadataKey, parsePartitionKey, partitionObjectKey } from '../../objects/keys.ts'
 import { decodeCommands, parseLogKey } from '../../objects/metadata-log.ts'
@@ -51,8 +51,8 @@ export class TieringOracle {
   readonly #world: TieringOracleDeps
   /** The end of the uploaded range, by segment id. */
   readonly #covered = new Map<number, number>()
-  /** The version of each topic at the previous check. */
-  readonly #topicVersions = new Map<string, number>()
+  /** Each topic at the previous check. */
+  readonly #topics = new Map<string, Topic>()
   readonly #restored = new Set<number>()
   #newestKey = ''
   #newest: Metadata | null = null
@@ -110,7 +110,7 @@ export class TieringOracle {
         !this.#restored.has(segment.id)
       if (isReleased) this.#checkReleased(named, newest)
     }
-    for (const { id, version } of metadata.topics.values()) this.#topicVersions.set(id, version)
+    for (const topic of metadata.topics.values()) this.#topics.set(topic.id, topic)
   }
 
   /**
@@ -119,10 +119,17 @@ export class TieringOracle {
    */
   #mayHaveLeft({ topics }: Metadata, { segment, partition }: Named): boolean {
     const topic = [...topics.values()].find(({ id }) => partition.startsWith(id))
-    const [isTiered, flush] = ['remote.storage.enable', 'tidelog.flush'].map(name => topic?.configs.get(name))
-    if (topic === undefined || (isTiered ?? flush) === undefined || isDiskless(segment)) return false
-    const usesStore = isTiered === 'true' || flush === 'store'
-    const wasDisabled = !usesStore || topic.version !== this.#topicVersions.get(topic.id)
+    if (topic === undefined || isDiskless(segment)) return false
+    const before = this.#topics.get(topic.id) ?? topic
+    const settings = [before, topic].map(({ configs }) => [
+      configs.get('remote.storage.enable'),
+      configs.get('tidelog.flush'),
+    ])
+    if (settings.flat().every(value => value === undefined)) return false
+    // It takes two changes to disable the store and enable it again.
+    const wasDisabled =
+      settings.some(([isTiered, flush]) => isTiered !== 'true' && flush !== 'store') ||
+      topic.version > before.version + 1
     return wasDisabled && (segment.complete?.length ?? 0) >= segment.ackQuorum
   }
 
