@@ -22,11 +22,9 @@ export interface ProgramOptions {
 
 export class Program implements AsyncDisposable {
   readonly #options: ProgramOptions
-  readonly #topic: string
   readonly #producer: Producer
   readonly #consumer: Consumer
   readonly #acknowledged: string[] = []
-  readonly #processed: Set<string>
   readonly #errors: unknown[] = []
   #writing: Promise<void> = Promise.resolve()
   #joins = 0
@@ -34,11 +32,9 @@ export class Program implements AsyncDisposable {
   #leaving: Promise<unknown> | null = null
 
   private constructor(options: ProgramOptions) {
-    const { config, topic, group, processed } = options
+    const { config, group } = options
     this.#options = options
     const kafka = new Kafka({ ...config, logLevel: logLevel.NOTHING })
-    this.#topic = topic
-    this.#processed = processed
     this.#producer = kafka.producer({ createPartitioner: Partitioners.DefaultPartitioner })
     this.#consumer = kafka.consumer({ groupId: group, ...soon })
     this.#consumer.on('consumer.group_join', () => this.#joins++)
@@ -58,7 +54,7 @@ export class Program implements AsyncDisposable {
     await eventually(readMsMax, 'reading what was written', () => {
       this.#check()
       const written = this.#acknowledged.slice(0, due)
-      return written.length === due && written.every(value => this.#processed.has(value))
+      return written.length === due && written.every(value => this.#options.processed.has(value))
     })
   }
 
@@ -90,9 +86,10 @@ export class Program implements AsyncDisposable {
   }
 
   async #start(): Promise<void> {
+    const { topic, processed } = this.#options
     await Promise.all([this.#producer.connect(), this.#consumer.connect()])
-    await this.#consumer.subscribe({ topic: this.#topic, fromBeginning: true })
-    await this.#consumer.run({ eachMessage: async ({ message }) => void this.#processed.add(String(message.value)) })
+    await this.#consumer.subscribe({ topic, fromBeginning: true })
+    await this.#consumer.run({ eachMessage: async ({ message }) => void processed.add(String(message.value)) })
     this.#writing = this.#write(String(performance.now())).catch(error => void this.#errors.push(error))
     await this.readAll()
   }
@@ -100,7 +97,7 @@ export class Program implements AsyncDisposable {
   async #write(run: string): Promise<void> {
     for (let number = 0; !this.#isOver; number++) {
       const value = `${run}/${number}`
-      await this.#producer.send({ topic: this.#topic, messages: [{ key: String(number % 8), value }] })
+      await this.#producer.send({ topic: this.#options.topic, messages: [{ key: String(number % 8), value }] })
       this.#acknowledged.push(value)
       await sleep(restMs)
     }
