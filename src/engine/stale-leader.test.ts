@@ -1,4 +1,7 @@
-/** A leader that another node may have replaced states no end: clients would see the end go back. */
+/**
+ * A leader that another node may have replaced states no end, because clients would see the end go back. Nor does it
+ * blame a producer, whose earlier batches may be at its successor.
+ */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import type { Offset } from '../base/ids.ts'
@@ -17,11 +20,14 @@ async function createTopic({ ask }: Client, brokerIds: number[]): Promise<void> 
   assert.equal(errorIn((await ask(apis.createTopics, 7, { topics, timeoutMs: 30_000 })).topics[0]), 'NONE')
 }
 
-async function produce({ ask }: Client): Promise<void> {
-  const topicData = [{ name: 't', partitionData: [{ index: 0, records: batchOf(['x']) }] }]
+async function errorOfProduce({ ask }: Client, baseSequence?: number): Promise<string> {
+  const records = batchOf(['x'], baseSequence === undefined ? {} : { producerId: 7, producerEpoch: 0, baseSequence })
+  const topicData = [{ name: 't', partitionData: [{ index: 0, records }] }]
   const { responses } = await ask(apis.produce, 9, { acks: -1, timeoutMs: 30_000, topicData })
-  assert.equal(errorIn(responses[0]?.partitionResponses[0]), 'NONE')
+  return errorIn(responses[0]?.partitionResponses[0])
 }
+
+const produce = async (client: Client) => assert.equal(await errorOfProduce(client), 'NONE')
 
 async function fetch({ ask }: Client, fetchOffset: number) {
   const topics = [{ topic: 't', partitions: [{ partition: 0, fetchOffset, partitionMaxBytes: 1000 }] }]
@@ -75,6 +81,18 @@ test('a leader that is cut off states no end, and returns no records once its le
   all.silent.clear()
 })
 
+test('a leader that is cut off reports no sequence gap, which librdkafka takes for fatal', async () => {
+  await using all = await EngineCluster.start(3)
+  await createTopic(all.node(1), [3, 1, 2])
+  const old = all.node(3)
+  await all.until('node 3 leads', () => old.engine.topicByName('t')?.partitions[0]?.isReady === true)
+  assert.equal(await errorOfProduce(old, 0), 'NONE')
+  assert.equal(await errorOfProduce(old, 2), 'OUT_OF_ORDER_SEQUENCE_NUMBER')
+  all.silent.add(3)
+  assert.equal(await errorOfProduce(old, 3), notLeader)
+  all.silent.clear()
+})
+
 test('the leader of the only replica keeps stating its ends without a majority', async () => {
   await using all = await EngineCluster.start(2)
   await Promise.all([1, 2].map(id => all.node(id).engine.whenAllVote()))
@@ -83,7 +101,8 @@ test('the leader of the only replica keeps stating its ends without a majority',
   await all.until('node 2 leads', () => left.engine.topicByName('t')?.partitions[0]?.isReady === true)
   all.silent.add(1)
   await all.until('its lease is over', () => !left.engine.isLeased)
-  await produce(left)
+  assert.equal(await errorOfProduce(left, 0), 'NONE')
+  assert.equal(await errorOfProduce(left, 2), 'OUT_OF_ORDER_SEQUENCE_NUMBER')
   assert.deepEqual(await errorsOfEnds(left), ['NONE', 'NONE', 'NONE'])
   assert.deepEqual(await fetch(left, 0), ['NONE', 1, 1, true])
   assert.equal((await fetch(left, 2))[0], 'OFFSET_OUT_OF_RANGE')

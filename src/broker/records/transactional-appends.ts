@@ -7,6 +7,7 @@
 
 import type { MarkerWriter } from '../../coordinator/transactions/marker-writer.ts'
 import type { TransactionVerifier } from '../../coordinator/transactions/verifier.ts'
+import { confirmedRefusal } from '../../engine/api/confirmed-refusal.ts'
 import type { Acks, AppendOutcome, Batch, PartitionStore, Refused, Storage } from '../../engine/api/storage.ts'
 import { RefusedProducerBatches } from '../../engine/partition/missed-batches.ts'
 import type { Clock } from '../../io/clock.ts'
@@ -16,7 +17,7 @@ export interface TransactionalAppendsDeps {
   readonly verifier: TransactionVerifier
   readonly markers: Pick<MarkerWriter, 'verificationsOf'>
   readonly clock: Clock
-  readonly storage: Pick<Storage, 'history' | 'topicByName'>
+  readonly storage: Pick<Storage, 'history' | 'topicByName' | 'catchUp'>
   /** Called when the first batch of a transaction in a partition has its outcome. */
   readonly onBegin?: () => void
 }
@@ -42,6 +43,11 @@ type Queues = Map<number, Waiting[]>
  * Transient errors: the leader or the coordinator is moving, or the producer's previous transaction is still ending.
  */
 const passing: ReadonlySet<KafkaErrorName> = new Set(['NOT_ENOUGH_REPLICAS', 'CONCURRENT_TRANSACTIONS'])
+
+const afterRefused: Refused = {
+  error: 'OUT_OF_ORDER_SEQUENCE_NUMBER',
+  message: 'An earlier batch of this producer was refused.',
+}
 
 export class TransactionalAppends {
   readonly #deps: TransactionalAppendsDeps
@@ -139,6 +145,6 @@ export class TransactionalAppends {
       return refusal
     }
     if (missed?.isAfterMissed(batch.header, at) !== true) return partition.append(batch, acks)
-    return { error: 'OUT_OF_ORDER_SEQUENCE_NUMBER', message: 'An earlier batch of this producer was refused.' }
+    return confirmedRefusal(afterRefused, partition, this.#deps.storage)
   }
 }

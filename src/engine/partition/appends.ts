@@ -13,6 +13,7 @@ import { isAheadOf, localState, type ProducerState } from '../../log/producers.t
 import { ProducedBatchPayload } from '../../node/local-replicas.ts'
 import { transactionPart } from '../../wire/control-batch.ts'
 import { type BatchHeader, stampLogAppendTime } from '../../wire/record-batch.ts'
+import { confirmedRefusal } from '../api/confirmed-refusal.ts'
 import { behindGap } from '../api/sequence-gap.ts'
 import type { Acks, AppendOutcome, Batch, Refused } from '../api/storage.ts'
 import type { Admittance } from '../diskless/journal-writer.ts'
@@ -103,7 +104,12 @@ export class PartitionAppends {
     if (isLinked(this.#state.deps.settings()) && batch.isCopy !== true) return Promise.resolve(linked)
     const refusal = this.#refuses(acks)
     if (refusal !== null) return Promise.resolve(this.#admission.miss(batch, refusal))
-    return new Promise(resolve => this.#admission.add(batch, acks, resolve))
+    const state = this.#state
+    return new Promise(resolve =>
+      this.#admission.add(batch, acks, outcome =>
+        resolve(outcome.error === 'NONE' ? outcome : confirmedRefusal(outcome, state, state.node)),
+      ),
+    )
   }
 
   #refuses(acks: Acks): Refused | null {

@@ -5,7 +5,6 @@
  */
 
 import type { LeaderEpoch, NodeId, Offset } from '../../base/ids.ts'
-import { isIrreplaceable } from '../../chain/queries.ts'
 import type { PartitionId } from '../../chain/segment.ts'
 import { moveOf, replicasOf } from '../../cluster/assignment.ts'
 import { grantedMs } from '../../cluster/control/liveness.ts'
@@ -146,8 +145,7 @@ export class Partition implements PartitionStore {
   }
 
   get isIrreplaceable(): boolean {
-    const { isAlone, chain } = this.#state.node
-    return isAlone || (chain !== null && isIrreplaceable(chain, this.#state.id))
+    return this.#state.isIrreplaceable
   }
 
   get mayHaveRival(): boolean {

@@ -4,6 +4,7 @@
  */
 
 import type { LeaderEpoch, NodeId, Offset } from '../../base/ids.ts'
+import { isIrreplaceable } from '../../chain/queries.ts'
 import type { PartitionId, Partition as PartitionRecord, Segment as SegmentRecord } from '../../chain/segment.ts'
 import type { TopicSettings } from '../../config/topic-settings.ts'
 import type { Clock } from '../../io/clock.ts'
@@ -95,6 +96,11 @@ export class PartitionState {
 
   get isReady(): boolean {
     return this.node.partitions.roleOf(this.id) === 'writer'
+  }
+
+  get isIrreplaceable(): boolean {
+    const { isAlone, chain } = this.node
+    return isAlone || (chain !== null && isIrreplaceable(chain, this.id))
   }
 
   get logStartOffset(): Offset {
