@@ -9,7 +9,7 @@ import type { Fleet } from './fleet.ts'
 import { History } from './history.ts'
 import { judgeLedger, LedgerReader, LedgerWriter, ledger, ledgerPartitions } from './ledger.ts'
 import { Positions } from './positions.ts'
-import { kafkajsLoad, kcatLoad } from './producers.ts'
+import { kafkajsLoad, kcatLoad, type Run } from './producers.ts'
 import { compactedAway, TableLoad, table, tableConfigs } from './table.ts'
 
 /** Six nodes and their clients share one machine, and every drain copies the history: on a slow machine, more load would feed on itself. */
@@ -43,7 +43,7 @@ export class Clients {
   readonly writers: readonly LedgerWriter[]
   readonly ended: Promise<unknown>
   readonly #fleet: Brokers
-  readonly #runs: readonly { stop(): void; readonly ended: Promise<void> }[]
+  readonly #runs: readonly Run[]
   readonly #listeners
   readonly #ledgerReader: LedgerReader
   #countsBefore = new Map<string, number>()
@@ -64,7 +64,8 @@ export class Clients {
   async progress(): Promise<void> {
     this.#countsBefore = this.#counts()
     await eventually(progressMsMax, 'progress', () => this.stalled.length === 0, 100).catch(error => {
-      throw new Error(`${(error as Error).message}: ${this.stalled.join(', ')}`)
+      const complaints = this.#runs.flatMap(run => run.complaints?.() ?? [])
+      throw new Error([`${(error as Error).message}: ${this.stalled.join(', ')}`, ...complaints].join('\n'))
     })
   }
 

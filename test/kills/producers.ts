@@ -19,7 +19,14 @@ export interface Load {
    * Sends until `stop` is called; resolves when all that was sent has its answer. `address`: of all brokers, with commas. `rests`: so
    * many times longer than usual between two sends.
    */
-  run(address: string, history: History, prng: Prng, rests?: number): { stop(): void; readonly ended: Promise<void> }
+  run(address: string, history: History, prng: Prng, rests?: number): Run
+}
+
+export interface Run {
+  stop(): void
+  readonly ended: Promise<void>
+  /** The client's latest error messages, if it prints any. */
+  complaints?(): string
 }
 
 const drainMsMax = 60_000
@@ -79,10 +86,11 @@ export function kcatLoad(name: string, place: Place, isIdempotent: boolean): Loa
       }
       const closed = new Promise<number | null>(resolve => child.on('close', resolve))
       const end = async () => {
-        await feed()
+        // After a fatal error kcat exits, which must not pass for a client that is slow.
+        await Promise.race([feed().catch(() => closed), closed])
         const code = await within(drainMsMax, () => `the end of ${name} (${tail(complaints)})`, closed)
         const left = isIdempotent ? waiting.length : unanswered
-        if (code !== 0 || left > 0) {
+        if (code !== 0 || left > 0 || !stopped) {
           throw new Error(`${name} ended with ${code}, ${left} records unanswered (${tail(complaints)})`)
         }
         // All were delivered; where is known of the idempotent ones only.
@@ -91,7 +99,7 @@ export function kcatLoad(name: string, place: Place, isIdempotent: boolean): Loa
       const stop = () => {
         stopped = true
       }
-      return { stop, ended: end() }
+      return { stop, ended: end(), complaints: () => `${name}: ${tail(complaints)}` }
     },
   }
 }

@@ -31,6 +31,7 @@ const [cycles, seed] = [Number(KILLS_CYCLES), Number(KILLS_SEED)]
 const faults = Object.entries(statelessFaults).filter(([name]) => name.includes(KILLS_FAULT))
 
 const waitMs = 90_000
+const login = 'admin:made up for this test'
 /** What a node rightly says when it wakes, or while the S3 server is away. */
 const expectedErrors =
   /another node has sealed it|have restarted this cluster from its object store|the store cannot be reached|the coordinator waits for a replica/
@@ -109,7 +110,7 @@ it(`stateless nodes lose and repeat nothing in ${cycles} faults (KILLS_SEED=${se
   } catch (error) {
     const folder = join(tmpdir(), `tidelog-kills-${seed}`)
     for (const { process } of cluster.nodes) process.signal('SIGCONT')
-    await cluster.saveFacts(folder)
+    await cluster.saveFacts(folder, login)
     await writeFile(join(folder, 'story.log'), story.text)
     test.diagnostic(`what happened, and the nodes' logs: ${folder}`)
     throw error
@@ -118,7 +119,7 @@ it(`stateless nodes lose and repeat nothing in ${cycles} faults (KILLS_SEED=${se
 
 async function startCluster(dir: string, store: S3Server): Promise<Machines> {
   const flags = ['--stateless', '--store', store.storeUrl()]
-  const env = { ...s3Environment, TIDELOG_FIRST_USER: 'admin:made up for this test' }
+  const env = { ...s3Environment, TIDELOG_FIRST_USER: login }
   const cluster = await Machines.layOut({ dir, canBeCut: false, flags, env })
   for (const node of cluster.nodes) {
     const listeners = `PLAINTEXT://127.0.0.1:${node.port},SASL_PLAINTEXT://127.0.0.1:${await steadyPort()}`

@@ -157,12 +157,13 @@ export class Machines implements AsyncDisposable {
   }
 
   /** Leaves in a folder what each node has said, and what it knows now. */
-  async saveFacts(folder: string): Promise<void> {
+  async saveFacts(folder: string, login?: string): Promise<void> {
+    const headers = login === undefined ? {} : { authorization: `Basic ${btoa(login)}` }
     await mkdir(folder, { recursive: true })
     for (const { nodeId, said, httpPort } of this.nodes) {
       await writeFile(join(folder, `node-${nodeId}.log`), said)
       const check = async (path: string) => {
-        const text = await ask(httpPort, path).then(
+        const text = await ask(httpPort, path, { headers }).then(
           answer => answer.text,
           error => String(error),
         )
