@@ -151,10 +151,9 @@ export class StoreReachability {
     const fit = others.filter(id => isFit(id) && isStaying(id) && !lacksStore(id))
     const from = (this.#turn * askedMax) % Math.max(fit.length, 1)
     const asked = [...fit.slice(from), ...fit.slice(0, from)].slice(0, askedMax)
-    const reaching = asked.map(async id =>
-      (await this.#deps.probeAt(id, volume, probeMsMax + checkMs)) ? id : Promise.reject(),
-    )
-    return this.#deps.lifetime.within(() => Promise.any(reaching).catch(() => null))
+    const reach = async (id: NodeId) =>
+      (await this.#deps.probeAt(id, volume, probeMsMax + checkMs)) ? id : Promise.reject()
+    return this.#deps.lifetime.within(() => Promise.any(asked.map(reach)).catch(() => null))
   }
 
   #setOut(isOut: boolean): void {
