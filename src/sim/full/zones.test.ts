@@ -45,7 +45,7 @@ async function site() {
 
 describe('zones', () => {
   it('keep the order of batches under faults', async () => {
-    const { anomalies, counts } = await runNodes({ seed: 4, scenario: zoneScenarios[0]! })
+    const { anomalies, counts } = await runNodes({ seed: 7, scenario: zoneScenarios[0]! })
     assert.deepEqual(anomalies, [])
     for (const what of ['hints', 'lookups', 'referrals', 'relay objects']) assert.ok(counts.get(`zones: ${what}`), what)
   })
