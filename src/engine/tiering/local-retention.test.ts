@@ -111,6 +111,11 @@ describe('local retention', () => {
     const before = await node.readAll()
     await node.until(chain => chain.filter(isUploaded).length === 4)
     store.objects.delete([...store.objects.keys()].find(key => parsePartitionKey(key)?.base === 3) as string)
+    // The release of another segment may change the partition just before the repair is recorded.
+    const propose = node.engine.node.propose.bind(node.engine.node)
+    let repairs = 0
+    node.engine.node.propose = command =>
+      propose(command.do === 'setArchived' && repairs++ === 0 ? { ...command, version: command.version - 1 } : command)
     await node.configure({ 'remote.storage.enable': 'true', ...topic })
     await node.until(chain => released(chain) === 3)
     assert.deepEqual(node.problems, [

@@ -11,7 +11,7 @@ import type { UploadedRange } from '../../chain/segment.ts'
 import { toProducers } from '../../log/producer-table.ts'
 import { type ObjectPart, rangeOf } from '../../objects/object-format.ts'
 import { doubtOf } from '../../objects/object-part.ts'
-import { proposeOrNull, type TieringDeps } from './deps.ts'
+import { proposeOrNull, staleMs, type TieringDeps } from './deps.ts'
 import type { ObjectUploader } from './object-uploader.ts'
 import type { ReferencedObject } from './referenced-object.ts'
 
@@ -57,13 +57,17 @@ export async function repairObject(
     if (isHopeless) return false
     throw error
   }
-  const now = record()
-  const archive = find()?.archive
-  if (now == null || archive === undefined) return false
-  const { topicId, index } = partition
-  const about = { topicId, partition: index, version: now.version, segment: segment.id }
-  const repaired = archive.flatMap(one => (one.object === range.object ? added : [one]))
-  return (await proposeOrNull(deps, { do: 'setArchived', ...about, archive: repaired }))?.ok === true
+  for (;;) {
+    const now = record()
+    const found = find()
+    if (now == null || found?.state !== 'sealed') return false
+    const { topicId, index } = partition
+    const about = { topicId, partition: index, version: now.version, segment: segment.id }
+    const repaired = found.archive.flatMap(one => (one.object === range.object ? added : [one]))
+    const outcome = await proposeOrNull(deps, { do: 'setArchived', ...about, archive: repaired })
+    if (outcome === null || outcome.ok || outcome.error !== 'STALE') return outcome?.ok === true
+    await deps.lifetime.sleep(staleMs)
+  }
 }
 
 /**

@@ -18,7 +18,7 @@ import { withinBudget } from '../../base/memory-budget.ts'
 import { isDiskless, type PartitionId, type Segment, type UploadedRange, uploadedEnd } from '../../chain/segment.ts'
 import type { ObjectPart } from '../../objects/object-format.ts'
 import type { UploadReport } from '../api/services.ts'
-import { proposeOrNull, type TieringDeps, type TieringTask } from './deps.ts'
+import { proposeOrNull, staleMs, type TieringDeps, type TieringTask } from './deps.ts'
 import { ObjectUploader } from './object-uploader.ts'
 import { dueUploads, mayUpload, type Upload } from './upload-queue.ts'
 import { ordersMax } from './upload-shares.ts'
@@ -43,8 +43,6 @@ const storeAgainMs = 3_600_000
 const silentMsMax = 3_600_000
 /** The buffer pool is freed this long after the last upload started. */
 const memoryMsMax = 60_000
-/** Pause before retrying `setArchived` after another command has changed the partition's metadata. */
-const staleMs = 50
 
 export interface UploadHooks {
   /** Whether uploads to the store are allowed at all. */
