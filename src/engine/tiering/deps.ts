@@ -65,9 +65,6 @@ export function isTopicUnchanged({ node }: Pick<TieringDeps, 'node'>, { id, conf
   return node().metadata.topics.get(id)?.configs === configs
 }
 
-/** Pause before retrying `setArchived` after another command has changed the partition's metadata. */
-export const staleMs = 50
-
 /**
  * Proposes a command and returns its outcome. Returns null if the outcome is unknown; a later read of the metadata
  * shows it.

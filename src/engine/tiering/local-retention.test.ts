@@ -1,5 +1,6 @@
 import assert from 'node:assert/strict'
 import { describe, it } from 'node:test'
+import { TidelogError } from '../../base/errors.ts'
 import { dropFromStore, whyNotUntiered } from '../../broker/admin/untiering.ts'
 import { machineClock } from '../../broker/testing/engine-broker.ts'
 import { isReleased, isUploaded, type Segment } from '../../chain/segment.ts'
@@ -111,11 +112,14 @@ describe('local retention', () => {
     const before = await node.readAll()
     await node.until(chain => chain.filter(isUploaded).length === 4)
     store.objects.delete([...store.objects.keys()].find(key => parsePartitionKey(key)?.base === 3) as string)
-    // The release of another segment may change the partition just before the repair is recorded.
+    // Before the repair is recorded, the release of another segment may change the partition, or a proposal may be lost.
     const propose = node.engine.node.propose.bind(node.engine.node)
     let repairs = 0
-    node.engine.node.propose = command =>
-      propose(command.do === 'setArchived' && repairs++ === 0 ? { ...command, version: command.version - 1 } : command)
+    node.engine.node.propose = async command => {
+      if (command.do !== 'setArchived' || ++repairs > 2) return propose(command)
+      if (repairs === 1) return propose({ ...command, version: command.version - 1 })
+      throw new TidelogError('OVERLOADED', 'the outcome is unknown')
+    }
     await node.configure({ 'remote.storage.enable': 'true', ...topic })
     await node.until(chain => released(chain) === 3)
     assert.deepEqual(node.problems, [

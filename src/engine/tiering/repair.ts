@@ -11,8 +11,9 @@ import type { UploadedRange } from '../../chain/segment.ts'
 import { toProducers } from '../../log/producer-table.ts'
 import { type ObjectPart, rangeOf } from '../../objects/object-format.ts'
 import { doubtOf } from '../../objects/object-part.ts'
-import { proposeOrNull, staleMs, type TieringDeps } from './deps.ts'
+import type { TieringDeps } from './deps.ts'
 import type { ObjectUploader } from './object-uploader.ts'
+import { recordObjects } from './record-objects.ts'
 import type { ReferencedObject } from './referenced-object.ts'
 
 /**
@@ -21,8 +22,8 @@ import type { ReferencedObject } from './referenced-object.ts'
 class RepairAbandoned extends Error {}
 
 /**
- * Returns whether the object was repaired. `before` is the old object's directory (its index of contents), if that is
- * still readable.
+ * Returns true if the object was repaired, and false if no replica has its records. Throws if the repair failed for
+ * another reason. `before` is the old object's directory (its index of contents), if that is still readable.
  */
 export async function repairObject(
   deps: TieringDeps,
@@ -30,12 +31,17 @@ export async function repairObject(
   { partition, range }: ReferencedObject,
   before: ObjectPart | null,
 ): Promise<boolean> {
+  const isOld = ({ object }: UploadedRange) => object === range.object
   const record = () => deps.node().metadata.partition(partition)
-  const find = () => record()?.chain.find(({ archive }) => archive.some(({ object }) => object === range.object))
+  const find = () => record()?.chain.find(({ archive }) => archive.some(isOld))
   const segment = find()
   if (segment === undefined || (segment.complete ?? []).length === 0) return false
-  const check = (part: ObjectPart) => {
-    if (find() === undefined || !hasAllOf(range, before, part)) throw new RepairAbandoned()
+  const check = (part: ObjectPart, isUnanswered: boolean) => {
+    if (find() === undefined) throw new RepairAbandoned()
+    if (hasAllOf(range, before, part)) return
+    throw isUnanswered
+      ? new TidelogError('OVERLOADED', 'the nodes with a replica do not respond')
+      : new RepairAbandoned()
   }
   const pool = new BufferPool(deps.settings.objectBytes, deps.logs.settings.wipesMemory)
   const known = before && {
@@ -49,7 +55,7 @@ export async function repairObject(
     for (let from = range.base; from < range.end; from = added.at(-1)?.end as Offset) {
       const name = deps.nextRepairName()
       const stored = await puts.put({ partition, segment, from, to: range.end, name, before: known, check }, pool)
-      if (!stored.isSound) return false
+      if (!stored.isSound) throw new TidelogError('REFUSED', 'the new object differs when it is read back')
       added.push(stored.range)
     }
   } catch (error) {
@@ -57,17 +63,9 @@ export async function repairObject(
     if (isHopeless) return false
     throw error
   }
-  for (;;) {
-    const now = record()
-    const found = find()
-    if (now == null || found?.state !== 'sealed') return false
-    const { topicId, index } = partition
-    const about = { topicId, partition: index, version: now.version, segment: segment.id }
-    const repaired = found.archive.flatMap(one => (one.object === range.object ? added : [one]))
-    const outcome = await proposeOrNull(deps, { do: 'setArchived', ...about, archive: repaired })
-    if (outcome === null || outcome.ok || outcome.error !== 'STALE') return outcome?.ok === true
-    await deps.lifetime.sleep(staleMs)
-  }
+  return recordObjects(deps, { partition, segment: segment.id }, added[0] as UploadedRange, ({ state, archive }) =>
+    state === 'sealed' && archive.some(isOld) ? archive.flatMap(one => (isOld(one) ? added : [one])) : null,
+  )
 }
 
 /**

@@ -200,10 +200,13 @@ describe('the scrubber', () => {
     const settings = { ...deps.settings, scrubMs: 1 }
     const told: string[] = []
     const report = ({ what }: { readonly what: string }) => told.push(what)
+    const scrub = (others = deps.others) =>
+      new ObjectScrubber({ ...deps, settings, report, others }, { ...open, scrubbed: { next: 0, atMs: 1 } }).check()
+    await scrub(() => null)
+    assert.match(told.splice(0).join(), /; they were not repaired: the nodes with a replica do not respond$/)
     const toldAtQuestions: number[] = []
     mock.method(engine.node, 'catchUp', async () => toldAtQuestions.push(told.length) > 2, { times: 3 })
-    const scrubber = new ObjectScrubber({ ...deps, settings, report }, { ...open, scrubbed: { next: 0, atMs: 1 } })
-    await scrubber.check()
+    await scrub()
     assert.deepEqual(told, [
       'offsets 0 to 0 of t-0 were corrupt in the object store; they were repaired from a replica',
     ])

@@ -13,6 +13,7 @@ import { isStoreError } from '../../io/object-store.ts'
 import { isOfObject } from '../../objects/directory.ts'
 import type { ObjectPart } from '../../objects/object-format.ts'
 import { isValidBlock, type PlacedBlock, type TieredPart, tieredPart } from '../../objects/object-part.ts'
+import { canWait } from '../api/faults.ts'
 import { confirmMetadata, type TieringDeps, type TieringTask } from './deps.ts'
 import type { MetadataSnapshots } from './metadata-snapshots.ts'
 import { ObjectUploader } from './object-uploader.ts'
@@ -162,9 +163,10 @@ export class ObjectScrubber implements TieringTask {
       try {
         damaged = await this.#read(named)
       } catch (error) {
+        if (isOfObject(error)) damaged = [{ from: named.range.base, to: named.range.end }]
         // Other code reports an unreachable store. This object is checked again later.
-        if (!isOfObject(error)) return this.#passOver(error)
-        damaged = [{ from: named.range.base, to: named.range.end }]
+        else if (isStoreError(error)) return false
+        else throw error
       }
       if (damaged.length === 0) break
     }
@@ -178,21 +180,19 @@ export class ObjectScrubber implements TieringTask {
     if (!this.#isNamed(named)) return true
     // The store may have been emptied, or taken over by another cluster instance. Upload nothing in that case.
     if (!(await this.#snapshots.checkAgain())) return false
-    this.#tell(named, damaged, await this.#isRepaired(named))
+    this.#tell(named, damaged, await this.#repair(named))
     return true
   }
 
-  async #isRepaired({ partition, range }: ReferencedObject): Promise<boolean> {
+  /** Tries to repair the object, and returns the result in words for the operator. */
+  async #repair(named: ReferencedObject): Promise<string> {
     try {
-      return await repairObject(this.#deps, this.#puts, { partition, range }, this.#directory)
+      const isRepaired = await repairObject(this.#deps, this.#puts, named, this.#directory)
+      return isRepaired ? 'they were repaired from a replica' : 'no replica is left to repair them from'
     } catch (error) {
-      return this.#passOver(error)
+      if (!canWait(error)) throw error
+      return `they were not repaired: ${(error as Error).message}`
     }
-  }
-
-  #passOver(error: unknown): false {
-    if (!isStoreError(error)) throw error
-    return false
   }
 
   /** Verifies one block at a time, which bounds memory use and the time for which the event loop is blocked. */
@@ -222,14 +222,9 @@ export class ObjectScrubber implements TieringTask {
     return chain.some(({ archive }) => archive.some(({ object }) => object === range.object))
   }
 
-  #tell(
-    { partition: { topicId, index } }: ReferencedObject,
-    damaged: readonly CorruptRange[],
-    isRepaired: boolean,
-  ): void {
+  #tell({ partition: { topicId, index } }: ReferencedObject, damaged: readonly CorruptRange[], then: string): void {
     const name = this.#deps.topics().find(({ id }) => id === topicId)?.name ?? topicId
     const offsets = damaged.map(({ from, to }) => `${from} to ${to - 1}`).join(', ')
-    const then = isRepaired ? 'they were repaired from a replica' : 'no replica is left to repair them from'
     const what = `offsets ${offsets} of ${name}-${index} were corrupt in the object store; ${then}`
     this.#deps.report({ event: 'archive problem', what })
   }

@@ -15,11 +15,12 @@ import { isClosed, TidelogError } from '../../base/errors.ts'
 import type { Offset, SegmentId } from '../../base/ids.ts'
 import { InvariantViolation } from '../../base/invariant.ts'
 import { withinBudget } from '../../base/memory-budget.ts'
-import { isDiskless, type PartitionId, type Segment, type UploadedRange, uploadedEnd } from '../../chain/segment.ts'
+import { isDiskless, type PartitionId, type Segment, uploadedEnd } from '../../chain/segment.ts'
 import type { ObjectPart } from '../../objects/object-format.ts'
 import type { UploadReport } from '../api/services.ts'
-import { proposeOrNull, staleMs, type TieringDeps, type TieringTask } from './deps.ts'
+import type { TieringDeps, TieringTask } from './deps.ts'
 import { ObjectUploader } from './object-uploader.ts'
+import { recordObjects } from './record-objects.ts'
 import { dueUploads, mayUpload, type Upload } from './upload-queue.ts'
 import { ordersMax } from './upload-shares.ts'
 
@@ -223,7 +224,10 @@ export class SegmentUploader implements TieringTask {
       return
     }
     this.#hooks.onStored?.(stored.key, stored.part)
-    await this.#note(upload, stored.range)
+    const { range } = stored
+    await recordObjects(this.#deps, upload, range, now =>
+      uploadedEnd(now) === range.base ? [...now.archive, range] : null,
+    )
   }
 
   #mayWait(segment: SegmentId): boolean {
@@ -242,24 +246,6 @@ export class SegmentUploader implements TieringTask {
     // The journal that held this diskless segment is closed.
     if (isDiskless(segment) && segment.replicas.length === 0) throw new UploadAbandoned()
     return segment
-  }
-
-  /** Records the object in the metadata. From then on, reads may be served from it. */
-  async #note(upload: Upload, range: UploadedRange): Promise<void> {
-    const { node, lifetime } = this.#deps
-    const { topicId, index } = upload.partition
-    for (;;) {
-      const { version } = node().metadata.partition(upload.partition) ?? {}
-      const record = this.#record(upload.partition, upload.segment)
-      const isNoted = record?.archive.some(({ object }) => object === range.object)
-      if (version === undefined || record === undefined || isNoted || uploadedEnd(record) !== range.base) return
-      const archive = [...record.archive, range]
-      const about = { topicId, partition: index, version, segment: record.id }
-      const outcome = await proposeOrNull(this.#deps, { do: 'setArchived', ...about, archive })
-      if (outcome?.ok === true) return
-      if (outcome !== null && outcome.error !== 'STALE') throw new TidelogError('REFUSED', outcome.message)
-      await lifetime.sleep(staleMs)
-    }
   }
 
   #record(partition: PartitionId, segment: SegmentId): Segment | undefined {
