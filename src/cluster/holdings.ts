@@ -13,6 +13,7 @@ import {
   uploadedEnd,
 } from '../chain/segment.ts'
 import { mayStore } from './eligibility.ts'
+import type { JournalSegment } from './journals.ts'
 import type { Metadata } from './metadata.ts'
 
 type Nodes = Metadata['nodes']
@@ -118,3 +119,13 @@ export function soleRanges({ topics, nodes }: Metadata, nodeId: NodeId): SoleRan
     isDeleting ? [] : partitions.flatMap((one, index) => rangesOf(name, index, one)),
   )
 }
+
+/**
+ * The segments whose records are only in a journal, so that a takeover must recover them. Excludes topics that are being
+ * deleted, because the writer may have discarded their records.
+ */
+export const pendingSegments = (metadata: Metadata, id: number): JournalSegment[] =>
+  metadata.journals
+    .segmentsOf(id)
+    .filter(({ partition }) => metadata.partition(partition) !== null)
+    .filter(({ segment }) => isInJournal(segment))

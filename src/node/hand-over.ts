@@ -9,10 +9,11 @@
  */
 import type { NodeId } from '../base/ids.ts'
 import type { Chain } from '../chain/core.ts'
-import { isDiskless, isInJournal, type PartitionId, type Placement, type Segment, unsealed } from '../chain/segment.ts'
+import { isDiskless, type PartitionId, type Placement, type Segment, unsealed } from '../chain/segment.ts'
 import { type FreeSpace, withMostFreeSpace } from '../cluster/control/free-space.ts'
 import type { ChainOrder } from '../cluster/control/round.ts'
 import { mayWrite } from '../cluster/eligibility.ts'
+import { pendingSegments } from '../cluster/holdings.ts'
 import type { NodeView } from './view.ts'
 
 export interface HandOverPorts {
@@ -98,11 +99,10 @@ export class ShutdownHandOver {
    * could read that segment until another node had taken over the journal.
    */
   #isUploading(): boolean {
-    const { journals } = this.#node.metadata
-    const { nodeId, incarnation } = this.#node.peer
-    const journal = journals.openOf(nodeId, incarnation)
-    const segments = journal === undefined ? [] : journals.segmentsOf(journal.id)
-    return segments.some(({ segment }) => segment.state === 'sealed' && isInJournal(segment))
+    const { metadata, peer } = this.#node
+    const journal = metadata.journals.openOf(peer.nodeId, peer.incarnation)
+    const segments = journal === undefined ? [] : pendingSegments(metadata, journal.id)
+    return segments.some(({ segment }) => segment.state === 'sealed')
   }
 
   #say(nowMs: number): void {

@@ -3,16 +3,18 @@
  * because every node ranks the live nodes for a journal in the same way. The first node begins immediately, and each
  * other node begins after a delay proportional to its rank.
  */
+
 import { isClosed, TidelogError } from '../../base/errors.ts'
 import type { NodeId } from '../../base/ids.ts'
 import { InvariantViolation } from '../../base/invariant.ts'
 import type { PartitionId } from '../../chain/segment.ts'
 import { addPlacement, placeNext } from '../../cluster/control/placement.ts'
+import { pendingSegments } from '../../cluster/holdings.ts'
 import type { Journal } from '../../cluster/journals.ts'
 import type { ObjectStore } from '../../io/object-store.ts'
 import { missingVolumeText } from '../../objects/journal/restore-journals.ts'
 import type { JournalStore } from '../../objects/journal/sealing.ts'
-import { lossLines, pendingSegments, takeInCommands, takeOverJournal } from '../../objects/journal/takeover.ts'
+import { lossLines, takeInCommands, takeOverJournal } from '../../objects/journal/takeover.ts'
 import { retryingStore } from '../../objects/retry.ts'
 import { confirmMetadata, proposeOrNull } from '../tiering/deps.ts'
 import { type DisklessDeps, whenStored } from './deps.ts'

@@ -5,9 +5,9 @@
 
 import type { NodeId } from '../../base/ids.ts'
 import { partitionKey } from '../../chain/segment.ts'
+import { pendingSegments } from '../../cluster/holdings.ts'
 import type { Metadata } from '../../cluster/metadata.ts'
 import type { Node } from '../../node/node.ts'
-import { pendingSegments } from '../../objects/journal/takeover.ts'
 import { type ClusterProblem, nodesText } from '../api/cluster-findings.ts'
 
 export function storeUnavailable(nodeId: NodeId): ClusterProblem {

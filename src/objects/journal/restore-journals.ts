@@ -8,11 +8,12 @@
 import { forEachConcurrently } from '../../base/concurrently.ts'
 import { TidelogError } from '../../base/errors.ts'
 import { isDiskless, isUploaded } from '../../chain/segment.ts'
+import { pendingSegments } from '../../cluster/holdings.ts'
 import { closeJournal, followJournals, takeIn } from '../../cluster/journal-changes.ts'
 import type { Journal, JournalSegment } from '../../cluster/journals.ts'
 import type { Metadata } from '../../cluster/metadata.ts'
 import type { RestoreContext } from '../restore-io.ts'
-import { lossLines, pendingSegments, takeInCommands, takeOverJournal } from './takeover.ts'
+import { lossLines, takeInCommands, takeOverJournal } from './takeover.ts'
 
 /** Each concurrent takeover holds a part of its journal in memory. */
 const takeoversMax = 4

@@ -11,7 +11,7 @@ import { joinCrc32c } from '../../base/crc32c.ts'
 import type { Offset, SegmentId } from '../../base/ids.ts'
 import { withinBudget } from '../../base/memory-budget.ts'
 import { flattenRope } from '../../base/rope.ts'
-import { isInJournal, type PartitionId, type Placement, type UploadedRange } from '../../chain/segment.ts'
+import type { PartitionId, Placement, UploadedRange } from '../../chain/segment.ts'
 import type { CommandOf } from '../../cluster/commands.ts'
 import type { Journal, JournalSegment } from '../../cluster/journals.ts'
 import type { Metadata } from '../../cluster/metadata.ts'
@@ -61,16 +61,6 @@ const getsMax = 32
 const getsBytesMax = 32 << 20
 /** Reads are repeated because a store may corrupt a response. */
 const readsMax = 3
-
-/**
- * The segments whose records a takeover must recover. Excludes topics that are being deleted, because the writer may
- * have discarded their records.
- */
-export const pendingSegments = (metadata: Metadata, id: number): JournalSegment[] =>
-  metadata.journals
-    .segmentsOf(id)
-    .filter(({ partition }) => metadata.partition(partition) !== null)
-    .filter(({ segment }) => isInJournal(segment))
 
 export async function takeOverJournal(
   io: TakeoverIo,

@@ -51,6 +51,20 @@ test('a graceful stop uploads the segments that it seals, so that nobody waits f
   assert.ok((await ground.finish(ground.append('stored', 0, '<c>'))) < 1000)
 })
 
+test('a graceful stop does not wait for the segments of a topic that is being deleted', async () => {
+  using ground = await DisklessFixture.start()
+  const { run, bucket } = ground
+  await ground.createStored('stored', 1)
+  await ground.finish(ground.append('stored', 0, '<a>'))
+  const engine = run.engines.find(({ nodeId }) => nodeId === journalOf(ground).nodeId) as Engine
+  bucket.trouble = 'silent'
+  const handOver = engine.handOver()
+  await run.pass(200)
+  // The deletion takes effect at once. Only its response waits for the store.
+  engine.deleteTopic(engine.topicByName('stored')?.id as never).catch(() => {})
+  await ground.finish(handOver, 500)
+})
+
 test('a graceful stop leaves its segments to the takeover when the store does not respond', async () => {
   using ground = await DisklessFixture.start()
   const { run, bucket } = ground
