@@ -5,7 +5,6 @@ const writer = 'src/engine/diskless/journal-writer.ts'
 const gatherer = 'src/engine/diskless/gatherer.ts'
 const reach = 'src/engine/diskless/store-reachability.ts'
 const changes = 'src/cluster/journal-changes.ts'
-const takeover = 'src/objects/journal/takeover.ts'
 
 const planted = (scenario: string, name: string, ...edits: Edit[]) => ({
   name,
@@ -107,9 +106,9 @@ export const disklessMutants = [
     replace: '',
   }),
   planted('takeovers', 'takes in only the open segments of a journal', {
-    file: takeover,
-    find: 'isInJournal(segment))',
-    replace: 'segment.end === null)',
+    file: 'src/cluster/holdings.ts',
+    find: '=> isInJournal(segment))',
+    replace: '=> segment.end === null)',
   }),
   planted('wiped', 'forgets the producers in a takeover', {
     file: 'src/engine/tiering/tiering.ts',
