@@ -9,21 +9,21 @@ import { proposeOrNull, type TieringDeps } from './deps.ts'
 const staleMs = 50
 
 /**
- * Proposes `archiveOf(segment)` as the segment's objects until the metadata has `added`, which is one of them.
- * `archiveOf` returns null if the new objects no longer fit the segment. Resolves to whether they were recorded.
+ * Proposes `objectsOf(segment)` as the segment's objects until the metadata has `added`, which is one of them.
+ * `objectsOf` returns null if the new objects no longer fit the segment. Resolves to whether they were recorded.
  */
 export async function recordObjects(
   deps: TieringDeps,
   { partition, segment: id }: { readonly partition: PartitionId; readonly segment: SegmentId },
   added: UploadedRange,
-  archiveOf: (segment: Segment) => UploadedRange[] | null,
+  objectsOf: (segment: Segment) => UploadedRange[] | null,
 ): Promise<boolean> {
   for (;;) {
     const record = deps.node().metadata.partition(partition)
     const segment = record?.chain.find(one => one.id === id)
     if (record === null || segment === undefined) return false
     if (segment.archive.some(({ object }) => object === added.object)) return true
-    const archive = archiveOf(segment)
+    const archive = objectsOf(segment)
     if (archive === null) return false
     const about = { topicId: partition.topicId, partition: partition.index, version: record.version, segment: id }
     const outcome = await proposeOrNull(deps, { do: 'setArchived', ...about, archive })
