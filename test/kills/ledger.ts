@@ -5,12 +5,13 @@
  */
 import { createInterface } from 'node:readline'
 import { setTimeout as sleep } from 'node:timers/promises'
-import { Kafka, logLevel, Partitioners, type Producer } from 'kafkajs'
+import { type Kafka, Partitioners, type Producer } from 'kafkajs'
 import type { Prng } from '../../src/base/prng.ts'
 import { byPartition } from '../support/kafkajs.ts'
 import { spawnKcat } from '../support/kcat.ts'
 import { eventually } from '../support/waiting.ts'
 import { kcatPatience } from './cluster-readers.ts'
+import { kafkajsClient } from './kafkajs-client.ts'
 
 export const ledger = 'ledger'
 export const ledgerPartitions = [0, 1, 2]
@@ -33,14 +34,7 @@ export class LedgerWriter {
   constructor(address: string, name: string, prng: Prng) {
     this.name = name
     this.#prng = prng
-    this.#kafka = new Kafka({
-      brokers: address.split(','),
-      clientId: name,
-      logLevel: logLevel.NOTHING,
-      connectionTimeout: 2_000,
-      requestTimeout: 10_000,
-      retry: { initialRetryTime: 50, maxRetryTime: 300, retries: 20 },
-    })
+    this.#kafka = kafkajsClient(address, name)
     this.ended = this.#run()
   }
 

@@ -6,11 +6,12 @@ import { once } from 'node:events'
 import { createInterface } from 'node:readline'
 import { setTimeout as sleep } from 'node:timers/promises'
 import { Producer as PlatformaticProducer, ProduceAcks, stringSerializers } from '@platformatic/kafka'
-import { Kafka, logLevel, Partitioners } from 'kafkajs'
+import { Partitioners } from 'kafkajs'
 import type { Prng } from '../../src/base/prng.ts'
 import { spawnKcat } from '../support/kcat.ts'
 import { within } from '../support/waiting.ts'
 import { type History, type Place, type Sent, valueFor } from './history.ts'
+import { kafkajsClient } from './kafkajs-client.ts'
 
 export interface Load {
   readonly name: string
@@ -109,14 +110,7 @@ export function kafkajsLoad(name: string, places: readonly Place[], isIdempotent
     name,
     isIdempotent,
     run(address, history, prng, rests = 1) {
-      const kafka = new Kafka({
-        brokers: address.split(','),
-        clientId: name,
-        logLevel: logLevel.NOTHING,
-        connectionTimeout: 2_000,
-        requestTimeout: 10_000,
-        retry: { initialRetryTime: 50, maxRetryTime: 300, retries: kafkajsRetries },
-      })
+      const kafka = kafkajsClient(address, name, kafkajsRetries)
       const newProducer = () =>
         kafka.producer({
           createPartitioner: Partitioners.DefaultPartitioner,

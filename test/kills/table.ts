@@ -3,9 +3,10 @@
  * table that its writes make: the newest value of each key, and nothing that a newer one had replaced.
  */
 import { setTimeout as sleep } from 'node:timers/promises'
-import { type IHeaders, Kafka, logLevel, type Producer } from 'kafkajs'
+import type { IHeaders, Kafka, Producer } from 'kafkajs'
 import type { Prng } from '../../src/base/prng.ts'
 import type { StoredBatch, StoredRecord } from '../support/stored-batches.ts'
+import { kafkajsClient } from './kafkajs-client.ts'
 
 export const table = 'table'
 /** Sealed, compacted and replaced all the time. */
@@ -42,14 +43,7 @@ export class TableLoad {
   #isStopping = false
 
   constructor(address: string, prng: Prng, rests = 1) {
-    this.#kafka = new Kafka({
-      brokers: address.split(','),
-      clientId: table,
-      logLevel: logLevel.NOTHING,
-      connectionTimeout: 2_000,
-      requestTimeout: 10_000,
-      retry: { initialRetryTime: 50, maxRetryTime: 300, retries: 20 },
-    })
+    this.#kafka = kafkajsClient(address, table)
     this.#prng = prng
     this.#rests = rests
     this.ended = this.#run()
