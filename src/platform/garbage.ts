@@ -13,13 +13,15 @@ import { runInNewContext } from 'node:vm'
 const crowdedShare = 5 / 8
 const garbageShare = 1 / 32
 
+type Collect = (options?: { readonly type: 'minor' }) => void
+
 /**
  * Returns a function that forces a garbage collection in this thread if needed; call it often. It does nothing if
  * `limitBytes` is 0 (no limit).
  */
 export function garbageCheck(limitBytes: number): () => void {
   let leastBytes = Number.POSITIVE_INFINITY
-  let collect: (() => void) | null = null
+  let collect: Collect | null = null
   return () => {
     if (limitBytes === 0) return
     const bytes = usedBytes()
@@ -27,7 +29,8 @@ export function garbageCheck(limitBytes: number): () => void {
     if (bytes - leastBytes < limitBytes * garbageShare || process.memoryUsage.rss() < limitBytes * crowdedShare) return
     collect ??= collector()
     collect()
-    // Dead buffers are freed in the background, so later checks lower this baseline further.
+    // V8 frees dead buffers in a background thread, which may lag. The next collection, however small, waits for that.
+    collect({ type: 'minor' })
     leastBytes = usedBytes()
   }
 }
@@ -38,7 +41,7 @@ function usedBytes(): number {
 }
 
 /** Only contexts that are created after the flag is set have `gc`. */
-function collector(): () => void {
+function collector(): Collect {
   setFlagsFromString('--expose-gc')
   return runInNewContext('globalThis.gc') ?? (() => {})
 }

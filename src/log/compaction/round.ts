@@ -136,7 +136,7 @@ interface Sources extends FeedContext {
  * The share of a memory limit that one job of the thread gets as stored bytes. lz4 expands them up to 255 times, and
  * the buffers of native codecs are freed only between jobs.
  */
-const jobShare = 1 / 4096
+const jobShare = 1 / 8192
 
 function feedSegment(
   segment: SealedSegment,

@@ -3,6 +3,7 @@ import { isMarkedAsUntransferable, parentPort, workerData } from 'node:worker_th
 import { TidelogError } from '../../base/errors.ts'
 import { invariant } from '../../base/invariant.ts'
 import { garbageCheck } from '../garbage.ts'
+import { setImmediate } from '../real-time.ts'
 
 export interface Numbered<Job> {
   readonly id: number
@@ -31,7 +32,7 @@ export function serveJobs<Job, Result>(
   const port = parentPort
   invariant(port !== null, 'a worker runs in a thread of its own')
   const checkGarbage = garbageCheck(workerData as number)
-  port.on('message', ({ id, job }: Numbered<Job>) => {
+  const serve = ({ id, job }: Numbered<Job>) => {
     if (job === null) return port.postMessage({ id, result: null } satisfies JobResponse)
     try {
       const result = run(job)
@@ -46,6 +47,16 @@ export function serveJobs<Job, Result>(
       port.postMessage({ id, code: code ?? null, message } satisfies JobResponse)
     }
     checkGarbage()
+  }
+  // One job for each turn of the event loop, because only a turn frees the buffers of native codecs. Node delivers up to
+  // a thousand messages within one turn, including those that arrive meanwhile.
+  const waiting: Numbered<Job>[] = []
+  const serveNext = () => {
+    serve(waiting.shift() as Numbered<Job>)
+    if (waiting.length > 0) setImmediate(serveNext)
+  }
+  port.on('message', (job: Numbered<Job>) => {
+    if (waiting.push(job) === 1) setImmediate(serveNext)
   })
 }
 
