@@ -3,7 +3,15 @@
  * what is done to the brokers, so any error that reaches it is one too many.
  */
 import { setTimeout as sleep } from 'node:timers/promises'
-import { type Consumer, Kafka, type KafkaConfig, logLevel, Partitioners, type Producer } from 'kafkajs'
+import {
+  type Consumer,
+  type ConsumerConfig,
+  Kafka,
+  type KafkaConfig,
+  logLevel,
+  Partitioners,
+  type Producer,
+} from 'kafkajs'
 import { leave } from '../support/kafkajs.ts'
 import { eventually } from '../support/waiting.ts'
 
@@ -18,6 +26,7 @@ export interface ProgramOptions {
   readonly group: string
   /** What the group has read: programs that share one share this. */
   readonly processed: Set<string>
+  readonly consumer?: Pick<ConsumerConfig, 'sessionTimeout'>
 }
 
 export class Program implements AsyncDisposable {
@@ -36,7 +45,7 @@ export class Program implements AsyncDisposable {
     this.#options = options
     const kafka = new Kafka({ ...config, logLevel: logLevel.NOTHING })
     this.#producer = kafka.producer({ createPartitioner: Partitioners.DefaultPartitioner })
-    this.#consumer = kafka.consumer({ groupId: group, ...soon })
+    this.#consumer = kafka.consumer({ groupId: group, ...soon, ...options.consumer })
     this.#consumer.on('consumer.group_join', () => this.#joins++)
     this.#consumer.on('consumer.crash', ({ payload }) => this.#errors.push(payload.error))
   }
@@ -63,7 +72,9 @@ export class Program implements AsyncDisposable {
    * retries from one rebalance to the next, however well it reads in between, so many restarts use them up by chance.
    */
   async rebalance(): Promise<void> {
-    await using other = await Program.start(this.#options)
+    // The coordinator may be moving back to the restarted node. kafkajs sends LeaveGroup only once, and Kafka's protocol does not hand a
+    // pending rebalance to the next coordinator. Then only the session timeout removes the member, so it gets the shortest one.
+    await using other = await Program.start({ ...this.#options, consumer: { sessionTimeout: 6_000 } })
     const joins = this.#joins
     await other.stop()
     // A coordinator stores the members when a rebalance ends. If it stopped before, the next one would wait for the member that has left.
