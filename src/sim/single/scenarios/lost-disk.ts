@@ -104,7 +104,8 @@ async function loseDisk(
     const kept = batches.filter(batch => batch.base >= start)
     const found = after.find(one => one.partition === partition)
     const same = earlier.filter(one => one.partition === partition)
-    if (found !== undefined) compare(simulation, { before: kept, earlier: same, after: found, uploadedEnd: wanted })
+    const compared = { before: kept, earlier: same, uploadedEnd: wanted, metadata }
+    if (found !== undefined) compare(simulation, { ...compared, after: found })
     else if (copied.has(partition.topicId)) world.broken('not restored', `${partition.key} is gone`)
   }
 }
@@ -117,13 +118,15 @@ interface Compared {
   readonly earlier: readonly Contents[]
   readonly after: Contents
   readonly uploadedEnd: number
+  /** The metadata when the disk was lost. */
+  readonly metadata: Metadata
 }
 
 /**
  * A7: every batch below the uploaded end is restored, once and at its offset. No restored batch differs from what the
  * partition once had at that offset.
  */
-function compare({ world }: Simulation, { before, earlier, after, uploadedEnd }: Compared): void {
+function compare({ world }: Simulation, { before, earlier, after, uploadedEnd, metadata }: Compared): void {
   const { key } = after.partition
   world.count('restored partitions')
   world.count('restored batches', after.batches.length)
@@ -132,8 +135,9 @@ function compare({ world }: Simulation, { before, earlier, after, uploadedEnd }:
   const first = before[0]?.base ?? Number.POSITIVE_INFINITY
   for (const batch of after.batches) {
     if (batch.base < first || had.get(batch.base)?.fingerprint === batch.fingerprint) continue
-    if (batch.base >= uploadedEnd && earlier.some(incarnation => hadOrPassed(incarnation, batch)))
-      world.count('late uploads taken in')
+    // An upload that came too late for the last restore is behind what that restore found, or in a hole that it recorded.
+    const wasMissed = batch.base >= uploadedEnd || toldHole(metadata, after.partition, batch.base) !== null
+    if (wasMissed && earlier.some(incarnation => hadOrPassed(incarnation, batch))) world.count('late uploads taken in')
     else world.broken('not restored', `${key} has something else at ${batch.base}`)
   }
   const has = new Set(after.batches.map(({ base }) => base))
