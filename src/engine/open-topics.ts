@@ -12,7 +12,7 @@ import type { TopicSettings } from '../config/topic-settings.ts'
 import type { Clock } from '../io/clock.ts'
 import type { LocalReplicas, ReplicaSettings } from '../node/local-replicas.ts'
 import type { Node } from '../node/node.ts'
-import { noTenants } from '../security/tenants.ts'
+import { noTenants, type Tenants } from '../security/tenants.ts'
 import { within } from './api/deadline.ts'
 import type { BrokerEvent } from './api/events.ts'
 import type { Topic } from './api/storage.ts'
@@ -146,7 +146,7 @@ export class OpenTopicRegistry {
     }
     this.#topics.set(
       id,
-      openTopic(record, current, partitions, () => this.#tenants.whyNoRecords(record.name)),
+      openTopic(record, current, partitions, () => this.#tenants),
     )
     for (const partition of partitions) partition.recordChanged()
     if (isChanged) for (const partition of partitions) partition.settingsChanged()
@@ -158,7 +158,10 @@ export class OpenTopicRegistry {
    */
   #settingsOfTopic({ name, configs }: TopicRecord): TopicSettings {
     const configured = this.settingsOf(configs)
-    const segmentBytes = this.#tenants.segmentBytesMaxOf(name)
+    const share = this.#tenants.segmentBytesMaxOf(name)
+    // Only sealed segments are compacted, so a single roll must not fill the tenant.
+    const quarter = Math.max(Math.floor(share / 4), configured.maxMessageBytes)
+    const segmentBytes = configured.compacts ? Math.min(share, quarter) : share
     const settings = segmentBytes < configured.segmentBytes ? { ...configured, segmentBytes } : configured
     const rollMs = this.#deps.partitionDeps().tiering?.deps.settings.rollMs ?? -1
     if (rollMs < 0 || !isTieredTopic({ internal: isInternalTopic(name), settings })) return settings
@@ -176,7 +179,7 @@ function openTopic(
   { id, name, version, configs, replication }: TopicRecord,
   current: { settings: TopicSettings },
   partitions: readonly Partition[],
-  whyFull: Topic['whyFull'],
+  tenants: () => Tenants,
 ): OpenTopic {
   return {
     id,
@@ -188,7 +191,8 @@ function openTopic(
     replicationFactor: replication.replicas,
     partitions,
     current,
-    whyFull,
+    whyFull: () => tenants().whyNoRecords(name),
+    fullness: () => tenants().fullnessOf(name),
   }
 }
 

@@ -34,6 +34,8 @@ const unused: TenantUsage = { partitions: 0, bytes: 0 }
 const deadLetters = 'dlq'
 /** A batch must fit into a segment, and clients send batches of up to 1 MiB by default. */
 const segmentBytesMin = 1 << 20
+/** Tombstones are accepted below this fullness. Other records can bring a tenant to 2 when its open segments are sealed. */
+export const tombstonesFullnessMax = 2.5
 
 export class Tenants {
   #byName = noTenants
@@ -87,6 +89,12 @@ export class Tenants {
 
   isFull({ name, limits }: Tenant): boolean {
     return limits.bytes !== undefined && this.usageOf(name).bytes >= limits.bytes
+  }
+
+  /** The stored bytes of the topic's tenant as a share of its limit. 0 without a limit. */
+  fullnessOf(topic: string): number {
+    const tenant = this.ofTopic(topic)
+    return tenant?.limits.bytes === undefined ? 0 : this.usageOf(tenant.name).bytes / tenant.limits.bytes
   }
 
   whyNoRecords(topic: string): string | null {

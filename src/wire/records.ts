@@ -55,7 +55,7 @@ export function walkRecords(header: BatchHeader, records: Rope, visit: RecordVis
 }
 
 /** Called for each record in order, with its index in the batch. */
-export type RecordCheck = (index: number, timestampMs: number, hasKey: boolean) => void
+export type RecordCheck = (index: number, timestampMs: number, hasKey: boolean, hasValue: boolean) => void
 
 /**
  * Validates every byte of every record, for cases in which the broker must verify the contents of a producer's batch.
@@ -71,10 +71,10 @@ export function checkRecords(header: BatchHeader, records: Rope, check: RecordCh
       throw new ProtocolError('the offsets of records do not follow each other')
     }
     const hasKey = skipNullable(from)
-    skipNullable(from)
+    const hasValue = skipNullable(from)
     skipHeaders(from)
     if (from.position !== end) throw new ProtocolError('a record is not of the length that it states')
-    check(i, timestampMs, hasKey)
+    check(i, timestampMs, hasKey, hasValue)
   }
   from.finish()
 }

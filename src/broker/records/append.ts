@@ -2,6 +2,7 @@
  * The checks that precede an append, for every protocol: internal topics, the batch's checksum and limits, the
  * tenant's stored bytes, and transactions. They are all synchronous, so that offsets follow the order of the calls.
  */
+
 import { type Rope, sliceRope } from '../../base/rope.ts'
 import type {
   Acks,
@@ -14,6 +15,7 @@ import type {
 } from '../../engine/api/storage.ts'
 import { recordErrorsMax } from '../../engine/partition/record-validation.ts'
 import type { Clock } from '../../io/clock.ts'
+import { tombstonesFullnessMax } from '../../security/tenants.ts'
 import { ProtocolError } from '../../wire/protocol-error.ts'
 import {
   type BatchHeader,
@@ -151,15 +153,17 @@ export function appendBatch(
   if (batch.header.bytes > topic.settings.segmentBytes) {
     return { error: 'RECORD_LIST_TOO_LARGE', message: 'The batch is larger than a segment (segment.bytes).' }
   }
-  const full = topic.whyFull()
-  if (full !== null) return { error: 'POLICY_VIOLATION', message: full }
+  const whyNoValues = topic.whyFull()
+  if (whyNoValues !== null && !(topic.settings.compacts && topic.fullness() < tombstonesFullnessMax))
+    return { error: 'POLICY_VIOLATION', message: whyNoValues }
   const { header, bytes } = batch
   const isTransactional = (header.attributes & transactionalBit) !== 0
-  if (kafka === null) return isTransactional ? noTransactionsHere : partition.append(batch, acks)
+  if (kafka === null)
+    return isTransactional ? noTransactionsHere : partition.append({ header, bytes, whyNoValues }, acks)
   const { untilMs, place } = kafka
   const refusal = place?.order.arrive(place, header, partition) ?? null
   if (refusal !== null) return refusal
-  const timed = { header, bytes, untilMs, place }
+  const timed = { header, bytes, untilMs, place, whyNoValues }
   return isTransactional ? kafka.inTransaction(timed) : partition.append(timed, acks)
 }
 

@@ -334,6 +334,8 @@ export interface Topic {
   readonly partitions: readonly PartitionStore[]
   /** Returns why the topic's tenant may store no more records, or null if it may. */
   readonly whyFull: () => string | null
+  /** The stored bytes of the topic's tenant as a share of its limit. 0 without a limit. */
+  readonly fullness: () => number
 }
 
 /** One partition and its log. The object stays the same while its topic exists, even when the leader changes. */
@@ -570,6 +572,8 @@ export interface Batch {
   readonly place?: BatchOrder | null
   /** True for a batch of a linked topic. It is stored unchanged, and only if the log ends at its base offset. */
   readonly isCopy?: boolean
+  /** For a compacted topic: the batch is refused with this message unless all its records are tombstones. */
+  readonly whyNoValues?: string | null
 }
 
 /** Keeps the batches of one connection in order across retriable errors. */

@@ -46,6 +46,7 @@ import { compactsHere, type PlannerDeps, placeOf, prospectOf } from './planner.t
 import { CompactedReplicaReceiver } from './replica-receiver.ts'
 import { CompactedReplicaSender } from './replica-sender.ts'
 import { prepareStore, roundStoreOf } from './round-store.ts'
+import { TenantPressure } from './tenant-pressure.ts'
 
 export interface CompactorDeps {
   readonly store: LogStore
@@ -108,6 +109,7 @@ export class Compactor {
   readonly received: CompactedReplicaReceiver
   readonly #deps: CompactorDeps
   readonly #settings: CompactionSettings
+  readonly #pressure: TenantPressure
   /** For each partition whose compaction is postponed, the time until which it is skipped. */
   readonly #postponed = new Map<string, number>()
   /** For each partition, the last logged reason why its compaction is due but cannot begin. */
@@ -129,6 +131,7 @@ export class Compactor {
   constructor(deps: CompactorDeps) {
     this.#deps = deps
     this.#settings = deps.settings ?? compactionSettings
+    this.#pressure = new TenantPressure(deps.store.io.clock)
     this.received = new CompactedReplicaReceiver(deps, this.#settings.silentMsMax)
   }
 
@@ -224,8 +227,9 @@ export class Compactor {
     // here, because the topic's uploads wait for that level.
     if (topic.settings.isTiered && rewriting !== undefined && node().metadata.featureLevel < diskless)
       await prepareStore(rewriting)
-    const { plan, obstacle: why, againMs } = await prospectOf(this.#planning, topic.settings, partition, id)
-    if (plan === null) this.#againMs = Math.min(this.#againMs, againMs)
+    const pressure = this.#pressure.on(topic, partition)
+    const { plan, obstacle: why, againMs } = await prospectOf(this.#planning, topic.settings, partition, id, pressure)
+    if (plan === null) this.#againMs = Math.min(this.#againMs, pressure === 'none' ? againMs : 0)
     if (why === null) this.#obstacles.delete(partition)
     else if (this.#obstacles.get(partition) !== why) {
       this.#obstacles.set(partition, why)
@@ -277,6 +281,7 @@ export class Compactor {
         replace: made => this.#replace(id, made, () => this.#check(partition, id)),
         discard: segment => this.#discard(id, segment),
       })
+      this.#pressure.noteRound(topic, partition, done.records)
       const { rounds, segments, records, bytes } = this.counts
       this.counts = {
         rounds: rounds + 1,

@@ -22,6 +22,7 @@ import { sealOf } from '../../log/compaction/round.ts'
 import type { LocalReplicas } from '../../node/local-replicas.ts'
 import type { Node } from '../../node/node.ts'
 import type { PartitionStore } from '../api/storage.ts'
+import { type Pressure, rulesUnder, segmentsUnder } from './tenant-pressure.ts'
 
 export interface PlannerDeps {
   readonly clock: Clock
@@ -42,6 +43,7 @@ export interface Prospect {
 
 /** The maximum number of missing segments of one partition that are fetched at a time. */
 const fetchesMax = 4
+const urgentRollMs = 5000
 const never = Number.POSITIVE_INFINITY
 
 /** Whether this node is assigned to compact the partition and has the producer state that compaction needs. */
@@ -59,6 +61,7 @@ export async function prospectOf(
   settings: TopicSettings,
   partition: PartitionStore,
   id: PartitionId,
+  pressure: Pressure,
 ): Promise<Prospect> {
   const { clock, node } = deps
   const { minDirtyRatio, minCompactionLagMs: minLagMs, maxCompactionLagMs: maxLagMs } = settings
@@ -66,7 +69,10 @@ export async function prospectOf(
   const { lastStableOffset } = partition
   const nothing = { plan: null, obstacle: null }
   if (record === null || lastStableOffset === null) return { ...nothing, againMs: maxLagMs }
-  const rollMs = rollInTime(deps, id, record, maxLagMs)
+  // A full tenant's tombstones free space only from a sealed segment. The roll waits for the round after the last one,
+  // so that segments do not pile up while compaction is held back.
+  const isUrgent = (pressure === 'full' || pressure === 'stuck') && record.chain.at(-2)?.sealReason === 'compaction'
+  const rollMs = rollInTime(deps, id, record, isUrgent ? Math.min(maxLagMs, urgentRollMs) : maxLagMs)
   // A leader without a replica only rolls the segment; another node compacts.
   if (!compactsHere(deps, partition, id)) return { ...nothing, againMs: rollMs }
   // `min.compaction.lag.ms` protects records by their age, so it needs a clock that can be trusted.
@@ -80,7 +86,8 @@ export async function prospectOf(
   const awaited = segments.find((one, i) => sealed[i]?.place !== 'disk' && !(isUploaded(one) && deps.isStoreOpen))
   const usableEnd = Math.min(lastStableOffset, awaited?.base ?? never) as Offset
   const nowMs = clock.nowMs()
-  const plan = planOf(sealed, usableEnd, { minDirtyRatio, minLagMs, maxLagMs }, nowMs)
+  const rules = rulesUnder(pressure, { minDirtyRatio, minLagMs, maxLagMs })
+  const plan = planOf(segmentsUnder(pressure, sealed), usableEnd, rules, nowMs)
   if (plan?.isDue !== true) {
     const dirty = sealed.find(({ cleanedTo, end }) => cleanedTo < end)
     const overdueMs = dirty === undefined ? never : dirty.createdAtMs + maxLagMs - nowMs

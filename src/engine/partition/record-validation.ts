@@ -98,7 +98,7 @@ function asWrittenNow(batch: Batch, nowMs: number): Batch {
 /** Validates a batch synchronously. Only for batches that pass `canValidateInline`. */
 export function validateRecordsInline(batch: Batch, settings: TopicSettings, nowMs: number): ValidationResult {
   try {
-    const { refusal } = judge(batch.header, recordsOf(batch), settings, nowMs)
+    const { refusal } = judge(batch, recordsOf(batch), settings, nowMs)
     return refusal ?? { error: 'NONE', batch }
   } catch (error) {
     return refusalFor(error)
@@ -117,7 +117,7 @@ export async function validateRecords(
     const timed = needsFullValidation(settings, header) ? null : await timeBatch(batch, settings, nowMs, compute)
     if (timed !== null) return { error: 'NONE', batch: timed }
     const records = await decompressRecords(batch, settings, compute)
-    const { refusal, maxTimestamp } = judge(header, records, settings, nowMs)
+    const { refusal, maxTimestamp } = judge(batch, records, settings, nowMs)
     if (refusal !== null) return refusal
     const target = targetOf(settings, header)
     if (target === null) return { error: 'NONE', batch: withMaxTimestamp(batch, settings, nowMs, maxTimestamp) }
@@ -204,7 +204,7 @@ async function decompressRecords(batch: Batch, settings: TopicSettings, compute:
 
 /** Validates each record's key and timestamp. Throws a `ProtocolError` if the records are malformed. */
 function judge(
-  header: BatchHeader,
+  { header, whyNoValues }: Batch,
   records: Rope,
   settings: TopicSettings,
   nowMs: number,
@@ -214,11 +214,13 @@ function judge(
   const rules = timestampRules(settings, nowMs)
   const errors: RecordError[] = []
   let isMistimed = false
+  let hasValues = false
   let maxTimestamp = noTimestamp
   const note = (batchIndex: number, batchIndexErrorMessage: string) => {
     if (errors.length < recordErrorsMax) errors.push({ batchIndex, batchIndexErrorMessage })
   }
-  checkRecords(header, records, (index, timestampMs, hasKey) => {
+  checkRecords(header, records, (index, timestampMs, hasKey, hasValue) => {
+    hasValues ||= hasValue
     maxTimestamp = Math.max(maxTimestamp, timestampMs)
     if (compacts && !hasKey) note(index, 'A compacted topic takes no record without a key.')
     else if (isTimed && timestampMs !== noTimestamp && !isTimestampInRange(timestampMs, rules)) {
@@ -226,6 +228,8 @@ function judge(
       note(index, timestampRangeError(timestampMs, rules))
     }
   })
+  if (hasValues && whyNoValues != null)
+    return { refusal: { error: 'POLICY_VIOLATION', message: whyNoValues }, maxTimestamp }
   if (errors.length === 0) return { refusal: null, maxTimestamp }
   const error = isMistimed ? 'INVALID_TIMESTAMP' : 'INVALID_RECORD'
   const message = `Records of the batch were refused; the first: ${errors[0]?.batchIndexErrorMessage}`

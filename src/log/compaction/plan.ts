@@ -5,9 +5,10 @@
  *     clean ............ dirty ............ too young, unstable, or the newest sealed one    open
  *     ^ everything up to here is rewritten  ^
  *
- * The newest sealed segment is not compacted until `max.compaction.lag.ms` demands it. Even then it is not merged with
- * others, and it keeps its markers and its last batch, for two reasons. The next leader takes the producer state from
- * this segment. And a log must not end in offsets without a record, because some clients would stall there.
+ * The newest sealed segment is not compacted until `max.compaction.lag.ms` or a tenant's limit demands it.
+ * Even then it is not merged with others, and it keeps its markers and its last batch, for two reasons. The next leader
+ * takes the producer state from this segment. And a log must not end in offsets without a record, because some clients
+ * would stall there.
  */
 import type { LeaderEpoch, Offset, SegmentId } from '../../base/ids.ts'
 
@@ -38,6 +39,8 @@ export interface CompactionRules {
   readonly minLagMs: number
   /** A dirty segment older than this makes a round due, whatever the dirty ratio. */
   readonly maxLagMs: number
+  /** Whether the newest sealed segment is compacted before `maxLagMs`. */
+  readonly takesNewest?: boolean
 }
 
 export interface Plan {
@@ -67,7 +70,7 @@ export function planOf(
   const isOverdue = ({ createdAtMs, place }: SealedSegment) =>
     place === 'returning' || nowMs - createdAtMs > rules.maxLagMs
   const last = sealed.at(-1)
-  const old = last !== undefined && isOverdue(last) ? sealed : sealed.slice(0, -1)
+  const old = last !== undefined && (rules.takesNewest === true || isOverdue(last)) ? sealed : sealed.slice(0, -1)
   const count = old.findIndex(segment => !mayClean(segment))
   const segments = count < 0 ? old : old.slice(0, count)
   const cleanCount = countWhile(segments, ({ cleanedTo, end }) => cleanedTo >= end)
