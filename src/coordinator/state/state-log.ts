@@ -53,6 +53,7 @@ import {
   transactionalBit,
 } from '../../wire/record-batch.ts'
 import { readRecords } from '../../wire/records.ts'
+import { SegmentGrowth } from './segment-growth.ts'
 import { UnreadableRecordCounts } from './skipped-records.ts'
 import type { KeyAndValue, UnknownRecord } from './state-record.ts'
 
@@ -220,6 +221,7 @@ export class CoordinatorStateLog<R> {
   #bytes = 0
   /** The size of the live state, that is, of the log without superseded records. */
   #liveBytes = 0
+  readonly #segments = new SegmentGrowth()
   #rewrite: Rewrite | null = null
   #rewriteNotBeforeMs = 0
   /** True while the log start offset is being moved to the start of a rewrite. */
@@ -464,6 +466,7 @@ export class CoordinatorStateLog<R> {
 
   #isRewriteDue(): boolean {
     if (this.#movingStart || this.#deps.clock.monotonicMs() < this.#rewriteNotBeforeMs) return false
+    if (this.#segments.isExcessive(this.#deps)) return true
     return this.#bytes > Math.max(this.#deps.rewriteBytesMin, growthFactor * this.#liveBytes)
   }
 
@@ -503,9 +506,7 @@ export class CoordinatorStateLog<R> {
     return isDone ? 'done' : 'more'
   }
 
-  /**
-   * Delays the next attempt to rewrite the log, because every rewrite that does not complete only makes the log larger.
-   */
+  /** Delays the next attempt, because every rewrite that does not complete only makes the log larger. */
   #rewriteLater(): void {
     this.#rewriteNotBeforeMs = this.#deps.clock.monotonicMs() + rewriteRetryMs
   }
@@ -530,6 +531,7 @@ export class CoordinatorStateLog<R> {
       }
       this.#bytes -= bytesBefore
       this.#liveBytes = bytes
+      this.#segments.noteRewrite(store)
     } catch (error) {
       if (!canWait(error)) throw error
       this.#rewriteLater()
@@ -637,9 +639,7 @@ export class CoordinatorStateLog<R> {
     return bytes
   }
 
-  /**
-   * Returns null if a value is too long for its field, such as a member id built from a client id of maximum length.
-   */
+  /** Returns null if a value is too long for its field, such as a member id built from the longest client id. */
   #encodeAll(records: readonly R[]): readonly KeyAndValue[] | null {
     try {
       return records.map(this.#deps.encode)
