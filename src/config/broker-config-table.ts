@@ -347,6 +347,20 @@ const otherConfigs = [
     doc: 'A node that receives over 1,500 records a second in overlapping requests syncs them at this interval, as long as that does not lower their rate. This saves CPU time, and delays an acknowledgement by at most the interval. Unless you set a value, the node waits only while it is short of CPU time or its disk is saturated with syncs. With `0` the node never waits. An embedded broker never does.',
   },
   {
+    name: 'tidelog.groups.bytes',
+    type: 'long',
+    default: '268435456',
+    min: 1,
+    doc: 'Memory for the groups that a node coordinates, without their members. An empty group with one offset takes about 250 bytes. At this limit, new groups are refused.',
+  },
+  {
+    name: 'tidelog.transactional.ids.bytes',
+    type: 'long',
+    default: '268435456',
+    min: 1,
+    doc: 'Memory for the transactional ids that a node coordinates. An idle id takes about 130 bytes. At this limit, new ids are refused.',
+  },
+  {
     name: 'tidelog.ids.max',
     type: 'int',
     default: '1000000',

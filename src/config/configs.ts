@@ -81,6 +81,8 @@ export interface BrokerSettings {
   readonly offsetsTopicSegmentBytes: number
   readonly transactionTimeoutMsMax: number
   readonly transactionalIdExpirationMs: number
+  readonly transactionalIdsBytesMax: number
+  readonly groupsBytesMax: number
   readonly transactionTopicPartitions: number
   /** Like the minimum ISR below, this is capped at the number of nodes when it is used. */
   readonly transactionTopicReplicationFactor: number
@@ -407,6 +409,8 @@ function resolveBroker(given: ReadonlyMap<string, string>): BrokerConfigs {
       offsetsTopicReplicationFactor: number('offsets.topic.replication.factor'),
       offsetsTopicSegmentBytes: number('offsets.topic.segment.bytes'),
       transactionTimeoutMsMax: number('transaction.max.timeout.ms'),
+      transactionalIdsBytesMax: number('tidelog.transactional.ids.bytes'),
+      groupsBytesMax: number('tidelog.groups.bytes'),
       transactionalIdExpirationMs: number('transactional.id.expiration.ms'),
       transactionTopicPartitions: number('transaction.state.log.num.partitions'),
       transactionTopicReplicationFactor: number('transaction.state.log.replication.factor'),

@@ -9,6 +9,7 @@ import { amazonsPrices, pricesOf, type StorePrices } from '../../config/store-pr
 import { offsetsTopicName } from '../../config/topic-names.ts'
 import type { FirstOffsets } from '../../coordinator/groups/classic/queries.ts'
 import type { GroupState, GroupType, ListedGroup } from '../../coordinator/groups/model/requests.ts'
+import type { StateUsage } from '../../coordinator/state/state-memory.ts'
 import type { ClusterNote } from '../../engine/api/cluster-findings.ts'
 import { groupConfigsOf } from '../../engine/api/group-configs.ts'
 import type { PartitionStore, Topic } from '../../engine/api/storage.ts'
@@ -62,6 +63,10 @@ export class BrokerOverview {
 
   get shownMetrics(): ShownMetrics {
     return shownMetrics(this.#deps.configs)
+  }
+
+  get stateUsage(): Readonly<Record<'groups' | 'transactions', StateUsage>> {
+    return { groups: this.#deps.groups.memory.usage, transactions: this.#deps.transactions.memory.usage }
   }
 
   get storePrices(): StorePrices {

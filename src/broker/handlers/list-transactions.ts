@@ -40,10 +40,7 @@ export const listTransactions = handler({
     const seen = found.filter(({ transactionalId }) =>
       deps.access.check(principal, accessRules.describeTransactions, transactionalId),
     )
-    return {
-      ...answer(error, unknown),
-      transactionStates: seen.map(({ state, ...each }) => ({ ...each, transactionState: state })),
-    }
+    return { ...answer(error, unknown), transactionStates: seen }
   },
 
   failed: (_request: ListTransactionsRequest, error) => answer(error),

@@ -18,15 +18,16 @@ import type { Random } from '../../io/random.ts'
 import type { KafkaErrorName } from '../../wire/kafka-errors.ts'
 import { PendingRequests } from '../state/pending-requests.ts'
 import { CoordinatorStateLog } from '../state/state-log.ts'
+import { rewriteBytesWithinBudget, StateMemory } from '../state/state-memory.ts'
 import { type Refusal, StateTopicManager } from '../state/topic-manager.ts'
 import type { DeleteResponse, GroupEvent, GroupResponse } from './classic/events.ts'
 import { stepGroup } from './classic/group.ts'
 import { takeOver, whyNotOfKind } from './classic/other-kinds.ts'
-import { describe, type FirstOffsets, fetchOffsets, firstOffsets, listed, view } from './classic/queries.ts'
+import { describe, type FirstOffsets, fetchOffsets, firstOffsets, view } from './classic/queries.ts'
 import { type Group, type GroupSettings, groupDefaults, newGroup } from './classic/state.ts'
 import { startStep } from './classic/step-context.ts'
 import { decodeRecord } from './kinds.ts'
-import { retryGroupPrefix } from './model/internal-groups.ts'
+import { isInternalGroup, retryGroupPrefix } from './model/internal-groups.ts'
 import {
   type GroupKind,
   isRefused,
@@ -56,7 +57,7 @@ import type {
   TopicPartition,
 } from './model/requests.ts'
 import { restoredOffsetAdjuster } from './restored-offsets.ts'
-import { GroupShard, type UntimedGroupEvent } from './shard.ts'
+import { GroupShard, type UntimedGroupEvent, unpackedGroupBytes } from './shard.ts'
 
 export interface CoordinatorDeps {
   readonly storage: Storage
@@ -98,6 +99,8 @@ export interface CoordinatorBounds {
   readonly fleetingMax: number
   /** The memory limit for the members of all groups. A join that would exceed it is refused. */
   readonly memberBytesMax: number
+  /** How many idle groups of each partition stay unpacked, if they fit into a tenth of `tidelog.groups.bytes`. */
+  readonly recentMax: number
   /** The `segment.bytes` of `__consumer_offsets`. Null to use `offsets.topic.segment.bytes`. */
   readonly segmentBytes: number | null
 }
@@ -109,6 +112,7 @@ const boundsDefault: CoordinatorBounds = {
   waitingMax: 100_000,
   fleetingMax: 100_000,
   memberBytesMax: 256 << 20,
+  recentMax: 64,
   segmentBytes: null,
 }
 
@@ -116,6 +120,7 @@ const boundsDefault: CoordinatorBounds = {
 const forgetTopicsMs = 1_000
 
 export class GroupCoordinator implements AsyncDisposable {
+  readonly memory: StateMemory
   readonly #deps: CoordinatorDeps
   readonly #settings: GroupSettings
   readonly #bounds: CoordinatorBounds
@@ -134,6 +139,13 @@ export class GroupCoordinator implements AsyncDisposable {
     this.#settings = groupSettings(deps.configs)
     this.#bounds = { ...boundsDefault, ...deps.bounds }
     this.#topics = deps.storage.topics()
+    this.memory = new StateMemory(deps, {
+      what: 'groups',
+      config: 'tidelog.groups.bytes',
+      advice: 'delete groups that are no longer needed',
+      bytesMax: deps.configs.settings.groupsBytesMax,
+      shards: () => this.#topicManager.all(),
+    })
     this.#topicManager = this.#newHome()
     this.#unsubscribe = deps.storage.onChange(() => this.#watchTopics())
     this.#watchTopics()
@@ -196,6 +208,7 @@ export class GroupCoordinator implements AsyncDisposable {
     const protocols = request.protocols.map(({ name, metadata }) => ({ name, metadata: Buffer.from(metadata) }))
     const shard = this.#topicManager.current(await this.#shard(groupId, true))
     if (typeof shard === 'string') return refusedJoin(memberId, shard)
+    if (this.#whyFull(shard, groupId) !== null) return refusedJoin(memberId, 'POLICY_VIOLATION')
     const bytes = protocols.reduce((sum, { metadata }) => sum + metadata.length, 0)
     if (
       this.#isCrowded(shard, groupId) ||
@@ -247,6 +260,8 @@ export class GroupCoordinator implements AsyncDisposable {
     const { groupId, creates, bytes = 0 } = asked
     const shard = this.#topicManager.current(await this.#shard(groupId, creates))
     if (typeof shard === 'string') return refusal(shard)
+    const full = creates ? this.#whyFull(shard, groupId) : null
+    if (full !== null) return refusal('POLICY_VIOLATION', full)
     if (bytes > 0 && this.#memberBytes() + bytes > withinBudget('ceiling', this.#bounds.memberBytesMax)) {
       return refusal('COORDINATOR_NOT_AVAILABLE', 'The coordinator has no memory left for more group members.')
     }
@@ -338,6 +353,7 @@ export class GroupCoordinator implements AsyncDisposable {
   async #commit(shard: GroupShard | null | Refusal, request: CommitRequest): Promise<OffsetCommitResult> {
     const { groupId } = request
     if (typeof shard === 'string') return refusedCommit(request, shard)
+    if (this.#whyFull(shard, groupId) !== null) return refusedCommit(request, 'POLICY_VIOLATION')
     if (this.#isCrowded(shard, groupId)) return refusedCommit(request, 'COORDINATOR_NOT_AVAILABLE')
     // Skip topics that were deleted while this request waited for the `__consumer_offsets` partition. The group has
     // already handled their deletion, so an offset committed now would never be removed.
@@ -370,7 +386,8 @@ export class GroupCoordinator implements AsyncDisposable {
     max: number,
   ): Promise<FirstOffsets | Refusal> {
     const shard = this.#topicManager.current(await this.#shard(groupId, false))
-    return typeof shard === 'string' ? shard : firstOffsets(this.#peek(shard, groupId), isWanted, max)
+    if (typeof shard === 'string') return shard
+    return firstOffsets({ offsets: shard?.offsetsOf(groupId) ?? new Map() }, isWanted, max)
   }
 
   /** DescribeGroups, which knows only classic groups and groups with classic members. */
@@ -398,9 +415,9 @@ export class GroupCoordinator implements AsyncDisposable {
     if (this.#closing !== null) return { error: 'COORDINATOR_NOT_AVAILABLE', groups: [] }
     await this.#topicManager.untilLoaded()
     const shards = this.#topicManager.all()
-    const groups = shards.flatMap(shard => (shard.isLoaded ? [...shard.groups()].map(listed) : []))
+    const groups = shards.flatMap(shard => (shard.isLoaded ? [...shard.list()].filter(isVisible) : []))
     const error = shards.every(shard => shard.isLoaded) ? 'NONE' : 'COORDINATOR_LOAD_IN_PROGRESS'
-    return { error, groups: groups.filter(group => group !== null).filter(isVisible) }
+    return { error, groups }
   }
 
   async deleteGroup(groupId: string): Promise<DeleteResponse> {
@@ -504,10 +521,12 @@ export class GroupCoordinator implements AsyncDisposable {
   #newShard(topic: Topic, index: number, isOurs: () => boolean): GroupShard {
     const { storage, clock, onReport = () => {}, onEvent = () => {} } = this.#deps
     const fail = (error: unknown) => this.#requests.fail(error)
+    const recentBytes = this.#deps.configs.settings.groupsBytesMax / 10 / topic.partitions.length
     return new GroupShard({
       clock,
       settings: this.#settings,
       kindDeps: this.#deps,
+      recentMax: Math.min(this.#bounds.recentMax, Math.floor(recentBytes / unpackedGroupBytes)),
       log: (live, staged) =>
         new CoordinatorStateLog({
           name: `${offsetsTopicName}-${index}`,
@@ -516,7 +535,7 @@ export class GroupCoordinator implements AsyncDisposable {
           isOurs,
           batchBytesMax: () => storage.topicById(topic.id)?.settings.maxMessageBytes ?? topic.settings.maxMessageBytes,
           rewriteBytesMin: this.#bounds.rewriteBytesMin,
-          rewriteBatchBytes: this.#bounds.rewriteBatchBytes,
+          rewriteBatchBytes: rewriteBytesWithinBudget(this.#bounds.rewriteBatchBytes),
           encode: encodeGroupRecord,
           decode: decodeRecord,
           live,
@@ -537,6 +556,11 @@ export class GroupCoordinator implements AsyncDisposable {
   #isTopicGone(name: string, topicId: TopicId): boolean {
     const found = this.#deps.storage.topicByName(name)
     return found === undefined || (topicId !== noTopicId && found.id !== topicId)
+  }
+
+  /** Why the group cannot be created (`tidelog.groups.bytes`). Null if it can, or exists. */
+  #whyFull(shard: GroupShard | null, groupId: string): string | null {
+    return shard === null || shard.has(groupId) || isInternalGroup(groupId) ? null : this.memory.refusal()
   }
 
   /** Whether a new group must be refused because too many groups exist only in memory (`fleetingMax`). */

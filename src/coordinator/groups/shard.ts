@@ -5,16 +5,18 @@
  *     load → ask … ask → close
  *
  * A group stays in memory while it exists. A request for an unknown group runs against a new group object, which is
- * discarded unless the request created the group.
+ * discarded unless the request created the group. Idle groups are packed, except for the few that were used last.
  */
 import type { TopicId } from '../../base/ids.ts'
 import { invariant, unreachable } from '../../base/invariant.ts'
 import { momentOf } from '../../engine/api/deadline.ts'
 import type { GroupNews } from '../../engine/api/events.ts'
 import type { TransactionMarker } from '../../engine/api/storage.ts'
-import type { Clock } from '../../io/clock.ts'
+import { type Clock, deletionTimeMs, mayDeleteByAge } from '../../io/clock.ts'
 import type { KafkaErrorName } from '../../wire/kafka-errors.ts'
 import { DeadlineTimers, type Timed } from '../state/deadlines.ts'
+import { PacedSweeps } from '../state/paced-sweeps.ts'
+import { PackedTable } from '../state/packed-table.ts'
 import type { CoordinatorStateLog, Live, LiveStaged, ProducerIdentity } from '../state/state-log.ts'
 import { TransactionVerifications } from '../transactions/verifications.ts'
 import { applyRecord, recordsOf, stagedOf, takeOffsets } from './classic/durable.ts'
@@ -22,15 +24,20 @@ import type { GroupEffect, GroupEvent, GroupResponse } from './classic/events.ts
 import { nextExpiryMs } from './classic/expiry.ts'
 import { nextDeadlineMs, stepGroup } from './classic/group.ts'
 import { applyKindRecord } from './classic/other-kinds.ts'
-import { exists, type Group, type GroupSettings, keptBytes, newGroup } from './classic/state.ts'
+import { listed } from './classic/queries.ts'
+import { exists, type Group, type GroupSettings, keptBytes, newGroup, type Offsets } from './classic/state.ts'
 import { kindOfRecord } from './kinds.ts'
 import type { GroupRecord } from './model/group-record.ts'
 import type { GroupKind, KindDeps, Membership } from './model/membership.ts'
+import type { ListedGroup } from './model/requests.ts'
+import { isPackable, mayUseTopic, packGroup, summaryOf, unpackOffsets, unpackRecords } from './packed-group.ts'
 
 export interface GroupShardDeps {
   readonly clock: Clock
   readonly settings: GroupSettings
   readonly kindDeps: KindDeps
+  /** How many idle groups stay unpacked. Queues, and consumers with assigned partitions, are busy without members. */
+  readonly recentMax: number
   /**
    * Creates the log for this partition of `__consumer_offsets`. When the log is rewritten to shorten it, `live`
    * supplies the groups' current records, and `staged` the offsets of open transactions.
@@ -53,7 +60,15 @@ interface GroupEntry extends Timed {
   readonly group: Group
   /** The memory of the group's members, as currently counted in `#memberBytes`. */
   bytes: number
+  /** The memory of the rest, as currently counted in `#unpackedBytes`. */
+  unpackedBytes: number
 }
+
+/** The estimated memory of a group that is not packed, and of each of its offsets. */
+export const unpackedGroupBytes = 4_096
+const unpackedOffsetBytes = 160
+/** Few shards load at a time, and their logs alternate between all groups that were busy. */
+const loadingRecentFactor = 8
 
 /** Applies the next record of the log during a load. */
 export function loadRecord(
@@ -76,12 +91,18 @@ export class GroupShard {
   readonly #deps: GroupShardDeps
   readonly #log: CoordinatorStateLog<GroupRecord>
   readonly #deadlines: DeadlineTimers<GroupEntry>
+  /** A group is in one of these two tables. A step may pack other groups, so loops go over ids, not over objects. */
   readonly #kept = new Map<string, GroupEntry>()
+  readonly #packed = new PackedTable()
+  /** The groups of `#kept` that can be packed, least recently used first. */
+  readonly #recent = new Set<Group>()
+  readonly #sweeps: PacedSweeps
   /** The ids of groups without any durable record. */
   readonly #fleeting = new Set<string>()
   /** The groups in which each producer's transaction has staged offsets. */
   readonly #staging = new Map<number, Set<string>>()
   #memberBytes = 0
+  #unpackedBytes = 0
   #isLoaded = false
   #closed = false
 
@@ -98,6 +119,7 @@ export class GroupShard {
       () => this.#live(),
       () => this.#liveStaged(),
     )
+    this.#sweeps = new PacedSweeps({ clock, log: this.#log, isClosed: () => this.#closed, fail })
   }
 
   /**
@@ -122,7 +144,16 @@ export class GroupShard {
     return this.#memberBytes
   }
 
-  /** Rebuilds the groups from the log. */
+  get size(): number {
+    return this.#kept.size + this.#packed.size
+  }
+
+  /** The memory of all groups, without `memberBytes`. */
+  get bytes(): number {
+    return this.#unpackedBytes + this.#packed.bytes
+  }
+
+  /** Rebuilds the groups from the log, and starts to delete the expired offsets of empty groups. */
   async load(): Promise<void> {
     await this.#log.replay({
       record: (record, producer) => this.#apply(record, producer),
@@ -130,10 +161,18 @@ export class GroupShard {
     })
     if (this.#closed) return
     this.#isLoaded = true
-    for (const { group } of [...this.#kept.values()]) {
+    this.#recent.clear()
+    const nowMs = deletionTimeMs(this.#deps.clock)
+    const due = []
+    for (const groupId of this.#ids()) {
+      const group = this.#take(groupId)
       this.#dropStale(group)
       this.#step(group, { do: 'loaded' })
+      this.#packAllBut(0)
+      if (group.members.size === 0 && !group.membership?.hasMembers && group.offsets.size > 0 && isDue(group, nowMs))
+        due.push(groupId)
     }
+    this.#expire(due)
   }
 
   /**
@@ -150,22 +189,42 @@ export class GroupShard {
   }
 
   has(groupId: string): boolean {
-    return this.#kept.has(groupId)
+    return this.#kept.has(groupId) || this.#packed.get(groupId) !== undefined
   }
 
   /** Returns the group, or a new empty one if it does not exist, for read-only requests. */
   peek(groupId: string): Group {
-    return this.#kept.get(groupId)?.group ?? this.#newGroup(groupId)
+    const kept = this.#kept.get(groupId)
+    if (kept !== undefined) return kept.group
+    const copy = this.#unpack(groupId)
+    stepGroup(copy, { at: momentOf(this.#deps.clock), do: 'loaded' })
+    return copy
   }
 
-  *groups(): Generator<Group> {
-    for (const { group } of this.#kept.values()) yield group
+  /** The same as the offsets of `peek`, but quicker for a packed group. */
+  offsetsOf(groupId: string): Offsets {
+    const packed = this.#packed.get(groupId)
+    return packed === undefined ? this.peek(groupId).offsets : unpackOffsets(packed)
+  }
+
+  *list(): Generator<ListedGroup> {
+    for (const { group } of this.#kept.values()) yield listed(group) as ListedGroup
+    // Equal strings are shared, because the caller keeps the whole list.
+    const texts = new Map<string, string>()
+    const shared = <T extends string>(text: T) => (texts.get(text) ?? texts.set(text, text).get(text)) as T
+    for (const [groupId, packed] of this.#packed.entries()) {
+      const { type, protocolType } = summaryOf(packed)
+      yield { groupId, type: shared(type), protocolType: shared(protocolType), state: 'Empty' }
+    }
   }
 
   /** Delivers an event to a group. Responses arrive through the `answer` callback, now or later. */
   tell(groupId: string, happening: UntimedGroupEvent): void {
     invariant(this.#isLoaded, 'a part is asked when it is loaded')
-    this.#step(this.peek(groupId), happening)
+    const wasPacked = this.#packed.get(groupId) !== undefined
+    const group = this.#take(groupId)
+    if (wasPacked) this.#perform(group, stepGroup(group, { at: momentOf(this.#deps.clock), do: 'loaded' }))
+    this.#step(group, happening)
   }
 
   /**
@@ -208,16 +267,26 @@ export class GroupShard {
   }
 
   topicDeleted(topic: string, topicId: TopicId): void {
-    for (const { group } of [...this.#kept.values()]) this.#step(group, { do: 'topicDeleted', topic, topicId })
+    const tell = (groupId: string) => this.tell(groupId, { do: 'topicDeleted', topic, topicId })
+    const packed = this.#packed.names(mayUseTopic(topic, topicId))
+    for (const groupId of [...this.#kept.keys()]) tell(groupId)
+    this.#sweeps.add(packed, tell)
   }
 
   /** Deletes offsets whose retention has ended, and the empty groups that are left without offsets. */
   expire(): void {
+    if (this.#sweeps.isBusy) return
+    this.#packAllBut(0)
     const nowMs = this.#deps.clock.nowMs()
-    for (const { group } of [...this.#kept.values()]) {
-      const dueMs = nextExpiryMs(group)
-      if (dueMs !== null && dueMs <= nowMs) this.#step(group, { do: 'expire' })
-    }
+    const due = this.#packed.names(packed => summaryOf(packed).expiryMs <= nowMs)
+    for (const { group } of this.#kept.values()) if (isDue(group, nowMs)) due.push(group.groupId)
+    this.#expire(due)
+  }
+
+  #expire(groupIds: readonly string[]): void {
+    this.#sweeps.add(groupIds, groupId => {
+      if (mayDeleteByAge(this.#deps.clock)) this.tell(groupId, { do: 'expire' })
+    })
   }
 
   /**
@@ -233,10 +302,42 @@ export class GroupShard {
   }
 
   #apply(record: GroupRecord, producer: ProducerIdentity | null): void {
-    const kept = this.#keep(this.peek(record.groupId))
-    const { group } = kept
+    const group = this.#take(record.groupId)
     loadRecord(group, record, producer, kind => kind.create(group.groupId, this.#deps.kindDeps))
     this.#keepOrForget(group)
+  }
+
+  #ids(): string[] {
+    return [...this.#kept.keys(), ...this.#packed.names()]
+  }
+
+  /** Returns the group for a change, which must end with `#keepOrForget`. */
+  #take(groupId: string): Group {
+    const group = this.#kept.get(groupId)?.group ?? this.#unpack(groupId)
+    this.#packed.delete(groupId)
+    return group
+  }
+
+  /** Returns a new object with the group's packed records, if any, as it is before the event `loaded`. */
+  #unpack(groupId: string): Group {
+    const { settings, clock, kindDeps } = this.#deps
+    const group = newGroup(groupId, settings, clock.nowMs())
+    for (const record of this.#packedRecords(groupId))
+      loadRecord(group, record, null, kind => kind.create(groupId, kindDeps))
+    return group
+  }
+
+  #packedRecords(groupId: string): GroupRecord[] {
+    const packed = this.#packed.get(groupId)
+    return packed === undefined ? [] : unpackRecords(groupId, packed)
+  }
+
+  #packAllBut(count: number): void {
+    for (const group of this.#recent) {
+      if (this.#recent.size <= count) return
+      this.#packed.set(group.groupId, packGroup(group))
+      this.#forget(group)
+    }
   }
 
   #step(group: Group, happening: UntimedGroupEvent): void {
@@ -268,17 +369,24 @@ export class GroupShard {
 
   #keepOrForget(group: Group): void {
     if (exists(group) && !this.#closed) {
-      this.#count(this.#keep(group), keptBytes(group))
+      this.#count(this.#keep(group), keptBytes(group), unpackedBytesOf(group))
       for (const producerId of group.staged.keys()) this.#noteStaging(producerId, group.groupId)
       const isStored = group.stored !== null || group.membership !== null
       const isFleeting = !isStored && group.offsets.size === 0 && group.staged.size === 0
       if (isFleeting) this.#fleeting.add(group.groupId)
       else this.#fleeting.delete(group.groupId)
-      return
-    }
+      this.#recent.delete(group)
+      if (!isPackable(group, this.#isLoaded)) return
+      this.#recent.add(group)
+      this.#packAllBut(this.#deps.recentMax * (this.#isLoaded ? 1 : loadingRecentFactor))
+    } else this.#forget(group)
+  }
+
+  #forget(group: Group): void {
     const kept = this.#kept.get(group.groupId)
     if (kept?.group !== group) return
-    this.#count(kept, 0)
+    this.#count(kept, 0, 0)
+    this.#recent.delete(group)
     kept.timer?.cancel()
     this.#kept.delete(group.groupId)
     this.#fleeting.delete(group.groupId)
@@ -290,14 +398,16 @@ export class GroupShard {
     else groups.add(groupId)
   }
 
-  #count(kept: GroupEntry, bytes: number): void {
+  #count(kept: GroupEntry, bytes: number, unpackedBytes: number): void {
     this.#memberBytes += bytes - kept.bytes
     kept.bytes = bytes
+    this.#unpackedBytes += unpackedBytes - kept.unpackedBytes
+    kept.unpackedBytes = unpackedBytes
   }
 
   #keep(group: Group): GroupEntry {
-    const kept = this.#kept.get(group.groupId) ?? { group, bytes: 0, timer: null, timerMs: 0 }
-    invariant(kept.group === group, 'there is one group of a name')
+    const kept = this.#kept.get(group.groupId) ?? { group, bytes: 0, unpackedBytes: 0, timer: null, timerMs: 0 }
+    invariant(kept.group === group && this.#packed.get(group.groupId) === undefined, 'there is one group of a name')
     this.#kept.set(group.groupId, kept)
     return kept
   }
@@ -307,10 +417,10 @@ export class GroupShard {
    * created later need none, because their records follow the start of the rewrite.
    */
   *#live(): Generator<Live<GroupRecord>> {
-    for (const groupId of [...this.#kept.keys()]) {
+    for (const groupId of this.#ids()) {
       yield () => {
         const kept = this.#kept.get(groupId)
-        return kept === undefined ? [] : recordsOf(kept.group)
+        return kept === undefined ? this.#packedRecords(groupId) : recordsOf(kept.group)
       }
     }
   }
@@ -323,8 +433,15 @@ export class GroupShard {
       }
     }
   }
+}
 
-  #newGroup(groupId: string): Group {
-    return newGroup(groupId, this.#deps.settings, this.#deps.clock.nowMs())
-  }
+function isDue(group: Group, nowMs: number): boolean {
+  return (nextExpiryMs(group) ?? Number.POSITIVE_INFINITY) <= nowMs
+}
+
+/** The memory of members includes that of their group. */
+function unpackedBytesOf(group: Group): number {
+  let bytes = keptBytes(group) > 0 ? 0 : unpackedGroupBytes
+  for (const partitions of group.offsets.values()) bytes += partitions.size * unpackedOffsetBytes
+  return bytes
 }

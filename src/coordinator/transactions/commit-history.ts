@@ -7,20 +7,17 @@ import type { EndedTransaction } from '../../objects/holes.ts'
 import { epochMax } from './state.ts'
 import type { StoredTransaction } from './transaction-record.ts'
 
-interface Commit {
-  readonly producerId: number
-  readonly producerEpoch: number
-  readonly version: number
-  readonly startMs: number
-  /**
-   * The time by which all the transaction's partitions had their markers, taken from the producer's next record in
-   * `__transaction_state`. Null until that record is read.
-   */
-  untilMs: number | null
-}
+/** The end of a commit whose markers were still being written at the last record of its producer. */
+const unfinished = -1
 
 export class TransactionCommitHistory {
-  readonly #commits = new Map<number, Commit[]>()
+  /**
+   * Four numbers for each commit, because a log may have hundreds of thousands: the producer id and epoch of its
+   * batches, and the times between which it was open. With transaction version 2 the epoch alone identifies it.
+   */
+  readonly #commits: number[] = []
+  /** The position of each producer's commit whose PrepareCommit is its last record. The next record gives its end. */
+  readonly #decided = new Map<number, { readonly at: number; readonly startMs: number }>()
   /** The newest timestamp read from `__transaction_state`. The outcome of any later transaction is unknown. */
   #latestMs = 0
 
@@ -32,23 +29,27 @@ export class TransactionCommitHistory {
   }
 
   has({ producerId, producerEpoch, openMs }: EndedTransaction): boolean {
-    const isIt = (one: Commit) => {
-      if (one.version >= 2) return producerEpoch === (one.producerId === producerId ? one.producerEpoch : epochMax) - 1
-      return one.producerId === producerId && one.producerEpoch === producerEpoch && isWithin(one)
+    const commits = this.#commits
+    for (let at = 0; at < commits.length; at += 4) {
+      if (commits[at] !== producerId || commits[at + 1] !== producerEpoch) continue
+      const untilMs = commits[at + 3] === unfinished ? this.#latestMs : commits[at + 3]!
+      if (openMs >= commits[at + 2]! && openMs <= untilMs) return true
     }
-    const isWithin = ({ startMs, untilMs }: Commit) => openMs >= startMs && openMs <= (untilMs ?? this.#latestMs)
-    return this.#commits.get(producerId)?.some(isIt) === true
+    return false
   }
 
   #note(id: number, { state, producerId, producerEpoch, version, startMs, updatedMs }: StoredTransaction): void {
-    const known = this.#commits.get(id) ?? []
-    const last = known.at(-1)
-    if (last?.untilMs === null) last.untilMs = updatedMs
+    const commits = this.#commits
+    const last = this.#decided.get(id)
+    this.#decided.delete(id)
+    if (last !== undefined && commits[last.at + 3] === unfinished) commits[last.at + 3] = updatedMs
     const isDecision = state === 'PrepareCommit'
     // A CompleteCommit is already known from its PrepareCommit, unless a rewrite of the log has dropped that record.
     if (!isDecision && (state !== 'CompleteCommit' || last?.startMs === startMs)) return
-    const untilMs = isDecision ? null : updatedMs
-    known.push({ producerId, producerEpoch, version, startMs, untilMs })
-    this.#commits.set(id, known)
+    if (version < 2 && id !== producerId) return
+    if (isDecision) this.#decided.set(id, { at: commits.length, startMs })
+    const epochBefore = (id === producerId ? producerEpoch : epochMax) - 1
+    if (version >= 2) commits.push(id, epochBefore, Number.NEGATIVE_INFINITY, Number.POSITIVE_INFINITY)
+    else commits.push(id, producerEpoch, startMs, isDecision ? unfinished : updatedMs)
   }
 }

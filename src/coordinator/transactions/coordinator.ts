@@ -21,6 +21,7 @@ import type { EndedTransaction } from '../../objects/holes.ts'
 import type { KafkaErrorName } from '../../wire/kafka-errors.ts'
 import { PendingRequests } from '../state/pending-requests.ts'
 import { CoordinatorStateLog } from '../state/state-log.ts'
+import { rewriteBytesWithinBudget, StateMemory } from '../state/state-memory.ts'
 import { type Refusal, StateTopicManager } from '../state/topic-manager.ts'
 import type { TransactionResult } from './events.ts'
 import { MarkerSender } from './marker-sender.ts'
@@ -82,8 +83,6 @@ export interface TransactionBounds {
   readonly waitMsMax: number
   /** The maximum number of waiting requests. Further requests are refused. */
   readonly waitingMax: number
-  /** The maximum number of transactional ids on this node. At this limit new ids are refused until some expire. */
-  readonly idsMax: number
   readonly expiryCheckMs: number
 }
 
@@ -93,11 +92,11 @@ const boundsDefault: TransactionBounds = {
   loadWaitMs: 5_000,
   waitMsMax: 5_000,
   waitingMax: 100_000,
-  idsMax: 1_000_000,
   expiryCheckMs: 600_000,
 }
 
 export class TransactionCoordinator implements AsyncDisposable {
+  readonly memory: StateMemory
   readonly #deps: TransactionCoordinatorDeps
   readonly #bounds: TransactionBounds
   readonly #settings: TransactionSettings
@@ -123,6 +122,13 @@ export class TransactionCoordinator implements AsyncDisposable {
     }
     const fail = (error: unknown) => this.#requests.fail(error)
     this.#markers = new MarkerSender({ storage, clock, writer: markers, forwarder, fail })
+    this.memory = new StateMemory(deps, {
+      what: 'transactional ids',
+      config: 'tidelog.transactional.ids.bytes',
+      advice: 'make producers reuse their ids',
+      bytesMax: settings.transactionalIdsBytesMax,
+      shards: () => this.#topicManager.all(),
+    })
     this.#topicManager = new StateTopicManager({
       storage,
       clock,
@@ -215,7 +221,8 @@ export class TransactionCoordinator implements AsyncDisposable {
     const shards = this.#topicManager.all()
     if (!shards.every(shard => shard.isLoaded)) return { error: 'COORDINATOR_LOAD_IN_PROGRESS', found: [] }
     const isWanted = isListed(filter, this.#deps.clock.nowMs())
-    const found = shards.flatMap(shard => [...shard.transactions()].filter(isWanted).map(listed))
+    const found = []
+    for (const transaction of transactionsOf(shards)) if (isWanted(transaction)) found.push(listed(transaction))
     return { error: 'NONE', found }
   }
 
@@ -230,8 +237,8 @@ export class TransactionCoordinator implements AsyncDisposable {
   }
 
   fatesOf(logs: readonly LedLog[], open: readonly OpenInPartition[]): readonly TransactionStatus[] | null {
-    const transactions = this.#shardsWith(logs)?.flatMap(shard => [...shard.transactions()])
-    return transactions === undefined ? null : statusesOf(transactions, open)
+    const shards = this.#shardsWith(logs)
+    return shards && statusesOf(transactionsOf(shards), open)
   }
 
   /**
@@ -290,7 +297,7 @@ export class TransactionCoordinator implements AsyncDisposable {
       const found = this.#topicManager.current(await this.#shard(transactionalId, makesTopic))
       if (found === null) return 'INVALID_PRODUCER_ID_MAPPING'
       if (typeof found === 'string') return found
-      if (makesTopic && !found.has(transactionalId) && this.#isCrowded()) return 'COORDINATOR_NOT_AVAILABLE'
+      if (makesTopic && !found.has(transactionalId) && this.memory.refusal() !== null) return 'POLICY_VIOLATION'
       const freshId = wantsFreshId(found.peek(transactionalId)) ? await producerIds.next() : null
       const shard = this.#topicManager.current(found)
       if (shard === null || typeof shard === 'string') return shard ?? 'COORDINATOR_NOT_AVAILABLE'
@@ -299,10 +306,6 @@ export class TransactionCoordinator implements AsyncDisposable {
       if (!isConcurrent(answer) || leftMs <= 0) return answer
       await shard.untilAtRest(transactionalId, leftMs)
     }
-  }
-
-  #isCrowded(): boolean {
-    return this.#topicManager.all().reduce((sum, shard) => sum + shard.size, 0) >= this.#bounds.idsMax
   }
 
   #newShard(topic: Topic, index: number, isOurs: () => boolean): TransactionShard {
@@ -322,7 +325,7 @@ export class TransactionCoordinator implements AsyncDisposable {
           isOurs,
           batchBytesMax: () => storage.topicById(topic.id)?.settings.maxMessageBytes ?? topic.settings.maxMessageBytes,
           rewriteBytesMin: this.#bounds.rewriteBytesMin,
-          rewriteBatchBytes: this.#bounds.rewriteBatchBytes,
+          rewriteBatchBytes: rewriteBytesWithinBudget(this.#bounds.rewriteBatchBytes),
           encode: encodeTransactionRecord,
           decode: decodeTransactionRecord,
           live,
@@ -344,6 +347,10 @@ export class TransactionCoordinator implements AsyncDisposable {
       fail,
     })
   }
+}
+
+function* transactionsOf(shards: readonly TransactionShard[]) {
+  for (const shard of shards) yield* shard.transactions()
 }
 
 function isConcurrent(answer: TransactionResult): boolean {

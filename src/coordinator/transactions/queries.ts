@@ -7,6 +7,8 @@ import type { DescribedTransaction, ListedTransaction, ListFilter, TopicPartitio
 import { isDecided, type Transaction } from './state.ts'
 import type { StoredTransaction } from './transaction-record.ts'
 
+export type TransactionView = Pick<Transaction, 'transactionalId' | 'stored' | 'writing'>
+
 /**
  * For a decided transaction, lists only the partitions that have no marker yet. `error` is returned if nothing is
  * stored for the id.
@@ -27,11 +29,11 @@ export function describeTransaction(
 }
 
 /** Whether the transaction's tombstone is being written. */
-function isLeaving({ writing }: Transaction): boolean {
+function isLeaving({ writing }: TransactionView): boolean {
   return writing !== null && writing.value === null
 }
 
-export function isListed(filter: ListFilter, nowMs: number): (transaction: Transaction) => boolean {
+export function isListed(filter: ListFilter, nowMs: number): (transaction: TransactionView) => boolean {
   const states = new Set(filter.states)
   const producerIds = new Set(filter.producerIds)
   const { durationMs, pattern } = filter
@@ -67,7 +69,10 @@ export interface TransactionStatus {
  * Returns the coordinator's view of each transaction that a partition leader reports in `open`, in order: whether the
  * coordinator will still end it, and whether it was committed.
  */
-export function statusesOf(transactions: Iterable<Transaction>, open: readonly OpenInPartition[]): TransactionStatus[] {
+export function statusesOf(
+  transactions: Iterable<TransactionView>,
+  open: readonly OpenInPartition[],
+): TransactionStatus[] {
   const wanted = new Map<number, StoredTransaction | null>(open.map(({ producerId }) => [producerId, null]))
   for (const { stored } of transactions) {
     if (stored === null) continue
@@ -86,7 +91,7 @@ export function statusesOf(transactions: Iterable<Transaction>, open: readonly O
   })
 }
 
-export function listed({ transactionalId, stored }: Transaction): ListedTransaction {
+export function listed({ transactionalId, stored }: TransactionView): ListedTransaction {
   const { producerId, state } = stored as StoredTransaction
-  return { transactionalId, producerId, state }
+  return { transactionalId, producerId, transactionState: state }
 }

@@ -87,5 +87,5 @@ export interface ListFilter {
 export interface ListedTransaction {
   readonly transactionalId: string
   readonly producerId: number
-  readonly state: TransactionState
+  readonly transactionState: TransactionState
 }

@@ -10,6 +10,7 @@ import type { StoredTransaction, TransactionRecord } from './transaction-record.
 
 export class RestoredTransactionOutcomes {
   readonly #restoredEnd: () => Offset | null
+  /** Each producer's newest state, if that is an ongoing transaction. */
   readonly #newest = new Map<number, StoredTransaction>()
   readonly #commits = new TransactionCommitHistory()
 
@@ -22,13 +23,13 @@ export class RestoredTransactionOutcomes {
    */
   note({ value }: TransactionRecord, at: Offset): void {
     if (value === null || at >= (this.#restoredEnd() ?? 0)) return
-    this.#newest.set(value.producerId, value)
+    if (value.state === 'Ongoing') this.#newest.set(value.producerId, value)
+    else this.#newest.delete(value.producerId)
     this.#commits.note(value)
   }
 
   /**
-   * Whether `stored` is the producer's last state before the restore, so that records of its transaction may have been
-   * lost.
+   * Whether `stored` is a transaction that was ongoing at the restore, so that some of its records may have been lost.
    */
   isTorn(stored: StoredTransaction | null): boolean {
     return stored !== null && this.#newest.get(stored.producerId) === stored

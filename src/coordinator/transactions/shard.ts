@@ -5,23 +5,27 @@
  *     load → tell … tell → close
  *
  * A transactional id stays in memory while it has stored state. A request for an unknown id runs against a new object,
- * which is discarded unless the request stores state.
+ * which is discarded unless the request stores state. Between transactions, that state is packed.
  */
 import { invariant, unreachable } from '../../base/invariant.ts'
 import { momentOf } from '../../engine/api/deadline.ts'
 import type { TransactionNews } from '../../engine/api/events.ts'
-import type { Clock } from '../../io/clock.ts'
+import { type Clock, deletionTimeMs, mayDeleteByAge } from '../../io/clock.ts'
 import type { KafkaErrorName } from '../../wire/kafka-errors.ts'
 import { DeadlineTimers, type Timed } from '../state/deadlines.ts'
+import { PacedSweeps } from '../state/paced-sweeps.ts'
+import { PackedTable } from '../state/packed-table.ts'
 import type { CoordinatorStateLog, Live } from '../state/state-log.ts'
 import type { StateShard } from '../state/state-topic.ts'
 import type { TransactionEffect, TransactionEvent, TransactionResult } from './events.ts'
 import type { MarkerSender } from './marker-sender.ts'
+import { idleStates, packTransaction, unpackTransaction } from './packed-transaction.ts'
+import type { TransactionView } from './queries.ts'
 import type { RestoredTransactionOutcomes } from './restored-outcomes.ts'
 import { isBusy, isKept, newTransaction, type Transaction, type TransactionSettings } from './state.ts'
 import { nextDeadlineMs, stepTransaction } from './transaction.ts'
-import type { TransactionRecord } from './transaction-record.ts'
-import { expiryMs } from './writes.ts'
+import type { StoredTransaction, TransactionRecord } from './transaction-record.ts'
+import { expiryMs, formerEpochOf } from './writes.ts'
 
 export interface TransactionShardDeps {
   readonly clock: Clock
@@ -56,11 +60,17 @@ interface TransactionEntry extends Timed {
   readonly onRest: Set<() => void>
 }
 
+/** The estimated memory of a transactional id that is not packed. */
+const activeBytes = 1_024
+
 export class TransactionShard implements StateShard {
   readonly #deps: TransactionShardDeps
   readonly #log: CoordinatorStateLog<TransactionRecord>
   readonly #deadlines: DeadlineTimers<TransactionEntry>
+  /** An id is in one of these two tables. Only an idle id is packed, so no callback holds its former object. */
   readonly #kept = new Map<string, TransactionEntry>()
+  readonly #packed = new PackedTable()
+  readonly #sweeps: PacedSweeps
   #isLoaded = false
   #closed = false
 
@@ -74,6 +84,7 @@ export class TransactionShard implements StateShard {
       fail,
     })
     this.#log = deps.log(() => this.#live())
+    this.#sweeps = new PacedSweeps({ clock, log: this.#log, isClosed: () => this.#closed, fail })
   }
 
   /**
@@ -97,7 +108,11 @@ export class TransactionShard implements StateShard {
   }
 
   get size(): number {
-    return this.#kept.size
+    return this.#kept.size + this.#packed.size
+  }
+
+  get bytes(): number {
+    return this.#kept.size * activeBytes + this.#packed.bytes
   }
 
   /** Rebuilds the transactions from the log, and resumes those that were decided but not completed. */
@@ -111,16 +126,22 @@ export class TransactionShard implements StateShard {
   }
 
   has(transactionalId: string): boolean {
-    return this.#kept.has(transactionalId)
+    return this.#kept.has(transactionalId) || this.#packed.get(transactionalId) !== undefined
   }
 
   /** Returns the transaction, or a new empty one if the id is unknown, for read-only requests. */
   peek(transactionalId: string): Transaction {
-    return this.#kept.get(transactionalId)?.transaction ?? newTransaction(transactionalId, this.#deps.settings)
+    const kept = this.#kept.get(transactionalId)
+    if (kept !== undefined) return kept.transaction
+    const transaction = newTransaction(transactionalId, this.#deps.settings)
+    const packed = this.#packed.get(transactionalId)
+    return packed === undefined ? transaction : Object.assign(transaction, unpackTransaction(packed))
   }
 
-  *transactions(): Generator<Transaction> {
+  *transactions(): Generator<TransactionView> {
     for (const { transaction } of this.#kept.values()) yield transaction
+    for (const [transactionalId, packed] of this.#packed.entries())
+      yield { transactionalId, stored: unpackTransaction(packed).stored, writing: null }
   }
 
   /** Delivers an event to a transaction. Responses arrive through the `answer` callback, now or later. */
@@ -146,11 +167,17 @@ export class TransactionShard implements StateShard {
 
   /** Deletes the transactional ids that have expired. */
   expire(): void {
-    const nowMs = this.#deps.clock.nowMs()
-    for (const { transaction } of [...this.#kept.values()]) {
-      const dueMs = expiryMs(transaction)
-      if (dueMs !== null && dueMs <= nowMs) this.#step(transaction, { do: 'expire' })
-    }
+    if (this.#sweeps.isBusy) return
+    const { clock } = this.#deps
+    const nowMs = clock.nowMs()
+    const due = this.#packed.names(packed => this.#hasExpired(unpackTransaction(packed).stored, nowMs))
+    this.#sweeps.add(due, transactionalId => {
+      if (mayDeleteByAge(clock)) this.tell(transactionalId, { do: 'expire' })
+    })
+  }
+
+  #hasExpired(idle: StoredTransaction, nowMs: number): boolean {
+    return idle.updatedMs + this.#deps.settings.expirationMs <= nowMs
   }
 
   /**
@@ -162,20 +189,32 @@ export class TransactionShard implements StateShard {
     await this.#log.close()
   }
 
+  /**
+   * Each record has the id's whole state, so an expired one counts as a tombstone: a later record restores all. No
+   * tombstone is written for it, because the next load drops it too, and the next rewrite leaves it out.
+   */
   #apply({ transactionalId, value }: TransactionRecord): void {
-    const { transaction } = this.#keep(this.peek(transactionalId))
-    transaction.stored = value
-    if (value === null) this.#kept.delete(transactionalId)
+    this.#kept.delete(transactionalId)
+    this.#packed.delete(transactionalId)
+    if (value === null) return
+    if (!idleStates.includes(value.state)) this.#keep(this.peek(transactionalId)).transaction.stored = value
+    else if (!this.#hasExpired(value, deletionTimeMs(this.#deps.clock)))
+      this.#packed.set(transactionalId, packTransaction(value, formerEpochOf(value)))
   }
 
   #step(transaction: Transaction, happening: UntimedTransactionEvent): void {
     const effects = stepTransaction(transaction, { at: momentOf(this.#deps.clock), ...happening } as TransactionEvent)
-    if (isKept(transaction)) {
+    const { transactionalId, stored, formerEpoch } = transaction
+    if (stored !== null && expiryMs(transaction) !== null) {
+      this.#packed.set(transactionalId, packTransaction(stored, formerEpoch))
+      this.#forget(transaction)
+    } else if (isKept(transaction)) {
+      this.#packed.delete(transactionalId)
       const kept = this.#keep(transaction)
       if (this.#isLoaded) this.#deadlines.arm(kept)
     } else this.#forget(transaction)
     for (const effect of effects) this.#perform(transaction, effect)
-    const kept = this.#kept.get(transaction.transactionalId)
+    const kept = this.#kept.get(transactionalId)
     if (kept !== undefined && !isBusy(transaction)) for (const atRest of kept.onRest) atRest()
   }
 
@@ -232,9 +271,9 @@ export class TransactionShard implements StateShard {
    * created later need none, because their records follow the start of the rewrite.
    */
   *#live(): Generator<Live<TransactionRecord>> {
-    for (const transactionalId of [...this.#kept.keys()]) {
+    for (const transactionalId of [...this.#kept.keys(), ...this.#packed.names()]) {
       yield () => {
-        const value = this.#kept.get(transactionalId)?.transaction.stored ?? null
+        const value = this.peek(transactionalId).stored
         return value === null ? [] : [{ transactionalId, value }]
       }
     }

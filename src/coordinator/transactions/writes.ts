@@ -161,7 +161,7 @@ export function loaded(context: StepContext, isTorn: boolean): void {
  * Derives the producer's previous epoch from the stored state, so that a new coordinator recognizes retries. It is
  * known only if the last transaction ended with an epoch bump and no InitProducerId followed. Otherwise returns -1.
  */
-function formerEpochOf(stored: StoredTransaction | null): number {
+export function formerEpochOf(stored: StoredTransaction | null): number {
   if (stored === null || stored.version < 2 || stored.state === 'Empty' || stored.state === 'Ongoing') return -1
   return stored.producerEpoch === 0 ? epochMax - 1 : stored.producerEpoch - 1
 }

@@ -87,6 +87,9 @@ export interface ClusterNote {
     | 'LINK_STOPPED'
     | 'TENANT_FULL'
     | 'REGISTRY_FILLING'
+    | 'COORDINATOR_FILLING'
+    | 'COORDINATOR_FULL'
+    | 'CERTIFICATE_EXPIRING'
   readonly message: string
 }
 

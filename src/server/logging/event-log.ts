@@ -111,7 +111,8 @@ function clusterLine(event: ClusterEvent): Line {
       ? line('info', 'the clocks of the nodes agree again')
       : line('warn', problems.join('. '))
   }
-  if (event.event === 'note') return line('info', event.message, { code: event.code })
+  if (event.event === 'note')
+    return line(event.code === 'COORDINATOR_FULL' ? 'warn' : 'info', event.message, { code: event.code })
   if (event.event === 'problem') return line('error', event.message, { code: event.code })
   if (event.event === 'records lost') {
     const { event: _, ...range } = event

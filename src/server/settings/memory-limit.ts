@@ -18,6 +18,8 @@ const sized = [
   { name: 'log.cleaner.dedupe.buffer.size', use: 'keyMap', usual: 128, min: 4, isDivided: true },
   { name: 'tidelog.store.object.bytes', use: 'objects', usual: 64, min: 4, isDivided: false },
   { name: 'tidelog.store.shared.bytes', use: 'journal', usual: 128, min: 2, isDivided: false },
+  { name: 'tidelog.groups.bytes', use: 'ceiling', usual: 256, min: 8, isDivided: false },
+  { name: 'tidelog.transactional.ids.bytes', use: 'ceiling', usual: 256, min: 8, isDivided: false },
 ] as const
 
 /**

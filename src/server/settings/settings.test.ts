@@ -182,6 +182,8 @@ describe('settings', () => {
       'log.cleaner.dedupe.buffer.size': String(22 * 2 ** 20),
       'tidelog.store.object.bytes': String(22 * 2 ** 20),
       'tidelog.store.shared.bytes': String(11 * 2 ** 20),
+      'tidelog.groups.bytes': String(44 * 2 ** 20),
+      'tidelog.transactional.ids.bytes': String(44 * 2 ** 20),
     })
   })
 

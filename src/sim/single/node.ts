@@ -77,6 +77,7 @@ export function openEngine(tuning: NodeTuning): OpenNode {
         rewriteBytesMin: tuning.offsetsRewriteBytesMin,
         rewriteBatchBytes: tuning.offsetsRewriteBatchBytes,
         segmentBytes: tuning.offsetsSegmentBytes,
+        recentMax: 0,
       },
       onReport: what => onReport({ event: what.includes('are lost') ? 'damage' : 'groups' }),
       onFatal: error => onFailure(error as Error),

@@ -109,7 +109,11 @@ export interface FirstOffsets {
 }
 
 /** Returns at most `max` of the group's offsets for the wanted topics, sorted by topic and partition. */
-export function firstOffsets(group: Group, isWanted: (topic: string) => boolean, max: number): FirstOffsets {
+export function firstOffsets(
+  group: Pick<Group, 'offsets'>,
+  isWanted: (topic: string) => boolean,
+  max: number,
+): FirstOffsets {
   const offsets: FirstOffsets['offsets'][number][] = []
   let total = 0
   for (const topic of [...group.offsets.keys()].filter(isWanted).sort()) {

@@ -88,6 +88,11 @@ export interface Membership extends OffsetRules {
    * offsets.
    */
   readonly isConvertible: boolean
+  /**
+   * False if the group must stay in memory as it is, even without members and writes. Otherwise the coordinator may
+   * keep only its `records`, and load them again when the group is used.
+   */
+  readonly isPackable?: boolean
   /** The memory that the members use. Read after every step, so it must be cheap. */
   readonly keptBytes: number
   /**

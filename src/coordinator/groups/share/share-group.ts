@@ -57,6 +57,10 @@ export class ShareGroup implements Membership {
     return this.queues.isWriting || this.members.isWriting
   }
 
+  get isPackable(): boolean {
+    return this.queues.isPackable
+  }
+
   get keptBytes(): number {
     return this.members.keptBytes
   }

@@ -110,6 +110,8 @@ interface Slot extends QueueId {
 }
 
 const noOwner = 0
+/** The most queues and unfinished records, together, of a group that is packed. */
+const packedItemsMax = 200
 const portionBytes = 1 << 20
 /** The error for a queue that is temporarily busy. Kafka's clients retry it without looking for another coordinator. */
 const busy = 'COORDINATOR_LOAD_IN_PROGRESS'
@@ -137,6 +139,17 @@ export class ShareQueueStates {
 
   get isUnused(): boolean {
     return this.#starter === 'nobody'
+  }
+
+  /** Whether `records` has all that is known, and is quick to encode and to load. */
+  get isPackable(): boolean {
+    let items = this.#slots.size
+    for (const { durable, doubt, pieces, restoredEnd } of this.#slots.values()) {
+      if (durable === null || doubt !== false || pieces.length > 0 || restoredEnd !== null) return false
+      items += durable.content.state.unfinishedCount
+      if (items > packedItemsMax) return false
+    }
+    return true
   }
 
   get isWriting(): boolean {

@@ -18,6 +18,7 @@ const problems: Readonly<Record<RefusalKind, readonly [ProblemCode, hint: string
 const policyHints: readonly (readonly [message: RegExp, hint: string])[] = [
   [/\bThe tenant \S+ has /, 'see docs/tenants.md'],
   [/ is a linked copy | is linked; /, 'see docs/links.md'],
+  [/ tidelog\.groups\.bytes /, 'see docs/troubleshooting.md'],
 ]
 
 export function problemOf({ error, message }: Refused): Problem {

@@ -1,0 +1,136 @@
+/** Idle transactional ids and empty groups: their bound, their packed form, and their end. */
+import assert from 'node:assert/strict'
+import { describe, it } from 'node:test'
+import { assembleBroker } from '../src/assembly/broker.ts'
+import { Prng } from '../src/base/prng.ts'
+import { answerTo } from '../src/broker/testing/group-client.ts'
+import { clientOf, noCompute } from '../src/broker/testing/test-broker.ts'
+import { TestStorage } from '../src/broker/testing/test-storage.ts'
+import { TransactionClient } from '../src/broker/testing/transaction-client.ts'
+import { brokerConfigs } from '../src/config/configs.ts'
+import { topologyBytes } from '../src/coordinator/groups/streams/records.ts'
+import { wordCount } from '../src/coordinator/groups/streams/testing/topologies.ts'
+import { ManualClock } from '../src/sim/testing/clock.ts'
+import { apis } from '../src/wire/api-keys.ts'
+import { kafkaErrorName } from '../src/wire/kafka-errors.ts'
+import { groupIdOf, type IdleKind, idleEntries, topic, transactionalIdOf } from './support/idle-entries.ts'
+
+const minuteMs = 60_000
+const usual = {
+  'offsets.topic.num.partitions': '1',
+  'transaction.state.log.num.partitions': '1',
+  'offsets.retention.minutes': '2',
+  'transactional.id.expiration.ms': String(2 * minuteMs),
+}
+
+async function scene(kind: IdleKind) {
+  const clock = new ManualClock()
+  const storage = await TestStorage.open(clock, brokerConfigs(usual))
+  await storage.add(topic)
+  const config = kind === 'id' ? 'tidelog.transactional.ids.bytes' : 'tidelog.groups.bytes'
+  const logged: string[] = []
+  /** With this bound, no idle group stays unpacked. */
+  const start = (bytesMax = 40_000) => {
+    const broker = assembleBroker({
+      ...{ storage, clock, random: new Prng(1), compute: noCompute },
+      configs: brokerConfigs({ ...usual, [config]: String(bytesMax) }),
+      onEvent: event => event.event === 'note' && logged.push(event.message),
+      onFatal: assert.ifError,
+    })
+    const host = { clock, ...clientOf(broker) }
+    const call: typeof host.ask = (...asked) => answerTo(host, host.ask(...asked), 5_000)
+    const use = async (n: number) => kafkaErrorName((await idleEntries[kind]({ call }, n)).errorCode)
+    const list = async () => {
+      if (kind !== 'id') return (await call(apis.listGroups, 5, {})).groups
+      return (await call(apis.listTransactions, 0, { stateFilters: [], producerIdFilters: [] })).transactionStates
+    }
+    const offsetOf = async (n: number) => {
+      const { groups } = await call(apis.offsetFetch, 9, { groups: [{ groupId: groupIdOf(n), topics: null }] })
+      return groups[0]?.topics[0]?.partitions[0]?.committedOffset
+    }
+    const usage = () => broker.ownOverview().stateUsage[kind === 'id' ? 'transactions' : 'groups']
+    return { host, call, use, list, offsetOf, usage, close: () => broker.close() }
+  }
+  return { clock, config, logged, start, notes: () => storage.health.ownNotes() }
+}
+
+/** More than a sweep visits at once. */
+const many = 40
+
+for (const kind of Object.keys(idleEntries) as IdleKind[]) {
+  describe(kind === 'id' ? 'idle transactional ids' : `empty ${kind} groups`, () => {
+    it('are small, and at their bound only new ones are refused, after a warning', async () => {
+      const { start, notes, logged, config } = await scene(kind)
+      const node = start(5_000)
+      const codes = new Set<string | undefined>()
+      let count = 0
+      for (; count < 100 && (await node.use(count)) === 'NONE'; count++) codes.add(notes()[0]?.code)
+      assert.deepEqual([...codes], [undefined, 'COORDINATOR_FILLING', 'COORDINATOR_FULL'])
+      const ofTopology = kind === 'streams' ? topologyBytes(wordCount('app', topic)) : 0
+      assert.ok(count >= 5_000 / (kind === 'id' ? 200 : 600 + ofTopology), `only ${count} fit`)
+      const { errorCode, errorMessage = config } = await (idleEntries[kind] as typeof idleEntries.simple)(node, count)
+      assert.equal(kafkaErrorName(errorCode), 'POLICY_VIOLATION')
+      assert.equal(logged.length, 1)
+      for (const text of [errorMessage, logged[0], notes()[0]?.message]) assert.ok(text?.includes(config), `${text}`)
+      assert.equal(await node.use(0), 'NONE')
+      const listed = new Set<object>(await node.list())
+      assert.equal(listed.size, count)
+      await node.close()
+
+      const smaller = start(1)
+      assert.deepEqual(new Set<object>(await smaller.list()), listed)
+      assert.deepEqual([await smaller.use(1), await smaller.use(count)], ['NONE', 'POLICY_VIOLATION'])
+      await smaller.close()
+    })
+
+    if (kind !== 'share') {
+      it('expire by their final state, at a start and at the regular check', async () => {
+        const { start, clock } = await scene(kind)
+        const node = start()
+        for (let n = 0; n < 2 * many; n++) await node.use(n)
+        await clock.run(minuteMs)
+        for (let n = 0; n < many; n++) await node.use(n)
+        await node.close()
+        await clock.run(1.5 * minuteMs)
+        const next = start()
+        await clock.run(1_000)
+        assert.equal(next.usage().entries, many)
+        if (kind !== 'id') assert.deepEqual([await next.offsetOf(7), await next.offsetOf(many)], [7, undefined])
+        await clock.run(10 * minuteMs)
+        assert.deepEqual(next.usage(), { entries: 0, bytes: 0, bytesMax: 40_000 })
+        await next.close()
+      })
+    }
+
+    if (kind === 'simple' || kind === 'share') {
+      it('give up the memory of a deleted topic, and all of it when they are deleted', async () => {
+        const { start, clock } = await scene(kind)
+        const node = start()
+        for (let n = 0; n < many; n++) await node.use(n)
+        const { bytes } = node.usage()
+        await node.call(apis.deleteTopics, 6, { topics: [{ name: topic }], timeoutMs: 10_000 })
+        await clock.run(1_000)
+        assert.ok(node.usage().bytes < bytes - many * 40)
+        assert.equal(node.usage().entries, kind === 'share' ? many : 0)
+        await node.call(apis.deleteGroups, 2, { groupsNames: Array.from({ length: many }, (_, n) => groupIdOf(n)) })
+        assert.equal(node.usage().bytes, 0)
+        await node.close()
+      })
+    }
+  })
+}
+
+it('an id with an open transaction survives a start after its expiration time, and fences its producer', async () => {
+  const { start, clock } = await scene('id')
+  const node = start()
+  const client = new TransactionClient(node.host, transactionalIdOf(0))
+  const producer = await client.init()
+  assert.deepEqual(await client.add(producer, { [topic]: [0] }), ['NONE'])
+  await node.close()
+  await clock.run(3 * minuteMs)
+  const next = start(1)
+  await clock.run(1_000)
+  const { transactionState, producerEpoch } = await new TransactionClient(next.host, transactionalIdOf(0)).describe()
+  assert.deepEqual([transactionState, producerEpoch], ['CompleteAbort', producer.producerEpoch + 1])
+  await next.close()
+})
