@@ -1,6 +1,6 @@
 /** Real processes join a running cluster with `--join`, replace a node, and return at other addresses. */
 import assert from 'node:assert/strict'
-import { readdir, symlink, writeFile } from 'node:fs/promises'
+import { cp, readdir, symlink, writeFile } from 'node:fs/promises'
 import { join } from 'node:path'
 import { describe, it } from 'node:test'
 import { loadIdentity } from '../../src/cluster/identity.ts'
@@ -147,6 +147,26 @@ describe('--join', () => {
     await first.stop()
     await using last = bare('first')
     await last.ready()
+  })
+
+  it("refuses a copy of a standalone broker's directory, and admits that node with a new one", async () => {
+    await using at = await site()
+    const [a, b] = await ports()
+    const first = await at.start('first', a)
+    await new Cli(first.address).text(['produce', 'tides', '-v', 'high', '--create'])
+    await first.stop()
+    await cp(first.dataDir, join(at.path, 'clone'), { recursive: true })
+    const alone = at.spawn('clone', b, via(b))
+    await alone.logs(/waiting to join: .* is this node itself/)
+    await alone.stop()
+
+    await at.start('first', a)
+    // The clone of a whole machine also has the original's settings.
+    for (const flags of [via(a), [...via(b, a), '--peer-advertise', `localhost:${a}`]])
+      assert.match(await refusalOf(at.spawn('clone', b, flags)), /one is a copy of the other; .* a new --data-dir/)
+    const second = await at.start('new', b, via(a))
+    await second.logs(/joined as node 2/)
+    assert.match(await new Cli(second.address).text(['consume', 'tides', '--from-beginning', '-n', '1']), /high/)
   })
 
   it('warns of a restart that forgets --roles and --rack', async () => {

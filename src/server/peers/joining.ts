@@ -19,7 +19,8 @@ import { refusalText } from './refusal-text.ts'
 import type { PeerStream } from './stream.ts'
 import type { Joiner } from './types.ts'
 
-type Failed = Exclude<HandshakeResult, { readonly is: 'agreed' }>
+type Greeting = HandshakeResult & { readonly mayBeSelf: boolean }
+type Failed = Exclude<Greeting, { readonly is: 'agreed' }>
 
 /**
  * The timeout of a join request. It allows for the admitting node to connect back to the joining node and to commit two
@@ -32,7 +33,7 @@ const joinsMax = 32
 
 /** Requests admission to the cluster and a node id from the node at a `--join` address. */
 export async function askToJoin(peers: PeerNetwork, contact: Address, clock: Clock): Promise<ContactResponse> {
-  const greeting = await peers.greetAt(contact, 'join')
+  const greeting = await greetContact(peers, contact, 'join')
   if (greeting.is !== 'agreed') return whyNotHeard(peers, contact, greeting)
   const response = await responseOn(greeting.stream, clock)
   return response ?? { is: 'wait', why: `${addressText(contact)} (--join) closed the connection before it responded` }
@@ -43,7 +44,7 @@ export async function askToJoin(peers: PeerNetwork, contact: Address, clock: Clo
  * other node, so its data directory may come from a standalone broker or another cluster.
  */
 export async function askForCluster(peers: PeerNetwork, contact: Address): Promise<ContactResponse> {
-  const greeting = await peers.greetAt(contact, 'ask')
+  const greeting = await greetContact(peers, contact, 'ask')
   if (greeting.is === 'agreed') greeting.stream.destroy()
   const [self, found] = [peers.facts, factsOf(greeting)]
   if (found?.clusterId != null && found.clusterId !== self.clusterId)
@@ -55,6 +56,16 @@ export async function askForCluster(peers: PeerNetwork, contact: Address): Promi
   return { is: 'admitted', clusterId: peer.clusterId, nodeId: self.nodeId, nodes }
 }
 
+/**
+ * A clone of this machine can say all that this node says about itself. But only a handshake with this node itself also
+ * arrives at its own port.
+ */
+async function greetContact(peers: PeerNetwork, contact: Address, channel: 'join' | 'ask'): Promise<Greeting> {
+  const before = peers.ownDiskHandshakes
+  const greeting = await peers.greetAt(contact, channel)
+  return { ...greeting, mayBeSelf: peers.ownDiskHandshakes > before }
+}
+
 function whyNotHeard({ facts: self }: PeerNetwork, contact: Address, greeting: Failed): ContactResponse {
   const where = addressText(contact)
   if (greeting.is === 'failed') {
@@ -64,7 +75,11 @@ function whyNotHeard({ facts: self }: PeerNetwork, contact: Address, greeting: F
     return { is: 'silent', why: `${where} (--join) does not respond: ${error.message}${advice}` }
   }
   const { why, peer } = greeting
-  if (peer?.diskId === self.diskId) return { is: 'silent', why: `${where} (--join) is this node itself` }
+  if (peer?.diskId === self.diskId) {
+    if (greeting.mayBeSelf) return { is: 'silent', why: `${where} (--join) is this node itself` }
+    const fact = `its data directory has the same identity as that of the node at ${where} (--join), so one is a copy of the other`
+    return { is: 'refused', why: `${fact}; to add this node, give it a new --data-dir and keep the old one` }
+  }
   if (why === 'not ready' && peer?.clusterId != null) return { is: 'wait', why: `${where} (--join) is not ready yet` }
   if (why === 'not ready' || (why === 'id in use' && peer?.clusterId === null)) {
     return { is: 'silent', why: `${where} (--join) has no cluster yet` }

@@ -86,6 +86,8 @@ export class PeerNetwork implements Network<PeerMessage>, Calls {
   onAsked: ((asker: NodeFacts) => void) | null = null
   onJoin: ((joiner: Joiner) => void) | null = null
   readonly complaints: PeerRefusalLog
+  /** Counts the incoming handshakes that named this node's own disk, as its connections to itself do. */
+  ownDiskHandshakes = 0
   readonly #settings: PeerSettings
   readonly #deps: PeerDeps
   readonly #timing: PeerTiming
@@ -501,6 +503,7 @@ export class PeerNetwork implements Network<PeerMessage>, Calls {
 
   #noteRefused(greeting: Extract<HandshakeResult, { readonly is: 'refused' }>, where: string): void {
     const { why, peer, versions } = greeting
+    if (peer?.diskId === this.#facts.diskId) this.ownDiskHandshakes++
     if (why === 'not ready' || this.#hasMoved(greeting) || this.#facts.nodeId === anyNode) return
     // An address of `--join` may lead back to this node.
     if (peer?.diskId === this.#facts.diskId && peer.incarnation === this.#facts.incarnation && this.#settings.contacts)
