@@ -28,7 +28,7 @@ let known: ClientSecurity | null = null
 let knownForKafka: ClientSecurity | null = null
 
 /** Reads the file on first use and only once, because it may be a pipe. Returns null if no file is given. */
-function givenFile(): typeof read {
+export function givenFile(): typeof read {
   const path = given ?? process.env['TIDELOG_CLIENT_CONFIG']
   if (path) read ??= { path, text: decodeText(readBytes(path)) }
   return read
@@ -52,13 +52,13 @@ function forLibrary({ tls, ...rest }: ClientSecurity): ClientSecurity {
   return { ...rest, ...(tls !== undefined && { tls: withServerName(tls) }) }
 }
 
-/** Reads the file of a second cluster. `brokers` is undefined if it has no `bootstrap.servers`. */
+/** Reads a file of a link. `brokers` is undefined if it has no `bootstrap.servers`. */
 export function readClientFile(path: string): {
   readonly security: ClientSecurity
   readonly brokers: string | undefined
 } {
   const text = decodeText(readBytes(path))
-  return { security: forLibrary(securityIn(path, text)), brokers: bootstrapServersIn(path, text) }
+  return { security: securityIn(path, text), brokers: bootstrapServersIn(path, text) }
 }
 
 /** A `PROTOCOL://` prefix is ignored, as in Kafka's clients. */

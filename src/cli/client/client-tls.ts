@@ -3,7 +3,7 @@
  * formats are refused with an error that shows the command to convert them.
  */
 import { createPrivateKey } from 'node:crypto'
-import { existsSync, readFileSync } from 'node:fs'
+import { existsSync, readFileSync, statSync } from 'node:fs'
 import { dirname, resolve } from 'node:path'
 import type { ConnectionOptions } from 'node:tls'
 import { exitCodes } from '../../base/errors.ts'
@@ -98,9 +98,15 @@ function conversion(format: Format, part: Part, from: string, to: string): strin
   return `${asPkcs12} && ${conversion('PKCS12', part, 'client.p12', to)}`
 }
 
+/** What pipes have given, by path. A link reads its files again, and a second read of a pipe could block for ever. */
+const piped = new Map<string, Buffer>()
+
 export function readBytes(path: string): Buffer {
   try {
-    return readFileSync(path)
+    const isPipe = statSync(path, { throwIfNoEntry: false })?.isFile() === false
+    const bytes = piped.get(path) ?? readFileSync(path)
+    if (isPipe) piped.set(path, bytes)
+    return bytes
   } catch (error) {
     throw new CliError(exitCodes.notFound, `${path} cannot be read (${(error as Error).message})`)
   }

@@ -19,7 +19,9 @@ export function withServerName(tls: ConnectionOptions): ConnectionOptions {
   const options = { ...tls }
   subscribe(connecting, message => {
     const { host } = message as { readonly host: string }
-    options.servername = isIP(host) === 0 ? host : ''
+    options.servername = serverNameOf(host)
   })
   return options
 }
+
+export const serverNameOf = (host: string) => (isIP(host) === 0 ? host : '')

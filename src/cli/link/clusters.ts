@@ -7,10 +7,12 @@ import { nodeClock } from '../../platform/clock.ts'
 import type { Address } from '../../platform/sockets/address.ts'
 import { openBroker } from '../client/broker-connection.ts'
 import { parseBrokers } from '../client/brokers.ts'
-import { type ClientSecurity, kafkaSecurity, readClientFile } from '../client/client-config.ts'
+import { type ClientSecurity, givenFile, kafkaSecurity, readClientFile } from '../client/client-config.ts'
+import { serverNameOf } from '../client/server-name.ts'
 import { certificateRefusal, loginRefusal } from '../client/unreachable.ts'
 import { CliError, everyError } from '../terminal/failure.ts'
 import type { BrokerFlags } from '../terminal/options.ts'
+import { renewedTls } from './renewed-tls.ts'
 
 export interface LinkFlags extends BrokerFlags {
   readonly from?: string
@@ -32,7 +34,7 @@ export const clock: Clock = {
 const limits = { connectMsMax: 10_000, silentMsMax: 30_000, responseBytesMax: 128 << 20 }
 
 export function targetOf({ brokers }: BrokerFlags): RemoteCluster {
-  return clusterAt('the target', parseBrokers(brokers), kafkaSecurity(), '--client-config')
+  return clusterAt('the target', parseBrokers(brokers), kafkaSecurity(), '--client-config', givenFile()?.path)
 }
 
 export function sourceOf({ from, fromConfig }: LinkFlags): RemoteCluster {
@@ -43,7 +45,7 @@ export function sourceOf({ from, fromConfig }: LinkFlags): RemoteCluster {
       exitCodes.usage,
       'name the source with --from HOST:PORT, or with bootstrap.servers in --from-config',
     )
-  return clusterAt('the source', parseBrokers(brokers, '--from'), file?.security ?? {}, '--from-config')
+  return clusterAt('the source', parseBrokers(brokers, '--from'), file?.security ?? {}, '--from-config', fromConfig)
 }
 
 export function matcherOf(flag: string, source: string): (name: string) => boolean {
@@ -55,9 +57,17 @@ export function matcherOf(flag: string, source: string): (name: string) => boole
   )
 }
 
-function clusterAt(name: string, bootstrap: readonly Address[], security: ClientSecurity, flag: string): RemoteCluster {
+function clusterAt(
+  name: string,
+  bootstrap: readonly Address[],
+  security: ClientSecurity,
+  flag: string,
+  path: string | undefined,
+): RemoteCluster {
+  const currentTls = security.tls !== undefined && path !== undefined && renewedTls(path, security.tls)
   const connect = async (address: Address): Promise<Connection> => {
-    const connection = await openBroker(address, security, limits).catch(error => {
+    const renewed = currentTls && { tls: { ...currentTls(), servername: serverNameOf(address.host) } }
+    const connection = await openBroker(address, { ...security, ...renewed }, limits).catch(error => {
       throw new Error(loginRefusal(error) ?? certificateRefusal(error) ?? everyError(error).at(-1)?.message)
     })
     let responses = 0
