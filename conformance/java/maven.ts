@@ -66,7 +66,7 @@ export async function classPath(pom: string, sources: string, cache: string): Pr
   return [await classesOf(sources, cache, libraries), libraries].join(delimiter)
 }
 
-async function librariesOf(pom: string, cache: string): Promise<string> {
+export async function librariesOf(pom: string, cache: string): Promise<string> {
   const kept = join(cache, `libraries-${await digest([pom])}`)
   const known = existsSync(kept) ? await readFile(kept, 'utf8') : ''
   // The jars lie in Maven's own repository, which may have been cleared since.
