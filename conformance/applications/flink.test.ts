@@ -25,9 +25,14 @@ it('Flink copies each record once through moves, kills and a restore with open t
   await site.killApplication()
   await Promise.all(cluster.nodes.map(node => node.kill()))
   await cluster.startAll()
-  const open = new Map<string, Set<string>>()
-  for (const topic of outputs)
-    open.set(topic, new Set(await site.readUncommitted(topic)).difference(new Set(await site.read(topic))))
+  const open = new Map<string, string[]>()
+  for (const topic of outputs) {
+    const committed = new Set(await site.read(topic))
+    open.set(
+      topic,
+      (await site.readUncommitted(topic)).filter(value => !committed.has(value)),
+    )
+  }
   site.launch(...command, checkpoint)
   await copies(feed.steps + 1)
 
@@ -39,7 +44,7 @@ it('Flink copies each record once through moves, kills and a restore with open t
     )
   for (const [topic, values] of open) {
     const all = await site.readUncommitted(topic)
-    const resumed = [...values].filter(value => /^\d+$/.test(value) && all.indexOf(value) === all.lastIndexOf(value))
+    const resumed = values.filter(value => /^\d+$/.test(value) && all.indexOf(value) === all.lastIndexOf(value))
     assert.ok(resumed.length > 0, `the restore committed no open transaction of ${topic}`)
     t.diagnostic(`the restore committed ${resumed.length} records of ${topic}`)
   }
