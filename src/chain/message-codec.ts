@@ -35,6 +35,8 @@ const producers = nullableArray(
     coordinatorEpoch: tagged(0, 0, int32, -1),
     transactionStart: tagged(1, 0, int64 as Type<Offset | -1>, -1),
     unsequencedEnd: tagged(2, 0, int64, 0),
+    gapless: tagged(3, 0, int32, 0),
+    firstFingerprint: tagged(4, 0, uint32, 0),
   }),
 )
 

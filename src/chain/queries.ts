@@ -4,7 +4,7 @@
  * `forgetProducers`.
  */
 import type { NodeId, Offset, SegmentId } from '../base/ids.ts'
-import { expireProducers, type ProducerState, type ProducerTable } from '../log/producers.ts'
+import { expireProducers, type ProducerState, type ProducerTable, unexpired } from '../log/producers.ts'
 import { readableEnd } from './replica.ts'
 import { isReplica, type PartitionId, partitionKey, segmentAt, unsealed, uploadedEnd } from './segment.ts'
 import { type Chain, hasNoRemoteReplicas, type LocalSegment, type PartitionState } from './state.ts'
@@ -169,8 +169,11 @@ export function forgetProducers(chain: Chain, partition: PartitionId | null, see
     const newest = newestProducers(chain, state.id)
     const before = newest?.size ?? 0
     for (const id of state.copies) {
-      const table = chain.segments.get(id)?.producers
-      if (table != null) expireProducers(table, seenBeforeMs)
+      const local = chain.segments.get(id)
+      if (local === undefined) continue
+      if (local.producers !== null) expireProducers(local.producers, seenBeforeMs)
+      local.producersAtBase = unexpired(local.producersAtBase, seenBeforeMs)
+      local.atStart &&= { ...local.atStart, producers: unexpired(local.atStart.producers, seenBeforeMs) }
     }
     count += before - (newest?.size ?? 0)
   }

@@ -328,11 +328,14 @@ function noteProducer(chain: Chain, local: LocalSegment, batch: Batch): void {
   noteBatch(local.producers, sequenced(batch), batch.base, batch.end, chain.wallMs, batch.transaction ?? null)
 }
 
-export const sequenced = (batch: Omit<Batch, 'payload' | 'crc' | 'bytes' | 'maxTimestamp' | 'transaction'>) => ({
+export const sequenced = (batch: Omit<Batch, 'payload' | 'transaction'>) => ({
   producerId: batch.producerId,
   producerEpoch: batch.producerEpoch,
   baseSequence: batch.baseSequence,
   lastOffsetDelta: batch.end - batch.base - 1,
+  crc: batch.crc,
+  bytes: batch.bytes,
+  maxTimestamp: batch.maxTimestamp,
 })
 
 // ── the commit offset

@@ -66,6 +66,7 @@ export class RetentionScheduler {
         if (meter.isFullWith(segments)) await sleep(clock, 0)
         if (this.#isStopped) return
         this.#expireProducers(topic, partition.index, expireBefore)
+        partition.expireProducers(expireBefore)
         const retained = await partition.tick(async () => {
           held ??= this.#deps.hold(topic)
           return (await held)(partition.index)

@@ -42,6 +42,8 @@ const producer = fc.record(
     coordinatorEpoch: int32,
     transactionStart: fc.oneof(fc.constant(-1), count),
     unsequencedEnd: count,
+    gapless: fc.nat(),
+    firstFingerprint: fc.nat(),
   },
   plain,
 )

@@ -1,6 +1,6 @@
 /** The on-disk format of an idempotent producer's state, used in checkpoints, seal files and replica entries. */
 import type { Offset } from '../base/ids.ts'
-import { array, int16, int32, int64, struct, tagged } from '../wire/messages/schema.ts'
+import { array, int16, int32, int64, struct, tagged, uint32 } from '../wire/messages/schema.ts'
 import type { ProducerState } from './producers.ts'
 
 export const producerTable = struct({
@@ -12,6 +12,8 @@ export const producerTable = struct({
   coordinatorEpoch: tagged(0, 0, int32, -1),
   transactionStart: tagged(1, 0, int64, -1),
   unsequencedEnd: tagged(2, 0, int64, 0),
+  gapless: tagged(3, 0, int32, 0),
+  firstFingerprint: tagged(4, 0, uint32, 0),
 })
 
 interface ProducerRow extends Omit<ProducerState, 'batches' | 'transactionStart'> {

@@ -9,7 +9,7 @@ import {
   checkBatch as check,
   expireProducers,
   mergeProducer,
-  noTransaction,
+  noHistory,
   noteBatch as note,
   type ProducerTable,
   producersMax,
@@ -65,6 +65,11 @@ class Model {
     const window = mine.filter(({ epoch }) => epoch === newest.epoch).slice(-5)
     const original = window.find(({ first, count }) => first === sent.first && count === sent.count)
     if (original !== undefined) return `duplicate of ${original.base}`
+    const older = mine.filter(({ epoch }) => epoch === newest.epoch).slice(0, -5)
+    const numbersOf = ({ first, count }: Sent) => Array.from({ length: count }, (_, i) => (first + i) % sequences)
+    const stored = older.flatMap(numbersOf)
+    const isRecognized = sent.first !== 0 || older.some(({ first }) => first === 0)
+    if (isRecognized && numbersOf(sent).every(number => stored.includes(number))) return 'duplicate of -1'
     let next = newest.first
     for (let i = 0; i < newest.count; i++) next = next === sequences - 1 ? 0 : next + 1
     return sent.first === next ? 'append' : 'OUT_OF_ORDER_SEQUENCE_NUMBER'
@@ -127,7 +132,7 @@ function play(
   return producers
 }
 
-const script = fc.array(step, { maxLength: 60 })
+const script = fc.array(step, { maxLength: 60, size: 'max' })
 const start = fc.constantFrom(0, 5, sequences - 1, sequences - 3, sequences - 20)
 
 describe('an idempotent producer', () => {
@@ -143,12 +148,46 @@ describe('an idempotent producer', () => {
     fc.assert(fc.property(script, start, (steps, first) => void play(steps, first, copy)))
   })
 
-  it('is known for its last five batches: a retry of the sixth is refused, not stored', () => {
+  it('gets the offsets of its last five batches, and no offset for an earlier one', () => {
     const producers: ProducerTable = new Map()
     const sent = Array.from({ length: 6 }, (_, i) => ({ producerId: 1, epoch: 0, first: i, count: 1 }))
     sent.forEach((one, i) => void noteBatch(producers, header(one), i as Offset, (i + 1) as Offset, 0))
     const verdicts = sent.map(one => told(checkBatch(producers, header(one))))
-    assert.deepEqual(verdicts, ['OUT_OF_ORDER_SEQUENCE_NUMBER', ...[1, 2, 3, 4, 5].map(base => `duplicate of ${base}`)])
+    assert.deepEqual(
+      verdicts,
+      [-1, 1, 2, 3, 4, 5].map(base => `duplicate of ${base}`),
+    )
+  })
+
+  it('has no batch confirmed that is not known to be stored', () => {
+    const one = (first: number, count = 1) => header({ producerId: 1, epoch: 0, first, count })
+    /** Stores 0 to 6, changes the state, and stores seven batches from `next` on. */
+    const confirmed = (next: number, change: (producers: ProducerTable) => void, copiedEnd = 0) => {
+      const producers: ProducerTable = new Map()
+      for (let at = 0; at < 14; at++) {
+        if (at === 7) change(producers)
+        noteBatch(producers, one(at < 7 ? at : next + at - 7), at as Offset, (at + 1) as Offset, 0)
+      }
+      const local = withoutCopied(producers, 1, copiedEnd)
+      return [...Array(30).keys()].filter(first => told(checkBatch(local, one(first))) === 'duplicate of -1')
+    }
+    const restore = (producers: ProducerTable) => putProducer(producers, withLoss(producers.get(1)!, 7 as Offset))
+    const expire = (producers: ProducerTable) => expireProducers(producers, 1)
+    const downgrade = (producers: ProducerTable) => putProducer(producers, { ...producers.get(1)!, ...noHistory })
+    const keep = () => {}
+    assert.deepEqual(confirmed(7, keep), [0, 1, 2, 3, 4, 5, 6, 7, 8])
+    assert.deepEqual(confirmed(10, restore), [10, 11])
+    assert.deepEqual(confirmed(10, expire), [10, 11])
+    assert.deepEqual(confirmed(7, downgrade), [7, 8])
+    assert.deepEqual(confirmed(7, keep, 7), [7, 8])
+
+    // All sequence numbers but the last few are stored. A low one is now ahead, behind a gap.
+    const producers: ProducerTable = new Map()
+    const count = sequences / 16 - 1
+    for (let at = 0; at < 16 * count; at += count)
+      noteBatch(producers, one(at, count), at as Offset, (at + count) as Offset, 0)
+    assert.equal(told(checkBatch(producers, one(3))), 'OUT_OF_ORDER_SEQUENCE_NUMBER')
+    assert.equal(told(checkBatch(producers, one(10 * count, count))), 'duplicate of -1')
   })
 
   it('goes on with a gap where later batches of it may be lost, and its retries are known', () => {
@@ -273,7 +312,7 @@ describe('the state of producers', () => {
       epoch: 0,
       seenAtMs: producerId,
       batches: [],
-      ...noTransaction,
+      ...noHistory,
     })
     for (let id = 0; id < producersMax; id++) putProducer(producers, state(id))
     putProducer(producers, state(0))

@@ -4,11 +4,14 @@
  * producer's open transaction. The state follows the log: it changes when a batch gets its offset, is saved in
  * checkpoints and seal files, and is replayed with the journal.
  *
- * The rules are those of KIP-98. Five batches is the most that a Java producer has in flight.
+ * The rules are those of KIP-98, with one addition (decision 96). A Java producer has five batches in flight for each
+ * connection, so a forwarded batch can be retried after many later ones. The state therefore also counts the sequence
+ * numbers that are stored without a gap.
  */
+import { crc32c, joinCrc32c } from '../base/crc32c.ts'
 import type { Offset } from '../base/ids.ts'
 import type { TransactionPart } from '../wire/control-batch.ts'
-import type { BatchHeader } from '../wire/record-batch.ts'
+import { type BatchHeader, writeInt64 } from '../wire/record-batch.ts'
 
 export interface ProducerBatch {
   readonly firstSequence: number
@@ -36,14 +39,25 @@ export interface ProducerState {
    * group has staged); 0 if there was none.
    */
   readonly unsequencedEnd: number
+  /** How many sequence numbers, up to the last of the newest batch, are known to be stored without a gap. */
+  readonly gapless: number
+  /** The fingerprint of this epoch's batch with sequence number 0; 0 if it is unknown. */
+  readonly firstFingerprint: number
 }
 
-/** The field values of a producer that has never been in a transaction. */
-export const noTransaction = { coordinatorEpoch: -1, transactionStart: -1, unsequencedEnd: 0 } as const
+/** The field values of a producer that has never been in a transaction, and has no known range of sequence numbers. */
+export const noHistory = {
+  coordinatorEpoch: -1,
+  transactionStart: -1,
+  unsequencedEnd: 0,
+  gapless: 0,
+  firstFingerprint: 0,
+} as const
 
 export type Verdict =
   | { readonly kind: 'append' }
-  | { readonly kind: 'duplicate'; readonly of: ProducerBatch }
+  /** If the original is older than the last five batches, `base` is -1, and `end` is that of a later batch. */
+  | { readonly kind: 'duplicate'; readonly of: Pick<ProducerBatch, 'base' | 'end'> }
   | {
       readonly kind: 'refuse'
       readonly error:
@@ -57,6 +71,8 @@ export type Verdict =
 
 const windowBatches = 5
 const sequenceCount = 0x8000_0000
+/** A sequence number that is further behind counts as a later one that has wrapped around. */
+const gaplessMax = sequenceCount / 2
 /**
  * The most producers remembered per partition. Beyond that, the one idle for longest is forgotten as if it had expired.
  * Kafka has no such limit, so a client that invents ids could fill its memory. Producers with an open transaction are
@@ -66,8 +82,11 @@ export const producersMax = 100_000
 
 const append: Verdict = { kind: 'append' }
 
-/** The fields of a batch header that give its position in a producer's sequence. */
-export type Sequenced = Pick<BatchHeader, 'producerId' | 'producerEpoch' | 'baseSequence' | 'lastOffsetDelta'>
+/** The fields of a batch header that give its position in a producer's sequence, and its fingerprint. */
+export type Sequenced = Pick<
+  BatchHeader,
+  'producerId' | 'producerEpoch' | 'baseSequence' | 'lastOffsetDelta' | 'crc' | 'bytes' | 'maxTimestamp'
+>
 
 const isLost = (batch: ProducerBatch | undefined) => batch?.firstSequence === -1
 
@@ -106,7 +125,8 @@ export function localState(state: ProducerState | undefined, copiedEnd: number):
   const hasMarker = state.unsequencedEnd > copiedEnd
   if (!hasMarker && (newestBatch(state)?.end ?? 0) <= copiedEnd && state.transactionStart < 0) return undefined
   const batches = state.batches.filter(({ base }) => base >= copiedEnd)
-  return { ...state, batches, coordinatorEpoch: hasMarker ? state.coordinatorEpoch : -1 }
+  const gapless = Math.min(state.gapless, (newestBatch({ batches })?.end ?? copiedEnd) - copiedEnd)
+  return { ...state, batches, gapless, coordinatorEpoch: hasMarker ? state.coordinatorEpoch : -1 }
 }
 
 /** A table for checking a batch of that producer, in a partition whose batches below `copiedEnd` are copies. */
@@ -175,9 +195,10 @@ export function noteBatch(
   const state = table.get(header.producerId)
   if (state !== undefined && base < endOfState(state)) return
   const isMarker = part !== null && part !== 'records'
-  const known = state?.epoch === header.producerEpoch ? state.batches : []
+  const ofEpoch = state?.epoch === header.producerEpoch ? state : undefined
+  const known = ofEpoch?.batches ?? []
   const isSequenced = header.baseSequence >= 0
-  const { coordinatorEpoch, transactionStart, unsequencedEnd } = state ?? noTransaction
+  const { coordinatorEpoch, transactionStart, unsequencedEnd } = state ?? noHistory
   putProducer(table, {
     producerId: header.producerId,
     epoch: header.producerEpoch,
@@ -186,7 +207,41 @@ export function noteBatch(
     coordinatorEpoch: isMarker ? part.coordinatorEpoch : coordinatorEpoch,
     transactionStart: isMarker ? -1 : part === 'records' && transactionStart < 0 ? base : transactionStart,
     unsequencedEnd: isSequenced ? unsequencedEnd : end,
+    gapless: isSequenced
+      ? gaplessWith(ofEpoch, header.baseSequence, header.lastOffsetDelta + 1)
+      : (ofEpoch?.gapless ?? 0),
+    firstFingerprint: header.baseSequence === 0 ? fingerprintOf(header) : (ofEpoch?.firstFingerprint ?? 0),
   })
+}
+
+/** The value of `gapless` after `count` sequence numbers from `first` on are stored in the epoch of `state`. */
+function gaplessWith(state: ProducerState | undefined, first: number, count: number): number {
+  const newest = state && newestBatch(state)
+  const follows = state !== undefined && newest !== undefined && first === sequenceAfter(newest.lastSequence, 1)
+  return Math.min(follows ? state.gapless + count : count, gaplessMax)
+}
+
+const timestampBytes = Buffer.alloc(8)
+/** The position after the maximum timestamp in a batch. */
+const timestampEnd = 43
+
+/**
+ * A batch's checksum without the share of its maximum timestamp, which LogAppendTime sets anew for each attempt. A CRC
+ * is linear, so adding that share again removes it.
+ */
+function fingerprintOf({ crc, bytes, maxTimestamp }: Sequenced): number {
+  writeInt64(timestampBytes, maxTimestamp, 0)
+  return joinCrc32c(crc32c(timestampBytes), crc, bytes - timestampEnd) || 1
+}
+
+/**
+ * Records that `checkBatch` refused a batch. Some clients lose their sequence numbers and send new records from 0 in the
+ * same epoch. The batches that follow such a first one must not be taken for retries.
+ */
+export function noteRefusal(table: ProducerTable, header: Sequenced): void {
+  const state = table.get(header.producerId)
+  if (header.baseSequence !== 0 || state?.epoch !== header.producerEpoch || state.firstFingerprint === 0) return
+  if (state.firstFingerprint !== fingerprintOf(header)) table.set(state.producerId, { ...state, gapless: 0 })
 }
 
 function batchAt({ baseSequence, lastOffsetDelta }: Sequenced, base: Offset, end: Offset): ProducerBatch {
@@ -219,23 +274,35 @@ export function mergeProducer(table: ProducerTable, later: ProducerState): void 
   const known = state === undefined ? 0 : endOfState(state)
   if (state !== undefined && endOfState(later) <= known) return
   const news = later.batches.filter(batch => batch.base >= known)
-  const earlier = state?.epoch === later.epoch ? state.batches : []
+  const ofEpoch = state?.epoch === later.epoch ? state : undefined
+  const newest = newestBatch({ batches: news })
+  const first = newest && sequenceAfter(newest.lastSequence, sequenceCount + 1 - later.gapless)
   putProducer(table, {
     ...later,
-    batches: windowOf([...earlier, ...news]),
+    batches: windowOf([...(ofEpoch?.batches ?? []), ...news]),
+    gapless: first === undefined ? (ofEpoch?.gapless ?? 0) : gaplessWith(ofEpoch, first, later.gapless),
+    firstFingerprint: later.firstFingerprint || (ofEpoch?.firstFingerprint ?? 0),
     // The later epoch may be the lower one, if the earlier marker was copied from another cluster.
     coordinatorEpoch: later.coordinatorEpoch < 0 ? (state?.coordinatorEpoch ?? -1) : later.coordinatorEpoch,
   })
 }
 
 /**
- * Forgets producers whose latest batch was seen before `beforeMs`, unless they are in a transaction. The batch's own
+ * Whether a producer's latest batch was seen before `beforeMs`, and it is not in a transaction. The batch's own
  * timestamp is not used, because it may be years old.
  */
-export function expireProducers(table: ProducerTable, beforeMs: number): void {
-  for (const { producerId, seenAtMs, transactionStart } of table.values())
-    if (seenAtMs < beforeMs && transactionStart < 0) table.delete(producerId)
+export const isExpired = (state: { seenAtMs: number; transactionStart: number }, beforeMs: number): boolean =>
+  state.seenAtMs < beforeMs && state.transactionStart < 0
+
+/** Forgets the expired producers, except those in `kept`. */
+export function expireProducers(table: ProducerTable, beforeMs: number, kept?: ReadonlySet<number>): void {
+  for (const state of table.values())
+    if (isExpired(state, beforeMs) && kept?.has(state.producerId) !== true) table.delete(state.producerId)
 }
+
+/** A list of producers without the expired ones. An unknown list stays unknown. */
+export const unexpired = (states: readonly ProducerState[] | null, beforeMs: number): readonly ProducerState[] | null =>
+  states?.filter(state => !isExpired(state, beforeMs)) ?? null
 
 function checkSequence(header: Sequenced, state: ProducerState): Verdict {
   const last = state.batches.at(-1)
@@ -250,12 +317,26 @@ function checkSequence(header: Sequenced, state: ProducerState): Verdict {
   if (known === undefined || (isLost(last) && isLaterSequence(header.baseSequence, known.lastSequence))) return append
   const expected = sequenceAfter(known.lastSequence, 1)
   if (header.baseSequence === expected) return append
-  // A sequence number below the expected one also gets this error, and not DUPLICATE_SEQUENCE_NUMBER. Clients treat
-  // that error as success, and it is unknown here whether the batch was stored.
+  if (isOldRetry(header, state, known))
+    return { kind: 'duplicate', of: { base: -1 as Offset, end: state.batches[0]!.end } }
+  // Any other sequence number below the expected one also gets this error, and not DUPLICATE_SEQUENCE_NUMBER.
+  // Clients treat that error as success, and it is unknown here whether the batch was stored.
   return refuse(
     'OUT_OF_ORDER_SEQUENCE_NUMBER',
     `producer ${header.producerId} sent sequence ${header.baseSequence}; expected was ${expected}`,
   )
+}
+
+/**
+ * Whether a batch lies in the gapless range, and before the last five batches. Among those only an exact match is a
+ * retry, because kafkajs gives the sequence numbers of a failed request to its next records.
+ */
+function isOldRetry(header: Sequenced, state: ProducerState, newest: ProducerBatch): boolean {
+  const countFrom = (sequence: number) => sequenceAfter(newest.lastSequence, sequenceCount - sequence) + 1
+  const behind = countFrom(header.baseSequence)
+  if (behind > state.gapless || behind - header.lastOffsetDelta <= countFrom(state.batches[0]!.firstSequence))
+    return false
+  return header.baseSequence !== 0 || fingerprintOf(header) === state.firstFingerprint
 }
 
 /**

@@ -187,8 +187,10 @@ class PartitionRecovery {
       aborted: found.aborted,
       ...(found.progress === null ? {} : { progress: found.progress, points: found.points }),
     })
-    // Only a partition's first row in the checkpoint table is sure to list its producers, so add to the state known so
-    // far instead of replacing it.
+    // Only a partition's first row in the checkpoint table is sure to list its producers. Once its file has batches, it
+    // replaces the seal file's state, which is outdated for the producers that have written and expired since.
+    const isReplaced = this.#found.size === 0 && found.producersInTable !== null && replica.progress.flushedBytes > 0
+    if (!isOnDisk && isReplaced) this.#flushedProducers.clear()
     if (!isOnDisk) for (const state of found.producersInTable ?? []) putProducer(this.#flushedProducers, state)
     const { producers } = replica
     if (producers !== null) for (const state of found.producersSince) mergeProducer(producers, state)

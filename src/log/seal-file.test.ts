@@ -5,7 +5,7 @@ import type { Offset, Position } from '../base/ids.ts'
 import fc from '../base/testing/fast-check.ts'
 import { type Fault, MemoryDisk, type Operation } from '../sim/testing/disk.ts'
 import { FileDescriptorCache } from './descriptors.ts'
-import { noTransaction } from './producers.ts'
+import { noHistory } from './producers.ts'
 import { SealFile, writeSealFile } from './seal-file.ts'
 import type { IndexPoint } from './segment-index.ts'
 import { TestPartition, testBatch } from './testing/log.ts'
@@ -28,7 +28,7 @@ const summary = {
       epoch: 1,
       seenAtMs: 5,
       batches: [{ firstSequence: 0, lastSequence: 9, base: 100, end: 110 }],
-      ...noTransaction,
+      ...noHistory,
     },
   ],
   holes: [{ from: 200, to: 210 }],

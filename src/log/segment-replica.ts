@@ -21,7 +21,7 @@ import { BatchesInMemory, type CachedBatch } from './batches-in-memory.ts'
 import { type Hole, type Progress, toAborted } from './checkpoint.ts'
 import type { FileDescriptorCache } from './descriptors.ts'
 import { toProducers } from './producer-table.ts'
-import type { ProducerTable } from './producers.ts'
+import { expireProducers, isExpired, type ProducerTable, unexpired } from './producers.ts'
 import { walkFile } from './read.ts'
 import { isLost, replayTransactions } from './replay.ts'
 import type { ReplicaFacts } from './replica-facts.ts'
@@ -135,6 +135,13 @@ export class SegmentReplica {
   /** This process has appended, and so indexed, every batch from this position on. */
   readonly indexedFrom: Position
   #seal: Promise<SealFile> | null = null
+  /** The body of `#seal`, once it has been read. */
+  #sealBody: SealFile['body'] | null = null
+  /**
+   * The producers that were in a transaction at the base offset. They do not expire from `producers`: after a downgrade,
+   * a standalone broker of release 0.4.0 would take them from the previous seal file, and reopen those transactions.
+   */
+  readonly #openAtBase: ReadonlySet<number> | undefined
   /** True if the seal file's summary is known, because this process has read or written it. */
   #knowsSummary = false
   readonly batches = new BatchesInMemory()
@@ -158,6 +165,8 @@ export class SegmentReplica {
     this.createdAtMs = record.createdAtMs
     this.facts = record.facts
     this.producers = options.producers
+    const open = record.facts.isOnDisk ? [] : openAmong(options.producers?.values() ?? [])
+    if (open.length > 0) this.#openAtBase = new Set(open.map(({ producerId }) => producerId))
     this.aborted = [...(options.aborted ?? [])]
     this.#path = options.path
     this.#descriptors = options.descriptors
@@ -525,11 +534,23 @@ export class SegmentReplica {
       if (segmentId !== this.id || base !== this.base || end !== this.end)
         throw new TidelogError('CORRUPT', `${this.sealPath} is the seal of another segment`)
       if (!this.#knowsSummary) this.#adoptSeal(seal)
+      this.#sealBody = seal.body
       return seal
     } catch (error) {
       this.#seal = null
       throw error
     }
+  }
+
+  /** Removes expired producers from memory, and so from later checkpoints. A seal file is read again when needed. */
+  expireProducers(beforeMs: number): void {
+    if (this.producers !== null) expireProducers(this.producers, beforeMs, this.#openAtBase)
+    const { producersAtBase } = this.facts
+    if (producersAtBase?.length) this.facts = { ...this.facts, producersAtBase: unexpired(producersAtBase, beforeMs) }
+    const lists = [this.#sealBody?.producers, this.#sealBody?.producersAtBase]
+    if (!lists.some(list => list?.some(state => isExpired(state, beforeMs)))) return
+    this.#seal = null
+    this.#sealBody = null
   }
 
   /** Called once the seal file exists. Releases the index and the producer state in memory. */

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import type { LeaderEpoch, Offset, SegmentId, TopicId } from '../base/ids.ts'
-import { noTransaction } from '../log/producers.ts'
+import { noHistory } from '../log/producers.ts'
 import { type EndedTransaction, knownInHole } from './holes.ts'
 import type { ObjectPart } from './object-format.ts'
 
@@ -25,7 +25,7 @@ const abortOf = (one: typeof range) => ({ ...one, lastOffset: at(24), lastStable
 
 /** What becomes of a transaction that begins at offset 5, and which epoch the coordinators' logs were asked for. */
 async function fateOf(behind: readonly ObjectPart[], isCommitted: boolean) {
-  const before = { ...noTransaction, producerId: 1, epoch: 3, seenAtMs: 0, batches: [], transactionStart: at(5) }
+  const before = { ...noHistory, producerId: 1, epoch: 3, seenAtMs: 0, batches: [], transactionStart: at(5) }
   const asked: number[] = []
   const known = {
     isCommitted: ({ producerEpoch }: EndedTransaction) => {
@@ -51,7 +51,7 @@ test('a transaction that is named behind the hole, by any part of the next segme
 
 test('any other ended as the coordinators’ logs say, whatever is known of its producer behind the hole', async () => {
   const next = { producerId: 1, firstOffset: at(22) }
-  const ended = { ...noTransaction, producerId: 1, epoch: 3, seenAtMs: 0, batches: [], unsequencedEnd: 25 }
+  const ended = { ...noHistory, producerId: 1, epoch: 3, seenAtMs: 0, batches: [], unsequencedEnd: 25 }
   const parts: Partial<ObjectPart>[] = [{}, { open: [next] }, { aborted: [abortOf(next)] }, { producers: [ended] }]
   for (const behind of [[], ...parts.map(more => [part(3, more)])]) {
     assert.deepEqual(await fateOf(behind, true), { fate: 'committed', asked: [3] })

@@ -6,7 +6,7 @@ import type { LeaderEpoch, NodeId, Offset, SegmentId, TopicId } from '../base/id
 import { flattenRope, ropeOf } from '../base/rope.ts'
 import fc from '../base/testing/fast-check.ts'
 import type { ObjectStore } from '../io/object-store.ts'
-import { noTransaction } from '../log/producers.ts'
+import { noHistory } from '../log/producers.ts'
 import { buildBatch } from '../wire/build-batch.ts'
 import { readBatchHeader, stampBatch } from '../wire/record-batch.ts'
 import { loadDirectory } from './directory.ts'
@@ -164,7 +164,7 @@ describe('an object of a partition', () => {
     assert.equal(object.part.knowsProducers, false)
     const batch = { firstSequence: 1000, lastSequence: 1001, base: 1000, end: 1002 }
     assert.deepEqual(object.part.producers, [
-      { producerId: 4, epoch: 0, seenAtMs: 77, batches: [batch], ...noTransaction },
+      { producerId: 4, epoch: 0, seenAtMs: 77, batches: [batch], ...noHistory, gapless: 2 },
     ])
     const last = new PartitionObjectWriter(clusterId, name, about)
     last.skip(1010 as Offset)
@@ -181,7 +181,7 @@ describe('an object of a partition', () => {
       epoch: 0,
       seenAtMs: 1,
       batches,
-      ...noTransaction,
+      ...noHistory,
     }))
     const bytes = flattenRope(writer.finish({ producers, isAll: true }, true).body)
     const asked: unknown[] = []

@@ -2,7 +2,7 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import type { Offset } from '../base/ids.ts'
 import type { UploadedRange } from '../chain/segment.ts'
-import { noTransaction, type ProducerState } from '../log/producers.ts'
+import { noHistory, type ProducerState } from '../log/producers.ts'
 import type { ObjectPart } from './object-format.ts'
 import { producersAtEnd } from './producers-at-end.ts'
 
@@ -11,7 +11,7 @@ const length = 10
 /** Of producer 1, whose only batch in an object lies at `base` and begins a transaction, as far as that object can tell. */
 function wroteAt(base: number, more: Partial<ProducerState> = {}): ProducerState {
   const batches = [{ firstSequence: base, lastSequence: base, base: base as Offset, end: (base + 1) as Offset }]
-  return { ...noTransaction, producerId: 1, epoch: 0, seenAtMs: 0, batches, transactionStart: base as Offset, ...more }
+  return { ...noHistory, producerId: 1, epoch: 0, seenAtMs: 0, batches, transactionStart: base as Offset, ...more }
 }
 
 /** Where the producer's transaction begins behind the objects of one segment, each with ten offsets. */

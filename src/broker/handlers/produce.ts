@@ -212,6 +212,7 @@ function relayBatch(
   if (refusal !== null) return refusal
   const isTransactional = (header.attributes & transactionalBit) !== 0
   if (isTransactional && !mayUseId(request, context)) return notTheirs
+  if (place !== null) place.mayOvertake = isTransactional
   const transactionalId = isTransactional ? request.transactionalId : null
   const acks = request.acks as Acks
   const batch = { topic, partition, records, acks, produceVersion: context.version, transactionalId, untilMs }

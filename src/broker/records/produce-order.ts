@@ -62,6 +62,11 @@ const gapForGood: Refused = {
   message: 'An earlier batch of this producer never arrived; continue with a new epoch.',
 }
 
+const overtaking: Refused = {
+  error: 'NOT_ENOUGH_REPLICAS',
+  message: 'An earlier batch of this producer has not arrived yet; retry.',
+}
+
 /** Fails the batches that follow a refused one: those with arrival numbers greater than `first` and at most `last`. */
 interface Fence {
   refusal: Refused
@@ -107,6 +112,8 @@ export class ProduceOrderSlot implements BatchOrder {
   readonly index: number
   /** Null until the batch is passed to `arrive`. */
   header: BatchHeader | null = null
+  /** True for a transactional batch whose producer may have earlier batches at another node, which forwards them. */
+  mayOvertake = false
 
   constructor(order: ProduceOrderGuard, request: number, number: number, topic: string, index: number) {
     this.order = order
@@ -266,7 +273,8 @@ export class ProduceOrderGuard {
       if (this.#gaps.size > 0) this.#gaps.delete(keyOf(place))
       return outcome
     }
-    const refusal = isCovered && outcome.error === 'OUT_OF_ORDER_SEQUENCE_NUMBER' ? fence.refusal : outcome
+    const ofGap = isCovered ? fence.refusal : mayHaveOvertaken(place, fence) ? overtaking : outcome
+    const refusal = outcome.error === 'OUT_OF_ORDER_SEQUENCE_NUMBER' ? ofGap : outcome
     this.noteRefusal(place, refusal)
     return this.#isGapForGood(place, refusal) ? gapForGood : refusal
   }
@@ -390,6 +398,14 @@ export class ProduceOrderGuards {
 const isSequenced = ({ producerId, baseSequence }: BatchHeader) => producerId >= 0 && baseSequence >= 0
 const stands = ({ last }: Fence) => last === Number.POSITIVE_INFINITY
 const covers = ({ first, last }: Fence, { number }: ProduceOrderSlot) => first < number && number <= last
+
+/**
+ * Whether a sequence gap may close before the client reads the error. The Java producer would then fail its transaction.
+ * It retries a batch only after all earlier ones have ended, so a gap before a retry is real.
+ */
+function mayHaveOvertaken({ mayOvertake, header }: ProduceOrderSlot, fence: SequenceFence | undefined): boolean {
+  return mayOvertake && (fence === undefined || isLaterSequence((header as BatchHeader).baseSequence, fence.sequence))
+}
 
 function keyOf({ topic, index, header }: ProduceOrderSlot): string {
   const producer = header !== null && isSequenced(header) ? `${header.producerId} ${header.producerEpoch}` : ''

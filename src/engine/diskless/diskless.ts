@@ -210,6 +210,10 @@ export class DisklessService implements CacheWatcher {
     return () => this.#waiters.delete(waiter)
   }
 
+  expireProducers(segment: SegmentId, beforeMs: number): void {
+    this.#writer?.expireProducers(segment, beforeMs)
+  }
+
   /** A node has one open journal at a time. */
   #writerOf(id: number): JournalWriter | null {
     if (this.#writer?.id === id) return this.#writer

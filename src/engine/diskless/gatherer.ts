@@ -101,6 +101,10 @@ export class JournalTrimmer {
     return this.#ledger.untrimmedBytes >= 2 * this.#deps.settings.sharedBytes
   }
 
+  expireProducers(segment: SegmentId, beforeMs: number): void {
+    this.#ledger.expireProducers(segment, beforeMs)
+  }
+
   /**
    * True if the journal is fully trimmed, but its newest object still holds records. The newest object is always kept,
    * so it can be deleted only after a later one is written.

@@ -19,7 +19,7 @@ import type { Batch } from '../../chain/messages.ts'
 import { sequenced } from '../../chain/replica.ts'
 import type { Journal } from '../../cluster/journals.ts'
 import type { Timer } from '../../io/clock.ts'
-import { noteBatch, type ProducerTable, tableOf } from '../../log/producers.ts'
+import { expireProducers, noteBatch, type ProducerTable, tableOf } from '../../log/producers.ts'
 import { bytesOf, encodeJournalObject } from '../../objects/journal/journal-object.ts'
 import { JournalUploadQueue, type SentObject } from '../../objects/journal/queue.ts'
 import { hasBody } from '../../objects/journal/shared-object.ts'
@@ -175,6 +175,12 @@ export class JournalWriter {
       this.#progress()
     })
     return segment
+  }
+
+  expireProducers(segment: SegmentId, beforeMs: number): void {
+    const open = this.#segments.get(segment)
+    if (open !== undefined) expireProducers(open.producers, beforeMs)
+    this.gatherer.expireProducers(segment, beforeMs)
   }
 
   /** Periodic maintenance. Among other things, forgets the segments that are no longer open. */

@@ -216,7 +216,7 @@ export class PartitionAppends {
   }
 
   #outcomeOf(result: ProduceResult, batch: Batch, appendTimeMs: number): AppendOutcome {
-    if (result.ok) return this.#accepted(result.base, appendTimeMs)
+    if (result.ok) return this.#accepted(result.base, result.base < 0 ? -1 : appendTimeMs)
     if (this.#state.isClosed) return gone
     const isBehindGap = result.error === 'OUT_OF_ORDER_SEQUENCE_NUMBER' && this.#isAhead(batch.header)
     const refusal = isBehindGap ? behindGap : refusalOf(result.error)

@@ -343,6 +343,13 @@ export class Partition implements PartitionStore {
     return this.#rolls.seal()
   }
 
+  /** Removes expired producers from the state that checkpoints, seal files and objects are made from. */
+  expireProducers(beforeMs: number): void {
+    const { log, last, deps } = this.#state
+    for (const replica of log.replicas) replica.expireProducers(beforeMs)
+    if (last?.journal !== undefined) deps.diskless?.expireProducers(last.id, beforeMs)
+  }
+
   /** The leader's periodic check: rolls an old segment and applies retention. Returns the amount deleted, or null. */
   async tick(heldFrom = async () => 0): Promise<Retained | null> {
     const { open, isClosed } = this.#state

@@ -7,7 +7,7 @@ import { readBatchHeader } from '../../wire/record-batch.ts'
 import type { LogEvent, LogStore, LogStoreSettings } from '../log-store.ts'
 import { PartitionLog } from '../partition-log.ts'
 import { folderOfPartition } from '../paths.ts'
-import { noTransaction, type ProducerState } from '../producers.ts'
+import { noHistory, type ProducerState } from '../producers.ts'
 import {
   appendToReplica,
   dropReplica,
@@ -21,7 +21,7 @@ import type { SegmentReplica } from '../segment-replica.ts'
 import { rest, until } from './journal.ts'
 import { type OpenStore, openStore, smallStore, type TestBatch, testBatch, topicId } from './log.ts'
 
-export const producer: ProducerState = { producerId: 7, epoch: 0, seenAtMs: 1, batches: [], ...noTransaction }
+export const producer: ProducerState = { producerId: 7, epoch: 0, seenAtMs: 1, batches: [], ...noHistory }
 
 /** A partition of which this disk holds copies, as the chain's core of a member of a cluster would write them. */
 export class Copies {

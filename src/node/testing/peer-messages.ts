@@ -92,6 +92,8 @@ const producer = fc.record({
   coordinatorEpoch: int32,
   transactionStart: fc.oneof(offset, fc.constant(-1 as const)),
   unsequencedEnd: count,
+  gapless: fc.nat(),
+  firstFingerprint: fc.nat(),
 })
 const producers = fc.option(fc.array(producer, { maxLength: 3 }))
 const reason = fc.constantFrom<Unfit>('dirty', 'damaged', 'stranger')

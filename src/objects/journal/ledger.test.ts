@@ -2,7 +2,7 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import type { Offset, SegmentId } from '../../base/ids.ts'
 import { ropeOf } from '../../base/rope.ts'
-import { noTransaction } from '../../log/producers.ts'
+import { noHistory } from '../../log/producers.ts'
 import { SharedObjectPlanner } from './ledger.ts'
 import { JournalUploadQueue, putsMax, type SentObject } from './queue.ts'
 
@@ -12,7 +12,7 @@ const segment = 7 as SegmentId
 function queueOf(count: number) {
   const queue = new JournalUploadQueue({ objectBytes: 10, ackMs: 250 })
   for (let n = 0; n < count; n++) {
-    const producer = { producerId: n, epoch: 0, seenAtMs: 0, batches: [], ...noTransaction }
+    const producer = { producerId: n, epoch: 0, seenAtMs: 0, batches: [], ...noHistory }
     const [base, end] = [n as Offset, (n + 1) as Offset]
     queue.add({ segment, base, end, bytes: ropeOf(Buffer.alloc(10)), producer, atBase: n === 0 ? [] : null })
   }
@@ -37,4 +37,15 @@ test('a part that is not committed holds the trim up, and is never gathered if i
   const { stretches, from } = ledger.gather(() => true)
   const told = stretches.map(({ base, end, producers }) => [base, end, producers.map(one => one.producerId)])
   assert.deepEqual([told, from], [[[1, 2, [0, 1]]], 3])
+})
+
+test('an expired producer is in no further shared object, once one has its latest state', () => {
+  const ledger = new SharedObjectPlanner()
+  const listed = queueOf(3).sent.map((object, n) => {
+    ledger.acknowledged(object as SentObject)
+    ledger.settle(() => ({ end: n + 1, isFinal: false }))
+    ledger.expireProducers(segment, 1)
+    return ledger.gather(() => true).stretches[0]?.producers.map(one => one.producerId)
+  })
+  assert.deepEqual(listed, [[0], [1], [2]])
 })

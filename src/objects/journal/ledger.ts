@@ -7,7 +7,7 @@
  * neither the batches nor the producer state of a shared object may go beyond that end.
  */
 import type { Offset, SegmentId } from '../../base/ids.ts'
-import { type ProducerState, type ProducerTable, putProducer } from '../../log/producers.ts'
+import { expireProducers, type ProducerState, type ProducerTable, putProducer } from '../../log/producers.ts'
 import { bytesOf, type JournalPart } from './journal-object.ts'
 import type { SentObject } from './queue.ts'
 
@@ -102,6 +102,12 @@ export class SharedObjectPlanner {
     let from = this.#from + this.#sizes.length
     for (const [first] of this.#undecided.values()) from = Math.min(from, first?.number ?? from)
     return { stretches, from, isAll: this.#undecided.size === 0 }
+  }
+
+  /** A producer stays until a shared object has its latest state, because readers add that to the earlier objects'. */
+  expireProducers(segment: SegmentId, beforeMs: number): void {
+    const entry = this.#entries.get(segment)
+    if (entry?.changed != null) expireProducers(entry.producers, beforeMs, entry.changed)
   }
 
   /** Called when the metadata has recorded that the objects below `from` are no longer needed. */

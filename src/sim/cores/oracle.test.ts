@@ -229,3 +229,13 @@ test('a sealed segment without a copy stays a hole, and nothing else comes there
   })
   assert.ok(other.includes('inconsistent offsets'))
 })
+
+test('a batch that is acknowledged without an offset must be in the log', () => {
+  for (const isStored of [true, false]) {
+    const story = new Story()
+    const [a, b] = [story.batch(1, by(0)), story.batch(1, by(1))]
+    story.ok(a, 0).ok(b, -1)
+    story.drained(isStored ? log(0, [a], [b]) : log(0, [a]))
+    assert.deepEqual(kinds(story), isStored ? [] : ['lost write'])
+  }
+})

@@ -1,7 +1,7 @@
 /**
  * A client that produces to one partition. A non-idempotent producer retries, so it may duplicate or reorder batches.
- * An idempotent producer numbers its batches, keeps up to five open, and retries each with the same sequence number
- * until it is acknowledged.
+ * An idempotent producer numbers its batches, keeps up to five open at each node, and retries each with the same
+ * sequence number until it is acknowledged.
  *
  * An idempotent producer gets stuck if its first open batch is rejected for its sequence number or has been retried too
  * often. It then does as Kafka's clients do: it abandons all open batches, whose outcome stays unknown, and restarts at
@@ -70,6 +70,8 @@ export function steadyStyle(prng: Prng, pauseMs: number): ProducerStyle {
 interface OpenBatch {
   readonly batch: ProduceRequest
   attempts: number
+  /** The node of the latest attempt. */
+  node: number
   /** The request number of the attempt in flight, or -1 while the batch waits for its next attempt. */
   request: number
   /** When to give up the attempt, or to begin the next one. */
@@ -159,7 +161,10 @@ export class Producer {
 
   #begin(nowMs: number, writer: number): void {
     const { openMax, pauseMs, isIdempotent } = this.#style
-    while (nowMs >= this.#nextBatchAtMs && this.#open.length < (this.#isIntroduced ? openMax : 1)) {
+    // As in the Java client, the limit is for each connection: batches at a former writer do not count.
+    const hasCapacity = () =>
+      this.#isIntroduced ? this.#open.filter(({ node }) => node === writer).length < openMax : this.#open.length === 0
+    while (nowMs >= this.#nextBatchAtMs && hasCapacity()) {
       if (this.#open.some(entry => entry.request < 0)) return
       const entry = this.#make()
       this.#open.push(entry)
@@ -184,7 +189,7 @@ export class Producer {
     }
     if (isIdempotent) this.#sequence = (this.#sequence + count) % sequenceCount
     this.#workload.count('batches')
-    return { batch, attempts: 0, request: -1, dueMs: 0, isClosed: false }
+    return { batch, attempts: 0, node: -1, request: -1, dueMs: 0, isClosed: false }
   }
 
   #send(entry: OpenBatch, node: number): void {
@@ -192,6 +197,7 @@ export class Producer {
     const { batch } = entry
     const request = history.nextRequest()
     entry.attempts += 1
+    entry.node = node
     this.#workload.count('attempts')
     history.note({ type: 'send', atMs: gateway.nowMs, request, node, batch })
     if (batch.acks === 0) {

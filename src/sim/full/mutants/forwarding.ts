@@ -6,6 +6,18 @@ const withMoves = { scenario: 'nodes-planned-moves', seedsMax: 6 }
 
 export const forwardingMutants = [
   {
+    ...withFaults,
+    name: "a retry is recognized only among its producer's last five batches",
+    kinds: ['stuck client'],
+    edits: [{ file: 'src/log/producers.ts', find: 'if (isOldRetry(header, state, known))', replace: 'if (false)' }],
+  },
+  {
+    ...withFaults,
+    name: 'a batch outside the stored range of sequence numbers is confirmed',
+    kinds: ['stuck client'],
+    edits: [{ file: 'src/log/producers.ts', find: 'behind > state.gapless ||', replace: '' }],
+  },
+  {
     ...withMoves,
     name: 'a producer is told that the coordinator of its transaction has moved',
     kinds: ['produce error'],

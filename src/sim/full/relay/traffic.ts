@@ -1,6 +1,6 @@
 /**
  * Three producers and three consumers for each partition. Their requests are relayed, because the clients are in three
- * zones or ignore the leader. Producers keep five requests in flight and retry.
+ * zones or ignore the leader. Producers keep five requests in flight on each connection, and retry.
  *
  * Every consumer checks three things. The first occurrences of a producer's batches are in send order. An idempotent
  * producer's batches occur once. No batch occurs more often than its producer sent it.
@@ -57,6 +57,8 @@ interface Position extends Place {
 }
 
 const inFlightMax = 5
+/** Idempotent producers that ignore leaders change nodes after this many batches, and after an error. */
+const overlapEvery = 40
 const backOffMs = 100
 const metadataAgeMs = 2000
 
@@ -152,6 +154,7 @@ export class RelayTraffic {
       await client.refresh(this.#topics)
       const named = () => client.partition(producer.topic, producer.index)?.leaderId ?? -1
       const isFree = this.#load.ignoresLeaders === true && !this.#ground.hasOneAddress
+      const mayOverlap = isFree && producer.isIdempotent && !this.#load.isCalm
       const leader = isFree ? client.anyNode() : named()
       const underWay: Promise<void>[] = []
       const connection = client.connectionTo(leader)
@@ -159,6 +162,7 @@ export class RelayTraffic {
       for (let serial = producer.acknowledged; !hasFailed && this.#goesOn; serial++) {
         const isMoved = (!isFree && named() !== leader) || client.connectionTo(leader) !== connection
         if (isMoved || (serial >= sent && this.#state !== 'running')) break
+        if (mayOverlap && serial >= sent && serial % overlapEvery === overlapEvery - 1) break
         const sending = this.#send(client, leader, producer, serial).then(isStored => {
           if (!isStored) hasFailed = true
           else if (!hasFailed) producer.acknowledged = serial + 1
@@ -171,8 +175,26 @@ export class RelayTraffic {
         await this.#ground.sleep(0.01)
       }
       await Promise.all(underWay)
+      // A partition accepts any first sequence number, so the first batch must not be overtaken.
+      if (mayOverlap && producer.acknowledged > 0 && this.#state === 'running')
+        sent = Math.max(sent, await this.#sendOnTwoConnections(client, producer))
       await this.#ground.sleep(backOffMs)
     }
+  }
+
+  /**
+   * Does what Java's producer does when it learns of a new leader: with a full window at one node, it fills another at
+   * the next. The first node's responses are then lost, so the caller retries. Returns the next unused serial number.
+   */
+  async #sendOnTwoConnections(client: ZoneClient, producer: Producer): Promise<number> {
+    const underWay: Promise<boolean>[] = []
+    for (const node of [client.anyNode(), client.anyNode()]) {
+      for (let left = inFlightMax; left > 0; left--)
+        underWay.push(this.#send(client, node, producer, producer.acknowledged + underWay.length))
+      await this.#ground.sleep(this.#load.pauseMs * this.#ground.prng.float())
+    }
+    await Promise.all(underWay)
+    return producer.acknowledged + underWay.length
   }
 
   async #send(client: ZoneClient, leader: number, producer: Producer, serial: number): Promise<boolean> {
@@ -196,6 +218,7 @@ export class RelayTraffic {
     if (error !== 'NONE' && this.#load.isCalm === true)
       ground.broken('produce error', `${topic}-${index} at node ${leader}: ${error}, ${told?.errorMessage}`)
     ground.count(error === 'NONE' ? 'zones: bytes produced' : `zones: ${error}`, error === 'NONE' ? batch.length : 1)
+    if (error === 'NONE' && told?.baseOffset === -1) ground.count('old retries')
     const hint = told?.currentLeader.leaderId ?? -1
     const rackOf = (nodeId: number) => ground.machines.get(nodeId)?.rack
     // A serving node considers itself up, unless it has been partitioned from the cluster.

@@ -1,0 +1,92 @@
+/**
+ * Java's producer has five requests in flight for each connection. After a leader move, it can therefore have batches
+ * at the former leader, which forwards them, and later ones at the new leader.
+ */
+import assert from 'node:assert/strict'
+import { test } from 'node:test'
+import { MemoryStore } from '../../engine/tiering/testing/tiering.ts'
+import { MemoryDisk } from '../../sim/testing/disk.ts'
+import { apis } from '../../wire/api-keys.ts'
+import { transactionalBatch } from '../testing/committed-reader.ts'
+import { startNode } from '../testing/engine-broker.ts'
+import { EngineCluster } from '../testing/engine-cluster.ts'
+import { batchOf, errorIn, type TestClient } from '../testing/test-broker.ts'
+
+type Client = Pick<TestClient, 'ask'>
+
+async function createTopic({ ask }: Client, brokerIds: number[], set: Record<string, string> = {}): Promise<void> {
+  const configs = Object.entries(set).map(([name, value]) => ({ name, value }))
+  const assignments = [{ partitionIndex: 0, brokerIds }]
+  const topics = [{ name: 't', numPartitions: -1, replicationFactor: -1, assignments, configs }]
+  assert.equal(errorIn((await ask(apis.createTopics, 7, { topics, timeoutMs: 30_000 })).topics[0]), 'NONE')
+}
+
+/** Returns the batch's offset, or its error. */
+async function produce({ ask }: Client, records: ReturnType<typeof batchOf>, transactionalId: string | null = null) {
+  const topicData = [{ name: 't', partitionData: [{ index: 0, records }] }]
+  const { responses } = await ask(apis.produce, 12, { transactionalId, acks: -1, timeoutMs: 30_000, topicData })
+  const told = responses[0]?.partitionResponses[0]
+  if (told?.baseOffset === -1) assert.equal(told.logAppendTimeMs, -1)
+  return errorIn(told) === 'NONE' ? told?.baseOffset : errorIn(told)
+}
+
+const send = (client: Client, sequences: number[], value = 'x') =>
+  Promise.all(
+    sequences.map(baseSequence => produce(client, batchOf([value], { producerId: 7, producerEpoch: 0, baseSequence }))),
+  )
+
+const outOfOrder = 'OUT_OF_ORDER_SEQUENCE_NUMBER'
+
+for (const set of [{}, { 'message.timestamp.type': 'LogAppendTime' }, { 'tidelog.flush': 'store' }]) {
+  test(`retries of forwarded batches succeed and store nothing, also at the next leader: ${JSON.stringify(set)}`, async () => {
+    await using all = await EngineCluster.start(3, 'tidelog.flush' in set ? { store: new MemoryStore() } : {})
+    await Promise.all([1, 2, 3].map(id => all.node(id).engine.whenAllVote()))
+    await createTopic(all.node(1), [2, 1, 3], set)
+    const partitionAt = (id: number) => all.node(id).engine.topicByName('t')?.partitions[0]
+    await all.until('node 2 leads', () => partitionAt(2)?.isReady === true)
+    assert.deepEqual(await send(all.node(1), [0, 1, 2, 3, 4]), [0, 1, 2, 3, 4])
+    assert.deepEqual(await send(all.node(2), [5, 6, 7]), [5, 6, 7])
+    assert.deepEqual(await send(all.node(2), [0, 1, 2, 3, 4]), [-1, -1, -1, 3, 4])
+    await all.stop(2)
+    await all.until('another node leads', () => [1, 3].some(id => partitionAt(id)?.isReady))
+    for (const id of [1, 3]) assert.deepEqual(await send(all.node(id), [0, 1, 2, 3, 4]), [-1, -1, -1, 3, 4])
+    assert.deepEqual(await send(all.node(1), [8]), [8])
+  })
+}
+
+test('a restarted broker recognizes old retries, and nothing below the first batch that it stored', async () => {
+  const disk = new MemoryDisk()
+  {
+    await using node = await startNode(disk)
+    await createTopic(node, [1])
+    await send(node, [3, 4, 5, 6, 7, 8, 9])
+  }
+  await using node = await startNode(disk.kill())
+  assert.deepEqual(await send(node, [0, 2, 3, 4, 5, 10]), [outOfOrder, outOfOrder, -1, -1, 2, 7])
+})
+
+test('new records of a producer that starts its sequence over in one epoch are not taken for retries', async () => {
+  await using node = await startNode(new MemoryDisk())
+  await createTopic(node, [1])
+  await send(node, [0, 1, 2, 3, 4, 5, 6, 7])
+  assert.deepEqual(await send(node, [0, 1, 2], 'y'), [outOfOrder, outOfOrder, outOfOrder])
+})
+
+test('a transactional batch that overtakes a forwarded one is retried, and a gap that stays is reported', async () => {
+  await using all = await EngineCluster.start(3)
+  await createTopic(all.node(1), [2, 1, 3])
+  const init = { transactionalId: 'sink', transactionTimeoutMs: 60_000 }
+  let producerId = -1
+  await all.node(1).ask(apis.findCoordinator, 4, { keyType: 1, coordinatorKeys: ['sink'] })
+  for (let tries = 0; producerId < 0; tries++) {
+    assert.ok(tries < 3000, 'a node becomes the coordinator')
+    producerId = (await all.node(1 + (tries % 3)).ask(apis.initProducerId, 4, init)).producerId
+    await new Promise(resolve => setTimeout(resolve, 5))
+  }
+  await Promise.all([1, 2].map(id => all.node(id).engine.catchUp()))
+  const sendTo = (id: number, baseSequence: number) =>
+    produce(all.node(id), transactionalBatch({ producerId, baseSequence, values: ['x'] }).bytes, 'sink')
+  assert.equal(await sendTo(2, 1), 'NOT_ENOUGH_REPLICAS')
+  assert.deepEqual([await sendTo(1, 0), await sendTo(2, 1)], [0, 1])
+  assert.deepEqual([await sendTo(2, 3), await sendTo(2, 3)], ['NOT_ENOUGH_REPLICAS', outOfOrder])
+})
