@@ -233,14 +233,15 @@ function isReplacedEmpty(local: LocalSegment, { chain, config }: Partition): boo
 }
 
 /**
- * Whether compaction has replaced this replica's segment, possibly together with others. The compacted segment has all
+ * Whether compaction or a merge has replaced this replica's segment, possibly with others. The new segment has all
  * the records that are still needed. A partial replica is recognized too: a segment that is older than the compacted
  * one and begins inside its offset range must have been replaced by it.
  */
 function isCompacted(local: LocalSegment, { chain, config }: Partition): boolean {
   const { id, base, sealedEnd } = local
   return chain.some(segment => {
-    if (segment.sealReason !== 'compaction' || segment.id <= id || segment.end === null) return false
+    const isRewritten = segment.sealReason === 'compaction' || segment.sealReason === 'merge'
+    if (!isRewritten || segment.id <= id || segment.end === null) return false
     // With `uncleanSeal`, a segment can be sealed without its only replica, so a partial replica may be all that is
     // left of the lost records.
     if (sealedEnd === null) return !config.uncleanSeal && segment.base <= base && base < segment.end

@@ -122,6 +122,8 @@ export const jobs = 13
 export const links = 13
 /** The feature level for the schema registry. */
 export const schemaRegistry = 13
+/** The feature level for merging the segments of tiered topics, and those that compaction has emptied. */
+export const merges = 14
 /** The config that a topic has if it is or was linked (`config/topic-link.ts`). */
 export const linkStateConfig = 'tidelog.link.state'
 export const offsetsTopicName = '__consumer_offsets'
@@ -129,7 +131,7 @@ export const offsetsTopicName = '__consumer_offsets'
 export const transactionTopicName = '__transaction_state'
 export const schedulesTopicName = '__queue_schedules'
 /** The highest feature level of which this release knows every command. */
-export const newestFeatureLevel = forwarding
+export const newestFeatureLevel = merges
 
 /** The error for metadata that a newer release wrote. `what` is the start of the message. */
 export function tooNew(what: string): TidelogError {
@@ -178,6 +180,18 @@ const placements = array(struct({ partition: int32, count: withDefault(int32, 1)
 const partition = { topicId: uuid, partition: int32 }
 /** Fields of a command that is refused unless the partition's metadata is still at `version`. */
 const versioned = { ...partition, version: int64 }
+const rewrite = {
+  ...versioned,
+  old: array(segmentId),
+  proposer: replica,
+  id: segmentId,
+  bytes: int64,
+  maxTimestamp: int64,
+  checksum: uint32,
+  cleanedTo: offset,
+  archive: array(uploadedRange),
+  replicas: array(replica),
+}
 /** The end offset, size, maximum timestamp and checksum of a whole sealed segment. */
 const sealed = { end: offset, bytes: int64, maxTimestamp: int64, checksum: uint32 }
 
@@ -523,24 +537,9 @@ export const commandTables = {
    * uploaded ranges `archive`, or on `replicas` if the topic has disabled tiered storage. `cleanedTo` is -1 for a merge
    * without compaction. `id` is an id from `takeSegmentId`, or 0 for the next free id.
    */
-  rewriteSealed: row(
-    75,
-    'RewriteSealed',
-    {
-      ...versioned,
-      old: array(segmentId),
-      proposer: replica,
-      id: segmentId,
-      bytes: int64,
-      maxTimestamp: int64,
-      checksum: uint32,
-      cleanedTo: offset,
-      archive: array(uploadedRange),
-      replicas: array(replica),
-    },
-    0,
-    diskless,
-  ),
+  rewriteSealed: row(75, 'RewriteSealed', rewrite, 0, diskless),
+  /** Like `rewriteSealed`, but a merge may have replicas, and segments without records may be of later leader epochs. */
+  mergeSealed: row(77, 'MergeSealed', rewrite, 0, merges),
   /** Removes the replica assignments of all partitions of a topic. `version` is the topic's version. */
   unassignReplicas: row(76, 'UnassignReplicas', { topicId: uuid, version: int64 }, 0, elastic),
   /**

@@ -473,6 +473,7 @@ export class Metadata {
       case 'recoverPartition':
         return this.#change(command, partition => recoverPartition(this, partition, command))
       case 'rewriteSealed':
+      case 'mergeSealed':
         return this.#change(command, partition => rewriteSealed(this, partition, command))
       case 'shortenReplica':
         return this.#change(command, partition => shortenReplica(this, partition, command))

@@ -19,7 +19,7 @@ import { ByteRateLimiter } from '../objects/byte-rate-limiter.ts'
 import type { BrokerEvent } from './api/events.ts'
 import { outdatedNodes } from './api/propose-at-level.ts'
 import { retentionHoldOf } from './api/retention-holds.ts'
-import type { RemoteReplicas } from './api/storage.ts'
+import type { RemoteReplicas, Topic } from './api/storage.ts'
 import { Compactor } from './compaction/compactor.ts'
 import { DisklessService } from './diskless/diskless.ts'
 import { StoreFencingCheck } from './diskless/store-check.ts'
@@ -29,6 +29,7 @@ import { ReplicaIntegrity } from './integrity/integrity.ts'
 import { MinInsyncUpdater, type MinInsyncUpdaterDeps } from './min-insync-updater.ts'
 import type { OpenTopicRegistry } from './open-topics.ts'
 import { RetentionScheduler } from './retention-scheduler.ts'
+import { mergePermission } from './rewriting/merge-level.ts'
 import { SegmentMerger } from './rewriting/merger.ts'
 import type { SegmentRewriteDeps } from './rewriting/rewrite.ts'
 import type { EngineHooks, EngineIo, EngineSettings } from './settings.ts'
@@ -76,12 +77,14 @@ export class BackgroundServices {
     const corruptSegments = () => this.integrity.corruptReplicas().map(({ segment }) => segment)
     this.diskless = this.tiering && openDiskless(this.tiering, deps, corruptSegments)
     replicas.cacheWatcher = this.diskless
-    const rewriting = this.tiering === null ? undefined : rewritingIn(this.tiering)
-    if (rewriting !== undefined)
-      this.tiering?.addTask(new SegmentMerger(rewriting, ({ configs }) => topics.settingsOf(configs)))
+    const rollMs = () => this.tiering?.deps.settings.rollMs ?? -1
+    const mayMerge = mergePermission(clock, () => node().metadata, rollMs)
+    const rewriting = this.tiering === null ? undefined : rewritingIn(this.tiering, topics, mayMerge)
+    if (rewriting !== undefined) this.tiering?.addTask(new SegmentMerger(rewriting))
     this.compactor = new Compactor({
       ...shared,
       rewriting,
+      mayMerge,
       settings: settings.compaction,
       topics: () => topics.sorted(),
     })
@@ -179,14 +182,22 @@ function openDiskless(
   return opened
 }
 
-function rewritingIn({ deps, snapshots }: Tiering): SegmentRewriteDeps {
+function rewritingIn(
+  { deps, snapshots }: Tiering,
+  topics: OpenTopicRegistry,
+  mayMerge: () => boolean,
+): SegmentRewriteDeps {
   const { clock, lifetime, settings } = deps
   const pace = new ByteRateLimiter(
     clock,
     waitMs => lifetime.sleep(waitMs),
     () => settings.copyBytesPerSecond,
   )
-  return { ...deps, pace, isOpen: () => snapshots.isOpen }
+  const configuredSettingsOf = (topic: Topic) => ({
+    ...topic.settings,
+    segmentMs: topics.settingsOf(topic.configs).segmentMs,
+  })
+  return { ...deps, pace, mayMerge, configuredSettingsOf, isOpen: () => snapshots.isOpen }
 }
 
 function openTiering(deps: BackgroundServicesDeps): Tiering | null {

@@ -209,6 +209,7 @@ export function commandFor(metadata: Metadata, step: Step): Command {
       }
       return { do: what, ...versioned, old: [old], compacted }
     }
+    case 'mergeSealed':
     case 'rewriteSealed': {
       const [base, end] = [any?.base ?? (0 as Offset), any?.end ?? (1 as Offset)]
       const archive = [{ object: `p1-1-${pick}`, position: 1, length: 2, crc: 3, etag: '', base, end }]

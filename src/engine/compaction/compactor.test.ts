@@ -37,6 +37,7 @@ test('what the life before compacted is judged by records of this boot only', as
     node: () => ({ chain }) as never,
     others: () => null,
     topics,
+    mayMerge: () => false,
     propose: () => assert.fail('nothing is to be compacted'),
     onEvent: () => {},
     fail: error => assert.fail(error as Error),

@@ -5,7 +5,8 @@
  *
  *     takeSegmentId → files written and synced → replaceSealed → the old files are deleted, after file.delete.delay.ms
  *
- * Segments in the object store are read from there and replaced there instead (`round-store.ts`).
+ * Segments in the object store are read from there and replaced there instead (`round-store.ts`). Between rounds, the
+ * service swaps in merged segments of tiered topics in the same way (`replicated-merges.ts`).
  *
  * Nothing visible changes before the last command, so a crash, a full disk or a leader change only wastes the work.
  * Reads switch from the old segments to the new ones atomically, between two steps of this node.
@@ -41,10 +42,12 @@ import type { Node } from '../../node/node.ts'
 import type { BrokerEvent } from '../api/events.ts'
 import { canWait, isFatal, isUndecided } from '../api/faults.ts'
 import type { PartitionStore, RemoteReplicas, Topic } from '../api/storage.ts'
-import type { SegmentRewriteDeps } from '../rewriting/rewrite.ts'
+import { mergesTiered } from '../rewriting/merge-policy.ts'
+import { type Rewritten, type SegmentRewriteDeps, spansEpochs } from '../rewriting/rewrite.ts'
 import { compactsHere, type PlannerDeps, placeOf, prospectOf } from './planner.ts'
 import { CompactedReplicaReceiver } from './replica-receiver.ts'
 import { CompactedReplicaSender } from './replica-sender.ts'
+import { ReplicatedMerges } from './replicated-merges.ts'
 import { prepareStore, roundStoreOf } from './round-store.ts'
 import { TenantPressure } from './tenant-pressure.ts'
 
@@ -60,6 +63,7 @@ export interface CompactorDeps {
   readonly topics: () => readonly Topic[]
   /** Omitted without an object store. */
   readonly rewriting?: SegmentRewriteDeps | undefined
+  readonly mayMerge: SegmentRewriteDeps['mayMerge']
   /** Proposes a command, after raising the cluster's feature level if the command needs that. */
   readonly propose: (command: Command) => Promise<Outcome>
   readonly onEvent: (event: BrokerEvent) => void
@@ -83,6 +87,15 @@ interface Candidate {
   readonly plan: Plan
 }
 
+interface Swap {
+  readonly made: CompactedSegment
+  /** The objects of a merged segment. */
+  readonly archive?: Rewritten['archive']
+  readonly isWanted: (record: PartitionRecord) => boolean
+  /** Throws if the work has been abandoned. */
+  readonly check: () => void
+}
+
 /**
  * The retry delay for a partition whose compaction failed, for example on a full disk. `damagedAgainMs` applies if its
  * data is corrupt.
@@ -98,6 +111,7 @@ const storeRests = 4
  * partitions.
  */
 const checkMsMin = 1000
+const mergeTurnMs = 2000
 /** The delay before a retry after a concurrent change of the partition's metadata. */
 const staleMs = 50
 /** The free disk space that must remain for the journal and other writers, in addition to the new segment. */
@@ -110,8 +124,11 @@ export class Compactor {
   readonly #deps: CompactorDeps
   readonly #settings: CompactionSettings
   readonly #pressure: TenantPressure
+  readonly #merges: ReplicatedMerges | null
+  /** Like `#postponed`, for merges. */
+  readonly #mergeAgainMs = new WeakMap<PartitionStore, number>()
   /** For each partition whose compaction is postponed, the time until which it is skipped. */
-  readonly #postponed = new Map<string, number>()
+  #postponed = new WeakMap<PartitionStore, number>()
   /** For each partition, the last logged reason why its compaction is due but cannot begin. */
   readonly #obstacles = new WeakMap<PartitionStore, string>()
   /** The delay until some partition may be due for compaction, as computed by the last scan. */
@@ -132,6 +149,7 @@ export class Compactor {
     this.#deps = deps
     this.#settings = deps.settings ?? compactionSettings
     this.#pressure = new TenantPressure(deps.store.io.clock)
+    this.#merges = deps.rewriting === undefined ? null : new ReplicatedMerges(deps.rewriting)
     this.received = new CompactedReplicaReceiver(deps, this.#settings.silentMsMax)
   }
 
@@ -152,7 +170,7 @@ export class Compactor {
   settingsChanged(): void {
     if (this.#isClosed || this.#restsForMs === null || this.#restsForMs <= this.#settings.idleMs) return
     this.#timer?.cancel()
-    this.#postponed.clear()
+    this.#postponed = new WeakMap()
     this.#timer = this.#deps.store.io.clock.setTimer(0, () => this.#checkForWork())
     this.#restsForMs = null
   }
@@ -171,14 +189,69 @@ export class Compactor {
       })
   }
 
-  /** Compacts partitions until none is due. */
+  /** Compacts and merges in turns, until nothing is due. */
   async #work(): Promise<void> {
     this.#againMs = Number.POSITIVE_INFINITY
     await this.#tidyUp()
-    while (this.#settings.isOn) {
-      const next = await this.#dirtiest()
-      if (next === null || this.#isClosed) return
-      await this.#compact(next)
+    for (;;) {
+      const next = this.#settings.isOn ? await this.#dirtiest() : null
+      if (this.#isClosed) return
+      if (next !== null) await this.#compact(next)
+      if (!(await this.#mergeSome()) && next === null) return
+    }
+  }
+
+  /** Merges for about `mergeTurnMs`, and returns whether more may be due. */
+  async #mergeSome(): Promise<boolean> {
+    const { clock } = this.#deps.store.io
+    const merges = this.#merges
+    if (!this.#deps.mayMerge() || merges === null) return false
+    const untilMs = clock.monotonicMs() + mergeTurnMs
+    const meter = new WorkSliceCounter()
+    let hasMerged = false
+    for (const topic of this.#deps.topics().filter(mergesTiered)) {
+      for (const partition of topic.partitions) {
+        if (meter.isFullWith(1)) await sleep(clock, 0)
+        if (this.#isClosed || !this.#planning.isStoreOpen) return false
+        if ((this.#mergeAgainMs.get(partition) ?? 0) > clock.monotonicMs()) continue
+        const id = { topicId: topic.id, index: partition.index }
+        const run = merges.dueIn(topic, id)
+        if (run !== null && (await this.#merge(merges, { topic, partition, id }, run))) hasMerged = true
+        if (run !== null && clock.monotonicMs() > untilMs) return true
+      }
+    }
+    return hasMerged
+  }
+
+  async #merge(
+    merges: ReplicatedMerges,
+    { topic, partition, id }: Omit<Candidate, 'plan'>,
+    segments: readonly Segment[],
+  ): Promise<boolean> {
+    const { store, rewriting } = this.#deps
+    const check = () => rewriting?.lifetime.check()
+    try {
+      return await merges.merge(topic, id, segments, {
+        takeId: () => this.#takeId(segments, topic.settings.segmentBytes),
+        discard: segment => this.#discard(id, segment),
+        replace: (made, { archive }, isWanted) => this.#replace(id, { made, archive, isWanted, check }),
+      })
+    } catch (error) {
+      if (isFatal(error) || isClosed(error)) throw error
+      if (error instanceof SegmentDeleted || this.#isClosed) return false
+      const nowMs = store.io.clock.monotonicMs()
+      const code = error instanceof TidelogError ? error.code : systemCode(error)
+      // Outages of the store and of other nodes are reported separately.
+      if (isStoreError(error) || isUndecided(error) || code === 'OVERLOADED') {
+        const againMs = nowMs + storeRests * this.#settings.idleMs
+        this.#mergeAgainMs.set(partition, againMs)
+        if (isStoreError(error)) this.#storeAgainMs = againMs
+        return false
+      }
+      this.#mergeAgainMs.set(partition, nowMs + (code === 'CORRUPT' ? damagedAgainMs : failedAgainMs))
+      const what = `segments of ${topic.name}-${id.index} were not merged: ${(error as Error).message}`
+      rewriting?.report({ event: 'archive problem', what })
+      return false
     }
   }
 
@@ -202,7 +275,7 @@ export class Compactor {
       if (!topic.settings.compacts || topic.internal) continue
       for (const partition of topic.partitions) {
         const id = { topicId: topic.id, index: partition.index }
-        if ((this.#postponed.get(keyOf(id)) ?? 0) > nowMs) continue
+        if ((this.#postponed.get(partition) ?? 0) > nowMs) continue
         if (!partition.isReady && !compactsHere(this.#planning, partition, id)) continue
         const plan = await this.#planOf(topic, partition, id).catch(error =>
           this.#leave({ topic, partition, id }, error),
@@ -239,10 +312,10 @@ export class Compactor {
   }
 
   get #planning(): PlannerDeps {
-    const { store, replicas, node, rewriting } = this.#deps
+    const { store, replicas, node, rewriting, mayMerge } = this.#deps
     const { clock } = store.io
     const isStoreOpen = rewriting?.isOpen() === true && clock.monotonicMs() >= this.#storeAgainMs
-    return { clock, node: node(), replicas, isStoreOpen }
+    return { clock, node: node(), replicas, isStoreOpen, mayMerge }
   }
 
   /**
@@ -266,6 +339,7 @@ export class Compactor {
       const log = this.#deps.replicas.logOf(id)
       const { segmentBytes, indexIntervalBytes, deleteRetentionMs } = topic.settings
       const isWanted = (record: PartitionRecord, old: readonly SegmentId[]) => this.#isWanted(id, record, old, 'store')
+      const check = () => this.#check(partition, id)
       const done = await runRound(plan, {
         store: await roundStoreOf(this.#deps.rewriting ?? null, id, plan, isWanted),
         log,
@@ -276,9 +350,10 @@ export class Compactor {
         deleteRetentionMs,
         abortedIn: (from, to) => partition.abortedIn(from, to),
         producers: this.#producersOf(partition, id),
-        check: () => this.#check(partition, id),
-        takeId: () => this.#takeId(plan, segmentBytes),
-        replace: made => this.#replace(id, made, () => this.#check(partition, id)),
+        check,
+        takeId: () => this.#takeId(plan.segments, segmentBytes),
+        replace: made =>
+          this.#replace(id, { made, check, isWanted: record => this.#isWanted(id, record, made.old, 'disk') }),
         discard: segment => this.#discard(id, segment),
       })
       this.#pressure.noteRound(topic, partition, done.records)
@@ -291,7 +366,7 @@ export class Compactor {
       }
       // No segment was rewritten: the partition's metadata changed during the round, or the key map is too small for
       // one record.
-      if (done.segments === 0) this.#postpone(id, this.#settings.idleMs)
+      if (done.segments === 0) this.#postpone(partition, this.#settings.idleMs)
       else this.#deps.onEvent({ event: 'compaction', topic: topic.name, partition: partition.index, ...done })
     } catch (error) {
       if ((isStoreError(error) || isUndecided(error)) && plan.segments.some(({ place }) => place !== 'disk'))
@@ -306,7 +381,7 @@ export class Compactor {
     if (this.#isClosed) return null
     if (error instanceof SegmentDeleted) {
       // A round can fail with this error without awaiting any I/O, so an immediate retry would block the event loop.
-      this.#postpone(id, staleMs)
+      this.#postpone(partition, staleMs)
       return null
     }
     const code = error instanceof TidelogError ? error.code : systemCode(error)
@@ -314,7 +389,7 @@ export class Compactor {
     const isDamaged = code === 'CORRUPT' || code === 'ENOENT'
     const isSoonOver = code === 'OVERLOADED' || isStoreError(error) || (isDamaged && this.#haveRepaired(id, why))
     // Postpone the partition, so that other partitions are considered before its next round.
-    this.#postpone(id, isSoonOver ? this.#settings.idleMs : isDamaged ? damagedAgainMs : failedAgainMs)
+    this.#postpone(partition, isSoonOver ? this.#settings.idleMs : isDamaged ? damagedAgainMs : failedAgainMs)
     this.#deps.onEvent({ event: 'compaction failed', topic: topic.name, partition: partition.index, why })
     return null
   }
@@ -330,8 +405,8 @@ export class Compactor {
     return replicas.checks?.isAvoided(replica.id) === true
   }
 
-  #postpone(id: PartitionId, delayMs: number): void {
-    this.#postponed.set(keyOf(id), this.#deps.store.io.clock.monotonicMs() + delayMs)
+  #postpone(partition: PartitionStore, delayMs: number): void {
+    this.#postponed.set(partition, this.#deps.store.io.clock.monotonicMs() + delayMs)
   }
 
   #check(partition: PartitionStore, id: PartitionId): void {
@@ -344,7 +419,7 @@ export class Compactor {
     if (!partition.isReady && !goesOn) throw new SegmentDeleted()
   }
 
-  async #takeId({ segments }: Plan, segmentBytes: number): Promise<SegmentId> {
+  async #takeId(segments: readonly Pick<Segment, 'bytes'>[], segmentBytes: number): Promise<SegmentId> {
     const wanted = Math.min(
       segmentBytes,
       segments.reduce((sum, { bytes }) => sum + bytes, 0),
@@ -367,7 +442,8 @@ export class Compactor {
    * Sends a compacted segment to the other replicas and swaps it in for the old segments. If the command's outcome is
    * unknown, the partition's metadata shows whether the command was applied.
    */
-  async #replace(id: PartitionId, made: CompactedSegment, check: () => void): Promise<boolean> {
+  async #replace(id: PartitionId, swap: Swap): Promise<boolean> {
+    const { made, check } = swap
     this.#deps.replicas.staged.add({ partition: id, id: made.id, base: made.base })
     const given = this.#senderFor(id, made, check)
     try {
@@ -377,7 +453,7 @@ export class Compactor {
         if (!isClosed(error)) await this.#discard(id, made)
         throw error
       })
-      return await this.#propose(id, made, given?.replicas ?? null)
+      return await this.#propose(id, swap, given?.replicas ?? null)
     } finally {
       given?.replicas.end()
     }
@@ -388,15 +464,16 @@ export class Compactor {
    * partition's metadata. While the outcome is unknown and that version is current, the command may yet be applied and
    * need the local files. So before the files are deleted, a no-op command raises the version.
    */
-  async #propose(id: PartitionId, made: CompactedSegment, given: CompactedReplicaSender | null): Promise<boolean> {
+  async #propose(id: PartitionId, swap: Swap, given: CompactedReplicaSender | null): Promise<boolean> {
     const { node, propose } = this.#deps
+    const { made } = swap
     const { id: segment, old } = made
     let undecided = -1
     let isRefused = false
     for (;;) {
       const record = node().metadata.partition(id)
       if (record?.chain.some(one => one.id === segment) === true) return true
-      const isWanted = !isRefused && record !== null && this.#isWanted(id, record, old, 'disk')
+      const isWanted = !isRefused && record !== null && swap.isWanted(record)
       const replicas = isWanted ? await this.#holders(record.version, given) : []
       const wanted = modelOf(record, old)?.ackQuorum ?? 1
       const isReplacing = isWanted && replicas.length >= wanted
@@ -409,7 +486,7 @@ export class Compactor {
       const about = { topicId: id.topicId, partition: id.index, version: record.version }
       const outcome = await propose(
         isReplacing
-          ? replacement(about, record, made, replicas)
+          ? replacement(about, record, swap, replicas)
           : { do: 'advanceStart', ...about, offset: record.logStartOffset },
       ).catch(error => {
         if (isUndecided(error)) return null
@@ -503,19 +580,19 @@ function modelOf(record: PartitionRecord | null, old: readonly SegmentId[]): Seg
 }
 
 /**
- * Builds the command that swaps in the new segment. Uses `replaceSealed`, which earlier releases know, if all old
- * segments still have local replicas. This node is the first of `replicas`.
+ * Builds the command that swaps in the new segment. Uses `replaceSealed`, which earlier releases know, where
+ * that is enough. This node is the first of `replicas`.
  */
 function replacement(
   about: Pick<CommandOf<'rewriteSealed'>, 'topicId' | 'partition' | 'version'>,
   { chain }: PartitionRecord,
-  { id, bytes, maxTimestamp, checksum, old, cleanedTo }: CompactedSegment,
+  { made: { id, bytes, maxTimestamp, checksum, old, cleanedTo }, archive = [] }: Swap,
   replicas: readonly Replica[],
 ): Command {
   const compacted = { id, bytes, maxTimestamp, checksum, replicas }
-  if (!chain.some(one => old.includes(one.id) && isReleased(one)))
-    return { do: 'replaceSealed', ...about, old, compacted }
-  return { do: 'rewriteSealed', ...about, old, ...compacted, proposer: replicas[0] as Replica, cleanedTo, archive: [] }
+  const run = chain.filter(one => old.includes(one.id))
+  const isMerge = archive.length > 0 || spansEpochs(run)
+  if (!isMerge && !run.some(isReleased)) return { do: 'replaceSealed', ...about, old, compacted }
+  const name = isMerge ? 'mergeSealed' : 'rewriteSealed'
+  return { do: name, ...about, old, ...compacted, proposer: replicas[0] as Replica, cleanedTo, archive }
 }
-
-const keyOf = ({ topicId, index }: PartitionId) => `${topicId}-${index}`

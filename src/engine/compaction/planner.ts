@@ -8,6 +8,7 @@ import {
   isGivenUp,
   isReleased,
   isUploaded,
+  leaderEpochsPerGeneration,
   type PartitionId,
   type Partition as PartitionRecord,
   type Segment,
@@ -15,6 +16,7 @@ import {
   writesToCache,
 } from '../../chain/segment.ts'
 import { compactingNode } from '../../cluster/compacting-node.ts'
+import { isEmptied } from '../../cluster/rewrites.ts'
 import type { TopicSettings } from '../../config/topic-settings.ts'
 import { type Clock, mayDeleteByAge } from '../../io/clock.ts'
 import { type Place, type Plan, planOf, type SealedSegment } from '../../log/compaction/plan.ts'
@@ -30,6 +32,7 @@ export interface PlannerDeps {
   readonly replicas: LocalReplicas
   /** Whether this node may write to the object store. */
   readonly isStoreOpen: boolean
+  readonly mayMerge: () => boolean
 }
 
 export interface Prospect {
@@ -43,6 +46,7 @@ export interface Prospect {
 
 /** The maximum number of missing segments of one partition that are fetched at a time. */
 const fetchesMax = 4
+const spareSegmentsMax = 100
 const urgentRollMs = 5000
 const never = Number.POSITIVE_INFINITY
 
@@ -86,7 +90,11 @@ export async function prospectOf(
   const awaited = segments.find((one, i) => sealed[i]?.place !== 'disk' && !(isUploaded(one) && deps.isStoreOpen))
   const usableEnd = Math.min(lastStableOffset, awaited?.base ?? never) as Offset
   const nowMs = clock.nowMs()
-  const rules = rulesUnder(pressure, { minDirtyRatio, minLagMs, maxLagMs })
+  const rules = rulesUnder(pressure, {
+    minDirtyRatio: isFragmented(sealed, settings, nowMs - minLagMs) ? 0 : minDirtyRatio,
+    minLagMs,
+    maxLagMs,
+  })
   const plan = planOf(segmentsUnder(pressure, sealed), usableEnd, rules, nowMs)
   if (plan?.isDue !== true) {
     const dirty = sealed.find(({ cleanedTo, end }) => cleanedTo < end)
@@ -98,6 +106,14 @@ export async function prospectOf(
   // The flusher has yet to write a segment that was just sealed or fetched.
   const isAtHand = !deps.replicas.logOf(id).flush.awaitsSeal
   return { plan: obstacle === null && isAtHand ? plan : null, obstacle, againMs: 0 }
+}
+
+/** Whether a slow topic has gathered many more dirty segments than its bytes need. It may never reach its dirty ratio. */
+function isFragmented(sealed: readonly SealedSegment[], { segmentBytes }: TopicSettings, oldMs: number): boolean {
+  // Segments that `min.compaction.lag.ms` holds back do not count, or each of them would later get a round of its own.
+  const dirty = sealed.filter(one => one.cleanedTo < one.end && one.maxTimestamp <= oldMs)
+  const needed = (2 * sealed.reduce((sum, { bytes }) => sum + bytes, 0)) / segmentBytes
+  return dirty.length > spareSegmentsMax + needed
 }
 
 export function placeOf(segment: Segment, { flush, isTiered, isCopyingOff }: TopicSettings): Place {
@@ -129,7 +145,7 @@ function rollInTime(
   return 0
 }
 
-async function factsOf({ replicas }: PlannerDeps, segment: Segment, place: Place): Promise<SealedSegment> {
+async function factsOf({ replicas, mayMerge }: PlannerDeps, segment: Segment, place: Place): Promise<SealedSegment> {
   const { id, base, bytes, maxTimestamp, leaderEpoch, createdAtMs } = segment
   const end = segment.end as Offset
   const replica = replicas.find(id)?.replica
@@ -140,7 +156,11 @@ async function factsOf({ replicas }: PlannerDeps, segment: Segment, place: Place
     cleanedTo = replica?.isFlushed ? ((await sealOf(replica))?.cleanedTo ?? base) : end
   // A segment that was compacted on disk and uploaded afterwards is compacted once more.
   if (place === 'stored' || place === 'tiered') cleanedTo = segment.cleanedTo ?? base
+  // Each leader change would otherwise leave a segment for ever. The boundaries of cluster generations stay, because
+  // they show where a restore ended.
+  const mayJoin = isEmptied(segment) && place !== 'returning' && mayMerge()
   return {
+    ...(mayJoin ? { joinsEpochsFrom: leaderEpoch - leaderEpochsPerGeneration / 4 } : null),
     id,
     base,
     end,

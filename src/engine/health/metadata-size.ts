@@ -3,7 +3,7 @@
  * memory and reads all of it at startup.
  */
 
-import type { Metadata } from '../../cluster/metadata.ts'
+import type { Metadata, Topic } from '../../cluster/metadata.ts'
 import { registryLimits } from '../../cluster/schemas/types.ts'
 import type { ClusterNote } from '../api/cluster-findings.ts'
 
@@ -18,15 +18,32 @@ export function sizeNotes({ topics, registry }: Pick<Metadata, 'topics' | 'regis
     for (const { chain } of topic.partitions) segments += chain.length
   }
   return [
-    ...noteOn(partitions, partitionsMax, 'partitions', 'delete topics, or put new ones on another cluster'),
-    ...noteOn(segments, segmentsMax, 'segments', 'raise segment.bytes and segment.ms, or shorten retention'),
+    ...noteOn(partitions, partitionsMax, 'partitions', () => 'delete topics, or put new ones on another cluster'),
+    ...noteOn(segments, segmentsMax, 'segments', () => segmentAdvice([...topics.values()])),
     ...registryNotes(registry),
   ]
 }
 
-function noteOn(count: number, max: number, what: string, advice: string): ClusterNote[] {
+function segmentAdvice(topics: readonly Topic[]): string {
+  const counted = topics.map(topic => ({
+    topic,
+    count: topic.partitions.reduce((sum, { chain }) => sum + chain.length, 0),
+  }))
+  const { topic, count } = counted.reduce((a, b) => (b.count > a.count ? b : a))
+  const segments = topic.partitions.flatMap(({ chain }) => chain)
+  const epochs = segments.filter((one, i) => one.leaderEpoch !== segments[i - 1]?.leaderEpoch).length
+  const about = `the topic ${topic.name} has the most (${count})`
+  const retention = 'shorten its retention, which deletes old records'
+  if (epochs > count / 2)
+    return `${about}, mainly from leader changes, across which records are not merged. Restart nodes or rotate writers less often, or ${retention}`
+  const isInStore = segments.some(({ archive }) => archive.length > 0)
+  const roll = isInStore ? '; if its segments exceed 8 MiB, also raise tidelog.store.roll.ms, which delays uploads' : ''
+  return `${about}. Raise its segment.ms and segment.bytes${roll}; or ${retention}`
+}
+
+function noteOn(count: number, max: number, what: string, advice: () => string): ClusterNote[] {
   if (count < nearShare * max) return []
-  const message = `the cluster has ${count} ${what}, ${count > max ? 'more than' : 'close to'} the ${max} that it is built for: ${advice}`
+  const message = `the cluster has ${count} ${what}, ${count > max ? 'more than' : 'close to'} the ${max} that it is built for: ${advice()}`
   return [{ code: 'METADATA_LARGE', message }]
 }
 

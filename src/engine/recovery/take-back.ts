@@ -59,7 +59,8 @@ export async function takeBack(deps: TakeBackDeps): Promise<void> {
     await Promise.all(some)
   }
   for (const restored of replicas.restored(true)) {
-    const from = firstLeftOver(node.metadata.partition(restored.partition), restored)
+    const leaderEpoch = replicas.find(restored.segment)?.replica.leaderEpoch
+    const from = firstLeftOver(node.metadata.partition(restored.partition), restored, leaderEpoch)
     if (from >= restored.end) continue
     const path = `${leftOverFolder}/${nameOf(restored)}.${from}.${restored.segment}.log`
     await saveRecords(deps, restored, from, path)
@@ -116,12 +117,18 @@ async function raiseLevel({ clock, node }: TakeBackDeps): Promise<void> {
  * The offset from which the replica has records that the partition's log lacks, other than those removed by retention
  * or compaction. Returns `end` if there are none.
  */
-function firstLeftOver(partition: Partition | null, { segment: id, base, end }: RestoredSegment): Offset {
+function firstLeftOver(
+  partition: Partition | null,
+  { segment: id, base, end }: RestoredSegment,
+  leaderEpoch?: number,
+): Offset {
   if (partition === null || end <= partition.logStartOffset) return end
   const segment = partition.chain.find(one => one.id === id)
   if (segment !== undefined) return segment.sealReason === 'forced recovery' ? (segment.end ?? end) : end
   const isRewrite = ({ sealReason, originId }: Segment) => sealReason === 'compaction' || originId !== undefined
   const successor = partition.chain.findLast(one => one.base <= Math.max(base, partition.logStartOffset))
+  // A merge keeps the leader epoch, so one of another epoch has other records at these offsets.
+  if (successor?.sealReason === 'merge' && successor.leaderEpoch !== leaderEpoch) return base
   return successor !== undefined && isRewrite(successor) ? end : base
 }
 

@@ -1,14 +1,14 @@
 /**
- * Merges adjacent small diskless segments in the object store (`merge-policy.ts`). Segments that a journal takeover has
- * left in shared objects are rewritten into their own objects too. Each partition's leader does this, for a few
- * partitions at a time. Batches are copied unchanged. The merger also removes a partition's last expired records from
- * the object store (`expired.ts`).
+ * Merges adjacent small segments that are only in the object store (`merge-policy.ts`). Segments that a journal
+ * takeover has left in shared objects are rewritten into their own objects too. Each partition's leader does this, for a
+ * few partitions at a time. Batches are copied unchanged. The merger also removes a partition's last expired records
+ * from the object store (`expired.ts`).
  */
 
 import { forEachConcurrently } from '../../base/concurrently.ts'
 import { isClosed } from '../../base/errors.ts'
 import { InvariantViolation } from '../../base/invariant.ts'
-import type { Partition, PartitionId, Segment } from '../../chain/segment.ts'
+import { isDiskless, type Partition, type PartitionId, type Segment } from '../../chain/segment.ts'
 import type { TopicSettings } from '../../config/topic-settings.ts'
 import { isStoreError } from '../../io/object-store.ts'
 import { WorkSliceCounter } from '../../io/steps.ts'
@@ -17,7 +17,7 @@ import { isOfObject } from '../../objects/directory.ts'
 import type { PartitionStore, Topic } from '../api/storage.ts'
 import { isTopicUnchanged, proposeOrNull, type TieringTask } from '../tiering/deps.ts'
 import { type Expired, emptyBatchesOf, expiredInStore, mayErase } from './expired.ts'
-import { mergedBytesMax, mergeRulesOf, nextMerge } from './merge-policy.ts'
+import { mergedBytesMax, mergeRulesOf, mergesTiered, nextMerge } from './merge-policy.ts'
 import { rewriteStore, SegmentRewrite, type SegmentRewriteDeps } from './rewrite.ts'
 import { UploadedSegmentReader } from './store-reads.ts'
 
@@ -34,7 +34,6 @@ interface Due {
 export class SegmentMerger implements TieringTask {
   readonly name = 'merging segments in the object store'
   readonly #deps: SegmentRewriteDeps
-  readonly #settingsOf: (topic: Topic) => TopicSettings
   /**
    * Partition metadata objects for which no merge can become due under these topic settings, however much time passes.
    */
@@ -42,13 +41,8 @@ export class SegmentMerger implements TieringTask {
   readonly #postponed = new WeakMap<PartitionStore, number>()
   #isStoreAway = false
 
-  /**
-   * `settingsOf` returns a topic's settings as configured. `Topic.settings` is unsuitable, because its `segment.ms` is
-   * shortened so that segments are uploaded soon.
-   */
-  constructor(deps: SegmentRewriteDeps, settingsOf: (topic: Topic) => TopicSettings) {
+  constructor(deps: SegmentRewriteDeps) {
     this.#deps = deps
-    this.#settingsOf = settingsOf
   }
 
   async check(): Promise<void> {
@@ -66,16 +60,17 @@ export class SegmentMerger implements TieringTask {
   }
 
   #runOf({ topic, partition }: Due): readonly Segment[] | Expired | null {
-    const { node, clock, isOpen } = this.#deps
+    const { node, clock, isOpen, mayMerge, configuredSettingsOf } = this.#deps
     if (!knowsProducers(partition) || !isOpen() || !isTopicUnchanged(this.#deps, topic)) return null
     const record = node().metadata.partition(partition)
     if (record === null || this.#settled.get(record) === topic.settings) return null
     if ((this.#postponed.get(partition) ?? 0) > clock.monotonicMs()) return null
     const expired = expiredInStore(node().metadata, record)
     if (expired !== null) return mayErase(node().metadata, expired) ? expired : null
-    const run = nextMerge(record, mergeRulesOf(this.#settingsOf(topic)))
+    const rules = mergeRulesOf(configuredSettingsOf(topic))
+    const run = nextMerge(record, rules) ?? (mergesTiered(topic) ? nextMerge(record, rules, 'released') : null)
     if (run === null) this.#settled.set(record, topic.settings)
-    return run
+    return run === null || run.some(isDiskless) || mayMerge() ? run : null
   }
 
   async #mergeAll(due: Due): Promise<void> {
@@ -110,7 +105,8 @@ export class SegmentMerger implements TieringTask {
     const id: PartitionId = { topicId: topic.id, index: partition.index }
     const reads = new UploadedSegmentReader(deps, rewriteStore(deps), id)
     const objectBytes = Math.min(deps.settings.objectBytes, mergedBytesMax)
-    const rewrite = new SegmentRewrite(deps, { partition: id, segments, objectBytes, reads })
+    const isTieredMerge = !isExpired && !segments.some(isDiskless)
+    const rewrite = new SegmentRewrite(deps, { partition: id, segments, objectBytes, reads, isTieredMerge })
     try {
       for (const segment of segments) {
         const all = isExpired ? emptyBatchesOf(segment) : reads.batchesOf(segment.id)

@@ -10,6 +10,7 @@ import { TidelogError } from '../../base/errors.ts'
 import type { Offset, SegmentId } from '../../base/ids.ts'
 import { invariant } from '../../base/invariant.ts'
 import type { Partition, PartitionId, Segment, UploadedRange } from '../../chain/segment.ts'
+import type { TopicSettings } from '../../config/topic-settings.ts'
 import type { ObjectStore } from '../../io/object-store.ts'
 import type { ByteRateLimiter } from '../../objects/byte-rate-limiter.ts'
 import { hasBody } from '../../objects/journal/shared-object.ts'
@@ -17,6 +18,7 @@ import { type ObjectName, partitionObjectKey, partitionRef } from '../../objects
 import { type KnownAtEnd, PartitionObjectWriter, rangeOf } from '../../objects/object-format.ts'
 import { withRetries } from '../../objects/retry.ts'
 import { batchUnsummedBytes, readBatchHeader } from '../../wire/record-batch.ts'
+import type { Topic } from '../api/storage.ts'
 import { proposeOrNull, type TieringDeps } from '../tiering/deps.ts'
 import type { UploadedSegmentReader } from './store-reads.ts'
 
@@ -24,6 +26,10 @@ export interface SegmentRewriteDeps extends TieringDeps {
   /** Whether this cluster may write to the object store. */
   readonly isOpen: () => boolean
   readonly pace: ByteRateLimiter
+  /** Whether this node may propose `mergeSealed` (`merge-level.ts`). */
+  readonly mayMerge: () => boolean
+  /** Like `Topic.settings`, but with a `segment.ms` that is not shortened for the sake of early uploads. */
+  readonly configuredSettingsOf: (topic: Topic) => TopicSettings
 }
 
 export type RewriteStore = Pick<ObjectStore, 'get' | 'put' | 'remove'>
@@ -58,7 +64,16 @@ export interface Run {
   readonly objectBytes: number
   /** Reads the old segments from the object store. */
   readonly reads: UploadedSegmentReader
+  readonly isTieredMerge?: boolean
 }
+
+/** A new segment whose objects are all uploaded. */
+export type Rewritten = Pick<Segment, 'bytes' | 'checksum' | 'maxTimestamp' | 'archive'> & {
+  readonly cleanedTo: Offset
+}
+
+export const spansEpochs = (segments: Run['segments']): boolean =>
+  segments[0]?.leaderEpoch !== segments.at(-1)?.leaderEpoch
 
 export class SegmentRewrite {
   readonly #deps: SegmentRewriteDeps
@@ -104,19 +119,45 @@ export class SegmentRewrite {
     await this.#deps.pace.take(batches.length)
   }
 
+  /** Uploads the last object. */
+  async finish(cleanedTo: Offset | null): Promise<Rewritten> {
+    const { reads, segments } = this.#run
+    await this.#put({ producers: await reads.producersAtEnd(this.#old.at(-1)!), isAll: true })
+    const stated = cleanedTo === null ? segments.map(one => one.maxTimestamp) : []
+    // A checksum of 0 stands for one that is not known.
+    const facts = { bytes: this.#bytes, checksum: this.#checksum || 1, archive: this.#uploaded }
+    return { ...facts, maxTimestamp: Math.max(this.#maxTimestamp, ...stated), cleanedTo: cleanedTo ?? notCleaned }
+  }
+
+  /**
+   * After `finish`, leaves the command to `swap`. If that returns false or rejects with OVERLOADED, the command must no
+   * longer be applicable. An old segment that is still there then proves that it never was applied.
+   */
+  async replaceBy(swap: () => Promise<boolean>): Promise<boolean> {
+    const keys = this.#unnamed.splice(0)
+    const giveUp = () => {
+      const chain = this.#deps.node().metadata.partition(this.#run.partition)?.chain ?? []
+      if (chain.some(({ id }) => this.#old.includes(id))) this.#unnamed = keys
+      return false
+    }
+    try {
+      return (await swap()) || giveUp()
+    } catch (error) {
+      if (error instanceof TidelogError && error.code === 'OVERLOADED') giveUp()
+      throw error
+    }
+  }
+
   /**
    * Replaces the old segments with the new one, and returns whether that happened. `cleanedTo` is null for a merge.
    * `isWanted` is checked before each proposal, against the partition's current metadata.
    */
   async replace(cleanedTo: Offset | null, isWanted: (record: Partition) => boolean): Promise<boolean> {
     const { node, lifetime } = this.#deps
-    const { partition: id, reads, segments } = this.#run
+    const { partition: id, segments, isTieredMerge } = this.#run
     const old = this.#old
-    await this.#put({ producers: await reads.producersAtEnd(old.at(-1)!), isAll: true })
-    const stated = cleanedTo === null ? segments.map(one => one.maxTimestamp) : []
-    // A checksum of 0 stands for one that is not known.
-    const facts = { bytes: this.#bytes, checksum: this.#checksum || 1, archive: this.#uploaded, replicas: [] }
-    const made = { ...facts, maxTimestamp: Math.max(this.#maxTimestamp, ...stated), cleanedTo: cleanedTo ?? notCleaned }
+    const made = { ...(await this.finish(cleanedTo)), replicas: [] }
+    const name = isTieredMerge === true || spansEpochs(segments) ? 'mergeSealed' : 'rewriteSealed'
     const keys = this.#unnamed
     let proposed = -1
     for (; ; await lifetime.sleep(staleMs)) {
@@ -133,7 +174,7 @@ export class SegmentRewrite {
       const { nodeId, diskId, incarnation } = node().peer
       const about = { topicId: id.topicId, partition: id.index, version: proposed, old, id: 0 as SegmentId }
       const proposer = { nodeId, diskId, incarnation }
-      const outcome = await proposeOrNull(this.#deps, { do: 'rewriteSealed', ...about, proposer, ...made })
+      const outcome = await proposeOrNull(this.#deps, { do: name, ...about, proposer, ...made })
       if (outcome?.ok === true) return true
       if (outcome !== null && outcome.error !== 'STALE') throw new TidelogError('REFUSED', outcome.message)
       if (node().metadata.nodes.get(nodeId)?.incarnation !== incarnation) return false
@@ -154,9 +195,12 @@ export class SegmentRewrite {
    */
   async #put(known: KnownAtEnd | null): Promise<void> {
     const { clusterId, nextRepairName, isOpen } = this.#deps
-    const { partition, reads } = this.#run
+    const { partition, reads, isTieredMerge } = this.#run
     const writer = this.#writer
-    const transactions = writer.scan.found
+    // A restore may find a hole next to a tiered segment. It then needs every open transaction with its true first
+    // offset (`objects/holes.ts`), which the batches alone do not show.
+    const stated = isTieredMerge === true ? await reads.statedTransactions(this.#old) : null
+    const transactions = stated ?? writer.scan.found
     invariant(transactions !== null, 'a rewritten segment has no holes')
     const { body, crc32c, part } = writer.finish(known, reads.areTimesSettled(this.#old), transactions)
     const object = partitionRef(this.#name)

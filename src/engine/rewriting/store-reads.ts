@@ -18,10 +18,11 @@ import {
 import type { ObjectRange, ObjectStore } from '../../io/object-store.ts'
 import { SegmentDeleted } from '../../log/compaction/round.ts'
 import type { ProducerState } from '../../log/producers.ts'
+import type { AbortedRange, SegmentTransactions } from '../../log/transactions.ts'
 import { isOfObject, loadParts } from '../../objects/directory.ts'
 import { partitionObjectKey } from '../../objects/keys.ts'
 import type { ObjectPart } from '../../objects/object-format.ts'
-import { isValidBlock, tieredPart } from '../../objects/object-part.ts'
+import { isValidBlock, tieredPart, transactionsOf } from '../../objects/object-part.ts'
 import { completePart, endTimesOf, piecesOf } from '../../objects/part-scans.ts'
 import { producersAtEnd } from '../../objects/producers-at-end.ts'
 import type { TieringDeps } from '../tiering/deps.ts'
@@ -83,6 +84,22 @@ export class UploadedSegmentReader {
   /** Whether all batches of these already read segments state their true maximum timestamps. */
   areTimesSettled(ids: readonly SegmentId[]): boolean {
     return !ids.some(id => this.#unsettled.has(id))
+  }
+
+  /**
+   * The transactions of adjacent segments as their uploads state them, with first offsets that may lie before the
+   * segments. Null if an upload knew only its own batches.
+   */
+  async statedTransactions(ids: readonly SegmentId[]): Promise<SegmentTransactions | null> {
+    const byMarker = new Map<Offset, AbortedRange>()
+    let open: SegmentTransactions['open'] = []
+    for (const range of ids.flatMap(id => this.#segment(id).archive)) {
+      const stated = transactionsOf(await this.#again(range, () => this.#partOf(range)))
+      if (stated.ended !== undefined) return null
+      for (const one of stated.aborted) byMarker.set(one.lastOffset, one)
+      open = stated.open
+    }
+    return { aborted: [...byMarker.values()].sort((a, b) => a.lastOffset - b.lastOffset), open }
   }
 
   /**

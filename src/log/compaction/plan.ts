@@ -31,6 +31,8 @@ export interface SealedSegment {
   /** Earlier rounds have cleaned the segment below this offset. Equals `base` if none has. */
   readonly cleanedTo: Offset
   readonly place: Place
+  /** Set for a segment without records: it may join a group whose leader epoch is this or later. */
+  readonly joinsEpochsFrom?: number
 }
 
 export interface CompactionRules {
@@ -88,8 +90,8 @@ export function planOf(
 const offsetsMax = 0x7fff_ffff
 
 /**
- * Groups adjacent segments that are merged into one. A group has one leader epoch and one `place`, and its total size
- * is at most `segmentBytes`.
+ * Groups adjacent segments that are merged into one. A group's records have one leader epoch and one `place`, and its
+ * total size is at most `segmentBytes`.
  */
 export function groupsOf(segments: readonly SealedSegment[], segmentBytes: number): SealedSegment[][] {
   const groups: SealedSegment[][] = []
@@ -100,7 +102,8 @@ export function groupsOf(segments: readonly SealedSegment[], segmentBytes: numbe
     const fits =
       first !== undefined &&
       group?.at(-1)?.end === segment.base &&
-      first.leaderEpoch === segment.leaderEpoch &&
+      (first.leaderEpoch === segment.leaderEpoch ||
+        first.leaderEpoch >= (segment.joinsEpochsFrom ?? Number.POSITIVE_INFINITY)) &&
       first.place === segment.place &&
       bytes + segment.bytes <= segmentBytes &&
       segment.end - first.base <= offsetsMax

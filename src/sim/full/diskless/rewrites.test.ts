@@ -1,19 +1,22 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import type { Offset } from '../../../base/ids.ts'
+import type { NodeId, Offset } from '../../../base/ids.ts'
 import { flattenRope, ropeOf } from '../../../base/rope.ts'
 import { readInOrder, wantedFrom } from '../../../broker/records/fetch-read.ts'
 import type { Segment } from '../../../chain/segment.ts'
+import { newestFeatureLevel } from '../../../cluster/commands.ts'
 import { compactionSettings } from '../../../config/compaction-settings.ts'
 import { tieringSettings } from '../../../config/tiering-settings.ts'
 import type { PartitionStore } from '../../../engine/api/storage.ts'
 import { endOf } from '../../../log/read.ts'
+import { loadParts } from '../../../objects/directory.ts'
 import { parsePartitionKey } from '../../../objects/keys.ts'
 import { type BatchOptions, buildBatch } from '../../../wire/build-batch.ts'
 import { batchHeaderBytes, controlBit, readBatchHeader } from '../../../wire/record-batch.ts'
 import { readRecords } from '../../../wire/records.ts'
 import type { SimulatedBucket } from '../../testing/object-store.ts'
 import { NodesRun } from '../run.ts'
+import { restore } from './testing/steps.ts'
 
 const compacted = { 'cleanup.policy': 'compact', 'min.cleanable.dirty.ratio': '0' }
 
@@ -95,6 +98,28 @@ class Cluster implements Disposable {
     assert.ok(topic !== undefined && this.#engine !== undefined)
     const configs = new Map([...topic.configs, ...Object.entries(changes)])
     assert.equal(await this.finish(this.#engine.configureTopic(topic.id, topic.version, configs)), 'NONE')
+  }
+
+  /** Merges do not wait for half a day at this level. */
+  async allowMerges(): Promise<void> {
+    await this.finish(Promise.resolve(this.#engine?.node.propose({ do: 'setFeatureLevel', level: newestFeatureLevel })))
+  }
+
+  async moveLeader(): Promise<void> {
+    const leader = ((this.partition.leader % 3) + 1) as NodeId
+    await this.finish(Promise.resolve(this.#engine?.electLeaders(this.partition.topicId, [{ partition: 0, leader }])))
+    await this.until('it has moved', () => this.partition.leader === leader)
+  }
+
+  /** Whether the store and the disks have just what the metadata names. */
+  get isTidy(): boolean {
+    const named = this.sealed.flatMap(({ archive }) => archive.map(({ object }) => object)).sort()
+    const bytes = this.sealed.reduce((sum, one) => sum + one.bytes * one.replicas.length, 0)
+    const onDisks = this.run.engines.reduce(
+      (sum, one) => sum + (one.topicByName('t')?.partitions[0]?.storedBytes ?? 0),
+      0,
+    )
+    return String(this.objects) === String(named) && onDisks === bytes
   }
 
   async loseAllDisks(): Promise<void> {
@@ -269,4 +294,116 @@ test('a compacted topic moves to the store with tiered storage, and back to all 
   await cluster.until('the store has nothing of it', () => cluster.objects.length === 0)
   assert.deepEqual(new Set(cluster.sealed.map(({ complete }) => complete?.length)), new Set([3]))
   assert.equal(await cluster.committed(), 'a=1 b=1 c=1')
+})
+
+const tiered = { 'remote.storage.enable': 'true', 'retention.ms': '-1' }
+
+/** Seals 17 segments with transactions across their borders, and returns what is committed. */
+async function writeSlowly(cluster: Cluster): Promise<string> {
+  for (let i = 0; i < 17; i++) {
+    await cluster.write('k', String(i), inTransaction(1, i))
+    if (i % 3 === 2 || i === 16) await cluster.end(1, i % 6 === 2)
+    await cluster.seal()
+  }
+  return 'k=0 k=1 k=2 k=6 k=7 k=8 k=12 k=13 k=14'
+}
+
+test('merged segments of a tiered topic keep their replicas, so disabling tiered storage loses nothing', async () => {
+  using cluster = new Cluster(false)
+  await cluster.begin(tiered)
+  const offset = await cluster.write('first', '1', of(2))
+  const shown = `first=1 ${await writeSlowly(cluster)}`
+  await cluster.run.pass(3000)
+  assert.equal(cluster.sealed.length, 17, 'no merge raises the feature level just after a start')
+  await cluster.allowMerges()
+  await cluster.until('16 have become one', () => cluster.sealed.length === 2 && cluster.isTidy)
+  assert.deepEqual([cluster.objects.length, cluster.sealed[0]?.complete?.length], [2, 3])
+  await cluster.configure({ 'remote.storage.enable': 'false' })
+  await cluster.until('the store has nothing of it', () => cluster.objects.length === 0)
+  for (const nodeId of cluster.run.nodeIds) cluster.run.losePower(nodeId)
+  for (const nodeId of cluster.run.nodeIds) cluster.run.start(nodeId)
+  await cluster.until('all are back', () => cluster.run.engines.length === 3 && cluster.isTidy)
+  assert.equal(await cluster.write('first', '1', of(2)), offset, 'a retry is known as one')
+  assert.equal(await cluster.committed(), shown)
+})
+
+test('segments that only the store has are merged there, and a node that was down drops its replicas', async () => {
+  using cluster = new Cluster(false)
+  await cluster.begin(tiered)
+  const shown = await writeSlowly(cluster)
+  const absent = (cluster.partition.leader % 3) + 1
+  await cluster.run.pass(1000)
+  cluster.run.kill(absent)
+  await cluster.run.pass(5000)
+  await cluster.configure({ 'local.retention.ms': '0' })
+  await cluster.allowMerges()
+  await cluster.until('16 have become one', () => cluster.sealed.length === 2)
+  assert.deepEqual(cluster.sealed[0]?.replicas, [])
+  cluster.run.start(absent)
+  await cluster.until('nothing is left over', () => cluster.run.engines.length === 3 && cluster.isTidy)
+  assert.equal(await cluster.committed(), shown)
+})
+
+test('a raised segment.ms merges old segments, and a restore finds their records and open transactions', async () => {
+  using cluster = new Cluster(false)
+  await cluster.begin({ ...tiered, 'segment.ms': '3000' })
+  await cluster.allowMerges()
+  await cluster.write('early', 'aborted', inTransaction(2))
+  await cluster.moveLeader()
+  for (const value of '123') {
+    await cluster.write('k', value)
+    await cluster.run.pass(2000)
+    await cluster.seal()
+  }
+  await cluster.moveLeader()
+  await cluster.end(2, false)
+  await cluster.seal()
+  await cluster.run.pass(2000)
+  assert.equal(cluster.sealed.length, 5)
+  await cluster.configure({ 'segment.ms': '100000' })
+  await cluster.until('each leader epoch has one', () => cluster.sealed.length === 3 && cluster.isTidy)
+  // Were the next segment a hole, only this list would show that the early record may be aborted.
+  const range = cluster.sealed[1]!.archive[0]!
+  const key = [...cluster.bucket.objects.keys()].find(one => parsePartitionKey(one)?.object === range.object)
+  const [part] = await cluster.finish(loadParts(cluster.bucket.connect(), String(key), range))
+  assert.deepEqual(part?.open, [{ producerId: 2, firstOffset: 0 }])
+  await (await restore(cluster)).start()
+  await cluster.until('it is restored', () => cluster.partition.lastStableOffset !== null)
+  assert.equal(await cluster.committed(), 'k=1 k=2 k=3')
+})
+
+for (const [place, configs] of Object.entries({ 'on disks': {}, 'in the store': tiered })) {
+  test(`leader changes leave no empty segments in a compacted topic ${place}`, async () => {
+    using cluster = new Cluster(false)
+    await cluster.begin({ ...compacted, ...configs })
+    await cluster.allowMerges()
+    const epochs: number[] = []
+    for (const key of 'akkkkbkkkkkk') {
+      await cluster.write(key, String(epochs.length))
+      epochs.push(cluster.partition.leaderEpoch)
+      await cluster.moveLeader()
+      await cluster.until('it is compacted', () =>
+        cluster.sealed.slice(0, -1).every(one => one.sealReason === 'compaction'),
+      )
+    }
+    assert.deepEqual(
+      cluster.sealed.map(({ base }) => base),
+      [0, 5, 9, 10, 11],
+    )
+    assert.equal(await cluster.committed(), 'a=0 b=5 k=10 k=11')
+    for (const at of [0, 5, 10, 11]) assert.equal(cluster.partition.epochOf(at as Offset), epochs[at])
+    // No consumer is told of a truncation, and no epoch ends behind a record of a later one.
+    const ends = epochs.map(epoch => cluster.partition.endOfEpoch(epoch).endOffset)
+    assert.deepEqual(ends, [5, 5, 5, 5, 5, 9, 9, 9, 9, 10, 11, 12])
+  })
+}
+
+test('a slow topic is compacted when it has many segments, although it does not reach its dirty ratio', async () => {
+  using cluster = new Cluster(false)
+  await cluster.begin({ ...compacted, 'min.cleanable.dirty.ratio': '1' })
+  for (let i = 0; i < 101; i++) {
+    await cluster.write('k', String(i))
+    await cluster.seal()
+  }
+  await cluster.until('it is compacted', () => cluster.sealed.length === 2)
 })

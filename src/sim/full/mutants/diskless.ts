@@ -137,9 +137,21 @@ export const disklessMutants = [
   }),
   planted('rewrites', 'drops the aborted transactions in a merge', {
     file: 'src/engine/rewriting/rewrite.ts',
-    find: 'const transactions = writer.scan.found',
+    find: 'const transactions = stated ?? writer.scan.found',
     replace: 'const transactions = { aborted: [], open: [] }',
   }),
+  {
+    name: 'drops the aborted transactions from the seal file of merged replicas',
+    scenario: 'nodes-tiered-merges',
+    seedsMax: 20,
+    edits: [
+      {
+        file: 'src/engine/compaction/replicated-merges.ts',
+        find: 'seals.flatMap(({ aborted }) => aborted)',
+        replace: '[]',
+      },
+    ],
+  },
   planted('rewrites-wiped', 'deletes a replaced object before its replacement is in the stored metadata', {
     file: 'src/engine/tiering/cleaner.ts',
     find: ' && this.#snapshots.everySnapshotHas(applied)',

@@ -6,6 +6,7 @@ import type { Prng } from '../../../base/prng.ts'
 import { loadIdentity, type NodeIdentity } from '../../../cluster/identity.ts'
 import type { Journal } from '../../../cluster/journals.ts'
 import type { Metadata, Topic } from '../../../cluster/metadata.ts'
+import { compactionSettings } from '../../../config/compaction-settings.ts'
 import { tieringSettings } from '../../../config/tiering-settings.ts'
 import { isUndecided } from '../../../engine/api/faults.ts'
 import {
@@ -21,6 +22,7 @@ import type { NodeTuning } from '../../single/tuning.ts'
 import { MemoryDisk } from '../../testing/disk.ts'
 import { FileSystem } from '../../testing/file-system.ts'
 import { fairWeather, type SimulatedBucket, type StoreRequest } from '../../testing/object-store.ts'
+import { inputTopic, outputTopic } from '../../transactions/workload.ts'
 import { startLimitMs } from '../cluster.ts'
 import { anyFault } from '../faults.ts'
 import { type NodesRun, type NodesScenario, topicName } from '../run.ts'
@@ -372,6 +374,36 @@ async function wipeInRewrite(run: NodesRun): Promise<void> {
 
 const rewritten = { ...stored, tuning: rollingTuning, hasTable: true, hasTransactions: true }
 
+const mergedTopics = [topicName, inputTopic, outputTopic]
+
+/** Tiers the topics, and disturbs the merges of their segments. Both kinds of merge must happen in every run. */
+async function mergeTiered(run: NodesRun): Promise<void> {
+  const set = async (config: string, value: string) => {
+    const isSet = (name: string) => run.metadata?.topicNamed(name)?.configs.get(config) === value
+    for (const name of mergedTopics) {
+      for (let left = 30; left > 0 && !isSet(name); left--) await configure(run, name, config, () => value)
+    }
+  }
+  let firstId = 0
+  const mustMerge = async (kind: 'with' | 'without') => {
+    const merged = () =>
+      mergedTopics
+        .flatMap(name => run.metadata?.topicNamed(name)?.partitions.flatMap(({ chain }) => chain) ?? [])
+        .filter(({ id, sealReason }) => sealReason === 'merge' && id >= firstId)
+    const isDone = () => merged().some(({ replicas }) => replicas.length > 0 === (kind === 'with'))
+    if (!(await run.poll(isDone, 100, takeoverLimitMs)) && !run.isBroken) run.broken('no merge', `${kind} replicas`)
+    run.count(`segments merged ${kind} replicas`, merged().length)
+  }
+  const disturb = troubles([disturbRewrite, disturbRewrite, wipeInRewrite, anyFault, badWeather], 4)
+  await set('remote.storage.enable', 'true')
+  await disturb(run)
+  await mustMerge('with')
+  await set('local.retention.ms', '0')
+  firstId = run.metadata?.nextSegmentId ?? 0
+  await disturb(run)
+  await mustMerge('without')
+}
+
 function troubles(faults: readonly ((run: NodesRun) => Promise<void>)[], countMax = 6): NodesScenario['run'] {
   return async run => {
     // Waits until the topics' creation is in the object store. All nodes already know the topics, but a creation is
@@ -448,6 +480,19 @@ export const disklessScenarios: readonly NodesScenario[] = [
     name: 'nodes-stored-rewrites-wiped',
     title: 'all disks are lost while compaction and the merger replace objects',
     run: troubles([run => nextRewrite(run).then(() => loseAllDisks(run))], 3),
+  },
+  {
+    ...rewritten,
+    name: 'nodes-tiered-merges',
+    title:
+      'small tiered segments are merged with and without their replicas, and the merges are disturbed after any step',
+    trims: false,
+    tuning: prng => ({
+      tiering: { ...(storedTuning(prng).tiering ?? tieringSettings), rollMs: 400 },
+      compaction: { ...compactionSettings, isOn: true, silentMsMax: 1000, idleMs: 200 },
+    }),
+    configs: { 'log.roll.ms': '2500' },
+    run: mergeTiered,
   },
   {
     name: 'nodes-tiered-table',

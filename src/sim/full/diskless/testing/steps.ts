@@ -39,7 +39,7 @@ export async function setFlush(ground: DisklessFixture, name: string, flush: str
 }
 
 /** Restores the cluster from the object store onto a new disk, while the old nodes keep running. */
-export async function restore(ground: DisklessFixture) {
+export async function restore(ground: Pick<DisklessFixture, 'run' | 'bucket' | 'finish'>) {
   const { run, bucket } = ground
   const files = new FileSystem()
   const disk = new MemoryDisk({ files, prng: run.prng.fork() })
