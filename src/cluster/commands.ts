@@ -539,7 +539,7 @@ export const commandTables = {
    */
   rewriteSealed: row(75, 'RewriteSealed', rewrite, 0, diskless),
   /** Like `rewriteSealed`, but a merge may have replicas, and segments without records may be of later leader epochs. */
-  mergeSealed: row(77, 'MergeSealed', rewrite, 0, merges),
+  mergeSealed: row(78, 'MergeSealed', rewrite, 0, merges),
   /** Removes the replica assignments of all partitions of a topic. `version` is the topic's version. */
   unassignReplicas: row(76, 'UnassignReplicas', { topicId: uuid, version: int64 }, 0, elastic),
   /**
