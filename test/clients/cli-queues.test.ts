@@ -174,6 +174,20 @@ describe('the command line', () => {
     assert.match(reset.stderr, /has a member .* reset only while it is empty/)
     assert.match(retry.stderr, /app is a streams group, not a queue/)
   })
+
+  it('prunes the configs of groups that do not exist', async () => {
+    await cluster.queue('ci-live', { attempts: 2 })
+    const limit = 'share.delivery.count.limit'
+    const ids = ['ci-gone', 'planned']
+    await Promise.all(ids.map(id => cli.text(['group', 'config', id, '--add-config', `${limit}=2`])))
+    const configured = () =>
+      [...ids, 'ci-live'].filter(id => cluster.broker(3).engine.node.metadata.groupConfigs.records.has(id))
+    assert.equal((await cli.text(['group', 'prune', 'ci-', '-o', 'name'])).trim(), 'ci-gone')
+    assert.equal(configured().length, 3)
+    await cli.text(['group', 'prune', 'ci-', '--yes'])
+    await cluster.broker(3).engine.catchUp()
+    assert.deepEqual(configured(), ['planned', 'ci-live'])
+  })
 })
 
 it('queue ls and group ls fail while groups have no coordinator', async () => {

@@ -80,6 +80,7 @@ export async function setUpQueue(
   // Only for the message, which names the outdated nodes. Storing the config raises the level.
   const outdated = settings.keepUnfinished === true ? await levels.requireSupport(keepingJobs) : null
   if (outdated !== null) return outdated
+  const hadConfigs = levels.overrides(groupId).size > 0
   const changes = changesOfGroup(gateway, context, groupId, settings)
   const checked = await gateway.checkQueueGroup(groupId)
   // If no group config needs to change, ignore a failed check, so that a client can add jobs while the group has no
@@ -106,7 +107,11 @@ export async function setUpQueue(
   if (wrong?.error === 'GROUP_ID_NOT_FOUND') return { error: 'NONE' }
   // A client that only adds jobs needs no ACL on the group, and no cluster that supports queues yet.
   const created = await gateway.queues.create(groupId, topic)
-  return kindOfRefusal(created.error) === 'unavailable' ? created : { error: 'NONE' }
+  if (created.error !== 'NONE') return kindOfRefusal(created.error) === 'unavailable' ? created : { error: 'NONE' }
+  // The configs may be those of a deleted queue. Either this stops their removal, or they are gone and are set again.
+  if (hadConfigs) await levels.mark(groupId, null)
+  const lost = levels.overrides(groupId).size === 0 ? changesOfGroup(gateway, context, groupId, settings) : []
+  return (await setConfigs(context, resourceTypes.group, groupId, lost, false)) ?? created
 }
 
 /** When this resolves, the running leaders have applied the change. */
@@ -118,7 +123,7 @@ export async function pauseQueue(
 ): Promise<Done> {
   const checked = await gateway.checkQueueGroup(groupId)
   if (checked.error === 'GROUP_ID_NOT_FOUND') return checked
-  // A deleted queue keeps its configs, so resuming needs no queue.
+  // A deleted queue keeps its configs for a while, so resuming needs no queue.
   const missing = isPaused ? await refuseMissingGroup(gateway, context.deps, groupId) : null
   if (missing !== null) return missing
   const changes = [['tidelog.share.paused', isPaused ? 'true' : null]] as const

@@ -1,12 +1,14 @@
 /**
  * Makes partition leaders load the queues that have pending dead letters. A leader loads a queue only when a client
  * uses it, so after a restart or a leader change those dead letters could wait forever. The coordinator knows which
- * queues have them. Expired jobs of a queue without workers are noticed in the same way.
+ * queues have them. Expired jobs of a queue without workers are noticed in the same way. Each sweep also frees
+ * the configs of deleted queues.
  */
 import type { ShareQueueCoordinator } from '../../coordinator/queues/coordinated-queues.ts'
 import { groupConfigsOf } from '../../engine/api/group-configs.ts'
 import type { Storage } from '../../engine/api/storage.ts'
 import type { Clock, Timer } from '../../io/clock.ts'
+import type { DeletedQueues } from './deleted-queues.ts'
 import type { QueueLeaderRouter } from './leader-router.ts'
 
 export interface DeadLetterSweeperDeps {
@@ -14,6 +16,7 @@ export interface DeadLetterSweeperDeps {
   readonly clock: Clock
   readonly coordinated: ShareQueueCoordinator
   readonly leaders: QueueLeaderRouter
+  readonly deleted: DeletedQueues
   readonly fail: (error: unknown) => void
 }
 
@@ -55,5 +58,6 @@ export class DeadLetterSweeper {
         if (!this.#isClosed) await leaders.describe({ ...queue, partitions: [{ partition, isStored: true }] })
     }
     await Promise.all(Array.from({ length: requestsMax }, describeNext))
+    if (!this.#isClosed) await this.#deps.deleted.expire()
   }
 }

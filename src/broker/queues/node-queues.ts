@@ -6,6 +6,7 @@ import { isFatal, isUndecided } from '../../engine/api/faults.ts'
 import { setRetentionHold } from '../../engine/api/retention-holds.ts'
 import { type Failure, failure, type Queues, type TakenRecord } from './api.ts'
 import { DeadLetterSweeper } from './dead-letter-sweeper.ts'
+import { DeletedQueues } from './deleted-queues.ts'
 import { JobControls } from './job-controls.ts'
 import type { LeaderQueues } from './leader-api.ts'
 import { byLeader, QueueLeaderRouter } from './leader-router.ts'
@@ -113,7 +114,8 @@ export class QueueSubsystem {
       },
     }
     const fail = (error: unknown) => this.#report(error)
-    this.#letterSweep = new DeadLetterSweeper({ ...this.service, coordinated: store.local, fail })
+    const deleted = new DeletedQueues({ ...deps, fail })
+    this.#letterSweep = new DeadLetterSweeper({ ...this.service, coordinated: store.local, deleted, fail })
     this.#unsubscribe = storage.onChange(() => {
       this.#letterSweep.arm()
       for (const pool of this.#pools.values()) pool.schedule()

@@ -41,6 +41,11 @@ export function define(program: Command): void {
     .addOption(outputOption())
     .addOption(yesOption())
     .action(async (ids, flags) => (await import('./remove.ts')).removeGroups(ids, flags))
+  verb(group, 'prune [PREFIX]', 'Delete the configs of groups that do not exist, or of those with this prefix.')
+    .addOption(brokersOption())
+    .addOption(outputOption())
+    .addOption(yesOption())
+    .action(async (prefix, flags) => (await import('./prune.ts')).pruneGroups(prefix ?? '', flags))
 }
 
 export function withSeekOptions(command: Command, defaultTopics: string): Command {

@@ -128,6 +128,8 @@ export class GroupCoordinator implements AsyncDisposable {
   readonly #topicManager: StateTopicManager<GroupShard>
   /** The cluster's topics at the last check for deleted topics. The next check compares against this list. */
   #topics: readonly Topic[]
+  /** The topics that groups have used since then, with their names. */
+  readonly #usedTopics = new Map<TopicId, string>()
   #forgetTimer: Timer | null = null
   readonly #unsubscribe: () => void
   #closing: Promise<void> | null = null
@@ -359,6 +361,7 @@ export class GroupCoordinator implements AsyncDisposable {
     // already handled their deletion, so an offset committed now would never be removed.
     const isThere = request.offsets.map(({ topic, topicId }) => !this.#isTopicGone(topic, topicId))
     const commit = { ...request, offsets: request.offsets.filter((_, i) => isThere[i]) }
+    for (const { topicId } of commit.offsets) this.noteUse(topicId)
     const ask = (number: number): UntimedGroupEvent => ({ do: 'commit', request: number, commit })
     const { errors } = (await this.#ask(shard, groupId, ask)) as OffsetCommitResult
     const outcomes = errors.values()
@@ -441,6 +444,12 @@ export class GroupCoordinator implements AsyncDisposable {
     for (const shard of this.#topicManager.all()) if (shard.isLoaded) shard.topicDeleted(topic, topicId)
   }
 
+  /** Call when a group stores something about a topic, which may be created and deleted between two checks. */
+  noteUse(topicId: TopicId): void {
+    const topic = this.#forgetTimer === null ? undefined : this.#deps.storage.topicById(topicId)
+    if (topic !== undefined) this.#usedTopics.set(topicId, topic.name)
+  }
+
   /** Responds to all waiting requests. Waits for writes in progress until the log reports their outcome. */
   close(): Promise<void> {
     this.#closing ??= this.#close()
@@ -481,17 +490,16 @@ export class GroupCoordinator implements AsyncDisposable {
 
   /**
    * Removes the committed offsets of topics that were deleted through another node. Clients have not seen those offsets
-   * since the deletion, so this only cleans up the log. If a topic was created and deleted between two checks, its
-   * offsets are removed when a coordinator next loads the log.
+   * since the deletion, so this only cleans up the log.
    */
   #forgetTopics(): void {
     this.#forgetTimer = null
     const former = this.#topics
     this.#topics = this.#deps.storage.topics()
-    if (former === this.#topics) return
-    for (const { name, id } of former) {
-      if (this.#deps.storage.topicById(id) === undefined) this.topicDeleted(name, id)
-    }
+    const isGone = (id: TopicId) => this.#deps.storage.topicById(id) === undefined
+    if (former !== this.#topics) for (const { name, id } of former) if (isGone(id)) this.#usedTopics.set(id, name)
+    for (const [id, name] of this.#usedTopics) if (isGone(id)) this.topicDeleted(name, id)
+    this.#usedTopics.clear()
   }
 
   #newHome(): StateTopicManager<GroupShard> {

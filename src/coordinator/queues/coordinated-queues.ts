@@ -54,6 +54,7 @@ export class ShareQueueCoordinator {
       run: ({ queues }, step, request) => {
         const why =
           this.#partitionRefusal(asked) ?? (asked.leaderEpoch < leaderEpoch() ? refusal('FENCED_LEADER_EPOCH') : null)
+        this.#groups.noteUse(asked.topicId)
         if (why === null) queues.claim(step, request, asked)
         else step.respond(request, why)
       },
@@ -117,6 +118,7 @@ export class ShareQueueCoordinator {
       run: (group, step, request) => {
         if (group.hasMembers) step.respond(request, refusal('NON_EMPTY_GROUP', `Group ${groupId} has members.`))
         else group.queues.reset(step, request, resetsOf(group))
+        for (const { topicId } of group.queues.ids()) this.#groups.noteUse(topicId)
       },
     })
   }

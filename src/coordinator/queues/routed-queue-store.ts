@@ -16,7 +16,7 @@ import {
   decodeStateInSteps,
 } from '../../queues/encoding.ts'
 import type { QueueState } from '../../queues/state.ts'
-import type { Api } from '../../wire/api-keys.ts'
+import { type Api, apis } from '../../wire/api-keys.ts'
 import { type KafkaErrorName, kafkaErrorName } from '../../wire/kafka-errors.ts'
 import type { Body, Draft } from '../../wire/messages/schema.ts'
 import { coordinatorMoved } from '../../wire/moved-errors.ts'
@@ -83,7 +83,7 @@ export class RoutedQueueStore implements QueueStore {
       const { ownerEpoch, starter, nextPage }: Portion = portion
       for (const part of portion.parts) parts.push(part)
       if (nextPage < 0) return { error: 'NONE', ownerEpoch, starter, ...notes, state: await this.#decode(parts) }
-      portion = this.#isLocal(groupId)
+      portion = this.isLocal(groupId)
         ? await this.local.portion(groupId, request, ownerEpoch, nextPage)
         : portionOf(await this.#ask(groupId, readQueueApi, { groupId, ...request, ownerEpoch, fromPage: nextPage }))
     }
@@ -91,7 +91,7 @@ export class RoutedQueueStore implements QueueStore {
   }
 
   async write(groupId: string, round: number, changes: readonly QueueWrite[]): Promise<readonly KafkaErrorName[]> {
-    if (this.#isLocal(groupId)) {
+    if (this.isLocal(groupId)) {
       const outcome = await this.local.write(groupId, round, changes)
       return isRefused(outcome) ? changes.map(() => outcome.error) : outcome.errors
     }
@@ -107,7 +107,7 @@ export class RoutedQueueStore implements QueueStore {
       if (!(await storage.catchUp())) return { error: unavailable, queues: [] }
       if (!groupConfigsOf(storage).hasLevel) return { error: 'GROUP_ID_NOT_FOUND', queues: [] }
     }
-    if (this.#isLocal(groupId)) return this.local.summaries(groupId)
+    if (this.isLocal(groupId)) return this.local.summaries(groupId)
     const response = await this.#ask(groupId, summarizeQueuesApi, { groupId })
     if (response === null) return { error: unavailable, queues: [] }
     const { errorCode, queues, isUnused } = response
@@ -121,13 +121,23 @@ export class RoutedQueueStore implements QueueStore {
 
   /** Deletes a group of any kind that this node coordinates, and notifies the leaders of its queues. */
   async deleteGroup(groupId: string): Promise<DeleteResponse> {
-    const [{ queues }, outcome] = await Promise.all([
+    const [{ error, queues }, outcome] = await Promise.all([
       this.local.summaries(groupId),
       this.#deps.groups.deleteGroup(groupId),
     ])
     const fenced = queues.map(queue => ({ ...queue, ownerEpoch: queue.ownerEpoch + 1 }))
     if (outcome.error === 'NONE') await this.tellLeaders(groupId, fenced)
+    if (outcome.error === 'NONE' && error === 'NONE')
+      await groupConfigsOf(this.#deps.storage).deletedQueues?.note(groupId)
     return outcome
+  }
+
+  /** Tries to delete a share group at its coordinator, if it exists. */
+  async deleteAnywhere(groupId: string): Promise<void> {
+    if ((await this.summaries(groupId)).error !== 'NONE') return
+    const { forwarder, groups } = this.#deps
+    if (forwarder === null) await this.deleteGroup(groupId)
+    else await forwarder.askNode(groups.coordinatorOf(groupId), apis.deleteGroups, { groupsNames: [groupId] }, waitMs)
   }
 
   /**
@@ -162,7 +172,7 @@ export class RoutedQueueStore implements QueueStore {
   }
 
   async #claim(groupId: string, request: LoadRequest): Promise<Portion | Refused> {
-    if (this.#isLocal(groupId)) return this.local.claim(groupId, request)
+    if (this.isLocal(groupId)) return this.local.claim(groupId, request)
     const numbers = { start: request.start ?? -1, starter: starters.indexOf(request.starter ?? 'nobody') }
     return portionOf(await this.#ask(groupId, claimQueueApi, { groupId, ...request, ...numbers }))
   }
@@ -171,7 +181,7 @@ export class RoutedQueueStore implements QueueStore {
    * Whether the coordinator can be called directly. If not, the request is forwarded, even to this node, because the
    * forwarder waits while the coordinator moves.
    */
-  #isLocal(groupId: string): boolean {
+  isLocal(groupId: string): boolean {
     const { forwarder, groups, storage } = this.#deps
     return forwarder === null || (groups.coordinatorOf(groupId) === storage.nodeId && storage.isLeased)
   }

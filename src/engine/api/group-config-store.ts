@@ -4,7 +4,7 @@
  * every node has the configs of all groups.
  */
 import { type Command, jobs, queues } from '../../cluster/commands.ts'
-import { StoredGroupConfigs } from '../../cluster/group-configs.ts'
+import { type GroupConfigRecord, StoredGroupConfigs } from '../../cluster/group-configs.ts'
 import type { Metadata } from '../../cluster/metadata.ts'
 import type { Outcome } from '../../cluster/outcome.ts'
 import { isUndecided } from './faults.ts'
@@ -71,9 +71,26 @@ const deliveryLimits: Feature = { level: jobs, name: 'Pauses and rate limits of 
 const limitsDeliveries = (configs: Configs) =>
   configs.get('tidelog.share.paused')?.toLowerCase() === 'true' || Number(configs.get('tidelog.share.rate.max')) > 0
 
+/** The entry among a group's configs that says when its queue was deleted. Clients can neither see nor set it. */
+const deletedMark = 'tidelog.deleted.ms'
+
+export interface MarkedConfigs extends GroupConfigRecord {
+  readonly groupId: string
+  readonly deletedMs: number
+}
+
+/** Implemented by `broker/queues/deleted-queues.ts`. */
+export interface DeletedQueueHooks {
+  /** Called when a share group, or its last queue, has been deleted. Never rejects. */
+  note(groupId: string): Promise<void>
+  /** Frees the configs of the queues that were deleted first. Returns false if their coordinators do not respond. */
+  makeRoom(): Promise<boolean>
+}
+
 const nothingStored = new StoredGroupConfigs(() => {})
 
 export class GroupConfigStore {
+  deletedQueues: DeletedQueueHooks | null = null
   readonly #deps: GroupConfigStoreDeps
   readonly #listeners = new Set<() => void>()
   #followed = { stored: nothingStored, changes: 0 }
@@ -157,27 +174,64 @@ export class GroupConfigStore {
         if (++misses === catchUpMissesMax) return undecided
         continue
       }
-      const { version, configs: before } = this.#stored.of(groupId)
+      const { version, configs: stored } = this.#stored.of(groupId)
+      const before = withoutMark(stored)
       const after = apply(before)
       if ('error' in after) return after
-      if (before.size === after.size && [...before].every(([name, value]) => after.get(name) === value)) return null
+      if (stored.size === after.size && [...stored].every(([name, value]) => after.get(name) === value)) return null
       const feature = limitsDeliveries(after) ? deliveryLimits : newGroups
       const refusal =
         (before.size === 0 ? this.#whyNoNewGroup(groupId) : null) ?? asConfigRefusal(this.#whyOutdated(feature))
       if (refusal !== null || validateOnly) return refusal
       const withoutLevel = asConfigRefusal(await this.requireLevel(feature))
       if (withoutLevel !== null) return withoutLevel
-      const configs = [...after].map(([name, value]) => ({ name, value }))
-      const command = { do: 'configureGroup', groupId, version, configs, groupsMax: configuredGroupsMax } as const
-      const outcome = await this.#decide(command)
+      if (before.size === 0 && this.#isFull) {
+        if (await this.deletedQueues?.makeRoom()) continue
+        return noRoomYet
+      }
+      const outcome = await this.#replace(groupId, version, after)
       if (outcome === null) return undecided
       if (outcome.ok) {
         onChanged?.(before, after)
         return null
       }
-      if (outcome.error === 'INVALID') return tooMany
     }
     return { error: 'REQUEST_TIMED_OUT', message: "The group's configs were changed concurrently; try again." }
+  }
+
+  /** Marks a group's configs, if it has any, as those of a deleted queue. Null, or any change, removes the mark. */
+  async mark(groupId: string, deletedMs: number | null): Promise<void> {
+    for (let attempt = 0; attempt < catchUpMissesMax; attempt++) {
+      if (!(await this.#deps.catchUp())) continue
+      const { version, configs } = this.#stored.of(groupId)
+      if (deletedMs === null ? !configs.has(deletedMark) : configs.size === 0) return
+      const after = deletedMs === null ? withoutMark(configs) : new Map(configs).set(deletedMark, String(deletedMs))
+      if ((await this.#replace(groupId, version, after))?.ok) return
+    }
+  }
+
+  /** The configs of the queues that were deleted up to that time, oldest first. */
+  marked(untilMs = Number.POSITIVE_INFINITY): MarkedConfigs[] {
+    const found: MarkedConfigs[] = []
+    for (const [groupId, { version, configs }] of this.#stored.records) {
+      const deletedMs = Number(configs.get(deletedMark))
+      if (deletedMs <= untilMs) found.push({ groupId, version, configs, deletedMs })
+    }
+    return found.sort((a, b) => a.version - b.version)
+  }
+
+  /** Removes marked configs, or only their mark. Returns false if they have changed since, or the outcome is unknown. */
+  async settle({ groupId, version, configs }: MarkedConfigs, how: 'keep' | 'remove'): Promise<boolean> {
+    return (await this.#replace(groupId, version, how === 'keep' ? withoutMark(configs) : new Map()))?.ok === true
+  }
+
+  #replace(groupId: string, version: number, after: Configs): Promise<Outcome | null> {
+    const configs = [...after].map(([name, value]) => ({ name, value }))
+    return this.#decide({ do: 'configureGroup', groupId, version, configs, groupsMax: configuredGroupsMax })
+  }
+
+  get #isFull(): boolean {
+    return this.#stored.records.size >= configuredGroupsMax
   }
 
   get #stored(): StoredGroupConfigs {
@@ -207,7 +261,7 @@ export class GroupConfigStore {
   }
 
   #whyNoNewGroup(groupId: string): GroupConfigRefusal | null {
-    if (groupId.length <= groupIdCharsMax) return this.#stored.records.size >= configuredGroupsMax ? tooMany : null
+    if (groupId.length <= groupIdCharsMax) return this.#isFull && this.marked().length === 0 ? tooMany : null
     const message = `The id of a group with configs has at most ${groupIdCharsMax} characters.`
     return { error: 'INVALID_REQUEST', message }
   }
@@ -224,6 +278,8 @@ export class GroupConfigStore {
     }
   }
 }
+
+const withoutMark = (configs: Configs): Configs => new Map([...configs].filter(([name]) => name !== deletedMark))
 
 /**
  * Converts a feature level error to the error of a config change. Avoids UNSUPPORTED_VERSION, because kafka-configs
@@ -244,7 +300,12 @@ const undecided: GroupConfigRefusal = {
   message: 'The controller did not respond; the change may still be applied.',
 }
 
+const noRoomYet: GroupConfigRefusal = {
+  error: 'REQUEST_TIMED_OUT',
+  message: 'The configs of deleted queues must make room first, and their coordinator did not respond; try again.',
+}
+
 const tooMany: GroupConfigRefusal = {
   error: 'POLICY_VIOLATION',
-  message: `At most ${configuredGroupsMax} groups can have configs. Delete the configs of groups that are no longer used.`,
+  message: `At most ${configuredGroupsMax} groups can have configs. Delete unused queues; 'tidelog group prune' lists the configs of groups that do not exist.`,
 }

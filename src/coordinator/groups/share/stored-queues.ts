@@ -50,6 +50,8 @@ export interface ShareQueueStatesDeps {
   readonly leaderEpochOf: (id: QueueId) => number
   /** The end offset of `leaderEpoch` in the partition; null if no later epoch has begun. */
   readonly endOfEpoch: (id: QueueId, leaderEpoch: number) => Offset | null
+  /** Called when the group has lost its last queue. */
+  readonly onEmptied?: () => void
 }
 
 /**
@@ -274,6 +276,7 @@ export class ShareQueueStates {
         slot.isFencing = false
         slot.doubt = error !== 'NONE'
       }
+      if (affected.size > 0 && !this.exists) this.#deps.onEmptied?.()
       return error === 'NONE' ? { fenced: [...affected.values()] } : refusal(error)
     })
   }
@@ -344,7 +347,9 @@ export class ShareQueueStates {
     if (gone.length === 0) return
     for (const slot of gone) this.#slots.delete(nameOf(slot))
     const tombstones = gone.map(slot => this.#record(slot, null))
-    step.write(tombstones, () => {})
+    step.write(tombstones, () => {
+      if (!this.exists) this.#deps.onEmptied?.()
+    })
   }
 
   records(): KindRecord[] {
