@@ -7,6 +7,7 @@ import { readFileSync, rmSync } from 'node:fs'
 import { join } from 'node:path'
 import { describe, it } from 'node:test'
 import { type ClusterContents, clusterContentsOf, clusterIn, type Sample } from './released/cluster-contents.ts'
+import { assertLevel13, assertLevel13Metadata, hasLevel13 } from './released/level-13.ts'
 import { assertJobs } from './released/queues.ts'
 import { folderOf, releasesWith, soonAfter } from './released/releases.ts'
 import { unpack } from './support/archive.ts'
@@ -17,6 +18,7 @@ import { TransactionalProducer } from './support/transactional-producer.ts'
 import { eventually } from './support/waiting.ts'
 
 const waitMs = 60_000
+const admin = { user: 'admin', password: 'low water' }
 
 /** Until leaders and coordinators have loaded, requests are refused, and a group may be missing from a list. */
 async function assertHolds(cluster: Machines, check: (contents: ClusterContents) => void): Promise<void> {
@@ -35,7 +37,7 @@ async function assertHolds(cluster: Machines, check: (contents: ClusterContents)
 }
 
 /** The transaction that the release left open is aborted when its producer comes back, and the next one commits. */
-async function goOn(cluster: Machines): Promise<void> {
+async function goOn(cluster: Machines, contents: ClusterContents): Promise<void> {
   await using producer = await TransactionalProducer.open({
     brokers: cluster.address.split(','),
     transactionalId: 'left-open',
@@ -54,6 +56,7 @@ async function goOn(cluster: Machines): Promise<void> {
     return (JSON.parse(health) as { status?: string }).status === 'healthy'
   }
   await eventually(waitMs, 'health', isHealthy).catch(() => assert.fail(`asked with the release's password: ${health}`))
+  if (hasLevel13(contents)) await assertLevel13(cluster.node(1), admin)
 }
 
 function recorded(release: string, sample: Sample) {
@@ -78,7 +81,7 @@ for (const release of releasesWith('cluster')) {
       await using cluster = await unpacked(dir.path)
       await cluster.startAll()
       await assertHolds(cluster, now => assert.deepEqual(now, contents))
-      await goOn(cluster)
+      await goOn(cluster, contents)
     })
 
     it('comes back whole from its backups, and goes on', async () => {
@@ -94,7 +97,7 @@ for (const release of releasesWith('cluster')) {
         node.options = { ...node.options, flags: [...(node.options.flags ?? []), '--accept-data-loss'] }
       await cluster.startAll()
       await assertHolds(cluster, now => assert.deepEqual(now, contents))
-      await goOn(cluster)
+      await goOn(cluster, contents)
     })
 
     it('comes back from its object store with the tiered topic, groups, users, ACLs and quotas', async () => {
@@ -115,6 +118,7 @@ for (const release of releasesWith('cluster')) {
         })),
       })
       await assertHolds(cluster, now => assert.deepEqual(stored(now), stored(contents)))
+      if (hasLevel13(contents)) await assertLevel13Metadata(first, admin)
     })
   })
 }
@@ -130,8 +134,8 @@ for (const [sample, title] of [
       await using cluster = await unpacked(dir.path)
       await cluster.startAll()
       await assertHolds(cluster, now => assert.deepEqual(now, contents))
-      await assertJobs(cluster.node(1).httpPort, { user: 'admin', password: 'low water' })
-      await goOn(cluster)
+      await assertJobs(cluster.node(1).httpPort, admin, hasLevel13(contents) ? 'either' : 'lost')
+      await goOn(cluster, contents)
     })
   }
 }

@@ -10,6 +10,7 @@ import { openLog } from '../src/index.ts'
 import { apis } from '../src/wire/api-keys.ts'
 import { buildBatch } from '../src/wire/build-batch.ts'
 import { type Contents, contentsOf } from './released/contents.ts'
+import { assertLevel13, continueLevel13, hasLevel13 } from './released/level-13.ts'
 import { assertDelayedJobs, delayMs, finishJobs } from './released/queues.ts'
 import { folderOf, releases, soonAfter } from './released/releases.ts'
 import { unpack } from './support/archive.ts'
@@ -45,7 +46,8 @@ async function goOn(tidelog: Tidelog, { topics }: Contents): Promise<void> {
     for (const [partition, { end }] of partitions.entries()) {
       const batch = buildBatch([{ key: 'k', value: 'by a later release', timestampMs: 1_700_000_000_000 }])
       const { error, baseOffset } = await client.produce(name, partition, batch)
-      assert.deepEqual([name, error, baseOffset], [name, 'NONE', name === 'sequences' ? end + 1 : end])
+      if (name === 'linked') assert.equal(error, 'POLICY_VIOLATION')
+      else assert.deepEqual([name, error, baseOffset], [name, 'NONE', name === 'sequences' ? end + 1 : end])
     }
   }
   await client.createTopic('new')
@@ -83,16 +85,19 @@ for (const release of releases)
       })
 
       if ('mail' in contents.groups)
-        it(`has each job of a queue in its state where the release was ${name}`, async () => {
+        it(`has each job in its state, and what level 13 adds, where the release was ${name}`, async () => {
           await using dir = await tempDir()
           unpack(join(folder, `${name}.tar.gz`), dir.path)
           const startAfter = (atMs: number) => Tidelog.start({ dataDir: dir.path, httpPort: 0, env: soonAfter(atMs) })
+          const lock = name === 'stopped' && hasLevel13(contents) ? 'kept' : 'lost'
           {
             await using tidelog = await startAfter(leftAtMs)
-            await finishJobs(tidelog.httpPort)
+            await finishJobs(tidelog.httpPort, lock)
+            if (hasLevel13(contents)) await assertLevel13(tidelog)
           }
           await using tidelog = await startAfter(leftAtMs + delayMs)
-          await assertDelayedJobs(tidelog.httpPort)
+          await assertDelayedJobs(tidelog.httpPort, lock)
+          if (hasLevel13(contents)) await continueLevel13(tidelog)
         })
     }
 

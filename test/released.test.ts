@@ -12,6 +12,8 @@ import * as today from '../src/index.ts'
 import * as queue from '../src/queue.ts'
 import { readSettings } from '../src/server/settings/settings.ts'
 import * as testing from '../src/testing.ts'
+import { program as fourthProgram } from './released/198ae79/program.ts'
+import type * as fourth from './released/198ae79/types.ts'
 import { program as thirdProgram } from './released/001570d/program.ts'
 import type * as third from './released/001570d/types.ts'
 import { program as secondProgram } from './released/c701309/program.ts'
@@ -132,4 +134,10 @@ it('a program written for release 001570d compiles and runs', async () => {
   assert.equal(typeof modules[2].connect, 'function')
   await using dir = await tempDir()
   await thirdProgram(dir.path)
+})
+
+it('a program written for release 198ae79 compiles and runs', async () => {
+  const modules: [fourth.Module, fourth.TestingModule, fourth.QueueModule] = [today, testing, queue]
+  assert.equal(typeof modules[2].connect, 'function')
+  await fourthProgram()
 })

@@ -83,7 +83,7 @@ async function underLoad(cluster: Machines, steps: readonly (() => Promise<void>
   }
 }
 
-for (const commit of ['c701309', '001570d'])
+for (const commit of ['c701309', '001570d', '198ae79'])
   describe(`release ${commit}`, { skip: isHistoryMissing(commit) }, () => {
     const releaseIn = (folder: string) => ({ program: programOf(commit, folder), under: [process.execPath] })
 

@@ -8,6 +8,7 @@ import assert from 'node:assert/strict'
 import { join } from 'node:path'
 import { describe, it } from 'node:test'
 import { clusterIn } from '../released/cluster-contents.ts'
+import { assertLevel13, leaveLevel13, tenantCommands } from '../released/level-13.ts'
 import { assertJobs, leaveJobs } from '../released/queues.ts'
 import { Cli } from '../support/cli.ts'
 import { type Machine, Machines } from '../support/machines.ts'
@@ -19,7 +20,7 @@ import { Program } from './program.ts'
 /** The last one that knew feature levels up to 6 only, and so no users. */
 const withoutUsers = 'f1ea62d'
 const { UPGRADE_FROM } = process.env
-const commits = UPGRADE_FROM === undefined ? [withoutUsers, 'c701309', '001570d'] : [UPGRADE_FROM]
+const commits = UPGRADE_FROM === undefined ? [withoutUsers, 'c701309', '001570d', '198ae79'] : [UPGRADE_FROM]
 const todays = { program, under: [] }
 
 async function restart(node: Machine, options: Parameters<Machine['restart']>[0], service: Program): Promise<void> {
@@ -52,27 +53,40 @@ for (const commit of commits)
     })
   })
 
-describe('a cluster of 001570d at feature level 12', { skip: isHistoryMissing('001570d') }, () => {
-  for (const sample of ['joined', 'stateless'] as const)
-    it(`is upgraded and goes back with the jobs of its queue, and no program has an error (${sample})`, async test => {
-      await using source = await tempDir()
-      await using dir = await tempDir()
-      const earlier = { program: programOf('001570d', source.path), under: [process.execPath] }
-      await using cluster = await clusterIn(dir.path, sample)
-      for (const node of cluster.nodes) node.options = { ...node.options, ...earlier }
-      await cluster.startAll()
-      const cli = new Cli(cluster.address)
-      await cli.text(['cluster', 'health', '--wait', '1m'])
-      await leaveJobs(cluster.node(1).httpPort)
-      await cli.text(['topic', 'create', 'orders', '--partitions', '4'])
-      const config = { brokers: cluster.address.split(',') }
-      await using service = await Program.start({ config, topic: 'orders', group: 'billing', processed: new Set() })
+for (const [commit, level] of [
+  ['001570d', 12],
+  ['198ae79', 13],
+] as const)
+  describe(`a cluster of ${commit} at feature level ${level}`, { skip: isHistoryMissing(commit) }, () => {
+    for (const sample of ['joined', 'stateless'] as const)
+      it(`is upgraded and goes back with the jobs of its queue, and no program has an error (${sample})`, async test => {
+        await using source = await tempDir()
+        await using dir = await tempDir()
+        const earlier = { program: programOf(commit, source.path), under: [process.execPath] }
+        await using cluster = await clusterIn(dir.path, sample)
+        for (const node of cluster.nodes) node.options = { ...node.options, ...earlier }
+        await cluster.startAll()
+        const cli = new Cli(cluster.address)
+        await cli.text(['cluster', 'health', '--wait', '1m'])
+        await leaveJobs(cluster.node(1).httpPort)
+        const admin = level === 13 ? { user: 'admin', password: 'low water' } : undefined
+        if (level === 13) {
+          await leaveLevel13(cluster.node(1), earlier)
+          for (const words of ['user add admin', ...tenantCommands]) await cli.text(words.split(' '), admin?.password)
+        }
+        await cli.text(['topic', 'create', 'orders', '--partitions', '4'])
+        const config = { brokers: cluster.address.split(',') }
+        await using service = await Program.start({ config, topic: 'orders', group: 'billing', processed: new Set() })
 
-      for (const options of [todays, earlier]) for (const node of cluster.nodes) await restart(node, options, service)
-      await assertJobs(cluster.node(1).httpPort)
-      test.diagnostic(`${await service.stop()} records written and read`)
-    })
-})
+        for (const options of [todays, earlier])
+          for (const node of cluster.nodes) {
+            await restart(node, options, service)
+            if (level === 13) await assertLevel13(node, admin)
+          }
+        await assertJobs(cluster.node(1).httpPort, admin, level === 13 ? 'either' : 'lost')
+        test.diagnostic(`${await service.stop()} records written and read`)
+      })
+  })
 
 describe('a cluster of c701309', { skip: isHistoryMissing('c701309') }, () => {
   it('takes a fourth node once no running node has the old release', async () => {

@@ -9,6 +9,9 @@ export const delayMs = 3_600_000
 const waitMs = 60_000
 const settings = { partitions: 1, attempts: 3, lockMs: delayMs, order: 'key', deadLetters: 'dlq.mail' } as const
 
+/** What became of the release's lock. From release 198ae79 on, a leader that stops gracefully hands its locks over. */
+type Lock = 'lost' | 'kept' | 'either'
+
 /** Call it before the broker has users. */
 export async function leaveJobs(httpPort: number): Promise<void> {
   await using connection = connect(`http://127.0.0.1:${httpPort}`)
@@ -34,29 +37,32 @@ export async function leaveJobs(httpPort: number): Promise<void> {
 }
 
 /** Acknowledges nothing, so it also holds while leaders move and locks are lost. `user` is for a broker that has users. */
-export async function assertJobs(httpPort: number, user: ConnectOptions = {}): Promise<void> {
+export async function assertJobs(httpPort: number, user: ConnectOptions = {}, lock: Lock = 'lost'): Promise<void> {
   await using connection = connect(`http://127.0.0.1:${httpPort}`, user)
-  await lockJobs(await connection.queue<string>('mail'))
+  await lockJobs(await connection.queue<string>('mail'), lock)
 }
 
-/** Accepts all jobs but the delayed ones. For a standalone broker, where no lock is lost. */
-export async function finishJobs(httpPort: number): Promise<void> {
+/** Accepts all jobs that are due. For a standalone broker, where no lock is lost. */
+export async function finishJobs(httpPort: number, lock: Lock): Promise<void> {
   await using connection = connect(`http://127.0.0.1:${httpPort}`)
   const mail = await connection.queue<string>('mail')
-  for (const job of await lockJobs(mail)) await job.accept()
-  assert.deepEqual(await accept(mail, 1), ['blocked: 1'])
+  for (const job of await lockJobs(mail, lock)) await job.accept()
+  if (lock === 'lost') assert.deepEqual(await accept(mail, 1), ['blocked: 1'])
   assert.deepEqual(await mail.retryDead(), { retried: 2, skipped: 0 })
   assert.deepEqual(await accept(mail, 2), ['rejected: 1', 'out of attempts: 1'])
 }
 
-/** After `finishJobs`, on a broker whose clock is past the delay. */
-export async function assertDelayedJobs(httpPort: number): Promise<void> {
+/** After `finishJobs`, on a broker whose clock is past the delay and the end of the lock. */
+export async function assertDelayedJobs(httpPort: number, lock: Lock): Promise<void> {
   await using connection = connect(`http://127.0.0.1:${httpPort}`)
-  assert.deepEqual(await accept(await connection.queue<string>('mail'), 2), ['delayed: 1', 'released with a delay: 2'])
+  const mail = await connection.queue<string>('mail')
+  const due = [...(lock === 'kept' ? ['locked: 1'] : []), 'delayed: 1', 'released with a delay: 2']
+  assert.deepEqual(await accept(mail, due.length), due)
+  if (lock === 'kept') assert.deepEqual(await accept(mail, 1), ['blocked: 1'])
 }
 
 /** Takes every job that is due, and checks them and the counts of the others. */
-async function lockJobs(mail: Queue<string>): Promise<Job<string>[]> {
+async function lockJobs(mail: Queue<string>, lock: Lock): Promise<Job<string>[]> {
   const byOffset = new Map<number, Job<string>>()
   const { locked, delayed, blocked, dead, expired } = await eventually(waitMs, 'the delivery of all jobs', async () => {
     for (const job of await mail.take({ max: 100, waitMs: 1_000 })) byOffset.set(job.offset, job)
@@ -64,8 +70,9 @@ async function lockJobs(mail: Queue<string>): Promise<Job<string>[]> {
     return info.ready === 0 && info
   })
   const jobs = [...byOffset.values()]
-  // Locks are not stored, so the release's delivery of the locked job does not count.
-  assert.deepEqual(linesOf(jobs), ['locked: 1', 'released: 2', 'ready: 1'])
+  const isKept = lock === 'either' ? !byOffset.has(0) : lock === 'kept'
+  // The delivery of a job whose lock was lost does not count.
+  assert.deepEqual(linesOf(jobs), [...(isKept ? [] : ['locked: 1']), 'released: 2', 'ready: 1'])
   assert.deepEqual(
     { locked, delayed, blocked, dead, expired },
     { locked: 3, delayed: 2, blocked: 1, dead: 2, expired: 0 },

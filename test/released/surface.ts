@@ -13,6 +13,7 @@ import { Command } from 'commander'
 import { Kafka, logLevel } from 'kafkajs'
 import { apis } from '../../src/wire/api-keys.ts'
 import { KafkaClient } from '../support/kafka-client.ts'
+import { avroOf, registryAt } from '../support/registry.ts'
 import { TextClient } from '../support/text-client.ts'
 
 export interface Surface {
@@ -68,6 +69,12 @@ const paths = [
   `/api/v1/topics/${topic}/partitions`,
   `/api/v1/topics/${topic}/records`,
   `/api/v1/topics/${topic}/partitions/0/records/0`,
+  '/api/v1/summaries/schedules',
+  '/subjects',
+  `/subjects/${topic}-value/versions/1`,
+  '/schemas/ids/1',
+  '/config',
+  '/mode',
 ]
 
 export async function surfaceOf(checkout: string): Promise<Surface> {
@@ -172,7 +179,7 @@ async function servedBy({ startBroker }: Index): Promise<Pick<Surface, 'textComm
   }
 }
 
-/** With a topic, a record and a group that has a member and an offset, so that every field is there. */
+/** With a topic, a record, a schema and a group that has a member and an offset, so that every field is there. */
 async function routesOf(broker: Awaited<ReturnType<Index['startBroker']>>): Promise<Surface['routes']> {
   await broker.createTopic(topic)
   await broker.produce(topic, { value: 'something' })
@@ -182,6 +189,7 @@ async function routesOf(broker: Awaited<ReturnType<Index['startBroker']>>): Prom
   await consumer.subscribe({ topics: [topic], fromBeginning: true })
   await consumer.run({ eachMessage: async () => {} })
   await broker.waitForLag(group)
+  await registryAt(broker.schemaRegistry).add(`${topic}-value`, avroOf('id'))
   const routes: Record<string, Record<string, string>> = {}
   for (const path of paths) {
     const response = await fetch(`http://${broker.http}${path}`)

@@ -9,6 +9,8 @@
  * - `stateless` has only the object store of three stateless nodes, at feature level 12. They lost their directories once, and in the
  *   end all were killed, so that the newest records are only in their journals in the store.
  *
+ * From release 198ae79 on, each also has the contents of `level-13.ts`, and so that feature level.
+ *
  * `SAMPLE.tar.gz` has the files, and `SAMPLE.json` what the release itself read last. Both are made once, by the release, and never again.
  */
 import { execFileSync } from 'node:child_process'
@@ -22,6 +24,7 @@ import { tempDir } from '../support/temp-dir.ts'
 import { TransactionalProducer } from '../support/transactional-producer.ts'
 import { eventually } from '../support/waiting.ts'
 import { clusterContentsOf, clusterIn, samples } from './cluster-contents.ts'
+import { leaveLevel13, tenantCommands } from './level-13.ts'
 import { leaveJobs } from './queues.ts'
 
 const [checkout, target] = process.argv.slice(2, 4).map(path => resolve(path))
@@ -60,9 +63,11 @@ async function fillCluster(): Promise<void> {
   await leaveTransactionOpen()
   await readAs(first, 'readers', 'plain', 3)
   await readAs(first, 'billing', 'tiered', 8)
+  // It reads snapshots, which are rare from feature level 11 on.
+  await whenStored(join(dir.path, 'store'), { tiered: 18, __consumer_offsets: await offsetsLogged() })
+  await leaveLevel13(first, { program })
   await secure()
   await cluster.whole()
-  await whenStored(join(dir.path, 'store'), { tiered: 18, __consumer_offsets: await offsetsLogged() })
 }
 
 async function fillJoined(): Promise<void> {
@@ -70,7 +75,7 @@ async function fillJoined(): Promise<void> {
   await fillPlainTopics([4, 2, 1])
   createTopic('diskless', ['tidelog.flush=store'])
   await send(first, 'diskless', ['only in the store'])
-  await useLevel12()
+  await useLevels12And13()
 }
 
 async function fillStateless(): Promise<void> {
@@ -78,14 +83,14 @@ async function fillStateless(): Promise<void> {
   await compact()
   await wipe()
   await cluster.startAll()
-  await useLevel12()
+  await useLevels12And13()
   const keys = () => readdirSync(join(dir.path, 'store'), { recursive: true, encoding: 'utf8' })
   await eventually(2 * waitMs, 'a shared object', () => keys().some(key => /\/b\/.+\/./.test(key)), 500)
   await send(first, 'plain', ['only in a journal'])
 }
 
 /** A dynamic broker config, a queue and a member with `group.protocol=consumer`, beside a transaction, a classic group and users. */
-async function useLevel12(): Promise<void> {
+async function useLevels12And13(): Promise<void> {
   run('cluster health --wait 1m')
   await using client = await KafkaClient.connect(first.port)
   const configs = [{ name: 'log.retention.ms', configOperation: 0, value: '864000000' }]
@@ -94,6 +99,7 @@ async function useLevel12(): Promise<void> {
   await leaveTransactionOpen()
   await readAs(first, 'readers', 'plain', 9)
   await leaveJobs(first.httpPort)
+  await leaveLevel13(first, { program })
   await leaveMember(client)
   run('cluster health --wait 1m')
   await secure()
@@ -212,9 +218,10 @@ async function leaveTransactionOpen(): Promise<void> {
   await producer.send(0, 'never committed')
 }
 
-/** Feature level 7. */
+/** Feature level 7, and a tenant. */
 async function secure(): Promise<void> {
   for (const user of ['admin', 'billing']) run(`user add ${user}`, 'low water')
+  for (const words of [...tenantCommands, 'user add acme/alice']) run(words, 'low water')
   run('acl add billing read,write --topic plain')
   await using client = await KafkaClient.connect(first.port)
   const entity = [{ entityType: 'user', entityName: 'billing' }]

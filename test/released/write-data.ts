@@ -4,8 +4,8 @@
  *     node test/released/write-data.ts CHECKOUT test/released/NAME
  *
  * `stopped` was left in order, `killed` by SIGKILL, twice, with a damaged record between; `log` was written by `openLog`. The
- * first two have the queue of `queues.ts`. Beside each archive stands what the release itself read from it last. They are made once,
- * by the release, and never again.
+ * first two have the contents of `queues.ts` and `level-13.ts`. Beside each archive stands what the release itself read from it last.
+ * They are made once, by the release, and never again.
  */
 import { readdirSync, readFileSync, writeFileSync } from 'node:fs'
 import { join, resolve } from 'node:path'
@@ -22,6 +22,7 @@ import { TextClient } from '../support/text-client.ts'
 import { Tidelog } from '../support/tidelog.ts'
 import { eventually } from '../support/waiting.ts'
 import { contentsOf } from './contents.ts'
+import { leaveLevel13 } from './level-13.ts'
 import { leaveJobs } from './queues.ts'
 
 /** The smallest there are: journal files are mostly zeros. */
@@ -65,6 +66,7 @@ async function writeBroker(name: string, leave: (dir: string, tidelog: Tidelog) 
   await fillJournal(client, data)
   await sendSequences(client)
   await leaveJobs(tidelog.httpPort)
+  await leaveLevel13(tidelog, { program: join(checkout!, 'bin', 'tidelog') })
   // Last, so that it is still in the journal alone.
   await client.createTopic('damaged', 1, { ...keepForEver, 'tidelog.segment.records': 4 })
   await produce(client, 'damaged', [{ value: 'before the damage' }])
