@@ -109,6 +109,18 @@ groups:
         labels: { severity: warning }
         annotations:
           summary: "The object store refuses deletes from {{ $labels.instance }}: it grows without bound"
+      - alert: TidelogCertificateExpiring
+        expr: tidelog_certificates_expiring > 0
+        for: 15m
+        labels: { severity: warning }
+        annotations:
+          summary: "{{ $value }} certificates of {{ $labels.instance }} expire soon or have expired: tidelog cluster health names them"
+      - alert: TidelogCoordinatorFilling
+        expr: tidelog_coordinator_bytes / tidelog_coordinator_limit_bytes > 0.6
+        for: 15m
+        labels: { severity: warning }
+        annotations:
+          summary: "The {{ $labels.coordinator }} of {{ $labels.instance }} take {{ $value | humanizePercentage }} of their memory: new ones are refused at 100 %"
       - alert: TidelogSeriesLeftOut
         expr: sum by (instance, what) (tidelog_metrics_left_out) > 0
         for: 15m

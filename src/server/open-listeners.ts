@@ -239,6 +239,7 @@ function serveRoutes(
     connections: () => connectionsOf({ kafka, text, http, metrics }),
     requestBytes: () => kafka.requestBytes,
     clientSettings: () => kafka.clientSettings(settings, authenticator),
+    certificates: deps.tls.expiries,
     loopDelayMs: loopDelay.ms,
   }
   const callers = new HttpAuthenticator({

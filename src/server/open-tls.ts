@@ -7,6 +7,7 @@ import type { PeerTransport } from './peers/transport.ts'
 import type { TlsSettings } from './settings/tls-settings.ts'
 import type { Startup } from './startup.ts'
 import type { TlsCredentials } from './tls/credentials.ts'
+import { type CertificateExpiry, earliestOfEach } from './tls/expiry.ts'
 import { makeCertificate } from './tls/make-certificate.ts'
 
 export interface NodeTls {
@@ -14,6 +15,8 @@ export interface NodeTls {
   readonly main: TlsCredentials | null
   /** Returns the credentials of a Kafka listener, which may have its own. Each set is loaded once. */
   readonly credentialsOf: (settings: TlsSettings) => Promise<TlsCredentials>
+  /** The certificates in use now, of all listeners. */
+  readonly expiries: () => readonly CertificateExpiry[]
 }
 
 export async function openTls({ settings, log, opened }: Startup): Promise<NodeTls> {
@@ -31,7 +34,7 @@ export async function openTls({ settings, log, opened }: Startup): Promise<NodeT
   }
   const main = settings.tls === null ? null : await credentialsOf(settings.tls)
   for (const listener of settings.listeners ?? []) if (listener.tls !== null) await credentialsOf(listener.tls)
-  return { main, credentialsOf }
+  return { main, credentialsOf, expiries: () => earliestOfEach([...known.values()].flatMap(one => one.expiries)) }
 }
 
 /**

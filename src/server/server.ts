@@ -28,6 +28,7 @@ import { openToAll } from './settings/settings.ts'
 import type { Settings } from './settings/types.ts'
 import type { Startup } from './startup.ts'
 import { type Reopening, StatelessNodeLifecycle } from './stateless.ts'
+import { expiryNotes } from './tls/expiry.ts'
 
 const never = new AbortController().signal
 const unregistered = 'the node has yet to register with the cluster'
@@ -112,6 +113,7 @@ export class Server implements AsyncDisposable {
       ...(intercept === undefined ? {} : { intercept }),
     })
     const { backend, storeCheck } = behind
+    backend.engine.health.addNotes(() => expiryNotes(backend.engine.nodeId, tls.expiries(), nodeClock.nowMs()))
     stateless?.watch(backend.engine, cluster?.neighbors ?? null)
     opened.defer(() => stateless?.unwatch())
     const authenticator = openUsers(() => backend.engine.security, startup)

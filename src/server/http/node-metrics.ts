@@ -1,7 +1,9 @@
 /** This node's metrics under tidelog's own names: requests, storage, groups and the process. */
 import type { Traffic } from '../../broker/access/tenant-traffic.ts'
+import type { StateUsage } from '../../coordinator/state/state-memory.ts'
 import type { Topic } from '../../engine/api/storage.ts'
 import { listLimits, type TenantUsage } from '../../security/tenants.ts'
+import { expiring } from '../tls/expiry.ts'
 import { linkMetrics } from './link-metrics.ts'
 import { labelText, type Metric, type Sample } from './metric.ts'
 import { queueMetrics } from './queue-metrics.ts'
@@ -9,6 +11,14 @@ import { relayMetrics } from './relay-metrics.ts'
 import { replicaMetrics } from './replica-metrics.ts'
 import type { Snapshot } from './snapshot-types.ts'
 import { storeMetrics } from './store-metrics.ts'
+
+const byCoordinator =
+  (figure: keyof StateUsage) =>
+  ({ subject }: Snapshot) =>
+    Object.entries(subject.broker().ownOverview().stateUsage).map(([coordinator, usage]) => ({
+      labels: { coordinator },
+      value: usage[figure],
+    }))
 
 export const nodeMetrics: readonly Metric[] = [
   {
@@ -50,6 +60,48 @@ export const nodeMetrics: readonly Metric[] = [
     type: 'gauge',
     help: 'Bytes of Kafka requests that are arriving or in flight (limit: tidelog.request.budget.bytes).',
     tell: ({ subject }) => subject.requestBytes(),
+  },
+
+  // Certificates.
+  {
+    name: 'tidelog_certificate_expiry_timestamp_seconds',
+    type: 'gauge',
+    help: 'When a certificate expires that the node serves (its own and its chain) or trusts, in seconds since 1970.',
+    labels: ['use', 'subject'],
+    tell: ({ subject: node }) =>
+      (node.certificates?.() ?? []).map(({ use, subject, untilMs }) => ({
+        labels: { use, subject },
+        value: untilMs / 1000,
+      })),
+  },
+  {
+    name: 'tidelog_certificates_expiring',
+    type: 'gauge',
+    help: 'Certificates that have expired, or have less than 30 days and less than a quarter of their time left.',
+    tell: ({ subject }) => expiring(subject.certificates?.() ?? [], subject.clock.nowMs()).length,
+  },
+
+  // The memory of the coordinators.
+  {
+    name: 'tidelog_coordinator_entries',
+    type: 'gauge',
+    help: 'Groups or transactional ids that the node coordinates.',
+    labels: ['coordinator'],
+    tell: byCoordinator('entries'),
+  },
+  {
+    name: 'tidelog_coordinator_bytes',
+    type: 'gauge',
+    help: 'Estimated memory of the groups or transactional ids that the node coordinates.',
+    labels: ['coordinator'],
+    tell: byCoordinator('bytes'),
+  },
+  {
+    name: 'tidelog_coordinator_limit_bytes',
+    type: 'gauge',
+    help: 'The memory at which new groups or ids are refused: tidelog.groups.bytes or tidelog.transactional.ids.bytes.',
+    labels: ['coordinator'],
+    tell: byCoordinator('bytesMax'),
   },
 
   // Produce and fetch traffic.

@@ -13,6 +13,7 @@ import type { Clock } from '../../io/clock.ts'
 import { setImmediate } from '../../platform/real-time.ts'
 import type { Caller } from '../auth/caller.ts'
 import type { ClientSettings } from '../kafka/listeners.ts'
+import type { CertificateExpiry } from '../tls/expiry.ts'
 
 export interface NodeAccess {
   readonly broker: () => Broker
@@ -29,6 +30,7 @@ export interface NodeAccess {
   readonly connections: () => Readonly<Record<string, number>>
   /** Bytes of Kafka requests that are arriving or in flight. */
   readonly requestBytes: () => number
+  readonly certificates?: () => readonly CertificateExpiry[]
   readonly loopDelayMs: Histogram
 }
 

@@ -10,16 +10,15 @@ import type { Clock, Timer } from '../../io/clock.ts'
 import { readText } from '../../platform/read-text.ts'
 import type { Logger } from '../logging/log.ts'
 import type { Pem, TlsSettings } from '../settings/tls-settings.ts'
+import { type CertificateExpiry, dayMs, expiriesIn, warnDays } from './expiry.ts'
 import { trustAnchors } from './trust-anchors.ts'
 
 const checkEveryMs = 2_000
-const dayMs = 24 * 60 * 60 * 1000
-/** From this many days before expiry, a warning is logged every day. */
-const warnDays = 30
 
 interface Read {
   readonly texts: readonly (string | null)[]
   readonly certificate: X509Certificate
+  readonly expiries: readonly CertificateExpiry[]
   readonly options: SecureContextOptions
 }
 
@@ -56,6 +55,10 @@ export class TlsCredentials {
   /** The TLS options for new connections. */
   get options(): SecureContextOptions {
     return this.#read.options
+  }
+
+  get expiries(): readonly CertificateExpiry[] {
+    return this.#read.expiries
   }
 
   /** Registers a Node server, whose secure context is then updated on every reload. */
@@ -145,7 +148,7 @@ function optionsOf(settings: TlsSettings, texts: readonly (string | null)[]): Re
     ...(settings.keyPassword === null ? {} : { passphrase: settings.keyPassword }),
   }
   createSecureContext(options)
-  return { texts, certificate, options }
+  return { texts, certificate, options, expiries: [...expiriesIn(cert, 'served'), ...expiriesIn(ca ?? '', 'trusted')] }
 }
 
 function certificateIn(text: string, from: Pem): X509Certificate {
