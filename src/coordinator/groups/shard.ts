@@ -378,7 +378,8 @@ export class GroupShard {
       this.#recent.delete(group)
       if (!isPackable(group, this.#isLoaded)) return
       this.#recent.add(group)
-      this.#packAllBut(this.#deps.recentMax * (this.#isLoaded ? 1 : loadingRecentFactor))
+      const { recentMax } = this.#deps
+      this.#packAllBut(this.#isLoaded ? recentMax : 1 + recentMax * loadingRecentFactor)
     } else this.#forget(group)
   }
 

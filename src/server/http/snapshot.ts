@@ -10,6 +10,7 @@
  */
 
 import type { GroupView } from '../../broker/gateway/group-view.ts'
+import { measuredGroups } from '../../broker/gateway/measured-groups.ts'
 import type { BrokerOverview } from '../../broker/gateway/overview.ts'
 import type { Storage, Topic } from '../../engine/api/storage.ts'
 import { viewCluster } from '../../engine/health/cluster-view.ts'
@@ -40,8 +41,8 @@ export async function takeSnapshot(subject: NodeAccess): Promise<Snapshot> {
   const all = engine.topics()
   const overview = subject.broker().ownOverview()
   const { seriesMax, hasTopic } = overview.shownMetrics
-  const { linesLeft, ...groups } = await gatherGroups(overview)
-  const shareGroups = groups.listed.flatMap(({ type, groupId }) => (type === 'share' ? groupId : []))
+  const { linesLeft, measured, rest, ...groups } = await gatherGroups(overview)
+  const shareGroups = measured.flatMap(({ type, groupId }) => (type === 'share' ? groupId : []))
   const queues = await gatherQueues(subject, shareGroups, linesLeft)
   const isToldHere = toldBy(engine)
   const wanted = all.filter(({ name }) => hasTopic(name)).flatMap(topic => reportedTopicOf(topic, isToldHere) ?? [])
@@ -74,7 +75,7 @@ export async function takeSnapshot(subject: NodeAccess): Promise<Snapshot> {
     seriesMax,
     leftOut: {
       ...groups.leftOut,
-      queues: queues.leftOut,
+      queues: queues.leftOut + rest.filter(({ type }) => type === 'share').length,
       partitions: countPartitions(wanted) - countPartitions(topics),
     },
   }
@@ -166,9 +167,10 @@ async function gatherGroups(overview: BrokerOverview) {
   const listed = (await overview.groups()).groups
   const groups: GroupView[] = []
   const lookups = { left: lookupsMax }
-  const leftOut = { groups: 0, offsets: 0 }
+  const { measured, rest } = measuredGroups(listed.filter(group => hasGroup(group.groupId)))
+  const leftOut = { groups: rest.length, offsets: 0 }
   let linesLeft = seriesMax
-  for (const { groupId } of listed.filter(group => hasGroup(group.groupId))) {
+  for (const { groupId } of measured) {
     const offsetsMax = Math.floor((linesLeft - linesOfOne.group) / linesOfOne.offset)
     if (offsetsMax <= 0) {
       leftOut.groups++
@@ -181,5 +183,5 @@ async function gatherGroups(overview: BrokerOverview) {
     leftOut.offsets += group.leftOut
     await yieldToEventLoop()
   }
-  return { listed, groups, leftOut, linesLeft }
+  return { listed, measured, rest, groups, leftOut, linesLeft }
 }

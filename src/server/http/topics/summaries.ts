@@ -14,6 +14,7 @@ import type {
   TopicSummaries,
   TopicSummary,
 } from '../../../broker/gateway/admin/types.ts'
+import { measuredGroups } from '../../../broker/gateway/measured-groups.ts'
 import { done } from '../../../broker/gateway/requests.ts'
 import { whyNotTrimmed } from '../../../broker/handlers/delete-records.ts'
 import { linkSummaryOf } from '../../../broker/links/summary.ts'
@@ -127,11 +128,17 @@ export async function listGroups(seen: CallerView, given: Query): Promise<GroupS
     const page = await lagsOf(seen, within(byName(all, order), window), acceptsRecent)
     return { groups: await groupRows(seen, page), total: all.length, complete: isComplete }
   }
-  const lags = await lagsOf(seen, all, acceptsRecent)
+  const { measured, rest } = measuredGroups(all)
+  const lags = await lagsOf(seen, measured, acceptsRecent)
   const matching = topic === undefined ? lags : lags.flatMap(group => inTopic(group, topic) ?? [])
   const rows = isByName ? byName(matching, order) : matching.sort(byFigure(order))
-  const complete = isComplete && (topic === undefined || lags.every(isReported))
-  return { groups: await groupRows(seen, within(rows, window)), total: rows.length, complete }
+  const complete = isComplete && rest.length === 0 && (topic === undefined || lags.every(isReported))
+  // The groups that were not measured come last. Only those on this page are measured now.
+  const ordered = topic === undefined ? [...rows, ...rest] : rows
+  const page = within<GroupLag | ListedGroup>(ordered, window)
+  const unmeasured = page.filter(one => 'groupId' in one)
+  const shown = [...page.filter(one => 'id' in one), ...(await lagsOf(seen, unmeasured, acceptsRecent))]
+  return { groups: await groupRows(seen, shown), total: ordered.length, complete }
 }
 
 export async function describeGroup(seen: CallerView, id: string): Promise<GroupDetails> {
@@ -197,9 +204,13 @@ const noActivity = { recordsInPerSecond: null, bytesInPerSecond: null, bytesOutP
 /** The consumer groups and their lag, by topic. */
 async function readersOf(seen: CallerView, acceptsRecent: boolean) {
   const { isComplete, groups } = await seen.see().allGroups()
-  const lags = await lagsOf(seen, groups, acceptsRecent)
+  const { measured, rest } = measuredGroups(groups)
+  const lags = await lagsOf(seen, measured, acceptsRecent)
   const pairs = lags.flatMap(({ id, topics }) => topics.map(one => ({ id, ...one })))
-  return { readers: Map.groupBy(pairs, ({ topic }) => topic), groupsComplete: isComplete && lags.every(isReported) }
+  return {
+    readers: Map.groupBy(pairs, ({ topic }) => topic),
+    groupsComplete: isComplete && rest.length === 0 && lags.every(isReported),
+  }
 }
 
 const recentLags = new WeakMap<Broker, GroupLagCache>()
