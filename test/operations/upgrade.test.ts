@@ -11,21 +11,35 @@ import { clusterIn } from '../released/cluster-contents.ts'
 import { assertLevel13, leaveLevel13, tenantCommands } from '../released/level-13.ts'
 import { assertJobs, leaveJobs } from '../released/queues.ts'
 import { Cli } from '../support/cli.ts'
+import { ask } from '../support/http.ts'
 import { type Machine, Machines } from '../support/machines.ts'
 import { isHistoryMissing, programOf } from '../support/released-program.ts'
 import { tempDir } from '../support/temp-dir.ts'
 import { program, steadyPort, Tidelog } from '../support/tidelog.ts'
+import { eventually } from '../support/waiting.ts'
 import { Program } from './program.ts'
 
 /** The last one that knew feature levels up to 6 only, and so no users. */
 const withoutUsers = 'f1ea62d'
 const { UPGRADE_FROM } = process.env
 const commits = UPGRADE_FROM === undefined ? [withoutUsers, 'c701309', '001570d', '198ae79'] : [UPGRADE_FROM]
+const administrator = { user: 'admin', password: 'low water' }
 const todays = { program, under: [] }
 
-async function restart(node: Machine, options: Parameters<Machine['restart']>[0], service: Program): Promise<void> {
+async function restart(
+  node: Machine,
+  options: Parameters<Machine['restart']>[0],
+  service: Program,
+  user?: typeof administrator,
+): Promise<void> {
   await node.restart(options)
-  await new Cli(`127.0.0.1:${node.port}`).text(['cluster', 'health', '--wait', '1m'])
+  if (user === undefined) await new Cli(`127.0.0.1:${node.port}`).text(['cluster', 'health', '--wait', '1m'])
+  else {
+    // Only HTTP needs the password here, and the command would also send it to the Kafka listener.
+    const headers = { authorization: `Basic ${btoa(`${user.user}:${user.password}`)}` }
+    const status = async () => JSON.parse((await ask(node.httpPort, '/api/v1/cluster', { headers })).text).status
+    await eventually(60_000, 'a healthy cluster', async () => (await status()) === 'healthy', 250)
+  }
   await service.rebalance()
 }
 
@@ -69,7 +83,7 @@ for (const [commit, level] of [
         const cli = new Cli(cluster.address)
         await cli.text(['cluster', 'health', '--wait', '1m'])
         await leaveJobs(cluster.node(1).httpPort)
-        const admin = level === 13 ? { user: 'admin', password: 'low water' } : undefined
+        const admin = level === 13 ? administrator : undefined
         if (level === 13) {
           await leaveLevel13(cluster.node(1), earlier)
           for (const words of ['user add admin', ...tenantCommands]) await cli.text(words.split(' '), admin?.password)
@@ -80,7 +94,7 @@ for (const [commit, level] of [
 
         for (const options of [todays, earlier])
           for (const node of cluster.nodes) {
-            await restart(node, options, service)
+            await restart(node, options, service, admin)
             if (level === 13) await assertLevel13(node, admin)
           }
         await assertJobs(cluster.node(1).httpPort, admin, level === 13 ? 'either' : 'lost')
