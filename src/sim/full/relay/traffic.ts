@@ -42,6 +42,8 @@ interface Producer extends Place {
   readonly isIdempotent: boolean
   readonly acks: number
   acknowledged: number
+  /** Batches that were acknowledged before earlier ones, and are not sent again. */
+  readonly acknowledgedEarly: Set<number>
   /** How often each batch was sent, by serial number. */
   readonly sends: number[]
 }
@@ -95,7 +97,15 @@ export class RelayTraffic {
       for (const place of this.#places) {
         const isIdempotent = ground.prng.chance(0.5)
         const acks = isCalm && !isIdempotent ? ground.prng.pick([-1, 1, 0]) : -1
-        const producer = { ...place, number, isIdempotent, acks, acknowledged: 0, sends: [] }
+        const producer = {
+          ...place,
+          number,
+          isIdempotent,
+          acks,
+          acknowledged: 0,
+          acknowledgedEarly: new Set<number>(),
+          sends: [],
+        }
         this.#producers.push(producer)
         this.#producing++
         ground.spawn(prng => this.#produce(sender, producer, () => prng.float()).then(() => this.#producing--))
@@ -191,13 +201,15 @@ export class RelayTraffic {
     for (const node of [client.anyNode(), client.anyNode()]) {
       for (let left = inFlightMax; left > 0; left--)
         underWay.push(this.#send(client, node, producer, producer.acknowledged + underWay.length))
-      await this.#ground.sleep(this.#load.pauseMs * this.#ground.prng.float())
+      await this.#ground.sleep(this.#ground.prng.pick([0, this.#load.pauseMs]))
     }
-    await Promise.all(underWay)
+    for (const [at, isStored] of (await Promise.all(underWay)).entries())
+      if (isStored && at >= inFlightMax) producer.acknowledgedEarly.add(producer.acknowledged + at)
     return producer.acknowledged + underWay.length
   }
 
   async #send(client: ZoneClient, leader: number, producer: Producer, serial: number): Promise<boolean> {
+    if (producer.acknowledgedEarly.has(serial)) return true
     const ground = this.#ground
     const { topic, index, number, isIdempotent, acks, sends } = producer
     const { batchBytes } = this.#load
