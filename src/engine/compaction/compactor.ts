@@ -215,7 +215,7 @@ export class Compactor {
         if (this.#isClosed || !this.#planning.isStoreOpen) return false
         if ((this.#mergeAgainMs.get(partition) ?? 0) > clock.monotonicMs()) continue
         const id = { topicId: topic.id, index: partition.index }
-        const run = merges.dueIn(topic, id)
+        const run = merges.dueIn(topic, partition)
         if (run !== null && (await this.#merge(merges, { topic, partition, id }, run))) hasMerged = true
         if (run !== null && clock.monotonicMs() > untilMs) return true
       }
@@ -248,7 +248,8 @@ export class Compactor {
         if (isStoreError(error)) this.#storeAgainMs = againMs
         return false
       }
-      this.#mergeAgainMs.set(partition, nowMs + (code === 'CORRUPT' ? damagedAgainMs : failedAgainMs))
+      if (code === 'CORRUPT' || code === 'ENOENT') merges.damaged.note(partition, segments)
+      else this.#mergeAgainMs.set(partition, nowMs + failedAgainMs)
       const what = `segments of ${topic.name}-${id.index} were not merged: ${(error as Error).message}`
       rewriting?.report({ event: 'archive problem', what })
       return false

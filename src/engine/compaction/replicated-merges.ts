@@ -16,7 +16,8 @@ import { type CompactedSegment, SegmentDeleted } from '../../log/compaction/roun
 import { SegmentChecksummer } from '../../log/rebuild-replica.ts'
 import { encodeSealFile, type SealBody } from '../../log/seal-file.ts'
 import { SegmentIndex } from '../../log/segment-index.ts'
-import type { Topic } from '../api/storage.ts'
+import type { PartitionStore, Topic } from '../api/storage.ts'
+import { DamagedRuns } from '../rewriting/damaged-runs.ts'
 import { commonHolders, localMergeRulesOf, mergedBytesMax, nextMerge } from '../rewriting/merge-policy.ts'
 import { type Rewritten, rewriteStore, SegmentRewrite, type SegmentRewriteDeps } from '../rewriting/rewrite.ts'
 import { UploadedSegmentReader } from '../rewriting/store-reads.ts'
@@ -31,27 +32,33 @@ export interface Staging {
 }
 
 export class ReplicatedMerges {
+  readonly damaged: DamagedRuns
   readonly #deps: SegmentRewriteDeps
   /** Partition metadata objects for which this node has no merge to do under these topic settings. */
   readonly #settled = new WeakMap<Partition, TopicSettings>()
 
   constructor(deps: SegmentRewriteDeps) {
     this.#deps = deps
+    this.damaged = new DamagedRuns(deps.clock)
   }
 
   /** The segments that this node should merge now, or null. */
-  dueIn(topic: Topic, id: PartitionId): readonly Segment[] | null {
+  dueIn(topic: Topic, partition: PartitionStore): readonly Segment[] | null {
     const { node, nodeId, replicas, configuredSettingsOf } = this.#deps
-    const record = node().metadata.partition(id)
+    const record = node().metadata.partition(partition)
     if (record === null || this.#settled.get(record) === topic.settings) return null
-    const run = nextMerge(record, localMergeRulesOf(configuredSettingsOf(topic)), 'replicated')
+    const sound = this.damaged.behind(partition, record)
+    const run = nextMerge(sound, localMergeRulesOf(configuredSettingsOf(topic)), 'replicated')
     const holders = commonHolders(run ?? [])
     if (run === null || (holders.find(one => one === run[0]?.writer) ?? Math.min(...holders)) !== nodeId) {
-      this.#settled.set(record, topic.settings)
+      this.#settled.set(sound, topic.settings)
       return null
     }
-    // A merge is never urgent, so it waits for a node that is down instead of leaving it without a replica.
+    // The result goes to the nodes that have the last segment. A merge is never urgent, so it waits for a repair or for
+    // a node that is down, instead of leaving records with fewer replicas.
+    const copies = run.at(-1)?.complete?.length ?? 0
     const isAtHand = ({ id, complete }: Segment) =>
+      (complete ?? []).length <= copies &&
       replicas.find(id)?.replica.isFlushed === true &&
       replicas.checks?.isAvoided(id) !== true &&
       (complete ?? []).every(one => one === nodeId || node().isLive(one))

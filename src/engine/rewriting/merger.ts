@@ -16,6 +16,7 @@ import { SegmentDeleted } from '../../log/compaction/round.ts'
 import { isOfObject } from '../../objects/directory.ts'
 import type { PartitionStore, Topic } from '../api/storage.ts'
 import { isTopicUnchanged, proposeOrNull, type TieringTask } from '../tiering/deps.ts'
+import { DamagedRuns } from './damaged-runs.ts'
 import { type Expired, emptyBatchesOf, expiredInStore, mayErase } from './expired.ts'
 import { mergedBytesMax, mergeRulesOf, mergesTiered, nextMerge } from './merge-policy.ts'
 import { rewriteStore, SegmentRewrite, type SegmentRewriteDeps } from './rewrite.ts'
@@ -39,10 +40,12 @@ export class SegmentMerger implements TieringTask {
    */
   readonly #settled = new WeakMap<Partition, TopicSettings>()
   readonly #postponed = new WeakMap<PartitionStore, number>()
+  readonly #damaged: DamagedRuns
   #isStoreAway = false
 
   constructor(deps: SegmentRewriteDeps) {
     this.#deps = deps
+    this.#damaged = new DamagedRuns(deps.clock)
   }
 
   async check(): Promise<void> {
@@ -68,15 +71,17 @@ export class SegmentMerger implements TieringTask {
     const expired = expiredInStore(node().metadata, record)
     if (expired !== null) return mayErase(node().metadata, expired) ? expired : null
     const rules = mergeRulesOf(configuredSettingsOf(topic))
-    const run = nextMerge(record, rules) ?? (mergesTiered(topic) ? nextMerge(record, rules, 'released') : null)
-    if (run === null) this.#settled.set(record, topic.settings)
+    const sound = this.#damaged.behind(partition, record)
+    const run = nextMerge(sound, rules) ?? (mergesTiered(topic) ? nextMerge(sound, rules, 'released') : null)
+    if (run === null) this.#settled.set(sound, topic.settings)
     return run === null || run.some(isDiskless) || mayMerge() ? run : null
   }
 
   async #mergeAll(due: Due): Promise<void> {
     const { clock, report } = this.#deps
+    let run = this.#runOf(due)
     try {
-      for (let run = this.#runOf(due); run !== null && !this.#isStoreAway; run = this.#runOf(due)) {
+      for (; run !== null && !this.#isStoreAway; run = this.#runOf(due)) {
         if (!(await ('segment' in run ? this.#erase(due, run) : this.#merge(due, run)))) return
       }
     } catch (error) {
@@ -87,7 +92,9 @@ export class SegmentMerger implements TieringTask {
         this.#isStoreAway = true
         return
       }
-      this.#postponed.set(due.partition, clock.monotonicMs() + (isOfObject(error) ? damagedAgainMs : failedAgainMs))
+      if (isOfObject(error) && run !== null && !('segment' in run)) this.#damaged.note(due.partition, run)
+      else
+        this.#postponed.set(due.partition, clock.monotonicMs() + (isOfObject(error) ? damagedAgainMs : failedAgainMs))
       const what = `segments of ${due.topic.name}-${due.partition.index} were not merged: ${error.message}`
       report({ event: 'archive problem', what })
     }

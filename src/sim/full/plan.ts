@@ -27,6 +27,8 @@ export interface ScenarioOptions {
   readonly hasOneAddress?: boolean
   /** The scenario has no faults and fast disks, so no transactional producer may get a retriable error. */
   readonly isCalm?: boolean
+  /** Avoids slow disks and the smallest files, with which repairs could not keep up with frequent rolls. */
+  readonly rollsOften?: boolean
   /** Adds a compacted topic. */
   readonly hasTable?: boolean
   /** Adds a topic that needs all nodes to be in sync, and makes the journals small. */
@@ -75,6 +77,7 @@ export interface Plan {
 export function drawPlan(prng: Prng, seed: number, wishes: ScenarioOptions): Plan {
   const {
     isCalm = false,
+    rollsOften = false,
     hasTable = false,
     hasStrict = false,
     hasEverything = false,
@@ -94,12 +97,12 @@ export function drawPlan(prng: Prng, seed: number, wishes: ScenarioOptions): Pla
       ...sizesOf(drawTuning(prng), seed),
       ...(hasTable || hasEverything ? { compaction: drawCompaction(prng) } : {}),
       ...(hasStrict ? shortJournal : {}),
-      ...(hasEverything || isCalm ? fewerCalls(prng) : {}),
+      ...(hasEverything || isCalm || rollsOften ? fewerCalls(prng) : {}),
       ...(hasStore ? { tiering: drawTiering(prng) } : {}),
       ...wishes.tuning?.(prng),
     },
     // Small journals cause data to be written more than once, so the slowest disks could not keep up with the load.
-    slowness: prng.pick(hasStrict || hasEverything || isCalm ? [1, 1, 2, 5] : [1, 1, 5, 20]),
+    slowness: prng.pick(hasStrict || hasEverything || isCalm || rollsOften ? [1, 1, 2, 5] : [1, 1, 5, 20]),
     hasStore,
     scrub: hasEverything ? { bytesPerSecond: 1 << 30, intervalMs: 4000 } : null,
   }

@@ -294,7 +294,15 @@ export class Simulation {
     const starts = logStarts(workload, process)
     await world.run(tidyMs)
     if (!process.alive) return
-    const leftovers = findLeftovers(starts, world.files.walk())
+    const paths = world.files.walk()
+    // A merge may be writing a segment just now, and must finish it.
+    const isOfMerge = (path: string) => world.bucket !== null && /\.(log|seal)\.tmp$/.test(path)
+    if (paths.some(isOfMerge)) await world.run(tidyMs)
+    const later = new Set(world.files.walk())
+    const leftovers = findLeftovers(
+      starts,
+      paths.filter(path => !isOfMerge(path) || later.has(path)),
+    )
     if (leftovers.length > 0) world.broken('leftovers', leftovers.slice(0, 3).join('; '))
     const journalBytes = world.files.walk('journal').reduce((sum, path) => sum + world.files.file(path).size, 0)
     const limit = this.tuning.journalBytes + 4 * this.tuning.journalFileBytes + 2 * workload.profile.hugeBytes

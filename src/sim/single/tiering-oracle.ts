@@ -98,6 +98,8 @@ export class TieringOracle {
       const covered = uploadedEnd(segment)
       if (covered < (this.#covered.get(segment.id) ?? 0) && !named.isExpired && !this.#mayHaveLeft(metadata, named))
         this.#world.broken('covered less', `${name} ends at ${covered}`)
+      if (segment.sealReason === 'merge' && !isDiskless(segment) && !this.#covered.has(segment.id))
+        this.#world.count(`tiered merges ${segment.replicas.length > 0 ? 'with' : 'without'} replicas`)
       this.#covered.set(segment.id, covered)
       const isReleased =
         segment.state === 'sealed' &&

@@ -407,3 +407,18 @@ test('a slow topic is compacted when it has many segments, although it does not 
   }
   await cluster.until('it is compacted', () => cluster.sealed.length === 2)
 })
+
+for (const [kind, local] of Object.entries({ with: '-2', without: '0' })) {
+  test(`a lost object does not hold up the merges of later segments ${kind} replicas`, async () => {
+    using cluster = new Cluster(false)
+    await cluster.begin({ ...tiered, 'local.retention.ms': local, 'tidelog.segment.records': '2' })
+    for (const value of '12345') {
+      await cluster.write('k', value)
+      await cluster.seal()
+    }
+    await cluster.run.pass(3000)
+    cluster.bucket.lose(String([...cluster.bucket.objects.keys()].find(key => parsePartitionKey(key)?.base === 0)))
+    await cluster.allowMerges()
+    await cluster.until('the second pair is merged', () => String(cluster.sealed.map(({ base }) => base)) === '0,1,2,4')
+  })
+}

@@ -3,12 +3,14 @@
  * whatever happens to the disks.
  */
 import type { Prng } from '../../../base/prng.ts'
+import { merges } from '../../../cluster/commands.ts'
 import { loadIdentity, type NodeIdentity } from '../../../cluster/identity.ts'
 import type { Journal } from '../../../cluster/journals.ts'
 import type { Metadata, Topic } from '../../../cluster/metadata.ts'
 import { compactionSettings } from '../../../config/compaction-settings.ts'
 import { tieringSettings } from '../../../config/tiering-settings.ts'
 import { isUndecided } from '../../../engine/api/faults.ts'
+import { raiseLevel } from '../../../engine/api/propose-at-level.ts'
 import {
   firstRepairNumber,
   isSeal,
@@ -378,10 +380,11 @@ const mergedTopics = [topicName, inputTopic, outputTopic]
 
 /** Tiers the topics, and disturbs the merges of their segments. Both kinds of merge must happen in every run. */
 async function mergeTiered(run: NodesRun): Promise<void> {
-  const set = async (config: string, value: string) => {
+  const set = async (config: string, value: string, names = mergedTopics) => {
     const isSet = (name: string) => run.metadata?.topicNamed(name)?.configs.get(config) === value
-    for (const name of mergedTopics) {
-      for (let left = 30; left > 0 && !isSet(name); left--) await configure(run, name, config, () => value)
+    for (const name of names) {
+      for (let left = 30; left > 0 && !isSet(name) && !run.isBroken; left--)
+        await configure(run, name, config, () => value)
     }
   }
   let firstId = 0
@@ -392,9 +395,11 @@ async function mergeTiered(run: NodesRun): Promise<void> {
         .filter(({ id, sealReason }) => sealReason === 'merge' && id >= firstId)
     const isDone = () => merged().some(({ replicas }) => replicas.length > 0 === (kind === 'with'))
     if (!(await run.poll(isDone, 100, takeoverLimitMs)) && !run.isBroken) run.broken('no merge', `${kind} replicas`)
-    run.count(`segments merged ${kind} replicas`, merged().length)
   }
   const disturb = troubles([disturbRewrite, disturbRewrite, wipeInRewrite, anyFault, badWeather], 4)
+  await run.complete(raiseLevel(run.engines[0]!.node, merges), takeoverLimitMs)
+  // Full segments are not merged, and only the main topic is written until the end.
+  await set('tidelog.segment.records', '1000000', [topicName])
   await set('remote.storage.enable', 'true')
   await disturb(run)
   await mustMerge('with')
@@ -487,8 +492,10 @@ export const disklessScenarios: readonly NodesScenario[] = [
     title:
       'small tiered segments are merged with and without their replicas, and the merges are disturbed after any step',
     trims: false,
+    hasTable: false,
+    rollsOften: true,
     tuning: prng => ({
-      tiering: { ...(storedTuning(prng).tiering ?? tieringSettings), rollMs: 400 },
+      tiering: { ...(storedTuning(prng).tiering ?? tieringSettings), rollMs: 500 },
       compaction: { ...compactionSettings, isOn: true, silentMsMax: 1000, idleMs: 200 },
     }),
     configs: { 'log.roll.ms': '2500' },
@@ -499,6 +506,7 @@ export const disklessScenarios: readonly NodesScenario[] = [
     title: 'tiered storage is turned on and off for a compacted topic, under faults of nodes and of the store',
     ...{ storeShare: 1, isUnhurried: true, hasTable: true },
     run: async run => {
+      await run.complete(raiseLevel(run.engines[0]!.node, merges), takeoverLimitMs)
       await run.pass(1000 * run.prng.float())
       await switchTiering(run)
       await troubles([disturbRewrite, anyFault, badWeather, switchTiering], 5)(run)

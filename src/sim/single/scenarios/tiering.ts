@@ -1,4 +1,5 @@
 import type { Prng } from '../../../base/prng.ts'
+import { compactionSettings } from '../../../config/compaction-settings.ts'
 import { type TieringSettings, tieringSettings } from '../../../config/tiering-settings.ts'
 import { fairWeather, type StoreFaultRates } from '../../testing/object-store.ts'
 import type { Overrides, Scenario, Simulation } from '../simulation.ts'
@@ -97,7 +98,9 @@ const cleanMsMax = 600_000
 
 /** Draws sizes and topics as for any run, and enables tiered storage. */
 export function withStore(prng: Prng): Overrides {
-  const tuning = { ...drawTuning(prng.fork()), tiering: drawTiering(prng) }
+  // The compactor also merges segments that are still on the disk.
+  const compaction = { ...compactionSettings, isOn: false, idleMs: 100 }
+  const tuning = { ...drawTuning(prng.fork()), tiering: drawTiering(prng), compaction }
   const profile = drawProfile(prng.fork(), tuning)
   return { tuning, profile: { ...profile, plans: profile.plans.map(plan => tiered(prng, plan)) } }
 }
