@@ -35,7 +35,7 @@ function segmentAdvice(topics: readonly Topic[]): string {
   const about = `the topic ${topic.name} has the most (${count})`
   const retention = 'shorten its retention, which deletes old records'
   if (epochs > count / 2)
-    return `${about}, mainly from leader changes, across which records are not merged. Restart nodes or rotate writers less often, or ${retention}`
+    return `${about}, mainly from leader changes, across which records are not merged. Restart nodes less often, set tidelog.segment.writer=sticky if it is rotate, or ${retention}`
   const isInStore = segments.some(({ archive }) => archive.length > 0)
   const roll = isInStore ? '; if its segments exceed 8 MiB, also raise tidelog.store.roll.ms, which delays uploads' : ''
   return `${about}. Raise its segment.ms and segment.bytes${roll}; or ${retention}`

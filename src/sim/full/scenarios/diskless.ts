@@ -398,8 +398,9 @@ async function mergeTiered(run: NodesRun): Promise<void> {
   }
   const disturb = troubles([disturbRewrite, disturbRewrite, wipeInRewrite, anyFault, badWeather], 4)
   await run.complete(raiseLevel(run.engines[0]!.node, merges), takeoverLimitMs)
-  // Full segments are not merged, and only the main topic is written until the end.
+  // Full segments and those of rotating writers are not merged, and only the main topic is written until the end.
   await set('tidelog.segment.records', '1000000', [topicName])
+  await set('tidelog.segment.writer', 'sticky', [topicName])
   await set('remote.storage.enable', 'true')
   await disturb(run)
   await mustMerge('with')
