@@ -14,7 +14,7 @@ test('hourly commits of one offset do not keep a segment for every hour', async 
   for (let committedOffset = 0; committedOffset < 80; committedOffset++) {
     await clock.run(2000)
     const topics = [{ name: 'events', partitions: [{ partitionIndex: 0, committedOffset, committedMetadata: '' }] }]
-    const response = await ask(apis.offsetCommit, 2, { groupId: 'cron', topics })
+    const response = await ask(apis.offsetCommit, 2, { groupId: 'cron', memberId: '', topics })
     assert.equal(errorIn(response.topics[0]?.partitions[0]), 'NONE')
     const segments = storage.topicByName('__consumer_offsets')?.partitions[0]?.segments() ?? []
     counts.push(segments.filter(({ state }) => state === 'sealed').length)
