@@ -195,7 +195,9 @@ describe('the manual agrees with the code', () => {
   it('on this release and its feature levels', () => {
     const page = textOf('docs/upgrading.md')
     const { version } = JSON.parse(textOf('package.json'))
-    assert.match(page, new RegExp(`^\\| ${version} \\|.*\\| ${newestFeatureLevel} \\|$`, 'm'))
+    // Once a release is recorded, its row has its commit, and today's code is the next release.
+    const current = page.includes(`\n| ${version} | \``) ? 'next' : version
+    assert.ok(page.includes(`\n| ${current} | | ${newestFeatureLevel} |\n`))
     for (let level = 2; level <= newestFeatureLevel; level++) assert.ok(page.includes(`\n| ${level} | `), `${level}`)
   })
 
