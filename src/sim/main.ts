@@ -6,10 +6,11 @@
  *   npm run sim -- --cluster --seeds 500                     the same over all scenarios of protocol cores
  *   npm run sim -- --nodes --seeds 100                       the same over all scenarios of whole nodes
  *   npm run sim -- --nodes --operators --seeds 100           only those with all features and operator actions
+ *   npm run sim -- --year --seeds 3                          months of churn, in which nothing may keep growing
  *   … --within 4 --reach recoveries=300                      stop after 4 minutes; fail if the counter is lower
  *   npm run sim -- [--cluster|--nodes] --hunt 30             run fresh seeds for 30 minutes
  *   npm run sim -- --sweep 7                                 repeat a small run with a fault at every 7th disk call
- *   npm run sim -- [--cluster|--nodes] --mutants             check that every planted bug is found
+ *   npm run sim -- [--cluster|--nodes|--year] --mutants      check that every planted bug is found
  *   … --mutants --scenario NAME                              only the planted bugs of one scenario
  *
  * If a run fails, it prints the command that reproduces the run and exits with status 1.
@@ -29,6 +30,8 @@ import type { RunReport } from './single/simulation.ts'
 import type { Counts } from './single/world.ts'
 import { startWatchdog } from './watchdog.ts'
 import { type Job, jobNamed, nodeJob, worlds } from './worlds.ts'
+import { yearMutants } from './year/mutants.ts'
+import { yearLimitMs } from './year/scenarios.ts'
 
 const { values } = parseArgs({
   options: {
@@ -37,6 +40,7 @@ const { values } = parseArgs({
     cluster: { type: 'boolean', default: false },
     nodes: { type: 'boolean', default: false },
     operators: { type: 'boolean', default: false },
+    year: { type: 'boolean', default: false },
     trace: { type: 'boolean', default: false },
     seeds: { type: 'string' },
     from: { type: 'string' },
@@ -57,7 +61,7 @@ const searchesMax = 4
 // Exits quietly when the reader of a pipe, such as `head`, closes it.
 process.stdout.on('error', () => process.exit())
 
-const watchdog = startWatchdog()
+const watchdog = startWatchdog(yearLimitMs(values.year ? 'year-' : (values.scenario ?? '')))
 process.exitCode = await main()
 await watchdog.stop()
 
@@ -71,7 +75,7 @@ function main(): number | Promise<number> {
 
 function printHelp(): number {
   console.log(
-    'npm run sim -- --seed N [--scenario NAME] [--trace] | [--cluster|--nodes [--operators]] --seeds COUNT [--from N] [--within MINUTES] [--reach NAME=COUNT]… | [--cluster|--nodes] --hunt MINUTES | --sweep STEP | [--cluster|--nodes] --mutants',
+    'npm run sim -- --seed N [--scenario NAME] [--trace] | [--cluster|--nodes [--operators]|--year] --seeds COUNT [--from N] [--within MINUTES] [--reach NAME=COUNT]… | [--cluster|--nodes] --hunt MINUTES | --sweep STEP | [--cluster|--nodes|--year] --mutants',
   )
   for (const [world, { scenarios }] of Object.entries(worlds)) {
     if (scenarios.length === 0) continue
@@ -92,6 +96,7 @@ async function repeat(seed: number): Promise<number> {
 
 function jobOf(seed: number): Job {
   if (values.scenario !== undefined) return jobNamed(seed, values.scenario)
+  if (values.year) return worlds.year.job(seed)
   if (values.operators) return worlds.operators.job(seed)
   return worlds[values.nodes ? 'nodes' : values.cluster ? 'cluster' : 'node'].job(seed)
 }
@@ -154,8 +159,9 @@ function isReached(counts: Counts): boolean {
 
 function plant(): Promise<number> {
   const isWanted = ({ scenario }: Planted) => scenario === (values.scenario ?? scenario)
-  if (values.nodes)
-    return plantAll(nodesMutants.filter(isWanted), findNodesMutant, Math.min(availableParallelism(), searchesMax))
+  const ofNodes = values.year ? yearMutants : nodesMutants
+  if (values.nodes || values.year)
+    return plantAll(ofNodes.filter(isWanted), findNodesMutant, Math.min(availableParallelism(), searchesMax))
   if (values.cluster) return plantAll(clusterMutants.filter(isWanted), findClusterMutant)
   return plantAll(mutants.filter(isWanted), async (mutant, onSeed) => {
     const report = await findMutant(mutant, onSeed)

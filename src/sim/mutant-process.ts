@@ -11,9 +11,10 @@ import { invariant } from '../base/invariant.ts'
 import type { Found } from './cores/mutants/mutants.ts'
 import type { NodesMutant } from './full/mutants/mutant.ts'
 import { runNodes } from './full/run.ts'
-import { nodesScenarios } from './full/scenarios/index.ts'
 import { copyMutated } from './single/mutants.ts'
 import { startWatchdog } from './watchdog.ts'
+import { wholeNodeScenarios } from './worlds.ts'
+import { yearLimitMs } from './year/scenarios.ts'
 
 /** Folders are used again, because Node's compile cache knows a file by its path and contents. */
 const idleFolders: string[] = []
@@ -43,14 +44,15 @@ function newFolder(): string {
 }
 
 async function search(mutant: NodesMutant, tell: (message: number | Found) => void): Promise<void> {
-  const scenario = nodesScenarios.find(({ name }) => name === mutant.scenario)
+  const scenario = wholeNodeScenarios.find(({ name }) => name === mutant.scenario)
   invariant(scenario !== undefined, 'a mutant names a scenario that exists')
-  const watchdog = startWatchdog()
+  const watchdog = startWatchdog(yearLimitMs(mutant.scenario))
   for (let seed = 1; seed <= mutant.seedsMax; seed++) {
     watchdog.begin(seed)
     tell(seed)
     const [first] = (await runNodes({ seed, scenario })).anomalies
-    if (first !== undefined && (mutant.kinds?.includes(first.kind) ?? true)) return tell({ seed, ...first })
+    if (first?.text.includes(mutant.says ?? '') && (mutant.kinds?.includes(first.kind) ?? true))
+      return tell({ seed, ...first })
   }
 }
 

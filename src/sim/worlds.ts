@@ -4,6 +4,7 @@
  * - `node`: one node's production code down to its journal, on a faulty disk.
  * - `cluster`: the Raft and segment chain cores on several nodes, with a faulty network, clocks and disks.
  * - `nodes`: several whole nodes, from Kafka requests down to their journals.
+ * - `year`: whole nodes through a year of churn.
  */
 import type { ClusterScenario } from './cores/run.ts'
 import { runCluster } from './cores/run.ts'
@@ -15,8 +16,11 @@ import { openEngine } from './single/node.ts'
 import { scenarios } from './single/scenarios/index.ts'
 import { type SweepFault, sweepScenario } from './single/scenarios/sweep.ts'
 import { type RunReport, runScenario, type Scenario } from './single/simulation.ts'
+import { seasonScenarios, yearScenarios } from './year/scenarios.ts'
 
-export type WorldName = 'node' | 'cluster' | 'nodes' | 'operators'
+export const wholeNodeScenarios = [...nodesScenarios, ...yearScenarios, ...seasonScenarios]
+
+export type WorldName = 'node' | 'cluster' | 'nodes' | 'operators' | 'year'
 
 export interface Job {
   readonly seed: number
@@ -41,6 +45,10 @@ export const worlds: Readonly<Record<WorldName, WorldOfScenarios>> = {
     scenarios: [],
     job: seed => nodesJob(seed, operatorScenarios[seed % operatorScenarios.length] as NodesScenario),
   },
+  year: {
+    scenarios: [...yearScenarios, ...seasonScenarios],
+    job: seed => nodesJob(seed, yearScenarios[seed % yearScenarios.length] as NodesScenario),
+  },
 }
 
 /** The run for a seed and a named scenario. */
@@ -51,9 +59,9 @@ export function jobNamed(seed: number, name: string): Job {
   if (ofNode !== undefined) return nodeJob(seed, ofNode)
   const ofCluster = clusterScenarios.find(scenario => scenario.name === name)
   if (ofCluster !== undefined) return clusterJob(seed, ofCluster)
-  const ofNodes = nodesScenarios.find(scenario => scenario.name === name)
+  const ofNodes = wholeNodeScenarios.find(scenario => scenario.name === name)
   if (ofNodes !== undefined) return nodesJob(seed, ofNodes)
-  const names = [...scenarios, ...clusterScenarios, ...nodesScenarios].map(scenario => scenario.name)
+  const names = [...scenarios, ...clusterScenarios, ...wholeNodeScenarios].map(scenario => scenario.name)
   throw new Error(`no scenario is called ${name}; there are ${names.join(', ')}`)
 }
 

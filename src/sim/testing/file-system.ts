@@ -81,6 +81,7 @@ export interface PowerLossReport {
 }
 
 export class FileSystem {
+  readBytes = 0
   capacityBytes: number
   fullAtSync: boolean
   /** The number of power losses so far. */
@@ -254,6 +255,7 @@ export class FileSystem {
   }
 
   read(file: FileNode, target: Buffer, position: number): number {
+    this.readBytes += Math.max(0, Math.min(target.length, file.size - position))
     if (position >= file.size) return 0
     return file.bytes.copy(target, 0, position, Math.min(position + target.length, file.size))
   }

@@ -90,6 +90,7 @@ const lateMsMax = 300_000
 
 export class SimulatedBucket {
   weather = fairWeather
+  readBytes = 0
   trouble: StoreOutage | null = null
   /** Outages that affect single nodes, by node id. */
   readonly troubleOf = new Map<number, StoreOutage>()
@@ -240,6 +241,7 @@ export class SimulatedBucket {
     const size = object.bytes.length
     const from = 'last' in range ? Math.max(0, size - range.last) : Math.min(range.from, size)
     const length = Math.min('last' in range ? range.last : range.length, size - from)
+    this.readBytes += length
     return { bytes: ropeOf(this.#answer(key, object.bytes, from, length)), size }
   }
 

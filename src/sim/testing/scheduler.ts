@@ -10,7 +10,7 @@ import type { Clock, Timer } from '../../io/clock.ts'
 import { virtualEpochMs } from './clock.ts'
 
 interface Event {
-  readonly dueMs: number
+  dueMs: number
   /** Decides between events that are due at the same time. */
   readonly tie: number
   task: (() => void) | null
@@ -54,6 +54,22 @@ export class Scheduler {
   jumpWall(byMs: number): void {
     this.#wallJumpMs += byMs
     this.note('clock jumps', '', byMs, 0)
+  }
+
+  /**
+   * Lets `ms` pass without events. Those that were due meanwhile keep their delay, up to `delayMsMax`, so that rare
+   * timers fire after the frequent ones have caught up.
+   */
+  skip(ms: number, delayMsMax: number): void {
+    const events = this.#heap.filter(({ task }) => task !== null)
+    this.#heap = []
+    for (const event of events) {
+      const delayMs = event.dueMs - this.#nowMs
+      // The fraction keeps their order.
+      if (delayMs < ms) event.dueMs = this.#nowMs + ms + Math.min(delayMs, delayMsMax + delayMs / ms)
+      this.#push(event)
+    }
+    this.#nowMs += ms
   }
 
   /** Schedules `task` to run in `delayMs`. */

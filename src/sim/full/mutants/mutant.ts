@@ -8,5 +8,7 @@ export interface NodesMutant {
   readonly seedsMax: number
   /** The kinds of anomaly that count as finding the bug. If omitted, any kind counts. */
   readonly kinds?: readonly string[]
+  /** What the anomaly's text must contain. */
+  readonly says?: string
   readonly edits: readonly Edit[]
 }

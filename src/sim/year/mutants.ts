@@ -1,0 +1,72 @@
+/** Planted bugs that the simulated year must find. Each takes out something that frees or bounds. */
+import type { NodesMutant } from '../full/mutants/mutant.ts'
+
+const [season, cluster, floods] = ['season-standalone', 'season-cluster', 'floods-standalone']
+
+const bug = (name: string, scenario: string, says: string, [file, find, replace]: [string, string, string]) => ({
+  ...{ name, scenario, says, seedsMax: 1 },
+  edits: [{ file: `src/${file}`, find, replace }],
+})
+
+export const yearMutants: readonly NodesMutant[] = [
+  bug('idle transactional ids are large', floods, 'too few ids', [
+    'coordinator/transactions/shard.ts',
+    'stored !== null && expiryMs(transaction) !== null',
+    'false',
+  ]),
+  bug('empty groups are large', floods, 'too few groups', [
+    'coordinator/groups/shard.ts',
+    'if (!isPackable(group, this.#isLoaded)) return',
+    'return',
+  ]),
+  bug('ids and groups have no bound', floods, 'never refused', [
+    'coordinator/state/state-memory.ts',
+    'const isFull = bytes >= bytesMax',
+    'const isFull = false',
+  ]),
+  bug('a start loads expired ids', floods, 'expired transactions', [
+    'coordinator/transactions/shard.ts',
+    'deletionTimeMs(this.#deps.clock)',
+    '0',
+  ]),
+  bug('a start keeps expired groups', floods, 'expired groups', [
+    'coordinator/groups/shard.ts',
+    'deletionTimeMs(this.#deps.clock)',
+    '0',
+  ]),
+  bug('a full tenant is not compacted', floods, 'produce to acme.table', [
+    'engine/compaction/compactor.ts',
+    'this.#pressure.on(topic, partition)',
+    "'none'",
+  ]),
+  bug('a full tenant may write no tombstones', floods, 'produce to acme.table', [
+    'security/tenants.ts',
+    'tombstonesFullnessMax = 2.5',
+    'tombstonesFullnessMax = 1',
+  ]),
+  bug('expired producers stay until a roll', season, 'SegmentReplica.producers', [
+    'engine/retention-scheduler.ts',
+    'partition.expireProducers(expireBefore)',
+    '{}',
+  ]),
+  bug('small segments of internal topics stay', season, 'segments of __', [
+    'coordinator/state/segment-growth.ts',
+    'const newSegmentsMax = 24',
+    'const newSegmentsMax = 1e9',
+  ]),
+  bug('small tiered segments are not merged', season, 'segments of slow', [
+    'engine/rewriting/merge-policy.ts',
+    '!topic.internal && isTieredTopic(topic)',
+    'false',
+  ]),
+  bug('the configs of deleted queues stay', season, 'StoredGroupConfigs', [
+    'broker/queues/deleted-queues.ts',
+    'this.#configs.deletedQueues = this',
+    '',
+  ]),
+  bug('a coordinator misses a short-lived topic', cluster, 'StoredGroupConfigs', [
+    'coordinator/groups/coordinator.ts',
+    'this.#usedTopics.set(topicId, topic.name)',
+    '{}',
+  ]),
+]
