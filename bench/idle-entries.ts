@@ -3,57 +3,67 @@
  *
  *     node bench/idle-entries.ts [--count N] [--against DIR]
  *
- * It is the growth of a restarted broker's heap after a garbage collection, divided by the entries that were added.
+ * It is the growth of the heap when a second broker loads what the first has stored, divided by the entries. Both use
+ * one engine on a memory disk, so that the caches of the log, which have their own budget, do not count.
  */
 import assert from 'node:assert/strict'
 import { join, resolve } from 'node:path'
 import { parseArgs } from 'node:util'
+import { setFlagsFromString } from 'node:v8'
+import { runInNewContext } from 'node:vm'
+import { answerTo } from '../src/broker/testing/group-client.ts'
+import type * as Brokers from '../src/broker/testing/test-broker.ts'
 import { apis } from '../src/wire/api-keys.ts'
-import { type IdleKind, idleEntries, makeIdleEntries, topic } from '../test/support/idle-entries.ts'
-import { KafkaClient } from '../test/support/kafka-client.ts'
-import { tempDir } from '../test/support/temp-dir.ts'
-import { Tidelog } from '../test/support/tidelog.ts'
-import { eventually } from '../test/support/waiting.ts'
+import { type IdleKind, idleEntries, topic } from '../test/support/idle-entries.ts'
 import { printMachine } from './machine.ts'
 
-const { values } = parseArgs({ options: { count: { type: 'string', default: '20000' }, against: { type: 'string' } } })
+const { values } = parseArgs({ options: { count: { type: 'string', default: '10000' }, against: { type: 'string' } } })
 const count = Number(values.count)
-/** Enough for every partition to have a log, and for the compiler to have done its work. */
-const firstCount = 2_000
-const waitMs = 120_000
-const reporter = `process.on('SIGURG', () => { gc(); gc(); console.error('heap=' + process.memoryUsage().heapUsed + ';') })`
-const under = [process.execPath, '--expose-gc', '--import', `data:text/javascript,${reporter}`]
+const atOnce = 1_000
+const waitMs = 60_000
+/** Few partitions, so that their fixed memory hardly counts. */
+const configs = { 'offsets.topic.num.partitions': '3', 'transaction.state.log.num.partitions': '3' }
+setFlagsFromString('--expose-gc')
+// Otherwise the heap shrinks between two samples by code that is no longer used.
+setFlagsFromString('--no-flush-bytecode')
+const collect: () => void = runInNewContext('gc')
+/** No broker is collected between two samples. */
+const held: Brokers.TestBroker[] = []
 
-async function heapBytes(tidelog: Tidelog): Promise<number> {
-  await using client = await KafkaClient.connect(tidelog.port)
-  await eventually(waitMs, 'the load', async () => {
-    const groups = await client.call(apis.listGroups, 5, { statesFilter: ['Stable'] })
-    const ids = await client.call(apis.listTransactions, 0, { stateFilters: ['Ongoing'], producerIdFilters: [] })
-    return groups.errorCode === 0 && ids.errorCode === 0
-  })
-  process.kill(tidelog.pid, 'SIGURG')
-  return Number(await eventually(waitMs, 'the size of the heap', () => /heap=(\d+);/.exec(tidelog.stderr)?.[1]))
+function heapBytes(): number {
+  collect()
+  collect()
+  return process.memoryUsage().heapUsed
+}
+
+async function countListed(node: Brokers.TestBroker): Promise<number> {
+  const { groups } = await node.ask(apis.listGroups, 5, {})
+  const ids = await node.ask(apis.listTransactions, 0, { stateFilters: [], producerIdFilters: [] })
+  return groups.length + ids.transactionStates.length
 }
 
 async function bytesOfOne(checkout: string, kind: IdleKind): Promise<number> {
-  await using dir = await tempDir()
-  const options = { dataDir: dir.path, program: join(checkout, 'bin', 'tidelog.cjs'), under }
-  const heapAfter = async (from: number, to: number) => {
-    await using filled = await Tidelog.start(options)
-    await using client = await KafkaClient.connect(filled.port)
-    if (from === 0) await client.createTopic(topic)
-    assert.equal((await makeIdleEntries(filled.port, kind, from, to)).error, 'NONE')
-    await filled.stop()
-    await using restarted = await Tidelog.start(options)
-    return await heapBytes(restarted)
+  const { testBroker, restarted }: typeof Brokers = await import(join(checkout, 'src/broker/testing/test-broker.ts'))
+  const first = await testBroker(configs)
+  await first.storage.add(topic)
+  for (let from = 0; from < count; from += atOnce) {
+    const length = Math.min(atOnce, count - from)
+    const making = Array.from({ length }, (_, i) => idleEntries[kind]({ call: first.ask }, from + i))
+    assert.ok((await answerTo(first, Promise.all(making), waitMs)).every(({ errorCode }) => errorCode === 0))
   }
-  const before = await heapAfter(0, firstCount)
-  return ((await heapAfter(firstCount, firstCount + count)) - before) / count
+  await answerTo(first, first.broker.close(), waitMs)
+  await first.clock.run(waitMs)
+  held.splice(0, held.length, first)
+  const before = heapBytes()
+  const second = restarted(first)
+  held.push(second)
+  assert.equal(await answerTo(second, countListed(second), waitMs), count)
+  return Math.round((heapBytes() - before) / count)
 }
 
 printMachine()
 for (const checkout of [join(import.meta.dirname, '..'), ...(values.against ? [resolve(values.against)] : [])]) {
   console.log(checkout)
   for (const kind of Object.keys(idleEntries) as IdleKind[])
-    console.log(`  ${kind.padEnd(10)}${Math.round(await bytesOfOne(checkout, kind))} B`)
+    console.log(`  ${kind.padEnd(10)}${await bytesOfOne(checkout, kind)} B`)
 }
