@@ -51,23 +51,22 @@ for (const [kind, count, what] of [
       assert.equal(await eventually(waitMs, 'the load', () => countListed(tidelog)), count)
       const { made, error } = await makeIdleEntries(tidelog.port, kind, count, 2 * count)
       assert.equal(error, 'POLICY_VIOLATION')
-      assert.equal((await makeIdleEntries(tidelog.port, kind, 0, 5_000)).error, 'NONE')
       const cli = new Cli(tidelog.address)
+      assert.match(
+        await cli.text(['cluster', 'health']),
+        new RegExp(`has ${count + made} ${what}, .* refuse[sd] new ones`),
+      )
+      assert.equal((await makeIdleEntries(tidelog.port, kind, 0, 5_000)).error, 'NONE')
       await cli.text(`bench producer --topic ${topic} --records 150000 --size 1000 --batch-records 900`.split(' '))
       for (const listed of await Promise.all([1, 2, 3].map(() => countListed(tidelog))))
         assert.equal(listed, count + made)
       for (const path of pages) assert.equal((await ask(tidelog.httpPort, path)).status, 200, path)
-      assert.match(
-        await cli.text(['cluster', 'health']),
-        new RegExp(`has ${count + made} ${what}, .* refuses new ones`),
-      )
       if (kind === 'id') return
+      await using client = await KafkaClient.connect(tidelog.port)
+      const end = await client.listOffset(topic, 0, -1)
       const lastPage = `/api/v1/summaries/groups?sort=-lag&skip=${count - 1}`
       const { groups, ...rest } = await json<{ groups: { lag: number }[] }>(tidelog.httpPort, lastPage)
-      assert.deepEqual(
-        [groups.map(({ lag }) => lag), rest],
-        [[150_000 - (count - 1)], { total: count, complete: false }],
-      )
+      assert.deepEqual([groups.map(({ lag }) => lag), rest], [[end - (count - 1)], { total: count, complete: false }])
     })
 
     const clock = join(import.meta.dirname, '..', 'support', 'shifted-clock.cjs')

@@ -43,7 +43,9 @@ export class StateMemory {
   constructor(deps: StateMemoryDeps, bound: StateMemoryBound) {
     this.#deps = deps
     this.#bound = bound
-    deps.storage.health.addNotes(() => [this.#note() ?? []].flat())
+    // Busy entries count for more, so the usage may be just below the bound again soon after a refusal.
+    const hasRefused = () => deps.clock.monotonicMs() < this.#loggedMs + logIntervalMs
+    deps.storage.health.addNotes(() => [this.#note(hasRefused()) ?? []].flat())
   }
 
   get usage(): StateUsage {
@@ -67,14 +69,19 @@ export class StateMemory {
     return note.message
   }
 
-  #note(): ClusterNote | null {
+  #note(hasRefused = false): ClusterNote | null {
     const { entries, bytes, bytesMax } = this.usage
     if (bytes < warningShare * bytesMax) return null
     const { what, config, advice } = this.#bound
     const isFull = bytes >= bytesMax
     const fact = `node ${this.#deps.storage.nodeId} has ${entries} ${what}, which take ${Math.floor((100 * bytes) / bytesMax)} % of ${config} (${bytesText(bytesMax)})`
-    const message = `${fact}, and ${isFull ? 'refuses new ones' : 'will refuse new ones at 100 %'}: ${advice}, or raise that config together with the node's memory`
-    return { code: isFull ? 'COORDINATOR_FULL' : 'COORDINATOR_FILLING', message }
+    const effect = isFull
+      ? 'refuses new ones'
+      : hasRefused
+        ? 'has just refused new ones'
+        : 'will refuse new ones at 100 %'
+    const message = `${fact}, and ${effect}: ${advice}, or raise that config together with the node's memory`
+    return { code: isFull || hasRefused ? 'COORDINATOR_FULL' : 'COORDINATOR_FILLING', message }
   }
 }
 
