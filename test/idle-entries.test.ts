@@ -134,3 +134,17 @@ it('an id with an open transaction survives a start after its expiration time, a
   assert.deepEqual([transactionState, producerEpoch], ['CompleteAbort', producer.producerEpoch + 1])
   await next.close()
 })
+
+it('the consumers of a few groups can return after a long stop, until the first regular check', async () => {
+  const { start, clock } = await scene('simple')
+  const node = start()
+  await node.use(7)
+  await node.close()
+  await clock.run(3 * minuteMs)
+  const next = start()
+  await clock.run(1_000)
+  assert.equal(await next.offsetOf(7), 7)
+  await clock.run(10 * minuteMs)
+  assert.equal(await next.offsetOf(7), undefined)
+  await next.close()
+})

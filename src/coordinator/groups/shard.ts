@@ -69,6 +69,11 @@ export const unpackedGroupBytes = 4_096
 const unpackedOffsetBytes = 160
 /** Few shards load at a time, and their logs alternate between all groups that were busy. */
 const loadingRecentFactor = 8
+/**
+ * So few expired groups take a few KB, and wait for the first regular check. After a long stop or the restore of an old
+ * backup, their consumers then have time to return.
+ */
+const sparedAtLoadMax = 8
 
 /** Applies the next record of the log during a load. */
 export function loadRecord(
@@ -172,7 +177,7 @@ export class GroupShard {
       if (group.members.size === 0 && !group.membership?.hasMembers && group.offsets.size > 0 && isDue(group, nowMs))
         due.push(groupId)
     }
-    this.#expire(due)
+    if (due.length > sparedAtLoadMax) this.#expire(due)
   }
 
   /**
