@@ -65,7 +65,7 @@ function groupSection(): string[] {
   return [
     '## Group configs\n',
     'These apply to consumer, share and streams groups, and not to classic groups. The column "broker" names the broker config that provides the default.',
-    'Change them with `tidelog group config` or `kafka-configs --entity-type groups`. They can be set before the group exists, and stay when it is deleted. At most 10,000 groups can have configs.',
+    'Change them with `tidelog group config` or `kafka-configs --entity-type groups`. They can be set before the group exists, and stay when it is deleted; those of a queue then expire after `offsets.retention.minutes`. At most 10,000 groups can have configs.',
     'The ranges are those of the broker configs `group.*.min.*` and `group.*.max.*`. Share groups have wider ranges than in Kafka.\n',
     table(
       ['config', 'default', 'values', 'broker', 'what it does'],

@@ -148,3 +148,12 @@ it('the consumers of a few groups can return after a long stop, until the first 
   assert.equal(await next.offsetOf(7), undefined)
   await next.close()
 })
+
+it('a short transactional.id.expiration.ms makes room within twice that time', async () => {
+  const { start, clock } = await scene('id')
+  const node = start(1)
+  assert.deepEqual([await node.use(0), await node.use(1)], ['NONE', 'POLICY_VIOLATION'])
+  await clock.run(4 * minuteMs)
+  assert.equal(await node.use(1), 'NONE')
+  await node.close()
+})

@@ -107,6 +107,7 @@ export async function setUpQueue(
   if (wrong?.error === 'GROUP_ID_NOT_FOUND') return { error: 'NONE' }
   // A client that only adds jobs needs no ACL on the group, and no cluster that supports queues yet.
   const created = await gateway.queues.create(groupId, topic)
+  if (created.error === 'POLICY_VIOLATION') return created
   if (created.error !== 'NONE') return kindOfRefusal(created.error) === 'unavailable' ? created : { error: 'NONE' }
   // The configs may be those of a deleted queue. Either this stops their removal, or they are gone and are set again.
   if (hadConfigs) await levels.mark(groupId, null)

@@ -123,3 +123,14 @@ test('a topic that another node deletes within a second of its creation leaves n
   await world.clock.run(2000)
   assert.deepEqual((await world.broker().groups.list()).groups, [])
 })
+
+test('at the bound on groups a new queue is refused at once, until another is deleted', async () => {
+  await using world = await QueueWorld.start({ nodes: 3, set: { 'tidelog.groups.bytes': '1' } })
+  ok(await open(world))
+  const refused = await open(world, 'next', 3)
+  assert.ok(refused.error === 'POLICY_VIOLATION' && refused.message.includes('tidelog.groups.bytes'), refused.error)
+  const taken = await world.until(world.queues(3).take({ groupId: 'next', topic, recordsMax: 1 }))
+  assert.equal(taken.error, 'POLICY_VIOLATION')
+  await world.until(deletions.group(world))
+  ok(await open(world, 'next', 3))
+})

@@ -222,7 +222,7 @@ export class QueueService implements Queues {
       const failures = (await Promise.all(asking)).flat()
       if (failures.includes(null)) return done
       const { error, message } = failures[0] as Failure
-      if (error === 'GROUP_ID_NOT_FOUND') return failure(error, message)
+      if (error === 'GROUP_ID_NOT_FOUND' || error === 'POLICY_VIOLATION') return failure(error, message)
       if (clock.monotonicMs() >= untilMs) return failure('LEADER_NOT_AVAILABLE', message)
     }
   }

@@ -61,6 +61,7 @@ export function certificateRefusal(error: unknown): string | null {
   const code = codes.find(each => /CERT|UNABLE_TO_VERIFY|UNABLE_TO_GET_ISSUER/.test(each))
   if (code === 'ERR_TLS_CERT_ALTNAME_INVALID')
     return `its certificate is not valid for this host name (${code}); connect by a name that the certificate has, or add this one to it`
+  if (code === 'CERT_HAS_EXPIRED') return `its certificate, or that of its CA, has expired (${code}); renew it`
   return code === undefined
     ? null
     : `its certificate is not trusted (${code}); set ssl.truststore.location to its CA certificate`

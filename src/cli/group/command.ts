@@ -41,7 +41,7 @@ export function define(program: Command): void {
     .addOption(outputOption())
     .addOption(yesOption())
     .action(async (ids, flags) => (await import('./remove.ts')).removeGroups(ids, flags))
-  verb(group, 'prune [PREFIX]', 'Delete the configs of groups that do not exist, or of those with this prefix.')
+  verb(group, 'prune [PREFIX]', 'Delete the configs of groups that do not exist. A prefix narrows the list.')
     .addOption(brokersOption())
     .addOption(outputOption())
     .addOption(yesOption())

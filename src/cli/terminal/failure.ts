@@ -128,7 +128,7 @@ const advice: Readonly<Record<string, string>> = {
   NOT_ENOUGH_REPLICAS: clusterHealth,
   NOT_LEADER_OR_FOLLOWER: clusterHealth,
   MESSAGE_TOO_LARGE: 'raise max.message.bytes of the topic, or send less at a time',
-  POLICY_VIOLATION: 'a policy of the broker forbids it',
+  POLICY_VIOLATION: 'a policy or limit of the broker forbids it; see tidelog cluster health',
   TOPIC_DELETION_DISABLED: 'topic deletion is disabled on the broker',
 }
 

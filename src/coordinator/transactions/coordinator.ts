@@ -95,6 +95,9 @@ const boundsDefault: TransactionBounds = {
   expiryCheckMs: 600_000,
 }
 
+/** A short `transactional.id.expiration.ms` is checked more often than `expiryCheckMs`, down to this interval. */
+const expiryCheckMsMin = 1_000
+
 export class TransactionCoordinator implements AsyncDisposable {
   readonly memory: StateMemory
   readonly #deps: TransactionCoordinatorDeps
@@ -125,7 +128,7 @@ export class TransactionCoordinator implements AsyncDisposable {
     this.memory = new StateMemory(deps, {
       what: 'transactional ids',
       config: 'tidelog.transactional.ids.bytes',
-      advice: 'make producers reuse their ids',
+      advice: 'make producers reuse their ids and wait for idle ones to expire (transactional.id.expiration.ms)',
       bytesMax: settings.transactionalIdsBytesMax,
       shards: () => this.#topicManager.all(),
     })
@@ -146,7 +149,7 @@ export class TransactionCoordinator implements AsyncDisposable {
       newShard: (topic, index, isOurs) => this.#newShard(topic, index, isOurs),
       loadWaitMs: this.#bounds.loadWaitMs,
       waitingMax: this.#bounds.waitingMax,
-      expiryCheckMs: this.#bounds.expiryCheckMs,
+      expiryCheckMs: Math.min(this.#bounds.expiryCheckMs, Math.max(this.#settings.expirationMs, expiryCheckMsMin)),
       fail,
     })
   }

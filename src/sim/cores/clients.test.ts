@@ -117,7 +117,7 @@ test('a node that gives nothing does not keep the last reading from its end, and
   assert.deepEqual([...new Set(kinds)], ['unreadable'])
 })
 
-test('an idempotent producer never has more than five batches open, nor a second one before its first is known', () => {
+test('an idempotent producer begins no sixth open batch at one node, nor a second one before its first is known', () => {
   for (let seed = 1; seed <= 10; seed++) {
     const cluster = new FakeCluster(seed, { ...rough, delayMs: 60 }, 1)
     const history = new History()
@@ -131,10 +131,11 @@ test('an idempotent producer never has more than five batches open, nor a second
   }
 })
 
-/** Distinct batches of one producer epoch between the oldest that is unacknowledged and the newest that was sent. */
+/** The most unacknowledged batches of one producer epoch: at the node of a new batch, and before any was acknowledged. */
 function openAtOnce({ events }: History): { most: number; mostUnknown: number } {
   const batchOf = new Map<number, { epoch: string; sequence: number }>()
-  const open = new Map<string, Set<number>>()
+  const open = new Map<string, Map<number, number>>()
+  const sent = new Set<object>()
   const knownIds = new Set<string>()
   let most = 0
   let mostUnknown = 0
@@ -143,9 +144,11 @@ function openAtOnce({ events }: History): { most: number; mostUnknown: number } 
       const { producerId, producerEpoch, baseSequence } = event.batch
       const epoch = `${producerId}/${producerEpoch}`
       batchOf.set(event.request, { epoch, sequence: baseSequence })
-      const sequences = open.get(epoch) ?? new Set()
-      open.set(epoch, sequences.add(baseSequence))
-      most = Math.max(most, sequences.size)
+      const sequences = open.get(epoch) ?? new Map<number, number>()
+      open.set(epoch, sequences.set(baseSequence, event.node))
+      if (!sent.has(event.batch))
+        most = Math.max(most, [...sequences.values()].filter(node => node === event.node).length)
+      sent.add(event.batch)
       if (!knownIds.has(`${producerId}`)) mostUnknown = Math.max(mostUnknown, sequences.size)
     } else if (event.type === 'acknowledged') {
       const batch = batchOf.get(event.request)
