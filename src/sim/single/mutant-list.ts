@@ -334,8 +334,8 @@ export const mutants: readonly Mutant[] = [
     seedsMax: 20,
     bug: edit(
       'coordinator/groups/shard.ts',
-      'const kept = this.#keep(this.peek(record.groupId))',
-      'if (record.value === null) return\n    const kept = this.#keep(this.peek(record.groupId))',
+      'const group = this.#take(record.groupId)',
+      'if (record.value === null) return\n    const group = this.#take(record.groupId)',
     ),
   },
   {
