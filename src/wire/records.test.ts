@@ -98,7 +98,7 @@ describe('any records', () => {
         checkRecords(header, records, (...record) => checked.push(record))
         assert.deepEqual(
           checked,
-          given.map(({ key, timestampMs }, i) => [i, timestampMs, key !== null]),
+          given.map(({ key, value, timestampMs }, i) => [i, timestampMs, key !== null, value !== null]),
         )
       }),
     )
