@@ -48,7 +48,7 @@ export async function removeGroups(
     const what = groups.length === 1 ? `${noun} ${groups[0]}` : `${noun}s ${groups.join(', ')}`
     if (queues.length > 0)
       note(
-        'a worker that still runs starts its queue anew, and gets finished records again; the group configs stay for offsets.retention.minutes',
+        'a worker that still runs starts its queue anew, and gets finished records again; the group configs stay until they expire',
       )
     await noteLeftovers(cluster, queues, lost)
     if (flags.yes !== true) return note(`nothing was deleted; add --yes to delete ${what} and the offsets above`)
