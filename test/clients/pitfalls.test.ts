@@ -135,7 +135,8 @@ describe('pitfalls', () => {
       const { error, baseOffset } = await here.produce('p20', 0, sent(producerId, sequence))
       assert.deepEqual([error, baseOffset], ['NONE', sequence])
     }
-    assert.equal((await here.produce('p20', 0, sent(producerId, 1))).error, 'OUT_OF_ORDER_SEQUENCE_NUMBER')
+    const older = await here.produce('p20', 0, sent(producerId, 1))
+    assert.deepEqual([older.error, older.baseOffset], ['NONE', -1])
     assert.equal((await here.produce('p20', 0, sent(producerId, 9))).error, 'OUT_OF_ORDER_SEQUENCE_NUMBER')
     assert.deepEqual(
       valuesOf(await here.readAll('p20', 0)),
