@@ -10,7 +10,7 @@ import { describe, it } from 'node:test'
 import { filesIn, type Import, lineOf, parseSource, root, type Source, sourcesIn, targetOf } from './support/source.ts'
 
 const cores = ['base', 'io', 'wire', 'security', 'log', 'raft', 'chain', 'cluster', 'node', 'backup', 'objects']
-const pure = [...cores, 'queues', 'config', 'engine', 'coordinator', 'broker', 'assembly', 'link']
+const pure = [...cores, 'queues', 'config', 'engine', 'coordinator', 'broker', 'services', 'assembly', 'link']
 
 /** Each module and the other modules that it may import. */
 const modules: Readonly<Record<string, readonly string[]>> = {
@@ -30,8 +30,9 @@ const modules: Readonly<Record<string, readonly string[]>> = {
   engine: [...cores, 'config'],
   coordinator: ['base', 'io', 'wire', 'queues', 'chain', 'cluster', 'objects', 'config', 'engine'],
   broker: [...cores, 'queues', 'config', 'engine', 'coordinator'],
-  assembly: [...cores, 'queues', 'config', 'engine', 'coordinator', 'broker'],
-  link: ['base', 'io', 'wire', 'log', 'config', 'broker'],
+  services: [...cores, 'queues', 'config', 'engine', 'coordinator', 'broker'],
+  assembly: [...cores, 'queues', 'config', 'engine', 'coordinator', 'broker', 'services'],
+  link: ['base', 'io', 'wire', 'log', 'config', 'broker', 'services'],
   platform: pure,
   server: [...pure, 'platform'],
   sim: pure,

@@ -6,15 +6,7 @@ import type { Rope } from '../base/rope.ts'
 import { AclAuthorizer } from '../broker/access/acl-authorizer.ts'
 import { type Access, allowAll } from '../broker/access/api-permissions.ts'
 import { ClientQuotas } from '../broker/access/client-quotas.ts'
-import { ClusterMetricsCollector } from '../broker/activity/activity.ts'
-import { Broker, type BrokerDeps, type RequestFacts } from '../broker/broker.ts'
-import { Deduplicator } from '../broker/dedup/deduplicator.ts'
-import { ClusterRouting } from '../broker/gateway/cluster-routing.ts'
-import { Gateway, type GatewayDeps } from '../broker/gateway/gateway.ts'
-import { factsHandler } from '../broker/gateway/leader-offsets.ts'
-import { StandaloneRouting } from '../broker/gateway/local-routing.ts'
-import { nearOffsetHandler } from '../broker/gateway/near-offsets.ts'
-import { BrokerOverview, viewGroupHandler } from '../broker/gateway/overview.ts'
+import { Broker, type BrokerParts, type RequestFacts } from '../broker/broker.ts'
 import { readHere } from '../broker/handlers/fetch.ts'
 import { handlers, served } from '../broker/handlers/index.ts'
 import { changeNodeHandler } from '../broker/internal/change-node.ts'
@@ -23,20 +15,14 @@ import { giveUpHandler } from '../broker/internal/give-up.ts'
 import { listNodesHandler } from '../broker/internal/list-nodes.ts'
 import { nodeHealthHandler } from '../broker/internal/node-health.ts'
 import { queueStateHandlers } from '../broker/internal/queue-state.ts'
-import { queueToolHandlers } from '../broker/internal/queue-tools.ts'
 import { queueHandlers } from '../broker/internal/queues.ts'
 import { recoverHandler, surveyHandler } from '../broker/internal/recover.ts'
-import { registryHandler } from '../broker/internal/registry.ts'
 import { repairHandlers } from '../broker/internal/repair.ts'
 import { replicaReadHandlers } from '../broker/internal/replica-reads.ts'
 import { replicateTopicHandler } from '../broker/internal/replicate-topic.ts'
-import { scheduleHandlers, scheduleToolHandlers } from '../broker/internal/schedules.ts'
 import { sweepHandler } from '../broker/internal/sweep-store.ts'
-import { tenantToolHandlers } from '../broker/internal/tenants.ts'
 import { fatesHandler, outcomesHandler } from '../broker/internal/transaction-outcomes.ts'
 import { uploadOrderHandler } from '../broker/internal/upload-orders.ts'
-import { finishCopyHandler, linkToolHandlers } from '../broker/links/handlers.ts'
-import { NodeLinks } from '../broker/links/node-links.ts'
 import { QueueSubsystem } from '../broker/queues/node-queues.ts'
 import { DelayedFetches } from '../broker/records/delayed-fetches.ts'
 import { FetchSessions } from '../broker/records/fetch-sessions.ts'
@@ -50,10 +36,6 @@ import type { Handler } from '../broker/request/handler.ts'
 import type { Intercept } from '../broker/request/intercept.ts'
 import { ReadReplicaSelector } from '../broker/request/nearest-replica.ts'
 import { TopicCreator } from '../broker/request/topic-creation.ts'
-import { ScheduleSubsystem } from '../broker/schedules/node-schedules.ts'
-import { ConsoleSessions } from '../broker/sessions/console-sessions.ts'
-import { CoordinatorCursorServer } from '../broker/text/cursor-server.ts'
-import type { CursorGateway } from '../broker/text/partition-cursor.ts'
 import type { BrokerConfigs } from '../config/configs.ts'
 import { liveConfigs } from '../config/dynamic-configs.ts'
 import { type CoordinatorBounds, GroupCoordinator } from '../coordinator/groups/coordinator.ts'
@@ -74,6 +56,25 @@ import type { Clock } from '../io/clock.ts'
 import type { Compute } from '../io/compute.ts'
 import type { Calls } from '../io/network.ts'
 import type { Random } from '../io/random.ts'
+import { ClusterMetricsCollector } from '../services/activity/activity.ts'
+import { Deduplicator } from '../services/dedup/deduplicator.ts'
+import { ClusterRouting } from '../services/gateway/cluster-routing.ts'
+import { Gateway, type GatewayDeps } from '../services/gateway/gateway.ts'
+import { factsHandler } from '../services/gateway/leader-offsets.ts'
+import { StandaloneRouting } from '../services/gateway/local-routing.ts'
+import { nearOffsetHandler } from '../services/gateway/near-offsets.ts'
+import type { BrokerOverviewDeps } from '../services/gateway/overview.ts'
+import { BrokerOverview, viewGroupHandler } from '../services/gateway/overview.ts'
+import { finishCopyHandler, linkToolHandlers } from '../services/links/handlers.ts'
+import { NodeLinks } from '../services/links/node-links.ts'
+import { scheduleHandlers, scheduleToolHandlers } from '../services/schedules/handlers.ts'
+import { ScheduleSubsystem } from '../services/schedules/node-schedules.ts'
+import { ConsoleSessions } from '../services/sessions/console-sessions.ts'
+import { CoordinatorCursorServer } from '../services/text/cursor-server.ts'
+import type { CursorGateway } from '../services/text/partition-cursor.ts'
+import { queueToolHandlers } from '../services/tools/queues.ts'
+import { registryHandler } from '../services/tools/registry.ts'
+import { tenantToolHandlers } from '../services/tools/tenants.ts'
 
 export interface BrokerOptions {
   readonly storage: Storage
@@ -107,11 +108,29 @@ export interface BrokerOptions {
   readonly onFatal?: (error: unknown) => void
 }
 
+/** Kafka's broker together with the services above it. */
+export type AssembledBroker = Broker & Services
+
+interface Services {
+  readonly queues: QueueSubsystem
+  readonly activity: ClusterMetricsCollector
+  readonly sessions: ConsoleSessions
+  readonly links: NodeLinks
+  /** For a client that does not use the Kafka protocol. ACLs and quotas apply to `principal` and `clientHost`. */
+  gateway(principal: string, clientHost?: string, alias?: string): Gateway
+  /** For the embedding program. ACLs and quotas do not apply. */
+  ownGateway(principal: string): Gateway
+  /** The broker's state for operators and monitoring, filtered by the ACLs for `principal` and `clientHost`. */
+  overview(principal: string, clientHost?: string, alias?: string): BrokerOverview
+  /** The broker's state without ACL filtering, for example for metrics. */
+  ownOverview(): BrokerOverview
+}
+
 /**
  * The order of construction is fixed: components draw random numbers and set timers, so another order changes what each
  * simulator seed does.
  */
-export function assembleBroker(given: BrokerOptions): Broker {
+export function assembleBroker(given: BrokerOptions): AssembledBroker {
   const live = liveConfigs(given.configs, () => given.storage.brokerConfigs.of(given.storage.nodeId))
   const options = { ...given, configs: live, clock: given.storage.clusterClock ?? given.clock }
   const { storage, clock, random, compute, configs } = options
@@ -121,7 +140,7 @@ export function assembleBroker(given: BrokerOptions): Broker {
   const quotas = new ClientQuotas(storage.security, clock, configs.settings.quotas)
   const acls = new AclAuthorizer(storage.security, configs.settings.access)
   const { access } = options
-  const accessFrom: BrokerDeps['accessFrom'] =
+  const accessFrom: BrokerParts['accessFrom'] =
     access === undefined ? (host, alias) => acls.from(addressOf(host), alias) : () => access
   const producerIds = new ProducerIdAllocator(storage)
   const groups = new GroupCoordinator(options)
@@ -163,7 +182,7 @@ export function assembleBroker(given: BrokerOptions): Broker {
     memoryBytesMax: options.queueBytesMax,
     hasRefusedIds: (): boolean => deduplicator.leader.hasRefusedIds,
     append: (topic, partition, records) => (cluster ?? local).append(topic, partition, records, clock.nowMs()),
-    createTopic: (name, configs) => broker.ownGateway(peerConnection.principal).createTopic(name, { configs }),
+    createTopic: (name, configs) => services.ownGateway(peerConnection.principal).createTopic(name, { configs }),
     report: what => options.onReport?.(what),
     onFault: error => onFault(error, { api: 'queues', version: 0, clientId: null }),
     onFatal,
@@ -185,7 +204,7 @@ export function assembleBroker(given: BrokerOptions): Broker {
     onFault: error => onFault(error, { api: 'schedules', version: 0, clientId: null }),
     onFatal,
   })
-  const deps: BrokerDeps['deps'] = {
+  const deps: GatewayDeps & BrokerOverviewDeps = {
     relaying: relay,
     served,
     storage,
@@ -227,7 +246,14 @@ export function assembleBroker(given: BrokerOptions): Broker {
   if (cluster !== null) {
     const { forwarder } = cluster
     storage.readRemotely(new PeerReplicas({ forwarder, storage, clock }))
-    takes = new CoordinatorCursorServer({ storage, clock, groups, forwarder, gateway: cursorGateway(deps, local) })
+    takes = new CoordinatorCursorServer({
+      storage,
+      clock,
+      groups,
+      forwarder,
+      cluster,
+      gateway: cursorGateway(deps, local),
+    })
   }
   const activity: ClusterMetricsCollector = new ClusterMetricsCollector({
     ...deps,
@@ -243,8 +269,20 @@ export function assembleBroker(given: BrokerOptions): Broker {
     onFault: error => deps.onFault(error, 'sessions'),
   })
   const links = new NodeLinks({ storage, clock, forwarder, onFatal })
+  const services: Services = {
+    queues,
+    activity,
+    sessions,
+    links,
+    gateway: (principal, host = '', alias) =>
+      new Gateway({ ...deps, access: accessFrom(host, alias), quotas, alias }, principal),
+    ownGateway: principal => new Gateway(deps, principal),
+    overview: (principal, host = '', alias) =>
+      new BrokerOverview({ ...deps, access: accessFrom(host, alias) }, recordTimes, principal),
+    ownOverview: () => new BrokerOverview(deps, recordTimes, peerConnection.principal),
+  }
   const gatewayOf = ({ principal, clientHost, alias }: ConnectionContext) =>
-    broker.gateway(principal, clientHost, alias)
+    services.gateway(principal, clientHost, alias)
   const forTools = [
     ...linkToolHandlers(links),
     giveUpHandler,
@@ -254,7 +292,7 @@ export function assembleBroker(given: BrokerOptions): Broker {
     ...queueToolHandlers(gatewayOf),
     ...scheduleToolHandlers(connection => gatewayOf(connection).schedules),
     registryHandler(gatewayOf),
-    ...tenantToolHandlers(quotas.tenants, () => broker.ownOverview()),
+    ...tenantToolHandlers(quotas.tenants, services.ownOverview),
     sweepHandler(() => storage.sweeping()),
     recoverHandler(storage.recovery, forwarder),
   ]
@@ -278,30 +316,36 @@ export function assembleBroker(given: BrokerOptions): Broker {
     sessions.peerHandler,
     factsHandler(storage, recordTimes),
     nearOffsetHandler(storage),
-    viewGroupHandler(new BrokerOverview(deps, recordTimes, peerConnection.principal)),
+    viewGroupHandler(services.ownOverview()),
   ]
   const broker: Broker = new Broker({
     deps,
     handlers: byKey(forClients),
     toolHandlers: byKey(forTools),
     peerHandlers: byKey(forPeers),
+    subsystems: [
+      activity,
+      sessions,
+      links,
+      schedules,
+      queues,
+      deduplicator,
+      relay,
+      cluster,
+      takes,
+      leftOpen,
+      hanging,
+      transactions,
+      groups,
+    ].filter(subsystem => subsystem !== null),
     relay,
-    queues,
-    schedules,
-    links,
-    activity,
-    sessions,
     quotas,
     accessFrom,
-    recordTimes,
     news,
-    takes,
-    leftOpen,
-    hanging,
     intercept: options.intercept ?? null,
     onFault,
   })
-  return broker
+  return Object.assign(broker, services)
 }
 
 const byKey = (list: readonly Handler[]) => new Map(list.map(handler => [handler.api.key, handler]))

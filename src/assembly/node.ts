@@ -6,7 +6,6 @@
  */
 import { asError } from '../base/errors.ts'
 import type { DiskId } from '../base/ids.ts'
-import type { Broker } from '../broker/broker.ts'
 import type { NodeAddress } from '../cluster/metadata.ts'
 import { RefusedDiskError } from '../cluster/refused-disk.ts'
 import { type BrokerConfigs, topicSettings } from '../config/configs.ts'
@@ -17,6 +16,7 @@ import type { Calls } from '../io/network.ts'
 import type { LogStoreSettings } from '../log/log-store.ts'
 import type { LinkCallHandler } from '../node/links.ts'
 import type { Node } from '../node/node.ts'
+import type { AssembledBroker } from './broker.ts'
 import { assembleBroker, type BrokerOptions } from './broker.ts'
 
 export interface NodeOptions {
@@ -82,7 +82,7 @@ export function openEngine({ io, settings, hooks: given, onFatal, cluster }: Nod
 
 export class BrokerNode implements AsyncDisposable {
   readonly engine: Engine
-  readonly broker: Broker
+  readonly broker: AssembledBroker
   readonly #peers: PeerConnections | null
   readonly #known: PeerAddressTracker | null
   readonly #onFatal: (error: unknown) => void

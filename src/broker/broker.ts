@@ -7,9 +7,6 @@ import { emptyRope, type Rope, sliceRope } from '../base/rope.ts'
 import { type ConnectionQuotas, connectionQuotas } from '../config/dynamic-configs.ts'
 import type { GroupCoordinator } from '../coordinator/groups/coordinator.ts'
 import type { RoutedQueueStore } from '../coordinator/queues/routed-queue-store.ts'
-import type { DanglingTransactions } from '../coordinator/transactions/dangling-transactions.ts'
-import type { HangingTransactions } from '../coordinator/transactions/hanging-transactions.ts'
-import { within } from '../engine/api/deadline.ts'
 import { isFatal, isUndecided } from '../engine/api/faults.ts'
 import { type Api, apis, servesVersion } from '../wire/api-keys.ts'
 import { decodeRequest, encodeResponse } from '../wire/exchange.ts'
@@ -20,35 +17,22 @@ import type { SentRope } from '../wire/records-in-file.ts'
 import type { Access } from './access/api-permissions.ts'
 import type { ClientQuotas } from './access/client-quotas.ts'
 import type { TenantTraffic } from './access/tenant-traffic.ts'
-import type { ClusterMetricsCollector } from './activity/activity.ts'
-import { Gateway, type GatewayDeps } from './gateway/gateway.ts'
-import { BrokerOverview, type BrokerOverviewDeps } from './gateway/overview.ts'
 import { unknownApiVersionsVersion } from './handlers/api-versions.ts'
 import { backupHandlers } from './internal/backups.ts'
-import type { NodeLinks } from './links/node-links.ts'
-import type { QueueSubsystem } from './queues/node-queues.ts'
-import type { RecordTimestampCache } from './records/record-timestamp-cache.ts'
 import type { ClientRequestRelay } from './relay/relay.ts'
 import type { MetadataCatchUp } from './request/catch-up.ts'
+import type { BrokerDeps } from './request/context.ts'
 import { type ConnectionContext, isOfClient, peerConnection, type RequestContext } from './request/context.ts'
-import type { Handler, HandlerResponse } from './request/handler.ts'
+import type { Handler, HandlerResponse, Subsystem } from './request/handler.ts'
 import type { Intercept, Verdict } from './request/intercept.ts'
 import { RequestStats } from './request/request-stats.ts'
 import { unservedApi, unservedVersion } from './request/unserved.ts'
-import type { ScheduleSubsystem } from './schedules/node-schedules.ts'
-import type { ConsoleSessions } from './sessions/console-sessions.ts'
-import type { CoordinatorCursorServer } from './text/cursor-server.ts'
 
 /**
  * Upper limit on how long a request waits, whatever timeout it states. Group members that wait for a rebalance are
  * exempt, because the group enforces its own timeout.
  */
 const requestMsMax = 300_000
-/**
- * Time limit for handing the text protocol's cursors to the next coordinator at shutdown. If it is exceeded, the last
- * records that `GET` delivered may be delivered again.
- */
-const handOnMsMax = 2_000
 
 /** An encoded response, including its length prefix. */
 export interface ResponseFrame extends SentRope {
@@ -62,32 +46,21 @@ export interface ResponseFrame extends SentRope {
 }
 
 /** The broker's components, which `assembly/broker.ts` builds. */
-export interface BrokerDeps {
+export interface BrokerParts {
   /** Dependencies for requests that bypass ACLs: those from other nodes and from the embedding program. */
-  readonly deps: GatewayDeps & BrokerOverviewDeps
+  readonly deps: BrokerDeps
   /** The handlers of Kafka's APIs, by API key. */
   readonly handlers: ReadonlyMap<number, Handler>
   /** Handlers of the command line's own APIs, which are not advertised to clients. */
   readonly toolHandlers: ReadonlyMap<number, Handler>
   /** Handlers of requests that only other nodes may send. */
   readonly peerHandlers: ReadonlyMap<number, Handler>
+  /** In the order of their shutdown. */
+  readonly subsystems: readonly Subsystem[]
   readonly relay: ClientRequestRelay | null
-  readonly queues: QueueSubsystem
-  readonly schedules: ScheduleSubsystem
-  readonly links: NodeLinks
-  readonly activity: ClusterMetricsCollector
-  readonly sessions: ConsoleSessions
   readonly quotas: ClientQuotas
   readonly accessFrom: (clientHost: string, alias?: string) => Access
-  readonly recordTimes: RecordTimestampCache
   readonly news: MetadataCatchUp
-  /**
-   * Serves the text protocol's cursors in a cluster. Null on a standalone broker, where the text service holds the
-   * cursors.
-   */
-  readonly takes: CoordinatorCursorServer | null
-  readonly leftOpen: DanglingTransactions
-  readonly hanging: HangingTransactions
   readonly intercept: Intercept | null
   readonly onFault: (error: unknown, request: RequestFacts) => void
 }
@@ -103,40 +76,16 @@ export class Broker implements AsyncDisposable {
   readonly requests = new RequestStats()
   /** Null on a standalone node. */
   readonly relay: ClientRequestRelay | null
-  readonly queues: QueueSubsystem
-  readonly activity: ClusterMetricsCollector
-  readonly sessions: ConsoleSessions
-  readonly links: NodeLinks
-  readonly #deps: BrokerDeps
-  readonly #handlerDeps: BrokerDeps['deps']
+  readonly #deps: BrokerParts
+  readonly #handlerDeps: BrokerDeps
   readonly #quotas: ClientQuotas
-  readonly #partsOf = new WeakMap<ConnectionContext, GatewayDeps>()
+  readonly #partsOf = new WeakMap<ConnectionContext, BrokerDeps>()
 
-  constructor(deps: BrokerDeps) {
+  constructor(deps: BrokerParts) {
     this.#deps = deps
     this.#handlerDeps = deps.deps
     this.#quotas = deps.quotas
     this.relay = deps.relay
-    this.queues = deps.queues
-    this.activity = deps.activity
-    this.sessions = deps.sessions
-    this.links = deps.links
-  }
-
-  /**
-   * Returns a gateway for a client that does not use the Kafka protocol. ACLs and quotas apply to `principal` and
-   * `clientHost`.
-   */
-  gateway(principal: string, clientHost = '', alias?: string): Gateway {
-    return new Gateway(
-      { ...this.#handlerDeps, access: this.#deps.accessFrom(clientHost, alias), quotas: this.#quotas, alias },
-      principal,
-    )
-  }
-
-  /** Returns a gateway for the embedding program. ACLs and quotas do not apply. */
-  ownGateway(principal: string): Gateway {
-    return new Gateway(this.#handlerDeps, principal)
   }
 
   /**
@@ -166,28 +115,11 @@ export class Broker implements AsyncDisposable {
   }
 
   /**
-   * Returns a view of the broker's state for operators and monitoring, filtered by the ACLs for `principal` and
-   * `clientHost`.
-   */
-  overview(principal: string, clientHost = '', alias?: string): BrokerOverview {
-    return new BrokerOverview(
-      { ...this.#handlerDeps, access: this.#deps.accessFrom(clientHost, alias) },
-      this.#deps.recordTimes,
-      principal,
-    )
-  }
-
-  /** Returns the view of the broker's state without ACL filtering, for example for metrics. */
-  ownOverview(): BrokerOverview {
-    return new BrokerOverview(this.#handlerDeps, this.#deps.recordTimes, peerConnection.principal)
-  }
-
-  /**
    * Prepares for other nodes to take over this node's groups: commits the positions delivered to text protocol clients,
    * persists the queues' acknowledgements, and stops delivering records.
    */
   async handOver(): Promise<void> {
-    await Promise.all([this.#deps.takes?.close(), this.queues.handOver()])
+    await Promise.all(this.#deps.subsystems.map(subsystem => subsystem.handOver?.()))
   }
 
   /** Whether the client may silently drop records if this node closes the connection while a request is in flight. */
@@ -200,34 +132,10 @@ export class Broker implements AsyncDisposable {
    * or fail.
    */
   async close(): Promise<void> {
-    this.activity.stop()
-    this.sessions.close()
-    this.links.close()
+    const { subsystems } = this.#deps
+    for (const subsystem of subsystems) subsystem.stop?.()
     await this.handOver()
-    await this.#deps.schedules.close()
-    await this.queues.close()
-    this.#handlerDeps.deduplicator.close()
-    await this.relay?.close()
-    await this.#handlerDeps.cluster?.close()
-    await this.#handOn()
-    this.#deps.leftOpen.close()
-    this.#deps.hanging.close()
-    await this.#handlerDeps.transactions.close()
-    await this.#handlerDeps.groups.close()
-  }
-
-  /**
-   * At shutdown, prompts each group's next coordinator to take over the text cursor positions that this node could not
-   * commit. The coordinators fetch the positions from this node, so it must still be able to respond.
-   */
-  async #handOn(): Promise<void> {
-    const { cluster, storage, clock } = this.#handlerDeps
-    if (cluster === null) return
-    const begun = (this.#deps.takes?.waiting() ?? []).map(async ({ groupId, topicId }) => {
-      const topic = storage.topicById(topicId)
-      if (topic !== undefined && !cluster.coordinates(groupId)) await cluster.cursors.take(groupId, topic, 'nothing')
-    })
-    await within(clock, handOnMsMax, Promise.all(begun))
+    for (const subsystem of subsystems) await subsystem.close?.()
   }
 
   [Symbol.asyncDispose](): Promise<void> {
@@ -310,7 +218,7 @@ export class Broker implements AsyncDisposable {
   }
 
   /** Returns the handler dependencies for a connection, with its own authorizer, which caches ACL decisions. */
-  #depsFor(connection: ConnectionContext): GatewayDeps {
+  #depsFor(connection: ConnectionContext): BrokerDeps {
     if (connection === peerConnection) return this.#handlerDeps
     const before = this.#partsOf.get(connection)
     if (before !== undefined) return before

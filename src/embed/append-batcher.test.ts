@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict'
 import { describe, it } from 'node:test'
-import type { NewRecord } from '../broker/gateway/new-records.ts'
+import type { NewRecord } from '../services/gateway/new-records.ts'
 import { AppendBatcher } from './append-batcher.ts'
 
 describe('records that are appended one by one', () => {

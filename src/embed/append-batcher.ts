@@ -9,10 +9,10 @@
  * only between batches.
  */
 import { queueMicrotask } from '../base/fake-timers.ts'
-import { sizeOf } from '../broker/gateway/add-records.ts'
-import type { NewRecord } from '../broker/gateway/new-records.ts'
-import type { Done } from '../broker/gateway/outcomes.ts'
 import type { TopicSettings } from '../config/topic-settings.ts'
+import { sizeOf } from '../services/gateway/add-records.ts'
+import type { NewRecord } from '../services/gateway/new-records.ts'
+import type { Done } from '../services/gateway/outcomes.ts'
 import { orThrow } from './failure.ts'
 
 /**

@@ -3,12 +3,9 @@
  * snapshots and resets, fault injection, and a record of client requests.
  */
 
+import type { AssembledBroker } from '../assembly/broker.ts'
 import { TidelogError } from '../base/errors.ts'
 import type { TopicId } from '../base/ids.ts'
-import type { Broker as BrokerCore } from '../broker/broker.ts'
-import { batchesOf } from '../broker/gateway/add-records.ts'
-import type { Gateway } from '../broker/gateway/gateway.ts'
-import type { NewRecord } from '../broker/gateway/new-records.ts'
 import { OpenQueues } from '../client/open-queues.ts'
 import { type OpenQueue, queueOpener } from '../client/queue.ts'
 import { loadIdentity } from '../cluster/identity.ts'
@@ -24,6 +21,9 @@ import { makeDataDir } from '../server/data-dir/data-dir.ts'
 import { openLog as openServerLog } from '../server/logging/log.ts'
 import { Server } from '../server/server.ts'
 import type { Reopening } from '../server/stateless.ts'
+import { batchesOf } from '../services/gateway/add-records.ts'
+import type { Gateway } from '../services/gateway/gateway.ts'
+import type { NewRecord } from '../services/gateway/new-records.ts'
 import { type Call, RequestRecorder } from './calls.ts'
 import { orThrow, shown, wrongUse } from './failure.ts'
 import { withWorkingSockets } from './fake-ticks.ts'
@@ -165,7 +165,7 @@ export class EmbeddedBroker implements AsyncDisposable {
   /**
    * The cached in-process API (produce, fetch, admin) of the current broker instance. A reset replaces that instance.
    */
-  #gateway: { readonly of: BrokerCore; readonly gateway: Gateway } | null = null
+  #gateway: { readonly of: AssembledBroker; readonly gateway: Gateway } | null = null
   readonly #snapshots = new WeakSet<Snapshot>()
   /** Serializes the operations that replace the broker: snapshot, reset and wipe. */
   #exchanging: Promise<unknown> = Promise.resolve()

@@ -7,7 +7,6 @@
 
 import { TidelogError } from '../base/errors.ts'
 import type { NodeId } from '../base/ids.ts'
-import type { Gateway } from '../broker/gateway/gateway.ts'
 import { OpenQueues } from '../client/open-queues.ts'
 import { type OpenQueue, queueOpener } from '../client/queue.ts'
 import { type NodeIdentity, newIdentity, randomId, saveIdentity } from '../cluster/identity.ts'
@@ -24,6 +23,7 @@ import { nodeRandom } from '../platform/random.ts'
 import { setImmediate } from '../platform/real-time.ts'
 import { addressText } from '../platform/sockets/address.ts'
 import { TcpBalancer } from '../platform/sockets/tcp-balancer.ts'
+import type { Gateway } from '../services/gateway/gateway.ts'
 import { anyNode } from '../wire/peer-join.ts'
 import type { EmbeddedBroker, TopicOptions } from './broker.ts'
 import {

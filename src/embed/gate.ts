@@ -2,8 +2,10 @@
  * Sits between the client connections and the broker, so that the broker can be replaced while connections stay open.
  * While the gate is shut, new requests wait in order, and requests in progress are finished first.
  */
+
+import type { AssembledBroker } from '../assembly/broker.ts'
 import type { Rope } from '../base/rope.ts'
-import type { Broker, ResponseFrame } from '../broker/broker.ts'
+import type { ResponseFrame } from '../broker/broker.ts'
 import type { ConnectionContext } from '../broker/request/context.ts'
 import type { Clock } from '../io/clock.ts'
 import { kafkaService } from '../server/kafka/dispatch.ts'
@@ -27,7 +29,7 @@ export class PausableRequestGate implements Service {
   #passing = new AbortController()
   #visits = new WeakMap<ConnectionContext, ConnectionContext>()
 
-  constructor(clock: Clock, broker: () => Broker) {
+  constructor(clock: Clock, broker: () => AssembledBroker) {
     this.#clock = clock
     this.#service = kafkaService(broker)
   }

@@ -1,6 +1,6 @@
 /** Computes a group's lag: the distance from its committed offsets to the ends of the partitions. */
-import type { Gateway } from '../broker/gateway/gateway.ts'
-import { lagIn } from '../broker/gateway/lag.ts'
+import type { Gateway } from '../services/gateway/gateway.ts'
+import { lagIn } from '../services/gateway/lag.ts'
 import { orThrow } from './failure.ts'
 
 /**

@@ -1,13 +1,5 @@
 /** A queue transport that calls a broker in this process directly. */
 import { type ErrorCode, TidelogError } from '../base/errors.ts'
-import { addHeader } from '../broker/dedup/marks.ts'
-import type { AddedRecord } from '../broker/gateway/add-records.ts'
-import { retryDeadJob } from '../broker/gateway/admin/dead-jobs.ts'
-import type { Gateway } from '../broker/gateway/gateway.ts'
-import type { Done, Refused } from '../broker/gateway/outcomes.ts'
-import { countQueue } from '../broker/gateway/queue-counts.ts'
-import { cancelJob } from '../broker/gateway/queue-setup.ts'
-import { kindOfRefusal, type RefusalKind } from '../broker/gateway/refusal-kinds.ts'
 import type { TakenRecord } from '../broker/queues/api.ts'
 import {
   bufferOf,
@@ -16,6 +8,14 @@ import {
   type RecordContent,
   type Transport,
 } from '../client/transport.ts'
+import { addHeader } from '../services/dedup/marks.ts'
+import type { AddedRecord } from '../services/gateway/add-records.ts'
+import { retryDeadJob } from '../services/gateway/admin/dead-jobs.ts'
+import type { Gateway } from '../services/gateway/gateway.ts'
+import type { Done, Refused } from '../services/gateway/outcomes.ts'
+import { countQueue } from '../services/gateway/queue-counts.ts'
+import { cancelJob } from '../services/gateway/queue-setup.ts'
+import { kindOfRefusal, type RefusalKind } from '../services/gateway/refusal-kinds.ts'
 
 /** Runs `work` with the in-process API (`Gateway`) of a broker that is currently serving. */
 export type WithGateway = <T>(work: (gateway: Gateway) => Promise<T>) => Promise<T>

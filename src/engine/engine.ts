@@ -24,7 +24,6 @@ import {
   saveIdentity,
 } from '../cluster/identity.ts'
 import type { NodeAddress } from '../cluster/metadata.ts'
-import type { Outcome } from '../cluster/outcome.ts'
 import type { RaftStatus } from '../cluster/raft-status.ts'
 import { loadRaft, RaftStore } from '../cluster/raft-store.ts'
 import { RefusedDiskError } from '../cluster/refused-disk.ts'
@@ -37,7 +36,9 @@ import { recoverReplicas } from '../node/replicas-on-disk.ts'
 import type { KafkaErrorName } from '../wire/kafka-errors.ts'
 import { BrokerConfigStore } from './api/broker-config-store.ts'
 import type { ChangeOutcome } from './api/change-outcome.ts'
-import { proposeAtLevel } from './api/propose-at-level.ts'
+import { Features } from './api/features.ts'
+import { GroupConfigStore } from './api/group-config-store.ts'
+import { MetadataStore } from './api/metadata-store.ts'
 import { SecurityStore } from './api/security-store.ts'
 import type { Sweeping } from './api/services.ts'
 import type {
@@ -85,13 +86,12 @@ export class Engine implements Storage, AsyncDisposable {
   readonly history = historyOf(this)
   readonly security = new SecurityStore(
     () => this.recovery.newestMetadata.security,
-    command => this.#proposeAtLevel(command),
+    command => this.metadata.propose(command),
   )
-  readonly brokerConfigs = new BrokerConfigStore({
-    metadata: () => this.#node?.metadata ?? null,
-    propose: command => this.#proposeAtLevel(command),
-    whenUploaded: applied => this.node.stored.waitIfPromised(applied),
-  })
+  readonly metadata: MetadataStore = new MetadataStore(this, () => this.#node?.metadata ?? null)
+  readonly features = new Features(this.metadata)
+  readonly brokerConfigs = new BrokerConfigStore(this.metadata)
+  readonly groupConfigs = new GroupConfigStore(this.metadata, this.features)
   readonly recovery: DisasterRecovery
   /** Null for a standalone node. */
   readonly clusterClock: ClusterClock | null
@@ -191,7 +191,7 @@ export class Engine implements Storage, AsyncDisposable {
       topics: this.#topics,
       node: () => this.node,
       others: () => this.#others,
-      propose: command => this.#proposeAtLevel(command),
+      propose: command => this.metadata.propose(command),
       saveMetadata: () => this.saveMetadata(),
       noteOlder: () => this.#disk?.noteOlder(),
       fail: error => this.#fail(error),
@@ -201,7 +201,7 @@ export class Engine implements Storage, AsyncDisposable {
       random: io.random,
       node: () => this.node,
       topics: this.#topics,
-      propose: command => this.#proposeAtLevel(command),
+      propose: command => this.metadata.propose(command),
       onChange: listener => this.onChange(listener),
       whyNotStored: () => this.whyNotStored(),
       isClosing: () => this.#closing !== null,
@@ -368,7 +368,7 @@ export class Engine implements Storage, AsyncDisposable {
     )
     const known = knownAtStart(restored, this.node.raft.membership)
     await recoverReplicas(this.#replicas, { store: this.#store, self, ...known })
-    const propose = (command: Command) => this.#proposeAtLevel(command)
+    const propose = (command: Command) => this.metadata.propose(command)
     if (boot.isRestored)
       this.#restored = new RestoredReplicaReconciler({ ...this.#lossDeps, clock, propose }, known.newest())
     this.#follow(null)
@@ -627,7 +627,7 @@ export class Engine implements Storage, AsyncDisposable {
       report: event => this.#hooks.report(event),
       clock: this.#io.clock,
       node: () => this.node,
-      propose: (command, requestId) => this.#proposeAtLevel(command, requestId),
+      propose: (command, requestId) => this.metadata.propose(command, requestId),
       saveMetadata: () => this.saveMetadata(),
       reconcile: async () => (await this.#restored?.reconcile()) ?? true,
       noteBegun: () => this.#disk?.noteBegun(),
@@ -649,10 +649,6 @@ export class Engine implements Storage, AsyncDisposable {
     this.onApplied()
     this.#services.start(() => this.#whenServing())
     this.#registered.resolve()
-  }
-
-  #proposeAtLevel(command: Command, requestId?: TopicId): Promise<Outcome> {
-    return proposeAtLevel(this.node, command, requestId)
   }
 
   #tellListeners(): void {

@@ -4,8 +4,8 @@
  */
 import { backoffMs } from '../base/backoff.ts'
 import { BoundedMap } from '../base/bounded-map.ts'
-import { copyBatchesApi } from '../broker/links/messages.ts'
 import { type Clock, sleep } from '../io/clock.ts'
+import { copyBatchesApi } from '../services/links/messages.ts'
 import { Fetcher, type FetcherDeps } from './fetcher.ts'
 import { GroupCopier } from './group-copier.ts'
 import { type LinkedTopic, LinkedTopics, type LinkedTopicsDeps } from './linked-topics.ts'

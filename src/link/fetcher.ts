@@ -3,8 +3,8 @@
  * target stores the previous ones, so it holds two responses at most.
  */
 import { noTopicId } from '../base/ids.ts'
-import { copyBatchesApi } from '../broker/links/messages.ts'
 import { type Clock, sleep } from '../io/clock.ts'
+import { copyBatchesApi } from '../services/links/messages.ts'
 import { apis } from '../wire/api-keys.ts'
 import { kafkaErrors } from '../wire/kafka-errors.ts'
 import { listOffsetsTimes } from '../wire/messages/list-offsets.ts'

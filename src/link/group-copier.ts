@@ -4,7 +4,7 @@
  */
 import { forEachConcurrently } from '../base/concurrently.ts'
 import { resourceTypes } from '../broker/admin/config-resources.ts'
-import { copyOffsetsApi } from '../broker/links/messages.ts'
+import { copyOffsetsApi } from '../services/links/messages.ts'
 import { apis } from '../wire/api-keys.ts'
 import { kafkaErrors } from '../wire/kafka-errors.ts'
 import { type LinkedTopics, slices } from './linked-topics.ts'

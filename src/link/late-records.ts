@@ -4,8 +4,8 @@
  */
 import { forEachConcurrently } from '../base/concurrently.ts'
 import { noTopicId } from '../base/ids.ts'
-import { splitBatches } from '../broker/links/copied-batches.ts'
-import type { LinkStatus } from '../broker/links/messages.ts'
+import { splitBatches } from '../services/links/copied-batches.ts'
+import type { LinkStatus } from '../services/links/messages.ts'
 import { apis } from '../wire/api-keys.ts'
 import { readMarker } from '../wire/control-batch.ts'
 import { kafkaErrors } from '../wire/kafka-errors.ts'

@@ -6,9 +6,9 @@
 import { backoffMs } from '../base/backoff.ts'
 import type { TopicId } from '../base/ids.ts'
 import { type Rope, sliceRope } from '../base/rope.ts'
-import { fillerOffsetsMax, isFiller, splitBatches } from '../broker/links/copied-batches.ts'
-import type { CopyRequest } from '../broker/links/messages.ts'
 import { endOf } from '../log/read.ts'
+import { fillerOffsetsMax, isFiller, splitBatches } from '../services/links/copied-batches.ts'
+import type { CopyRequest } from '../services/links/messages.ts'
 import { type BatchHeader, deleteHorizonBit, readBatchHeader } from '../wire/record-batch.ts'
 
 export interface CopiedTopic {

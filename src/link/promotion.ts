@@ -3,9 +3,9 @@
  * instead that they have stopped: before it begins, and again when it is done.
  */
 import { forEachConcurrently } from '../base/concurrently.ts'
-import { countQueuesApi, groupsPerRequestMax } from '../broker/internal/queue-tools.ts'
-import { describeLinksApi, type LinkStatus, promoteTopicApi } from '../broker/links/messages.ts'
 import { type Clock, sleep } from '../io/clock.ts'
+import { describeLinksApi, type LinkStatus, promoteTopicApi } from '../services/links/messages.ts'
+import { countQueuesApi, groupsPerRequestMax } from '../services/tools/queues.ts'
 import { kafkaErrors } from '../wire/kafka-errors.ts'
 import { listOffsetsTimes } from '../wire/messages/list-offsets.ts'
 import type { Copier } from './copier.ts'

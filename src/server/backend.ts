@@ -4,10 +4,10 @@
  * broker.
  */
 
-import type { BrokerOptions } from '../assembly/broker.ts'
+import type { AssembledBroker, BrokerOptions } from '../assembly/broker.ts'
 import { BrokerNode, engineSettings, type NodeOptions, openEngine } from '../assembly/node.ts'
 import { isDiskFull, TidelogError } from '../base/errors.ts'
-import type { Broker, RequestFacts } from '../broker/broker.ts'
+import type { RequestFacts } from '../broker/broker.ts'
 import type { NodeAddress } from '../cluster/metadata.ts'
 import type { NodeRole } from '../cluster/record-tables.ts'
 import type { BrokerConfigs } from '../config/configs.ts'
@@ -68,7 +68,7 @@ export class EngineAndBroker implements AsyncDisposable {
     return this.#opened.node.engine
   }
 
-  get broker(): Broker {
+  get broker(): AssembledBroker {
     return this.#opened.node.broker
   }
 

@@ -1,5 +1,6 @@
 /** The differences between a broker in its own process and one embedded in a program (`embed/`). */
-import type { Broker } from '../broker/broker.ts'
+
+import type { AssembledBroker } from '../assembly/broker.ts'
 import { nodeLogSettings } from '../engine/settings.ts'
 import type { Clock } from '../io/clock.ts'
 import type { Disk } from '../io/disk.ts'
@@ -24,7 +25,7 @@ export interface Host {
    * Creates the service between Kafka connections and the broker. It takes a getter, because `Server.swap` may replace
    * the broker.
    */
-  readonly service: (broker: () => Broker) => Service
+  readonly service: (broker: () => AssembledBroker) => Service
   /**
    * Runs each command of the text protocol, so that an embedding program can intercept it, as `service` allows for
    * Kafka requests.

@@ -2,9 +2,10 @@
  * Assembles one broker in phases: data directory, TLS and object store, cluster, engine, listeners. It is closed in
  * reverse order. HTTP opens early, so that it can report the progress of startup.
  */
+
+import type { AssembledBroker } from '../assembly/broker.ts'
 import { TidelogError } from '../base/errors.ts'
 import { ResourceStack } from '../base/resource-stack.ts'
-import type { Broker } from '../broker/broker.ts'
 import { troubleNotes } from '../broker/queues/trouble.ts'
 import type { Engine } from '../engine/engine.ts'
 import type { Disk } from '../io/disk.ts'
@@ -156,7 +157,7 @@ export class Server implements AsyncDisposable {
     return this.#deps.listeners.endpoints
   }
 
-  get broker(): Broker {
+  get broker(): AssembledBroker {
     return this.#deps.backend.broker
   }
 

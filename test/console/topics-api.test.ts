@@ -1,9 +1,9 @@
 /** The routes for topics, groups and queues. Every response is checked against the OpenAPI description. */
 import assert from 'node:assert/strict'
 import { after, before, describe, test } from 'node:test'
-import type * as T from '../../src/broker/gateway/admin/types.ts'
 import { startCluster, type TestCluster } from '../../src/embed/cluster.ts'
 import { startBroker } from '../../src/index.ts'
+import type * as T from '../../src/services/gateway/admin/types.ts'
 import { apis } from '../../src/wire/api-keys.ts'
 import { KafkaClient } from '../support/kafka-client.ts'
 import { type Api, apiAt, basic } from '../support/openapi.ts'

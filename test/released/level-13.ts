@@ -1,9 +1,9 @@
 /** Schemas, a tenant, links, job ids and a schedule: how a release leaves them, and what a later release must find. */
 import assert from 'node:assert/strict'
 import { spawn } from 'node:child_process'
-import { describeTenantsApi } from '../../src/broker/internal/tenants.ts'
-import { describeLinksApi } from '../../src/broker/links/messages.ts'
 import { type ConnectOptions, connect } from '../../src/queue.ts'
+import { describeLinksApi } from '../../src/services/links/messages.ts'
+import { describeTenantsApi } from '../../src/services/tools/tenants.ts'
 import { Cli, Command } from '../support/cli.ts'
 import { KafkaClient } from '../support/kafka-client.ts'
 import { avroOf, referring, registryAt } from '../support/registry.ts'

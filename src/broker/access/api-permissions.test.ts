@@ -1,10 +1,10 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
+import { parseCommand, textRules } from '../../services/text/commands.ts'
+import { TextService } from '../../services/text/text-service.ts'
 import { type ApiName, apis } from '../../wire/api-keys.ts'
 import { kafkaErrorName } from '../../wire/kafka-errors.ts'
 import { batchOf, errorIn, testBroker } from '../testing/test-broker.ts'
-import { parseCommand, textRules } from '../text/commands.ts'
-import { TextService } from '../text/text-service.ts'
 import { type Access, type AccessRule, accessRules, authorizedOperations } from './api-permissions.ts'
 
 const acl = { resourceType: 2, resourceName: 'a', principal: 'User:a', host: '*', operation: 3, permissionType: 3 }

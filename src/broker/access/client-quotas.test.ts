@@ -1,11 +1,11 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { emptyRope, sliceRope } from '../../base/rope.ts'
+import { TextService } from '../../services/text/text-service.ts'
 import { apis } from '../../wire/api-keys.ts'
 import { encodeRequest } from '../../wire/exchange.ts'
 import { frameLengthBytes } from '../../wire/frame.ts'
 import { batchOf, errorIn, testBroker, testConnection } from '../testing/test-broker.ts'
-import { TextService } from '../text/text-service.ts'
 import { ClientQuotas } from './client-quotas.ts'
 
 type Entity = Partial<Record<'user' | 'client-id' | 'ip', string | null>>

@@ -10,19 +10,19 @@ import { sleep } from '../../io/clock.ts'
 import { aclsOf } from '../../security/acl-spec.ts'
 import { listLimits, type TenantLimits } from '../../security/tenants.ts'
 import { problemOf } from '../../server/http/writes/refusals.ts'
+import type { Done } from '../../services/gateway/outcomes.ts'
+import { copyBatchesApi, linkTopicsApi } from '../../services/links/messages.ts'
+import { changeTenantApi, describeTenantsApi } from '../../services/tools/tenants.ts'
 import { type Api, apis } from '../../wire/api-keys.ts'
 import { encodeRequest } from '../../wire/exchange.ts'
 import { frameLengthBytes } from '../../wire/frame.ts'
 import { kafkaErrorName } from '../../wire/kafka-errors.ts'
 import { UnsupportedRequest } from '../../wire/protocol-error.ts'
 import { draftsOf } from '../../wire/testing/arbitraries.ts'
-import type { Done } from '../gateway/outcomes.ts'
 import { backupHandlers } from '../internal/backups.ts'
 import { giveUpApi } from '../internal/give-up.ts'
 import { replicateTopicApi } from '../internal/replicate-topic.ts'
 import { sweepStoreApi } from '../internal/sweep-store.ts'
-import { changeTenantApi, describeTenantsApi } from '../internal/tenants.ts'
-import { copyBatchesApi, linkTopicsApi } from '../links/messages.ts'
 import { type Case, requestsAbout } from '../testing/tenant-requests.ts'
 import { batchOf, errorIn, type TestClient, testBroker, testConnection } from '../testing/test-broker.ts'
 import { timedCluster } from '../testing/timed-cluster.ts'
@@ -292,7 +292,7 @@ test('a tenant is not added over what exists, and a refusal does not raise the f
   assert.match(await changeTenant(node, 'add', 'acme'), /the group acme\.group .*--adopt/)
   assert.match(await changeTenant(node, 'add', 'ops'), /super\.users names User:ops\/eve/)
   assert.match(await changeTenant(node, 'add', 'Acme'), /lowercase/)
-  assert.ok(node.storage.brokerConfigs.deps.metadata()!.featureLevel < 13)
+  assert.ok(node.storage.metadata.current!.featureLevel < 13)
   assert.equal(await changeTenant(node, 'add', 'acme', {}, true), 'NONE')
 })
 

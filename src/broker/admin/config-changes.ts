@@ -18,7 +18,6 @@ import { groupConfigConflict, groupConfigProblem, groupDefinition } from '../../
 import { notStoredText } from '../../config/tiering-rules.ts'
 import { isLinkConfig, keepingLink } from '../../config/topic-link.ts'
 import { within } from '../../engine/api/deadline.ts'
-import { groupConfigsOf } from '../../engine/api/group-configs.ts'
 import { repeated } from '../../engine/api/repeated.ts'
 import { type KafkaErrorName, kafkaErrors } from '../../wire/kafka-errors.ts'
 import { logChange } from '../request/audit.ts'
@@ -168,7 +167,7 @@ async function changeGroup<A extends RequestedChange>(
     inherited: () => undefined,
   }
   const group = asked.resourceName
-  const refusal = await groupConfigsOf(storage).change<ConfigRefusal>(group, {
+  const refusal = await storage.groupConfigs.change<ConfigRefusal>(group, {
     validateOnly,
     apply(before) {
       const after = change(asked, before, rules)

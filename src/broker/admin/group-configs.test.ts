@@ -4,8 +4,9 @@ import { describe, it } from 'node:test'
 import type { DiskId, NodeId } from '../../base/ids.ts'
 import { diskless, queues } from '../../cluster/commands.ts'
 import { brokerConfigs } from '../../config/configs.ts'
+import { newGroups } from '../../engine/api/features.ts'
 import { configuredGroupsMax } from '../../engine/api/group-config-store.ts'
-import { groupConfigOf, groupConfigsOf, setGroupConfigs } from '../../engine/api/group-configs.ts'
+import { groupConfigOf, setGroupConfigs } from '../../engine/api/group-configs.ts'
 import { MemoryDisk } from '../../sim/testing/disk.ts'
 import { type Api, apis } from '../../wire/api-keys.ts'
 import { featuresOf } from '../request/features.ts'
@@ -73,7 +74,7 @@ describe('group configs', () => {
       assert.match(String(refusal), reason)
     }
     await assert.rejects(alterConfigs(kafka, { group: 'g'.repeat(1001) }, { [limit]: '3' }), /at most 1000 characters/)
-    assert.deepEqual(groupConfigsOf(kafka.storage).groupIds(), [])
+    assert.deepEqual(kafka.storage.groupConfigs.groupIds(), [])
   })
 
   it('are typed, keep what an operator set against a default, and are capped to the bounds of the moment', async () => {
@@ -95,7 +96,7 @@ describe('group configs', () => {
 
   it('exist for a bounded number of groups, also when the last ones come at once', async () => {
     const deps = { storage: (await testBroker()).storage, configs }
-    const stored = deps.storage.brokerConfigs.deps.metadata()!.groupConfigs
+    const stored = deps.storage.metadata.current!.groupConfigs
     for (let index = 1; index < configuredGroupsMax; index++)
       stored.put(`g${index}`, { version: 1, configs: new Map([[limit, '2']]) })
     const set = async (id: string, value: number | null) => (await setGroupConfigs(deps, id, { [limit]: value }))?.error
@@ -105,7 +106,7 @@ describe('group configs', () => {
 
   it('wait for the last node to be upgraded', async () => {
     const kafka = await testBroker()
-    const metadata = kafka.storage.brokerConfigs.deps.metadata()!
+    const metadata = kafka.storage.metadata.current!
     const boot = { nodeId: 2 as NodeId, diskId: 'd'.repeat(32) as DiskId }
     const register = (incarnation: number, featureLevel: number) => {
       const before = incarnation - 1
@@ -117,7 +118,7 @@ describe('group configs', () => {
         incarnation,
         featureLevel,
       } as const
-      return kafka.storage.brokerConfigs.deps.propose(command)
+      return kafka.storage.metadata.propose(command)
     }
     assert.ok((await register(1, diskless)).ok)
     const { applied } = metadata
@@ -125,25 +126,26 @@ describe('group configs', () => {
       alterConfigs(kafka, g, { [limit]: '3' }),
       /INVALID_REQUEST: .*node 2 runs an earlier release.*Finish the upgrade/,
     )
-    assert.equal((await groupConfigsOf(kafka.storage).requireLevel())?.error, 'UNSUPPORTED_VERSION')
+    assert.equal((await kafka.storage.features.requireLevel(newGroups))?.error, 'UNSUPPORTED_VERSION')
     assert.equal(metadata.applied, applied)
     assert.ok((await register(2, queues)).ok)
-    assert.equal(await groupConfigsOf(kafka.storage).requireLevel(), null)
+    assert.equal(await kafka.storage.features.requireLevel(newGroups), null)
     assert.equal(metadata.featureLevel, queues)
   })
 
   it('reach every node of a cluster, and changes that meet are both made', async () => {
     await using world = await timedCluster(3)
     const third = { storage: world.cluster.node(3).engine, configs }
-    let heard = groupConfigOf(third, 'g').share
-    groupConfigsOf(third.storage).onChange(() => {
-      heard = groupConfigOf(third, 'g').share
-    })
+    const heard = () => groupConfigOf(third, 'g').share
+    assert.notEqual(heard().order, 'key')
     await Promise.all([
       alterConfigs(world.cluster.node(1), g, { [limit]: '9' }),
       alterConfigs(world.cluster.node(2), g, { 'tidelog.share.order': 'key' }),
     ])
-    await world.until('the third node has heard of both', () => heard.deliveryCountLimit === 9 && heard.order === 'key')
+    await world.until(
+      'the third node has heard of both',
+      () => heard().deliveryCountLimit === 9 && heard().order === 'key',
+    )
   })
 })
 

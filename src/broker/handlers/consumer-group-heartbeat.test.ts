@@ -4,7 +4,8 @@ import { describe, test } from 'node:test'
 import { brokerConfigs } from '../../config/configs.ts'
 import { offsetsTopicName } from '../../config/topic-names.ts'
 import { consumerAssignment } from '../../coordinator/groups/model/assignment.ts'
-import { groupConfigsOf, setGroupConfigs } from '../../engine/api/group-configs.ts'
+import { newGroups } from '../../engine/api/features.ts'
+import { setGroupConfigs } from '../../engine/api/group-configs.ts'
 import { apis } from '../../wire/api-keys.ts'
 import { kafkaErrorName } from '../../wire/kafka-errors.ts'
 import type { Draft } from '../../wire/messages/schema.ts'
@@ -293,7 +294,7 @@ describe('offsets', () => {
     const refused = await send(broker, joining)
     assert.equal(errorIn(refused), 'GROUP_ID_NOT_FOUND')
     assert.match(refused.errorMessage ?? '', /members of the classic protocol/)
-    assert.equal(groupConfigsOf(broker.storage).hasLevel, false)
+    assert.equal(broker.storage.features.has(newGroups), false)
     await answerTo(broker, broker.ask(apis.leaveGroup, 5, { groupId: 'g', members: [{ memberId: classic!.memberId }] }))
     const a = await joined(broker, 'a')
     assert.equal(errorIn(await joinOnce(broker, { protocolType: 'connect' })), 'INCONSISTENT_GROUP_PROTOCOL')

@@ -9,7 +9,6 @@
  */
 
 import { linkStateConfig } from '../../cluster/commands.ts'
-import { groupConfigsOf } from '../../engine/api/group-configs.ts'
 import { apis } from '../../wire/api-keys.ts'
 import { kafkaErrors } from '../../wire/kafka-errors.ts'
 import type { DescribeConfigsRequest, DescribeConfigsResponse } from '../../wire/messages/describe-configs.ts'
@@ -128,7 +127,7 @@ function configsOf(
   }
   if (name === '') return { error: 'INVALID_REQUEST', message: 'The resource has no name.' }
   if (type === resourceTypes.group)
-    return describeGroupConfigs(configs, groupConfigsOf(context.deps.storage).overrides(name))
+    return describeGroupConfigs(configs, context.deps.storage.groupConfigs.overrides(name))
   return (type === resourceTypes.brokerLogger ? wrongName() : null) ?? []
 }
 

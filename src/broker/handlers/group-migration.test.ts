@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { consumerAssignment, encodeConsumerAssignment } from '../../coordinator/groups/model/assignment.ts'
-import { groupConfigsOf } from '../../engine/api/group-configs.ts'
+import { newGroups } from '../../engine/api/features.ts'
 import { apis } from '../../wire/api-keys.ts'
 import type { Draft } from '../../wire/messages/schema.ts'
 import {
@@ -121,7 +121,7 @@ test('a conversion that is refused says why, and changes neither the group nor t
     const { error, errorMessage } = await heartbeat(broker)
     assert.match(errorMessage ?? '', why)
     assert.deepEqual(
-      [error, await beat(broker, member), groupConfigsOf(broker.storage).hasLevel],
+      [error, await beat(broker, member), broker.storage.features.has(newGroups)],
       ['GROUP_ID_NOT_FOUND', 'NONE', false],
     )
   }

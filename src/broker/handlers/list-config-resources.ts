@@ -3,7 +3,6 @@
  * which there are none. Version 1+ lists the requested types, or all types.
  */
 
-import { groupConfigsOf } from '../../engine/api/group-configs.ts'
 import type { Storage } from '../../engine/api/storage.ts'
 import { apis } from '../../wire/api-keys.ts'
 import { type KafkaErrorName, kafkaErrors } from '../../wire/kafka-errors.ts'
@@ -43,7 +42,7 @@ function namesOf(type: ResourceType, storage: Storage): readonly string[] {
     case resourceTypes.brokerLogger:
       return [String(storage.nodeId)]
     case resourceTypes.group:
-      return groupConfigsOf(storage).groupIds()
+      return storage.groupConfigs.groupIds()
     case resourceTypes.clientMetrics:
       return []
   }

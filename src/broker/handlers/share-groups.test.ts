@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict'
 import { describe, test } from 'node:test'
 import type { FencedQueue } from '../../coordinator/groups/share/queue-store.ts'
-import { groupConfigsOf } from '../../engine/api/group-configs.ts'
+import { newGroups } from '../../engine/api/features.ts'
 import { apis } from '../../wire/api-keys.ts'
 import type { Access } from '../access/api-permissions.ts'
 import { own, restart, shareHeartbeat } from '../testing/share-group-client.ts'
@@ -131,7 +131,7 @@ describe('members', () => {
     for (const memberEpoch of [-1, 3])
       assert.equal(errorIn(await shareHeartbeat(node, { memberEpoch })), 'GROUP_ID_NOT_FOUND')
     assert.equal(errorIn(await described(node)), 'GROUP_ID_NOT_FOUND')
-    assert.equal(groupConfigsOf(node.storage).hasLevel, false)
+    assert.equal(node.storage.features.has(newGroups), false)
   })
 })
 
@@ -161,8 +161,8 @@ describe('other kinds of group', () => {
       assert.equal(errorIn(await described(node)), 'GROUP_ID_NOT_FOUND')
       assert.equal(await alter(node, 0, 0), 'GROUP_ID_NOT_FOUND')
       assert.equal(await deleteOffsets(node), 'GROUP_ID_NOT_FOUND')
-      assert.equal(groupConfigsOf(node.storage).hasLevel, hasLevel)
-      await groupConfigsOf(node.storage).requireLevel()
+      assert.equal(node.storage.features.has(newGroups), hasLevel)
+      await node.storage.features.requireLevel(newGroups)
     }
     assert.equal((await store.load('g', { ...first, leaderEpoch: 0, start: null })).error, 'GROUP_ID_NOT_FOUND')
   })

@@ -4,7 +4,8 @@ import { test } from 'node:test'
 import { brokerConfigs } from '../../config/configs.ts'
 import { consumerAssignment } from '../../coordinator/groups/model/assignment.ts'
 import { internalTopic, subtopology, topology, wordCount } from '../../coordinator/groups/streams/testing/topologies.ts'
-import { groupConfigsOf, setGroupConfigs } from '../../engine/api/group-configs.ts'
+import { newGroups } from '../../engine/api/features.ts'
+import { setGroupConfigs } from '../../engine/api/group-configs.ts'
 import { apis } from '../../wire/api-keys.ts'
 import type { Body, Draft } from '../../wire/messages/schema.ts'
 import { streamsStatusCodes } from '../../wire/messages/streams-group-heartbeat.ts'
@@ -222,7 +223,7 @@ test('what Kafka 4.3 refuses is refused, and changes nothing', async () => {
     [{ topology: topology(...Array(20).fill(huge)) }, 'STREAMS_INVALID_TOPOLOGY'],
     [{ memberEpoch: 1, topology: null }, 'GROUP_ID_NOT_FOUND'],
   ])
-  assert.deepEqual([await listed(broker), groupConfigsOf(broker.storage).hasLevel], [[], false])
+  assert.deepEqual([await listed(broker), broker.storage.features.has(newGroups)], [[], false])
 
   const a = new Member(broker, 'm')
   await a.beat({ topology: { ...joining.topology, epoch: 1 } })

@@ -15,7 +15,7 @@ import { topologyBytes } from '../../coordinator/groups/streams/records.ts'
 import { heartbeatRefusal } from '../../coordinator/groups/streams/request-checks.ts'
 import { type InternalTopic, topicsOf } from '../../coordinator/groups/streams/topology.ts'
 import { listed } from '../../coordinator/groups/streams/topology-layout.ts'
-import { groupConfigsOf } from '../../engine/api/group-configs.ts'
+import { newGroups } from '../../engine/api/features.ts'
 import { apis } from '../../wire/api-keys.ts'
 import { kafkaErrors } from '../../wire/kafka-errors.ts'
 import {
@@ -76,16 +76,16 @@ async function ask(
 ): Promise<HeartbeatResult | Refused> {
   const { groupId, memberEpoch } = request
   const joins = memberEpoch === joinEpoch
-  const groupConfigs = groupConfigsOf(deps.storage)
+  const { features } = deps.storage
   // A join that would be refused anyway must not raise the feature level, because that rules out a downgrade.
-  if (joins && !groupConfigs.hasLevel && (await deps.groups.describe(groupId)).members.length === 0) {
-    const withoutLevel = await groupConfigs.requireLevel()
+  if (joins && !features.has(newGroups) && (await deps.groups.describe(groupId)).members.length === 0) {
+    const withoutLevel = await features.requireLevel(newGroups)
     if (withoutLevel !== null) return withoutLevel
   }
   const sender = { clientId: clientId ?? '', clientHost: connection.clientHost }
   return deps.groups.ask<StreamsGroup, HeartbeatResult>(streamsKind, {
     groupId,
-    creates: joins && groupConfigs.hasLevel,
+    creates: joins && features.has(newGroups),
     bytes: addedBytes(request),
     run: (group, step, pending) => heartbeat(group, step, pending, request, sender),
   })

@@ -5,7 +5,7 @@
  * the configs of deleted queues.
  */
 import type { ShareQueueCoordinator } from '../../coordinator/queues/coordinated-queues.ts'
-import { groupConfigsOf } from '../../engine/api/group-configs.ts'
+import { newGroups } from '../../engine/api/features.ts'
 import type { Storage } from '../../engine/api/storage.ts'
 import type { Clock, Timer } from '../../io/clock.ts'
 import type { DeletedQueues } from './deleted-queues.ts'
@@ -37,7 +37,7 @@ export class DeadLetterSweeper {
   /** Starts the sweep timer if the cluster's feature level supports queues. Call it after every metadata change. */
   arm(): void {
     const { storage, clock, fail } = this.#deps
-    if (this.#timer !== null || this.#isClosed || !groupConfigsOf(storage).hasLevel) return
+    if (this.#timer !== null || this.#isClosed || !storage.features.has(newGroups)) return
     this.#timer = clock.setTimer(sweepMs, async () => {
       await this.#sweep().catch(fail)
       this.#timer = null

@@ -3,14 +3,13 @@ import { test } from 'node:test'
 import type { Offset } from '../../base/ids.ts'
 import { retryGroupPrefix } from '../../coordinator/groups/model/internal-groups.ts'
 import { configuredGroupsMax } from '../../engine/api/group-config-store.ts'
-import { groupConfigsOf } from '../../engine/api/group-configs.ts'
 import { groupId, ok, QueueWorld, topic } from './testing/queue-world.ts'
 
 const gatewayOf = (world: QueueWorld, node = 1) => world.broker(node).gateway('User:ada')
 const open = (world: QueueWorld, id = groupId, node = 1) =>
   world.until(gatewayOf(world, node).setUpQueue(id, topic, { attempts: 2, deadLetters: 'dlq.jobs' }))
 const hasSettings = (world: QueueWorld, id = groupId) =>
-  groupConfigsOf(world.cluster.node(1)).overrides(id).get('share.delivery.count.limit') === '2'
+  world.cluster.node(1).groupConfigs.overrides(id).get('share.delivery.count.limit') === '2'
 
 async function passDays(world: QueueWorld, days: number): Promise<void> {
   // The scripted cluster announces only changes of topics, and the sweeps begin with an announcement.
@@ -20,7 +19,7 @@ async function passDays(world: QueueWorld, days: number): Promise<void> {
 }
 
 function fillTable(world: QueueWorld): void {
-  const { groupConfigs } = world.cluster.node(1).brokerConfigs.deps.metadata()!
+  const { groupConfigs } = world.cluster.node(1).metadata.current!
   const record = { version: 1, configs: new Map([['share.delivery.count.limit', '2']]) }
   while (groupConfigs.records.size < configuredGroupsMax) groupConfigs.put(`g${groupConfigs.records.size}`, record)
 }
@@ -44,7 +43,7 @@ for (const [what, remove] of Object.entries<(world: QueueWorld) => Promise<unkno
     assert.ok(hasSettings(world))
     await world.restart()
     await passDays(world, 2)
-    assert.deepEqual(groupConfigsOf(world.cluster.node(1)).groupIds(), ['not begun'])
+    assert.deepEqual(world.cluster.node(1).groupConfigs.groupIds(), ['not begun'])
   })
 
   test(`in a full table, the deletion of a queue's ${what} makes room at once`, async () => {
@@ -66,7 +65,7 @@ test('a deleted queue that a worker starts anew keeps its settings, also while i
   await world.take()
   fillTable(world)
   const configure = () =>
-    groupConfigsOf(world.cluster.node(3)).change('next', { apply: () => new Map([['tidelog.share.order', 'key']]) })
+    world.cluster.node(3).groupConfigs.change('next', { apply: () => new Map([['tidelog.share.order', 'key']]) })
   world.silent.add(1)
   assert.equal((await world.until(configure()))?.error, 'REQUEST_TIMED_OUT')
   world.silent.clear()

@@ -9,7 +9,6 @@ import type { BrokerConfigs } from '../../config/configs.ts'
 import { retryGroupPrefix } from '../../coordinator/groups/model/internal-groups.ts'
 import type { RoutedQueueStore } from '../../coordinator/queues/routed-queue-store.ts'
 import type { DeletedQueueHooks, GroupConfigStore, MarkedConfigs } from '../../engine/api/group-config-store.ts'
-import { groupConfigsOf } from '../../engine/api/group-configs.ts'
 import type { Storage } from '../../engine/api/storage.ts'
 import { type Clock, deletionTimeMs } from '../../io/clock.ts'
 
@@ -31,7 +30,7 @@ export class DeletedQueues implements DeletedQueueHooks {
 
   constructor(deps: DeletedQueuesDeps) {
     this.#deps = deps
-    this.#configs = groupConfigsOf(deps.storage)
+    this.#configs = deps.storage.groupConfigs
     this.#configs.deletedQueues = this
   }
 

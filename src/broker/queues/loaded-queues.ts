@@ -16,7 +16,7 @@ import type { FencedQueue, QueueId, QueueStore } from '../../coordinator/groups/
 import { within } from '../../engine/api/deadline.ts'
 import { canWait } from '../../engine/api/faults.ts'
 import type { RequestForwarder } from '../../engine/api/forward.ts'
-import { groupConfigOf, groupConfigsOf } from '../../engine/api/group-configs.ts'
+import { groupConfigOf } from '../../engine/api/group-configs.ts'
 import type { PartitionStore } from '../../engine/api/storage.ts'
 import { sleep, type Timer } from '../../io/clock.ts'
 import type { Compute } from '../../io/compute.ts'
@@ -275,7 +275,7 @@ export class LoadedQueues {
     const { topicId, index, leaderEpoch } = partition
     const known = this.#takeovers.get(partition)
     if (known?.leaderEpoch === leaderEpoch) return known.done
-    const mayHaveFormer = leaderEpoch > 0 && groupConfigsOf(storage).isSupported(jobControls)
+    const mayHaveFormer = leaderEpoch > 0 && storage.features.isSupported(jobControls)
     const others = storage.nodes().filter(({ nodeId, isUp }) => mayHaveFormer && isUp && nodeId !== storage.nodeId)
     const request = { topicId, partition: index, leaderEpoch }
     const done = Promise.all(others.map(({ nodeId }) => forwarder?.askNode(nodeId, handOverApi, request, flushMsMax)))
@@ -356,7 +356,7 @@ export class LoadedQueues {
   }
 
   #resetOf(groupId: string, beginning: NonNullable<Beginning>): ShareOffsetReset {
-    const isSet = groupConfigsOf(this.#deps.storage).overrides(groupId).has('share.auto.offset.reset')
+    const isSet = this.#deps.storage.groupConfigs.overrides(groupId).has('share.auto.offset.reset')
     return isSet ? this.configOf(groupId).offsetReset : { to: beginning === 'latest' ? 'latest' : 'earliest' }
   }
 

@@ -4,7 +4,7 @@
 import type { Offset } from '../../base/ids.ts'
 import { flattenRope, ropeOf } from '../../base/rope.ts'
 import { jobs } from '../../cluster/commands.ts'
-import type { Feature } from '../../engine/api/group-config-store.ts'
+import type { Feature } from '../../engine/api/features.ts'
 import { peerApi, peerTable } from '../../engine/api/peer-api.ts'
 import { kafkaErrors } from '../../wire/kafka-errors.ts'
 import {

@@ -10,7 +10,6 @@ import type { ShareGroupConfig } from '../../config/group-configs.ts'
 import type { TopicSettings } from '../../config/topic-settings.ts'
 import { retryGroupPrefix } from '../../coordinator/groups/model/internal-groups.ts'
 import type { LoadedQueue, QueueWrite, Starter } from '../../coordinator/groups/share/queue-store.ts'
-import { groupConfigsOf } from '../../engine/api/group-configs.ts'
 import type { PartitionStore, Storage, Topic } from '../../engine/api/storage.ts'
 import { type Clock, sleep } from '../../io/clock.ts'
 import { encodeChange, encodeHandover, encodeJobError, encodeRetried, encodeRevived } from '../../queues/encoding.ts'
@@ -255,7 +254,7 @@ export class QueueDriver implements ChangeSource {
     })
     const count = this.revived.retry(dead, letters)
     // A coordinator of an earlier release would drop the write that removes an entry.
-    if (groupConfigsOf(this.#host.storage).isSupported(jobControls))
+    if (this.#host.storage.features.isSupported(jobControls))
       for (const offset of dead) if (core.isUnfinished(offset)) retried.add(offset)
     return count
   }
@@ -335,7 +334,7 @@ export class QueueDriver implements ChangeSource {
 
   /** Stores the locks and errors for the next owner, now and with every later change. */
   handOver(): void {
-    this.#isHandingOver = !this.#isRefused && groupConfigsOf(this.#host.storage).isSupported(jobControls)
+    this.#isHandingOver = !this.#isRefused && this.#host.storage.features.isSupported(jobControls)
     if (this.#handover() === null) return
     this.core.touch()
     this.settle()

@@ -11,8 +11,7 @@
 import { jobs } from '../../cluster/commands.ts'
 import { retryGroupPrefix } from '../../coordinator/groups/model/internal-groups.ts'
 import type { QueueStore } from '../../coordinator/groups/share/queue-store.ts'
-import type { Feature } from '../../engine/api/group-config-store.ts'
-import { groupConfigsOf } from '../../engine/api/group-configs.ts'
+import type { Feature } from '../../engine/api/features.ts'
 import type { Storage, Topic } from '../../engine/api/storage.ts'
 import { type Clock, sleep } from '../../io/clock.ts'
 import { keyHash } from '../../queues/key-order.ts'
@@ -216,7 +215,7 @@ class DeadLetterRetry {
         const isCrossing = tenants.ofTopic(topic.name) !== tenants.ofTopic(this.#letterTopic.name)
         const copies = isCrossing ? [] : letters.flatMap((letter, i) => this.#copyIn(letter, offsets[i] as number))
         const isDeleted = ({ offset }: NamedLetter) => offset < (topic.partitions[partition]?.logStartOffset ?? 0)
-        const refusal = copies.some(isDeleted) ? await groupConfigsOf(storage).requireLevel(expiredRetries) : null
+        const refusal = copies.some(isDeleted) ? await storage.features.requireLevel(expiredRetries) : null
         if (refusal !== null) return refusal
         const response = await leaders.retry({
           groupId: this.#groupId,

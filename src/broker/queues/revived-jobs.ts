@@ -2,7 +2,6 @@
  * Delivers retried jobs from their dead letters, after retention has deleted the original (decision 82). Such a job
  * keeps its offset, and nothing is appended to its topic, so other groups do not see it again.
  */
-import { groupConfigsOf } from '../../engine/api/group-configs.ts'
 import type { PartitionStore, Storage } from '../../engine/api/storage.ts'
 import type { SharePartitionQueue } from '../../queues/queue.ts'
 import { revivedMax } from '../../queues/revived.ts'
@@ -53,7 +52,7 @@ export class RevivedJobs {
   refusal(letters: readonly NamedLetter[]): Failure | null {
     const { length } = letters.filter(({ offset }) => offset < this.#partition.logStartOffset)
     if (length === 0) return null
-    if (!groupConfigsOf(this.#deps.storage).has(jobControls)) return justExpired
+    if (!this.#deps.storage.features.has(jobControls)) return justExpired
     return this.#core.revived.offsets.size + length > revivedMax ? tooMany : null
   }
 
@@ -74,7 +73,7 @@ export class RevivedJobs {
     this.#logStart = logStartOffset
     const deleted = [...this.#spare.values()].filter(({ offset }) => offset < logStartOffset)
     for (const { offset } of deleted) this.#spare.delete(offset)
-    const room = groupConfigsOf(this.#deps.storage).has(jobControls) ? revivedMax - this.#core.revived.offsets.size : 0
+    const room = this.#deps.storage.features.has(jobControls) ? revivedMax - this.#core.revived.offsets.size : 0
     this.#core.revive(deleted.sort((a, b) => a.offset - b.offset).slice(0, room))
     this.#core.expireBelow(logStartOffset)
   }

@@ -7,7 +7,7 @@ import type { Offset, TopicId } from '../../base/ids.ts'
 import type { ShareGroupConfig } from '../../config/group-configs.ts'
 import { retryGroupPrefix } from '../../coordinator/groups/model/internal-groups.ts'
 import type { QueueStore } from '../../coordinator/groups/share/queue-store.ts'
-import { groupConfigsOf } from '../../engine/api/group-configs.ts'
+import { newGroups } from '../../engine/api/features.ts'
 import type { Storage, Topic } from '../../engine/api/storage.ts'
 import { type Clock, sleep } from '../../io/clock.ts'
 import { type KafkaErrorName, kafkaErrorName } from '../../wire/kafka-errors.ts'
@@ -196,7 +196,7 @@ export class QueueService implements Queues {
 
   /** For requests that earlier releases do not know, but that store nothing new and so need no higher level. */
   #refuseOutdated(): Promise<Failure | null> {
-    return groupConfigsOf(this.#deps.storage).requireSupport(jobControls)
+    return this.#deps.storage.features.requireSupport(jobControls)
   }
 
   async #create(groupId: string, name: string): Promise<Outcome> {
@@ -206,7 +206,7 @@ export class QueueService implements Queues {
     const found = refusal ?? (await this.#caller.topic(topicRules.describe, name))
     if (found.error !== 'NONE') return found
     const { topic } = found
-    const withoutLevel = await groupConfigsOf(storage).requireLevel()
+    const withoutLevel = await storage.features.requireLevel(newGroups)
     if (withoutLevel !== null) return withoutLevel
     const { queues } = await store.summaries(groupId)
     if (queues.some(({ topicId }) => topicId === topic.id)) return done
@@ -229,12 +229,12 @@ export class QueueService implements Queues {
 
   async #take(request: TakeRequest): Promise<Outcome<Taken>> {
     const { groupId, recordsMax = 1, bytesMax = bytesMaxDefault, waitMs = 0, signal } = request
-    const groupConfigs = groupConfigsOf(this.#deps.storage)
+    const { features } = this.#deps.storage
     if (!(recordsMax >= 1 && bytesMax >= 1 && waitMs >= 0))
       return failure('INVALID_REQUEST', 'A take needs limits of at least 1, and a wait of at least 0.')
     const found = await this.#readable(groupId, request.topic)
     if (found.error !== 'NONE') return found
-    const refusal = groupConfigs.hasLevel ? null : await groupConfigs.requireLevel()
+    const refusal = features.has(newGroups) ? null : await features.requireLevel(newGroups)
     if (refusal !== null) return refusal
     const { id, name } = found.topic
     const take = {
@@ -260,7 +260,7 @@ export class QueueService implements Queues {
     const found = await this.#readable(groupId, name)
     if (found.error !== 'NONE') return found
     const { topic } = found
-    const mayHaveLocks = groupConfigsOf(this.#deps.storage).hasLevel || (await this.#hasLevelByNow())
+    const mayHaveLocks = this.#deps.storage.features.has(newGroups) || (await this.#hasLevelByNow())
     const results: Outcome<Acknowledged>[] = []
     const keepsErrors = acknowledgements.some(({ error }) => error) && this.#isUpgraded
     const asked = []
@@ -298,7 +298,7 @@ export class QueueService implements Queues {
     if (named !== null && named.error !== 'NONE') return named
     const noGroup = failure('GROUP_ID_NOT_FOUND', `There is no share group ${groupId}.`)
     const { error, queues, isUnused } = await store.summaries(groupId)
-    if (error === 'GROUP_ID_NOT_FOUND' && (named === null || !groupConfigsOf(storage).hasLevel)) return noGroup
+    if (error === 'GROUP_ID_NOT_FOUND' && (named === null || !storage.features.has(newGroups))) return noGroup
     if (error !== 'NONE' && error !== 'GROUP_ID_NOT_FOUND') return noCoordinator(groupId, error)
     const stored = new Set(queues.map(({ topicId, partition }) => `${topicId} ${partition}`))
     const used = [...new Set(queues.map(({ topicId }) => topicId))].flatMap(id => storage.topicById(id) ?? [])
@@ -355,7 +355,7 @@ export class QueueService implements Queues {
   }
 
   get #isUpgraded(): boolean {
-    return groupConfigsOf(this.#deps.storage).isSupported(jobControls)
+    return this.#deps.storage.features.isSupported(jobControls)
   }
 
   #readable(groupId: string, topic: string): Failure | ReturnType<QueueCaller['topic']> {
@@ -376,7 +376,7 @@ export class QueueService implements Queues {
    */
   async #hasLevelByNow(): Promise<boolean> {
     await this.#deps.storage.catchUp()
-    return groupConfigsOf(this.#deps.storage).hasLevel
+    return this.#deps.storage.features.has(newGroups)
   }
 }
 

@@ -42,3 +42,15 @@ export type HandlerResponse<A extends Api> = Draft<A['response']> | null
 export function handler<A extends Api>(definition: Handler<A>): Handler {
   return definition as unknown as Handler
 }
+
+/** A feature that plugs into the broker. `assembly/broker.ts` lists them all. */
+export interface Subsystem {
+  /** The handlers of its internal requests. */
+  readonly handlers?: readonly Handler[]
+  /** Ends background work. Called first at a shutdown, before any subsystem hands over. */
+  stop?(): void
+  /** Prepares for other nodes to take over. May be called twice. */
+  handOver?(): Promise<void>
+  /** Called after all have handed over, in the order of the list. */
+  close?(): Promise<void> | void
+}

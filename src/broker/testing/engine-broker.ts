@@ -3,6 +3,7 @@
  * restarts, without a process. A fault of the engine or of a handler fails the test.
  */
 import assert from 'node:assert/strict'
+import type { AssembledBroker } from '../../assembly/broker.ts'
 import { BrokerNode, type NodeOptions, openEngine } from '../../assembly/node.ts'
 import { Prng } from '../../base/prng.ts'
 import { sliceRope } from '../../base/rope.ts'
@@ -16,7 +17,6 @@ import type { Api } from '../../wire/api-keys.ts'
 import { decodeResponse, encodeRequest } from '../../wire/exchange.ts'
 import { frameLengthBytes } from '../../wire/frame.ts'
 import type { Body, Draft } from '../../wire/messages/schema.ts'
-import type { Broker } from '../broker.ts'
 import { noCompute, testConnection } from './test-broker.ts'
 
 export const machineClock: Clock = {
@@ -54,7 +54,7 @@ export function mortalClock(): { readonly clock: Clock; readonly end: () => void
 
 export interface TestNode extends AsyncDisposable {
   readonly engine: Engine
-  readonly broker: Broker
+  readonly broker: AssembledBroker
   ask<A extends Api>(api: A, version: number, body: Draft<A['request']>): Promise<Body<A['response']>>
 }
 

@@ -3,6 +3,7 @@
  * other goes through the bytes of the wire, and arrives in order.
  */
 import assert from 'node:assert/strict'
+import type { AssembledBroker } from '../../assembly/broker.ts'
 import { BrokerNode, type NodeOptions, openEngine, type PeerConnections } from '../../assembly/node.ts'
 import { TidelogError } from '../../base/errors.ts'
 import type { NodeId } from '../../base/ids.ts'
@@ -24,7 +25,6 @@ import { MemoryDisk } from '../../sim/testing/disk.ts'
 import { frameLengthBytes } from '../../wire/frame.ts'
 import { peerVersions } from '../../wire/kinds.ts'
 import { readPeerFrame } from '../../wire/peer.ts'
-import type { Broker } from '../broker.ts'
 import { machineClock, testLogSettings } from './engine-broker.ts'
 import { clientOf, noCompute, type TestClient } from './test-broker.ts'
 
@@ -52,7 +52,7 @@ interface Member extends TestClient {
   readonly node: BrokerNode
   readonly disk: MemoryDisk
   readonly engine: Engine
-  readonly broker: Broker
+  readonly broker: AssembledBroker
 }
 
 export class EngineCluster implements AsyncDisposable {

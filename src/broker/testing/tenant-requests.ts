@@ -2,10 +2,14 @@
 
 import type { TopicId } from '../../base/ids.ts'
 import { wordCount } from '../../coordinator/groups/streams/testing/topologies.ts'
-import { type Api, apis } from '../../wire/api-keys.ts'
-import type { Draft } from '../../wire/messages/schema.ts'
-import { changeNodeApi } from '../internal/change-node.ts'
-import { listNodesApi } from '../internal/list-nodes.ts'
+import {
+  copyBatchesApi,
+  copyOffsetsApi,
+  describeLinksApi,
+  linkTopicsApi,
+  promoteTopicApi,
+} from '../../services/links/messages.ts'
+import { listSchedulesApi, removeScheduleApi } from '../../services/schedules/handlers.ts'
 import {
   cancelJobApi,
   countQueuesApi,
@@ -13,11 +17,13 @@ import {
   pauseQueueApi,
   retryDeadJobApi,
   retryDeadLettersApi,
-} from '../internal/queue-tools.ts'
-import { registryApi } from '../internal/registry.ts'
-import { listSchedulesApi, removeScheduleApi } from '../internal/schedules.ts'
-import { changeTenantApi, describeTenantsApi } from '../internal/tenants.ts'
-import { copyBatchesApi, copyOffsetsApi, describeLinksApi, linkTopicsApi, promoteTopicApi } from '../links/messages.ts'
+} from '../../services/tools/queues.ts'
+import { registryApi } from '../../services/tools/registry.ts'
+import { changeTenantApi, describeTenantsApi } from '../../services/tools/tenants.ts'
+import { type Api, apis } from '../../wire/api-keys.ts'
+import type { Draft } from '../../wire/messages/schema.ts'
+import { changeNodeApi } from '../internal/change-node.ts'
+import { listNodesApi } from '../internal/list-nodes.ts'
 import { batchOf } from './test-broker.ts'
 
 export interface Case {

@@ -1,5 +1,6 @@
 /** A broker over the real engine (`test-storage.ts`) in virtual time, and a client that talks to it in whole frames, as over a connection. */
 
+import type { AssembledBroker } from '../../assembly/broker.ts'
 import { assembleBroker } from '../../assembly/broker.ts'
 import type { NodeId } from '../../base/ids.ts'
 import { Prng } from '../../base/prng.ts'
@@ -14,7 +15,7 @@ import { frameLengthBytes } from '../../wire/frame.ts'
 import { type KafkaErrorName, kafkaErrorName } from '../../wire/kafka-errors.ts'
 import type { Body, Draft } from '../../wire/messages/schema.ts'
 import type { Access } from '../access/api-permissions.ts'
-import type { Broker, RequestFacts } from '../broker.ts'
+import type { RequestFacts } from '../broker.ts'
 import type { ConnectionContext } from '../request/context.ts'
 import { inlineCompute } from './inline-compute.ts'
 import { TestStorage } from './test-storage.ts'
@@ -36,7 +37,7 @@ const nothing = () => Promise.reject(new Error('nothing is compressed'))
 export const noCompute: Compute = { ...inlineCompute, decompress: nothing, timesOf: nothing, compress: nothing }
 
 export interface TestBroker extends TestClient {
-  readonly broker: Broker
+  readonly broker: AssembledBroker
   readonly storage: TestStorage
   readonly clock: ManualClock
   readonly faults: { readonly error: unknown; readonly request: RequestFacts }[]
@@ -77,7 +78,7 @@ function brokerOn(storage: TestStorage, clock: ManualClock, configs: BrokerConfi
   return { broker, storage, clock, faults, ...clientOf(broker) }
 }
 
-export function clientOf(broker: Broker): TestClient {
+export function clientOf(broker: AssembledBroker): TestClient {
   const own = { ...testConnection }
   const send = async (api: Api, version: number, body: unknown, from?: Asker) => {
     const whole = encodeRequest(api, version, { correlationId: 7, clientId: 'a client' }, body)

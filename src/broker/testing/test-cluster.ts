@@ -1,4 +1,6 @@
 /** Several brokers over one engine (`scripted-cluster.ts`), each with a client, and the calls between them. */
+
+import type { AssembledBroker } from '../../assembly/broker.ts'
 import { assembleBroker } from '../../assembly/broker.ts'
 import { TidelogError } from '../../base/errors.ts'
 import type { NodeId } from '../../base/ids.ts'
@@ -8,12 +10,11 @@ import { brokerConfigs } from '../../config/configs.ts'
 import { sleep } from '../../io/clock.ts'
 import type { Calls } from '../../io/network.ts'
 import { ManualClock } from '../../sim/testing/clock.ts'
-import type { Broker } from '../broker.ts'
 import { ScriptedCluster, type ScriptedNode } from './scripted-cluster.ts'
 import { clientOf, noCompute, type TestClient } from './test-broker.ts'
 
 export interface TestNode extends TestClient {
-  readonly broker: Broker
+  readonly broker: AssembledBroker
   readonly storage: ScriptedNode
   readonly clock: ManualClock
 }

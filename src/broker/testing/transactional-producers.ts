@@ -1,8 +1,8 @@
 /** Transactional producers of partition 0 of topic `t`, with a model of what a read_committed consumer must get. */
 import assert from 'node:assert/strict'
+import type { AssembledBroker } from '../../assembly/broker.ts'
 import type { Offset } from '../../base/ids.ts'
 import type { PartitionStore } from '../../engine/api/storage.ts'
-import type { Broker } from '../broker.ts'
 import { readCommitted, transactionalBatch } from './committed-reader.ts'
 import type { TestClient } from './test-broker.ts'
 
@@ -56,7 +56,7 @@ export class Producers {
   }
 
   /** What programs read that are no Kafka clients, at any node. */
-  async checkProducer(broker: Broker): Promise<void> {
+  async checkProducer(broker: AssembledBroker): Promise<void> {
     const gateway = broker.gateway('User:a')
     const end = await gateway.offsetAt('t', 0, 'latest', true)
     assert.ok(end.error === 'NONE' && end.offset !== null)

@@ -1,8 +1,8 @@
 /** Requests to the schema registry of a tidelog cluster, over the Kafka port. */
 import { exitCodes } from '../../base/errors.ts'
-import { registryApi } from '../../broker/internal/registry.ts'
-import type { OperationKey, RegistryResponse } from '../../broker/registry/operations.ts'
 import type { Address } from '../../platform/sockets/address.ts'
+import type { OperationKey, RegistryResponse } from '../../services/registry/operations.ts'
+import { registryApi } from '../../services/tools/registry.ts'
 import { CliError } from '../terminal/failure.ts'
 import { sendDirectRequest } from './direct-request.ts'
 

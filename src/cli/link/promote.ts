@@ -1,6 +1,5 @@
 /** `link promote`: ends the link of topics, after the source has stopped or without it. */
 import { exitCodes } from '../../base/errors.ts'
-import type { LinkStatus } from '../../broker/links/messages.ts'
 import { Copier } from '../../link/copier.ts'
 import { lateSincePromotion } from '../../link/late-records.ts'
 import {
@@ -13,6 +12,7 @@ import {
   type Waiting,
 } from '../../link/promotion.ts'
 import { messageOf, type RemoteCluster } from '../../link/remote-cluster.ts'
+import type { LinkStatus } from '../../services/links/messages.ts'
 import { kafkaErrors } from '../../wire/kafka-errors.ts'
 import { CliError } from '../terminal/failure.ts'
 import { counted, note, printable, tableOf, write } from '../terminal/output.ts'

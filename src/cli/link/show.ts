@@ -1,8 +1,9 @@
 /** `link ls`, and the part of `topic info` about a topic's link. */
-import { describeLinksApi, type LinkStatus } from '../../broker/links/messages.ts'
-import { type LinkSummary, linkSummaryOf } from '../../broker/links/summary.ts'
+
 import { linkStateConfig } from '../../cluster/commands.ts'
 import type { Address } from '../../platform/sockets/address.ts'
+import { describeLinksApi, type LinkStatus } from '../../services/links/messages.ts'
+import { type LinkSummary, linkSummaryOf } from '../../services/links/summary.ts'
 import { parseBrokers } from '../client/brokers.ts'
 import type { ClusterConnection } from '../client/connection.ts'
 import { requireSuccess, sendDirectRequest } from '../client/direct-request.ts'

@@ -1,8 +1,8 @@
 /** `queue retry`: redelivers a queue's dead letters. */
 
 import { exitCodes } from '../../base/errors.ts'
-import { retryDeadJobApi, retryDeadLettersApi } from '../../broker/internal/queue-tools.ts'
 import type { JobAddress } from '../../broker/queues/api.ts'
+import { retryDeadJobApi, retryDeadLettersApi } from '../../services/tools/queues.ts'
 import { kafkaErrors } from '../../wire/kafka-errors.ts'
 import { withCluster } from '../client/connection.ts'
 import { requireSuccess, sendDirectRequest } from '../client/direct-request.ts'

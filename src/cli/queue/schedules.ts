@@ -1,8 +1,8 @@
 /** `queue schedules` and `queue unschedule`. */
 import { exitCodes } from '../../base/errors.ts'
-import { listSchedulesApi, removeScheduleApi } from '../../broker/internal/schedules.ts'
-import type { ScheduleDescription } from '../../broker/schedules/api.ts'
-import { unpackSchedule } from '../../broker/schedules/messages.ts'
+import type { ScheduleDescription } from '../../services/schedules/api.ts'
+import { listSchedulesApi, removeScheduleApi } from '../../services/schedules/handlers.ts'
+import { unpackSchedule } from '../../services/schedules/messages.ts'
 import { type ClusterConnection, withCluster } from '../client/connection.ts'
 import { requireSuccess, sendDirectRequest } from '../client/direct-request.ts'
 import { CliError } from '../terminal/failure.ts'

@@ -1,7 +1,8 @@
 /** `queue ls` and `queue info`. A count that is not known is null, and a dash in a table. */
-import { type ShownCounts, type ShownQueue, shownQueues } from '../../broker/gateway/queue-counts.ts'
-import { countQueuesApi, groupsPerRequestMax, unpackDescription } from '../../broker/internal/queue-tools.ts'
+
 import { type LastError, lastErrorOf } from '../../broker/queues/api.ts'
+import { type ShownCounts, type ShownQueue, shownQueues } from '../../services/gateway/queue-counts.ts'
+import { countQueuesApi, groupsPerRequestMax, unpackDescription } from '../../services/tools/queues.ts'
 import { kafkaErrors } from '../../wire/kafka-errors.ts'
 import { type ClusterConnection, withCluster } from '../client/connection.ts'
 import { requireSuccess, sendDirectRequest } from '../client/direct-request.ts'

@@ -4,7 +4,7 @@ import { extname } from 'node:path'
 import { buffer } from 'node:stream/consumers'
 import { exitCodes } from '../../base/errors.ts'
 import { decodeText, splitLines, unreadable } from '../../base/text-file.ts'
-import { schemaIn } from '../../broker/registry/request.ts'
+import { schemaIn } from '../../services/registry/request.ts'
 import { CliError } from '../terminal/failure.ts'
 import { readFailure } from '../terminal/lines.ts'
 

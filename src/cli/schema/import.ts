@@ -3,8 +3,8 @@
  * skipped, so the command keeps no state and can be repeated.
  */
 import { exitCodes } from '../../base/errors.ts'
-import { RegistryError } from '../../broker/registry/errors.ts'
-import { hasContent, schemaIn } from '../../broker/registry/request.ts'
+import { RegistryError } from '../../services/registry/errors.ts'
+import { hasContent, schemaIn } from '../../services/registry/request.ts'
 import { withCluster } from '../client/connection.ts'
 import { askRegistry } from '../client/registry.ts'
 import { CliError } from '../terminal/failure.ts'

@@ -1,7 +1,7 @@
 /** `schema ls`, `get`, `add` and `check`. */
 import { exitCodes } from '../../base/errors.ts'
-import type { OperationKey } from '../../broker/registry/operations.ts'
-import type { SubjectSummary } from '../../broker/registry/summary.ts'
+import type { OperationKey } from '../../services/registry/operations.ts'
+import type { SubjectSummary } from '../../services/registry/summary.ts'
 import { withCluster } from '../client/connection.ts'
 import { askRegistry } from '../client/registry.ts'
 import { CliError } from '../terminal/failure.ts'

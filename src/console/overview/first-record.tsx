@@ -1,6 +1,7 @@
 /** What the overview shows while there is no topic: the commands for a first record. */
-import type { TopicSummaries } from '../../broker/gateway/admin/types.ts'
+
 import type { Health, Listeners } from '../../server/http/cluster/types.ts'
+import type { TopicSummaries } from '../../services/gateway/admin/types.ts'
 import { useApi } from '../core/load.ts'
 import { href, useParam } from '../core/router.ts'
 import { useSession, useTenantPrefix } from '../core/session.ts'

@@ -1,5 +1,5 @@
 /** The groups and queues that are furthest behind. */
-import type { GroupSummaries } from '../../broker/gateway/admin/types.ts'
+import type { GroupSummaries } from '../../services/gateway/admin/types.ts'
 import { count, duration } from '../core/format.ts'
 import { useSummary } from '../core/load.ts'
 import { href } from '../core/router.ts'

@@ -3,7 +3,7 @@
  * each page request, so a search may need many requests to fill the window. Each response reports progress, and a
  * search is cancelled by sending no more requests.
  */
-import type { PageGap, PageRecord, PageSide, RecordsPage } from '../../broker/gateway/browse/types.ts'
+import type { PageGap, PageRecord, PageSide, RecordsPage } from '../../services/gateway/browse/types.ts'
 import { type ApiProblem, apiPath, get, problemOf } from '../core/api.ts'
 import { ObservableStore } from '../core/store.ts'
 import { type Direction, type Filter, orderOf } from './filter.ts'

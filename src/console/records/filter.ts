@@ -1,5 +1,5 @@
 /** The filter of the records tab: parsed from the URL, and converted to API parameters. */
-import type { PageRecord } from '../../broker/gateway/browse/types.ts'
+import type { PageRecord } from '../../services/gateway/browse/types.ts'
 import { href, type Query } from '../core/router.ts'
 
 export type Direction = 'older' | 'newer'

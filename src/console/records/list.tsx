@@ -1,8 +1,8 @@
 /** Shows records as table rows. A row expands in place, or links to the record in its topic. */
 
 import type { ComponentChildren } from 'preact'
-import type { PageRecord } from '../../broker/gateway/browse/types.ts'
 import type { BytesPreview, SearchField, SearchMatch } from '../../io/record-scan.ts'
+import type { PageRecord } from '../../services/gateway/browse/types.ts'
 import { bytes, clockTime, dateTime, zoneAt } from '../core/format.ts'
 import { usePlace } from '../core/router.ts'
 import { Badge } from '../ui/badge.tsx'

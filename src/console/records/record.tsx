@@ -4,8 +4,8 @@
 
 import type { ComponentChildren } from 'preact'
 import { useMemo, useState } from 'preact/hooks'
-import type { PageRecord } from '../../broker/gateway/browse/types.ts'
 import type { BytesPreview, TransactionState } from '../../io/record-scan.ts'
+import type { PageRecord } from '../../services/gateway/browse/types.ts'
 import { type ApiProblem, apiPath, problemOf } from '../core/api.ts'
 import { ago, bytes, dateTime, plural, schemaTypeNames } from '../core/format.ts'
 import { useApi } from '../core/load.ts'

@@ -2,7 +2,7 @@
  * Searches all topics round-robin, one page at a time, so that the newest records of every topic are searched before
  * the old records of any. The search of a topic ends after a few matches. That topic's records tab finds the rest.
  */
-import type { PageRecord } from '../../broker/gateway/browse/types.ts'
+import type { PageRecord } from '../../services/gateway/browse/types.ts'
 import { type ApiProblem, get, problemOf } from '../core/api.ts'
 import type { Query } from '../core/router.ts'
 import { ObservableStore } from '../core/store.ts'

@@ -1,6 +1,6 @@
 /** The records tab of a topic: a list that pages in both directions, searches, and follows new records. */
 import { useEffect, useMemo, useState } from 'preact/hooks'
-import type { PageRecord } from '../../broker/gateway/browse/types.ts'
+import type { PageRecord } from '../../services/gateway/browse/types.ts'
 import { refreshes } from '../core/api.ts'
 import { count, percent, plural, sentence } from '../core/format.ts'
 import { setQuery, usePlace } from '../core/router.ts'

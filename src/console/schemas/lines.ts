@@ -1,6 +1,6 @@
 /** The lines of a schema, and which of them differ between two versions. */
 import { diffArrays } from 'diff'
-import type { SubjectDetail } from '../../broker/registry/summary.ts'
+import type { SubjectDetail } from '../../services/registry/summary.ts'
 
 export interface Line {
   readonly text: string

@@ -1,5 +1,5 @@
 /** The list of all subjects, and those of a topic. */
-import type { SubjectSummary } from '../../broker/registry/summary.ts'
+import type { SubjectSummary } from '../../services/registry/summary.ts'
 import { apiPath } from '../core/api.ts'
 import { schemaTypeNames } from '../core/format.ts'
 import { useApi } from '../core/load.ts'

@@ -1,6 +1,6 @@
 /** One version of a subject, with what has changed since an earlier one. */
 import { useMemo, useState } from 'preact/hooks'
-import type { SubjectDetail } from '../../broker/registry/summary.ts'
+import type { SubjectDetail } from '../../services/registry/summary.ts'
 import { apiPath, get } from '../core/api.ts'
 import { plural, schemaTypeNames } from '../core/format.ts'
 import { useLoad } from '../core/load.ts'

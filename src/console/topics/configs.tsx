@@ -4,7 +4,7 @@
  * meanwhile, the node refuses the edit until this user has seen the new value.
  */
 import { useLayoutEffect, useRef, useState } from 'preact/hooks'
-import type { ConfigChange, ShownConfig, TopicConfigs } from '../../broker/gateway/admin/types.ts'
+import type { ConfigChange, ShownConfig, TopicConfigs } from '../../services/gateway/admin/types.ts'
 import { apiPath, post } from '../core/api.ts'
 import { bytes, duration, plural } from '../core/format.ts'
 import { useApi } from '../core/load.ts'

@@ -3,7 +3,7 @@
  * showed.
  */
 import { useState } from 'preact/hooks'
-import type { GroupDetails, ResetPreview } from '../../broker/gateway/admin/types.ts'
+import type { GroupDetails, ResetPreview } from '../../services/gateway/admin/types.ts'
 import { apiPath, get, post } from '../core/api.ts'
 import { count, plural } from '../core/format.ts'
 import { useLoad } from '../core/load.ts'

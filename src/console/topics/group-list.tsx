@@ -1,6 +1,6 @@
 /** The lists of groups and of queues, and a topic's groups. */
 import type { ComponentChildren } from 'preact'
-import type { GroupLag, GroupSummaries } from '../../broker/gateway/admin/types.ts'
+import type { GroupLag, GroupSummaries } from '../../services/gateway/admin/types.ts'
 import { plural } from '../core/format.ts'
 import { href, navigate, type Query, useParam } from '../core/router.ts'
 import { useMaySee } from '../core/session.ts'

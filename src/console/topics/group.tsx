@@ -1,7 +1,7 @@
 /** The page of a group or queue: its offsets drawn on the partitions' logs, its members, and a queue's jobs. */
 import type { ComponentType } from 'preact'
 import { useState } from 'preact/hooks'
-import type { GroupDetails, Member, Position, TopicPositions } from '../../broker/gateway/admin/types.ts'
+import type { GroupDetails, Member, Position, TopicPositions } from '../../services/gateway/admin/types.ts'
 import { apiPath } from '../core/api.ts'
 import { count, plural } from '../core/format.ts'
 import { useApi } from '../core/load.ts'

@@ -1,5 +1,5 @@
 /** The dialogs that pause and resume a queue, cancel a waiting job, and retry dead jobs. */
-import type { DeadJob } from '../../broker/gateway/admin/types.ts'
+import type { DeadJob } from '../../services/gateway/admin/types.ts'
 import { apiPath, post } from '../core/api.ts'
 import { count, plural } from '../core/format.ts'
 import { setQuery } from '../core/router.ts'

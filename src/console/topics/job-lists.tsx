@@ -1,6 +1,6 @@
 /** The tabs that list a queue's locked, delayed and dead jobs. */
 import { useState } from 'preact/hooks'
-import type { DeadJob, DeadJobs, GroupDetails, ListedJob, ListedJobs } from '../../broker/gateway/admin/types.ts'
+import type { DeadJob, DeadJobs, GroupDetails, ListedJob, ListedJobs } from '../../services/gateway/admin/types.ts'
 import { apiPath } from '../core/api.ts'
 import { dateTime, plural } from '../core/format.ts'
 import { useApi } from '../core/load.ts'

@@ -1,6 +1,6 @@
 /** What the lists of locked, delayed and dead jobs share: a table whose rows open, and which is paged by `after`. */
 import type { ComponentChildren } from 'preact'
-import type { DeadJob, Excerpt } from '../../broker/gateway/admin/types.ts'
+import type { DeadJob, Excerpt } from '../../services/gateway/admin/types.ts'
 import { bytes } from '../core/format.ts'
 import { href, setQuery, useParam } from '../core/router.ts'
 import { Button } from '../ui/button.tsx'

@@ -1,5 +1,5 @@
 /** A queue's jobs in short: the count in each state, and the last error. */
-import type { GroupDetails, JobCounts, ListedJobs } from '../../broker/gateway/admin/types.ts'
+import type { GroupDetails, JobCounts, ListedJobs } from '../../services/gateway/admin/types.ts'
 import { apiPath } from '../core/api.ts'
 import { count } from '../core/format.ts'
 import { useApi } from '../core/load.ts'

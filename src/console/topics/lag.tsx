@@ -1,5 +1,5 @@
 /** Shows a group's lag, as numbers and as a bar on a partition's log. */
-import type { Lag } from '../../broker/gateway/admin/types.ts'
+import type { Lag } from '../../services/gateway/admin/types.ts'
 import { count, duration, plural } from '../core/format.ts'
 import type { Tone } from '../ui/badge.tsx'
 import { Figure } from '../ui/figure.tsx'

@@ -1,5 +1,5 @@
 /** Tells that a topic is a linked copy, how far it is behind its source, and whether the link is dead. */
-import type { TopicDetails } from '../../broker/gateway/admin/types.ts'
+import type { TopicDetails } from '../../services/gateway/admin/types.ts'
 import { duration, plural } from '../core/format.ts'
 import { Notice } from '../ui/state.tsx'
 

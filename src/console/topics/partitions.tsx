@@ -1,5 +1,5 @@
 /** A topic's partitions: leaders, replicas, offsets and sizes. */
-import type { PartitionSummaries, PartitionSummary } from '../../broker/gateway/admin/types.ts'
+import type { PartitionSummaries, PartitionSummary } from '../../services/gateway/admin/types.ts'
 import { apiPath } from '../core/api.ts'
 import { bytes } from '../core/format.ts'
 import { useApi } from '../core/load.ts'

@@ -1,6 +1,6 @@
 /** A queue's settings, each with its option of `queue()` and the config that stores it. */
 import type { ComponentChildren } from 'preact'
-import type { GroupConfigs, GroupDetails, TopicConfigs } from '../../broker/gateway/admin/types.ts'
+import type { GroupConfigs, GroupDetails, TopicConfigs } from '../../services/gateway/admin/types.ts'
 import { apiPath } from '../core/api.ts'
 import { bytes, count, duration, plural } from '../core/format.ts'
 import { useApi } from '../core/load.ts'

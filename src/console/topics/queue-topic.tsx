@@ -1,5 +1,5 @@
 /** The choice of a topic, for the tabs of a queue that show one topic at a time. Most queues have only one. */
-import type { GroupDetails } from '../../broker/gateway/admin/types.ts'
+import type { GroupDetails } from '../../services/gateway/admin/types.ts'
 import { setQuery, useParam } from '../core/router.ts'
 import { Select } from '../ui/form.tsx'
 import { Card } from '../ui/page.tsx'

@@ -1,8 +1,8 @@
 /** The schedules of all topics, or of the topics of one queue. */
 import type { ComponentChildren } from 'preact'
 import { useState } from 'preact/hooks'
-import type { GroupDetails } from '../../broker/gateway/admin/types.ts'
-import type { Schedule, ScheduleList } from '../../broker/schedules/types.ts'
+import type { GroupDetails } from '../../services/gateway/admin/types.ts'
+import type { Schedule, ScheduleList } from '../../services/schedules/types.ts'
 import { apiPath, post } from '../core/api.ts'
 import { duration, plural } from '../core/format.ts'
 import { useApi } from '../core/load.ts'

@@ -3,7 +3,7 @@
  * offsets.
  */
 import { useState } from 'preact/hooks'
-import type { Target } from '../../broker/gateway/admin/types.ts'
+import type { Target } from '../../services/gateway/admin/types.ts'
 import type { Query } from '../core/router.ts'
 import { Input, Segmented } from '../ui/form.tsx'
 

@@ -3,7 +3,7 @@
  * recreated topic with the same name.
  */
 import { useState } from 'preact/hooks'
-import type { TopicDetails, TrimPreview } from '../../broker/gateway/admin/types.ts'
+import type { TopicDetails, TrimPreview } from '../../services/gateway/admin/types.ts'
 import { apiPath, post } from '../core/api.ts'
 import { bytes, plural } from '../core/format.ts'
 import { useApi } from '../core/load.ts'

@@ -1,6 +1,6 @@
 /** The list of topics, with size, rates, last write, groups and lag in each row. */
 import { useState } from 'preact/hooks'
-import type { TopicSize, TopicSummaries, TopicSummary } from '../../broker/gateway/admin/types.ts'
+import type { TopicSize, TopicSummaries, TopicSummary } from '../../services/gateway/admin/types.ts'
 import { byteRate, bytes, compact, plural } from '../core/format.ts'
 import { href, navigate, setQuery, useParam } from '../core/router.ts'
 import { useMaySee } from '../core/session.ts'

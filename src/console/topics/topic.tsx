@@ -1,7 +1,7 @@
 /** The page of a topic: its statistics, action buttons and tabs. Other sections of the console add some of the tabs. */
 import type { ComponentType } from 'preact'
 import { useState } from 'preact/hooks'
-import type { TopicDetails } from '../../broker/gateway/admin/types.ts'
+import type { TopicDetails } from '../../services/gateway/admin/types.ts'
 import { ago, byteRate, bytes, compact, count, dateTime, plural } from '../core/format.ts'
 import { useSummary } from '../core/load.ts'
 import { href, type Params } from '../core/router.ts'

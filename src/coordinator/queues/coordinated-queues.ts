@@ -2,7 +2,8 @@
  * The queue operations that this node serves as the coordinator of their share groups. For other groups it responds
  * with NOT_COORDINATOR.
  */
-import { groupConfigsOf } from '../../engine/api/group-configs.ts'
+
+import { newGroups } from '../../engine/api/features.ts'
 import type { Storage } from '../../engine/api/storage.ts'
 import { type Clock, sleep } from '../../io/clock.ts'
 import type { GroupCoordinator } from '../groups/coordinator.ts'
@@ -40,11 +41,11 @@ export class ShareQueueCoordinator {
    * that would be refused anyway does not raise it, because a higher level prevents a downgrade.
    */
   async requireLevel(groupId: string): Promise<Refused | null> {
-    const configs = groupConfigsOf(this.#storage)
-    if (configs.hasLevel) return null
+    const { features } = this.#storage
+    if (features.has(newGroups)) return null
     const { error } = await this.#groups.describe(groupId)
     if (error === 'NONE') return refusal('GROUP_ID_NOT_FOUND', `Group ${groupId} is not a share group.`)
-    return error === 'GROUP_ID_NOT_FOUND' ? configs.requireLevel() : refusal(error)
+    return error === 'GROUP_ID_NOT_FOUND' ? features.requireLevel(newGroups) : refusal(error)
   }
 
   async claim(groupId: string, asked: LoadRequest): Promise<Portion | Refused> {

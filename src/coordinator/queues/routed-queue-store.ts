@@ -3,8 +3,8 @@
  * otherwise. It also notifies partition leaders when this node, as a coordinator, has fenced their queues.
  */
 import type { NodeId } from '../../base/ids.ts'
+import { newGroups } from '../../engine/api/features.ts'
 import type { RequestForwarder } from '../../engine/api/forward.ts'
-import { groupConfigsOf } from '../../engine/api/group-configs.ts'
 import type { Storage } from '../../engine/api/storage.ts'
 import { type Clock, sleep } from '../../io/clock.ts'
 import {
@@ -67,7 +67,7 @@ export class RoutedQueueStore implements QueueStore {
   async load(groupId: string, request: LoadRequest): Promise<LoadedQueue | Refused> {
     // Require the feature level for share groups first, because a coordinator of an earlier release would not
     // understand the request.
-    const refused = invalidGroupId(groupId) ?? (await groupConfigsOf(this.#deps.storage).requireLevel())
+    const refused = invalidGroupId(groupId) ?? (await this.#deps.storage.features.requireLevel(newGroups))
     if (refused !== null) return refused
     const parts: Buffer[] = []
     let portion = await this.#claim(groupId, request)
@@ -103,9 +103,9 @@ export class RoutedQueueStore implements QueueStore {
   async summaries(groupId: string): Promise<QueueSummaries> {
     const { storage } = this.#deps
     if (invalidGroupId(groupId) !== null) return { error: 'INVALID_GROUP_ID', queues: [] }
-    if (!groupConfigsOf(storage).hasLevel) {
+    if (!storage.features.has(newGroups)) {
       if (!(await storage.catchUp())) return { error: unavailable, queues: [] }
-      if (!groupConfigsOf(storage).hasLevel) return { error: 'GROUP_ID_NOT_FOUND', queues: [] }
+      if (!storage.features.has(newGroups)) return { error: 'GROUP_ID_NOT_FOUND', queues: [] }
     }
     if (this.isLocal(groupId)) return this.local.summaries(groupId)
     const response = await this.#ask(groupId, summarizeQueuesApi, { groupId })
@@ -127,8 +127,7 @@ export class RoutedQueueStore implements QueueStore {
     ])
     const fenced = queues.map(queue => ({ ...queue, ownerEpoch: queue.ownerEpoch + 1 }))
     if (outcome.error === 'NONE') await this.tellLeaders(groupId, fenced)
-    if (outcome.error === 'NONE' && error === 'NONE')
-      await groupConfigsOf(this.#deps.storage).deletedQueues?.note(groupId)
+    if (outcome.error === 'NONE' && error === 'NONE') await this.#deps.storage.groupConfigs.deletedQueues?.note(groupId)
     return outcome
   }
 

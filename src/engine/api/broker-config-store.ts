@@ -4,33 +4,23 @@
  */
 import type { NodeId } from '../../base/ids.ts'
 import { clusterWide, noBrokerConfigs, type StoredBrokerConfigs } from '../../cluster/broker-configs.ts'
-import { type Command, dynamicConfigs } from '../../cluster/commands.ts'
-import type { Metadata } from '../../cluster/metadata.ts'
+import { dynamicConfigs } from '../../cluster/commands.ts'
 import type { Outcome } from '../../cluster/outcome.ts'
 import { type DynamicConfigs, noDynamicConfigs } from '../../config/configs.ts'
+import type { MetadataStore } from './metadata-store.ts'
 import { outdatedNodes } from './propose-at-level.ts'
 
-export interface BrokerConfigStoreDeps {
-  /** Returns null during crash recovery. */
-  readonly metadata: () => Metadata | null
-  /** Proposes a command, after raising the feature level if needed. */
-  readonly propose: (command: Command) => Promise<Outcome>
-  /** Waits until the object store has this many commands, if the cluster's durability rests on it. */
-  readonly whenUploaded: (applied: number) => Promise<void>
-}
-
 export class BrokerConfigStore {
-  /** Exposed because group configs and schemas are read and changed through the same functions. */
-  readonly deps: BrokerConfigStoreDeps
+  readonly #metadata: MetadataStore
   readonly #known = new Map<NodeId, DynamicConfigs>()
 
-  constructor(deps: BrokerConfigStoreDeps) {
-    this.deps = deps
+  constructor(metadata: MetadataStore) {
+    this.#metadata = metadata
   }
 
   /** The configs according to this node's metadata, which may lag. */
   get stored(): StoredBrokerConfigs {
-    return this.deps.metadata()?.brokerConfigs ?? noBrokerConfigs
+    return this.#metadata.current?.brokerConfigs ?? noBrokerConfigs
   }
 
   /** A node's dynamic configs. Returns the same object until they change. */
@@ -44,7 +34,7 @@ export class BrokerConfigStore {
 
   /** The nodes that run a release without dynamic broker configs. */
   get outdatedNodes(): readonly NodeId[] {
-    const metadata = this.deps.metadata()
+    const metadata = this.#metadata.current
     return metadata === null ? [] : outdatedNodes(metadata, dynamicConfigs)
   }
 
@@ -54,7 +44,7 @@ export class BrokerConfigStore {
    */
   change(scope: number, version: number, configs: ReadonlyMap<string, string>): Promise<Outcome> {
     const list = [...configs].map(([name, value]) => ({ name, value }))
-    return this.deps.propose({ do: 'configureBrokers', scope, version, configs: list })
+    return this.#metadata.propose({ do: 'configureBrokers', scope, version, configs: list })
   }
 }
 

@@ -1,14 +1,13 @@
 /**
- * Reads and changes group configs for handlers, coordinators and partition leaders. Also raises the feature level that
- * consumer, share and streams groups need before they store anything. The configs are part of the cluster metadata, so
- * every node has the configs of all groups.
+ * Reads and changes group configs for handlers, coordinators and partition leaders. The configs are part of the cluster
+ * metadata, so every node has the configs of all groups.
  */
-import { type Command, jobs, queues } from '../../cluster/commands.ts'
+import { jobs } from '../../cluster/commands.ts'
 import { type GroupConfigRecord, StoredGroupConfigs } from '../../cluster/group-configs.ts'
-import type { Metadata } from '../../cluster/metadata.ts'
 import type { Outcome } from '../../cluster/outcome.ts'
-import { isUndecided } from './faults.ts'
-import { outdatedNodes } from './propose-at-level.ts'
+import type { Feature, LevelRefusal } from './features.ts'
+import { type Features, newGroups } from './features.ts'
+import type { MetadataStore } from './metadata-store.ts'
 
 type Configs = ReadonlyMap<string, string>
 
@@ -26,15 +25,6 @@ const attemptsMax = 100
  */
 const catchUpMissesMax = 10
 
-export interface LevelRefusal {
-  /**
-   * `UNSUPPORTED_VERSION` until all nodes are upgraded. `COORDINATOR_NOT_AVAILABLE`, which clients retry, if there is
-   * no controller.
-   */
-  readonly error: 'UNSUPPORTED_VERSION' | 'COORDINATOR_NOT_AVAILABLE'
-  readonly message: string
-}
-
 export interface GroupConfigRefusal {
   readonly error: 'INVALID_CONFIG' | 'INVALID_REQUEST' | 'POLICY_VIOLATION' | 'REQUEST_TIMED_OUT'
   readonly message: string
@@ -45,24 +35,6 @@ export interface GroupConfigChange<Refusal> {
   readonly apply: (before: Configs) => Configs | Refusal
   readonly validateOnly?: boolean
   readonly onChanged?: (before: Configs, after: Configs) => void
-}
-
-export interface GroupConfigStoreDeps {
-  /** Returns null during crash recovery. */
-  readonly metadata: () => Metadata | null
-  readonly propose: (command: Command) => Promise<Outcome>
-  readonly catchUp: () => Promise<boolean>
-}
-
-/** Something that needs a feature level. `name` is in the plural, and begins the message of a refusal. */
-export interface Feature {
-  readonly level: number
-  readonly name: string
-}
-
-const newGroups: Feature = {
-  level: queues,
-  name: 'Queues, group configs and the consumer, share and streams group protocols',
 }
 
 const deliveryLimits: Feature = { level: jobs, name: 'Pauses and rate limits of queues' }
@@ -91,13 +63,12 @@ const nothingStored = new StoredGroupConfigs(() => {})
 
 export class GroupConfigStore {
   deletedQueues: DeletedQueueHooks | null = null
-  readonly #deps: GroupConfigStoreDeps
-  readonly #listeners = new Set<() => void>()
-  #followed = { stored: nothingStored, changes: 0 }
-  readonly #raising = new Map<Feature, Promise<LevelRefusal | null>>()
+  readonly #metadata: MetadataStore
+  readonly #features: Features
 
-  constructor(deps: GroupConfigStoreDeps) {
-    this.#deps = deps
+  constructor(metadata: MetadataStore, features: Features) {
+    this.#metadata = metadata
+    this.#features = features
   }
 
   /** The group's config overrides according to this node's metadata. Returns the same object until they change. */
@@ -108,54 +79,6 @@ export class GroupConfigStore {
   /** The groups that have overrides. */
   groupIds(): string[] {
     return [...this.#stored.records.keys()]
-  }
-
-  /** Calls back after the configs of any group may have changed. Returns the unsubscriber. */
-  onChange(listener: () => void): () => void {
-    this.#listeners.add(listener)
-    return () => this.#listeners.delete(listener)
-  }
-
-  /** Notifies the listeners if any group's configs have changed. Call after each metadata change. */
-  follow(): void {
-    const stored = this.#stored
-    if (stored === this.#followed.stored && stored.changes === this.#followed.changes) return
-    this.#followed = { stored, changes: stored.changes }
-    for (const listener of [...this.#listeners]) listener()
-  }
-
-  /**
-   * Whether the cluster has the feature level that consumer, share and streams groups need. The level is never lowered.
-   */
-  get hasLevel(): boolean {
-    return this.has(newGroups)
-  }
-
-  has({ level }: Feature): boolean {
-    return (this.#deps.metadata()?.featureLevel ?? 0) >= level
-  }
-
-  /** Whether every registered node runs a release with the feature, even if the cluster has not raised its level. */
-  isSupported(feature: Feature): boolean {
-    return this.#deps.metadata() !== null && this.#whyOutdated(feature) === null
-  }
-
-  /** Returns null if every registered node runs a release with the feature. It never raises the level. */
-  async requireSupport(feature: Feature): Promise<LevelRefusal | null> {
-    if (this.isSupported(feature)) return null
-    return this.#deps.metadata() !== null && (await this.#deps.catchUp()) ? this.#whyOutdated(feature) : noController
-  }
-
-  /**
-   * Must be awaited before a consumer, share or streams group stores anything, because earlier releases would drop such
-   * records. Raises the feature level if all nodes support it, which prevents a downgrade. Returns null once the
-   * cluster is at that level. Another `feature` must be a constant, so that concurrent calls share one proposal.
-   */
-  async requireLevel(feature = newGroups): Promise<LevelRefusal | null> {
-    if (this.has(feature)) return null
-    const raising = this.#raising.get(feature) ?? this.#raiseLevel(feature).finally(() => this.#raising.delete(feature))
-    this.#raising.set(feature, raising)
-    return raising
   }
 
   /**
@@ -170,7 +93,7 @@ export class GroupConfigStore {
     for (let attempt = 0, misses = 0; attempt < attemptsMax; attempt++) {
       // Catch up with the cluster metadata first. Otherwise a lagging node that has not seen a config yet would treat
       // its removal as already done.
-      if (!(await this.#deps.catchUp())) {
+      if (!(await this.#metadata.catchUp())) {
         if (++misses === catchUpMissesMax) return undecided
         continue
       }
@@ -181,9 +104,10 @@ export class GroupConfigStore {
       if (stored.size === after.size && [...stored].every(([name, value]) => after.get(name) === value)) return null
       const feature = limitsDeliveries(after) ? deliveryLimits : newGroups
       const refusal =
-        (before.size === 0 ? this.#whyNoNewGroup(groupId) : null) ?? asConfigRefusal(this.#whyOutdated(feature))
+        (before.size === 0 ? this.#whyNoNewGroup(groupId) : null) ??
+        asConfigRefusal(this.#features.whyOutdated(feature))
       if (refusal !== null || validateOnly) return refusal
-      const withoutLevel = asConfigRefusal(await this.requireLevel(feature))
+      const withoutLevel = asConfigRefusal(await this.#features.requireLevel(feature))
       if (withoutLevel !== null) return withoutLevel
       if (before.size === 0 && this.#isFull) {
         if (await this.deletedQueues?.makeRoom()) continue
@@ -202,7 +126,7 @@ export class GroupConfigStore {
   /** Marks a group's configs, if it has any, as those of a deleted queue. Null, or any change, removes the mark. */
   async mark(groupId: string, deletedMs: number | null): Promise<void> {
     for (let attempt = 0; attempt < catchUpMissesMax; attempt++) {
-      if (!(await this.#deps.catchUp())) continue
+      if (!(await this.#metadata.catchUp())) continue
       const { version, configs } = this.#stored.of(groupId)
       if (deletedMs === null ? !configs.has(deletedMark) : configs.size === 0) return
       const after = deletedMs === null ? withoutMark(configs) : new Map(configs).set(deletedMark, String(deletedMs))
@@ -227,7 +151,7 @@ export class GroupConfigStore {
 
   #replace(groupId: string, version: number, after: Configs): Promise<Outcome | null> {
     const configs = [...after].map(([name, value]) => ({ name, value }))
-    return this.#decide({ do: 'configureGroup', groupId, version, configs, groupsMax: configuredGroupsMax })
+    return this.#metadata.decide({ do: 'configureGroup', groupId, version, configs, groupsMax: configuredGroupsMax })
   }
 
   get #isFull(): boolean {
@@ -235,47 +159,13 @@ export class GroupConfigStore {
   }
 
   get #stored(): StoredGroupConfigs {
-    return this.#deps.metadata()?.groupConfigs ?? nothingStored
-  }
-
-  async #raiseLevel(feature: Feature): Promise<LevelRefusal | null> {
-    // Catch up with the cluster metadata first, because the last outdated node may just have been upgraded. Checking
-    // the nodes' releases before proposing the new level also keeps retrying clients from filling the metadata log.
-    if (this.#deps.metadata() === null || !(await this.#deps.catchUp())) return noController
-    if (this.has(feature)) return null
-    const outdated = this.#whyOutdated(feature)
-    if (outdated !== null) return outdated
-    await this.#decide({ do: 'setFeatureLevel', level: feature.level })
-    return this.has(feature) ? null : (this.#whyOutdated(feature) ?? noController)
-  }
-
-  #whyOutdated({ level, name } = newGroups): LevelRefusal | null {
-    const metadata = this.#deps.metadata()
-    const outdated = metadata === null ? [] : outdatedNodes(metadata, level)
-    if (outdated.length === 0) return null
-    const nodes = outdated.length === 1 ? `node ${outdated[0]} runs` : `nodes ${outdated.join(', ')} run`
-    return {
-      error: 'UNSUPPORTED_VERSION',
-      message: `${name} are not available while ${nodes} an earlier release of tidelog. Finish the upgrade of all nodes first.`,
-    }
+    return this.#metadata.current?.groupConfigs ?? nothingStored
   }
 
   #whyNoNewGroup(groupId: string): GroupConfigRefusal | null {
     if (groupId.length <= groupIdCharsMax) return this.#isFull && this.marked().length === 0 ? tooMany : null
     const message = `The id of a group with configs has at most ${groupIdCharsMax} characters.`
     return { error: 'INVALID_REQUEST', message }
-  }
-
-  /** Proposes a command. Returns null if its outcome is unknown. */
-  async #decide(command: Command): Promise<Outcome | null> {
-    try {
-      const outcome = await this.#deps.propose(command)
-      this.follow()
-      return outcome
-    } catch (error) {
-      if (isUndecided(error)) return null
-      throw error
-    }
   }
 }
 
@@ -288,11 +178,6 @@ const withoutMark = (configs: Configs): Configs => new Map([...configs].filter((
 function asConfigRefusal(refusal: LevelRefusal | null): GroupConfigRefusal | null {
   if (refusal === null) return null
   return refusal.error === 'UNSUPPORTED_VERSION' ? { error: 'INVALID_REQUEST', message: refusal.message } : undecided
-}
-
-const noController: LevelRefusal = {
-  error: 'COORDINATOR_NOT_AVAILABLE',
-  message: 'The controller did not respond; try again.',
 }
 
 const undecided: GroupConfigRefusal = {

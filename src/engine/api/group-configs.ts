@@ -2,25 +2,11 @@
 import type { BrokerConfigs, DynamicConfigs } from '../../config/configs.ts'
 import type { GroupConfigName } from '../../config/group-config-table.ts'
 import { type GroupConfig, groupConfig, groupConfigConflict, groupConfigProblem } from '../../config/group-configs.ts'
-import { type GroupConfigRefusal, GroupConfigStore } from './group-config-store.ts'
+import type { GroupConfigRefusal } from './group-config-store.ts'
 import type { Storage } from './storage.ts'
 
-type ConfigStorage = Pick<Storage, 'nodeId' | 'brokerConfigs' | 'catchUp' | 'onChange'>
-
-const stores = new WeakMap<ConfigStorage, GroupConfigStore>()
-
-/** Returns the node's single `GroupConfigStore`, which lasts as long as the storage. */
-export function groupConfigsOf(storage: ConfigStorage): GroupConfigStore {
-  const known = stores.get(storage)
-  if (known !== undefined) return known
-  const store = new GroupConfigStore({ ...storage.brokerConfigs.deps, catchUp: () => storage.catchUp() })
-  storage.onChange(() => store.follow())
-  stores.set(storage, store)
-  return store
-}
-
 export interface GroupConfigDeps {
-  readonly storage: ConfigStorage
+  readonly storage: Pick<Storage, 'nodeId' | 'brokerConfigs' | 'groupConfigs'>
   readonly configs: Pick<BrokerConfigs, 'given'>
 }
 
@@ -40,7 +26,7 @@ export function groupConfigOf({ storage, configs: { given } }: GroupConfigDeps, 
   const dynamic = storage.brokerConfigs.of(storage.nodeId)
   if (parsed.get(given)?.dynamic !== dynamic) parsed.set(given, { dynamic, byOverrides: new WeakMap() })
   const { byOverrides } = parsed.get(given)!
-  const overrides = groupConfigsOf(storage).overrides(groupId)
+  const overrides = storage.groupConfigs.overrides(groupId)
   if (!byOverrides.has(overrides)) byOverrides.set(overrides, groupConfig({ given, dynamic }, overrides))
   return byOverrides.get(overrides)!
 }
@@ -60,7 +46,7 @@ export function setGroupConfigs(
   defaults: GroupConfigValues = {},
 ): Promise<GroupConfigRefusal | null> {
   const broker = { given, dynamic: storage.brokerConfigs.of(storage.nodeId) }
-  return groupConfigsOf(storage).change<GroupConfigRefusal>(groupId, {
+  return storage.groupConfigs.change<GroupConfigRefusal>(groupId, {
     apply(before) {
       const after = new Map(before)
       const unset = Object.entries(defaults).filter(([name]) => !before.has(name))

@@ -25,6 +25,9 @@ import type { BrokerConfigStore } from './broker-config-store.ts'
 import type { ChangeOutcome } from './change-outcome.ts'
 import type { ClusterNote, ClusterProblem, Findings, NodeProblem } from './cluster-findings.ts'
 import type { DepartureService, Drain } from './departures.ts'
+import type { Features } from './features.ts'
+import type { GroupConfigStore } from './group-config-store.ts'
+import type { MetadataStore } from './metadata-store.ts'
 import type { AskNode } from './peer-api.ts'
 import type { SecurityStore } from './security-store.ts'
 import type {
@@ -121,7 +124,10 @@ export interface Storage {
   logDirs(): Promise<readonly LogDir[]>
   /** Users, ACLs and quotas. */
   readonly security: SecurityStore
+  readonly metadata: MetadataStore
+  readonly features: Features
   readonly brokerConfigs: BrokerConfigStore
+  readonly groupConfigs: GroupConfigStore
   /** The members of the metadata's Raft group, as this node knows them. */
   quorum(): Quorum
   readonly health: Health

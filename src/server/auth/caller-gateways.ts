@@ -2,19 +2,20 @@
  * Caches a `Gateway` (produce and fetch as function calls) for each recent client. A gateway holds the client's cached
  * ACL results and its round-robin position among partitions.
  */
+
+import type { AssembledBroker } from '../../assembly/broker.ts'
 import { BoundedMap } from '../../base/bounded-map.ts'
-import type { Broker } from '../../broker/broker.ts'
-import type { Gateway } from '../../broker/gateway/gateway.ts'
+import type { Gateway } from '../../services/gateway/gateway.ts'
 import type { Caller } from './caller.ts'
 
 const callersMax = 1_000
 
 export class PerClientGatewayCache {
-  #broker: Broker | null = null
+  #broker: AssembledBroker | null = null
   #byCaller = new BoundedMap<string, Gateway>(callersMax)
   #last: { readonly caller: Caller; readonly gateway: Gateway } | null = null
 
-  of(broker: Broker, caller: Caller): Gateway {
+  of(broker: AssembledBroker, caller: Caller): Gateway {
     if (this.#broker === broker && this.#last?.caller === caller) return this.#last.gateway
     const { principal, clientHost, alias } = caller
     if (this.#broker !== broker) this.#byCaller = new BoundedMap(callersMax)

@@ -2,11 +2,11 @@ import assert from 'node:assert/strict'
 import type { IncomingMessage } from 'node:http'
 import { it } from 'node:test'
 import type { NodeId } from '../../base/ids.ts'
-import { ConsoleSessions } from '../../broker/sessions/console-sessions.ts'
 import { nodeClock } from '../../platform/clock.ts'
 import { nodeRandom } from '../../platform/random.ts'
 import { keysOf } from '../../security/scram.ts'
 import { UserAuthenticator, type UserCredentials } from '../../security/users.ts'
+import { ConsoleSessions } from '../../services/sessions/console-sessions.ts'
 import { HttpAuthenticator } from './authenticator.ts'
 
 async function withPassword(password: string): Promise<{ credentials: UserCredentials }> {

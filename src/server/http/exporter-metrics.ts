@@ -3,9 +3,9 @@
  * for it work unchanged.
  */
 
-import type { GroupOffset } from '../../broker/gateway/group-view.ts'
 import { lacksReplicas } from '../../cluster/redundancy.ts'
 import type { Topic } from '../../engine/api/storage.ts'
+import type { GroupOffset } from '../../services/gateway/group-view.ts'
 import type { Metric, Sample } from './metric.ts'
 import type { Snapshot } from './snapshot-types.ts'
 

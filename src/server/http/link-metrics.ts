@@ -1,5 +1,5 @@
 /** Metrics of linked topics. Each node reports the partitions that it leads, by topic. */
-import { type LinkSummary, linkSummaryOf } from '../../broker/links/summary.ts'
+import { type LinkSummary, linkSummaryOf } from '../../services/links/summary.ts'
 import type { Metric } from './metric.ts'
 
 function ofTopic(name: string, help: string, figureOf: (link: LinkSummary) => number | null): Metric {

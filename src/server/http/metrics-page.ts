@@ -3,7 +3,7 @@
  * seconds, so any number of scrapers costs as much as one. It is then dropped, because it may be large.
  */
 import { accessRules } from '../../broker/access/api-permissions.ts'
-import type { Gateway } from '../../broker/gateway/gateway.ts'
+import type { Gateway } from '../../services/gateway/gateway.ts'
 import { exporterMetrics } from './exporter-metrics.ts'
 import { gzipStream } from './gzip.ts'
 import { linesOf, type Metric } from './metric.ts'

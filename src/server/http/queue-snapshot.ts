@@ -3,7 +3,8 @@
  * partition leaders, because only the coordinator also knows the queues that no worker uses. Each leader reports its
  * own deliveries and acknowledgements.
  */
-import type { Broker } from '../../broker/broker.ts'
+
+import type { AssembledBroker } from '../../assembly/broker.ts'
 import { peerConnection } from '../../broker/request/context.ts'
 import { within } from '../../engine/api/deadline.ts'
 import { labelText } from './metric.ts'
@@ -60,7 +61,7 @@ export async function gatherQueues(
  * Fetches the record counts of the groups in `unknown`, which maps each group to its number of partitions without
  * counts. That number is updated for each group that responds in time.
  */
-async function count({ clock }: NodeAccess, broker: Broker, unknown: Map<string, number>) {
+async function count({ clock }: NodeAccess, broker: AssembledBroker, unknown: Map<string, number>) {
   const { queues } = broker.ownGateway(peerConnection.principal)
   const partitions: QueueSnapshot['partitions'][number][] = []
   const waiting = [...unknown.keys()].values()

@@ -1,8 +1,8 @@
 /** The types that define an HTTP route. `routes/all.ts` has the table of all routes. */
 import type { Schema } from '../../base/json-schema.ts'
 import type { AccessRule, OpenRule } from '../../broker/access/api-permissions.ts'
-import type { Gateway, SharedQuota } from '../../broker/gateway/gateway.ts'
-import type { ConsoleSessions } from '../../broker/sessions/console-sessions.ts'
+import type { Gateway, SharedQuota } from '../../services/gateway/gateway.ts'
+import type { ConsoleSessions } from '../../services/sessions/console-sessions.ts'
 import type { HttpCaller } from './authenticator.ts'
 import type { Query } from './paging.ts'
 import type { CallerView } from './subject.ts'

@@ -1,7 +1,5 @@
 /** The snapshot from which all metrics are written. */
 
-import type { ClusterMetricsCollector } from '../../broker/activity/activity.ts'
-import type { GroupOffset, GroupView } from '../../broker/gateway/group-view.ts'
 import type { QueueCounts } from '../../broker/queues/api.ts'
 import type { QueueCounters } from '../../broker/queues/queue-driver.ts'
 import type { StorePrices } from '../../config/store-prices.ts'
@@ -10,6 +8,8 @@ import type { Topic, Traffic } from '../../engine/api/storage.ts'
 import type { DisklessFigures } from '../../engine/diskless/diskless.ts'
 import type { ClusterView } from '../../engine/health/cluster-view.ts'
 import type { Tiering } from '../../engine/tiering/tiering.ts'
+import type { ClusterMetricsCollector } from '../../services/activity/activity.ts'
+import type { GroupOffset, GroupView } from '../../services/gateway/group-view.ts'
 import type { NodeAccess } from './subject.ts'
 
 export interface QueueSnapshot {

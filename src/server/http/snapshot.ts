@@ -9,12 +9,12 @@
  * nodes are correct.
  */
 
-import type { GroupView } from '../../broker/gateway/group-view.ts'
-import { measuredGroups } from '../../broker/gateway/measured-groups.ts'
-import type { BrokerOverview } from '../../broker/gateway/overview.ts'
 import type { Storage, Topic } from '../../engine/api/storage.ts'
 import { viewCluster } from '../../engine/health/cluster-view.ts'
 import type { Tiering } from '../../engine/tiering/tiering.ts'
+import type { GroupView } from '../../services/gateway/group-view.ts'
+import { measuredGroups } from '../../services/gateway/measured-groups.ts'
+import type { BrokerOverview } from '../../services/gateway/overview.ts'
 import { labelText } from './metric.ts'
 import { gatherQueues } from './queue-snapshot.ts'
 import type { ReportedTopic, Snapshot, TieringTotals } from './snapshot-types.ts'

@@ -3,20 +3,20 @@
  * can be replaced while the process runs.
  */
 
+import type { AssembledBroker } from '../../assembly/broker.ts'
 import type { Histogram } from '../../base/histogram.ts'
-import type { Broker } from '../../broker/broker.ts'
-import type { Gateway } from '../../broker/gateway/gateway.ts'
-import type { BrokerOverview } from '../../broker/gateway/overview.ts'
 import type { Queues } from '../../broker/queues/api.ts'
 import type { Engine } from '../../engine/engine.ts'
 import type { Clock } from '../../io/clock.ts'
 import { setImmediate } from '../../platform/real-time.ts'
+import type { Gateway } from '../../services/gateway/gateway.ts'
+import type { BrokerOverview } from '../../services/gateway/overview.ts'
 import type { Caller } from '../auth/caller.ts'
 import type { ClientSettings } from '../kafka/listeners.ts'
 import type { CertificateExpiry } from '../tls/expiry.ts'
 
 export interface NodeAccess {
-  readonly broker: () => Broker
+  readonly broker: () => AssembledBroker
   readonly engine: () => Engine
   readonly clock: Clock
   readonly version: string

@@ -2,8 +2,9 @@
  * Authenticates clients of the text protocol. If there are users, a client's first line must be `AUTH user password`. A
  * client certificate, or the credentials of the WebSocket upgrade request, work too.
  */
-import type { TextReply } from '../../broker/text/text-service.ts'
+
 import { AuthenticationFailed, type Authenticator } from '../../security/authentication.ts'
+import type { TextReply } from '../../services/text/text-service.ts'
 import type { TextContent } from '../../wire/text.ts'
 import { asUser, type Caller, type ClientContext, mustAuthenticate } from '../auth/caller.ts'
 import type { WatchClient } from './connection.ts'

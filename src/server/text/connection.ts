@@ -1,8 +1,8 @@
 /** The text protocol as a `Service` of connections. It runs commands in order, and sends replies as frames or lines. */
 
 import type { ConnectionContext } from '../../broker/request/context.ts'
-import type { TextReply } from '../../broker/text/text-service.ts'
 import { monotonicMs } from '../../platform/real-time.ts'
+import type { TextReply } from '../../services/text/text-service.ts'
 import { encodeTextReply, type TextContent, type TextFrame, type TextMode } from '../../wire/text.ts'
 import { CommandSequencer } from '../net/command-order.ts'
 import type { SentResponse, Service } from '../net/connection.ts'

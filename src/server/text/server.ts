@@ -2,16 +2,17 @@
  * The listeners of the text protocol: its own port, and the WebSocket at `/text` on the HTTP port. Both use the same
  * service, so their clients share the read positions of `GET`.
  */
+
+import type { AssembledBroker } from '../../assembly/broker.ts'
 import type { OpenConnection } from '../../broker/access/tenant-traffic.ts'
-import type { Broker } from '../../broker/broker.ts'
 import type { ConnectionContext } from '../../broker/request/context.ts'
-import { isChange, isQueueCommand, parseCommand, type TextCommand } from '../../broker/text/commands.ts'
-import { type TextReply, TextService } from '../../broker/text/text-service.ts'
 import type { Engine } from '../../engine/engine.ts'
 import type { Clock } from '../../io/clock.ts'
 import { addressText } from '../../platform/sockets/address.ts'
 import type { Authenticator } from '../../security/authentication.ts'
 import { anonymous } from '../../security/principal.ts'
+import { isChange, isQueueCommand, parseCommand, type TextCommand } from '../../services/text/commands.ts'
+import { type TextReply, TextService } from '../../services/text/text-service.ts'
 import { type TextContent, type TextFrame, TextReader } from '../../wire/text.ts'
 import { type Caller, type ClientContext, clientContextFrom, connectionOf } from '../auth/caller.ts'
 import { PerClientGatewayCache } from '../auth/caller-gateways.ts'
@@ -35,7 +36,7 @@ export interface TextServerOptions {
   /** If true, this port serves clients only after `admit`. See `ListenerOptions.opensLater`. */
   readonly opensLater: boolean
   /** Returns the current broker and engine. Called for each command, because `Server.swap` may replace them. */
-  readonly behind: () => { readonly broker: Broker; readonly engine: Engine }
+  readonly behind: () => { readonly broker: AssembledBroker; readonly engine: Engine }
   /** Runs a command at once, or delays it while `Server.swap` replaces the broker. */
   readonly pass?: <T>(work: () => Promise<T>) => Promise<T>
   readonly authenticator: Authenticator
@@ -57,7 +58,7 @@ export class TextServer {
   readonly #options: TextServerOptions
   readonly #sockets: TextWebSockets
   #listener: Listener<TextFrame> | null = null
-  #service: { readonly broker: Broker; readonly text: TextService } | null = null
+  #service: { readonly broker: AssembledBroker; readonly text: TextService } | null = null
   readonly #gateways = new PerClientGatewayCache()
   readonly #waits = new LongPolls()
 

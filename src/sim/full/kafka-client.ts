@@ -2,9 +2,10 @@
  * Sends the requests of simulated clients to whole nodes. It discovers leaders and coordinators, and rediscovers them
  * after an error.
  */
+
+import type { AssembledBroker } from '../../assembly/broker.ts'
 import type { Prng } from '../../base/prng.ts'
 import { type Rope, ropeOf, sliceRope } from '../../base/rope.ts'
-import type { Broker } from '../../broker/broker.ts'
 import { sharedBrokerId } from '../../cluster/shared-address.ts'
 import { copyIn } from '../../node/links.ts'
 import { type Api, apis } from '../../wire/api-keys.ts'
@@ -129,7 +130,7 @@ export class KafkaClient {
   visit<T>(
     node: number,
     what: string,
-    request: (broker: Broker, incarnation: NodeIncarnation) => Promise<T>,
+    request: (broker: AssembledBroker, incarnation: NodeIncarnation) => Promise<T>,
   ): Promise<T> {
     const { scheduler, machines } = this.cluster
     return new Promise((resolve, reject) => {

@@ -4,11 +4,11 @@
  * disk kept.
  */
 
+import type { AssembledBroker } from '../../assembly/broker.ts'
 import { BrokerNode, type NodeOptions, openEngine } from '../../assembly/node.ts'
 import { TidelogError } from '../../base/errors.ts'
 import type { DiskId, NodeId } from '../../base/ids.ts'
 import type { Prng } from '../../base/prng.ts'
-import type { Broker } from '../../broker/broker.ts'
 import type { ConnectionContext } from '../../broker/request/context.ts'
 import { loadIdentity, type NodeIdentity, ofOlderState, saveIdentity } from '../../cluster/identity.ts'
 import type { NodeRole } from '../../cluster/record-tables.ts'
@@ -65,7 +65,7 @@ export interface NodeIncarnation {
   isOver: boolean
   /** `engine` and `broker` are null until the node has opened its data directory. */
   engine: Engine | null
-  broker: Broker | null
+  broker: AssembledBroker | null
   /** Null for a standalone node. */
   known: PeerAddressTracker | null
   /** Whether the node is registered with the cluster and serves clients. */

@@ -3,7 +3,7 @@
  * schema names the one version that it may follow, so a check against an outdated subject shows in the end.
  */
 import type { Prng } from '../../base/prng.ts'
-import { type OperationKey, serveRegistry } from '../../broker/registry/operations.ts'
+import { type OperationKey, serveRegistry } from '../../services/registry/operations.ts'
 import { KafkaClient, orNull } from './kafka-client.ts'
 import type { NodesRun } from './run.ts'
 

@@ -363,7 +363,7 @@ export const mutants: readonly Mutant[] = [
     scenario: 'text',
     seedsMax: 20,
     bug: edit(
-      'broker/text/partition-cursor.ts',
+      'services/text/partition-cursor.ts',
       'for (const { offset } of this.#outstanding) target = Math.min(target, offset)',
       '',
     ),
@@ -372,14 +372,14 @@ export const mutants: readonly Mutant[] = [
     name: 'a record whose reply was not sent is forgotten',
     scenario: 'text',
     seedsMax: 20,
-    bug: edit('broker/text/partition-cursor.ts', 'if (!isSent) {', 'if (isSent === null) {'),
+    bug: edit('services/text/partition-cursor.ts', 'if (!isSent) {', 'if (isSent === null) {'),
   },
   {
     name: 'what came back is given out again and again',
     scenario: 'text',
     seedsMax: 20,
     bug: edit(
-      'broker/text/partition-cursor.ts',
+      'services/text/partition-cursor.ts',
       'if (this.#returned[0] === entry) this.#returned.shift()',
       'if (this.#returned[0] === entry) this.#returned.push(entry)',
     ),
@@ -388,13 +388,13 @@ export const mutants: readonly Mutant[] = [
     name: 'whoever asks a cursor does not wait for those before',
     scenario: 'text',
     seedsMax: 50,
-    bug: edit('broker/text/cursor.ts', 'this.#before.then(work, work)', 'work()'),
+    bug: edit('services/text/cursor.ts', 'this.#before.then(work, work)', 'work()'),
   },
   {
     name: 'a cursor does not begin where its group was',
     scenario: 'text',
     seedsMax: 20,
-    bug: edit('broker/text/partition-cursor.ts', 'this.#position = found ?? start', 'this.#position = start'),
+    bug: edit('services/text/partition-cursor.ts', 'this.#position = found ?? start', 'this.#position = start'),
   },
   {
     name: 'files go before a copy of the metadata in the store says that it has them',

@@ -7,8 +7,8 @@
  * - After everything was delivered and the process shut down gracefully, nothing is delivered again.
  */
 import type { Prng } from '../../base/prng.ts'
-import { parseCommand } from '../../broker/text/commands.ts'
-import type { TextReply } from '../../broker/text/text-service.ts'
+import { parseCommand } from '../../services/text/commands.ts'
+import type { TextReply } from '../../services/text/text-service.ts'
 import type { Workload } from './workload.ts'
 import { formatError, type Process, type World } from './world.ts'
 

@@ -1,6 +1,6 @@
 /** A client that retries each request until it succeeds, or gets the error that its caller calls `harmless`. */
 import { ropeOf } from '../../base/rope.ts'
-import type { Gateway } from '../../broker/gateway/gateway.ts'
+import type { Gateway } from '../../services/gateway/gateway.ts'
 import { type Api, apis } from '../../wire/api-keys.ts'
 import { type BatchOptions, buildBatch, type RecordDraft } from '../../wire/build-batch.ts'
 import { kafkaErrorName } from '../../wire/kafka-errors.ts'

@@ -1,6 +1,7 @@
 /** Brokers in memory with a topic `jobs` and a group `workers`, for tests of queues. Time passes only while a call is awaited. */
 
 import assert from 'node:assert/strict'
+import type { AssembledBroker } from '../../../assembly/broker.ts'
 import { assembleBroker, type BrokerOptions } from '../../../assembly/broker.ts'
 import type { NodeId, Offset } from '../../../base/ids.ts'
 import { Prng } from '../../../base/prng.ts'
@@ -11,7 +12,6 @@ import { type GroupConfigValues, setGroupConfigs } from '../../../engine/api/gro
 import { ManualClock } from '../../../sim/testing/clock.ts'
 import { type BatchOptions, buildBatch, type RecordDraft } from '../../../wire/build-batch.ts'
 import { readBatchHeader } from '../../../wire/record-batch.ts'
-import type { Broker } from '../../broker.ts'
 import { inlineCompute } from '../../testing/inline-compute.ts'
 import { ScriptedCluster } from '../../testing/scripted-cluster.ts'
 import type { TestPartition } from '../../testing/test-storage.ts'
@@ -38,7 +38,7 @@ export class QueueWorld implements AsyncDisposable {
   /** Nodes whose requests and responses are lost. */
   readonly silent = new Set<number>()
   decompressions = 0
-  readonly #brokers = new Map<number, Broker>()
+  readonly #brokers = new Map<number, AssembledBroker>()
   readonly #faults: unknown[] = []
   readonly #options: WorldOptions
   readonly #configs: BrokerOptions['configs']
@@ -62,8 +62,8 @@ export class QueueWorld implements AsyncDisposable {
     return world
   }
 
-  broker(node = 1): Broker {
-    return this.#brokers.get(node) as Broker
+  broker(node = 1): AssembledBroker {
+    return this.#brokers.get(node) as AssembledBroker
   }
 
   queues(node = 1): Queues {

@@ -2,7 +2,7 @@
 
 import { offsetsTopicName } from '../../../config/topic-names.ts'
 import { endOfFormerEpoch } from '../../../engine/api/epoch-end.ts'
-import { groupConfigOf, groupConfigsOf } from '../../../engine/api/group-configs.ts'
+import { groupConfigOf } from '../../../engine/api/group-configs.ts'
 import type { Storage, Topic } from '../../../engine/api/storage.ts'
 import type { KafkaErrorName } from '../../../wire/kafka-errors.ts'
 import { partitionFor } from '../../state/topic-manager.ts'
@@ -140,7 +140,7 @@ function queueDeps(groupId: string, storage: Storage): ShareQueueStatesDeps {
     },
     pieceBytesMax: () => Math.min(pieceBytesMax, Math.ceil(topic().settings.maxMessageBytes / 2)),
     hasTopic: topicId => storage.topicById(topicId) !== undefined,
-    onEmptied: () => void groupConfigsOf(storage).deletedQueues?.note(groupId),
+    onEmptied: () => void storage.groupConfigs.deletedQueues?.note(groupId),
     leaderEpochOf: id => partitionOf(id)?.leaderEpoch ?? -1,
     endOfEpoch(id, leaderEpoch) {
       const partition = partitionOf(id)

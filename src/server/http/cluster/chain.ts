@@ -1,10 +1,10 @@
 /** Serves `/api/v1/chain`: a page of partitions of one or many topics, each with its newest segments. */
 
-import type { PartitionView } from '../../../broker/gateway/leader-offsets.ts'
 import { isDiskless, type Segment } from '../../../chain/segment.ts'
 import { placeOf } from '../../../engine/api/segment-place.ts'
 import type { PartitionStore } from '../../../engine/api/storage.ts'
 import type { Engine } from '../../../engine/engine.ts'
+import type { PartitionView } from '../../../services/gateway/leader-offsets.ts'
 import { HttpProblem } from '../problem.ts'
 import { integerIn, parametersIn } from '../query.ts'
 import type { ReadCall } from '../route.ts'

@@ -1,9 +1,9 @@
 /** Routes for each node's own statistics (disk, memory and rates), and for draining a node. */
 
 import type { NodeId } from '../../../base/ids.ts'
-import { nodeFactsApi } from '../../../broker/activity/messages.ts'
 import { changeNode } from '../../../broker/admin/node-departures.ts'
 import { whyNotState } from '../../../cluster/departures.ts'
+import { nodeFactsApi } from '../../../services/activity/messages.ts'
 import type { KafkaErrorName } from '../../../wire/kafka-errors.ts'
 import { HttpProblem, type ProblemCode } from '../problem.ts'
 import { integerIn, parametersIn } from '../query.ts'

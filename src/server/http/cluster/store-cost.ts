@@ -1,9 +1,9 @@
 /** What the object store costs in a month at the present load, calculated as `tidelog store cost` does. */
 
 import type { TopicId } from '../../../base/ids.ts'
-import { storeUseApi } from '../../../broker/activity/messages.ts'
 import { amazonsReplicationPrices, type Load, monthlyCost } from '../../../config/monthly-cost.ts'
 import type { Topic } from '../../../engine/api/storage.ts'
+import { storeUseApi } from '../../../services/activity/messages.ts'
 import { parametersIn } from '../query.ts'
 import type { ReadCall } from '../route.ts'
 import { type CallerView, yieldToEventLoop } from '../subject.ts'

@@ -3,10 +3,10 @@
  * caller may describe the cluster.
  */
 
-import { type ChainEvent, chainEvents } from '../../../broker/activity/chain-events.ts'
-import { nodeEventsApi } from '../../../broker/activity/messages.ts'
-import { mergeEvents, type NodeEvent, nodeEventKinds } from '../../../broker/activity/node-events.ts'
 import { runSteps } from '../../../io/steps.ts'
+import { type ChainEvent, chainEvents } from '../../../services/activity/chain-events.ts'
+import { nodeEventsApi } from '../../../services/activity/messages.ts'
+import { mergeEvents, type NodeEvent, nodeEventKinds } from '../../../services/activity/node-events.ts'
 import { parametersIn } from '../query.ts'
 import type { ReadCall } from '../route.ts'
 import type { CallerView } from '../subject.ts'

@@ -1,6 +1,7 @@
 /** Parses the query parameters of the record routes. */
-import type { Selection } from '../../../broker/gateway/browse/selection.ts'
+
 import { type Search, searchFields } from '../../../io/record-scan.ts'
+import type { Selection } from '../../../services/gateway/browse/selection.ts'
 import { choiceIn, integerIn, wrongQuery } from '../query.ts'
 
 export const searchCharsMax = 1_000

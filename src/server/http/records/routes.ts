@@ -1,15 +1,15 @@
-/** The routes that read records: pages and searches, one record, and exports. `broker/gateway/browse/` does the work. */
+/** The routes that read records: pages and searches, one record, and exports. `services/gateway/browse/` does the work. */
 
+import type { AssembledBroker } from '../../../assembly/broker.ts'
 import { array, integer, nullable, object, oneOf, string } from '../../../base/json-schema.ts'
-import type { Broker } from '../../../broker/broker.ts'
-import { errorMessageOf, readPage } from '../../../broker/gateway/browse/pages.ts'
-import type { PageRecord } from '../../../broker/gateway/browse/types.ts'
-import * as schemas from '../../../broker/gateway/browse/types.ts'
-import { beginExport, readOne } from '../../../broker/gateway/browse/whole-records.ts'
-import type { Gateway } from '../../../broker/gateway/gateway.ts'
-import type { Done, Refused } from '../../../broker/gateway/outcomes.ts'
-import { kindOfRefusal } from '../../../broker/gateway/refusal-kinds.ts'
 import { exportFormats, type ScanOutput, type Search, searchFields } from '../../../io/record-scan.ts'
+import { errorMessageOf, readPage } from '../../../services/gateway/browse/pages.ts'
+import type { PageRecord } from '../../../services/gateway/browse/types.ts'
+import * as schemas from '../../../services/gateway/browse/types.ts'
+import { beginExport, readOne } from '../../../services/gateway/browse/whole-records.ts'
+import type { Gateway } from '../../../services/gateway/gateway.ts'
+import type { Done, Refused } from '../../../services/gateway/outcomes.ts'
+import { kindOfRefusal } from '../../../services/gateway/refusal-kinds.ts'
 import { exportHead } from '../../../wire/record-export.ts'
 import { HttpProblem } from '../problem.ts'
 import { choiceIn, integerIn, parametersIn } from '../query.ts'
@@ -174,7 +174,7 @@ async function searchRefusal(gateway: Gateway, topic: string, search: Search | n
   return 'refusal' in done.scanned ? { error: 'INVALID_REGULAR_EXPRESSION', message: done.scanned.refusal } : null
 }
 
-const limits = new WeakMap<Broker, { readonly turns: ConcurrentReadLimiter; downloads: number }>()
+const limits = new WeakMap<AssembledBroker, { readonly turns: ConcurrentReadLimiter; downloads: number }>()
 
 function limitsOf(seen: CallerView) {
   const broker = seen.broker()

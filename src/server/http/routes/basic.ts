@@ -16,7 +16,7 @@ import {
   string,
 } from '../../../base/json-schema.ts'
 import { accessRules, type OpenRule } from '../../../broker/access/api-permissions.ts'
-import { groupMembers } from '../../../broker/gateway/admin/types.ts'
+import { groupMembers } from '../../../services/gateway/admin/types.ts'
 import * as api from '../api.ts'
 import { cluster, doors } from '../cluster/types.ts'
 import { pageQuery } from '../paging.ts'

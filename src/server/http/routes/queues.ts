@@ -17,9 +17,9 @@ import {
   string,
   tuple,
 } from '../../../base/json-schema.ts'
-import { lastError } from '../../../broker/gateway/admin/types.ts'
 import { cancelOutcomes } from '../../../broker/queues/api.ts'
 import { receiptActions } from '../../../broker/queues/messages.ts'
+import { lastError } from '../../../services/gateway/admin/types.ts'
 import type { JsonBytes } from '../../../wire/json-bytes.ts'
 import type { Operation, WriteRoute } from '../route.ts'
 import { queueHandlers } from '../writes/queue-routes.ts'

@@ -1,6 +1,6 @@
 /** The schema registry's operations as HTTP routes. They follow Confluent's API, so the OpenAPI file leaves them out. */
-import type { Gateway } from '../../../broker/gateway/gateway.ts'
-import { restOperations, serveRegistry } from '../../../broker/registry/operations.ts'
+import type { Gateway } from '../../../services/gateway/gateway.ts'
+import { restOperations, serveRegistry } from '../../../services/registry/operations.ts'
 import { HttpProblem, type ProblemCode, statusOfRegistryCode } from '../problem.ts'
 import { EncodedResponse, type ReadRoute, type WriteRoute } from '../route.ts'
 

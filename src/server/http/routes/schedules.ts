@@ -12,8 +12,8 @@ import {
   string,
   tuple,
 } from '../../../base/json-schema.ts'
-import type { ScheduleDescription } from '../../../broker/schedules/api.ts'
-import { scheduleFields } from '../../../broker/schedules/types.ts'
+import type { ScheduleDescription } from '../../../services/schedules/api.ts'
+import { scheduleFields } from '../../../services/schedules/types.ts'
 import type { Operation, WriteRoute } from '../route.ts'
 import { scheduleHandlers } from '../writes/schedule-routes.ts'
 import { bytes } from './queues.ts'

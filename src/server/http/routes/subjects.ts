@@ -1,6 +1,6 @@
 /** The schema registry's subjects for the console. The registry itself loads with the first request. */
 import { array, integer, object, string } from '../../../base/json-schema.ts'
-import { subjectDetail, subjectSummary } from '../../../broker/registry/summary.ts'
+import { subjectDetail, subjectSummary } from '../../../services/registry/summary.ts'
 import { parametersIn } from '../query.ts'
 import { type Routes, read } from '../route.ts'
 import type { CallerView } from '../subject.ts'

@@ -5,25 +5,25 @@
 
 import { array, boolean, integer, map, object, oneOf, string } from '../../../base/json-schema.ts'
 import type { OpenRule } from '../../../broker/access/api-permissions.ts'
-import { deadJobs } from '../../../broker/gateway/admin/dead-jobs.ts'
-import { deleteGroup, previewReset, resetGroup } from '../../../broker/gateway/admin/group-changes.ts'
-import { groupConfigs } from '../../../broker/gateway/admin/group-configs.ts'
+import { listedStates, placeIn } from '../../../broker/queues/api.ts'
+import type { RequestContext } from '../../../broker/request/context.ts'
+import { deadJobs } from '../../../services/gateway/admin/dead-jobs.ts'
+import { deleteGroup, previewReset, resetGroup } from '../../../services/gateway/admin/group-changes.ts'
+import { groupConfigs } from '../../../services/gateway/admin/group-configs.ts'
 import {
   createIfCurrent,
   deleteSeenTopic,
   growTopic,
   previewTrim,
   trimTopic,
-} from '../../../broker/gateway/admin/topic-changes.ts'
-import { changeConfigs, describeConfigs } from '../../../broker/gateway/admin/topic-configs.ts'
-import type { ConfigChange, Cut, Move } from '../../../broker/gateway/admin/types.ts'
-import * as schemas from '../../../broker/gateway/admin/types.ts'
-import type { Gateway } from '../../../broker/gateway/gateway.ts'
-import type { Done } from '../../../broker/gateway/outcomes.ts'
-import type { SeenTopic } from '../../../broker/gateway/requests.ts'
-import { listedStates, placeIn } from '../../../broker/queues/api.ts'
-import type { RequestContext } from '../../../broker/request/context.ts'
-import { scheduleList } from '../../../broker/schedules/types.ts'
+} from '../../../services/gateway/admin/topic-changes.ts'
+import { changeConfigs, describeConfigs } from '../../../services/gateway/admin/topic-configs.ts'
+import type { ConfigChange, Cut, Move } from '../../../services/gateway/admin/types.ts'
+import * as schemas from '../../../services/gateway/admin/types.ts'
+import type { Gateway } from '../../../services/gateway/gateway.ts'
+import type { Done } from '../../../services/gateway/outcomes.ts'
+import type { SeenTopic } from '../../../services/gateway/requests.ts'
+import { scheduleList } from '../../../services/schedules/types.ts'
 import { pageQuery } from '../paging.ts'
 import { integerIn, parametersIn } from '../query.ts'
 import { type ReadCall, type Reply, type Routes, read, type WriteCall } from '../route.ts'

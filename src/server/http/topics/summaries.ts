@@ -1,10 +1,17 @@
 /** The rows of the console's topic and group lists, and the summary at the top of each topic's or group's page. */
+
+import type { AssembledBroker } from '../../../assembly/broker.ts'
 import { accessRules, clusterResource, clusterRule } from '../../../broker/access/api-permissions.ts'
 import { accessRefusal, resourceTypes } from '../../../broker/admin/config-resources.ts'
-import type { Broker } from '../../../broker/broker.ts'
-import { extentsOf, sizeOf, summaryOf } from '../../../broker/gateway/admin/extents.ts'
-import { GroupLagCache } from '../../../broker/gateway/admin/group-lag-cache.ts'
-import { groupLags, groupPositions, type LagDeps } from '../../../broker/gateway/admin/group-lags.ts'
+import { whyNotTrimmed } from '../../../broker/handlers/delete-records.ts'
+import type { RequestContext } from '../../../broker/request/context.ts'
+import { isLinked } from '../../../config/topic-link.ts'
+import type { ListedGroup } from '../../../coordinator/groups/model/requests.ts'
+import { groupConfigOf } from '../../../engine/api/group-configs.ts'
+import type { Topic } from '../../../engine/api/storage.ts'
+import { extentsOf, sizeOf, summaryOf } from '../../../services/gateway/admin/extents.ts'
+import { GroupLagCache } from '../../../services/gateway/admin/group-lag-cache.ts'
+import { groupLags, groupPositions, type LagDeps } from '../../../services/gateway/admin/group-lags.ts'
 import type {
   GroupDetails,
   GroupLag,
@@ -13,17 +20,11 @@ import type {
   TopicDetails,
   TopicSummaries,
   TopicSummary,
-} from '../../../broker/gateway/admin/types.ts'
-import { measuredGroups } from '../../../broker/gateway/measured-groups.ts'
-import { done } from '../../../broker/gateway/requests.ts'
-import { whyNotTrimmed } from '../../../broker/handlers/delete-records.ts'
-import { linkSummaryOf } from '../../../broker/links/summary.ts'
-import type { RequestContext } from '../../../broker/request/context.ts'
-import type { ScheduleList } from '../../../broker/schedules/types.ts'
-import { isLinked } from '../../../config/topic-link.ts'
-import type { ListedGroup } from '../../../coordinator/groups/model/requests.ts'
-import { groupConfigOf } from '../../../engine/api/group-configs.ts'
-import type { Topic } from '../../../engine/api/storage.ts'
+} from '../../../services/gateway/admin/types.ts'
+import { measuredGroups } from '../../../services/gateway/measured-groups.ts'
+import { done } from '../../../services/gateway/requests.ts'
+import { linkSummaryOf } from '../../../services/links/summary.ts'
+import type { ScheduleList } from '../../../services/schedules/types.ts'
 import type { Query } from '../paging.ts'
 import { HttpProblem } from '../problem.ts'
 import { choiceIn, flagIn, parametersIn } from '../query.ts'
@@ -213,7 +214,7 @@ async function readersOf(seen: CallerView, acceptsRecent: boolean) {
   }
 }
 
-const recentLags = new WeakMap<Broker, GroupLagCache>()
+const recentLags = new WeakMap<AssembledBroker, GroupLagCache>()
 
 function lagsOf(seen: CallerView, listed: readonly ListedGroup[], acceptsRecent: boolean): Promise<GroupLag[]> {
   const deps = lagDepsOf(seen)

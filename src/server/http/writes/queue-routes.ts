@@ -1,12 +1,12 @@
 /** The routes that produce records and work on queues. docs/http.md guarantees their formats. */
 
-import { addHeader } from '../../../broker/dedup/marks.ts'
-import type { AddedRecord, Once } from '../../../broker/gateway/add-records.ts'
-import { retryDeadJob } from '../../../broker/gateway/admin/dead-jobs.ts'
-import { countQueue } from '../../../broker/gateway/queue-counts.ts'
-import { cancelJob } from '../../../broker/gateway/queue-setup.ts'
 import type { Acknowledgement, JobAddress, JobPlace, TakenRecord } from '../../../broker/queues/api.ts'
 import { receiptActions } from '../../../broker/queues/messages.ts'
+import { addHeader } from '../../../services/dedup/marks.ts'
+import type { AddedRecord, Once } from '../../../services/gateway/add-records.ts'
+import { retryDeadJob } from '../../../services/gateway/admin/dead-jobs.ts'
+import { countQueue } from '../../../services/gateway/queue-counts.ts'
+import { cancelJob } from '../../../services/gateway/queue-setup.ts'
 import { problem, problemStatus } from '../problem.ts'
 import type { Reply, WriteCall, WriteRoute } from '../route.ts'
 import { bytesIn, bytesToJson, headersIn, listIn, numberIn, objectIn, textIn, wrongField } from './fields.ts'

@@ -3,13 +3,13 @@
  * the command that promotes, and a local producer with an id that the source uses too.
  */
 import { flattenRope, ropeOf } from '../../../base/rope.ts'
-import { isFiller, splitBatches } from '../../../broker/links/copied-batches.ts'
 import type { Clock } from '../../../io/clock.ts'
 import { Copier } from '../../../link/copier.ts'
 import type { Config } from '../../../link/linked-topics.ts'
 import { catchUp, PromotionError, promote } from '../../../link/promotion.ts'
 import { type BrokerAddress, type Connection, RemoteCluster } from '../../../link/remote-cluster.ts'
 import { endOf } from '../../../log/read.ts'
+import { isFiller, splitBatches } from '../../../services/links/copied-batches.ts'
 import { apis } from '../../../wire/api-keys.ts'
 import { buildBatch } from '../../../wire/build-batch.ts'
 import { readMarker, transactionPart } from '../../../wire/control-batch.ts'

@@ -4,10 +4,10 @@
  */
 import type { TopicId } from '../../../base/ids.ts'
 import { ropeOf, sliceRope } from '../../../base/rope.ts'
-import { countQueuesApi } from '../../../broker/internal/queue-tools.ts'
 import { type Clock, sleep } from '../../../io/clock.ts'
 import type { Connection } from '../../../link/remote-cluster.ts'
 import { endOf } from '../../../log/read.ts'
+import { countQueuesApi } from '../../../services/tools/queues.ts'
 import { type Api, apis } from '../../../wire/api-keys.ts'
 import { type BatchOptions, buildBatch } from '../../../wire/build-batch.ts'
 import { buildMarker } from '../../../wire/control-batch.ts'

@@ -1,7 +1,8 @@
 /** State that the clients of a simulated queue share: the queue's configs, the oracle, and access to the nodes. */
+
+import type { AssembledBroker } from '../../../assembly/broker.ts'
 import type { Prng } from '../../../base/prng.ts'
-import type { Broker } from '../../../broker/broker.ts'
-import type { Gateway } from '../../../broker/gateway/gateway.ts'
+import type { Gateway } from '../../../services/gateway/gateway.ts'
 import { KafkaClient, orNull } from '../kafka-client.ts'
 import type { NodeIncarnation } from '../machine.ts'
 import type { NodesRun } from '../run.ts'
@@ -69,7 +70,10 @@ export class QueueContext {
   }
 
   /** Sends a request to a random node. Resolves to null if the node did not respond. */
-  atAnyNode<T>(what: string, request: (broker: Broker, incarnation: NodeIncarnation) => Promise<T>): Promise<T | null> {
+  atAnyNode<T>(
+    what: string,
+    request: (broker: AssembledBroker, incarnation: NodeIncarnation) => Promise<T>,
+  ): Promise<T | null> {
     const node = this.favorite !== null && this.run.prng.chance(0.5) ? this.favorite : this.client.anyNode()
     return orNull(this.client.visit(node, what, request))
   }

@@ -1,12 +1,12 @@
 /** What an operator does to a queue while its workers run and nodes fail. */
 import type { Offset } from '../../../base/ids.ts'
 import type { Prng } from '../../../base/prng.ts'
-import { retryDeadJob } from '../../../broker/gateway/admin/dead-jobs.ts'
 import { type DeadLetterRetryDeps, retryDeadLetters } from '../../../broker/queues/retry.ts'
 import { brokerConfigs } from '../../../config/configs.ts'
 import { isUndecided } from '../../../engine/api/faults.ts'
 import { type GroupConfigValues, setGroupConfigs } from '../../../engine/api/group-configs.ts'
 import type { Engine } from '../../../engine/engine.ts'
+import { retryDeadJob } from '../../../services/gateway/admin/dead-jobs.ts'
 import { apis } from '../../../wire/api-keys.ts'
 import { groupKeys, orNull } from '../kafka-client.ts'
 import { groupId, jobsTopic, lettersTopic, type QueueContext } from './context.ts'

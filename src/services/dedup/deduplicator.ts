@@ -1,0 +1,194 @@
+/**
+ * Adds records so that none is stored twice, on the node that a client has reached. Every attempt of a request sends a
+ * record to the same partition, whose leader (`leader.ts`) recognizes the request. So this node keeps no state, and
+ * may itself send a batch again.
+ */
+import { partitionOfKey } from '../../base/murmur2.ts'
+import { jobs } from '../../cluster/commands.ts'
+import type { Feature } from '../../engine/api/features.ts'
+import type { Topic } from '../../engine/api/storage.ts'
+import type { Random } from '../../io/random.ts'
+import { kafkaErrorName } from '../../wire/kafka-errors.ts'
+import { leaderMoved } from '../../wire/moved-errors.ts'
+import {
+  type AddedRecord,
+  type AddedRecords,
+  addRecords,
+  type BatchWriter,
+  type Deduplicating,
+  type Once,
+  type RecordPlace,
+} from '../gateway/add-records.ts'
+import type { Refused } from '../gateway/outcomes.ts'
+import { errorOf, leaderOf } from '../gateway/requests.ts'
+import { aheadMsMax, DeduplicatingLeader, type DeduplicatingLeaderDeps, placeIn, respondMs } from './leader.ts'
+import { addHeader, idHeader, indexesText, markBytes, markedBatch, tokenOf } from './marks.ts'
+import { type AppendOnceRequest, appendOnceApi, type PlacesResponse } from './messages.ts'
+
+/** What all batches of a request have in common. */
+interface Plan {
+  readonly token: string
+  readonly sinceMs: number
+  readonly partitions: number
+  /** Chooses the partition of the records without a key. */
+  readonly keylessSlot: number
+}
+
+const deduplication: Feature = { level: jobs, name: 'Job ids' }
+const idBytesMax = 256
+/** The size of a batch allows for this many digits for each record. */
+const indexMax = 999_999
+/** A first attempt that is older than this would make the leader read its log, only because a clock is wrong. */
+const behindMsMax = 60_000
+
+const invalid = (message: string): Refused => ({ error: 'INVALID_RECORD', message })
+const stale: Refused = {
+  error: 'STALE_MEMBER_EPOCH',
+  message: 'The request has an outdated time or number of partitions, and this attempt stored nothing.',
+}
+const early: Refused = {
+  error: 'REQUEST_TIMED_OUT',
+  message: "The request's time is ahead of this node's clock; try again.",
+}
+const leaderless: Refused = {
+  error: 'NOT_LEADER_OR_FOLLOWER',
+  message: 'No leader of this partition responds; the records may be written all the same.',
+}
+const oldNodes: Refused = {
+  error: 'UNSUPPORTED_VERSION',
+  message: 'Job ids work when all nodes of the cluster run this release. Nothing was stored.',
+}
+
+export class Deduplicator implements Deduplicating {
+  readonly leader: DeduplicatingLeader
+  readonly #deps: DeduplicatingLeaderDeps & { readonly random: Random }
+  /** Names the requests of clients that give ids, but do not name their requests. */
+  #client: string | null = null
+  #sequence = 0
+
+  constructor(deps: DeduplicatingLeaderDeps & { readonly random: Random }) {
+    this.#deps = deps
+    this.leader = new DeduplicatingLeader(deps)
+  }
+
+  isFor(records: readonly AddedRecord[], once: Once | undefined): boolean {
+    return (once !== undefined && this.#isSupported) || records.some(({ id }) => id !== undefined)
+  }
+
+  async add(topic: Topic, records: readonly AddedRecord[], once: Once | undefined): Promise<AddedRecords> {
+    const { storage, clock, random } = this.#deps
+    if (once === undefined) {
+      this.#client ??= random.bytes(16).toString('base64url')
+      const name = { client: this.#client, sequence: this.#sequence++, sinceMs: Math.floor(clock.nowMs()) }
+      return this.#add(topic, records, planOf(name, topic.partitions.length))
+    }
+    // Another node may have told the client of partitions that this one does not know yet.
+    if (once.partitions > topic.partitions.length && !(await storage.catchUp()))
+      return { places: [], refusal: leaderless }
+    const current = storage.topicById(topic.id) ?? topic
+    const partitions = current.partitions.length
+    const ageMs = clock.nowMs() - once.sinceMs
+    const isStale = !once.isRetry && (once.partitions !== partitions || ageMs > behindMsMax || ageMs < -aheadMsMax)
+    // A topic has fewer partitions than a retry says only if it was created again, and then it has no earlier copy.
+    const plan = planOf(once, Math.min(once.partitions, partitions) || partitions)
+    const added = isStale ? { places: [], refusal: stale } : await this.#add(current, records, plan)
+    return { places: added.places, refusal: added.refusal, basis: { nowMs: Math.floor(clock.nowMs()), partitions } }
+  }
+
+  close(): void {
+    this.leader.close()
+  }
+
+  get #isSupported(): boolean {
+    return this.#deps.forwarder === null || this.#deps.storage.features.isSupported(deduplication)
+  }
+
+  async #add(topic: Topic, given: readonly AddedRecord[], plan: Plan): Promise<AddedRecords> {
+    const nowMs = this.#deps.clock.nowMs()
+    const refusal =
+      problemIn(given) ?? (this.#isSupported ? null : oldNodes) ?? (plan.sinceMs > nowMs + aheadMsMax ? early : null)
+    if (refusal !== null) return { places: [], refusal }
+    // Of the records that share an id, only the first is sent.
+    const firstWith = new Map<string, number>()
+    const records: AddedRecord[] = []
+    const indexes: number[] = []
+    const sentAs = given.map((record, at) => {
+      const first = record.id === undefined ? undefined : firstWith.get(record.id)
+      if (first !== undefined) return first
+      if (record.id !== undefined) firstWith.set(record.id, records.length)
+      indexes.push(record.index ?? at)
+      return records.push(withId(record)) - 1
+    })
+    const writer: BatchWriter = {
+      reservedBytes: markBytes,
+      partitionFor: key => (key === null ? plan.keylessSlot % plan.partitions : partitionOfKey(key, plan.partitions)),
+      write: async (partition, batch, members) => {
+        const { token, sinceMs } = plan
+        const mark = { token, indexes: indexesText(members.map(at => indexes[at] as number)) }
+        const hasIds = firstWith.size > 0 && members.some(at => records[at]?.id !== undefined)
+        // A leader searches its log from `sinceMs`, so the batch must not be older, even if this node's clock is behind.
+        const bytes = markedBatch(topic.id, batch, mark, Math.max(Math.floor(nowMs), sinceMs))
+        const response = await this.#send({
+          token,
+          indexes: mark.indexes,
+          topicId: topic.id,
+          partition,
+          sinceMs,
+          hasIds,
+          batch: bytes,
+        })
+        if (response === null) return leaderless
+        const error = kafkaErrorName(response.errorCode)
+        if (error !== 'NONE') return { error, message: response.message }
+        return { error, places: members.map((_, at) => placeIn(response, at) as RecordPlace) }
+      },
+    }
+    const added = await addRecords(writer, topic, records, nowMs)
+    if (added.places.length === 0 || records.length === given.length) return added
+    return { ...added, places: sentAs.map(at => added.places[at] ?? null) }
+  }
+
+  #send(request: AppendOnceRequest): Promise<PlacesResponse | null> {
+    const { storage, forwarder } = this.#deps
+    if (forwarder === null) return this.leader.append(request)
+    return forwarder.ask({
+      api: appendOnceApi,
+      // Copy the batch for each attempt, because the leader takes ownership of the bytes that it receives.
+      body: () => ({ ...request, batch: Buffer.from(request.batch) }),
+      leader: () => leaderOf(storage, request.topicId, request.partition),
+      hasMoved: response => leaderMoved.has(errorOf(response)),
+      waitMs: respondMs + 5_000,
+    })
+  }
+}
+
+function planOf({ client, sequence, sinceMs }: Omit<Once, 'partitions' | 'isRetry'>, partitions: number): Plan {
+  const keylessSlot = partitions === 1 ? 0 : partitionOfKey(Buffer.from(client), 2 ** 31) + (sequence % 2 ** 31)
+  return { token: tokenOf(`${client} ${sequence}`), sinceMs, partitions, keylessSlot }
+}
+
+function problemIn(records: readonly AddedRecord[]): Refused | null {
+  let last = -1
+  for (let at = 0; at < records.length; at++) {
+    const { id, index = at, timestampMs } = records[at] as AddedRecord
+    if (index <= last || index > indexMax) return invalid(`The indexes of the records must ascend, up to ${indexMax}.`)
+    last = index
+    // The leader finds earlier copies by their timestamps.
+    if (timestampMs !== undefined) return invalid('timestampMs cannot be given in a request with once or with an id.')
+    const bytes = id === undefined ? 1 : Buffer.byteLength(id)
+    if (bytes < 1 || bytes > idBytesMax)
+      return invalid(`An id must have 1 to ${idBytesMax} bytes, and this one has ${bytes}.`)
+    if (id?.isWellFormed() === false) return invalid('An id has half of a surrogate pair, which UTF-8 cannot store.')
+  }
+  return null
+}
+
+/** Drops the headers that a program has copied from another job, so that the new job does not inherit its id. */
+function withId(record: AddedRecord): AddedRecord {
+  const { id, headers = [] } = record
+  if (id === undefined && !headers.some(isReserved)) return record
+  const others = headers.filter(header => !isReserved(header))
+  return { ...record, headers: id === undefined ? others : [...others, [idHeader, Buffer.from(id)]] }
+}
+
+const isReserved = ([name]: readonly [string, unknown]) => name === idHeader || name === addHeader

@@ -1,0 +1,170 @@
+/**
+ * Lists a queue's dead jobs (those sent to the dead-letter topic) that a retry request would requeue. The list starts
+ * where the last retry ended, oldest first.
+ */
+import type { Offset } from '../../../base/ids.ts'
+import { accessRules, topicRules } from '../../../broker/access/api-permissions.ts'
+import { type JobAddress, type JobPlace, placeIn, type Retried } from '../../../broker/queues/api.ts'
+import { addressOf, causeOf, type LetterAddress, outdatedAmong } from '../../../broker/queues/dead-letters.ts'
+import { excerptOf } from '../../../broker/queues/excerpts.ts'
+import { isLetterOf } from '../../../broker/queues/retry.ts'
+import type { RequestContext } from '../../../broker/request/context.ts'
+import { retryGroupPrefix } from '../../../coordinator/groups/model/internal-groups.ts'
+import { groupConfigOf } from '../../../engine/api/group-configs.ts'
+import type { KafkaRecord } from '../../../wire/records.ts'
+import type { Gateway } from '../gateway.ts'
+import type { Done } from '../outcomes.ts'
+import { done, refusalOf, topicFor } from '../requests.ts'
+import { locate } from './targets.ts'
+import type { DeadJob, DeadJobs } from './types.ts'
+
+export interface DeadPage {
+  readonly limit: number
+  /** Position of the first dead letter that the previous page did not scan. */
+  readonly resumeAt: DeadJob['letter'] | null
+  /** Lists only the letters of the jobs for which this holds. */
+  readonly only?: (job: LetterAddress) => boolean
+}
+
+/**
+ * Maximum number of reads per page. Groups can share a dead-letter topic, so the reads may find no job of this group.
+ */
+const readsMax = 16
+const recordsPerRead = 500
+
+export async function deadJobs(
+  context: RequestContext,
+  gateway: Gateway,
+  groupId: string,
+  { limit, resumeAt, only = () => true }: DeadPage,
+): Promise<Done<DeadJobs>> {
+  const unretried = await unretriedRanges(context, groupId)
+  if (unretried.error !== 'NONE') return unretried
+  const { deadLetterTopic, ranges, isDead } = unretried
+  const jobs: DeadJob[] = []
+  const page = (next: string | null) => ({ ...done, deadLetterTopic, jobs, next })
+  let reads = 0
+  for (const { partition, start, end, mayBeRetriedTo } of ranges.filter(
+    range => range.partition >= (resumeAt?.partition ?? 0),
+  )) {
+    let from = partition === resumeAt?.partition ? Math.max(start, resumeAt.offset) : start
+    while (from < end) {
+      if (reads++ === readsMax || jobs.length === limit) return page(`${partition}-${from}`)
+      const ask = { topic: deadLetterTopic, partition, from: from as Offset, recordsMax: recordsPerRead }
+      const read = await gateway.read(ask)
+      if (read.error !== 'NONE') return { error: read.error, message: read.message }
+      gateway.charge(
+        'consumer_byte_rate',
+        read.records.reduce((sum, { value }) => sum + (value?.length ?? 0), 0),
+      )
+      if (read.next <= from) break
+      from = read.next
+      const doubtful = read.records.flatMap(({ offset }) => (offset < mayBeRetriedTo ? offset : []))
+      const retried =
+        doubtful.length === 0 ? null : await gateway.queues.retriedAmong(groupId, deadLetterTopic, partition, doubtful)
+      if (retried !== null && retried.error !== 'NONE') return retried
+      for (const letter of read.records) {
+        const address = retried?.offsets.has(letter.offset) === true ? null : addressOf(letter)
+        if (address === null || !only(address) || !isDead(address)) continue
+        if (refusalOf(context, topicRules.describe, address.topic) !== null) continue
+        if (jobs.push(jobOf(letter, partition, address)) < limit) continue
+        from = letter.offset + 1
+        break
+      }
+    }
+  }
+  return page(null)
+}
+
+async function unretriedRanges(context: RequestContext, groupId: string) {
+  const refusal = refusalOf(context, accessRules.describeGroups, groupId)
+  if (refusal !== null) return refusal
+  const name = groupConfigOf(context.deps, groupId).share.deadLetters?.topic
+  if (name === undefined) {
+    const message = `The group ${groupId} has no errors.deadletterqueue.topic.name, so its dead jobs are only counted.`
+    return { error: 'INVALID_CONFIG', message } as const
+  }
+  const hidden = refusalOf(context, topicRules.describe, name)
+  if (hidden !== null)
+    return { ...hidden, message: "Not authorised for the queue's dead-letter topic; that needs READ on it." }
+  const found = topicFor(context, topicRules.read, { name })
+  if (found.error !== 'NONE') return found
+  const { topic } = found
+  const { queueStore, storage } = context.deps
+  const [own, ofRetries] = await Promise.all([
+    queueStore.summaries(groupId),
+    queueStore.summaries(retryGroupPrefix + groupId),
+  ])
+  for (const { error } of [own, ofRetries]) {
+    if (error !== 'NONE' && error !== 'GROUP_ID_NOT_FOUND')
+      return { error, message: 'The coordinator that knows which jobs were retried does not respond.' }
+  }
+  const isOutdated = outdatedAmong(own.queues)
+  const isDead = (address: LetterAddress) => {
+    const source = address.groupId === groupId ? storage.topicByName(address.topic) : undefined
+    return source !== undefined && !isOutdated(source, address)
+  }
+  const retried = new Map(
+    ofRetries.queues.filter(({ topicId }) => topicId === topic.id).map(one => [one.partition, one]),
+  )
+  const outcome = await locate(context, { topic, target: { to: 'earliest' } })
+  if (outcome.error !== 'NONE') return outcome
+  const ranges = outcome.located.map(({ partition, start, end }) => ({
+    partition,
+    start: Math.max(start, retried.get(partition)?.start ?? 0),
+    // Letters that were retried one by one lie above the start.
+    mayBeRetriedTo: retried.get(partition)?.frontier ?? 0,
+    end,
+  }))
+  return { ...done, deadLetterTopic: name, ranges, isDead }
+}
+
+function jobOf(letter: KafkaRecord, letterPartition: number, { topic, partition, offset }: LetterAddress): DeadJob {
+  return {
+    topic,
+    partition,
+    offset,
+    diedAtMs: letter.timestampMs,
+    ...causeOf(letter),
+    key: excerptOf(letter.key),
+    value: excerptOf(letter.value),
+    letter: { partition: letterPartition, offset: letter.offset },
+  }
+}
+
+/** How long the search for a job's dead letter may take. */
+const searchMsMax = 10_000
+
+/** Retries one dead job. Without `letter`, it searches the list of dead jobs for it. */
+export function retryDeadJob(
+  gateway: Gateway,
+  groupId: string,
+  job: JobAddress,
+  letter?: JobPlace,
+): Promise<Done<Retried>> {
+  return gateway.withContext('retryDeadJob', context => findAndRetry(context, gateway, groupId, { job, letter }))
+}
+
+async function findAndRetry(
+  context: RequestContext,
+  gateway: Gateway,
+  groupId: string,
+  { job, letter }: { readonly job: JobAddress; readonly letter: JobPlace | undefined },
+): Promise<Done<Retried>> {
+  const refusal =
+    refusalOf(context, accessRules.offsetCommit, groupId) ?? refusalOf(context, topicRules.read, job.topic)
+  if (refusal !== null) return refusal
+  if (letter !== undefined) return gateway.queues.retryOne(groupId, job, letter)
+  const { clock } = context.deps
+  const only = (address: LetterAddress) => isLetterOf(job, address)
+  let resumeAt: JobPlace | null = null
+  for (const untilMs = clock.monotonicMs() + searchMsMax; clock.monotonicMs() < untilMs; ) {
+    const page: Done<DeadJobs> = await deadJobs(context, gateway, groupId, { limit: 1, resumeAt, only })
+    if (page.error !== 'NONE') return page
+    if (page.jobs[0] !== undefined) return gateway.queues.retryOne(groupId, job, page.jobs[0].letter)
+    if (page.next === null) return { ...done, retried: 0, skipped: 0 }
+    resumeAt = placeIn(page.next)
+  }
+  const message = "There are too many dead letters to search. Name the job's letter, as the list of dead jobs shows it."
+  return { error: 'POLICY_VIOLATION', message }
+}

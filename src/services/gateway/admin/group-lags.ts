@@ -1,0 +1,190 @@
+/**
+ * Positions and lag of groups of every type. Only resources that the caller may describe are shown or counted. If a
+ * partition's leader does not respond, every sum that includes the partition is unknown.
+ */
+import { forEachConcurrently } from '../../../base/concurrently.ts'
+import type { Queues } from '../../../broker/queues/api.ts'
+import type { LookupBudget } from '../../../broker/records/record-timestamp-cache.ts'
+import { consumerAssignment } from '../../../coordinator/groups/model/assignment.ts'
+import type { DescribedGroup, ListedGroup } from '../../../coordinator/groups/model/requests.ts'
+import { within } from '../../../engine/api/deadline.ts'
+import type { PartitionStore } from '../../../engine/api/storage.ts'
+import { type Clock, sleep } from '../../../io/clock.ts'
+import type { GroupView } from '../group-view.ts'
+import { lagIn } from '../lag.ts'
+import { type ShownCounts, type ShownQueue, shownQueues } from '../queue-counts.ts'
+import { type ExtentDeps, type Extents, extentsOf, sumOf } from './extents.ts'
+import type { GroupDetails, GroupLag, JobCounts, Lag, Member, Position, TopicPositions } from './types.ts'
+
+export interface LagDeps extends ExtentDeps {
+  readonly queues: Queues
+  readonly clock: Clock
+}
+
+/** A group's state as reported by its coordinator and, for a queue, by the partition leaders. */
+interface Reported {
+  readonly view: GroupView
+  readonly members: readonly Member[]
+  readonly queues: readonly ShownQueue[]
+  /** By topic, the partitions in which the group has a position or that are assigned to a member. */
+  readonly partitions: ReadonlyMap<string, readonly PartitionStore[]>
+}
+
+export const positionsMax = 10_000
+/**
+ * Maximum number of record timestamp lookups per call, for all groups together. Each may read from disk; the results
+ * are cached.
+ */
+const lookupsMax = 500
+const groupsAtOnce = 16
+const groupsPerPause = 50
+/** Time limit for querying the groups' coordinators. Groups without a response by then are shown with unknown lag. */
+const listMsMax = 3_000
+const leaderWaitMs = 1_500
+
+/** Returns each group's lag, in the order of `listed`. */
+export async function groupLags(deps: LagDeps, listed: readonly ListedGroup[]): Promise<GroupLag[]> {
+  const reports = new Map<string, Reported>()
+  const lookups = { left: lookupsMax }
+  let isOver = false
+  const asking = forEachConcurrently(groupsAtOnce, listed.entries(), async ([i, { groupId }]) => {
+    if (isOver) return
+    if (i % groupsPerPause >= groupsPerPause - groupsAtOnce) await sleep(deps.clock, 0)
+    const reported = await report(deps, groupId, lookups)
+    if (!isOver && reported !== null && reported !== 'LOADING') reports.set(groupId, reported)
+  })
+  const asked = asking.then(() => 'asked')
+  await within(deps.clock, listMsMax, asked)
+  isOver = true
+  const extents = await extentsOf(deps, [...new Set([...reports.values()].flatMap(partitionsOf))])
+  return listed.map(({ groupId: id, type, state }) => {
+    const reported = reports.get(id)
+    if (reported === undefined) return { id, type, state, members: null, topics: [], jobs: null, ...unknownLag }
+    const topics = positionsOf(reported, extents)
+    return {
+      id,
+      type,
+      state,
+      members: reported.members.length,
+      topics: topics.map(({ topic, lag, lagSeconds }) => ({ topic, lag, lagSeconds })),
+      ...groupTotalsOf(reported, topics),
+    }
+  })
+}
+
+/** Returns a group's members and positions. Null if the group does not exist or the caller may not describe it. */
+export async function groupPositions(
+  deps: LagDeps,
+  id: string,
+): Promise<Omit<GroupDetails, 'may' | 'deadLetterTopic' | 'isPaused'> | 'LOADING' | null> {
+  const reported = await report(deps, id, { left: lookupsMax })
+  if (reported === null || reported === 'LOADING') return reported
+  const { view, members } = reported
+  const { type = 'classic', state, protocol } = view.described
+  const topics = positionsOf(reported, await extentsOf(deps, partitionsOf(reported)))
+  return { id, type, state, protocol, members, topics, leftOut: view.leftOut, ...groupTotalsOf(reported, topics) }
+}
+
+async function report(deps: LagDeps, groupId: string, lookups: LookupBudget): Promise<Reported | 'LOADING' | null> {
+  const { overview } = deps
+  const view = await overview.group(groupId, { offsetsMax: positionsMax, lookups })
+  if (view === null || view === 'LOADING') return view
+  const isQueue = view.described.type === 'share'
+  const counted = isQueue ? await deps.queues.describe(groupId, undefined, { waitMs: leaderWaitMs }) : null
+  if (counted !== null && counted.error !== 'NONE') return counted.error === 'GROUP_ID_NOT_FOUND' ? null : 'LOADING'
+  const members = membersOf(deps, view.described)
+  const assigned = members
+    .flatMap(({ assignment }) => assignment ?? [])
+    .flatMap(({ topic, partitions }) => partitions.map(partition => ({ topic, partition })))
+  const byTopic = Map.groupBy([...view.offsets, ...(counted?.partitions ?? []), ...assigned], ({ topic }) => topic)
+  const partitions = new Map<string, readonly PartitionStore[]>()
+  for (const name of [...byTopic.keys()].sort()) {
+    const indexes = new Set(byTopic.get(name)?.map(({ partition }) => partition))
+    const used = overview.topic(name)?.partitions.filter(({ index }) => indexes.has(index)) ?? []
+    if (used.length > 0) partitions.set(name, used)
+  }
+  return { view, members, queues: shownQueues(counted?.partitions ?? []), partitions }
+}
+
+function membersOf({ overview }: LagDeps, { type = 'classic', protocolType, members }: DescribedGroup): Member[] {
+  const hasAssignments = type !== 'classic' || protocolType === 'consumer'
+  return members.map(({ memberId: id, instanceId, clientId, clientHost, assignment: bytes }) => {
+    const assignment = hasAssignments ? consumerAssignment(bytes) : null
+    const visible = assignment?.filter(({ topic }) => overview.topic(topic) !== null) ?? null
+    return { id, instanceId, clientId, clientHost: clientHost.replace(/^\//, ''), assignment: visible }
+  })
+}
+
+const partitionsOf = ({ partitions }: Reported) => [...partitions.values()].flat()
+
+function positionsOf({ view, queues, partitions }: Reported, extents: Extents): TopicPositions[] {
+  const committed = Map.groupBy(view.offsets, ({ topic }) => topic)
+  const queueOf = new Map(queues.map(queue => [queue.topic, queue]))
+  return Array.from(partitions, ([topic, used]) => {
+    const queue = queueOf.get(topic)
+    const offsets = new Map(committed.get(topic)?.map(one => [one.partition, one]))
+    const positions = used.map((store): Position => {
+      const extent = extents.get(store)
+      const place = {
+        partition: store.index,
+        start: extent?.logStartOffset ?? null,
+        end: extent?.highWatermark ?? null,
+      }
+      const counts = queue?.partitions[store.index]
+      if (counts !== undefined)
+        return { ...place, offset: counts.startOffset, jobs: jobsOf([counts]), ...backlogOf(counts) }
+      const { offset = null, lagSeconds = null } = offsets.get(store.index) ?? {}
+      if (offset === null || extent === undefined) return { ...place, offset, jobs: null, ...unknownLag }
+      // Unlike in Kafka's tools, deleted records do not count: the group will never get them.
+      const lag = lagIn(extent, offset, 'withoutDeleted')
+      return { ...place, offset, jobs: null, lag, lagSeconds: lag === 0 ? 0 : lagSeconds }
+    })
+    const problem = queue?.deadLetterProblem ?? queue?.partitions.find(one => one.problem !== null)?.problem ?? null
+    // As in Kafka's tools, a partition without a committed offset adds nothing: the consumer may start at either end.
+    const counted = positions.filter(({ offset, jobs }) => offset !== null || jobs !== null)
+    return { topic, positions, jobs: queue === undefined ? null : jobsOf([queue]), problem, ...totalOf(counted) }
+  })
+}
+
+function groupTotalsOf(
+  { view, queues }: Reported,
+  topics: readonly TopicPositions[],
+): Pick<GroupLag, 'jobs' | keyof Lag> {
+  const jobs = view.described.type === 'share' ? jobsOf(queues) : null
+  return { jobs, ...(view.leftOut > 0 ? unknownLag : lagOver(topics)) }
+}
+
+function lagOver(topics: readonly TopicPositions[]): Lag {
+  return totalOf(
+    topics.filter(({ positions, jobs }) => jobs !== null || positions.some(({ offset }) => offset !== null)),
+  )
+}
+
+const unknownLag: Lag = { lag: null, lagSeconds: null }
+
+function totalOf(lags: readonly Lag[]): Lag {
+  if (lags.length === 0) return unknownLag
+  const seconds = lags.flatMap(({ lagSeconds }) => lagSeconds ?? [])
+  return {
+    lag: sumOf(lags.map(({ lag }) => lag)),
+    lagSeconds: seconds.length < lags.length ? null : seconds.reduce((a, b) => Math.max(a, b)),
+  }
+}
+
+function jobsOf(all: readonly ShownCounts[]): JobCounts {
+  const sum = (name: keyof JobCounts) => sumOf(all.map(counts => counts[name]))
+  return {
+    ready: sum('ready'),
+    locked: sum('locked'),
+    delayed: sum('delayed'),
+    blocked: sum('blocked'),
+    dead: sum('dead'),
+    expired: sum('expired'),
+    deadLettersWaiting: sum('deadLettersWaiting'),
+  }
+}
+
+function backlogOf({ ready, locked, delayed, blocked, deadLettersWaiting, oldestAgeMs }: ShownCounts): Lag {
+  const lag = sumOf([ready, locked, delayed, blocked, deadLettersWaiting])
+  return { lag, lagSeconds: oldestAgeMs === null ? null : oldestAgeMs / 1000 }
+}

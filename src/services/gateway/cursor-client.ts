@@ -1,0 +1,139 @@
+/**
+ * Gets records for the text commands `GET` and `SKIP` from the group's coordinator in a cluster. Afterwards it sends
+ * the coordinator a delivery report: whether each reply reached the client. The report is retried for as long as the
+ * coordinator is up and still reserves the record.
+ */
+import type { NodeId } from '../../base/ids.ts'
+import { within } from '../../engine/api/deadline.ts'
+import type { RequestForwarder } from '../../engine/api/forward.ts'
+import type { Topic } from '../../engine/api/storage.ts'
+import type { Clock } from '../../io/clock.ts'
+import { kafkaErrorName } from '../../wire/kafka-errors.ts'
+import { coordinatorMoved } from '../../wire/moved-errors.ts'
+import type { Refused } from './outcomes.ts'
+import { outcomeKinds, settleApi, type TakeKind, type Taken, takeApi, wantedKinds } from './take-messages.ts'
+
+export interface TextCursorClientDeps {
+  readonly nodeId: NodeId
+  /** A random id that distinguishes this process from other runs of the same node. */
+  readonly boot: number
+  readonly incarnation: () => number
+  readonly clock: Clock
+  readonly forwarder: RequestForwarder
+  readonly isUp: (nodeId: NodeId) => boolean
+  readonly coordinatorOf: (groupId: string) => NodeId
+}
+
+interface Settled {
+  readonly number: number
+  readonly isSent: boolean
+}
+
+const waitMs = 30_000
+/**
+ * How long a delivery report is retried. After this time the coordinator no longer reserves the record for this node
+ * (`services/text/cursor-server.ts`).
+ */
+const tellMsMax = 60_000
+/**
+ * Timeout of a delivery report. The coordinator responds immediately, so a slower request is assumed lost and resent.
+ */
+const toldMs = 500
+/**
+ * How long `close` waits to send the last delivery reports. The coordinator later releases unreported records itself.
+ */
+const closeMsMax = 2_000
+/**
+ * Maximum number of delivery reports per request. Beyond `waitingMax` queued reports for one node, new ones are
+ * dropped.
+ */
+const settledMax = 1_000
+const waitingMax = 100_000
+
+export class TextCursorClient {
+  readonly #deps: TextCursorClientDeps
+  #number = 0
+  /** Unsent delivery reports by coordinator node. An entry exists while `#tell` is sending to that node. */
+  readonly #settled = new Map<NodeId, Settled[]>()
+  readonly #telling = new Set<Promise<void>>()
+
+  constructor(deps: TextCursorClientDeps) {
+    this.#deps = deps
+  }
+
+  async take(groupId: string, topic: Topic, wanted: TakeKind): Promise<Taken> {
+    const { nodeId, boot, incarnation, forwarder, coordinatorOf } = this.#deps
+    let number = ++this.#number
+    let asked: NodeId | null = null
+    const answer = await forwarder.ask({
+      api: takeApi,
+      body: to => {
+        // The previous coordinator may have handed out a record in a response that was lost. Report that record as not
+        // delivered, because the next coordinator waits for its outcome.
+        if (asked !== null && asked !== to) {
+          this.#settle(asked, number, false)
+          number = ++this.#number
+        }
+        asked = to
+        const taker = { nodeId, boot, incarnation: incarnation() }
+        return { ...taker, number, groupId, topicId: topic.id, wanted: wantedKinds.indexOf(wanted) }
+      },
+      leader: () => coordinatorOf(groupId),
+      hasMoved: ({ errorCode }) => coordinatorMoved.has(kafkaErrorName(errorCode)),
+      waitMs,
+    })
+    if (answer === null) {
+      if (asked !== null) this.#settle(asked, number, false)
+      return { is: 'refused', refusal: noResponse }
+    }
+    const holder = answer.nodeId as NodeId
+    const settled = (isSent: boolean) => this.#settle(holder, number, isSent)
+    const is = outcomeKinds[answer.outcome] ?? 'refused'
+    switch (is) {
+      case 'text':
+        return { is, text: String(answer.text), settled }
+      case 'passed':
+        return { is, settled }
+      case 'no text':
+        return { is, why: answer.message }
+      case 'refused': {
+        const error = kafkaErrorName(answer.errorCode) as Refused['error']
+        return { is, refusal: { error, message: answer.message } }
+      }
+      default:
+        return { is }
+    }
+  }
+
+  /** Resolves when all pending delivery reports have reached their coordinators, or after `closeMsMax`. */
+  async close(): Promise<void> {
+    await within(this.#deps.clock, closeMsMax, Promise.all(this.#telling))
+  }
+
+  #settle(holder: NodeId, number: number, isSent: boolean): void {
+    const waiting = this.#settled.get(holder)
+    if (waiting === undefined) {
+      this.#settled.set(holder, [{ number, isSent }])
+      const telling = this.#tell(holder).finally(() => this.#telling.delete(telling))
+      this.#telling.add(telling)
+    } else if (waiting.length < waitingMax) waiting.push({ number, isSent })
+  }
+
+  async #tell(holder: NodeId): Promise<void> {
+    const { nodeId, boot, forwarder, clock, isUp } = this.#deps
+    const waiting = this.#settled.get(holder) ?? []
+    while (waiting.length > 0) {
+      const takes = waiting.splice(0, settledMax)
+      const body = () => ({ nodeId, boot, takes })
+      const endMs = clock.monotonicMs() + tellMsMax
+      const request = { api: settleApi, body, leader: () => holder, hasMoved: () => false, waitMs: toldMs }
+      while ((await forwarder.ask(request)) === null && isUp(holder) && clock.monotonicMs() < endMs);
+    }
+    this.#settled.delete(holder)
+  }
+}
+
+const noResponse: Refused = {
+  error: 'COORDINATOR_NOT_AVAILABLE',
+  message: 'the node that has the place of this group does not answer',
+}

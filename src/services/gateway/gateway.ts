@@ -1,0 +1,692 @@
+/**
+ * The gateway: the broker's API for clients that do not use the Kafka protocol, namely the text protocol, HTTP and
+ * embedding programs. It shares its dependencies and ACL checks with the Kafka handlers, so every protocol has the same
+ * visibility and permissions.
+ *
+ * Errors are returned, not thrown: each result has NONE, or a Kafka error name with a message. A rejected promise means
+ * an invariant violation or a disk failure, and the process stops.
+ */
+import { isClosed } from '../../base/errors.ts'
+import type { NodeId, Offset, TopicId } from '../../base/ids.ts'
+import { partitionOfKey } from '../../base/murmur2.ts'
+import { outsideTenantHint } from '../../broker/access/acl-authorizer.ts'
+import {
+  type AccessRule,
+  accessRules,
+  allowAll,
+  clusterResource,
+  topicRules,
+} from '../../broker/access/api-permissions.ts'
+import type { Queues } from '../../broker/queues/api.ts'
+import type { QueueSubsystem } from '../../broker/queues/node-queues.ts'
+import { refuseTopic } from '../../broker/records/append.ts'
+import { decodeRecords } from '../../broker/records/decode-records.ts'
+import type { ReadResult } from '../../broker/records/fetch-read.ts'
+import type { BrokerDeps, RequestContext } from '../../broker/request/context.ts'
+import { findTopic } from '../../broker/request/find-partition.ts'
+import { clientAddressesOf, hostSeen } from '../../cluster/metadata.ts'
+import { isFatal, isUndecided, isWorthARetry } from '../../engine/api/faults.ts'
+import type { PartitionStore, Topic } from '../../engine/api/storage.ts'
+import { sleep } from '../../io/clock.ts'
+import type { Compute } from '../../io/compute.ts'
+import type { ScanJob, Scanned, ScanRefused } from '../../io/record-scan.ts'
+import type { QuotaKey } from '../../security/quota.ts'
+import { type KafkaErrorName, kafkaErrorName } from '../../wire/kafka-errors.ts'
+import type { KafkaRecord } from '../../wire/records.ts'
+import type { Schedules } from '../schedules/api.ts'
+import type { ScheduleSubsystem } from '../schedules/node-schedules.ts'
+import {
+  type AddedRecord,
+  type AddedRecords,
+  addRecords,
+  type Deduplicating,
+  type Once,
+  plainWriter,
+} from './add-records.ts'
+import { describeGroup } from './group-view.ts'
+import type { PartitionView } from './leader-offsets.ts'
+import type { NewRecord, Produced } from './new-records.ts'
+import { commitOffset, committedOffsets, marksOf, offsetAt } from './offsets.ts'
+import { type Done, denied, type Refused, refuse, sentenceOf, unknownTopic } from './outcomes.ts'
+import { delayConfig, pauseQueue, type QueueSettings, setUpQueue } from './queue-setup.ts'
+import { timeoutMs } from './requests.ts'
+import type { FoundOffset, OffsetBounds, OffsetQuery, Routing, Voter } from './routing.ts'
+import type { TakeKind, Taken } from './take-messages.ts'
+import { createTopic, deleteTopic, type NewTopic } from './topics.ts'
+
+export interface GatewayDeps extends BrokerDeps {
+  /** The alternative principal name from the client's certificate, used for quotas. See `Identity`. */
+  readonly alias?: string | undefined
+  readonly compute: Compute
+  readonly routing: Routing
+  readonly nodeQueues: Pick<QueueSubsystem, 'serviceFor'>
+  readonly deduplicator: Deduplicating
+  readonly schedules: Pick<ScheduleSubsystem, 'serviceFor'>
+  /** Called when a request fails unexpectedly. The caller gets UNKNOWN_SERVER_ERROR. */
+  readonly onFault: (error: unknown, what: string) => void
+  readonly onFatal: (error: unknown) => void
+}
+
+export interface ReadRequest {
+  readonly topic: string
+  readonly partition: number
+  readonly from: Offset
+  /** Limit on the stored size of the batches read. At least one batch is returned, however large. Default: 1 MiB. */
+  readonly bytesMax?: number
+  readonly recordsMax?: number
+  /** How long to wait if there are no records yet. Default: 0. */
+  readonly waitMs?: number
+  /** Reads as `read_committed`: skips aborted transactions and stops at the first open one. */
+  readonly isCommitted?: boolean
+  readonly signal?: AbortSignal
+}
+
+export interface ReadRecords {
+  readonly records: readonly KafkaRecord[]
+  /** The offset for the next read: after the last returned record, or further if the offsets there have no records. */
+  readonly next: Offset
+  readonly highWatermark: Offset
+  readonly logStartOffset: Offset
+}
+
+/**
+ * With CORRUPT_MESSAGE, `next` is the offset after the unreadable data, where reading can resume. It is null if that
+ * offset is unknown.
+ */
+export type ReadDone = ({ readonly error: 'NONE' } & ReadRecords) | (Refused & { readonly next: Offset | null })
+
+/** The quotas whose usage is counted across all protocols. */
+export type SharedQuota = Extract<QuotaKey, 'producer_byte_rate' | 'consumer_byte_rate' | 'request_percentage'>
+
+const bytesMaxDefault = 1 << 20
+/** How long a read waits for records that are still being fetched from the object store. */
+const lateMsMax = 10_000
+const lateAgainMs = 5
+const registered = { 'tidelog.segment.writer': 'rotate', 'tidelog.segment.records': '1000000' }
+/** Maximum number of topics whose round-robin position is remembered. At the limit, all positions are reset. */
+const turnsMax = 10_000
+const never = new AbortController().signal
+
+export class Gateway {
+  readonly #deps: GatewayDeps
+  readonly #principal: string
+  /** Round-robin state: for each topic, the partition that received the last keyless records. */
+  readonly #turns = new Map<TopicId, number>()
+  #queues: Queues | null = null
+  #authorizedParts: BrokerDeps | null = null
+
+  constructor(deps: GatewayDeps, principal: string) {
+    this.#deps = deps
+    this.#principal = principal
+  }
+
+  principal(): string {
+    return this.#principal
+  }
+
+  /** The queue operations, subject to this caller's ACLs and quotas. */
+  get queues(): Queues {
+    this.#queues ??= this.#deps.nodeQueues.serviceFor({
+      refusal: (rule, name) => this.refusal(rule, name),
+      topic: async (rule, name) =>
+        (this.#isKnown(name) ? null : await this.#refuseUnsure(name)) ?? this.#topic(rule, name),
+      consumed: bytes => this.charge('consumer_byte_rate', bytes),
+    })
+    return this.#queues
+  }
+
+  /** The schedules of topics, subject to this caller's ACLs. */
+  get schedules(): Schedules {
+    return this.#deps.schedules.serviceFor({
+      refusal: (rule, name) => this.refusal(rule, name),
+      topic: async (rule, name) => (await this.#refuseUnsure(name)) ?? this.#topic(rule, name),
+    })
+  }
+
+  get schemaWork(): Compute['schemaWork'] {
+    return this.#deps.compute.schemaWork
+  }
+
+  /** Charges bytes produced or consumed, or ms of event loop time, to the client's quota if it has one. */
+  charge(quota: SharedQuota, amount: number): void {
+    const { quotas = null } = this.#deps
+    if (quotas?.isOn === true) quotas.charge(quota, this.#client, amount)
+  }
+
+  /**
+   * Runs `work` and charges its synchronous part to the request quota. The time after its first `await` is small and is
+   * not counted.
+   */
+  timed<T>(work: () => T): T {
+    const { clock } = this.#deps
+    const beganMs = clock.monotonicMs()
+    const result = work()
+    this.charge('request_percentage', clock.monotonicMs() - beganMs)
+    return result
+  }
+
+  /**
+   * Returns the client's throttle time in ms, based on its usage over all protocols. Only the quotas in `charged`,
+   * which the request counts towards, are considered. Other clients may share the principal, and their use of other
+   * quotas must not throttle this request.
+   */
+  owedMs(charged: readonly SharedQuota[]): number {
+    const { quotas = null } = this.#deps
+    return quotas?.isOn === true ? Math.max(...charged.map(quota => quotas.owedMs(quota, this.#client))) : 0
+  }
+
+  /** Returns a promise that resolves when the client's throttle time is over, or null if it is not throttled. */
+  quiet(charged: readonly SharedQuota[]): Promise<void> | null {
+    const waitMs = this.owedMs(charged)
+    return waitMs > 0 ? sleep(this.#deps.clock, waitMs) : null
+  }
+
+  get #client() {
+    return { principal: this.#principal, alias: this.#deps.alias, clientId: '' }
+  }
+
+  /** Returns the authorization error if the principal lacks the permission, otherwise null. */
+  refusal(rule: AccessRule, name: string): Refused | null {
+    return this.#deps.access.check(this.#principal, rule, name) ? null : this.#denied(rule, name)
+  }
+
+  #denied(rule: AccessRule, name: string): Refused {
+    return denied(rule, name, outsideTenantHint(this.#deps.access, this.#principal, rule, name))
+  }
+
+  /** Creates a topic. It is ready for requests when the promise resolves. */
+  createTopic(
+    name: string,
+    { partitions = -1, configs = {} }: NewTopic = {},
+  ): Promise<Done<{ readonly topic: Topic }>> {
+    return this.#attempt('createTopic', async () => {
+      const entries = Object.entries(configs).map(([name, value]) => ({ name, value }))
+      const created = await createTopic(this.#context(), { name, partitions, configs: entries })
+      if (created.error !== 'NONE') return created
+      const topic = this.#deps.storage.topicByName(name)
+      return topic === undefined ? unknownTopic(name) : { error: 'NONE', topic }
+    })
+  }
+
+  /**
+   * Creates a topic for the text command `REGISTER`: one partition, with delayed delivery enabled. In a cluster, the
+   * topic's leader rotates among the nodes, and its segments are short enough for that. Static broker configs take
+   * precedence over the rotation and the segment length.
+   */
+  registerTopic(name: string): Promise<Done<{ readonly topic: Topic }>> {
+    const { storage, configs } = this.#deps
+    const isCluster = storage.nodes().length > 1
+    const wanted = isCluster ? Object.entries(registered).filter(([config]) => !configs.given.has(config)) : []
+    return this.createTopic(name, { partitions: 1, configs: { ...Object.fromEntries(wanted), [delayConfig]: 'true' } })
+  }
+
+  /** Creates a queue's missing topics, and stores the group configs that differ from `settings`. */
+  setUpQueue(groupId: string, topic: string, settings: QueueSettings): Promise<Done> {
+    return this.#attempt('setUpQueue', () => setUpQueue(this, this.#context(), { groupId, topic, settings }))
+  }
+
+  pauseQueue(groupId: string, isPaused: boolean): Promise<Done> {
+    return this.#attempt('pauseQueue', () => pauseQueue(this, this.#context(), groupId, isPaused))
+  }
+
+  /**
+   * Runs `work` with a request context for Kafka's handlers, subject to this caller's ACLs and quotas. An exception
+   * becomes an error result.
+   */
+  withContext<D extends { readonly error: KafkaErrorName }>(
+    what: string,
+    work: (context: RequestContext) => Promise<D>,
+  ): Promise<D | Refused> {
+    return this.#attempt(what, () => work(this.#context()))
+  }
+
+  /**
+   * Checks that `groupId` can be used for a queue. Refuses an existing group that is not a share group, and fails if
+   * the group's type cannot be determined. The check is skipped if the caller may not describe the group.
+   */
+  checkQueueGroup(groupId: string): Promise<Done> {
+    return this.#attempt<Done>('checkQueueGroup', async () => {
+      if (this.refusal(accessRules.describeGroups, groupId) !== null) return { error: 'NONE' }
+      const { error, type = 'classic' } = await describeGroup(this.#authorizedContext(), groupId)
+      if (error !== 'NONE' && error !== 'GROUP_ID_NOT_FOUND') return refuse(error, groupId)
+      if (error !== 'NONE' || type === 'share') return { error: 'NONE' }
+      const kind = type === 'classic' ? 'classic consumer' : type
+      const message = `${groupId} is a ${kind} group, not a queue. Give the queue another group.`
+      return { error: 'GROUP_ID_NOT_FOUND', message }
+    })
+  }
+
+  /** Deletes a topic. When the promise resolves, the topic and all committed offsets for it are gone. */
+  deleteTopic(name: string): Promise<Done> {
+    return this.#attempt('deleteTopic', async () => {
+      const removed = await deleteTopic(this.#context(), name)
+      const error = kafkaErrorName(removed?.errorCode ?? -1)
+      return error === 'NONE' ? { error } : { error, message: removed?.errorMessage ?? sentenceOf(error, name) }
+    })
+  }
+
+  /**
+   * Like `topic`, but catches up with the metadata if the topic is unknown, because another node may just have created
+   * it.
+   */
+  async find(name: string): Promise<Done<{ readonly topic: Topic }>> {
+    return (await this.#refuseUnsure(name)) ?? this.topic(name)
+  }
+
+  /** Looks up a topic that the principal may describe. */
+  topic(name: string): Done<{ readonly topic: Topic }> {
+    return this.#topic(accessRules.metadata, name)
+  }
+
+  /** Returns all topics that the principal may describe, sorted by name. */
+  topics(): readonly Topic[] {
+    const { storage, access } = this.#deps
+    return storage.topics().filter(({ name }) => access.check(this.#principal, accessRules.metadata, name))
+  }
+
+  /** Chooses a record's partition: by key as Kafka's default partitioner does, or round-robin without a key. */
+  partitionFor(topic: Topic, key: Buffer | null): number {
+    const count = topic.partitions.length
+    if (key !== null) return partitionOfKey(key, count)
+    if (this.#turns.size >= turnsMax) this.#turns.clear()
+    const turn = ((this.#turns.get(topic.id) ?? -1) + 1) % count
+    this.#turns.set(topic.id, turn)
+    return turn
+  }
+
+  /**
+   * Appends the records atomically in one batch. They are durable when the promise resolves. They go to `partition`, or
+   * if that is null, to the partition for the first record's key. Offsets follow the order of the calls.
+   */
+  produce(topic: string, partition: number | null, records: readonly NewRecord[]): Promise<Done<Produced>> {
+    return this.#attempt('produce', async () => {
+      const refusal = this.#isKnown(topic) ? null : await this.#refuseUnsure(topic)
+      if (refusal !== null) return refusal
+      const found = this.#topic(accessRules.produce, topic)
+      if (found.error !== 'NONE') return found
+      const index = partition ?? this.partitionFor(found.topic, records[0]?.key ?? null)
+      const store = this.#partition(found.topic, index)
+      if ('error' in store) return store
+      if (records.length === 0) return { error: 'INVALID_RECORD', message: 'There is no record to append.' }
+      const outcome = await this.#append(found.topic, store, records)
+      if (outcome.error !== 'NONE') return { error: outcome.error, message: outcome.message }
+      const { baseOffset, logAppendTimeMs } = outcome
+      return { error: 'NONE', partition: index, baseOffset, logAppendTimeMs }
+    })
+  }
+
+  /**
+   * Appends records that may belong to several partitions and may have delivery delays; see `add-records.ts`. With
+   * `once` or with ids, none is stored twice.
+   */
+  async addRecords(topic: string, records: readonly AddedRecord[], once?: Once): Promise<AddedRecords> {
+    const { deduplicator, clock } = this.#deps
+    // Check the same permission for known and unknown topics, so that a refusal does not reveal whether a topic exists.
+    const find = () => this.#topic(accessRules.produce, topic)
+    const found = this.#isKnown(topic)
+      ? find()
+      : await this.#attempt('produce', async () => (await this.#refuseUnsure(topic)) ?? find())
+    if (found.error !== 'NONE') return { places: [], refusal: found }
+    if (!deduplicator.isFor(records, once))
+      return addRecords(plainWriter(this, found.topic), found.topic, records, clock.nowMs())
+    return deduplicator
+      .add(found.topic, records, once)
+      .catch(error => ({ places: [], refusal: this.#failed('add', error) }))
+  }
+
+  /** Reads records from an offset. If there are none yet, waits up to `waitMs` for some, and may return none. */
+  read(ask: ReadRequest): Promise<ReadDone> {
+    return this.#attempt<ReadDone, { next: null }>(
+      'read',
+      async () => {
+        const { topic, partition } = ask
+        const refusal = this.#isKnown(topic) ? null : await this.#refuseUnsure(topic)
+        if (refusal !== null) return { ...refusal, next: null }
+        const found = this.#topic(accessRules.fetch, topic)
+        if (found.error !== 'NONE') return { ...found, next: null }
+        const store = this.#partition(found.topic, partition)
+        return 'error' in store ? { ...store, next: null } : this.#read(found.topic, store, ask)
+      },
+      { next: null },
+    )
+  }
+
+  /** Like `read`, but returns the stored batches without decoding them. The caller must release them. */
+  readBatches(ask: ReadRequest): Promise<Done<{ readonly found: ReadResult }>> {
+    return this.#attempt('read', async () => {
+      const allowed = this.readable(ask.topic)
+      if (allowed.error !== 'NONE') return allowed
+      const store = this.#partition(allowed.topic, ask.partition)
+      if ('error' in store) return store
+      const found = await this.#find(allowed.topic, store, ask)
+      return found.error === 'NONE' ? { error: 'NONE', found } : refuse(found.error, `${ask.topic}-${ask.partition}`)
+    })
+  }
+
+  /** Looks up a topic that the principal may read. */
+  readable(name: string): Done<{ readonly topic: Topic }> {
+    return this.#topic(accessRules.fetch, name)
+  }
+
+  /** Filters the records of batches from `readBatches` in a worker thread. */
+  scanRecords(job: ScanJob): Promise<Done<{ readonly scanned: Scanned | ScanRefused }>> {
+    return this.#attempt('scanRecords', async () => {
+      const refusal = 'this broker does not scan records'
+      const { compute, storage } = this.#deps
+      const hasSchemas = storage.metadata.current?.registry.schemas.size !== 0
+      return {
+        error: 'NONE',
+        scanned: (await compute.scanRecords?.({ ...job, hasSchemas }, this.#principal)) ?? { refusal },
+      }
+    })
+  }
+
+  /**
+   * Returns the earliest offset, the end offset, or the offset of the first record at or after a time (ms since 1970).
+   * The offset is null if no record is that recent.
+   */
+  offsetAt(
+    topic: string,
+    partition: number,
+    at: OffsetQuery,
+    isCommitted = false,
+  ): Promise<Done<{ readonly offset: Offset | null }>> {
+    return this.#attempt('offsetAt', async () => {
+      const refusal = this.#isKnown(topic) ? null : await this.#refuseUnsure(topic)
+      if (refusal !== null) return refusal
+      const found = this.#topic(accessRules.listOffsets, topic)
+      if (found.error !== 'NONE') return found
+      const store = this.#partition(found.topic, partition)
+      if ('error' in store) return store
+      const { error, offset } = await this.#offsetAt(found.topic, store, at, isCommitted)
+      return error === 'NONE' ? { error, offset } : refuse(error, `${topic}-${partition}`)
+    })
+  }
+
+  async #offsetAt(
+    topic: Topic,
+    partition: PartitionStore,
+    at: OffsetQuery,
+    isCommitted: boolean,
+  ): Promise<FoundOffset> {
+    if (typeof at !== 'object') return offsetAt(this.#authorizedContext(), topic, partition, at, isCommitted)
+    const near = await this.#deps.routing.offsetNear(topic, partition, at.nearMs)
+    // If the approximate lookup is unavailable, use the exact one. Its result is valid too, and it follows a leader
+    // change.
+    return near ?? offsetAt(this.#authorizedContext(), topic, partition, at.nearMs)
+  }
+
+  /**
+   * Returns the log start offset and high watermark if this node leads the partition. Otherwise returns null; `marks`
+   * gets them from the leader.
+   */
+  marksHere(topic: Topic, partition: PartitionStore): OffsetBounds | null {
+    return this.#deps.routing.leads(topic, partition.index) ? partition : null
+  }
+
+  marks(topic: Topic, partition: PartitionStore): Promise<Done<OffsetBounds>> {
+    return this.#attempt<Done<OffsetBounds>>('marks', async () => {
+      const { error, ...marks } = await marksOf(this.#authorizedContext(), topic, partition)
+      return error === 'NONE' ? { error, ...marks } : refuse(error, `${topic.name}-${partition.index}`)
+    })
+  }
+
+  /** Returns the leaders' views of the partitions, in the given order. */
+  views(partitions: readonly PartitionStore[]): Promise<readonly PartitionView[]> {
+    return this.#deps.routing.views(partitions)
+  }
+
+  /** Returns the members of the metadata quorum as the controller knows them, or null if it does not respond. */
+  voters(): Promise<readonly Voter[] | null> {
+    return this.#deps.routing.voters()
+  }
+
+  /**
+   * Returns the `host:port` of a node's listener, or null if the node has not advertised one with that name.
+   */
+  addressOf(nodeId: NodeId, listener: string): string | null {
+    const nodes = this.#deps.storage.nodes()
+    const node = nodes.find(one => one.nodeId === nodeId)
+    const address = node && clientAddressesOf(node, nodes).find(({ name }) => name === listener)
+    return address === undefined ? null : `${hostSeen(address, 'localhost')}:${address.port}`
+  }
+
+  /** Returns a group's committed offset for each partition of a topic; null for a partition without one. */
+  committed(groupId: string, topic: string): Promise<Done<{ readonly offsets: readonly (Offset | null)[] }>> {
+    return this.#attempt('committed', async () => {
+      const refusal = this.refusal(accessRules.offsetFetch, groupId)
+      if (refusal !== null) return refusal
+      const found = this.#topic(topicRules.describe, topic)
+      if (found.error !== 'NONE') return found
+      const { error, offsets } = await committedOffsets(this.#authorizedContext(), groupId, found.topic)
+      return error === 'NONE' ? { error, offsets } : refuse(error, groupId)
+    })
+  }
+
+  /**
+   * Commits a group's offset for one partition without being a member. The offset is durable when the promise resolves.
+   */
+  commit(groupId: string, topic: string, partition: number, offset: Offset, metadata = ''): Promise<Done> {
+    return this.#attempt('commit', async () => {
+      const refusal = this.refusal(accessRules.offsetCommit, groupId)
+      if (refusal !== null) return refusal
+      const found = this.#topic(topicRules.read, topic)
+      if (found.error !== 'NONE') return found
+      const store = this.#partition(found.topic, partition)
+      if ('error' in store) return store
+      const error = await commitOffset(this.#authorizedContext(), groupId, found.topic, { partition, offset, metadata })
+      return error === 'NONE' ? { error } : refuse(error, groupId)
+    })
+  }
+
+  /**
+   * Takes a group's next record for the text protocol from the group's coordinator, which holds the cursors. The caller
+   * reports through `settled` whether the reply was delivered. Returns null on a standalone broker, where the text
+   * service holds the cursors.
+   */
+  take(groupId: string, topic: Topic, wanted: TakeKind): Promise<Taken> | null {
+    const { cursors } = this.#deps.routing
+    return cursors === null ? null : this.#take(cursors, groupId, topic, wanted)
+  }
+
+  async #take(
+    cursors: NonNullable<Routing['cursors']>,
+    groupId: string,
+    topic: Topic,
+    wanted: TakeKind,
+  ): Promise<Taken> {
+    const refusal = this.refusal(accessRules.offsetCommit, groupId)
+    if (refusal !== null) return { is: 'refused', refusal }
+    const found = this.#topic(topicRules.read, topic.name)
+    if (found.error !== 'NONE') return { is: 'refused', refusal: found }
+    try {
+      return await cursors.take(groupId, topic, wanted)
+    } catch (error) {
+      return { is: 'refused', refusal: this.#failed('take', error) }
+    }
+  }
+
+  /** Reports whether a group has members. If it does, only they may commit its offsets. */
+  joined(groupId: string): Promise<Done<{ readonly isJoined: boolean }>> {
+    return this.#attempt('joined', async () => {
+      const refusal = this.refusal(accessRules.describeGroups, groupId)
+      if (refusal !== null) return refusal
+      const { error, members, state } = await describeGroup(this.#authorizedContext(), groupId)
+      if (error !== 'NONE' && error !== 'GROUP_ID_NOT_FOUND') return refuse(error, groupId)
+      return { error: 'NONE', isJoined: members.length > 0 || !(state === 'Empty' || state === 'Dead') }
+    })
+  }
+
+  /**
+   * Removes all members from all groups, as if they had left. The clients rejoin and resume from the committed offsets.
+   * Used after the broker's state was restored, which invalidates the clients' in-memory positions.
+   */
+  dismissMembers(): Promise<Done> {
+    return this.#attempt('dismissMembers', async () => {
+      const { groups, access } = this.#deps
+      if (!access.check(this.#principal, accessRules.listGroups, clusterResource)) {
+        return refuse(accessRules.listGroups.refusal, clusterResource)
+      }
+      const { error, groups: listed } = await groups.list()
+      if (error !== 'NONE') return refuse(error, 'groups')
+      for (const { groupId } of listed) await groups.dismissMembers(groupId)
+      return { error: 'NONE' }
+    })
+  }
+
+  #append(topic: Topic, partition: PartitionStore, records: readonly NewRecord[]) {
+    const nowMs = this.#deps.clock.nowMs()
+    const dated = records.map(record => ({ ...record, timestampMs: record.timestampMs ?? nowMs }))
+    return this.#deps.routing.append(topic, partition, dated, nowMs)
+  }
+
+  async #read(topic: Topic, partition: PartitionStore, ask: ReadRequest): Promise<ReadDone> {
+    const found = await this.#find(topic, partition, ask)
+    try {
+      if (found.error !== 'NONE') {
+        return { error: found.error, message: sentenceOf(found.error, `${ask.topic}-${ask.partition}`), next: null }
+      }
+      const { recordsMax = Number.POSITIVE_INFINITY } = ask
+      const bounds = { recordsMax, bytesMax: this.#bytesMax(ask) }
+      const { records, next, damage } = await decodeRecords(
+        found.records,
+        ask.from,
+        this.#deps.compute,
+        bounds,
+        found.aborted,
+      )
+      if (damage !== null && records.length === 0) {
+        const message = `The records at offset ${next} of ${ask.topic}-${ask.partition} do not decode: ${damage.why}.`
+        return { error: 'CORRUPT_MESSAGE', message, next: damage.next }
+      }
+      const isNewest = this.#deps.routing.leads(topic, partition.index) && ask.isCommitted !== true
+      const { highWatermark, logStartOffset } = isNewest ? partition : found
+      return {
+        error: 'NONE',
+        records,
+        next,
+        highWatermark: highWatermark as Offset,
+        logStartOffset: logStartOffset as Offset,
+      }
+    } finally {
+      found.release?.()
+    }
+  }
+
+  /**
+   * Gateway clients treat an empty result as the end of the log. So a read that is empty below the high watermark is
+   * retried until the object store has delivered the records, whichever node reads them.
+   */
+  async #find(topic: Topic, partition: PartitionStore, ask: ReadRequest): Promise<ReadResult> {
+    const { clock, routing } = this.#deps
+    const { from, waitMs = 0, isCommitted = false, signal = never } = ask
+    const request = { from, bytesMax: this.#bytesMax(ask), waitMs, isCommitted, signal }
+    const untilMs = clock.monotonicMs() + lateMsMax
+    for (;;) {
+      const found = await routing.read(topic, partition, request)
+      const isLate = found.error === 'NONE' && found.records.length === 0 && ask.from < found.highWatermark
+      if (!isLate || ask.signal?.aborted === true) return found
+      if (clock.monotonicMs() >= untilMs) return { ...found, error: 'KAFKA_STORAGE_ERROR' }
+      await sleep(clock, lateAgainMs)
+    }
+  }
+
+  #isKnown(topic: string): boolean {
+    return this.#deps.storage.topicByName(topic) !== undefined
+  }
+
+  /**
+   * A node can be sure that a topic does not exist only after catching up with the metadata. If that fails, this
+   * returns a retriable error instead of "unknown topic".
+   */
+  async #refuseUnsure(topic: string): Promise<Refused | null> {
+    return (await this.#deps.routing.isSureOf(topic)) ? null : unsure
+  }
+
+  #bytesMax({ bytesMax = bytesMaxDefault }: ReadRequest): number {
+    return Math.min(bytesMax, this.#deps.configs.settings.fetchBytesMax)
+  }
+
+  #topic(rule: AccessRule, name: string): Done<{ readonly topic: Topic }> {
+    const topic = findTopic({ principal: this.#principal, deps: this.#deps }, rule, false, name, '' as TopicId)
+    if (typeof topic !== 'string') {
+      const refusal = rule === accessRules.produce ? refuseTopic(topic) : null
+      return refusal ?? { error: 'NONE', topic }
+    }
+    if (topic === rule.refusal) return this.#denied(rule, name)
+    return topic === 'UNKNOWN_TOPIC_OR_PARTITION' ? unknownTopic(name) : refuse(topic, name)
+  }
+
+  #partition(topic: Topic, index: number): PartitionStore | Refused {
+    const partition = topic.partitions[index]
+    if (partition !== undefined) return partition
+    const count = topic.partitions.length
+    const which = count === 1 ? 'partition 0' : `partitions 0 to ${count - 1}`
+    const error = 'UNKNOWN_TOPIC_OR_PARTITION'
+    return { error, message: `The topic ${topic.name} has no partition ${index}; it has ${which}.` }
+  }
+
+  /** Builds the request context for calling a Kafka handler, with a placeholder connection. */
+  #context(deps: BrokerDeps = this.#deps): RequestContext {
+    const { clock } = this.#deps
+    return {
+      connection: {
+        principal: this.#principal,
+        clientHost: '',
+        listener: '',
+        advertised: { host: '', port: 0 },
+        signal: never,
+      },
+      principal: this.#principal,
+      clientId: null,
+      // `handleHere` sets the version of each request.
+      version: 0,
+      deadlineMs: clock.monotonicMs() + timeoutMs,
+      releases: [],
+      deps,
+    }
+  }
+
+  /**
+   * Builds a context that skips ACL checks, here and on other nodes, for a request that the gateway has already
+   * authorized.
+   */
+  #authorizedContext(): RequestContext {
+    this.#authorizedParts ??= { ...this.#deps, access: allowAll, forwarder: this.#deps.routing.forwarder }
+    return this.#context(this.#authorizedParts)
+  }
+
+  /** Runs `work` and converts exceptions to refusals. `more` holds extra fields for such a refusal. */
+  async #attempt<D extends { readonly error: KafkaErrorName }, More extends object = object>(
+    what: string,
+    work: () => Promise<D>,
+    more?: More,
+  ): Promise<D | (Refused & More)> {
+    try {
+      return await work()
+    } catch (error) {
+      return { ...this.#failed(what, error), ...(more as More) }
+    }
+  }
+
+  #failed(what: string, error: unknown): Refused {
+    if (isFatal(error)) {
+      this.#deps.onFatal(error)
+      throw error
+    }
+    if (isClosed(error)) {
+      return { error: 'BROKER_NOT_AVAILABLE', message: 'The broker is stopping.' }
+    }
+    if (isUndecided(error)) return { error: 'REQUEST_TIMED_OUT', message: error.message }
+    if (isWorthARetry(error)) {
+      return { error: 'KAFKA_STORAGE_ERROR', message: 'The disk or the compute thread did not do this; try again.' }
+    }
+    this.#deps.onFault(error, what)
+    return { error: 'UNKNOWN_SERVER_ERROR', message: `The request failed: ${what}.` }
+  }
+}
+
+const unsure: Refused = {
+  error: 'LEADER_NOT_AVAILABLE',
+  message: 'No majority of the nodes answers, and this one may not know all topics; try again.',
+}

@@ -1,0 +1,141 @@
+/**
+ * A group's state for display. The coordinator builds the view; other nodes request it from the coordinator and pass it
+ * on.
+ */
+import type { Offset } from '../../base/ids.ts'
+import type { LookupBudget } from '../../broker/records/record-timestamp-cache.ts'
+import type { BrokerDeps, RequestContext } from '../../broker/request/context.ts'
+import type { DescribedGroup, GroupState, GroupType } from '../../coordinator/groups/model/requests.ts'
+import type { RequestForwarder } from '../../engine/api/forward.ts'
+import { peerApi, peerTable } from '../../engine/api/peer-api.ts'
+import { type KafkaErrorName, kafkaErrorName } from '../../wire/kafka-errors.ts'
+import {
+  array,
+  type Body,
+  bytes,
+  type Draft,
+  float64,
+  int16,
+  int32,
+  int64,
+  message,
+  nullableString,
+  string,
+  struct,
+  tagged,
+} from '../../wire/messages/schema.ts'
+import { errorOf, forwardToCoordinator } from './requests.ts'
+
+export interface GroupView {
+  readonly described: DescribedGroup
+  /** Committed offsets for existing topics, ordered by topic and partition. */
+  readonly offsets: readonly GroupOffset[]
+  /** Number of offsets omitted because of `offsetsMax`. */
+  readonly leftOut: number
+}
+
+export interface GroupOffset {
+  readonly topic: string
+  readonly partition: number
+  readonly offset: number
+  readonly metadata: string
+  readonly end: Offset
+  /** Records between the offset and the end. */
+  readonly lag: number
+  /** Age of the first unconsumed record: 0 if there is none, null if it is unknown. */
+  readonly lagSeconds: number | null
+}
+
+export interface GroupSummary {
+  readonly error: KafkaErrorName
+  /** The group type; classic if omitted. */
+  readonly type?: string
+  readonly members: readonly unknown[]
+  readonly state: string
+}
+
+export interface GroupBounds {
+  readonly offsetsMax: number
+  readonly lookups: LookupBudget
+}
+
+const request = message({
+  name: 'ViewGroupRequest',
+  ...peerTable('viewGroup'),
+  body: { groupId: string, offsetsMax: int32, lookupsMax: int32 },
+})
+
+/** A `lagSeconds` of -1 means unknown. */
+const response = message({
+  name: 'ViewGroupResponse',
+  ...peerTable('viewGroup'),
+  body: {
+    errorCode: int16,
+    state: string,
+    protocolType: string,
+    protocol: string,
+    members: array(
+      struct({
+        memberId: string,
+        instanceId: nullableString,
+        clientId: string,
+        clientHost: string,
+        metadata: bytes,
+        assignment: bytes,
+      }),
+    ),
+    offsets: array(
+      struct({
+        topic: string,
+        partition: int32,
+        offset: int64,
+        metadata: string,
+        end: int64,
+        lag: int64,
+        lagSeconds: float64,
+      }),
+    ),
+    leftOut: int32,
+    type: tagged(0, 0, string, 'classic'),
+  },
+})
+
+export const viewGroupApi = peerApi('ViewGroup', request, response)
+
+/** Requests a group's view from its coordinator. Returns null if the coordinator does not respond. */
+export function viewGroup(
+  forwarder: RequestForwarder,
+  deps: Pick<BrokerDeps, 'groups' | 'storage'>,
+  body: Body<typeof request>,
+): Promise<Body<typeof response> | null> {
+  return forwardToCoordinator(forwarder, deps, body.groupId, { api: viewGroupApi, body }, whole => [whole])
+}
+
+/** Returns a group's type, members and state. */
+export async function describeGroup({ deps }: RequestContext, groupId: string): Promise<GroupSummary> {
+  if (deps.forwarder === null) return deps.groups.view(groupId)
+  const group = await viewGroup(deps.forwarder, deps, { groupId, offsetsMax: 0, lookupsMax: 0 })
+  if (group === null) return { error: 'COORDINATOR_NOT_AVAILABLE', members: [], state: 'Dead' }
+  return { error: errorOf(group), type: group.type, members: group.members, state: group.state }
+}
+
+export function encodeView({ described, offsets, leftOut }: GroupView): Draft<typeof response> {
+  const { type = 'classic', state, protocolType, protocol, members } = described
+  const told = offsets.map(one => ({ ...one, lagSeconds: one.lagSeconds ?? -1 }))
+  return { errorCode: 0, type, state, protocolType, protocol, members, offsets: told, leftOut }
+}
+
+export function decodeView(groupId: string, answer: Body<typeof response>): GroupView {
+  const { errorCode, offsets, leftOut, state, type, ...rest } = answer
+  const kind = type === 'classic' ? {} : { type: type as GroupType }
+  const error = kafkaErrorName(errorCode)
+  return {
+    described: { error, message: null, groupId, state: state as GroupState, ...kind, ...rest },
+    offsets: offsets.map(one => ({
+      ...one,
+      end: one.end as Offset,
+      lagSeconds: one.lagSeconds < 0 ? null : one.lagSeconds,
+    })),
+    leftOut,
+  }
+}

@@ -1,0 +1,153 @@
+/**
+ * Fetches the offset ranges and sizes of partitions from their leaders, for display. If a leader does not respond, this
+ * node's own view is used.
+ */
+import type { NodeId, Offset } from '../../base/ids.ts'
+import type { RecordTimestampCache } from '../../broker/records/record-timestamp-cache.ts'
+import { type Handler, handler } from '../../broker/request/handler.ts'
+import type { RequestForwarder } from '../../engine/api/forward.ts'
+import { peerApi, peerTable } from '../../engine/api/peer-api.ts'
+import type { PartitionStore, Storage } from '../../engine/api/storage.ts'
+import { noNextRecord } from '../../engine/partition/next-record-time.ts'
+import { array, int16, int32, int64, message, struct, uuid } from '../../wire/messages/schema.ts'
+
+/** The displayed state of a partition, whichever node leads it. */
+export type PartitionView = Pick<
+  PartitionStore,
+  | 'index'
+  | 'leader'
+  | 'leaderEpoch'
+  | 'replicas'
+  | 'inSyncReplicas'
+  | 'logStartOffset'
+  | 'highWatermark'
+  | 'storedBytes'
+  | 'segments'
+>
+
+export interface LeaderFacts {
+  readonly start: Offset
+  readonly end: Offset
+  readonly bytes: number
+  /** Size of the open segment. `newestMs` is the timestamp of its newest record, or -1 if it is empty. */
+  readonly openBytes: number
+  readonly newestMs: number
+  /**
+   * Timestamp of the record at the query's `timeOf` offset: -1 if it is unknown, `nothingToRead` if there is no such
+   * record.
+   */
+  readonly writtenMs: number
+}
+
+/**
+ * The `writtenMs` that means that no record is at or after the offset. Older releases read any negative value as
+ * unknown.
+ */
+export const nothingToRead = -2
+
+export interface FactsQuery {
+  readonly partition: PartitionStore
+  /** Requests the timestamp of the first record at or after this offset. -1 requests no timestamp. */
+  readonly timeOf: number
+}
+
+const request = message({
+  name: 'FactsRequest',
+  ...peerTable('facts'),
+  body: { partitions: array(struct({ topicId: uuid, index: int32, timeOf: int64 })) },
+})
+/** Lists the partitions in request order. `start` is -1 for a partition that the responding node does not lead. */
+const response = message({
+  name: 'FactsResponse',
+  ...peerTable('facts'),
+  body: {
+    errorCode: int16,
+    partitions: array(
+      struct({ start: int64, end: int64, bytes: int64, openBytes: int64, newestMs: int64, writtenMs: int64 }),
+    ),
+  },
+})
+const factsApi = peerApi('Facts', request, response)
+
+const unknown = { start: -1, end: -1, bytes: 0, openBytes: 0, newestMs: -1, writtenMs: -1 }
+const waitMs = 1_500
+const perRequestMax = 10_000
+
+export function factsHandler(storage: Storage, times: RecordTimestampCache): Handler {
+  return handler({
+    api: factsApi,
+    async handle({ partitions }) {
+      const lookups = { left: perRequestMax }
+      const told = []
+      for (const { topicId, index, timeOf } of partitions) {
+        const partition = storage.topicById(topicId)?.partitions[index]
+        // A leader that is not ready would report an end offset that is too low.
+        if (partition?.leader !== storage.nodeId || !partition.isReady) {
+          told.push(unknown)
+          continue
+        }
+        const { logStartOffset: start, highWatermark: end, storedBytes: bytes } = partition
+        const open = partition.segments().at(-1)
+        const first = Math.max(timeOf, start) as Offset
+        const writtenMs = timeOf < 0 || first >= end ? null : await times.of(partition, first, partition, lookups)
+        const ofOpen = { openBytes: open?.bytes ?? 0, newestMs: open?.maxTimestamp ?? -1 }
+        told.push({
+          start,
+          end,
+          bytes,
+          ...ofOpen,
+          writtenMs: writtenMs === noNextRecord ? nothingToRead : (writtenMs ?? -1),
+        })
+      }
+      return { errorCode: 0, partitions: told }
+    },
+    failed: () => ({ errorCode: -1, partitions: [] }),
+  })
+}
+
+/**
+ * Requests the partitions' offset ranges and sizes from their leaders, in the order of `asked`. An entry is null if
+ * this node leads the partition or its leader does not respond.
+ */
+export async function askFacts(
+  { storage, forwarder }: { readonly storage: Storage; readonly forwarder: RequestForwarder },
+  asked: readonly FactsQuery[],
+): Promise<readonly (LeaderFacts | null)[]> {
+  const facts: (LeaderFacts | null)[] = asked.map(() => null)
+  const byLeader = new Map<NodeId, number[]>()
+  for (const [i, { partition }] of asked.entries()) {
+    const { leader } = partition
+    if (leader === storage.nodeId || leader < 0) continue
+    const places = byLeader.get(leader)
+    if (places === undefined) byLeader.set(leader, [i])
+    else places.push(i)
+  }
+  await Promise.all(
+    [...byLeader].map(async ([leader, places]) => {
+      for (let from = 0; from < places.length; from += perRequestMax) {
+        const some = places.slice(from, from + perRequestMax)
+        const partitions = some.map(i => {
+          const { partition, timeOf } = asked[i] as FactsQuery
+          return { topicId: partition.topicId, index: partition.index, timeOf }
+        })
+        const answer = await forwarder.askNode(leader, factsApi, { partitions }, waitMs)
+        if (answer === null) return
+        for (const [at, told] of answer.partitions.entries()) {
+          if (told.start >= 0) facts[some[at] as number] = told as LeaderFacts
+        }
+      }
+    }),
+  )
+  return facts
+}
+
+export function viewOf(partition: PartitionStore, facts: LeaderFacts | null): PartitionView {
+  if (facts === null) return partition
+  const { index, leader, leaderEpoch, replicas, inSyncReplicas } = partition
+  const { start: logStartOffset, end: highWatermark, bytes: storedBytes, openBytes: bytes, newestMs } = facts
+  const segments = () =>
+    partition
+      .segments()
+      .map(segment => (segment.end === null ? { ...segment, bytes, maxTimestamp: newestMs } : segment))
+  return { index, leader, leaderEpoch, replicas, inSyncReplicas, logStartOffset, highWatermark, storedBytes, segments }
+}

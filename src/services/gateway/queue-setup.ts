@@ -1,0 +1,301 @@
+/**
+ * Sets up a queue: its topic, its dead-letter topic, the configs of its group and its state. Every client program does this at
+ * every start, so only settings that differ are changed, and only those changes need an ACL. The settings are validated
+ * before anything is created.
+ */
+
+import { outsideTenantHint } from '../../broker/access/acl-authorizer.ts'
+import { type AccessRule, accessRules } from '../../broker/access/api-permissions.ts'
+import { configOperations } from '../../broker/admin/config-changes.ts'
+import { resourceTypes } from '../../broker/admin/config-resources.ts'
+import { incrementalAlterConfigs } from '../../broker/handlers/incremental-alter-configs.ts'
+import type { JobPlace, Queues } from '../../broker/queues/api.ts'
+import type { RequestContext } from '../../broker/request/context.ts'
+import { jobs } from '../../cluster/commands.ts'
+import { topicSettings } from '../../config/configs.ts'
+import { groupConfig } from '../../config/group-configs.ts'
+import { newTopicNameProblem } from '../../config/topic-names.ts'
+import type { Feature } from '../../engine/api/features.ts'
+import type { Topic } from '../../engine/api/storage.ts'
+import { apis } from '../../wire/api-keys.ts'
+import { kafkaErrorName } from '../../wire/kafka-errors.ts'
+import { refuseMissingGroup, refuseWrongGroup } from './missing-queues.ts'
+import type { Done, Refused } from './outcomes.ts'
+import { denied } from './outcomes.ts'
+import { kindOfRefusal } from './refusal-kinds.ts'
+import { handleHere } from './requests.ts'
+import type { NewTopic } from './topics.ts'
+
+/** Queue settings as supplied by a client, not yet validated. */
+export type QueueSettings = Readonly<
+  Partial<Record<keyof typeof configNames | 'partitions' | 'idWindowMs' | 'retentionMs' | 'keepUnfinished', unknown>>
+>
+
+/** The gateway's operations that the setup needs. */
+interface Gateway {
+  readonly queues: Pick<Queues, 'create' | 'spreadConfigs' | 'cancel'>
+  find(name: string): Promise<Done<{ readonly topic: Topic }>>
+  createTopic(name: string, options: NewTopic): Promise<Done<{ readonly topic: Topic }>>
+  refusal(rule: AccessRule, name: string): Refused | null
+  checkQueueGroup(groupId: string): Promise<Done>
+  withContext<T>(what: string, work: (context: RequestContext) => Promise<Done<T>>): Promise<Done<T>>
+}
+
+/** A null value removes the config. */
+type Configs = readonly (readonly [name: string, value: string | null, operation?: number])[]
+
+export const delayConfig = 'tidelog.share.delay.enable'
+const deadLetterTopicConfig = 'errors.deadletterqueue.group.enable'
+const keptForConfig = 'tidelog.retention.share.groups'
+const keepingJobs: Feature = { level: jobs, name: 'Queues with keepUnfinished' }
+const configNames = {
+  attempts: 'share.delivery.count.limit',
+  backoffMs: 'tidelog.share.retry.backoff.ms',
+  backoffMsMax: 'tidelog.share.retry.backoff.max.ms',
+  lockMs: 'share.record.lock.duration.ms',
+  order: 'tidelog.share.order',
+  isolation: 'share.isolation.level',
+  deadLetters: 'errors.deadletterqueue.topic.name',
+  rateMax: 'tidelog.share.rate.max',
+  ratePerMs: 'tidelog.share.rate.window.ms',
+} as const
+const partitionsMax = 10_000
+
+export async function setUpQueue(
+  gateway: Gateway,
+  context: RequestContext,
+  { groupId, topic, settings }: { readonly groupId: string; readonly topic: string; readonly settings: QueueSettings },
+): Promise<Done> {
+  const problem = problemIn(settings, topic, context) ?? retentionProblemIn(settings, groupId)
+  if (problem !== null) return { error: 'INVALID_CONFIG', message: problem }
+  const { deps, principal } = context
+  for (const [rule, name] of [
+    [accessRules.metadata, topic],
+    [accessRules.describeGroups, groupId],
+  ] as const) {
+    const hint = outsideTenantHint(deps.access, principal, rule, name)
+    if (hint !== '') return denied(rule, name, hint)
+  }
+  const { features, groupConfigs } = context.deps.storage
+  // Only for the message, which names the outdated nodes. Storing the config raises the level.
+  const outdated = settings.keepUnfinished === true ? await features.requireSupport(keepingJobs) : null
+  if (outdated !== null) return outdated
+  const hadConfigs = groupConfigs.overrides(groupId).size > 0
+  const changes = changesOfGroup(gateway, context, groupId, settings)
+  const checked = await gateway.checkQueueGroup(groupId)
+  // If no group config needs to change, ignore a failed check, so that a client can add jobs while the group has no
+  // coordinator.
+  if (checked.error === 'GROUP_ID_NOT_FOUND' || (checked.error !== 'NONE' && changes.length > 0)) return checked
+  const { partitions, deadLetters } = settings as { partitions?: number; deadLetters?: string }
+  const isNew = context.deps.storage.topicByName(topic) === undefined
+  const refusal =
+    (await setConfigs(context, resourceTypes.group, groupId, changes, true)) ??
+    refuseCrossing(context, groupId, topic, changes) ??
+    (await setUpTopic(gateway, context, topic, partitions, delayConfig, changesOfTopic(groupId, settings))) ??
+    (await setConfigs(
+      context,
+      resourceTypes.topic,
+      topic,
+      changesOfTopic(groupId, settings, context.deps.storage.topicByName(topic)),
+      false,
+    )) ??
+    (deadLetters == null ? null : await setUpDeadLetters(gateway, context, deadLetters, changes, settings)) ??
+    (await setConfigs(context, resourceTypes.group, groupId, changes, false))
+  if (refusal !== null || checked.error !== 'NONE') return refusal ?? { error: 'NONE' }
+  // If it is unknown whether the topic has other queues, create this one: a queue that is in no list is the greater harm.
+  const wrong = groupId === topic && !isNew ? await refuseWrongGroup(gateway, context.deps, groupId, topic) : null
+  if (wrong?.error === 'GROUP_ID_NOT_FOUND') return { error: 'NONE' }
+  // A client that only adds jobs needs no ACL on the group, and no cluster that supports queues yet.
+  const created = await gateway.queues.create(groupId, topic)
+  if (created.error === 'POLICY_VIOLATION') return created
+  if (created.error !== 'NONE') return kindOfRefusal(created.error) === 'unavailable' ? created : { error: 'NONE' }
+  // The configs may be those of a deleted queue. Either this stops their removal, or they are gone and are set again.
+  if (hadConfigs) await groupConfigs.mark(groupId, null)
+  const lost = groupConfigs.overrides(groupId).size === 0 ? changesOfGroup(gateway, context, groupId, settings) : []
+  return (await setConfigs(context, resourceTypes.group, groupId, lost, false)) ?? created
+}
+
+/** When this resolves, the running leaders have applied the change. */
+export async function pauseQueue(
+  gateway: Gateway,
+  context: RequestContext,
+  groupId: string,
+  isPaused: boolean,
+): Promise<Done> {
+  const checked = await gateway.checkQueueGroup(groupId)
+  if (checked.error === 'GROUP_ID_NOT_FOUND') return checked
+  // A deleted queue keeps its configs for a while, so resuming needs no queue.
+  const missing = isPaused ? await refuseMissingGroup(gateway, context.deps, groupId) : null
+  if (missing !== null) return missing
+  const changes = [['tidelog.share.paused', isPaused ? 'true' : null]] as const
+  const refusal = await setConfigs(context, resourceTypes.group, groupId, changes, false)
+  if (refusal === null) await gateway.queues.spreadConfigs(groupId)
+  return refusal ?? { error: 'NONE' }
+}
+
+export function cancelJob(
+  gateway: Gateway,
+  groupId: string,
+  topic: string,
+  job: JobPlace,
+): ReturnType<Queues['cancel']> {
+  return gateway.withContext(
+    'cancelJob',
+    async ({ deps }) =>
+      (await refuseWrongGroup(gateway, deps, groupId, topic)) ?? gateway.queues.cancel(groupId, topic, job),
+  )
+}
+
+function problemIn(settings: QueueSettings, topic: string, { deps }: RequestContext): string | null {
+  for (const [name, value] of Object.entries(settings)) {
+    const isText = name === 'order' || name === 'isolation' || name === 'deadLetters'
+    if (
+      name === 'keepUnfinished' ||
+      value == null ||
+      (isText ? typeof value === 'string' : Number.isSafeInteger(value))
+    )
+      continue
+    return `${name} must be a ${isText ? 'string' : 'whole number'}.`
+  }
+  const { partitions, deadLetters } = settings as { partitions?: number; deadLetters?: string }
+  if (partitions != null && (partitions < 1 || partitions > partitionsMax)) {
+    return `partitions must be from 1 to ${partitionsMax}.`
+  }
+  if (Number(settings.idWindowMs ?? 1) < 1) return 'idWindowMs must be at least 1.'
+  const wrongName = newTopicNameProblem(topic) ?? (deadLetters == null ? null : newTopicNameProblem(deadLetters))
+  if (wrongName !== null || deadLetters == null) return wrongName
+  if (deadLetters === topic) return "The dead-letter topic must not be the queue's own topic."
+  const overrides = new Map([[configNames.deadLetters, deadLetters]])
+  const prefix = groupConfig(deps.configs, overrides).share.deadLetters?.requiredPrefix ?? ''
+  if (deadLetters.startsWith(prefix)) return null
+  return `The name of a dead-letter topic must start with '${prefix}' (errors.deadletterqueue.topic.name.prefix).`
+}
+
+function retentionProblemIn({ retentionMs, keepUnfinished }: QueueSettings, groupId: string): string | null {
+  if (retentionMs != null && retentionMs !== -1 && Number(retentionMs) < 1)
+    return 'retentionMs must be at least 1, or -1 for no limit.'
+  if (keepUnfinished != null && typeof keepUnfinished !== 'boolean') return 'keepUnfinished must be true or false.'
+  const fitsList = !groupId.includes(',') && groupId === groupId.trim()
+  return keepUnfinished !== true || fitsList ? null : 'keepUnfinished needs a group id without commas or outer spaces.'
+}
+
+/** The changes that an existing topic needs, or without `topic` the configs of a new one. */
+function changesOfTopic(
+  groupId: string,
+  { retentionMs, keepUnfinished, idWindowMs }: QueueSettings,
+  topic?: Topic,
+): Configs {
+  const changes: Configs[number][] = []
+  if (retentionMs != null && String(retentionMs) !== topic?.configs.get('retention.ms'))
+    changes.push(['retention.ms', String(retentionMs)])
+  if (keepUnfinished != null && keepUnfinished !== (topic?.settings.keptFor.includes(groupId) ?? false))
+    changes.push([keptForConfig, groupId, keepUnfinished ? configOperations.append : configOperations.subtract])
+  if (idWindowMs != null && idWindowMs !== topic?.settings.idWindowMs)
+    changes.push(['tidelog.id.window.ms', String(idWindowMs)])
+  return changes
+}
+
+function changesOfGroup(gateway: Gateway, context: RequestContext, groupId: string, settings: QueueSettings): Configs {
+  const wanted = Object.entries(configNames).flatMap(([setting, name]) => {
+    const value = settings[setting as keyof QueueSettings]
+    return value == null ? [] : [[name, String(value)] as const]
+  })
+  const copying = settings.deadLetters == null ? [] : [['errors.deadletterqueue.copy.record.enable', 'true'] as const]
+  // If the client may not describe the group, treat every config as changed, so that the result does not reveal the
+  // current values.
+  const maySee = gateway.refusal(accessRules.describeGroups, groupId) === null
+  const overrides = context.deps.storage.groupConfigs.overrides(groupId)
+  return [...wanted, ...copying].filter(([name, value]) => !maySee || overrides.get(name) !== value)
+}
+
+/** Only a new dead-letter topic is refused, so that a program which is older than the tenant still starts. */
+function refuseCrossing({ deps }: RequestContext, groupId: string, topic: string, changes: Configs): Refused | null {
+  if (changes.every(([config]) => config !== configNames.deadLetters)) return null
+  const message = deps.storage.security.state.tenants.whyNoDeadLettersFrom(groupId, topic)
+  return message === null ? null : { error: 'INVALID_CONFIG', message }
+}
+
+/** Sets up the dead-letter topic. A client needs no ACL for that topic if the group is already configured to use it. */
+async function setUpDeadLetters(
+  gateway: Gateway,
+  context: RequestContext,
+  name: string,
+  changes: Configs,
+  { retentionMs }: QueueSettings,
+) {
+  // A retry finds a dead job only by its letter, so a new topic keeps letters at least as long as the queue keeps jobs.
+  const usualMs = topicSettings(context.deps.configs, new Map()).retentionMs
+  const isLonger = usualMs >= 0 && (retentionMs === -1 || Number(retentionMs ?? 0) > usualMs)
+  const ifNew: Configs = isLonger ? [['retention.ms', String(retentionMs)]] : []
+  const refusal = await setUpTopic(gateway, context, name, undefined, deadLetterTopicConfig, ifNew)
+  const isKnown = changes.every(([config]) => config !== configNames.deadLetters)
+  return isKnown && refusal?.error === 'TOPIC_AUTHORIZATION_FAILED' ? null : refusal
+}
+
+/**
+ * Creates the topic if it is missing, and enables the config `flag` unless the topic overrides it. An operator's
+ * explicit `false` is kept.
+ */
+async function setUpTopic(
+  gateway: Gateway,
+  context: RequestContext,
+  name: string,
+  partitions: number | undefined,
+  flag: string,
+  ifNew: Configs = [],
+): Promise<Refused | null> {
+  const found = await findOrCreate(gateway, name, partitions, { ...Object.fromEntries(ifNew), [flag]: 'true' })
+  if (found.error !== 'NONE') return found
+  if (found.topic.configs.has(flag)) return null
+  const refusal = await setConfigs(context, resourceTypes.topic, name, [[flag, 'true']], false)
+  // A client that may not enable delays can still use the queue. A delayed job is then refused with a message that
+  // names the config.
+  return flag === delayConfig && refusal?.error === 'TOPIC_AUTHORIZATION_FAILED' ? null : refusal
+}
+
+async function findOrCreate(
+  gateway: Gateway,
+  name: string,
+  partitions: number | undefined,
+  configs: Readonly<Record<string, string>>,
+): Promise<Done<{ readonly topic: Topic }>> {
+  const found = await gateway.find(name)
+  if (found.error !== 'UNKNOWN_TOPIC_OR_PARTITION' && found.error !== 'TOPIC_AUTHORIZATION_FAILED') return found
+  const created = await gateway.createTopic(name, { partitions: partitions ?? -1, configs })
+  if (created.error === 'TOPIC_AUTHORIZATION_FAILED') {
+    const needed =
+      found.error === created.error ? 'DESCRIBE on the topic, and CREATE if it does not exist' : 'CREATE on the topic'
+    return { error: created.error, message: `Not authorised for ${name}; that needs ${needed}.` }
+  }
+  if (created.error !== 'TOPIC_ALREADY_EXISTS') return created
+  const again = await gateway.find(name)
+  if (again.error !== 'UNKNOWN_TOPIC_OR_PARTITION') return again
+  return { error: 'LEADER_NOT_AVAILABLE', message: `Another client is creating the topic ${name}; try again.` }
+}
+
+async function setConfigs(
+  context: RequestContext,
+  resourceType: number,
+  resourceName: string,
+  changes: Configs,
+  validateOnly: boolean,
+): Promise<Refused | null> {
+  if (changes.length === 0) return null
+  const configs = changes.map(
+    ([name, value, configOperation = configOperations[value === null ? 'delete' : 'set']]) => ({
+      name,
+      value,
+      configOperation,
+    }),
+  )
+  const body = { resources: [{ resourceType, resourceName, configs }], validateOnly }
+  const request = { api: apis.incrementalAlterConfigs, handler: incrementalAlterConfigs, body }
+  const { responses } = await handleHere(context, request)
+  const error = kafkaErrorName(responses[0]?.errorCode ?? -1)
+  if (error === 'NONE') return null
+  const names = changes.map(([name]) => name).join(', ')
+  if (error.endsWith('AUTHORIZATION_FAILED')) {
+    return { error, message: `Not authorised to set ${names} of ${resourceName}; that needs ALTER_CONFIGS.` }
+  }
+  return { error, message: responses[0]?.errorMessage ?? `${names} of ${resourceName} could not be set: ${error}.` }
+}

@@ -1,0 +1,173 @@
+/**
+ * Runs Kafka requests for callers that have no Kafka connection. A request is handled on this node, or forwarded to the
+ * leader or coordinator. The receiving node trusts this one, so the caller's ACLs must be checked before a request is
+ * forwarded.
+ */
+import { type NodeId, noTopicId, type TopicId, topicIdText } from '../../base/ids.ts'
+import type { AccessRule } from '../../broker/access/api-permissions.ts'
+import type { BrokerDeps, RequestContext } from '../../broker/request/context.ts'
+import { findTopic } from '../../broker/request/find-partition.ts'
+import type { Handler } from '../../broker/request/handler.ts'
+import type { RequestForwarder } from '../../engine/api/forward.ts'
+import type { PartitionStore, Storage, Topic } from '../../engine/api/storage.ts'
+import type { Api } from '../../wire/api-keys.ts'
+import { type KafkaErrorName, kafkaErrorName, kafkaErrors } from '../../wire/kafka-errors.ts'
+import type { Body, Draft } from '../../wire/messages/schema.ts'
+import { coordinatorMoved, leaderMoved } from '../../wire/moved-errors.ts'
+import { type Done, denied, type Refused, unknownTopic } from './outcomes.ts'
+
+export const timeoutMs = 30_000
+export const done = { error: 'NONE' } as const
+
+/** A topic as the caller saw it. The id distinguishes it from a later topic with the same name. */
+export interface SeenTopic {
+  readonly name: string
+  /** If omitted, any topic with that name matches. */
+  readonly id?: string | undefined
+}
+
+export interface KafkaRequest<A extends Api> {
+  readonly api: A
+  readonly handler: Handler
+  readonly body: Body<A['request']>
+}
+
+type ForwardedRequest<A extends Api> = Omit<KafkaRequest<A>, 'handler'>
+type CoordinatorDeps = Pick<BrokerDeps, 'groups' | 'storage'>
+
+export interface Coded {
+  /** Omitted means NONE. */
+  readonly errorCode?: number | undefined
+  readonly errorMessage?: string | null | undefined
+}
+
+export async function handleHere<A extends Api>(context: RequestContext, { api, handler, body }: KafkaRequest<A>) {
+  return (await handler.handle(body, { ...context, version: api.request.versions[1] })) as Draft<A['response']>
+}
+
+/**
+ * Sends the request to the group's coordinator. Returns null if the coordinator does not respond; the request may still
+ * have been executed.
+ */
+export function askCoordinator<A extends Api>(
+  context: RequestContext,
+  groupId: string,
+  request: KafkaRequest<A>,
+  outcomesIn: (response: Draft<A['response']>) => readonly Coded[],
+): Promise<Draft<A['response']> | null> {
+  const { deps } = context
+  const { forwarder } = deps
+  if (forwarder === null) return handleHere(context, request)
+  return forwardToCoordinator(forwarder, deps, groupId, request, outcomesIn)
+}
+
+/**
+ * Like `askCoordinator`, for internal requests between the nodes of a cluster, which always go through the forwarder.
+ */
+export function forwardToCoordinator<A extends Api>(
+  forwarder: RequestForwarder,
+  deps: CoordinatorDeps,
+  groupId: string,
+  request: ForwardedRequest<A>,
+  outcomesIn: (response: Draft<A['response']>) => readonly Coded[],
+) {
+  const hasMoved = (response: Draft<A['response']>) =>
+    outcomesIn(response).some(one => coordinatorMoved.has(errorOf(one)))
+  return forward(forwarder, request, () => coordinatorOf(deps, groupId), hasMoved)
+}
+
+/** Sends one request to each leader. The result contains only the partitions whose leaders responded. */
+export async function askLeaders<A extends Api, Result extends Coded & { readonly partitionIndex: number }>(
+  context: RequestContext,
+  partitions: readonly PartitionStore[],
+  requestFor: (indexes: readonly number[]) => KafkaRequest<A>,
+  resultsIn: (response: Draft<A['response']>) => readonly Result[],
+): Promise<ReadonlyMap<number, Result>> {
+  const { forwarder, storage } = context.deps
+  const hasMoved = (response: Draft<A['response']>) => resultsIn(response).every(one => leaderMoved.has(errorOf(one)))
+  const asking = Array.from(Map.groupBy(partitions, ({ leader }) => leader).values(), async led => {
+    const { topicId, index } = led[0] as PartitionStore
+    const request = requestFor(led.map(one => one.index))
+    const leader = () => leaderOf(storage, topicId, index)
+    const response = await (forwarder === null
+      ? handleHere(context, request)
+      : forward(forwarder, request, leader, hasMoved))
+    return response === null ? [] : resultsIn(response)
+  })
+  return new Map((await Promise.all(asking)).flat().map(result => [result.partitionIndex, result]))
+}
+
+/**
+ * Sends the request through the forwarder, which retries it if the leader or coordinator moves. For that reason it is
+ * used even if the target is this node.
+ */
+async function forward<A extends Api>(
+  forwarder: RequestForwarder,
+  { api, body }: ForwardedRequest<A>,
+  leader: () => NodeId,
+  hasMoved: (response: Draft<A['response']>) => boolean,
+): Promise<(Body<A['response']> & Draft<A['response']>) | null> {
+  const response = await forwarder.ask({
+    api,
+    body: () => body as Draft<A['request']>,
+    leader,
+    hasMoved: response => hasMoved(response as Draft<A['response']>),
+    waitMs: timeoutMs,
+  })
+  return response as (Body<A['response']> & Draft<A['response']>) | null
+}
+
+/** Returns the partition's leader, or -1 if the partition has no leader or was deleted. */
+export function leaderOf(storage: Storage, topicId: TopicId, index: number): NodeId {
+  return storage.topicById(topicId)?.partitions[index]?.leader ?? (-1 as NodeId)
+}
+
+/**
+ * Returns the group's coordinator. If the offsets topic does not exist yet, returns this node, whose handler creates
+ * it.
+ */
+export function coordinatorOf({ groups, storage }: CoordinatorDeps, groupId: string): NodeId {
+  return groups.hasTopic ? groups.coordinatorOf(groupId) : storage.nodeId
+}
+
+/**
+ * Catches up with the metadata, and returns a refusal if that fails. Changes must be validated against current
+ * metadata, because another node may just have acknowledged a conflicting change.
+ */
+export async function refuseStale({ deps }: RequestContext): Promise<Refused | null> {
+  if (await deps.storage.catchUp()) return null
+  return { error: 'REQUEST_TIMED_OUT', message: 'No majority of the nodes responds. Nothing was changed.' }
+}
+
+export function topicFor(context: RequestContext, rule: AccessRule, seen: SeenTopic): Done<{ readonly topic: Topic }> {
+  const { name, id } = seen
+  const topic = findTopic(context, rule, false, name, noTopicId)
+  if (topic === rule.refusal) return denied(rule, name)
+  if (typeof topic === 'string') return unknownTopic(name)
+  if (id === undefined || id === topicIdText(topic.id)) return { error: 'NONE', topic }
+  return outdated(`The topic ${name} was deleted and created again. Nothing was changed.`)
+}
+
+export function refusalOf({ deps, principal }: RequestContext, rule: AccessRule, name: string): Refused | null {
+  return deps.access.check(principal, rule, name) ? null : denied(rule, name)
+}
+
+/** The refusal for a change that is based on state which has since changed. */
+export const outdated = (message: string): Refused => ({ error: 'INVALID_UPDATE_VERSION', message })
+
+export const errorOf = ({ errorCode = kafkaErrors.NONE }: Coded): KafkaErrorName => kafkaErrorName(errorCode)
+
+const sentences: Partial<Readonly<Record<KafkaErrorName, string>>> = {
+  TOPIC_DELETION_DISABLED: 'Topics cannot be deleted, because delete.topic.enable is false.',
+  REQUEST_TIMED_OUT: 'The change timed out; it may still be applied.',
+  UNKNOWN_TOPIC_ID: 'The topic was deleted meanwhile.',
+  UNKNOWN_TOPIC_OR_PARTITION: 'The topic was deleted meanwhile.',
+  GROUP_ID_NOT_FOUND: 'There is no such group.',
+}
+
+/** Converts a handler's result to an outcome. An undefined result means that the responsible node did not respond. */
+export function outcomeOf(result: Coded | undefined): Done {
+  const error = result === undefined ? 'REQUEST_TIMED_OUT' : errorOf(result)
+  if (error === 'NONE') return done
+  return { error, message: result?.errorMessage || (sentences[error] ?? `The request failed with ${error}.`) }
+}

@@ -1,0 +1,136 @@
+/**
+ * LinkTopics: creates linked topics, and makes them follow the partition counts and configs of their source. A request
+ * that finds nothing to change writes nothing.
+ */
+import { noTopicId } from '../../base/ids.ts'
+import { accessRules } from '../../broker/access/api-permissions.ts'
+import { differences } from '../../broker/admin/config-changes.ts'
+import { areEqual, type Configs } from '../../broker/admin/config-resources.ts'
+import { mayChange, tooManyChanges } from '../../broker/admin/mutation-quota.ts'
+import { CreateTopicsValidator, partitionsPerRequestMax } from '../../broker/handlers/create-topics.ts'
+import { logChange, logTopicCreation } from '../../broker/request/audit.ts'
+import type { RequestContext } from '../../broker/request/context.ts'
+import { handler } from '../../broker/request/handler.ts'
+import { checkTopicConfigs, conflictIn, topicDefinition } from '../../config/configs.ts'
+import { isLocalConfig, withLink, withSourceConfigs } from '../../config/topic-link.ts'
+import type { Topic } from '../../engine/api/storage.ts'
+import { apis } from '../../wire/api-keys.ts'
+import type { Body, Draft } from '../../wire/messages/schema.ts'
+import { failure, linkTopicsApi } from './messages.ts'
+
+type Request = Body<typeof linkTopicsApi.request>
+type Asked = Request['topics'][number]
+type Result = Draft<typeof linkTopicsApi.response>['topics'][number]
+
+const clusterIdCharsMax = 200
+const noCopy = "it has no copy in this cluster; run 'tidelog link copy' for it first, or leave it out of --topics"
+const overQuota = failure(tooManyChanges.error, tooManyChanges.message)
+
+export const linkTopicsHandler = handler({
+  api: linkTopicsApi,
+  async handle(request, context) {
+    const { storage } = context.deps
+    const refuseAll = (result: Result) => ({ topics: request.topics.map(() => result) })
+    if (request.sourceClusterId === storage.clusterId)
+      return refuseAll(failure('POLICY_VIOLATION', 'the source is this cluster'))
+    if (request.sourceClusterId === '' || request.sourceClusterId.length > clusterIdCharsMax)
+      return refuseAll(failure('POLICY_VIOLATION', 'the source has no valid cluster id'))
+    if (!(await storage.catchUp())) return refuseAll(failure('REQUEST_TIMED_OUT', 'the controller cannot be reached'))
+    const validator = new CreateTopicsValidator(context, new Set())
+    return { topics: await Promise.all(request.topics.map(asked => link(asked, request, validator, context))) }
+  },
+  failed: ({ topics }, error) => ({ topics: topics.map(() => failure(error)) }),
+})
+
+async function link(
+  asked: Asked,
+  request: Request,
+  validator: CreateTopicsValidator,
+  context: RequestContext,
+): Promise<Result> {
+  const { deps, principal } = context
+  const rules = [accessRules.createPartitions, accessRules.alterConfigs]
+  if (!rules.every(rule => deps.access.check(principal, rule, asked.name)))
+    return failure('TOPIC_AUTHORIZATION_FAILED', 'a link needs ACLs that allow ALTER and ALTER_CONFIGS on the topic')
+  const { configs, skipped } = acceptedConfigs(asked)
+  const topic = deps.storage.topicByName(asked.name)
+  if (topic === undefined && !request.creates) return failure('UNKNOWN_TOPIC_OR_PARTITION', noCopy)
+  const result = await (topic === undefined
+    ? create(asked, request, configs, validator, context)
+    : follow(topic, asked, request, configs, context))
+  return { ...result, skipped: [...skipped, ...(result.skipped ?? [])] }
+}
+
+/** Configs that tidelog does not know belong to the source's vendor or release, and are left out without a remark. */
+function acceptedConfigs(asked: Asked): { readonly configs: Configs; readonly skipped: readonly string[] } {
+  const configs = new Map<string, string>()
+  const skipped: string[] = []
+  for (const { name, value } of asked.configs) {
+    if (isLocalConfig(name) || topicDefinition(name) === undefined) continue
+    const { error } = checkTopicConfigs([[name, value]])
+    if (error === null) configs.set(name, value.trim())
+    else skipped.push(error)
+  }
+  return { configs, skipped }
+}
+
+async function create(
+  { name, sourceTopicId, partitions }: Asked,
+  { sourceClusterId, replicationFactor, ownConfigs }: Request,
+  ofSource: Configs,
+  validator: CreateTopicsValidator,
+  context: RequestContext,
+): Promise<Result> {
+  const all = new Map([...ofSource, ...ownConfigs.map(({ name, value }) => [name, value] as const)])
+  const configs = Array.from(all, ([name, value]) => ({ name, value }))
+  const checked = validator.topic({ name, numPartitions: partitions, replicationFactor, assignments: [], configs })
+  if (checked.error !== 'NONE') return failure(checked.error, checked.message)
+  if (!mayChange(context, apis.createTopics, partitions)) return overQuota
+  const source = { clusterId: sourceClusterId, topicId: sourceTopicId }
+  const spec = { ...checked.value, configs: withLink(withSourceConfigs(checked.value.configs, ofSource), source) }
+  const outcome = await context.deps.topicMaker.create(spec, logTopicCreation(context))
+  if (outcome.error !== 'NONE') return failure(outcome.error, outcome.message)
+  return { topicId: outcome.topic.id, state: 'linked' }
+}
+
+async function follow(
+  topic: Topic,
+  asked: Asked,
+  { sourceClusterId }: Request,
+  ofSource: Configs,
+  context: RequestContext,
+): Promise<Result> {
+  const { storage, configs: broker } = context.deps
+  const { id: topicId, name, settings } = topic
+  const { link } = settings
+  if (link === undefined)
+    return failure('POLICY_VIOLATION', 'this cluster has a topic of that name which is not linked')
+  const found = { topicId, state: link.state }
+  if (link.clusterId !== sourceClusterId) {
+    const why = `its copy is from cluster ${link.clusterId}, and the source is now cluster ${sourceClusterId}`
+    return { ...found, ...failure('POLICY_VIOLATION', why) }
+  }
+  if (link.state !== 'linked') return found
+  if (link.topicId !== noTopicId && link.topicId !== asked.sourceTopicId) {
+    const why = 'the source has deleted the topic and created another of that name'
+    return { ...found, ...failure('POLICY_VIOLATION', why) }
+  }
+  const configs = withSourceConfigs(topic.configs, ofSource)
+  const conflict = conflictIn(broker, configs)
+  if (conflict === null && !areEqual(configs, topic.configs)) {
+    // The version keeps a late request from changing a topic that has been promoted meanwhile.
+    const error = await storage.configureTopic(topicId, topic.version, configs)
+    if (error !== 'NONE')
+      return failure(error === 'STALE' ? 'REQUEST_TIMED_OUT' : error, 'its configs were not changed')
+    logChange(context, { event: 'topic configured', topic: name, configs: differences(topic.configs, configs) })
+  }
+  const from = topic.partitions.length
+  if (asked.partitions > from) {
+    const partitions = Math.min(asked.partitions, from + partitionsPerRequestMax)
+    if (!mayChange(context, apis.createPartitions, partitions - from)) return overQuota
+    const { error, message } = await storage.createPartitions(topicId, partitions)
+    if (error !== 'NONE') return failure(error, message)
+    logChange(context, { event: 'topic grown', topic: name, from, partitions })
+  }
+  return { ...found, skipped: conflict === null ? [] : [conflict] }
+}

@@ -1,0 +1,173 @@
+/**
+ * The schema registry as one request sees it: this node's metadata under the caller's ACLs. A subject counts as the
+ * topic of its name without `-key` or `-value`, so it also belongs to that topic's tenant.
+ */
+import { isClosed, TidelogError } from '../../base/errors.ts'
+import { clusterAdvice, outsideTenantHint } from '../../broker/access/acl-authorizer.ts'
+import { clusterResource, clusterRule, type Operation, topicRule } from '../../broker/access/api-permissions.ts'
+import type { RequestContext } from '../../broker/request/context.ts'
+import type { StoredRegistry } from '../../cluster/schemas/stored-registry.ts'
+import { defaults, type SchemaReference, type StoredSchema, type SubjectVersion } from '../../cluster/schemas/types.ts'
+import { isSerialized, type SchemaJobs, type SchemaSource, type SchemaWork } from '../../io/schemas.ts'
+import { RegistryError } from './errors.ts'
+
+/** Counts direct and indirect references. */
+export const referencesMax = 100
+/** An attempt to catch up takes at most a second, so these outlast the election of a controller. */
+const catchUpsMax = 5
+
+export const builtIn = { level: 'BACKWARD', mode: 'READWRITE' } as const
+export type Setting = keyof typeof builtIn
+
+const topicOf = (subject: string) => subject.replace(/-(?:key|value)$/, '')
+
+export class RegistryView {
+  readonly context: RequestContext
+  readonly #work: SchemaWork | undefined
+
+  constructor(context: RequestContext, work?: SchemaWork) {
+    this.context = context
+    this.#work = work
+  }
+
+  /** Read this again after each wait, because a snapshot replaces the object. */
+  get stored(): StoredRegistry {
+    const metadata = this.context.deps.storage.metadata.current
+    if (metadata === null) throw new RegistryError('unavailable', 'The node is starting; try again.')
+    return metadata.registry
+  }
+
+  /** Afterwards this node has every change that was acknowledged before. */
+  async catchUp(): Promise<void> {
+    for (let attempt = 0; attempt < catchUpsMax; attempt++) {
+      this.#requireTime()
+      if (await this.context.deps.storage.catchUp()) return
+    }
+    throw new RegistryError('unavailable', 'The controller does not respond, so this node may lack schemas; try again.')
+  }
+
+  /**
+   * Waits until a subject would survive the loss of all disks, if the cluster promises that. A client may learn an id
+   * from a registration that another client is still waiting for, and write records with it.
+   */
+  whenDurable(revision: number): Promise<void> {
+    return this.context.deps.storage.metadata.whenUploaded(revision)
+  }
+
+  may(operation: Operation, subject: string): boolean {
+    return this.context.deps.access.check(this.context.principal, topicRule(operation), topicOf(subject))
+  }
+
+  require(operation: Operation, subject: string): void {
+    if (this.may(operation, subject)) return
+    const { principal, deps } = this.context
+    const topic = topicOf(subject)
+    const hint = outsideTenantHint(deps.access, principal, topicRule(operation), topic)
+    throw new RegistryError(
+      'denied',
+      `For subject ${subject}, ${principal} needs ${operation} on topic ${topic}.${hint}`,
+    )
+  }
+
+  requireOperator(): void {
+    const { principal, deps } = this.context
+    if (deps.access.check(principal, clusterRule('ALTER_CONFIGS'), clusterResource)) return
+    const advice = clusterAdvice(deps.access, principal, 'it needs ALTER_CONFIGS on the cluster')
+    throw new RegistryError('denied', `${principal} may not do this: ${advice}.`)
+  }
+
+  /** The level or mode that applies to a subject. */
+  setting(name: Setting, subject: string): string {
+    return this.stored.subject(subject)[name] || this.stored.subject(defaults)[name] || builtIn[name]
+  }
+
+  /** The subjects that the caller may describe, in order. */
+  subjects(prefix: string): string[] {
+    return [...this.stored.subjects.keys()].filter(name => name.startsWith(prefix) && this.may('DESCRIBE', name)).sort()
+  }
+
+  versions(subject: string, withDeleted = false): readonly SubjectVersion[] {
+    return this.stored.subject(subject).versions.filter(one => withDeleted || !one.isDeleted)
+  }
+
+  requireVersions(subject: string, withDeleted = false): readonly SubjectVersion[] {
+    const versions = this.versions(subject, withDeleted)
+    if (versions.length === 0) throw new RegistryError('unknownSubject', `Subject '${subject}' not found.`)
+    return versions
+  }
+
+  /** -1 is the latest. */
+  version(subject: string, version: number, withDeleted = false): SubjectVersion {
+    const found = this.requireVersions(subject, withDeleted).findLast(one => version < 0 || one.version === version)
+    if (found === undefined) throw new RegistryError('unknownVersion', `Version ${version} of '${subject}' not found.`)
+    return found
+  }
+
+  /** The schema of a version or reference that was read since the last wait. */
+  schemaOf({ id }: { readonly id: number }): StoredSchema {
+    return this.stored.schemas.get(id) as StoredSchema
+  }
+
+  isReadable(id: number): boolean {
+    return this.stored.subjectsOf(id).some(subject => this.may('DESCRIBE', subject))
+  }
+
+  /** Calls no other node if this one knows the id. */
+  async schemaById(id: number): Promise<StoredSchema> {
+    if (!this.isReadable(id)) await this.catchUp()
+    if (this.isReadable(id)) return this.schemaOf({ id })
+    if (!this.stored.schemas.has(id)) throw new RegistryError('unknownSchema', `Schema ${id} not found.`)
+    const needed = 'needs DESCRIBE on the topic of a subject that has it'
+    throw new RegistryError('denied', `For schema ${id}, ${this.context.principal} ${needed}.`)
+  }
+
+  /** A schema with all that it refers to. */
+  sourceOf({ type, text, references }: Omit<StoredSchema, 'hash'>): SchemaSource {
+    const imports: SchemaSource['imports'][number][] = []
+    const names = new Set<string>()
+    const add = (all: readonly SchemaReference[]) => {
+      // Of two references with one name, the nearer one holds.
+      for (const reference of all) {
+        const { name, id } = references.find(own => own.name === reference.name) ?? reference
+        if (names.has(name)) continue
+        if (names.add(name).size > referencesMax) throw tooManyReferences()
+        const schema = this.stored.schemas.get(id)
+        if (schema === undefined) throw new RegistryError('unavailable', `${name} was deleted meanwhile; try again.`)
+        add(schema.references)
+        imports.push({ name, text: schema.text })
+      }
+    }
+    add(references)
+    return { type, text, imports }
+  }
+
+  /** The fields with which the API describes a schema. Protobuf is converted to the requested form. */
+  async described(schema: StoredSchema, format = '') {
+    const { type, text, references } = schema
+    const wanted = type === 'PROTOBUF' && format.toLowerCase() === 'serialized'
+    const isAsWanted = wanted === isSerialized(schema)
+    return {
+      ...(type !== 'AVRO' && { schemaType: type }),
+      ...(references.length > 0 && { references: references.map(({ id: _, ...reference }) => reference) }),
+      schema: isAsWanted ? text : await this.work('convert', { source: this.sourceOf(schema), isSerialized: wanted }),
+    }
+  }
+
+  async work<Name extends keyof SchemaJobs>(name: Name, job: Parameters<SchemaJobs[Name]>[0]) {
+    this.#requireTime()
+    if (this.#work === undefined) throw new RegistryError('notPermitted', 'This broker does not parse schemas.')
+    return this.#work(this.context.principal, name, job).catch(error => {
+      if (!(error instanceof TidelogError) || isClosed(error)) throw error
+      throw new RegistryError(error.code === 'OVERLOADED' ? 'unavailable' : 'invalidSchema', error.message)
+    })
+  }
+
+  #requireTime(): void {
+    const { deps, deadlineMs } = this.context
+    if (deps.clock.monotonicMs() < deadlineMs) return
+    throw new RegistryError('unavailable', 'The registry is too busy to finish the request in time; try again.')
+  }
+}
+
+export const tooManyReferences = () =>
+  new RegistryError('invalidSchema', `A schema has at most ${referencesMax} references, direct and indirect.`)

@@ -1,0 +1,131 @@
+/** Implements the `Schedules` API for one client: checks the client's ACLs and input, and asks the coordinator. */
+
+import { accessRules, topicRules } from '../../broker/access/api-permissions.ts'
+import { type Failure, failure } from '../../broker/queues/api.ts'
+import type { QueueCaller } from '../../broker/queues/service.ts'
+import { jobs, schedulesTopicName } from '../../cluster/commands.ts'
+import type { Feature } from '../../engine/api/features.ts'
+import type { Storage, Topic } from '../../engine/api/storage.ts'
+import type { Clock } from '../../io/clock.ts'
+import { kafkaErrorName } from '../../wire/kafka-errors.ts'
+import { type ScheduledJob, type Schedules, scheduleHeader, type Timing, tickHeader } from './api.ts'
+import { noCoordinator } from './coordinator.ts'
+import { type ChangeRequest, type ChangeResponse, type ListResponse, unpackSchedule } from './messages.ts'
+import { parseTiming } from './timing.ts'
+
+export interface ScheduleServiceDeps {
+  readonly storage: Storage
+  readonly clock: Clock
+  /** These two ask the coordinator, and resolve with null if it does not respond. */
+  change(request: ChangeRequest): Promise<ChangeResponse | null>
+  list(topic: string | null): Promise<ListResponse | null>
+  /** Converts an exception to the failure to report. Rethrows fatal errors. */
+  failed(error: unknown): Failure
+}
+
+export type ScheduleCaller = Pick<QueueCaller, 'refusal' | 'topic'>
+
+const feature: Feature = { level: jobs, name: 'Schedules' }
+const nameBytesMax = 256
+const jobBytesMax = 64 << 10
+/** Upper bounds on what a header, and a batch with the broker's two headers, add to their content. */
+const headerOverheadBytes = 10
+const batchOverheadBytes = 180
+
+const invalid = (message: string) => failure('INVALID_REQUEST', message)
+
+export class ScheduleService implements Schedules {
+  readonly #deps: ScheduleServiceDeps
+  readonly #caller: ScheduleCaller
+
+  constructor(deps: ScheduleServiceDeps, caller: ScheduleCaller) {
+    this.#deps = deps
+    this.#caller = caller
+  }
+
+  set(topic: string, name: string, timing: Timing, job: ScheduledJob): ReturnType<Schedules['set']> {
+    return this.#set(topic, name, timing, job).catch(this.#deps.failed)
+  }
+
+  remove(topic: string, name: string): ReturnType<Schedules['remove']> {
+    return this.#remove(topic, name).catch(this.#deps.failed)
+  }
+
+  list(topic?: string): ReturnType<Schedules['list']> {
+    return this.#list(topic).catch(this.#deps.failed)
+  }
+
+  async #set(topicName: string, name: string, given: Timing, job: ScheduledJob): ReturnType<Schedules['set']> {
+    const { storage, clock } = this.#deps
+    const found = await this.#caller.topic(accessRules.produce, topicName)
+    if (found.error !== 'NONE') return found
+    const timing = parseTiming(given, clock.nowMs())
+    if (typeof timing === 'string') return invalid(timing)
+    // The level comes last, so that a request that is refused anyway does not prevent a downgrade.
+    const refusal =
+      refuseName(name) ?? refuseJob(job, name, found.topic) ?? (await storage.features.requireLevel(feature))
+    if (refusal !== null) return refusal
+    const { key = null, value, headers = [] } = job
+    const definition = {
+      ...timing,
+      everyMs: timing.everyMs ?? 0,
+      job: { key, value, headers: headers.map(([key, value]) => ({ key, value })) },
+    }
+    const response = await this.#deps.change({ topicId: found.topic.id, name, definition })
+    return response?.errorCode === 0 ? { error: 'NONE', nextMs: response.nextMs } : failureOf(response)
+  }
+
+  async #remove(topicName: string, name: string): ReturnType<Schedules['remove']> {
+    const found = await this.#caller.topic(accessRules.produce, topicName)
+    if (found.error !== 'NONE') return found
+    const mayExist = refuseName(name) ?? (await this.#mayExist())
+    if (mayExist !== true) return mayExist || { error: 'NONE', removed: false }
+    const response = await this.#deps.change({ topicId: found.topic.id, name, definition: null })
+    return response?.errorCode === 0 ? { error: 'NONE', removed: response.existed } : failureOf(response)
+  }
+
+  async #list(topicName: string | undefined): ReturnType<Schedules['list']> {
+    const found = topicName === undefined ? null : await this.#caller.topic(topicRules.describe, topicName)
+    if (found !== null && found.error !== 'NONE') return found
+    const mayExist = await this.#mayExist()
+    if (mayExist !== true) return mayExist || { error: 'NONE', schedules: [] }
+    const response = await this.#deps.list(topicName ?? null)
+    if (response?.errorCode !== 0) return failureOf(response)
+    const visible = response.schedules.filter(({ topic }) => this.#caller.refusal(topicRules.describe, topic) === null)
+    const schedules = visible.map(unpackSchedule).sort((a, b) => compare(a.topic, b.topic) || compare(a.name, b.name))
+    return { error: 'NONE', schedules }
+  }
+
+  /** False if no schedule was ever set. Other nodes may then run a release that does not know the requests. */
+  async #mayExist(): Promise<boolean | Failure> {
+    const { storage } = this.#deps
+    const isInUse = () => storage.features.has(feature) && storage.topicByName(schedulesTopicName) !== undefined
+    return isInUse() || ((await storage.catchUp()) ? isInUse() : noCoordinator)
+  }
+}
+
+function refuseName(name: unknown): Failure | null {
+  const isText = typeof name === 'string' && name.isWellFormed() && /^\P{Cc}+$/u.test(name)
+  if (isText && Buffer.byteLength(name) <= nameBytesMax) return null
+  return invalid(`The name of a schedule has 1 to ${nameBytesMax} bytes, and no control characters.`)
+}
+
+function refuseJob({ key, value, headers = [] }: ScheduledJob, name: string, topic: Topic): Failure | null {
+  const { maxMessageBytes, segmentBytes, compacts } = topic.settings
+  let bytes = (key?.length ?? 0) + (value?.length ?? 0)
+  for (const [header, content] of headers) {
+    if (header === scheduleHeader || header === tickHeader) return invalid(`The broker sets the header ${header}.`)
+    bytes += headerOverheadBytes + Buffer.byteLength(header) + (content?.length ?? 0)
+  }
+  if (bytes > jobBytesMax)
+    return failure('MESSAGE_TOO_LARGE', `The job has ${bytes} bytes, and that of a schedule at most ${jobBytesMax}.`)
+  if (bytes + Buffer.byteLength(name) + batchOverheadBytes > Math.min(maxMessageBytes, segmentBytes))
+    return failure('MESSAGE_TOO_LARGE', `A job of ${bytes} bytes exceeds max.message.bytes of ${topic.name}.`)
+  return compacts && key == null ? invalid(`The topic ${topic.name} is compacted, so a job needs a key.`) : null
+}
+
+function failureOf(response: { readonly errorCode: number; readonly message: string } | null): Failure {
+  return response === null ? noCoordinator : failure(kafkaErrorName(response.errorCode), response.message)
+}
+
+const compare = (a: string, b: string) => Number(a > b) - Number(a < b)

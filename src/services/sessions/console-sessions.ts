@@ -1,0 +1,192 @@
+/**
+ * The console's sessions, which every node of a cluster has in memory. A node exchanges changes with the other nodes at
+ * each login and logout, and once a second while it knows of any session. Nothing is stored.
+ */
+import type { NodeId } from '../../base/ids.ts'
+import { type Handler, handler } from '../../broker/request/handler.ts'
+import { jobs } from '../../cluster/commands.ts'
+import type { AskNode } from '../../engine/api/peer-api.ts'
+import type { ClusterNode, Storage } from '../../engine/api/storage.ts'
+import type { Clock, Timer } from '../../io/clock.ts'
+import type { Random } from '../../io/random.ts'
+import { type Proof, type Session, SessionTable, sessionBounds, sessionIdOf } from '../../security/sessions.ts'
+import { kafkaErrors } from '../../wire/kafka-errors.ts'
+import { exchangeSessionsApi } from './messages.ts'
+
+export interface ConsoleSessionsDeps {
+  readonly storage: Pick<Storage, 'nodeId' | 'isCutOff'> & {
+    nodes(): readonly Pick<ClusterNode, 'nodeId' | 'isUp' | 'featureLevel'>[]
+  }
+  readonly clock: Clock
+  readonly random: Random
+  /** The other nodes that this node has a connection to. */
+  readonly connected: () => readonly NodeId[]
+  readonly askNode: AskNode
+  /** `connections.max.reauth.ms`; 0 for no limit. */
+  readonly reauthMs: number
+  readonly onFault: (error: unknown) => void
+}
+
+/** How far the exchange with another node has come. */
+interface Peer {
+  /** The id of that node's table, which is new after a restart. */
+  tableId: string
+  sent: number
+  received: number
+  /** When the last complete exchange began. */
+  exchangedAtMs: number
+  running: Promise<unknown>
+  /** The exchange that begins after the running one. All callers share it. */
+  next: Promise<boolean> | null
+}
+
+const intervalMs = 1_000
+const waitMs = 1_000
+/** After this long without an exchange, as after a stall or a network partition, this node may have missed a logout. */
+const staleMs = 3_000
+const pageEntriesMax = 200
+/** Twice as many pages as a full table has. */
+const pagesMax = (2 * (sessionBounds.sessionsMax + sessionBounds.endedMax)) / pageEntriesMax
+
+export class ConsoleSessions {
+  readonly #deps: ConsoleSessionsDeps
+  readonly #table: SessionTable
+  readonly #peers = new Map<NodeId, Peer>()
+  #tableId: string | null = null
+  #timer: Timer | null = null
+  #isClosed = false
+
+  constructor(deps: ConsoleSessionsDeps) {
+    this.#deps = deps
+    this.#table = new SessionTable(deps.clock)
+  }
+
+  /** Starts a session. The secret is for the client; no node keeps it. */
+  async begin({ login, keysHash }: Proof): Promise<{ readonly secret: string; readonly expiresAtMs: number }> {
+    const { clock, random, reauthMs } = this.#deps
+    const nowMs = clock.nowMs()
+    const lifetimeMs = reauthMs > 0 ? Math.min(reauthMs, sessionBounds.lifetimeMsMax) : sessionBounds.lifetimeMsMax
+    const expiresAtMs = Math.min(nowMs + lifetimeMs, login.expiresAtMs ?? Number.POSITIVE_INFINITY)
+    const secret = random.bytes(32).toString('base64url')
+    this.#table.merge([{ id: sessionIdOf(secret), principal: login.principal, keysHash, expiresAtMs, usedAtMs: nowMs }])
+    await this.#exchangeWith(this.#reachable())
+    return { secret, expiresAtMs }
+  }
+
+  /**
+   * Returns the session and resets its idle timeout, or null if it has ended. `unknown` means that only other nodes can
+   * have it, and that none has responded. A node that is cut off returns null instead, so that the user can log in.
+   */
+  async find(secret: string): Promise<Session | null | 'unknown'> {
+    const id = sessionIdOf(secret)
+    const freshMs = this.#table.has(id) ? this.#deps.clock.monotonicMs() - staleMs : Number.POSITIVE_INFINITY
+    const isAnswered = await this.#exchangeWith(
+      this.#reachable().filter(one => this.#peer(one).exchangedAtMs < freshMs),
+    )
+    if (this.#table.has(id) || isAnswered) return this.#table.use(id)
+    return this.#others().length === 0 || this.#deps.storage.isCutOff ? null : 'unknown'
+  }
+
+  /** Like `find`, but by what this node knows now. */
+  use(id: string): Session | null {
+    return this.#table.use(id)
+  }
+
+  /** Ends the session. Returns false if there are other nodes, and none has confirmed that yet. */
+  async end(session: Session): Promise<boolean> {
+    this.#table.end(session)
+    return (await this.#exchangeWith(this.#reachable())) || this.#others().length === 0
+  }
+
+  stop(): void {
+    this.#isClosed = true
+    this.#timer?.cancel()
+  }
+
+  get peerHandler(): Handler {
+    return handler({
+      api: exchangeSessionsApi,
+      handle: ({ tableId, after, entries }) => {
+        // Drawn at first use, because a draw at startup would change what every simulator seed does.
+        this.#tableId ??= this.#deps.random.bytes(12).toString('base64')
+        const changes = this.#table.changesAfter(tableId === this.#tableId ? after : 0, pageEntriesMax)
+        this.#table.merge(entries)
+        this.#keepExchanging()
+        return { errorCode: kafkaErrors.NONE, tableId: this.#tableId, ...changes }
+      },
+      failed: (_, error) => ({ errorCode: kafkaErrors[error], tableId: '', through: 0, hasMore: false, entries: [] }),
+    })
+  }
+
+  /** The other nodes that are up, except those of earlier releases, which keep their sessions to themselves. */
+  #others(): NodeId[] {
+    const { storage } = this.#deps
+    const others = storage.nodes().filter(({ nodeId, isUp }) => isUp && nodeId !== storage.nodeId)
+    return others.filter(({ featureLevel }) => featureLevel >= jobs).map(({ nodeId }) => nodeId)
+  }
+
+  #reachable(): NodeId[] {
+    const connected = this.#deps.connected()
+    return this.#others().filter(nodeId => connected.includes(nodeId))
+  }
+
+  /** Returns whether any of the nodes has completed an exchange that began after this call. */
+  async #exchangeWith(nodeIds: readonly NodeId[]): Promise<boolean> {
+    const exchanges = nodeIds.map(nodeId => {
+      const peer = this.#peer(nodeId)
+      peer.next ??= peer.running.then(() => {
+        const exchange = this.#exchange(nodeId, peer)
+        peer.next = null
+        peer.running = exchange.catch(() => {})
+        return exchange
+      })
+      return peer.next
+    })
+    const isAnswered = (await Promise.all(exchanges)).includes(true)
+    this.#keepExchanging()
+    return isAnswered
+  }
+
+  async #exchange(nodeId: NodeId, peer: Peer): Promise<boolean> {
+    const beganMs = this.#deps.clock.monotonicMs()
+    for (let page = 0; page < pagesMax && !this.#isClosed; page++) {
+      const { entries, through, hasMore } = this.#table.changesAfter(peer.sent, pageEntriesMax)
+      const request = { tableId: peer.tableId, after: peer.received, entries }
+      const response = await this.#deps.askNode(nodeId, exchangeSessionsApi, request, waitMs)
+      if (response?.errorCode !== kafkaErrors.NONE) return false
+      const hasRestarted = response.tableId !== peer.tableId
+      peer.tableId = response.tableId
+      peer.sent = hasRestarted ? 0 : through
+      peer.received = response.through
+      this.#table.merge(response.entries)
+      if (hasRestarted || hasMore || response.hasMore) continue
+      peer.exchangedAtMs = beganMs
+      return true
+    }
+    return false
+  }
+
+  #peer(nodeId: NodeId): Peer {
+    const peer = this.#peers.get(nodeId) ?? {
+      tableId: '',
+      sent: 0,
+      received: 0,
+      exchangedAtMs: Number.NEGATIVE_INFINITY,
+      running: Promise.resolve(),
+      next: null,
+    }
+    this.#peers.set(nodeId, peer)
+    return peer
+  }
+
+  /** Brings restarted, new and reconnected nodes up to date, also while no browser is open. */
+  #keepExchanging(): void {
+    if (this.#timer !== null || this.#isClosed || this.#table.size === 0) return
+    this.#timer = this.#deps.clock.setTimer(intervalMs, () => {
+      this.#timer = null
+      this.#table.trim()
+      this.#keepExchanging()
+      this.#exchangeWith(this.#reachable()).catch(this.#deps.onFault)
+    })
+  }
+}

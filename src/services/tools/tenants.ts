@@ -1,0 +1,174 @@
+/** The requests of `tidelog tenant`. Any node serves them. */
+
+import type { NodeId } from '../../base/ids.ts'
+import { clusterAdvice } from '../../broker/access/acl-authorizer.ts'
+import { accessRules, clusterResource } from '../../broker/access/api-permissions.ts'
+import type { TenantTraffic } from '../../broker/access/tenant-traffic.ts'
+import { peerConnection, type RequestContext } from '../../broker/request/context.ts'
+import { type Handler, handler } from '../../broker/request/handler.ts'
+import { jobs } from '../../cluster/commands.ts'
+import { tenantLimits } from '../../cluster/record-tables.ts'
+import type { Feature } from '../../engine/api/features.ts'
+import { peerApi, peerTable } from '../../engine/api/peer-api.ts'
+import { changeOutcomeOf } from '../../engine/api/security-store.ts'
+import { resourceTypes } from '../../security/acl.ts'
+import { listLimits, prefixOf, prefixOfPrincipal, prefixOfUser, type Tenant } from '../../security/tenants.ts'
+import { type KafkaErrorName, kafkaErrors } from '../../wire/kafka-errors.ts'
+import {
+  array,
+  type Body,
+  bool,
+  int16,
+  int32,
+  int64,
+  message,
+  nullableString,
+  string,
+  struct,
+} from '../../wire/messages/schema.ts'
+import type { BrokerOverview } from '../gateway/overview.ts'
+
+const outcome = { errorCode: int16, errorMessage: nullableString }
+
+export const changeTenantApi = peerApi(
+  'ChangeTenant',
+  message({
+    name: 'ChangeTenantRequest',
+    ...peerTable('changeTenant'),
+    /** The fields of the metadata command. */
+    body: { name: string, action: string, limits: tenantLimits, adopts: bool },
+  }),
+  message({ name: 'ChangeTenantResponse', ...peerTable('changeTenant'), body: outcome }),
+)
+
+export const describeTenantsApi = peerApi(
+  'DescribeTenants',
+  message({ name: 'DescribeTenantsRequest', ...peerTable('describeTenants'), body: { name: nullableString } }),
+  message({
+    name: 'DescribeTenantsResponse',
+    ...peerTable('describeTenants'),
+    body: {
+      ...outcome,
+      tenants: array(
+        struct({
+          name: string,
+          limits: tenantLimits,
+          partitions: int64,
+          bytes: int64,
+          users: int32,
+          superUsers: array(string),
+          /** Only if the request names the tenant. The figures are -1 for a node that does not respond. */
+          nodes: array(struct({ nodeId: int32, connections: int32, produceRate: int64, consumeRate: int64 })),
+        }),
+      ),
+    },
+  }),
+)
+
+type Change = Body<typeof changeTenantApi.request>
+
+const feature: Feature = { level: jobs, name: 'Tenants' }
+const nodeMsMax = 1_500
+
+const coded = (error: KafkaErrorName, errorMessage: string | null) => ({ errorCode: kafkaErrors[error], errorMessage })
+const invalid = (message: string) => coded('INVALID_REQUEST', message)
+const noMajority = coded('REQUEST_TIMED_OUT', 'no majority of the nodes responds; try again')
+
+export function tenantToolHandlers(traffic: TenantTraffic, overview: () => BrokerOverview): Handler[] {
+  return [
+    handler({
+      api: changeTenantApi,
+      handle: (request, context) => change(request, context, overview()),
+      failed: (_, error) => coded(error, 'the request failed; the change may still be applied'),
+    }),
+    handler({
+      api: describeTenantsApi,
+      handle: ({ name }, context) => describe(name, context, traffic),
+      failed: (_, error) => ({ ...coded(error, null), tenants: [] }),
+    }),
+  ]
+}
+
+async function change(request: Change, context: RequestContext, overview: BrokerOverview) {
+  const { storage, access } = context.deps
+  const rule = accessRules.createAcls
+  if (!access.check(context.principal, rule, clusterResource))
+    return coded(rule.refusal, clusterAdvice(access, context.principal, 'that needs ALTER on the cluster'))
+  if (!(await storage.catchUp())) return noMajority
+  const command = { do: 'changeTenant', ...request } as const
+  // The level comes last, so that a request that is refused anyway does not prevent a downgrade.
+  const refused = storage.security.state.whyNotTenant(command)
+  if (refused !== null) return coded(changeOutcomeOf(refused).error, refused.message + topicLeft(request, context))
+  const refusal = refuseBySettings(request, context) ?? (await refuseGroups(request, overview))
+  if (refusal !== null) return refusal
+  const { error, message } = (await storage.features.requireLevel(feature)) ?? (await storage.security.change(command))
+  return coded(error, message)
+}
+
+/** Ends the refusal of a removal with an example, because a dead-letter topic is easy to overlook. */
+function topicLeft({ name, action }: Change, { deps: { storage, access }, principal }: RequestContext): string {
+  if (action !== 'remove') return ''
+  const own = storage.topics().filter(topic => storage.security.state.tenants.ofTopic(topic.name)?.name === name)
+  const seen = own.find(topic => access.check(principal, accessRules.metadata, topic.name))
+  return seen === undefined ? '' : `, such as ${seen.name}`
+}
+
+/** Checks what only this node knows, and the metadata's state machine therefore cannot. */
+function refuseBySettings({ name, action }: Change, { deps }: RequestContext) {
+  if (action === 'add' && !deps.acls.isOn)
+    return invalid("tenants need ACLs, which apply once the cluster has a user; see 'tidelog user add'")
+  const named = [...deps.configs.settings.access.superUsers].find(one => prefixOfPrincipal(one) === name)
+  if (named === undefined || action === 'set') return null
+  return invalid(
+    `super.users names ${named}, who would ${action === 'add' ? 'lose' : 'gain'} all rights on the cluster`,
+  )
+}
+
+async function refuseGroups({ name, action, adopts }: Change, overview: BrokerOverview) {
+  if (action !== 'add' || adopts) return null
+  const { isComplete, groups } = await overview.allGroups()
+  const group = groups.find(({ groupId }) => prefixOf(resourceTypes.GROUP, groupId) === name)
+  if (group !== undefined)
+    return invalid(`the group ${group.groupId.slice(0, 250)} has this prefix; --adopt gives such groups to the tenant`)
+  return isComplete ? null : coded('COORDINATOR_NOT_AVAILABLE', 'some groups are not known at the moment; try again')
+}
+
+async function describe(name: string | null, context: RequestContext, traffic: TenantTraffic) {
+  const { principal, deps } = context
+  const rule = accessRules.describeAcls
+  const own = deps.access.tenantOf?.(principal) ?? null
+  const isAllowed = own === null ? deps.access.check(principal, rule, clusterResource) : (name ?? own.name) === own.name
+  const why =
+    own === null ? 'that needs DESCRIBE on the cluster' : "a tenant's users can describe only their own tenant"
+  if (!isAllowed) return { ...coded(rule.refusal, why), tenants: [] }
+  if (!(await deps.storage.catchUp())) return { ...noMajority, tenants: [] }
+  const { tenants, users } = deps.storage.security.state
+  const wanted = [...tenants.byName.values()].filter(one => one.name === (name ?? own?.name ?? one.name))
+  if (name !== null && wanted.length === 0)
+    return { ...coded('RESOURCE_NOT_FOUND', `there is no tenant ${name.slice(0, 100)}`), tenants: [] }
+  const usersOf = Map.groupBy(users, ([user]) => prefixOfUser(user))
+  const describing = wanted.map(async tenant => ({
+    name: tenant.name,
+    limits: listLimits(tenant.limits),
+    ...tenants.usageOf(tenant.name),
+    users: usersOf.get(tenant.name)?.length ?? 0,
+    superUsers: usersOf.get(tenant.name)?.flatMap(([user, { isSuper }]) => (isSuper ? user : [])) ?? [],
+    nodes: name === null ? [] : await trafficByNode(tenant, context, traffic),
+  }))
+  return { ...coded('NONE', null), tenants: await Promise.all(describing) }
+}
+
+async function trafficByNode(tenant: Tenant, { deps, connection }: RequestContext, traffic: TenantTraffic) {
+  const { storage, clock, forwarder } = deps
+  const ofNode = async (nodeId: NodeId) => {
+    if (nodeId !== storage.nodeId) {
+      const response = await forwarder?.askNode(nodeId, describeTenantsApi, { name: tenant.name }, nodeMsMax)
+      return response?.tenants[0]?.nodes[0] ?? { nodeId, connections: -1, produceRate: -1, consumeRate: -1 }
+    }
+    const { connections, produceRate, consumeRate } = traffic.of(tenant)
+    const rateOf = ({ recent }: typeof produceRate) => Math.round(recent.perSecond(clock.monotonicMs()))
+    return { nodeId, connections, produceRate: rateOf(produceRate), consumeRate: rateOf(consumeRate) }
+  }
+  const brokers = storage.nodes().flatMap(({ nodeId, role }) => (role === 'storage' ? [] : nodeId))
+  return Promise.all((connection === peerConnection ? [storage.nodeId] : brokers).map(ofNode))
+}
