@@ -1,14 +1,16 @@
 /**
- * `npm test`: runs the test files in `src/` and at the top of `test/`, in two processes at a time.
+ * Runs a suite of `suites.ts` on all cores: `node scripts/test.ts SUITE [FILE | FOLDER | --OPTION=VALUE]...`. Options go to
+ * Node's test runner.
  *
  * Neighbouring files in `src/` share a process. Loading the broker's modules and compiling its hot functions takes
  * longer than most files' tests, so a process for each file would spend most of its time on that.
  */
 import { spawn } from 'node:child_process'
-import { globSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
-import { tmpdir } from 'node:os'
-import { dirname, join } from 'node:path'
+import { mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
+import { availableParallelism, tmpdir } from 'node:os'
+import { dirname, join, relative, resolve } from 'node:path'
 import { pathToFileURL } from 'node:url'
+import { filesAt, root, select, suiteOf, suites } from './suites.ts'
 
 /** Keeps a process well within the time limit of `must-end.cjs`. */
 const filesPerProcessMax = 10
@@ -35,11 +37,36 @@ function entryOf([first = '', ...others]: readonly string[], folder: string): st
   return entry
 }
 
+function refuse(why: string): never {
+  console.error(why)
+  process.exit(2)
+}
+
+const [suite = '', ...words] = process.argv.slice(2)
+if (suites[suite] === undefined) refuse(`The first argument is a suite: ${Object.keys(suites).join(', ')}.`)
+const { options = [], given = [root] } = Object.groupBy(words, word => (word.startsWith('-') ? 'options' : 'given'))
+// npm runs a script at the root, and tells where it was called.
+const { INIT_CWD: calledAt = '.' } = process.env
+const paths = given.map(path => relative(root, resolve(calledAt, path)))
+for (const path of paths) if (filesAt(path).length === 0) refuse(`There is no test file at ${path}.`)
+const files = select(suite, paths)
+for (const path of paths.filter(path => path !== '')) {
+  const leftOut = filesAt(path).filter(file => !files.includes(file))
+  const others = new Set(leftOut.map(file => suiteOf.get(file)))
+  if (others.size > 0) console.log(`${path} has more tests in other suites: ${[...others].join(', ')}`)
+}
+
+process.chdir(root)
 const folder = mkdtempSync(join(tmpdir(), 'tidelog-tests-'))
 process.on('exit', () => rmSync(folder, { recursive: true }))
-const entries = groupsOf(globSync(['src/**/*.test.ts', 'test/*.test.ts']).sort()).map(group => entryOf(group, folder))
-const preloads = ['compile-cache', 'must-end'].map(name => `--require=./test/support/${name}.cjs`)
-const options = ['--test', '--test-concurrency=2', '--test-reporter=spec', ...process.argv.slice(2)]
-const runner = spawn(process.execPath, [...preloads, ...options, ...entries], { stdio: 'inherit' })
+const args = [
+  ...['compile-cache', 'must-end'].map(name => `--require=./test/support/${name}.cjs`),
+  '--test',
+  `--test-concurrency=${availableParallelism()}`,
+  '--test-reporter=./scripts/test-reporter.ts',
+  ...options,
+  ...groupsOf(files).map(group => entryOf(group, folder)),
+]
+const runner = spawn(process.execPath, args, { stdio: 'inherit' })
 for (const signal of ['SIGINT', 'SIGTERM'] as const) process.on(signal, () => runner.kill(signal))
 runner.on('exit', code => process.exit(code ?? 1))

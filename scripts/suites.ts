@@ -1,0 +1,55 @@
+/** Which suite runs each test file. A suite has the name of its npm script; `test/suites.test.ts` checks that CI runs them all. */
+import { globSync } from 'node:fs'
+import { join, sep } from 'node:path'
+
+export const root = join(import.meta.dirname, '..')
+
+/** A file belongs to the first suite that has a pattern for it. */
+export const suites: Readonly<Record<string, readonly string[]>> = {
+  // Simulator runs, planted bugs and long random walks. They need CPU time, and wait for nothing.
+  simulated: [
+    'src/sim/full/{forwarding,health-deadline,losses,metadata-log,nodes,zones}.test.ts',
+    'src/sim/full/{diskless,links,scenarios}/*.test.ts',
+    'src/sim/cores/{mutants,scenarios}/*.test.ts',
+    'src/sim/single/{determinism,mutants,store-hours}.test.ts',
+    'src/sim/{large,search}/*.test.ts',
+  ],
+  // They start programs, or wait in real time.
+  processes: [
+    'test/{cli,downgrade,must-end,produce-order,registry*,released*}.test.ts',
+    'src/server/data-dir/{lock,take-data-dir}.test.ts',
+    'src/platform/native/*.test.ts',
+    'src/embed/stateless.test.ts',
+  ],
+  test: ['src/**/*.test.ts', 'test/*.test.ts'],
+  store: ['test/store/*.test.ts'],
+  clients: ['test/clients/*.test.ts'],
+  console: ['test/console/*.test.ts'],
+  operations: ['test/operations/*.test.ts'],
+  packages: ['test/packages/*.test.ts'],
+  kills: ['test/kills/*.test.ts'],
+  schemas: ['conformance/schemas/*.test.ts'],
+  applications: ['conformance/applications/*.test.ts'],
+}
+
+/** The suite of each test file, by its path from the root. */
+export const suiteOf: ReadonlyMap<string, string> = new Map(
+  Object.entries(suites)
+    .reverse()
+    .flatMap(([suite, patterns]) => globSync(patterns, { cwd: root }).map(file => [file, suite] as const)),
+)
+
+/** The test files at a path from the root, of any suite. */
+export function filesAt(path: string): string[] {
+  return [...suiteOf.keys()].filter(file => path === '' || file === path || file.startsWith(path + sep))
+}
+
+/** The files of `suite` at these paths. A path that has none of them stands for all its test files. */
+export function select(suite: string, paths: readonly string[]): string[] {
+  const selected = paths.flatMap(path => {
+    const all = filesAt(path)
+    const own = all.filter(file => suiteOf.get(file) === suite)
+    return own.length > 0 ? own : all
+  })
+  return [...new Set(selected)].sort()
+}

@@ -1,0 +1,47 @@
+/** No test file is forgotten: each is in a suite, and CI runs each suite. */
+import assert from 'node:assert/strict'
+import { spawnSync } from 'node:child_process'
+import { globSync, readFileSync } from 'node:fs'
+import { join, normalize } from 'node:path'
+import { it } from 'node:test'
+import { filesAt, root, select, suiteOf, suites } from '../scripts/suites.ts'
+
+const read = (path: string) => readFileSync(join(root, path), 'utf8')
+/** A line of CI that runs the suite without selecting files. */
+const lineOf = (suite: string) =>
+  new RegExp(`^(suite|begin) .* npm (run )?${suite}( -- --test-concurrency=\\S+)?$`, 'm')
+
+it('every test file is in a suite, and every pattern has a file', () => {
+  // The suite `packages` runs its consumers and the examples in projects of their own.
+  const exclude = ['test/packages/consumers', '**/node_modules']
+  const files = globSync('{src,test,conformance,bench,scripts}/**/*.test.*', { cwd: root, exclude })
+  assert.deepEqual([...suiteOf.keys()].sort(), files.sort())
+  for (const pattern of Object.values(suites).flat()) assert.ok(globSync(pattern, { cwd: root }).length > 0, pattern)
+})
+
+it('.ci/full runs every suite, and the gate every test in src/ and at the top of test/', () => {
+  const { scripts } = JSON.parse(read('package.json')) as { scripts: Record<string, string> }
+  for (const suite of Object.keys(suites)) {
+    assert.match(
+      scripts[suite] ?? '',
+      new RegExp(`scripts/test.ts ${suite}( --test-concurrency=\\d)?$|test/${suite}/main.ts$`),
+    )
+    assert.match(read('.ci/full'), lineOf(suite))
+  }
+  const gated = [...filesAt('src'), ...globSync('test/*.test.ts', { cwd: root })]
+  for (const suite of new Set(gated.map(file => suiteOf.get(file)))) assert.match(read('.ci/run'), lineOf(`${suite}`))
+})
+
+it("a folder selects the suite's files in it, and a named file runs whatever its suite", () => {
+  const [folder, slow] = [normalize('src/sim/single'), normalize('src/sim/single/determinism.test.ts')]
+  const [quick, simulated] = [select('test', [folder]), select('simulated', [folder])]
+  assert.deepEqual([...quick, ...simulated].sort(), filesAt(folder).sort())
+  assert.ok(simulated.includes(slow))
+  assert.deepEqual(select('test', [slow, slow]), [slow])
+})
+
+it('a path without tests fails the run', () => {
+  const { status, stderr } = spawnSync(process.execPath, ['scripts/test.ts', 'test', 'src/lo'], { cwd: root })
+  assert.equal(status, 2)
+  assert.match(String(stderr), /no test file at .*lo\./)
+})
