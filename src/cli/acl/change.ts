@@ -12,6 +12,7 @@ import {
   patternTypes,
   permissions,
   resourceTypes,
+  textOfAcl,
 } from '../../security/acl.ts'
 import {
   aclsOf,
@@ -27,16 +28,21 @@ import { attempt, CliError } from '../terminal/failure.ts'
 import type { BrokerFlags, OutputFlags } from '../terminal/options.ts'
 import { counted, note, show, tableOf } from '../terminal/output.ts'
 
-type ResourceFlags = BrokerFlags & NamedResources
+interface ResourceFlags extends BrokerFlags {
+  readonly topic?: readonly string[]
+  readonly group?: readonly string[]
+  readonly transactionalId?: readonly string[]
+  readonly cluster?: boolean
+}
 
 interface FilterFlags extends ResourceFlags, OutputFlags {
-  readonly user?: string
+  readonly user?: readonly string[]
 }
 
 interface AddFlags extends ResourceFlags {
   readonly prefix?: boolean
   readonly deny?: boolean
-  readonly host?: string
+  readonly host?: readonly string[]
 }
 
 export async function listAcls(flags: FilterFlags): Promise<void> {
@@ -46,11 +52,13 @@ export async function listAcls(flags: FilterFlags): Promise<void> {
 }
 
 export async function addAcls(user: string, words: string, flags: AddFlags): Promise<void> {
-  if (resourcesOf(flags).length === 0) {
+  if (namedIn(flags).length === 0) {
     throw new CliError(exitCodes.usage, 'specify a resource: --topic, --group, --transactional-id or --cluster')
   }
-  const { prefix: isPrefix = false, deny: isDenied = false } = flags
-  const creations = aclsOf({ ...flags, user, operations: numbersOf(words), isPrefix, isDenied }).map(asSent)
+  const { prefix: isPrefix = false, deny: isDenied = false, host: hosts = [everywhere] } = flags
+  const common = { user, operations: numbersOf(words), isPrefix, isDenied }
+  const acls = namedIn(flags).flatMap(named => hosts.flatMap(host => aclsOf({ ...common, ...named, host })))
+  const creations = distinct(acls).map(asSent)
   await withCluster(flags.brokers, async cluster => {
     await attempt('add ACLs', () => cluster.call('CreateAcls', null, creations))
     note(`${counted(creations.length, 'ACL')} added for ${writtenPrincipal(user)}`)
@@ -58,7 +66,7 @@ export async function addAcls(user: string, words: string, flags: AddFlags): Pro
 }
 
 export async function removeAcls(flags: FilterFlags & { readonly yes?: boolean }): Promise<void> {
-  if (resourcesOf(flags).length === 0 && flags.user === undefined) {
+  if (namedIn(flags).length === 0 && flags.user === undefined) {
     throw new CliError(exitCodes.usage, 'specify which ACLs: --user, --topic, --group, --transactional-id or --cluster')
   }
   await withCluster(flags.brokers, async cluster => {
@@ -72,27 +80,37 @@ export async function removeAcls(flags: FilterFlags & { readonly yes?: boolean }
   })
 }
 
+/** One entry for each resource. */
+function namedIn(flags: ResourceFlags): NamedResources[] {
+  const kinds = ['topic', 'group', 'transactionalId'] as const
+  const named = kinds.flatMap(kind => (flags[kind] ?? []).map(name => ({ [kind]: name })))
+  return flags.cluster === true ? [...named, { cluster: true }] : named
+}
+
+const distinct = (acls: readonly Acl[]) => [...new Map(acls.map(acl => [textOfAcl(acl), acl])).values()]
+
 /** Converts an ACL to the field names of Kafka's requests. */
-function asSent({ patternType: resourcePatternType, permission: permissionType, ...acl }: Acl) {
+export function asSent({ patternType: resourcePatternType, permission: permissionType, ...acl }: Acl) {
   return { ...acl, resourcePatternType, permissionType }
 }
 
 async function findAcls(cluster: ClusterConnection, flags: FilterFlags): Promise<Acl[]> {
-  const asked = resourcesOf(flags)
+  const asked = namedIn(flags).flatMap(resourcesOf)
   const wanted = asked.length === 0 ? [{ resourceType: any, resourceName: null }] : asked
+  const principals = flags.user?.map(writtenPrincipal) ?? [null]
+  const filters = wanted.flatMap(resource => principals.map(principal => ({ ...resource, principal })))
   const answers = await Promise.all(
-    wanted.map(resource =>
+    filters.map(filter =>
       cluster.call<kafka.describeAclsV3.DescribeAclsResponse>('DescribeAcls', null, {
-        ...resource,
+        ...filter,
         resourcePatternType: any,
-        principal: flags.user === undefined ? null : writtenPrincipal(flags.user),
         host: null,
         operation: any,
         permissionType: any,
       }),
     ),
   )
-  return answers.flatMap(({ resources }) =>
+  const found = answers.flatMap(({ resources }) =>
     resources.flatMap(({ resourceType, resourceName, resourcePatternType, acls }) =>
       acls.map(({ principal, host, operation, permissionType }) => {
         const resource = { resourceType, patternType: resourcePatternType, resourceName }
@@ -100,9 +118,10 @@ async function findAcls(cluster: ClusterConnection, flags: FilterFlags): Promise
       }),
     ),
   )
+  return distinct(found)
 }
 
-async function showAcls(acls: readonly Acl[], { output }: OutputFlags): Promise<void> {
+export async function showAcls(acls: readonly Acl[], { output }: OutputFlags): Promise<void> {
   const rows = acls.map(acl => ({
     permission: nameOf(permissions, acl.permission),
     principal: acl.principal,

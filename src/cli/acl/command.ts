@@ -1,11 +1,12 @@
 /** Defines the subcommands and options of `tidelog acl`. `change.ts` implements them. */
 import type { Command } from 'commander'
 import { brokersOption, outputOption, verb, yesOption } from '../terminal/options.ts'
+import { collect } from '../terminal/values.ts'
 
 export function define(program: Command): void {
   const acl = program.command('acl').description('List, add and remove ACLs.')
   resources(verb(acl, 'ls', 'List ACLs.'))
-    .option('--user <NAME>', 'only the ACLs of this user')
+    .option('--user <NAME>', 'only the ACLs of this user; may be repeated', collect(String))
     .addOption(brokersOption())
     .addOption(outputOption())
     .action(async flags => (await import('./change.ts')).listAcls(flags))
@@ -18,12 +19,12 @@ export function define(program: Command): void {
   )
     .option('--prefix', 'treat the resource name as a prefix')
     .option('--deny', 'deny the operations instead; a deny overrides any allow')
-    .option('--host <ADDRESS>', 'only from this IP address')
+    .option('--host <ADDRESS>', 'only from this IP address; may be repeated', collect(String))
     .addOption(brokersOption())
     .action(async (user, words, flags) => (await import('./change.ts')).addAcls(user, words, flags))
   resources(verb(acl, 'rm', 'Remove the ACLs that ls lists with the same options.'))
     .alias('remove')
-    .option('--user <NAME>', 'only the ACLs of this user')
+    .option('--user <NAME>', 'only the ACLs of this user; may be repeated', collect(String))
     .addOption(brokersOption())
     .addOption(outputOption())
     .addOption(yesOption())
@@ -32,8 +33,8 @@ export function define(program: Command): void {
 
 function resources(command: Command): Command {
   return command
-    .option('--topic <NAME>', 'the topic; * means all topics')
-    .option('--group <NAME>', 'the consumer group')
-    .option('--transactional-id <ID>', 'the transactional id')
+    .option('--topic <NAME>', 'the topic; * means all topics; may be repeated', collect(String))
+    .option('--group <NAME>', 'the consumer group; may be repeated', collect(String))
+    .option('--transactional-id <ID>', 'the transactional id; may be repeated', collect(String))
     .option('--cluster', 'the cluster resource')
 }

@@ -90,6 +90,7 @@ export function takeClientConfig(command: Command): void {
   command.hook('preAction', useBootstrapServers)
   const option = new Option('--client-config <FILE>', 'a Kafka client properties file with SASL and TLS settings')
   const kafkas = new Option('--command-config <FILE>').hideHelp()
+  kafkas.attributeName = () => option.attributeName()
   for (const each of [option, kafkas]) {
     command.addOption(
       each.argParser(path => {

@@ -1,16 +1,16 @@
 /** Defines the subcommands of `tidelog schema`. */
 import { type Command, InvalidArgumentError, Option } from 'commander'
 import { brokersOption, outputOption, verb } from '../terminal/options.ts'
-import { wholeNumber } from '../terminal/values.ts'
+import { collect, wholeNumber } from '../terminal/values.ts'
 
 const importHelp = `
 Copies every version with its id, soft-deleted ones too, and the compatibility levels. It changes nothing at the source.
 Run it again to copy what is new, or after an interruption.`
 
-function referenceIn(text: string, before: readonly object[] = []) {
+function referenceIn(text: string) {
   const [, name, subject, version = -1] = /^([^=]+)=(.+?)(?::(\d{1,10}))?$/.exec(text) ?? []
   if (name === undefined) throw new InvalidArgumentError('Write NAME=SUBJECT or NAME=SUBJECT:VERSION.')
-  return [...before, { name, subject, version: Number(version) }]
+  return { name, subject, version: Number(version) }
 }
 
 export function define(program: Command): void {
@@ -29,7 +29,7 @@ export function define(program: Command): void {
       .option(
         '--reference <NAME=SUBJECT>',
         'a schema that it refers to; add :VERSION for an older one; repeatable',
-        referenceIn,
+        collect(referenceIn),
       )
   subcommand('ls [PREFIX]', 'List subjects with their latest versions.').action(async (prefix, flags) =>
     (await import('./subjects.ts')).listSubjects(prefix, flags),

@@ -33,7 +33,10 @@ import { watchStart } from './overdue.ts'
 const garbageCheckMs = 25
 
 /** Returns the exit code when the broker has stopped. */
-export async function start(flags: ReadonlyMap<string, readonly string[]>): Promise<number> {
+export async function start(
+  flags: ReadonlyMap<string, readonly string[]>,
+  flagWarnings: readonly string[],
+): Promise<number> {
   const shard = shardPlaceIn(process.env)
   const shards = shard?.peerPorts.length ?? 1
   const memoryLimitBytes = process.constrainedMemory()
@@ -47,6 +50,7 @@ export async function start(flags: ReadonlyMap<string, readonly string[]>): Prom
   } catch (error) {
     return refuse(error)
   }
+  given.warnings.push(...flagWarnings)
   if (given.settings.shards > 1 && shard === null) {
     const { startShards } = await import('../shards/start.ts')
     return startShards(given.settings, given.warnings).catch(refuse)

@@ -86,11 +86,17 @@ export function parsePair(text: string): readonly [string, string] {
   return [text.slice(0, at), text.slice(at + 1)]
 }
 
+const collectors = new WeakSet<object>()
+
+export const isCollecting = (parser: object | undefined): boolean => parser !== undefined && collectors.has(parser)
+
 /** Wraps a parser for an option that may be repeated, collecting its values in an array. */
 export function collect<T>(
   parse: (text: string) => T,
 ): (text: string, before: readonly T[] | undefined) => readonly T[] {
-  return (text, before) => [...(before ?? []), parse(text)]
+  const collector = (text: string, before: readonly T[] = []) => [...before, parse(text)]
+  collectors.add(collector)
+  return collector
 }
 
 /**
