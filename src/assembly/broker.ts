@@ -9,20 +9,7 @@ import { ClientQuotas } from '../broker/access/client-quotas.ts'
 import { Broker, type BrokerParts, type RequestFacts } from '../broker/broker.ts'
 import { readHere } from '../broker/handlers/fetch.ts'
 import { handlers, served } from '../broker/handlers/index.ts'
-import { changeNodeHandler } from '../broker/internal/change-node.ts'
-import { stagingHandlers } from '../broker/internal/compaction.ts'
-import { giveUpHandler } from '../broker/internal/give-up.ts'
-import { listNodesHandler } from '../broker/internal/list-nodes.ts'
-import { nodeHealthHandler } from '../broker/internal/node-health.ts'
-import { queueStateHandlers } from '../broker/internal/queue-state.ts'
-import { queueHandlers } from '../broker/internal/queues.ts'
-import { recoverHandler, surveyHandler } from '../broker/internal/recover.ts'
-import { repairHandlers } from '../broker/internal/repair.ts'
-import { replicaReadHandlers } from '../broker/internal/replica-reads.ts'
-import { replicateTopicHandler } from '../broker/internal/replicate-topic.ts'
-import { sweepHandler } from '../broker/internal/sweep-store.ts'
-import { fatesHandler, outcomesHandler } from '../broker/internal/transaction-outcomes.ts'
-import { uploadOrderHandler } from '../broker/internal/upload-orders.ts'
+import { coreHandlers } from '../broker/internal/index.ts'
 import { QueueSubsystem } from '../broker/queues/node-queues.ts'
 import { DelayedFetches } from '../broker/records/delayed-fetches.ts'
 import { FetchSessions } from '../broker/records/fetch-sessions.ts'
@@ -32,7 +19,7 @@ import { TransactionalAppends } from '../broker/records/transactional-appends.ts
 import { ClientRequestRelay } from '../broker/relay/relay.ts'
 import { MetadataCatchUp } from '../broker/request/catch-up.ts'
 import { type ConnectionContext, peerConnection } from '../broker/request/context.ts'
-import type { Handler } from '../broker/request/handler.ts'
+import type { Subsystem } from '../broker/request/handler.ts'
 import type { Intercept } from '../broker/request/intercept.ts'
 import { ReadReplicaSelector } from '../broker/request/nearest-replica.ts'
 import { TopicCreator } from '../broker/request/topic-creation.ts'
@@ -65,16 +52,16 @@ import { StandaloneRouting } from '../services/gateway/local-routing.ts'
 import { nearOffsetHandler } from '../services/gateway/near-offsets.ts'
 import type { BrokerOverviewDeps } from '../services/gateway/overview.ts'
 import { BrokerOverview, viewGroupHandler } from '../services/gateway/overview.ts'
-import { finishCopyHandler, linkToolHandlers } from '../services/links/handlers.ts'
+import { linkHandlers } from '../services/links/handlers.ts'
 import { NodeLinks } from '../services/links/node-links.ts'
-import { scheduleHandlers, scheduleToolHandlers } from '../services/schedules/handlers.ts'
+import { queueToolHandlers } from '../services/queues/handlers.ts'
+import { registryHandler } from '../services/registry/handler.ts'
+import { scheduleToolHandlers } from '../services/schedules/handlers.ts'
 import { ScheduleSubsystem } from '../services/schedules/node-schedules.ts'
 import { ConsoleSessions } from '../services/sessions/console-sessions.ts'
+import { tenantToolHandlers } from '../services/tenants/handlers.ts'
 import { CoordinatorCursorServer } from '../services/text/cursor-server.ts'
 import type { CursorGateway } from '../services/text/partition-cursor.ts'
-import { queueToolHandlers } from '../services/tools/queues.ts'
-import { registryHandler } from '../services/tools/registry.ts'
-import { tenantToolHandlers } from '../services/tools/tenants.ts'
 
 export interface BrokerOptions {
   readonly storage: Storage
@@ -283,61 +270,37 @@ export function assembleBroker(given: BrokerOptions): AssembledBroker {
   }
   const gatewayOf = ({ principal, clientHost, alias }: ConnectionContext) =>
     services.gateway(principal, clientHost, alias)
-  const forTools = [
-    ...linkToolHandlers(links),
-    giveUpHandler,
-    changeNodeHandler,
-    listNodesHandler,
-    replicateTopicHandler,
-    ...queueToolHandlers(gatewayOf),
-    ...scheduleToolHandlers(connection => gatewayOf(connection).schedules),
-    registryHandler(gatewayOf),
-    ...tenantToolHandlers(quotas.tenants, services.ownOverview),
-    sweepHandler(() => storage.sweeping()),
-    recoverHandler(storage.recovery, forwarder),
-  ]
-  const forPeers = [
-    surveyHandler(storage.recovery),
-    outcomesHandler(transactions),
-    fatesHandler(transactions),
-    finishCopyHandler(links),
-    ...queueHandlers(queues),
-    ...deduplicator.leader.handlers,
-    ...queueStateHandlers(queueStore),
-    ...scheduleHandlers(schedules),
-    ...(relay?.peerHandlers ?? []),
-    ...(takes?.handlers ?? []),
-    ...replicaReadHandlers(storage),
-    ...stagingHandlers(storage),
-    ...repairHandlers(storage.integrity),
-    uploadOrderHandler(() => storage.tiering?.uploader),
-    nodeHealthHandler(storage),
-    ...activity.peerHandlers,
-    sessions.peerHandler,
-    factsHandler(storage, recordTimes),
-    nearOffsetHandler(storage),
-    viewGroupHandler(services.ownOverview()),
+  const subsystems: (Subsystem | null)[] = [
+    { handlers: coreHandlers(deps) },
+    {
+      handlers: [
+        factsHandler(storage, recordTimes),
+        nearOffsetHandler(storage),
+        viewGroupHandler(services.ownOverview()),
+      ],
+    },
+    { handlers: queueToolHandlers(gatewayOf) },
+    { handlers: scheduleToolHandlers(connection => gatewayOf(connection).schedules) },
+    { handlers: [registryHandler(gatewayOf)] },
+    { handlers: tenantToolHandlers(quotas.tenants, services.ownOverview) },
+    activity,
+    sessions,
+    { handlers: linkHandlers(links), stop: () => links.stop() },
+    schedules,
+    queues,
+    deduplicator.leader,
+    relay,
+    cluster,
+    takes,
+    leftOpen,
+    hanging,
+    transactions,
+    groups,
   ]
   const broker: Broker = new Broker({
     deps,
-    handlers: byKey(forClients),
-    toolHandlers: byKey(forTools),
-    peerHandlers: byKey(forPeers),
-    subsystems: [
-      activity,
-      sessions,
-      links,
-      schedules,
-      queues,
-      deduplicator,
-      relay,
-      cluster,
-      takes,
-      leftOpen,
-      hanging,
-      transactions,
-      groups,
-    ].filter(subsystem => subsystem !== null),
+    handlers: forClients,
+    subsystems: subsystems.filter(subsystem => subsystem !== null),
     relay,
     quotas,
     accessFrom,
@@ -347,8 +310,6 @@ export function assembleBroker(given: BrokerOptions): AssembledBroker {
   })
   return Object.assign(broker, services)
 }
-
-const byKey = (list: readonly Handler[]) => new Map(list.map(handler => [handler.api.key, handler]))
 
 /** Strips the leading slash of Kafka's client host notation, because ACLs store the address without it. */
 const addressOf = (clientHost: string) => clientHost.replace(/^\//, '')

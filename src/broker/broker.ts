@@ -3,11 +3,13 @@
  * steps in between: finding the API and version, choosing the handler, and handling a failed request.
  */
 import { isClosed } from '../base/errors.ts'
+import { invariant } from '../base/invariant.ts'
 import { emptyRope, type Rope, sliceRope } from '../base/rope.ts'
 import { type ConnectionQuotas, connectionQuotas } from '../config/dynamic-configs.ts'
 import type { GroupCoordinator } from '../coordinator/groups/coordinator.ts'
 import type { RoutedQueueStore } from '../coordinator/queues/routed-queue-store.ts'
 import { isFatal, isUndecided } from '../engine/api/faults.ts'
+import { isForTools } from '../engine/api/peer-api.ts'
 import { type Api, apis, servesVersion } from '../wire/api-keys.ts'
 import { decodeRequest, encodeResponse } from '../wire/exchange.ts'
 import { type ArrivedFrame, frameLengthBytes } from '../wire/frame.ts'
@@ -18,7 +20,6 @@ import type { Access } from './access/api-permissions.ts'
 import type { ClientQuotas } from './access/client-quotas.ts'
 import type { TenantTraffic } from './access/tenant-traffic.ts'
 import { unknownApiVersionsVersion } from './handlers/api-versions.ts'
-import { backupHandlers } from './internal/backups.ts'
 import type { ClientRequestRelay } from './relay/relay.ts'
 import type { MetadataCatchUp } from './request/catch-up.ts'
 import type { BrokerDeps } from './request/context.ts'
@@ -49,12 +50,8 @@ export interface ResponseFrame extends SentRope {
 export interface BrokerParts {
   /** Dependencies for requests that bypass ACLs: those from other nodes and from the embedding program. */
   readonly deps: BrokerDeps
-  /** The handlers of Kafka's APIs, by API key. */
-  readonly handlers: ReadonlyMap<number, Handler>
-  /** Handlers of the command line's own APIs, which are not advertised to clients. */
-  readonly toolHandlers: ReadonlyMap<number, Handler>
-  /** Handlers of requests that only other nodes may send. */
-  readonly peerHandlers: ReadonlyMap<number, Handler>
+  /** The handlers of Kafka's APIs. */
+  readonly handlers: readonly Handler[]
   /** In the order of their shutdown. */
   readonly subsystems: readonly Subsystem[]
   readonly relay: ClientRequestRelay | null
@@ -76,6 +73,10 @@ export class Broker implements AsyncDisposable {
   readonly requests = new RequestStats()
   /** Null on a standalone node. */
   readonly relay: ClientRequestRelay | null
+  /** The subsystems' handlers, which are not advertised. */
+  readonly internalHandlers: readonly Handler[]
+  readonly #forClients: ReadonlyMap<number, Handler>
+  readonly #forPeers: ReadonlyMap<number, Handler>
   readonly #deps: BrokerParts
   readonly #handlerDeps: BrokerDeps
   readonly #quotas: ClientQuotas
@@ -86,6 +87,9 @@ export class Broker implements AsyncDisposable {
     this.#handlerDeps = deps.deps
     this.#quotas = deps.quotas
     this.relay = deps.relay
+    this.internalHandlers = deps.subsystems.flatMap(subsystem => subsystem.handlers ?? [])
+    this.#forClients = byKey([...deps.handlers, ...this.internalHandlers.filter(({ api }) => isForTools(api))])
+    this.#forPeers = byKey([...deps.handlers, ...this.internalHandlers])
   }
 
   /**
@@ -155,9 +159,7 @@ export class Broker implements AsyncDisposable {
    */
   async handle(frame: ArrivedFrame, connection: ConnectionContext): Promise<ResponseFrame | null> {
     const { apiKey, apiVersion: version, correlationId } = peekRequest(frame)
-    const forPeers = connection === peerConnection ? this.#deps.peerHandlers.get(apiKey) : undefined
-    const handler =
-      this.#deps.handlers.get(apiKey) ?? forPeers ?? this.#deps.toolHandlers.get(apiKey) ?? backupHandlers.get(apiKey)
+    const handler = (connection === peerConnection ? this.#forPeers : this.#forClients).get(apiKey)
     if (handler === undefined) throw unservedApi(frame)
     const { api } = handler
     if (!servesVersion(api, version)) return refuseVersion(api, frame, correlationId)
@@ -248,6 +250,12 @@ export class Broker implements AsyncDisposable {
       deps: this.#depsFor(connection),
     }
   }
+}
+
+function byKey(handlers: readonly Handler[]): ReadonlyMap<number, Handler> {
+  const found = new Map(handlers.map(handler => [handler.api.key, handler]))
+  invariant(found.size === handlers.length, 'each API has a key of its own')
+  return found
 }
 
 async function meet(

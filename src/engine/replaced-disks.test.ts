@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { type NodeId, offset } from '../base/ids.ts'
-import { giveUpApi } from '../broker/internal/give-up.ts'
+import { giveUpApi } from '../broker/internal/messages.ts'
 import { readCommitted, transactionalBatch } from '../broker/testing/committed-reader.ts'
 import { errorIn } from '../broker/testing/test-broker.ts'
 import type { PeerMessage } from '../node/peer-messages.ts'

@@ -5,7 +5,7 @@
 import { forEachConcurrently } from '../base/concurrently.ts'
 import { type Clock, sleep } from '../io/clock.ts'
 import { describeLinksApi, type LinkStatus, promoteTopicApi } from '../services/links/messages.ts'
-import { countQueuesApi, groupsPerRequestMax } from '../services/tools/queues.ts'
+import { countQueuesApi, groupsPerRequestMax } from '../services/queues/messages.ts'
 import { kafkaErrors } from '../wire/kafka-errors.ts'
 import { listOffsetsTimes } from '../wire/messages/list-offsets.ts'
 import type { Copier } from './copier.ts'

@@ -5,7 +5,6 @@
  */
 
 import type { QuotaSettings } from '../../config/access-settings.ts'
-import { peerKeys } from '../../engine/api/peer-api.ts'
 import type { SecurityStore } from '../../engine/api/security-store.ts'
 import type { Clock } from '../../io/clock.ts'
 import { type Identity, userOf } from '../../security/principal.ts'
@@ -133,7 +132,7 @@ export class ClientQuotas {
     const client = clientOf(asker)
     const busy = this.charge('request_percentage', client, busyMs)
     if (this.#changedTooMuch.has(asker)) return Math.max(busy, this.#changeExcessMs(client))
-    if (api === apis.produce || api.key === peerKeys.copyBatches)
+    if (api === apis.produce || api.name === 'CopyBatches')
       return Math.max(busy, this.charge('producer_byte_rate', client, requestBytes))
     if (api === apis.fetch || api === apis.shareFetch)
       return Math.max(busy, this.charge('consumer_byte_rate', client, answerBytes))

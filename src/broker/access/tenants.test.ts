@@ -3,7 +3,6 @@ import { test } from 'node:test'
 import type { Offset, TopicId } from '../../base/ids.ts'
 import { ropeOf, sliceRope } from '../../base/rope.ts'
 import fc from '../../base/testing/fast-check.ts'
-import { peerKeys } from '../../engine/api/peer-api.ts'
 import { recoverClusterApi } from '../../engine/api/recovery-requests.ts'
 import type { Storage } from '../../engine/api/storage.ts'
 import { sleep } from '../../io/clock.ts'
@@ -12,7 +11,7 @@ import { listLimits, type TenantLimits } from '../../security/tenants.ts'
 import { problemOf } from '../../server/http/writes/refusals.ts'
 import type { Done } from '../../services/gateway/outcomes.ts'
 import { copyBatchesApi, linkTopicsApi } from '../../services/links/messages.ts'
-import { changeTenantApi, describeTenantsApi } from '../../services/tools/tenants.ts'
+import { changeTenantApi, describeTenantsApi } from '../../services/tenants/messages.ts'
 import { type Api, apis } from '../../wire/api-keys.ts'
 import { encodeRequest } from '../../wire/exchange.ts'
 import { frameLengthBytes } from '../../wire/frame.ts'
@@ -20,9 +19,7 @@ import { kafkaErrorName } from '../../wire/kafka-errors.ts'
 import { UnsupportedRequest } from '../../wire/protocol-error.ts'
 import { draftsOf } from '../../wire/testing/arbitraries.ts'
 import { backupHandlers } from '../internal/backups.ts'
-import { giveUpApi } from '../internal/give-up.ts'
-import { replicateTopicApi } from '../internal/replicate-topic.ts'
-import { sweepStoreApi } from '../internal/sweep-store.ts'
+import { giveUpApi, replicateTopicApi, sweepStoreApi } from '../internal/messages.ts'
 import { type Case, requestsAbout } from '../testing/tenant-requests.ts'
 import { batchOf, errorIn, type TestClient, testBroker, testConnection } from '../testing/test-broker.ts'
 import { timedCluster } from '../testing/timed-cluster.ts'
@@ -112,7 +109,7 @@ const ofCluster: readonly Api[] = [
   ...[apis.describeQuorum, apis.listConfigResources, apis.describeClientQuotas, apis.alterClientQuotas],
   ...[apis.updateFeatures, apis.unregisterBroker, apis.writeTxnMarkers],
   ...[giveUpApi, replicateTopicApi, sweepStoreApi, recoverClusterApi],
-  ...[...backupHandlers.values()].map(({ api }) => api),
+  ...backupHandlers.map(({ api }) => api),
 ]
 /** The broker refuses these to every client. */
 const ofNoClient: readonly Api[] = [
@@ -126,7 +123,7 @@ test('every API that a client can reach has a case for tenants', async () => {
   const missing = []
   for (const [name, key] of [
     ...Object.values(apis).map(api => [api.name, api.key] as const),
-    ...Object.entries(peerKeys),
+    ...broker.internalHandlers.map(({ api }) => [api.name, api.key] as const),
   ]) {
     const frame = Buffer.from([key >> 8, key & 0xff, 0x7f, 0, 0, 0, 0, 0, 0, 0])
     const isUnknown = (error: Error) => error instanceof UnsupportedRequest && error.message.includes('there is no API')

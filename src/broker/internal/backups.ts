@@ -6,111 +6,20 @@
 
 import type { BackupService, Refusal } from '../../backup/backups.ts'
 import { ropeOf } from '../../base/rope.ts'
-import { peerApi, peerTable } from '../../engine/api/peer-api.ts'
+import { failureOf } from '../../engine/api/peer-api.ts'
 import type { Api } from '../../wire/api-keys.ts'
-import {
-  array,
-  bool,
-  int16,
-  int32,
-  int64,
-  message,
-  nullableString,
-  records,
-  string,
-  struct,
-  tagged,
-  uint32,
-} from '../../wire/messages/schema.ts'
+import { kafkaErrors } from '../../wire/kafka-errors.ts'
 import { clusterAdvice } from '../access/acl-authorizer.ts'
 import { accessRules, clusterResource } from '../access/api-permissions.ts'
 import type { RequestContext } from '../request/context.ts'
 import { type Handler, handler } from '../request/handler.ts'
-
-/** Fields of every response. If `refusal` is set, it gives the reason and the other fields are empty. */
-const outcome = { errorCode: int16, refusal: nullableString }
-
-export const beginBackupApi = peerApi(
-  'BeginBackup',
-  message({
-    name: 'BeginBackupRequest',
-    ...peerTable('beginBackup'),
-    body: { canCopyStore: tagged(0, 0, bool, false) },
-  }),
-  message({
-    name: 'BeginBackupResponse',
-    ...peerTable('beginBackup'),
-    body: {
-      ...outcome,
-      backup: int64,
-      takenAtMs: int64,
-      clusterId: string,
-      nodeId: int32,
-      nodes: int32,
-      files: int32,
-      hasDisklessTopics: tagged(0, 0, bool, false),
-      /**
-       * Set by a stateless node, whose data is all in the object store: the URL of that store, which the client copies
-       * instead. No backup has begun in that case.
-       */
-      statelessStore: tagged(1, 0, string, ''),
-    },
-  }),
-)
-
-export const listBackupApi = peerApi(
-  'ListBackup',
-  message({ name: 'ListBackupRequest', ...peerTable('listBackup'), body: { backup: int64, from: int32 } }),
-  message({
-    name: 'ListBackupResponse',
-    ...peerTable('listBackup'),
-    body: {
-      ...outcome,
-      /**
-       * `end` is -1 for an immutable file, which is read whole. Otherwise the data ends at `end`, and zeros follow up
-       * to `bytes`.
-       */
-      files: array(struct({ path: string, end: int64, bytes: int64 })),
-    },
-  }),
-)
-
-export const readBackupApi = peerApi(
-  'ReadBackup',
-  message({
-    name: 'ReadBackupRequest',
-    ...peerTable('readBackup'),
-    body: {
-      backup: int64,
-      wanted: array(struct({ file: int32, position: int64, /** -1 for none. */ checksumBefore: int64 })),
-    },
-  }),
-  message({
-    name: 'ReadBackupResponse',
-    ...peerTable('readBackup'),
-    body: {
-      ...outcome,
-      /**
-       * Pieces for as many of the requested files as fit, in order. `end` is -1 for a deleted file that the backup does
-       * not need.
-       */
-      pieces: array(struct({ file: int32, position: int64, end: int64, checksum: uint32, bytes: records })),
-    },
-  }),
-)
-
-export const endBackupApi = peerApi(
-  'EndBackup',
-  message({ name: 'EndBackupRequest', ...peerTable('endBackup'), body: { backup: int64 } }),
-  message({ name: 'EndBackupResponse', ...peerTable('endBackup'), body: outcome }),
-)
+import { beginBackupApi, endBackupApi, listBackupApi, readBackupApi } from './messages.ts'
 
 const listedMax = 5_000
-export const clusterAuthorizationFailed = 31
 const done = { errorCode: 0, refusal: null }
 const refused = ({ refusal }: Refusal) => ({ errorCode: -1, refusal })
 
-const handlers: readonly Handler[] = [
+export const backupHandlers: readonly Handler[] = [
   backupHandler(beginBackupApi, async (backups, { canCopyStore }, { deps, connection }) => {
     const { clusterId, nodeId } = deps.storage
     if (canCopyStore && deps.configs.isStateless === true)
@@ -153,24 +62,13 @@ const handlers: readonly Handler[] = [
   }),
 ]
 
-export const backupHandlers: ReadonlyMap<number, Handler> = new Map(handlers.map(each => [each.api.key, each]))
-
 type Request<A extends Api> = Parameters<Handler<A>['handle']>[0]
 
 function backupHandler<A extends Api>(
   api: A,
   answer: (backups: BackupService, request: Request<A>, context: RequestContext) => object | Promise<object>,
 ): Handler {
-  const empty = {
-    ...done,
-    backup: 0,
-    takenAtMs: 0,
-    clusterId: '',
-    nodeId: 0,
-    nodes: 0,
-    files: api === listBackupApi ? [] : 0,
-    pieces: [],
-  }
+  const empty = failureOf(api, 'NONE') as object
   return handler({
     api: api as Api,
     async handle(request, context) {
@@ -178,7 +76,7 @@ function backupHandler<A extends Api>(
       if (!access.check(context.principal, accessRules.writeTxnMarkers, clusterResource)) {
         return {
           ...empty,
-          errorCode: clusterAuthorizationFailed,
+          errorCode: kafkaErrors.CLUSTER_AUTHORIZATION_FAILED,
           refusal: clusterAdvice(
             access,
             context.principal,

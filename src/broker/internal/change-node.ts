@@ -4,61 +4,17 @@
  */
 import type { NodeId } from '../../base/ids.ts'
 import { departureActions } from '../../engine/api/departures.ts'
-import { peerApi, peerTable } from '../../engine/api/peer-api.ts'
-import { type KafkaErrorName, kafkaErrors } from '../../wire/kafka-errors.ts'
-import {
-  array,
-  bool,
-  int16,
-  int32,
-  int64,
-  message,
-  nullableString,
-  string,
-  struct,
-} from '../../wire/messages/schema.ts'
+import { failureOf } from '../../engine/api/peer-api.ts'
+import type { KafkaErrorName } from '../../wire/kafka-errors.ts'
 import { changeNode } from '../admin/node-departures.ts'
-import { handler } from '../request/handler.ts'
+import { internalHandler } from '../request/handler.ts'
+import { changeNodeApi } from './messages.ts'
 
-const request = message({
-  name: 'ChangeNodeRequest',
-  ...peerTable('changeNode'),
-  /** `action` is one of `departureActions`. */
-  body: { nodeId: int32, action: string, acceptsDataLoss: bool },
-})
-const response = message({
-  name: 'ChangeNodeResponse',
-  ...peerTable('changeNode'),
-  body: {
-    errorCode: int16,
-    errorMessage: nullableString,
-    state: string,
-    leads: int32,
-    openSegments: int32,
-    segmentsToCopy: int32,
-    bytesToCopy: int64,
-    bytesInStore: int64,
-    obstacles: array(struct({ code: string, message: string, topics: array(string) })),
-    isRemovable: bool,
-  },
-})
-export const changeNodeApi = peerApi('ChangeNode', request, response)
+const refused = (error: KafkaErrorName, message: string | null) => failureOf(changeNodeApi, error, message)
 
-const noDrain = {
-  ...{ leads: 0, openSegments: 0, segmentsToCopy: 0, bytesToCopy: 0, bytesInStore: 0 },
-  ...{ obstacles: [], isRemovable: false },
-}
-
-const refused = (error: KafkaErrorName, errorMessage: string | null) => ({
-  ...noDrain,
-  errorCode: kafkaErrors[error],
-  errorMessage,
-  state: '',
-})
-
-export const changeNodeHandler = handler({
-  api: changeNodeApi,
-  async handle({ nodeId: id, action: asked, acceptsDataLoss }, context) {
+export const changeNodeHandler = internalHandler(
+  changeNodeApi,
+  async ({ nodeId: id, action: asked, acceptsDataLoss }, context) => {
     const nodeId = id as NodeId
     const action = departureActions.find(known => known === asked)
     if (action === undefined) return refused('INVALID_REQUEST', 'this broker does not know the action')
@@ -68,5 +24,4 @@ export const changeNodeHandler = handler({
     const drain = departures.drains().find(one => one.nodeId === nodeId)
     return { ...refused('NONE', null), ...drain, state: departures.stateOf(nodeId) }
   },
-  failed: (_request, error) => refused(error, null),
-})
+)

@@ -9,58 +9,17 @@ import type { Command } from '../../cluster/commands.ts'
 import type { Outcome } from '../../cluster/outcome.ts'
 import type { UnreadableRange } from '../../cluster/redundancy.ts'
 import { isUndecided } from '../../engine/api/faults.ts'
-import { peerApi, peerTable } from '../../engine/api/peer-api.ts'
+import { failureOf } from '../../engine/api/peer-api.ts'
 import type { CorruptSegment } from '../../engine/api/services.ts'
 import type { PartitionStore, Topic } from '../../engine/api/storage.ts'
 import { isLostRange } from '../../engine/health/missing-replicas.ts'
-import { type KafkaErrorName, kafkaErrors } from '../../wire/kafka-errors.ts'
-import {
-  array,
-  bool,
-  int16,
-  int32,
-  int64,
-  message,
-  nullableString,
-  string,
-  struct,
-} from '../../wire/messages/schema.ts'
+import type { KafkaErrorName } from '../../wire/kafka-errors.ts'
 import { clusterAdvice } from '../access/acl-authorizer.ts'
 import { accessRules, clusterResource } from '../access/api-permissions.ts'
 import { logChange } from '../request/audit.ts'
 import type { RequestContext } from '../request/context.ts'
-import { handler } from '../request/handler.ts'
-
-const request = message({
-  name: 'GiveUpRequest',
-  ...peerTable('giveUp'),
-  /** A null `topic` selects all topics, and a `partition` of -1 all partitions. */
-  body: { topic: nullableString, partition: int32, acceptsLoss: bool },
-})
-const response = message({
-  name: 'GiveUpResponse',
-  ...peerTable('giveUp'),
-  body: {
-    errorCode: int16,
-    errorMessage: nullableString,
-    /**
-     * An `end` of -1 marks the open segment, which cannot be given up. With `isCorrupt`, the range is a whole segment
-     * in which some records are still valid.
-     */
-    ranges: array(
-      struct({
-        topic: string,
-        partition: int32,
-        start: int64,
-        end: int64,
-        bytes: int64,
-        isCorrupt: bool,
-        isGivenUp: bool,
-      }),
-    ),
-  },
-})
-export const giveUpApi = peerApi('GiveUp', request, response)
+import { internalHandler } from '../request/handler.ts'
+import { giveUpApi } from './messages.ts'
 
 /** Maximum number of segments per metadata command, and of commands in flight. */
 const segmentsMax = 10_000
@@ -74,15 +33,11 @@ interface Lost {
   isGivenUp: boolean
 }
 
-const refused = (error: KafkaErrorName, errorMessage: string | null) => ({
-  errorCode: kafkaErrors[error],
-  errorMessage,
-  ranges: [],
-})
+const refused = (error: KafkaErrorName, message: string | null) => failureOf(giveUpApi, error, message)
 
-export const giveUpHandler = handler({
-  api: giveUpApi,
-  async handle({ topic: name, partition: index, acceptsLoss }, context) {
+export const giveUpHandler = internalHandler(
+  giveUpApi,
+  async ({ topic: name, partition: index, acceptsLoss }, context) => {
     const { access, storage } = context.deps
     if (!access.check(context.principal, accessRules.updateFeatures, clusterResource)) {
       return refused(
@@ -110,8 +65,7 @@ export const giveUpHandler = handler({
     }))
     return { ...refused(why === null ? 'NONE' : 'INVALID_REQUEST', why), ranges }
   },
-  failed: (_request, error) => refused(error, null),
-})
+)
 
 function lostIn(topics: readonly Topic[], index: number): Lost[] {
   return topics.flatMap(({ name: topic, partitions }) =>

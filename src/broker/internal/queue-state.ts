@@ -12,49 +12,45 @@ import {
 } from '../../coordinator/queues/queue-messages.ts'
 import type { RoutedQueueStore } from '../../coordinator/queues/routed-queue-store.ts'
 import { type KafkaErrorName, kafkaErrors } from '../../wire/kafka-errors.ts'
-import { type Handler, handler } from '../request/handler.ts'
+import { type Handler, internalHandler } from '../request/handler.ts'
 
 export function queueStateHandlers(store: RoutedQueueStore): Handler[] {
   const { local } = store
   return [
-    handler({
-      api: claimQueueApi,
-      handle: async ({ groupId, start, starter, ...asked }) => {
+    internalHandler(
+      claimQueueApi,
+      async ({ groupId, start, starter, ...asked }) => {
         const beginning = { start: start < 0 ? null : (start as Offset), starter: starters[starter] ?? 'nobody' }
         return portionResponse(await local.claim(groupId, { ...asked, ...beginning }))
       },
-      failed: (_request, error) => portionResponse(refusal(forLeader(error))),
-    }),
-    handler({
-      api: readQueueApi,
-      handle: async ({ groupId, ownerEpoch, fromPage, ...id }) =>
+      noPortion,
+    ),
+    internalHandler(
+      readQueueApi,
+      async ({ groupId, ownerEpoch, fromPage, ...id }) =>
         portionResponse(await local.portion(groupId, id, ownerEpoch, fromPage)),
-      failed: (_request, error) => portionResponse(refusal(forLeader(error))),
-    }),
-    handler({
-      api: writeQueuesApi,
-      async handle({ groupId, round, changes }) {
+      noPortion,
+    ),
+    internalHandler(
+      writeQueuesApi,
+      async ({ groupId, round, changes }) => {
         const outcome = await local.write(groupId, round, changes)
         if (isRefused(outcome)) return { errorCode: kafkaErrors[outcome.error], errorCodes: [] }
         return { errorCode: kafkaErrors.NONE, errorCodes: outcome.errors.map(error => kafkaErrors[error]) }
       },
-      failed: (_request, error) => ({ errorCode: kafkaErrors[forLeader(error)], errorCodes: [] }),
-    }),
-    handler({
-      api: summarizeQueuesApi,
-      async handle({ groupId }) {
+      retriable,
+    ),
+    internalHandler(
+      summarizeQueuesApi,
+      async ({ groupId }) => {
         const { error, ...found } = await local.summaries(groupId)
         return { errorCode: kafkaErrors[error], ...found }
       },
-      failed: (_request, error) => ({ errorCode: kafkaErrors[forLeader(error)], queues: [] }),
-    }),
-    handler({
-      api: fenceQueuesApi,
-      handle({ groupId, queues }) {
-        store.fenced(groupId, queues)
-        return { errorCode: kafkaErrors.NONE }
-      },
-      failed: (_request, error) => ({ errorCode: kafkaErrors[error] }),
+      retriable,
+    ),
+    internalHandler(fenceQueuesApi, ({ groupId, queues }) => {
+      store.fenced(groupId, queues)
+      return { errorCode: kafkaErrors.NONE }
     }),
   ]
 }
@@ -67,6 +63,8 @@ function portionResponse(outcome: Portion | Refused) {
 }
 
 /** Maps a timeout to an error that the partition leader retries. */
-function forLeader(error: KafkaErrorName): KafkaErrorName {
-  return error === 'REQUEST_TIMED_OUT' ? 'COORDINATOR_NOT_AVAILABLE' : error
+function retriable(error: KafkaErrorName) {
+  return { errorCode: kafkaErrors[error === 'REQUEST_TIMED_OUT' ? 'COORDINATOR_NOT_AVAILABLE' : error] }
 }
+
+const noPortion = (error: KafkaErrorName) => ({ ...portionResponse(refusal(error)), ...retriable(error) })

@@ -3,30 +3,31 @@ import type { Offset } from '../../base/ids.ts'
 import { emptyRope } from '../../base/rope.ts'
 import type { PartitionId } from '../../chain/segment.ts'
 import { canWait, isWorthARetry } from '../../engine/api/faults.ts'
+import { failureOf } from '../../engine/api/peer-api.ts'
 import type { Storage } from '../../engine/api/storage.ts'
 import { findApi, readApi, transactionsApi } from '../../engine/partition/peer-replicas.ts'
 import { type KafkaErrorName, kafkaErrors } from '../../wire/kafka-errors.ts'
-import { type Handler, handler } from '../request/handler.ts'
+import { type Handler, internalHandler } from '../request/handler.ts'
 
 const nowhere = { offset: -1, timestampMs: -1, leaderEpoch: -1 }
 
 export function replicaReadHandlers(storage: Storage): readonly Handler[] {
   const partitionOf = ({ topicId, index }: PartitionId) => storage.topicById(topicId)?.partitions[index]
   return [
-    handler({
-      api: readApi,
-      async handle({ topicId, index, from, bytesMax, minOne }, { releases }) {
+    internalHandler(
+      readApi,
+      async ({ topicId, index, from, bytesMax, minOne }, { releases }) => {
         const request = { from: from as Offset, bytesMax, minOne, isOfReplica: true }
         const read = await partitionOf({ topicId, index })?.read(request)
         if (read === undefined) return failed('UNKNOWN_TOPIC_OR_PARTITION')
         if (read.release !== undefined) releases.push(read.release)
         return { errorCode: kafkaErrors[read.error], records: read.records }
       },
-      failed: (_request, error) => failed(error),
-    }),
-    handler({
-      api: findApi,
-      async handle({ topicId, index, within, timestampMs }) {
+      failed,
+    ),
+    internalHandler(
+      findApi,
+      async ({ topicId, index, within, timestampMs }) => {
         const store = partitionOf({ topicId, index })
         if (store === undefined) return notFound('UNKNOWN_TOPIC_OR_PARTITION')
         const at = within as Offset
@@ -38,25 +39,20 @@ export function replicaReadHandlers(storage: Storage): readonly Handler[] {
           throw error
         }
       },
-      failed: (_request, error) => notFound(error),
-    }),
-    handler({
-      api: transactionsApi,
-      async handle({ topicId, index, within }) {
-        try {
-          const found = await partitionOf({ topicId, index })?.transactionsIn(within as Offset)
-          if (found == null) return untold('KAFKA_STORAGE_ERROR')
-          return { errorCode: kafkaErrors.NONE, ...found, ended: found.ended === undefined ? null : [...found.ended] }
-        } catch (error) {
-          if (canWait(error)) return untold('KAFKA_STORAGE_ERROR')
-          throw error
-        }
-      },
-      failed: (_request, error) => untold(error),
+      notFound,
+    ),
+    internalHandler(transactionsApi, async ({ topicId, index, within }) => {
+      try {
+        const found = await partitionOf({ topicId, index })?.transactionsIn(within as Offset)
+        if (found == null) return failureOf(transactionsApi, 'KAFKA_STORAGE_ERROR')
+        return { errorCode: kafkaErrors.NONE, ...found, ended: found.ended === undefined ? null : [...found.ended] }
+      } catch (error) {
+        if (canWait(error)) return failureOf(transactionsApi, 'KAFKA_STORAGE_ERROR')
+        throw error
+      }
     }),
   ]
 }
 
-const untold = (error: KafkaErrorName) => ({ errorCode: kafkaErrors[error], aborted: [], open: [] })
 const failed = (error: KafkaErrorName) => ({ errorCode: kafkaErrors[error], records: emptyRope })
 const notFound = (error: KafkaErrorName) => ({ errorCode: kafkaErrors[error], ...nowhere })

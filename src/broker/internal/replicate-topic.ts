@@ -4,45 +4,19 @@
  */
 
 import type { ChangeOutcome } from '../../engine/api/change-outcome.ts'
-import { peerApi, peerTable } from '../../engine/api/peer-api.ts'
+import { failureOf } from '../../engine/api/peer-api.ts'
 import { type KafkaErrorName, kafkaErrors } from '../../wire/kafka-errors.ts'
-import { bool, int16, int32, message, nullableString, string } from '../../wire/messages/schema.ts'
 import { clusterAdvice } from '../access/acl-authorizer.ts'
 import { accessRules, clusterResource } from '../access/api-permissions.ts'
-import { handler } from '../request/handler.ts'
+import { internalHandler } from '../request/handler.ts'
 import { factorProblem, fewReplicasProblem } from '../request/replica-placement.ts'
+import { keepsFactor, replicateTopicApi } from './messages.ts'
 
-/** Value of `replicationFactor` that leaves it unchanged. */
-export const keepsFactor = -1
+const refused = (error: KafkaErrorName, message: string | null) => failureOf(replicateTopicApi, error, message)
 
-export const replicateTopicApi = peerApi(
-  'ReplicateTopic',
-  message({
-    name: 'ReplicateTopicRequest',
-    ...peerTable('replicateTopic'),
-    body: { name: string, replicationFactor: int32, unassigns: bool },
-  }),
-  message({
-    name: 'ReplicateTopicResponse',
-    ...peerTable('replicateTopic'),
-    /**
-     * `hasChanged` is true if the number of replicas changed, which also removes manual assignments. `assigned` is the
-     * number of partitions that had an assignment before the request.
-     */
-    body: { errorCode: int16, errorMessage: nullableString, hasChanged: bool, assigned: int32 },
-  }),
-)
-
-const refused = (error: KafkaErrorName, errorMessage: string | null) => ({
-  errorCode: kafkaErrors[error],
-  errorMessage,
-  hasChanged: false,
-  assigned: 0,
-})
-
-export const replicateTopicHandler = handler({
-  api: replicateTopicApi,
-  async handle({ name, replicationFactor: factor, unassigns }, { deps: { storage, access }, principal }) {
+export const replicateTopicHandler = internalHandler(
+  replicateTopicApi,
+  async ({ name, replicationFactor: factor, unassigns }, { deps: { storage, access }, principal }) => {
     const rule = accessRules.alterPartitionReassignments
     if (!access.check(principal, rule, clusterResource))
       return refused(
@@ -66,5 +40,4 @@ export const replicateTopicHandler = handler({
     if (outcome !== undefined && outcome.error !== 'NONE') return refused(outcome.error, outcome.message)
     return { errorCode: kafkaErrors.NONE, errorMessage: null, hasChanged, assigned: counts.length }
   },
-  failed: (_request, error) => refused(error, null),
-})
+)

@@ -6,26 +6,26 @@
 import type { TransactionCoordinator } from '../../coordinator/transactions/coordinator.ts'
 import { outcomesApi } from '../../coordinator/transactions/dangling-transactions.ts'
 import { fatesApi } from '../../coordinator/transactions/hanging-transactions.ts'
-import { type Handler, handler } from '../request/handler.ts'
+import { type Handler, internalHandler } from '../request/handler.ts'
 
 export function fatesHandler(transactions: Pick<TransactionCoordinator, 'fatesOf'>): Handler {
-  return handler({
-    api: fatesApi,
-    handle({ logs, open }) {
+  return internalHandler(
+    fatesApi,
+    ({ logs, open }) => {
       const fates = transactions.fatesOf(logs, open)
       return fates === null ? { errorCode: -1, fates: [] } : { errorCode: 0, fates }
     },
-    failed: () => ({ errorCode: -1, fates: [] }),
-  })
+    () => ({ errorCode: -1 }),
+  )
 }
 
 export function outcomesHandler(transactions: Pick<TransactionCoordinator, 'areCommitted'>): Handler {
-  return handler({
-    api: outcomesApi,
-    async handle({ logs, left }) {
+  return internalHandler(
+    outcomesApi,
+    async ({ logs, left }) => {
       const areCommitted = await transactions.areCommitted(logs, left)
       return areCommitted === null ? { errorCode: -1, areCommitted: [] } : { errorCode: 0, areCommitted }
     },
-    failed: () => ({ errorCode: -1, areCommitted: [] }),
-  })
+    () => ({ errorCode: -1 }),
+  )
 }

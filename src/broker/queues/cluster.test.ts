@@ -2,8 +2,8 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { Prng } from '../../base/prng.ts'
 import { offsetsTopicName } from '../../config/topic-names.ts'
-import { peerKeys } from '../../engine/api/peer-api.ts'
 import { sleep } from '../../io/clock.ts'
+import { lockApi, watchApi } from './messages.ts'
 import { groupId, numbered, ok, QueueWorld, topic, valuesOf, watched } from './testing/queue-world.ts'
 
 const three = { nodes: 3, partitions: 3 }
@@ -27,7 +27,7 @@ test('waiting takes share their requests, do not poll, and lock nothing that the
   await using world = await QueueWorld.start(three)
   const waits = Array.from({ length: 100 }, () => world.queues(1).take({ groupId, topic, waitMs: 25_000 }))
   await world.clock.run(20_000)
-  const sent = () => [peerKeys.lockQueueRecords, peerKeys.watchQueues].map(key => world.calls.get(key))
+  const sent = () => [lockApi.key, watchApi.key].map(key => world.calls.get(key))
   assert.deepEqual(sent(), [2, 2])
   await Promise.all([world.add(numbered(80), 1), world.add(numbered(80), 2)])
   for (const outcome of await world.until(Promise.all(waits))) assert.equal(ok(outcome).records.length, 1)

@@ -2,10 +2,11 @@
 import { type Clock, sleep } from '../../io/clock.ts'
 import { RateLimit } from '../../queues/rate-limit.ts'
 import type { Body } from '../../wire/messages/schema.ts'
+import { internalHandler } from '../request/handler.ts'
 import { failure } from './api.ts'
 import { excerptOf } from './excerpts.ts'
 import type { LoadedQueues } from './loaded-queues.ts'
-import { type cancelApi, coded, jobStates, type listApi, ok, type permitApi, type readLetterApi } from './messages.ts'
+import { cancelApi, coded, jobStates, leaderFailed, listApi, ok, permitApi, readLetterApi } from './messages.ts'
 import { QueueDriver, searchMsMax } from './queue-driver.ts'
 import { readRecord } from './queue-reader.ts'
 import { batchOfLetter } from './revived-jobs.ts'
@@ -24,6 +25,16 @@ export const notReached = failure(
 )
 
 export class JobControls {
+  readonly handlers = [
+    internalHandler(cancelApi, request => this.cancel(request), leaderFailed),
+    internalHandler(readLetterApi, request => this.readLetter(request), leaderFailed),
+    internalHandler(permitApi, request => this.permit(request), leaderFailed),
+    internalHandler(
+      listApi,
+      request => this.list(request),
+      error => ({ ...leaderFailed(error), next: -1 }),
+    ),
+  ]
   readonly #queues: LoadedQueues
   readonly #clock: Clock
   readonly #limits = new Map<string, RateLimit>()

@@ -5,7 +5,8 @@ import type { Offset } from '../../base/ids.ts'
 import { flattenRope, ropeOf } from '../../base/rope.ts'
 import { jobs } from '../../cluster/commands.ts'
 import type { Feature } from '../../engine/api/features.ts'
-import { peerApi, peerTable } from '../../engine/api/peer-api.ts'
+import { nodeApi } from '../../engine/api/peer-api.ts'
+import type { KafkaErrorName } from '../../wire/kafka-errors.ts'
 import { kafkaErrors } from '../../wire/kafka-errors.ts'
 import {
   array,
@@ -16,7 +17,6 @@ import {
   int16,
   int32,
   int64,
-  message,
   nullableBytes,
   nullableSince,
   nullableString,
@@ -38,6 +38,9 @@ const queues = { groupId: string, topicId: uuid }
 export const outcome = { errorCode: int16, message: string }
 export const ok = { errorCode: kafkaErrors.NONE, message: '' }
 export const coded = ({ error, message }: Failure) => ({ errorCode: kafkaErrors[error], message })
+export const leaderFailed = (error: KafkaErrorName) => ({
+  message: `The request failed at the partition's leader: ${error}.`,
+})
 
 /** The job counts of one queue partition. An `oldestAgeMs` of -1 means unknown. */
 export const countFields = {
@@ -65,67 +68,52 @@ export const countFields = {
  * Locks records for several clients' `take` calls, without waiting for new records. The partitions are tried in the
  * given order.
  */
-export const lockApi = peerApi(
+export const lockApi = nodeApi(
+  20_074,
   'LockQueueRecords',
-  message({
-    name: 'LockQueueRecordsRequest',
-    ...peerTable('lockQueueRecords'),
-    body: {
-      ...queues,
-      partitions: array(int32),
-      takes: array(struct({ recordsMax: int32, bytesMax: int32 })),
-      /** The one offset to lock, in the one partition. `isDrained` then says that it is finished or has no record. */
-      only: tagged(0, 0, int64, -1),
-    },
-  }),
-  message({
-    name: 'LockQueueRecordsResponse',
-    ...peerTable('lockQueueRecords'),
-    body: {
-      /** The error of a partition that could not be used. The other partitions may still have supplied records. */
-      ...outcome,
-      /** True if no partition has a deliverable record left. */
-      isDrained: bool,
-      /**
-       * The locked records for the first entries of the request's `takes`, in order. Each result has at least one
-       * record.
-       */
-      takes: array(
-        struct({
-          records: array(
-            struct({
-              partition: int32,
-              offset: int64,
-              timestampMs: float64,
-              deliveryCount: int32,
-              lockMs: int32,
-              receipt: string,
-              key: nullableBytes,
-              value: nullableBytes,
-              /** All headers of the record, encoded by `packHeaders`. Null if it has none. */
-              headers: nullableBytes,
-              isSuspect: tagged(0, 0, bool, false),
-            }),
-          ),
-        }),
-      ),
-    },
-  }),
+  {
+    ...queues,
+    partitions: array(int32),
+    takes: array(struct({ recordsMax: int32, bytesMax: int32 })),
+    /** The one offset to lock, in the one partition. `isDrained` then says that it is finished or has no record. */
+    only: tagged(0, 0, int64, -1),
+  },
+  {
+    /** The error of a partition that could not be used. The other partitions may still have supplied records. */
+    ...outcome,
+    /** True if no partition has a deliverable record left. */
+    isDrained: bool,
+    /**
+     * The locked records for the first entries of the request's `takes`, in order. Each result has at least one
+     * record.
+     */
+    takes: array(
+      struct({
+        records: array(
+          struct({
+            partition: int32,
+            offset: int64,
+            timestampMs: float64,
+            deliveryCount: int32,
+            lockMs: int32,
+            receipt: string,
+            key: nullableBytes,
+            value: nullableBytes,
+            /** All headers of the record, encoded by `packHeaders`. Null if it has none. */
+            headers: nullableBytes,
+            isSuspect: tagged(0, 0, bool, false),
+          }),
+        ),
+      }),
+    ),
+  },
 )
 
 /**
  * A long poll that locks nothing: the leader responds when one of the partitions has deliverable records, or after
  * `waitMs`.
  */
-export const watchApi = peerApi(
-  'WatchQueues',
-  message({
-    name: 'WatchQueuesRequest',
-    ...peerTable('watchQueues'),
-    body: { ...queues, partitions: array(int32), waitMs: int32 },
-  }),
-  message({ name: 'WatchQueuesResponse', ...peerTable('watchQueues'), body: outcome }),
-)
+export const watchApi = nodeApi(20_075, 'WatchQueues', { ...queues, partitions: array(int32), waitMs: int32 }, outcome)
 
 /** In a request, an action is encoded as its index in this list. */
 export const receiptActions = [...acknowledgementTypes, 'giveBack'] as const
@@ -133,107 +121,79 @@ export const receiptActions = [...acknowledgementTypes, 'giveBack'] as const
 /**
  * Acknowledges records by receipt, and responds when all acknowledgements are durable. A `delayMs` of -1 means none.
  */
-export const acknowledgeApi = peerApi(
+export const acknowledgeApi = nodeApi(
+  20_076,
   'AcknowledgeReceipts',
-  message({
-    name: 'AcknowledgeReceiptsRequest',
-    ...peerTable('acknowledgeReceipts'),
-    body: {
-      ...queues,
-      receipts: array(
-        struct({
-          partition: int32,
-          offset: int64,
-          ownerEpoch: int64,
-          lockId: int64,
-          action: int8,
-          delayMs: int64,
-          error: tagged(0, 0, nullableString, null),
-        }),
-      ),
-    },
-  }),
-  message({
-    name: 'AcknowledgeReceiptsResponse',
-    ...peerTable('acknowledgeReceipts'),
-    body: { ...outcome, lockMs: int32, errorCodes: array(int16) },
-  }),
+  {
+    ...queues,
+    receipts: array(
+      struct({
+        partition: int32,
+        offset: int64,
+        ownerEpoch: int64,
+        lockId: int64,
+        action: int8,
+        delayMs: int64,
+        error: tagged(0, 0, nullableString, null),
+      }),
+    ),
+  },
+  { ...outcome, lockMs: int32, errorCodes: array(int16) },
 )
 
 /**
  * Returns the job counts of queues. A queue without stored state is counted from where its first consumer would start,
  * and `creates` stores it.
  */
-export const describeApi = peerApi(
+export const describeApi = nodeApi(
+  20_077,
   'DescribeQueues',
-  message({
-    name: 'DescribeQueuesRequest',
-    ...peerTable('describeQueues'),
-    body: {
-      ...queues,
-      isScrape: bool,
-      partitions: array(struct({ partition: int32, isStored: bool })),
-      creates: tagged(0, 0, bool, false),
-    },
-  }),
-  message({
-    name: 'DescribeQueuesResponse',
-    ...peerTable('describeQueues'),
-    body: {
-      ...outcome,
-      partitions: array(
-        struct({
-          ...outcome,
-          startOffset: int64,
-          endOffset: int64,
-          ...countFields,
-        }),
-      ),
-    },
-  }),
+  {
+    ...queues,
+    isScrape: bool,
+    partitions: array(struct({ partition: int32, isStored: bool })),
+    creates: tagged(0, 0, bool, false),
+  },
+  {
+    ...outcome,
+    partitions: array(
+      struct({
+        ...outcome,
+        startOffset: int64,
+        endOffset: int64,
+        ...countFields,
+      }),
+    ),
+  },
 )
 
 /** Durably requeues records that the queue had already finished, to retry dead letters. */
-export const retryApi = peerApi(
+export const retryApi = nodeApi(
+  20_078,
   'RetryQueueRecords',
-  message({
-    name: 'RetryQueueRecordsRequest',
-    ...peerTable('retryQueueRecords'),
-    body: {
-      ...queues,
-      partition: int32,
-      offsets: array(int64),
-      /** The dead letters that have their record's content. `key` is its hash, or -1. */
-      letters: tagged(
-        0,
-        0,
-        array(struct({ offset: int64, key: int64, letterTopicId: uuid, letterPartition: int32, letterOffset: int64 })),
-        [],
-      ),
-      /** For each of `offsets`, the owner epoch under which its letter was written, or -1. */
-      letterEpochs: tagged(1, 0, array(int64), []),
-    },
-  }),
-  message({
-    name: 'RetryQueueRecordsResponse',
-    ...peerTable('retryQueueRecords'),
-    body: { ...outcome, retried: int32 },
-  }),
+  {
+    ...queues,
+    partition: int32,
+    offsets: array(int64),
+    /** The dead letters that have their record's content. `key` is its hash, or -1. */
+    letters: tagged(
+      0,
+      0,
+      array(struct({ offset: int64, key: int64, letterTopicId: uuid, letterPartition: int32, letterOffset: int64 })),
+      [],
+    ),
+    /** For each of `offsets`, the owner epoch under which its letter was written, or -1. */
+    letterEpochs: tagged(1, 0, array(int64), []),
+  },
+  { ...outcome, retried: int32 },
 )
 
 /** Reads a record for a queue that delivers a job from its dead letter. `batch` has that job alone, or is null if the letter is gone. */
-export const readLetterApi = peerApi(
+export const readLetterApi = nodeApi(
+  20_089,
   'ReadDeadLetter',
-  message({
-    name: 'ReadDeadLetterRequest',
-    ...peerTable('readDeadLetter'),
-    body: { ...queues, partition: int32, offset: int64, jobOffset: int64 },
-  }),
-  message({
-    name: 'ReadDeadLetterResponse',
-    ...peerTable('readDeadLetter'),
-    body: { ...outcome, batch: nullableBytes },
-  }),
+  { ...queues, partition: int32, offset: int64, jobOffset: int64 },
+  { ...outcome, batch: nullableBytes },
 )
 
 export const excerpt = nullableSince(0, struct({ text: string, encoding: string, bytes: int32, truncated: bool }))
@@ -242,79 +202,55 @@ export const excerpt = nullableSince(0, struct({ text: string, encoding: string,
 export const jobStates = ['unread', 'waiting', 'locked', 'finished'] as const
 
 /** Returns the state that each offset had, after it is durable. With `cancels`, it finishes the waiting ones. */
-export const cancelApi = peerApi(
+export const cancelApi = nodeApi(
+  20_080,
   'CancelJobs',
-  message({
-    name: 'CancelJobsRequest',
-    ...peerTable('cancelJobs'),
-    body: { ...queues, partition: int32, offsets: array(int64), cancels: bool },
-  }),
-  message({ name: 'CancelJobsResponse', ...peerTable('cancelJobs'), body: { ...outcome, states: array(int8) } }),
+  { ...queues, partition: int32, offsets: array(int64), cancels: bool },
+  { ...outcome, states: array(int8) },
 )
 
 /** Lists the locked or the delayed jobs of a partition. `next` is -1 at the end, and so is an unknown `timestampMs`. */
-export const listApi = peerApi(
+export const listApi = nodeApi(
+  20_081,
   'ListJobs',
-  message({
-    name: 'ListJobsRequest',
-    ...peerTable('listJobs'),
-    body: { ...queues, partition: int32, isLocked: bool, from: int64, limit: int32 },
-  }),
-  message({
-    name: 'ListJobsResponse',
-    ...peerTable('listJobs'),
-    body: {
-      ...outcome,
-      next: int64,
-      jobs: array(
-        struct({
-          offset: int64,
-          deliveries: int32,
-          untilMs: int64,
-          timestampMs: float64,
-          error: nullableString,
-          key: excerpt,
-          value: excerpt,
-        }),
-      ),
-    },
-  }),
+  { ...queues, partition: int32, isLocked: bool, from: int64, limit: int32 },
+  {
+    ...outcome,
+    next: int64,
+    jobs: array(
+      struct({
+        offset: int64,
+        deliveries: int32,
+        untilMs: int64,
+        timestampMs: float64,
+        error: nullableString,
+        key: excerpt,
+        value: excerpt,
+      }),
+    ),
+  },
 )
 
 /** Asks the leader of a topic's partition 0, which keeps the group's rate limit, how many records may be delivered. */
-export const permitApi = peerApi(
+export const permitApi = nodeApi(
+  20_087,
   'PermitDeliveries',
-  message({
-    name: 'PermitDeliveriesRequest',
-    ...peerTable('permitDeliveries'),
-    body: { ...queues, partition: int32, wanted: int32 },
-  }),
-  message({
-    name: 'PermitDeliveriesResponse',
-    ...peerTable('permitDeliveries'),
-    body: { ...outcome, count: int32, waitMs: int32 },
-  }),
+  { ...queues, partition: int32, wanted: int32 },
+  { ...outcome, count: int32, waitMs: int32 },
 )
 
 /** A node responds when its queues of the group follow the newest configs. */
-export const learnConfigsApi = peerApi(
-  'LearnQueueConfigs',
-  message({ name: 'LearnQueueConfigsRequest', ...peerTable('learnQueueConfigs'), body: { groupId: string } }),
-  message({ name: 'LearnQueueConfigsResponse', ...peerTable('learnQueueConfigs'), body: outcome }),
-)
+export const learnConfigsApi = nodeApi(20_088, 'LearnQueueConfigs', { groupId: string }, outcome)
 
 /**
  * Sent by a partition's new leader to the other nodes before it loads a queue. A node responds when it has stored what
  * it holds of that partition's queues from earlier leader epochs.
  */
-export const handOverApi = peerApi(
+export const handOverApi = nodeApi(
+  20_079,
   'HandOverQueues',
-  message({
-    name: 'HandOverQueuesRequest',
-    ...peerTable('handOverQueues'),
-    body: { topicId: uuid, partition: int32, leaderEpoch: int32 },
-  }),
-  message({ name: 'HandOverQueuesResponse', ...peerTable('handOverQueues'), body: outcome }),
+  { topicId: uuid, partition: int32, leaderEpoch: int32 },
+  outcome,
 )
 
 /**

@@ -4,19 +4,22 @@ import type { TopicId } from '../../base/ids.ts'
 import type { RoutedQueueStore } from '../../coordinator/queues/routed-queue-store.ts'
 import { isFatal, isUndecided } from '../../engine/api/faults.ts'
 import { setRetentionHold } from '../../engine/api/retention-holds.ts'
+import type { LeaderQueues } from '../records/share-delivery.ts'
+import { ShareSessions } from '../records/share-sessions.ts'
+import type { Handler, Subsystem } from '../request/handler.ts'
+import { internalHandler } from '../request/handler.ts'
 import { type Failure, failure, type Queues, type TakenRecord } from './api.ts'
 import { DeadLetterSweeper } from './dead-letter-sweeper.ts'
 import { DeletedQueues } from './deleted-queues.ts'
 import { JobControls } from './job-controls.ts'
-import type { LeaderQueues } from './leader-api.ts'
 import { byLeader, QueueLeaderRouter } from './leader-router.ts'
 import { LoadedQueues, type LoadedQueuesDeps } from './loaded-queues.ts'
-import { itemsMax, ok, withAction } from './messages.ts'
+import { handOverApi, itemsMax, leaderFailed, learnConfigsApi, ok, withAction } from './messages.ts'
 import { GatewayQueueDelivery } from './receipt-delivery.ts'
 import { holdForQueues } from './retention.ts'
 import { type QueueCaller, QueueService, type QueueServiceDeps } from './service.ts'
 import { ShareFetchDelivery } from './share-fetch-delivery.ts'
-import { ShareSessions } from './share-sessions.ts'
+import { queueTroubleApi } from './trouble.ts'
 import { type PooledTake, QueueLongPolls } from './waiting-takes.ts'
 
 export interface QueueSubsystemDeps extends Omit<LoadedQueuesDeps, 'fail' | 'permit' | 'readLetter'> {
@@ -33,7 +36,8 @@ const poolsKept = 1_000
 const stopping = failure('BROKER_NOT_AVAILABLE', 'The broker is stopping.')
 const crowded = failure('THROTTLING_QUOTA_EXCEEDED', `${waitingTakesMax} takes wait at this node already; try again.`)
 
-export class QueueSubsystem {
+export class QueueSubsystem implements Subsystem {
+  readonly handlers: readonly Handler[]
   readonly loaded: LoadedQueues
   /** Serves ShareFetch and ShareAcknowledge. */
   readonly share: LeaderQueues
@@ -91,6 +95,13 @@ export class QueueSubsystem {
       },
     })
     this.receipts = new GatewayQueueDelivery(this.loaded, clock)
+    this.handlers = [
+      ...this.receipts.handlers,
+      ...this.controls.handlers,
+      internalHandler(queueTroubleApi, () => ({ ...ok, ...this.loaded.trouble() })),
+      internalHandler(handOverApi, request => this.loaded.handOverPartition(request).then(() => ok), leaderFailed),
+      internalHandler(learnConfigsApi, ({ groupId }) => this.loaded.learnConfigs(groupId).then(() => ok), leaderFailed),
+    ]
     this.service = {
       storage,
       clock,

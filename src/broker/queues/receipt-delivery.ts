@@ -12,21 +12,24 @@ import { receiptHolder } from '../../queues/handover.ts'
 import { type KafkaErrorName, kafkaErrors } from '../../wire/kafka-errors.ts'
 import type { Body } from '../../wire/messages/schema.ts'
 import { type LookupBudget, RecordTimestampCache } from '../records/record-timestamp-cache.ts'
+import { internalHandler } from '../request/handler.ts'
 import { type Failure, failure, type TakenRecord } from './api.ts'
 import { notReached, notStored } from './job-controls.ts'
 import type { LoadedQueues } from './loaded-queues.ts'
 import {
-  type acknowledgeApi,
+  acknowledgeApi,
   coded,
-  type describeApi,
+  describeApi,
   formatReceipt,
   itemsMax,
   type LockResult,
-  type lockApi,
+  leaderFailed,
+  lockApi,
   ok,
+  packLock,
   receiptActions,
-  type retryApi,
-  type watchApi,
+  retryApi,
+  watchApi,
 } from './messages.ts'
 import { type Locked, QueueDriver, searchMsMax } from './queue-driver.ts'
 import { expiresByTime } from './retention.ts'
@@ -59,6 +62,17 @@ const letterAgainMs = 20
 const scrapeLookupsMax = 200
 
 export class GatewayQueueDelivery {
+  readonly handlers = [
+    internalHandler(
+      lockApi,
+      request => this.lock(request).then(packLock),
+      error => ({ ...leaderFailed(error), isDrained: true }),
+    ),
+    internalHandler(watchApi, request => this.watch(request), leaderFailed),
+    internalHandler(acknowledgeApi, request => this.acknowledge(request), leaderFailed),
+    internalHandler(describeApi, request => this.describe(request), leaderFailed),
+    internalHandler(retryApi, request => this.retry(request), leaderFailed),
+  ]
   readonly #queues: LoadedQueues
   readonly #clock: Clock
   readonly #times = new RecordTimestampCache()

@@ -8,8 +8,15 @@ import type { Clock } from '../../io/clock.ts'
 import type { Acknowledgement, AcknowledgeType } from '../../queues/types.ts'
 import type { KafkaErrorName } from '../../wire/kafka-errors.ts'
 import { coordinatorMoved } from '../../wire/moved-errors.ts'
+import type {
+  AcknowledgedRange,
+  Acquired,
+  AcquireRequest,
+  LeaderQueues,
+  Member,
+  QueuePartition,
+} from '../records/share-delivery.ts'
 import type { Failure } from './api.ts'
-import type { AcknowledgedRange, Acquired, AcquireRequest, LeaderQueues, Member, QueuePartition } from './leader-api.ts'
 import type { LoadedQueues } from './loaded-queues.ts'
 import { type Locked, QueueDriver } from './queue-driver.ts'
 import { untilCalled } from './waits.ts'

@@ -4,50 +4,28 @@
  */
 import type { NodeId } from '../../base/ids.ts'
 import { type ClusterNote, nodesText } from '../../engine/api/cluster-findings.ts'
-import { peerApi, peerTable } from '../../engine/api/peer-api.ts'
-import {
-  array,
-  type Body,
-  bool,
-  int16,
-  int32,
-  int64,
-  message,
-  string,
-  struct,
-  tagged,
-} from '../../wire/messages/schema.ts'
+import { nodeApi } from '../../engine/api/peer-api.ts'
+import { array, type Body, bool, int16, int32, int64, string, struct, tagged } from '../../wire/messages/schema.ts'
 
 /** Maximum number of queues with unwritable dead letters that one node lists. */
 export const namedMax = 100
 
-export const queueTroubleApi = peerApi(
+export const queueTroubleApi = nodeApi(
+  20_102,
   'QueueTrouble',
-  message({ name: 'QueueTroubleRequest', ...peerTable('queueTrouble'), body: {} }),
-  message({
-    name: 'QueueTroubleResponse',
-    ...peerTable('queueTrouble'),
-    body: {
-      errorCode: int16,
-      isMemoryFull: bool,
-      /** The number of dead letters that cannot be written. `stuck` lists the first queues that have any. */
-      stuckLetters: int64,
-      stuck: array(struct({ groupId: string, topic: string, partition: int32, problem: string })),
-      expiring: tagged(0, 0, array(struct({ groupId: string, topic: string })), []),
-      hasRefusedIds: tagged(1, 0, bool, false),
-    },
-  }),
+  {},
+  {
+    errorCode: int16,
+    isMemoryFull: bool,
+    /** The number of dead letters that cannot be written. `stuck` lists the first queues that have any. */
+    stuckLetters: int64,
+    stuck: array(struct({ groupId: string, topic: string, partition: int32, problem: string })),
+    expiring: tagged(0, 0, array(struct({ groupId: string, topic: string })), []),
+    hasRefusedIds: tagged(1, 0, bool, false),
+  },
 )
 
 export type QueueTrouble = Omit<Body<typeof queueTroubleApi.response>, 'errorCode'>
-
-export const noTrouble: QueueTrouble = {
-  isMemoryFull: false,
-  stuckLetters: 0,
-  stuck: [],
-  expiring: [],
-  hasRefusedIds: false,
-}
 
 export const lettersRemedy = 'Nothing is lost: the broker writes them once the dead-letter topic accepts them'
 

@@ -13,7 +13,7 @@ import { decodeResponse, encodeRequest } from '../../wire/exchange.ts'
 import { frameLengthBytes } from '../../wire/frame.ts'
 import { kafkaErrors } from '../../wire/kafka-errors.ts'
 import { type ConnectionContext, peerConnection, type RequestContext } from '../request/context.ts'
-import { type Handler, type HandlerResponse, handler } from '../request/handler.ts'
+import { type Handler, type HandlerResponse, internalHandler } from '../request/handler.ts'
 import { takesForwarded } from '../request/nodes.ts'
 import { type ForwardedCallTransport, type Serve, unsent } from './calls.ts'
 import { envelopeApi } from './messages.ts'
@@ -117,17 +117,13 @@ export class EnvelopeSender {
 /** Unwraps and executes envelopes. Runs on the node that serves the request. */
 export function envelopeHandler(serve: Serve): Handler {
   const connections = new BoundedMap<string, ConnectionContext>(connectionsMax)
-  return handler({
-    api: envelopeApi,
-    async handle({ connection: id, principal, alias, clientHost, request }, context) {
-      const key = `${id} ${principal}`
-      const connection = connections.get(key) ?? { ...peerConnection, principal, alias: alias ?? undefined, clientHost }
-      connections.set(key, connection)
-      const response = await serve(request ?? emptyRope, connection)
-      if (response?.release !== undefined) context.releases.push(response.release)
-      return { response }
-    },
-    failed: () => ({ response: null }),
+  return internalHandler(envelopeApi, async ({ connection: id, principal, alias, clientHost, request }, context) => {
+    const key = `${id} ${principal}`
+    const connection = connections.get(key) ?? { ...peerConnection, principal, alias: alias ?? undefined, clientHost }
+    connections.set(key, connection)
+    const response = await serve(request ?? emptyRope, connection)
+    if (response?.release !== undefined) context.releases.push(response.release)
+    return { response }
   })
 }
 

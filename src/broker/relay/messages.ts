@@ -1,5 +1,6 @@
 /** The messages by which one node forwards clients' requests to another (docs/formats/relay.md). */
-import { peerApi, peerTable } from '../../engine/api/peer-api.ts'
+
+import { nodeApi } from '../../engine/api/peer-api.ts'
 import {
   array,
   type Body,
@@ -9,7 +10,6 @@ import {
   int32,
   int64,
   int64Saturating,
-  message,
   nullableArray,
   nullableString,
   records,
@@ -45,120 +45,96 @@ export const isCall = (kind: number): boolean =>
  * Carries calls or responses to another node, which acknowledges the delivery immediately. Otherwise long polls and
  * appends that wait for the object store would use up the few requests that may be in flight between two nodes.
  */
-export const deliverApi = peerApi(
+export const deliverApi = nodeApi(
+  20_054,
   'Deliver',
-  message({
-    name: 'DeliverRequest',
-    ...peerTable('deliver'),
-    body: {
-      from: int32,
-      /** True if the sender currently cannot use the object store, and asks the receiver to avoid it too. */
-      avoidsStore: bool,
-      frames: array(struct({ id: int64, kind: int8, length: int32 })),
-      /** The concatenated frames, or null if they are in the object store, under the key `object`. */
-      bytes: records,
-      object: string,
-      position: int64,
-      crc32c: uint32,
-    },
-  }),
-  message({ name: 'DeliverResponse', ...peerTable('deliver'), body: {} }),
+  {
+    from: int32,
+    /** True if the sender currently cannot use the object store, and asks the receiver to avoid it too. */
+    avoidsStore: bool,
+    frames: array(struct({ id: int64, kind: int8, length: int32 })),
+    /** The concatenated frames, or null if they are in the object store, under the key `object`. */
+    bytes: records,
+    object: string,
+    position: int64,
+    crc32c: uint32,
+  },
+  {},
 )
 export type Delivery = Body<typeof deliverApi.request>
 
-export const relayedAppendApi = peerApi(
+export const relayedAppendApi = nodeApi(
+  20_055,
   'RelayedAppend',
-  message({
-    name: 'RelayedAppendRequest',
-    ...peerTable('relayedAppend'),
-    body: {
-      /** Identifies a series of batches of one client connection that must keep their order at this leader. */
-      stream: int64,
-      /** The batch's number in the stream, consecutive from 1. */
-      number: int64,
-      /** When the forwarding node accepted this batch, it knew the outcomes of all batches up to this number. */
-      settled: int64,
-      zone: string,
-      produceVersion: int16,
-      transactionalId: nullableString,
-      acks: int16,
-      timeoutMs: int32,
-      topicId: uuid,
-      index: int32,
-      records,
-      /** Whether the batch may wait for a group commit with later batches. */
-      mayWait: tagged(0, 0, bool, false),
-    },
-  }),
-  message({
-    name: 'RelayedAppendResponse',
-    ...peerTable('relayedAppend'),
-    body: {
-      errorCode: int16,
-      message: string,
-      recordErrors: array(struct({ batchIndex: int32, batchIndexErrorMessage: string })),
-      baseOffset: int64,
-      logAppendTimeMs: int64,
-      logStartOffset: int64,
-      /** True if the batch is certainly not in the log and the error is transient. */
-      mayResend: tagged(0, 0, bool, false),
-    },
-  }),
+  {
+    /** Identifies a series of batches of one client connection that must keep their order at this leader. */
+    stream: int64,
+    /** The batch's number in the stream, consecutive from 1. */
+    number: int64,
+    /** When the forwarding node accepted this batch, it knew the outcomes of all batches up to this number. */
+    settled: int64,
+    zone: string,
+    produceVersion: int16,
+    transactionalId: nullableString,
+    acks: int16,
+    timeoutMs: int32,
+    topicId: uuid,
+    index: int32,
+    records,
+    /** Whether the batch may wait for a group commit with later batches. */
+    mayWait: tagged(0, 0, bool, false),
+  },
+  {
+    errorCode: int16,
+    message: string,
+    recordErrors: array(struct({ batchIndex: int32, batchIndexErrorMessage: string })),
+    baseOffset: int64,
+    logAppendTimeMs: int64,
+    logStartOffset: int64,
+    /** True if the batch is certainly not in the log and the error is transient. */
+    mayResend: tagged(0, 0, bool, false),
+  },
 )
 
-export const relayedReadApi = peerApi(
+export const relayedReadApi = nodeApi(
+  20_056,
   'RelayedRead',
-  message({
-    name: 'RelayedReadRequest',
-    ...peerTable('relayedRead'),
-    body: {
-      maxWaitMs: int32,
-      minBytes: int32,
-      maxBytes: int32,
-      isolationLevel: int8,
-      partitions: array(
-        struct({
-          topicId: uuid,
-          partition: int32,
-          currentLeaderEpoch: int32,
-          fetchOffset: int64Saturating,
-          bytesMax: int32,
-        }),
-      ),
-    },
-  }),
-  message({
-    name: 'RelayedReadResponse',
-    ...peerTable('relayedRead'),
-    body: {
-      /** In the order of the request. */
-      partitions: array(
-        struct({
-          errorCode: int16,
-          highWatermark: int64,
-          lastStableOffset: int64,
-          logStartOffset: int64,
-          aborted: nullableArray(struct({ producerId: int64, firstOffset: int64 })),
-          records,
-        }),
-      ),
-    },
-  }),
+  {
+    maxWaitMs: int32,
+    minBytes: int32,
+    maxBytes: int32,
+    isolationLevel: int8,
+    partitions: array(
+      struct({
+        topicId: uuid,
+        partition: int32,
+        currentLeaderEpoch: int32,
+        fetchOffset: int64Saturating,
+        bytesMax: int32,
+      }),
+    ),
+  },
+  {
+    /** In the order of the request. */
+    partitions: array(
+      struct({
+        errorCode: int16,
+        highWatermark: int64,
+        lastStableOffset: int64,
+        logStartOffset: int64,
+        aborted: nullableArray(struct({ producerId: int64, firstOffset: int64 })),
+        records,
+      }),
+    ),
+  },
 )
 
 /** Carries a client's request and its response, each with its header but without the length prefix. */
-export const envelopeApi = peerApi(
+export const envelopeApi = nodeApi(
+  20_058,
   'Envelope',
-  message({
-    name: 'EnvelopeRequest',
-    ...peerTable('envelope'),
-    body: { connection: int64, principal: string, alias: nullableString, clientHost: string, request: records },
-  }),
-  message({ name: 'EnvelopeResponse', ...peerTable('envelope'), body: { response: records } }),
+  { connection: int64, principal: string, alias: nullableString, clientHost: string, request: records },
+  { response: records },
 )
 
-export const clientRackApi = peerApi(
-  'ClientRack',
-  message({ name: 'ClientRackRequest', ...peerTable('clientRack'), body: { client: string, rack: string } }),
-  message({ name: 'ClientRackResponse', ...peerTable('clientRack'), body: {} }),
-)
+export const clientRackApi = nodeApi(20_057, 'ClientRack', { client: string, rack: string }, {})

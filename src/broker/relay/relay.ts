@@ -61,7 +61,7 @@ const closingMsMax = 5000
 export class ClientRequestRelay implements Relaying {
   /** Bytes of calls and responses sent to other zones, by destination zone. */
   readonly sentBytes = new Map<string, { network: number; store: number }>()
-  readonly peerHandlers: readonly Handler[]
+  readonly handlers: readonly Handler[]
   readonly #deps: ClientRequestRelayDeps
   readonly #appends: ForwardedAppends
   readonly #envelopes: EnvelopeSender
@@ -99,7 +99,7 @@ export class ClientRequestRelay implements Relaying {
       failed: () => null,
     })
     const served = [relayedAppendHandler(), relayedReadHandler(readHere), envelopeHandler(serve)]
-    this.peerHandlers = [receive, learnRack, ...served]
+    this.handlers = [receive, learnRack, ...served]
   }
 
   get hasZones(): boolean {

@@ -19,7 +19,7 @@ import type { FetchPartition } from '../records/idle-partitions.ts'
 import { ClientZoneView, zoneOf } from '../request/client-zone.ts'
 import { type ConnectionContext, peerConnection, type ReadHere, type RequestContext } from '../request/context.ts'
 import { findTopic } from '../request/find-partition.ts'
-import { type Handler, handler } from '../request/handler.ts'
+import { type Handler, internalHandler } from '../request/handler.ts'
 import { isOwnRack } from '../request/nearest-replica.ts'
 import { hasRemoteLeader, sharedListenerOf } from '../request/nodes.ts'
 import { waitMsWithin } from '../request/timeouts.ts'
@@ -344,27 +344,23 @@ export function relayedReadHandler(readHere: ReadHere): Handler {
       heldBytes -= bytes
     },
   }
-  return handler({
-    api: relayedReadApi,
-    async handle({ partitions, ...limits }, context) {
-      const asked = partitions.map(one => ({ ...one, topic: '', toldHighWatermark: -1, toldLogStart: -1 }))
-      // Give each poll its own abort signal, because many concurrent polls would exceed the event listener limit of a
-      // shared one.
-      const connection = { ...peerConnection, answerMemory, signal: new AbortController().signal }
-      const found = await readHere(
-        asked,
-        { ...asConsumer, ...limits },
-        { ...context, connection, version: topicIdsSince },
-      )
-      return {
-        partitions: found.map(({ error, aborted = null, ...rest }) => {
-          // The forwarding node knows the topic, so this node's metadata is stale. Return a retriable error.
-          const told = error === 'UNKNOWN_TOPIC_ID' ? 'NOT_LEADER_OR_FOLLOWER' : error
-          if (rest.release !== undefined) context.releases.push(rest.release)
-          return { ...rest, errorCode: kafkaErrors[told], aborted }
-        }),
-      }
-    },
-    failed: () => ({ partitions: [] }),
+  return internalHandler(relayedReadApi, async ({ partitions, ...limits }, context) => {
+    const asked = partitions.map(one => ({ ...one, topic: '', toldHighWatermark: -1, toldLogStart: -1 }))
+    // Give each poll its own abort signal, because many concurrent polls would exceed the event listener limit of a
+    // shared one.
+    const connection = { ...peerConnection, answerMemory, signal: new AbortController().signal }
+    const found = await readHere(
+      asked,
+      { ...asConsumer, ...limits },
+      { ...context, connection, version: topicIdsSince },
+    )
+    return {
+      partitions: found.map(({ error, aborted = null, ...rest }) => {
+        // The forwarding node knows the topic, so this node's metadata is stale. Return a retriable error.
+        const told = error === 'UNKNOWN_TOPIC_ID' ? 'NOT_LEADER_OR_FOLLOWER' : error
+        if (rest.release !== undefined) context.releases.push(rest.release)
+        return { ...rest, errorCode: kafkaErrors[told], aborted }
+      }),
+    }
   })
 }

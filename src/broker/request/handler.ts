@@ -3,6 +3,8 @@
  * decoding and encoding. Errors are returned as data in the response. A handler throws only a `ProtocolError`, which
  * closes the connection, or an unexpected fault.
  */
+
+import { failureOf } from '../../engine/api/peer-api.ts'
 import type { Api } from '../../wire/api-keys.ts'
 import type { KafkaErrorName } from '../../wire/kafka-errors.ts'
 import type { Body, Draft } from '../../wire/messages/schema.ts'
@@ -41,6 +43,17 @@ export type HandlerResponse<A extends Api> = Draft<A['response']> | null
  */
 export function handler<A extends Api>(definition: Handler<A>): Handler {
   return definition as unknown as Handler
+}
+
+/** The handler of an internal request. Its failure response follows from the schema, except for `overrides`. */
+export function internalHandler<A extends Api>(
+  api: A,
+  handle: Handler<A>['handle'],
+  overrides?: (error: KafkaErrorName, request: Body<A['request']>) => Partial<Draft<A['response']>>,
+): Handler {
+  const failed = (request: Body<A['request']>, error: KafkaErrorName) =>
+    ({ ...(failureOf(api, error) as object), ...overrides?.(error, request) }) as Draft<A['response']>
+  return handler({ api, handle, failed })
 }
 
 /** A feature that plugs into the broker. `assembly/broker.ts` lists them all. */

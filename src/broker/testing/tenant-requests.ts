@@ -9,7 +9,6 @@ import {
   linkTopicsApi,
   promoteTopicApi,
 } from '../../services/links/messages.ts'
-import { listSchedulesApi, removeScheduleApi } from '../../services/schedules/handlers.ts'
 import {
   cancelJobApi,
   countQueuesApi,
@@ -17,13 +16,13 @@ import {
   pauseQueueApi,
   retryDeadJobApi,
   retryDeadLettersApi,
-} from '../../services/tools/queues.ts'
-import { registryApi } from '../../services/tools/registry.ts'
-import { changeTenantApi, describeTenantsApi } from '../../services/tools/tenants.ts'
+} from '../../services/queues/messages.ts'
+import { registryApi } from '../../services/registry/messages.ts'
+import { listSchedulesApi, removeScheduleApi } from '../../services/schedules/messages.ts'
+import { changeTenantApi, describeTenantsApi } from '../../services/tenants/messages.ts'
 import { type Api, apis } from '../../wire/api-keys.ts'
 import type { Draft } from '../../wire/messages/schema.ts'
-import { changeNodeApi } from '../internal/change-node.ts'
-import { listNodesApi } from '../internal/list-nodes.ts'
+import { changeNodeApi, listNodesApi } from '../internal/messages.ts'
 import { batchOf } from './test-broker.ts'
 
 export interface Case {

@@ -8,16 +8,11 @@ import { join } from 'node:path'
 import { setTimeout } from 'node:timers/promises'
 import { exitCodes, TidelogError } from '../../base/errors.ts'
 import { flattenRope } from '../../base/rope.ts'
-import {
-  beginBackupApi,
-  clusterAuthorizationFailed,
-  endBackupApi,
-  listBackupApi,
-  readBackupApi,
-} from '../../broker/internal/backups.ts'
+import { beginBackupApi, endBackupApi, listBackupApi, readBackupApi } from '../../broker/internal/messages.ts'
 import { lowerPriority } from '../../platform/priority.ts'
 import { type Address, addressText } from '../../platform/sockets/address.ts'
 import { lockDataDir } from '../../server/data-dir/lock.ts'
+import { kafkaErrors } from '../../wire/kafka-errors.ts'
 import { type BrokerConnection, withBroker } from '../client/broker-connection.ts'
 import { parseBrokers } from '../client/brokers.ts'
 import { isOneAddress } from '../client/one-address.ts'
@@ -144,7 +139,8 @@ async function backUp(
 ): Promise<FinishedBackup | { readonly statelessStore: string; readonly clusterId: string }> {
   const begun = await begin(broker)
   const { errorCode, refusal, backup: id, takenAtMs, clusterId, nodeId, nodes } = begun
-  if (errorCode === clusterAuthorizationFailed) throw new CliError(exitCodes.denied, refusal ?? 'not allowed')
+  if (errorCode === kafkaErrors.CLUSTER_AUTHORIZATION_FAILED)
+    throw new CliError(exitCodes.denied, refusal ?? 'not allowed')
   if (errorCode !== 0) throw new CliError(exitCodes.runtime, refusal ?? 'the broker rejected the request')
   if (begun.statelessStore !== '') return begun
   // Lower this process's priority, because the broker may run on this machine and its clients come first. A backup of

@@ -1,5 +1,6 @@
 /** The nodes that are up, including the storage nodes that Metadata leaves out. */
-import { listNodesApi } from '../../broker/internal/list-nodes.ts'
+
+import { listNodesApi } from '../../broker/internal/messages.ts'
 import type { Address } from '../../platform/sockets/address.ts'
 import type { Body } from '../../wire/messages/schema.ts'
 import { withBroker } from './broker-connection.ts'

@@ -3,7 +3,7 @@
  * a load balancer may route each connection to a different node.
  */
 import { exitCodes } from '../../base/errors.ts'
-import { listNodesApi } from '../../broker/internal/list-nodes.ts'
+import { listNodesApi } from '../../broker/internal/messages.ts'
 import { sharedBrokerId } from '../../cluster/shared-address.ts'
 import { type Address, addressText } from '../../platform/sockets/address.ts'
 import { apis } from '../../wire/api-keys.ts'

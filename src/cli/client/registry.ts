@@ -1,8 +1,8 @@
 /** Requests to the schema registry of a tidelog cluster, over the Kafka port. */
 import { exitCodes } from '../../base/errors.ts'
 import type { Address } from '../../platform/sockets/address.ts'
+import { registryApi } from '../../services/registry/messages.ts'
 import type { OperationKey, RegistryResponse } from '../../services/registry/operations.ts'
-import { registryApi } from '../../services/tools/registry.ts'
 import { CliError } from '../terminal/failure.ts'
 import { sendDirectRequest } from './direct-request.ts'
 

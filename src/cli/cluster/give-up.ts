@@ -3,7 +3,7 @@
  * `--accept-data-loss`.
  */
 import { exitCodes } from '../../base/errors.ts'
-import { giveUpApi } from '../../broker/internal/give-up.ts'
+import { giveUpApi } from '../../broker/internal/messages.ts'
 import { kafkaErrorName } from '../../wire/kafka-errors.ts'
 import { CliError } from '../terminal/failure.ts'
 import type { BrokerFlags, OutputFlags } from '../terminal/options.ts'

@@ -1,7 +1,7 @@
 /** `cluster drain`, `cluster undrain` and `cluster remove`. */
 import { setTimeout as sleep } from 'node:timers/promises'
 import { exitCodes } from '../../base/errors.ts'
-import { changeNodeApi } from '../../broker/internal/change-node.ts'
+import { changeNodeApi } from '../../broker/internal/messages.ts'
 import { type DepartureRequest, type Drain, drainText } from '../../engine/api/departures.ts'
 import { kafkaErrorName } from '../../wire/kafka-errors.ts'
 import { CliError } from '../terminal/failure.ts'

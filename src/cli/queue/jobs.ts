@@ -1,7 +1,7 @@
 /** `queue jobs`, `queue cancel`, `queue pause` and `queue resume`. */
 import { exitCodes } from '../../base/errors.ts'
 import type { JobAddress } from '../../broker/queues/api.ts'
-import { cancelJobApi, listQueueJobsApi, pauseQueueApi } from '../../services/tools/queues.ts'
+import { cancelJobApi, listQueueJobsApi, pauseQueueApi } from '../../services/queues/messages.ts'
 import type { Body } from '../../wire/messages/schema.ts'
 import { withCluster } from '../client/connection.ts'
 import { requireSuccess, sendDirectRequest } from '../client/direct-request.ts'

@@ -2,7 +2,7 @@
 
 import { exitCodes } from '../../base/errors.ts'
 import type { JobAddress } from '../../broker/queues/api.ts'
-import { retryDeadJobApi, retryDeadLettersApi } from '../../services/tools/queues.ts'
+import { retryDeadJobApi, retryDeadLettersApi } from '../../services/queues/messages.ts'
 import { kafkaErrors } from '../../wire/kafka-errors.ts'
 import { withCluster } from '../client/connection.ts'
 import { requireSuccess, sendDirectRequest } from '../client/direct-request.ts'

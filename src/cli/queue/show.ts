@@ -2,7 +2,7 @@
 
 import { type LastError, lastErrorOf } from '../../broker/queues/api.ts'
 import { type ShownCounts, type ShownQueue, shownQueues } from '../../services/gateway/queue-counts.ts'
-import { countQueuesApi, groupsPerRequestMax, unpackDescription } from '../../services/tools/queues.ts'
+import { countQueuesApi, groupsPerRequestMax, unpackDescription } from '../../services/queues/messages.ts'
 import { kafkaErrors } from '../../wire/kafka-errors.ts'
 import { type ClusterConnection, withCluster } from '../client/connection.ts'
 import { requireSuccess, sendDirectRequest } from '../client/direct-request.ts'

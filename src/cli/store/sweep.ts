@@ -1,7 +1,7 @@
 /** `store sweep`: shows why the sweep of orphaned objects has stopped, and resumes it with `--yes`. */
 
 import { exitCodes } from '../../base/errors.ts'
-import { sweepStoreApi } from '../../broker/internal/sweep-store.ts'
+import { sweepStoreApi } from '../../broker/internal/messages.ts'
 import type { Address } from '../../platform/sockets/address.ts'
 import { apis } from '../../wire/api-keys.ts'
 import { allNodes } from '../client/all-nodes.ts'

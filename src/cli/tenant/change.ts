@@ -1,7 +1,7 @@
 /** `tenant add`, `tenant set` and `tenant rm`. */
 import { exitCodes } from '../../base/errors.ts'
 import { listLimits, type TenantLimits, tenantNameProblem } from '../../security/tenants.ts'
-import { changeTenantApi } from '../../services/tools/tenants.ts'
+import { changeTenantApi } from '../../services/tenants/messages.ts'
 import { sendToAnyBroker } from '../cluster/any-broker.ts'
 import { CliError } from '../terminal/failure.ts'
 import type { BrokerFlags } from '../terminal/options.ts'

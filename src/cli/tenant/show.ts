@@ -1,7 +1,7 @@
 /** `tenant ls` and `tenant info`. */
 import { exitCodes } from '../../base/errors.ts'
 import { type LimitName, limitNames } from '../../security/tenants.ts'
-import { describeTenantsApi } from '../../services/tools/tenants.ts'
+import { describeTenantsApi } from '../../services/tenants/messages.ts'
 import { kafkaErrors } from '../../wire/kafka-errors.ts'
 import { requireSuccess } from '../client/direct-request.ts'
 import { sendToAnyBroker } from '../cluster/any-broker.ts'

@@ -1,6 +1,6 @@
 /** `topic config --replication-factor` and `--unassign`. The brokers choose the nodes, and create and remove the replicas. */
 import { exitCodes } from '../../base/errors.ts'
-import { keepsFactor, replicateTopicApi } from '../../broker/internal/replicate-topic.ts'
+import { keepsFactor, replicateTopicApi } from '../../broker/internal/messages.ts'
 import { sharedBrokerId } from '../../cluster/shared-address.ts'
 import { kafkaErrorName } from '../../wire/kafka-errors.ts'
 import { allNodes } from '../client/all-nodes.ts'

@@ -1,5 +1,6 @@
 /** The internal requests between partition leaders and the coordinator of a share group. Only nodes may send them. */
-import { peerApi, peerTable } from '../../engine/api/peer-api.ts'
+
+import { nodeApi } from '../../engine/api/peer-api.ts'
 import {
   array,
   bool,
@@ -8,7 +9,6 @@ import {
   int16,
   int32,
   int64,
-  message,
   nullableBytes,
   nullableString,
   string,
@@ -44,78 +44,59 @@ const portion = {
  * A partition leader takes ownership of a queue at the coordinator. If the queue has no state yet, it is created at
  * offset `start`, unless `start` is -1.
  */
-export const claimQueueApi = peerApi(
+export const claimQueueApi = nodeApi(
+  20_082,
   'ClaimQueue',
-  message({
-    name: 'ClaimQueueRequest',
-    ...peerTable('claimQueue'),
-    body: { groupId: string, ...queueId, leaderEpoch: int32, start: int64, starter: int8 },
-  }),
-  message({ name: 'ClaimQueueResponse', ...peerTable('claimQueue'), body: portion }),
+  { groupId: string, ...queueId, leaderEpoch: int32, start: int64, starter: int8 },
+  portion,
 )
 
-export const readQueueApi = peerApi(
+export const readQueueApi = nodeApi(
+  20_083,
   'ReadQueue',
-  message({
-    name: 'ReadQueueRequest',
-    ...peerTable('readQueue'),
-    body: { groupId: string, ...queueId, ownerEpoch: int64, fromPage: int64 },
-  }),
-  message({ name: 'ReadQueueResponse', ...peerTable('readQueue'), body: portion }),
+  { groupId: string, ...queueId, ownerEpoch: int64, fromPage: int64 },
+  portion,
 )
 
-export const writeQueuesApi = peerApi(
+export const writeQueuesApi = nodeApi(
+  20_084,
   'WriteQueues',
-  message({
-    name: 'WriteQueuesRequest',
-    ...peerTable('writeQueues'),
-    body: {
-      groupId: string,
-      round: int64,
-      changes: array(struct({ ...queueId, ownerEpoch: int64, change: bytes, ...notes })),
-    },
-  }),
-  message({
-    name: 'WriteQueuesResponse',
-    ...peerTable('writeQueues'),
-    body: { errorCode: int16, errorCodes: array(int16) },
-  }),
+  {
+    groupId: string,
+    round: int64,
+    changes: array(struct({ ...queueId, ownerEpoch: int64, change: bytes, ...notes })),
+  },
+  { errorCode: int16, errorCodes: array(int16) },
 )
 
-export const summarizeQueuesApi = peerApi(
+export const summarizeQueuesApi = nodeApi(
+  20_085,
   'SummarizeQueues',
-  message({ name: 'SummarizeQueuesRequest', ...peerTable('summarizeQueues'), body: { groupId: string } }),
-  message({
-    name: 'SummarizeQueuesResponse',
-    ...peerTable('summarizeQueues'),
-    body: {
-      errorCode: int16,
-      queues: array(
-        struct({
-          ...queueId,
-          ownerEpoch: int64,
-          leaderEpoch: int32,
-          start: int64,
-          frontier: int64,
-          unfinished: int64,
-          restarts: tagged(0, 0, array(struct({ ownerEpoch: int64, start: int64 })), []),
-        }),
-      ),
-      isUnused: tagged(0, 0, bool, false),
-    },
-  }),
+  { groupId: string },
+  {
+    errorCode: int16,
+    queues: array(
+      struct({
+        ...queueId,
+        ownerEpoch: int64,
+        leaderEpoch: int32,
+        start: int64,
+        frontier: int64,
+        unfinished: int64,
+        restarts: tagged(0, 0, array(struct({ ownerEpoch: int64, start: int64 })), []),
+      }),
+    ),
+    isUnused: tagged(0, 0, bool, false),
+  },
 )
 
 /**
  * The coordinator notifies a partition leader that these queues were reset or deleted, so the leader no longer owns
  * them.
  */
-export const fenceQueuesApi = peerApi(
+export const fenceQueuesApi = nodeApi(
+  20_086,
   'FenceQueues',
-  message({
-    name: 'FenceQueuesRequest',
-    ...peerTable('fenceQueues'),
-    body: { groupId: string, queues: array(struct({ ...queueId, ownerEpoch: int64 })) },
-  }),
-  message({ name: 'FenceQueuesResponse', ...peerTable('fenceQueues'), body: { errorCode: int16 } }),
+  { groupId: string, queues: array(struct({ ...queueId, ownerEpoch: int64 })) },
+  { errorCode: int16 },
 )

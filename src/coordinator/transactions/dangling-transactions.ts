@@ -9,10 +9,10 @@ import { transactionTopicName } from '../../cluster/commands.ts'
 import { isLinked } from '../../config/topic-link.ts'
 import type { BrokerEvent } from '../../engine/api/events.ts'
 import type { RequestForwarder } from '../../engine/api/forward.ts'
-import { peerApi, peerTable } from '../../engine/api/peer-api.ts'
+import { nodeApi } from '../../engine/api/peer-api.ts'
 import type { ActiveProducer, PartitionStore, Storage, Topic } from '../../engine/api/storage.ts'
 import type { Clock, Timer } from '../../io/clock.ts'
-import { array, bool, int16, int32, int64, message, struct, tagged } from '../../wire/messages/schema.ts'
+import { array, bool, int16, int32, int64, struct, tagged } from '../../wire/messages/schema.ts'
 import type { TransactionCoordinator } from './coordinator.ts'
 import type { MarkerWriter } from './marker-writer.ts'
 import type { LedLog } from './queries.ts'
@@ -36,23 +36,18 @@ export function logsByNode(storage: Storage): [NodeId, LedLog[]][] {
   return Array.from(byNode, ([nodeId, led]) => [nodeId, led.map(({ index, leaderEpoch }) => ({ index, leaderEpoch }))])
 }
 
-const request = message({
-  name: 'TransactionOutcomesRequest',
-  ...peerTable('transactionOutcomes'),
-  body: {
+export const outcomesApi = nodeApi(
+  20_008,
+  'TransactionOutcomes',
+  {
     left: array(struct({ producerId: int64, producerEpoch: int16, openMs: int64 })),
     logs: tagged(0, 0, ledLogs, []),
   },
-})
-/**
- * `areCommitted` has one entry for each transaction, in request order. `errorCode` is set if the node cannot tell yet.
- */
-const response = message({
-  name: 'TransactionOutcomesResponse',
-  ...peerTable('transactionOutcomes'),
-  body: { errorCode: int16, areCommitted: array(bool) },
-})
-export const outcomesApi = peerApi('TransactionOutcomes', request, response)
+  /**
+   * `areCommitted` has one entry for each transaction, in request order. `errorCode` is set if the node cannot tell yet.
+   */
+  { errorCode: int16, areCommitted: array(bool) },
+)
 
 const checkMs = 200
 const checkAgainMs = 1_000

@@ -11,10 +11,10 @@ import type { NodeId } from '../../base/ids.ts'
 import { forwarding, transactionTopicName } from '../../cluster/commands.ts'
 import { isLinked } from '../../config/topic-link.ts'
 import type { NodeProblem } from '../../engine/api/cluster-findings.ts'
-import { peerApi, peerTable } from '../../engine/api/peer-api.ts'
+import { nodeApi } from '../../engine/api/peer-api.ts'
 import type { ActiveProducer, PartitionStore } from '../../engine/api/storage.ts'
 import type { Timer } from '../../io/clock.ts'
-import { array, bool, int16, int32, int64, message, string, struct } from '../../wire/messages/schema.ts'
+import { array, bool, int16, int32, int64, string, struct } from '../../wire/messages/schema.ts'
 import type { TransactionCoordinator } from './coordinator.ts'
 import { type DanglingTransactionsDeps, ledLogs, logsByNode } from './dangling-transactions.ts'
 import type { OpenInPartition, TransactionStatus } from './queries.ts'
@@ -26,18 +26,11 @@ export interface HangingTransactionsDeps extends Omit<DanglingTransactionsDeps, 
 }
 
 const open = struct({ topic: string, partition: int32, producerId: int64, producerEpoch: int16, openMs: int64 })
-export const fatesApi = peerApi(
+export const fatesApi = nodeApi(
+  20_150,
   'TransactionFates',
-  message({
-    name: 'TransactionFatesRequest',
-    ...peerTable('transactionFates'),
-    body: { logs: ledLogs, open: array(open) },
-  }),
-  message({
-    name: 'TransactionFatesResponse',
-    ...peerTable('transactionFates'),
-    body: { errorCode: int16, fates: array(struct({ timeoutMs: int32, isCommitted: bool })) },
-  }),
+  { logs: ledLogs, open: array(open) },
+  { errorCode: int16, fates: array(struct({ timeoutMs: int32, isCommitted: bool })) },
 )
 
 const scanMs = 5000

@@ -10,18 +10,17 @@ import {
   int16,
   int32,
   int64,
-  message,
   nullableString,
   string,
   struct,
   uuid,
 } from '../../wire/messages/schema.ts'
-import { peerApi, peerTable } from './peer-api.ts'
+import { nodeApi, toolApi } from './peer-api.ts'
 
-const request = message({
-  name: 'RecoverClusterRequest',
-  ...peerTable('recoverCluster'),
-  body: {
+export const recoverClusterApi = toolApi(
+  20_017,
+  'RecoverCluster',
+  {
     /** Null for the whole cluster. */
     topic: nullableString,
     /** -1 for every partition of the topic that needs recovery. */
@@ -34,12 +33,7 @@ const request = message({
      */
     missingNodes: array(nodeId),
   },
-})
-
-const response = message({
-  name: 'RecoverClusterResponse',
-  ...peerTable('recoverCluster'),
-  body: {
+  {
     errorCode: int16,
     /** Why there is no recovery plan, or why the plan was not carried out. */
     refusal: nullableString,
@@ -53,25 +47,18 @@ const response = message({
     /** The number of further lost offset ranges that `losses` does not list. */
     leftOut: int32,
   },
-})
+)
+export type RecoverRequest = Body<typeof recoverClusterApi.request>
+export type RecoverResponse = Body<typeof recoverClusterApi.response>
 
-export const recoverClusterApi = peerApi('RecoverCluster', request, response)
-export type RecoverRequest = Body<typeof request>
-export type RecoverResponse = Body<typeof response>
-
-const surveyRequest = message({
-  name: 'SurveySurvivorRequest',
-  ...peerTable('surveySurvivor'),
+export const surveyApi = nodeApi(
+  20_018,
+  'SurveySurvivor',
   /**
    * The response lists the node's replicas of `segments`, and of all segments with an id of `unknownFrom` or higher.
    */
-  body: { segments: array(segmentId), unknownFrom: int64 },
-})
-
-const surveyResponse = message({
-  name: 'SurveySurvivorResponse',
-  ...peerTable('surveySurvivor'),
-  body: {
+  { segments: array(segmentId), unknownFrom: int64 },
+  {
     nodeId,
     diskId,
     /** The node's latest registered incarnation. */
@@ -87,11 +74,9 @@ const surveyResponse = message({
     ),
     corrupt: array(segmentId),
   },
-})
-
-export const surveyApi = peerApi('SurveySurvivor', surveyRequest, surveyResponse)
-export type SurveyRequest = Body<typeof surveyRequest>
-export type Survey = Body<typeof surveyResponse>
+)
+export type SurveyRequest = Body<typeof surveyApi.request>
+export type Survey = Body<typeof surveyApi.response>
 
 export function refusalOf(refusal: string, errorCode = 0): RecoverResponse {
   const nothing = { survivors: [], missingNodes: [], outdatedNodes: [], losses: [], leftOut: 0 }

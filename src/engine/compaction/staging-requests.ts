@@ -4,32 +4,22 @@
  * requests.
  */
 import { diskId } from '../../cluster/record-tables.ts'
-import { bool, bytes, int16, int32, int64, message, uint32, uuid } from '../../wire/messages/schema.ts'
-import { peerApi, peerTable } from '../api/peer-api.ts'
+import { bool, bytes, int16, int32, int64, uint32, uuid } from '../../wire/messages/schema.ts'
+import { nodeApi } from '../api/peer-api.ts'
 
 const about = { topicId: uuid, index: int32, segment: int64, base: int64 }
 
-export const pieceApi = peerApi(
+export const pieceApi = nodeApi(
+  20_009,
   'StagePiece',
-  message({
-    name: 'StagePieceRequest',
-    ...peerTable('stagePiece'),
-    body: { ...about, isSeal: bool, position: int64, data: bytes },
-  }),
-  message({ name: 'StagePieceResponse', ...peerTable('stagePiece'), body: { errorCode: int16 } }),
+  { ...about, isSeal: bool, position: int64, data: bytes },
+  { errorCode: int16 },
 )
 
-export const vouchApi = peerApi(
+export const vouchApi = nodeApi(
+  20_010,
   'VouchForCopy',
-  message({
-    name: 'VouchForCopyRequest',
-    ...peerTable('vouchForCopy'),
-    /** `version` is the version of the partition's metadata to which the command that adds this replica will apply. */
-    body: { ...about, version: int64, bytes: int64, checksum: uint32 },
-  }),
-  message({
-    name: 'VouchForCopyResponse',
-    ...peerTable('vouchForCopy'),
-    body: { errorCode: int16, diskId, incarnation: int64 },
-  }),
+  /** `version` is the version of the partition's metadata to which the command that adds this replica will apply. */
+  { ...about, version: int64, bytes: int64, checksum: uint32 },
+  { errorCode: int16, diskId, incarnation: int64 },
 )

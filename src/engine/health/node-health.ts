@@ -13,7 +13,6 @@ import {
   int16,
   int32,
   int64,
-  message,
   nullableString,
   string,
   struct,
@@ -21,7 +20,7 @@ import {
   uuid,
 } from '../../wire/messages/schema.ts'
 import type { NodeProblem } from '../api/cluster-findings.ts'
-import { type AskNode, peerApi, peerTable } from '../api/peer-api.ts'
+import { type AskNode, nodeApi } from '../api/peer-api.ts'
 import type { CorruptReplica } from '../api/services.ts'
 
 const responseMsMax = 3000
@@ -29,35 +28,28 @@ const responseMsMax = 3000
 const place = struct({ topic: string, text: string })
 const problem = struct({ code: string, message: string, places: array(place), total: int32 })
 
-export const nodeHealthApi = peerApi(
+export const nodeHealthApi = nodeApi(
+  20_028,
   'NodeHealth',
-  message({
-    name: 'NodeHealthRequest',
-    ...peerTable('nodeHealth'),
-    body: {
-      /**
-       * Set by a sender that cannot reach the object store. Asks whether the receiver can reach the store and has
-       * `volume` mounted. An empty `volume` is not checked.
-       */
-      probesStore: tagged(20, 0, bool, false),
-      volume: tagged(21, 0, string, ''),
-    },
-  }),
-  message({
-    name: 'NodeHealthResponse',
-    ...peerTable('nodeHealth'),
-    body: {
-      errorCode: int16,
-      corruptReplicas: array(struct({ topicId: uuid, index: int32, segment: segmentId, unreadable: int64 })),
-      storeProblem: nullableString,
-      isRestoring: bool,
-      waitsForStore: tagged(0, 0, bool, false),
-      problems: tagged(10, 0, array(problem), []),
-      reachesStore: tagged(20, 0, bool, false),
-      serviceFailures: tagged(30, 0, array(string), []),
-      notes: tagged(40, 0, array(struct({ code: string, message: string })), []),
-    },
-  }),
+  {
+    /**
+     * Set by a sender that cannot reach the object store. Asks whether the receiver can reach the store and has
+     * `volume` mounted. An empty `volume` is not checked.
+     */
+    probesStore: tagged(20, 0, bool, false),
+    volume: tagged(21, 0, string, ''),
+  },
+  {
+    errorCode: int16,
+    corruptReplicas: array(struct({ topicId: uuid, index: int32, segment: segmentId, unreadable: int64 })),
+    storeProblem: nullableString,
+    isRestoring: bool,
+    waitsForStore: tagged(0, 0, bool, false),
+    problems: tagged(10, 0, array(problem), []),
+    reachesStore: tagged(20, 0, bool, false),
+    serviceFailures: tagged(30, 0, array(string), []),
+    notes: tagged(40, 0, array(struct({ code: string, message: string })), []),
+  },
 )
 
 export interface NodeHealth {

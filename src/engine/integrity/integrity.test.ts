@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict'
 import { describe, test } from 'node:test'
 import type { Offset } from '../../base/ids.ts'
-import { giveUpApi } from '../../broker/internal/give-up.ts'
+import { giveUpApi } from '../../broker/internal/messages.ts'
 import { type TimedCluster, timedCluster } from '../../broker/testing/timed-cluster.ts'
 import { isUploaded } from '../../chain/segment.ts'
 import { folderOfPartition, segmentPath } from '../../log/paths.ts'

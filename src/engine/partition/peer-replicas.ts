@@ -18,7 +18,6 @@ import {
   int16,
   int32,
   int64,
-  message,
   nullableArray,
   records,
   struct,
@@ -26,60 +25,43 @@ import {
   uuid,
 } from '../../wire/messages/schema.ts'
 import type { RequestForwarder } from '../api/forward.ts'
-import { type AskNode, peerApi, peerTable } from '../api/peer-api.ts'
+import { type AskNode, nodeApi } from '../api/peer-api.ts'
 import type { FoundRecord, ReadRequest, RemoteReplicas, ReplicaRead, Storage } from '../api/storage.ts'
 
 const partition = { topicId: uuid, index: int32 }
 
-export const readApi = peerApi(
+export const readApi = nodeApi(
+  20_005,
   'ReadCopy',
-  message({
-    name: 'ReadCopyRequest',
-    ...peerTable('readCopy'),
-    body: { ...partition, from: int64, bytesMax: int32, minOne: bool },
-  }),
-  message({ name: 'ReadCopyResponse', ...peerTable('readCopy'), body: { errorCode: int16, records } }),
+  { ...partition, from: int64, bytesMax: int32, minOne: bool },
+  { errorCode: int16, records },
 )
 
 /**
  * Finds the first record at or after `timestampMs` in the segment that contains the offset `within`. A timestamp of -1
  * finds the first record with the highest timestamp.
  */
-export const findApi = peerApi(
+export const findApi = nodeApi(
+  20_006,
   'FindInCopy',
-  message({
-    name: 'FindInCopyRequest',
-    ...peerTable('findInCopy'),
-    body: { ...partition, within: int64, timestampMs: int64 },
-  }),
-  message({
-    name: 'FindInCopyResponse',
-    ...peerTable('findInCopy'),
-    body: { errorCode: int16, offset: int64, timestampMs: int64, leaderEpoch: int32 },
-  }),
+  { ...partition, within: int64, timestampMs: int64 },
+  { errorCode: int16, offset: int64, timestampMs: int64, leaderEpoch: int32 },
 )
 
 const range = { producerId: int64, firstOffset: int64 }
 
 /** Returns the transactions of the whole segment that contains the offset `within`. */
-export const transactionsApi = peerApi(
+export const transactionsApi = nodeApi(
+  20_007,
   'TransactionsInCopy',
-  message({
-    name: 'TransactionsInCopyRequest',
-    ...peerTable('transactionsInCopy'),
-    body: { ...partition, within: int64 },
-  }),
-  message({
-    name: 'TransactionsInCopyResponse',
-    ...peerTable('transactionsInCopy'),
-    body: {
-      errorCode: int16,
-      aborted: array(struct({ ...range, lastOffset: int64 })),
-      open: array(struct(range)),
-      ended: tagged(0, 0, nullableArray(int64), null),
-      hasGap: tagged(1, 0, bool, false),
-    },
-  }),
+  { ...partition, within: int64 },
+  {
+    errorCode: int16,
+    aborted: array(struct({ ...range, lastOffset: int64 })),
+    open: array(struct(range)),
+    ended: tagged(0, 0, nullableArray(int64), null),
+    hasGap: tagged(1, 0, bool, false),
+  },
 )
 
 /** The size limit of one response. A single batch may exceed it. */

@@ -7,28 +7,21 @@
  * sweep deletes the other.
  */
 import type { NodeId, SegmentId } from '../../base/ids.ts'
-import { array, bool, int16, int64, message } from '../../wire/messages/schema.ts'
-import { peerApi, peerTable } from '../api/peer-api.ts'
+import { array, bool, int16, int64 } from '../../wire/messages/schema.ts'
+import { nodeApi } from '../api/peer-api.ts'
 import type { UploadReport, UploadService } from '../api/services.ts'
 import type { TieringDeps, TieringTask } from './deps.ts'
 import { dueSegments } from './upload-queue.ts'
 import { shareUploads } from './upload-shares.ts'
 
-export const orderApi = peerApi(
+export const orderApi = nodeApi(
+  20_016,
   'OrderUploads',
-  message({
-    name: 'OrderUploadsRequest',
-    ...peerTable('orderUploads'),
-    /**
-     * With `isQuestion`, the node only reports its assignments. Otherwise `segments` replaces all earlier assignments.
-     */
-    body: { isQuestion: bool, segments: array(int64) },
-  }),
-  message({
-    name: 'OrderUploadsResponse',
-    ...peerTable('orderUploads'),
-    body: { errorCode: int16, ordered: array(int64), postponed: array(int64) },
-  }),
+  /**
+   * With `isQuestion`, the node only reports its assignments. Otherwise `segments` replaces all earlier assignments.
+   */
+  { isQuestion: bool, segments: array(int64) },
+  { errorCode: int16, ordered: array(int64), postponed: array(int64) },
 )
 
 const answerMsMax = 2_000

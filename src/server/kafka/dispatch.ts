@@ -4,7 +4,7 @@
  */
 import type { Rope } from '../../base/rope.ts'
 import type { Broker } from '../../broker/broker.ts'
-import { peerKeys } from '../../engine/api/peer-api.ts'
+import { recoverClusterApi } from '../../engine/api/recovery-requests.ts'
 import { apis } from '../../wire/api-keys.ts'
 import { peekRequest } from '../../wire/headers.ts'
 import { ProtocolError } from '../../wire/protocol-error.ts'
@@ -49,4 +49,4 @@ export function recoveryOnly(service: Pick<Service, 'answerSize' | 'answer'>, is
   }
 }
 
-const recoveryKeys: ReadonlySet<number> = new Set([apis.apiVersions.key, peerKeys.recoverCluster])
+const recoveryKeys: ReadonlySet<number> = new Set([apis.apiVersions.key, recoverClusterApi.key])

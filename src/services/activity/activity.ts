@@ -1,15 +1,17 @@
 /** Lets any node collect the traffic rates, lag history and node events of all nodes. Callers apply the ACLs. */
 import type { NodeId, TopicId } from '../../base/ids.ts'
 import type { Handler } from '../../broker/request/handler.ts'
+import { internalHandler } from '../../broker/request/handler.ts'
 import { queues } from '../../cluster/commands.ts'
 import type { GroupCoordinator } from '../../coordinator/groups/coordinator.ts'
 import type { RequestForwarder } from '../../engine/api/forward.ts'
+import { failureOf } from '../../engine/api/peer-api.ts'
 import type { Storage, Topic } from '../../engine/api/storage.ts'
 import type { Engine } from '../../engine/engine.ts'
 import type { Clock } from '../../io/clock.ts'
 import type { Api } from '../../wire/api-keys.ts'
 import { kafkaErrors } from '../../wire/kafka-errors.ts'
-import { type Body, zeroOf } from '../../wire/messages/schema.ts'
+import type { Body } from '../../wire/messages/schema.ts'
 import { historyApi, nodeEventsApi, nodeFactsApi, partitionEndsApi, storeUseApi, topicActivityApi } from './messages.ts'
 import type { NodeEvent } from './node-events.ts'
 import { NodeMetricsRecorder, type ProcessFacts } from './recorder.ts'
@@ -80,16 +82,14 @@ export class ClusterMetricsCollector {
     this.#running = null
   }
 
-  get peerHandlers(): Handler[] {
-    return Array.from(responders, ([api, respond]) => {
-      const failure = (errorCode: number) => ({ ...(zeroOf(api.response.body) as object), errorCode })
-      const handle = async (request: never) => {
+  get handlers(): Handler[] {
+    return Array.from(responders, ([api, respond]) =>
+      internalHandler(api, async request => {
         const recorder = this.#running?.recorder
-        if (recorder === undefined) return failure(kafkaErrors.BROKER_NOT_AVAILABLE)
+        if (recorder === undefined) return failureOf(api, 'BROKER_NOT_AVAILABLE')
         return { errorCode: kafkaErrors.NONE, ...(await respond(recorder, request)) }
-      }
-      return { api, handle, failed: (_request, error) => failure(kafkaErrors[error]) } as Handler
-    })
+      }),
+    )
   }
 
   /** The node events that this node has observed, oldest first. */

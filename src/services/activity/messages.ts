@@ -2,7 +2,8 @@
  * The internal requests by which a node collects the other nodes' traffic rates, lag history and node events. Nodes of
  * release 0.2.0 support none of them.
  */
-import { peerApi, peerTable } from '../../engine/api/peer-api.ts'
+
+import { nodeApi } from '../../engine/api/peer-api.ts'
 import {
   array,
   bool,
@@ -10,34 +11,19 @@ import {
   int16,
   int32,
   int64,
-  message,
   nullableArray,
   string,
   struct,
-  type Table,
   uuid,
 } from '../../wire/messages/schema.ts'
-
-function api<const Request extends Table, const Response extends Table>(
-  name: string,
-  key: Parameters<typeof peerTable>[0],
-  request: Request,
-  response: Response,
-) {
-  return peerApi(
-    name,
-    message({ name: `${name}Request`, ...peerTable(key), body: request }),
-    message({ name: `${name}Response`, ...peerTable(key), body: response }),
-  )
-}
 
 /** Rates per second. */
 const rates = { recordsIn: float64, bytesIn: float64, bytesOut: float64 }
 
 /** Returns each topic's rates in request order. `lastWriteMs` is -1 if the node knows of no record. */
-export const topicActivityApi = api(
+export const topicActivityApi = nodeApi(
+  20_120,
   'TopicActivity',
-  'topicActivity',
   { topicIds: array(uuid) },
   { errorCode: int16, topics: array(struct({ ...rates, lastWriteMs: float64 })) },
 )
@@ -46,9 +32,9 @@ export const topicActivityApi = api(
  * Returns the node's history of the last hour. A null list in the request selects everything, and NaN in the response
  * means unknown. The response's `groupIds` lists all groups in the history, selected or not.
  */
-export const historyApi = api(
+export const historyApi = nodeApi(
+  20_121,
   'History',
-  'history',
   { firstSlot: int64, topicIds: nullableArray(uuid), groupIds: nullableArray(string) },
   {
     errorCode: int16,
@@ -60,16 +46,16 @@ export const historyApi = api(
 )
 
 /** Log start offsets and high watermarks in the order of the request; -1 for a partition that the node does not lead. */
-export const partitionEndsApi = api(
+export const partitionEndsApi = nodeApi(
+  20_122,
   'PartitionEnds',
-  'partitionEnds',
   { partitions: array(struct({ topicId: uuid, index: int32 })) },
   { errorCode: int16, ranges: array(struct({ start: int64, end: int64 })) },
 )
 
-export const nodeFactsApi = api(
+export const nodeFactsApi = nodeApi(
+  20_123,
   'NodeFacts',
-  'nodeFacts',
   {},
   {
     errorCode: int16,
@@ -81,9 +67,9 @@ export const nodeFactsApi = api(
   },
 )
 
-export const nodeEventsApi = api(
+export const nodeEventsApi = nodeApi(
+  20_124,
   'NodeEvents',
-  'nodeEvents',
   {},
   { errorCode: int16, events: array(struct({ kind: string, nodeId: int32, epoch: int64, atMs: float64 })) },
 )
@@ -92,9 +78,9 @@ export const nodeEventsApi = api(
  * Returns the node's counts of object store requests in the last `measuredMs`. A node of release 0.3.0 counts from
  * its start instead.
  */
-export const storeUseApi = api(
+export const storeUseApi = nodeApi(
+  20_125,
   'StoreUse',
-  'storeUse',
   {},
   {
     errorCode: int16,

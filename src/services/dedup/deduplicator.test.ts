@@ -3,9 +3,9 @@ import { randomBytes } from 'node:crypto'
 import { test } from 'node:test'
 import { numbered, ok, QueueWorld, topic, valuesOf, watched } from '../../broker/queues/testing/queue-world.ts'
 import { movedAway } from '../../broker/testing/test-storage.ts'
-import { peerKeys } from '../../engine/api/peer-api.ts'
 import type { AddedRecord, Once } from '../gateway/add-records.ts'
 import { IdTable, idKeyBytes } from './id-table.ts'
+import { appendOnceApi, findAddedApi } from './messages.ts'
 
 const three = { nodes: 3, partitions: 3 }
 const hourMs = 3_600_000
@@ -70,7 +70,7 @@ test('a first attempt reads nothing and asks no other partition, and a retry rea
   const places = await add(world, [job('first')], once, 2)
   for (const value of numbered(20)) await add(world, [job(value)], named(world), 2)
   assert.deepEqual(await add(world, [job('first')], once, 3), places)
-  assert.deepEqual([world.partition().reads.length, world.calls.get(peerKeys.findAdded)], [0, undefined])
+  assert.deepEqual([world.partition().reads.length, world.calls.get(findAddedApi.key)], [0, undefined])
   await world.clock.run(200_000)
   assert.deepEqual(await add(world, [job('first')], retryOf(once), 3), places)
   assert.equal(world.partition().reads.length, 1)
@@ -178,7 +178,7 @@ test('while a node runs an earlier release, ids are refused and a request is sto
     places: [{ partition: 0, offset: 0 }],
     refusal: null,
   })
-  assert.equal(world.calls.get(peerKeys.appendOnce), undefined)
+  assert.equal(world.calls.get(appendOnceApi.key), undefined)
 })
 
 test('a million ids take less than 64 MB, and nothing once they have expired', () => {

@@ -95,10 +95,6 @@ export class Deduplicator implements Deduplicating {
     return { places: added.places, refusal: added.refusal, basis: { nowMs: Math.floor(clock.nowMs()), partitions } }
   }
 
-  close(): void {
-    this.leader.close()
-  }
-
   get #isSupported(): boolean {
     return this.#deps.forwarder === null || this.#deps.storage.features.isSupported(deduplication)
   }

@@ -11,10 +11,11 @@ import { isClosed } from '../../base/errors.ts'
 import { withinBudget } from '../../base/memory-budget.ts'
 import { ropeOf } from '../../base/rope.ts'
 import { appendBatch, rulesOf } from '../../broker/records/append.ts'
-import { type Handler, handler } from '../../broker/request/handler.ts'
+import { type Handler, internalHandler } from '../../broker/request/handler.ts'
 import { within } from '../../engine/api/deadline.ts'
 import { canWait, isFatal, isUndecided } from '../../engine/api/faults.ts'
 import type { RequestForwarder } from '../../engine/api/forward.ts'
+import { failureOf } from '../../engine/api/peer-api.ts'
 import type { Topic } from '../../engine/api/storage.ts'
 import { sleep } from '../../io/clock.ts'
 import { apis } from '../../wire/api-keys.ts'
@@ -63,12 +64,7 @@ const pendingBytesMax = 64 << 20
 const requestBytes = 2_048
 const yieldMs = 10
 
-const refused = (error: KafkaErrorName, message: string): PlacesResponse => ({
-  errorCode: kafkaErrors[error],
-  message,
-  partitions: [],
-  offsets: [],
-})
+const refused = (error: KafkaErrorName, message: string) => failureOf(appendOnceApi, error, message)
 const notLeader = refused('NOT_LEADER_OR_FOLLOWER', 'A partition of the topic has no leader at the moment; try again.')
 const timedOut = refused('REQUEST_TIMED_OUT', 'The records were not durable in time; they may be yet.')
 const crowded = refused('KAFKA_STORAGE_ERROR', 'Too many records wait at the leader of this partition; try again.')
@@ -93,12 +89,12 @@ export class DeduplicatingLeader {
   }
 
   get handlers(): Handler[] {
-    const failed = (_: unknown, error: KafkaErrorName) => refused(error, `The request failed at the leader: ${error}.`)
+    const failed = (error: KafkaErrorName) => refused(error, `The request failed at the leader: ${error}.`)
     const find = async (request: FindAddedRequest) =>
       (await this.#deps.storage.catchUp()) ? this.#findHere(request, null) : notLeader
     return [
-      handler({ api: appendOnceApi, handle: request => this.append(request), failed }),
-      handler({ api: findAddedApi, handle: request => this.#bounded(request.idKeys, () => find(request)), failed }),
+      internalHandler(appendOnceApi, request => this.append(request), failed),
+      internalHandler(findAddedApi, request => this.#bounded(request.idKeys, () => find(request)), failed),
     ]
   }
 

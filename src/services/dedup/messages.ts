@@ -1,44 +1,38 @@
 /** The requests by which any node has a partition's leader store a batch once (docs/formats/added-records.md). */
 
 import { outcome } from '../../broker/queues/messages.ts'
-import { peerApi, peerTable } from '../../engine/api/peer-api.ts'
-import { array, type Body, bool, bytes, int32, int64, message, string, uuid } from '../../wire/messages/schema.ts'
+import { nodeApi } from '../../engine/api/peer-api.ts'
+import { array, type Body, bool, bytes, int32, int64, string, uuid } from '../../wire/messages/schema.ts'
 
 /** The partition and offset of each record or key that the request had. Both are -1 for one that is not stored. */
 const places = { ...outcome, partitions: array(int32), offsets: array(int64) }
 
 /** Appends those records of a marked batch that are not in the log yet. */
-export const appendOnceApi = peerApi(
+export const appendOnceApi = nodeApi(
+  20_140,
   'AppendOnce',
-  message({
-    name: 'AppendOnceRequest',
-    ...peerTable('appendOnce'),
-    body: {
-      topicId: uuid,
-      partition: int32,
-      token: string,
-      /** No batch of the request has an earlier timestamp. */
-      sinceMs: int64,
-      indexes: string,
-      hasIds: bool,
-      batch: bytes,
-    },
-  }),
-  message({ name: 'AppendOnceResponse', ...peerTable('appendOnce'), body: places }),
+  {
+    topicId: uuid,
+    partition: int32,
+    token: string,
+    /** No batch of the request has an earlier timestamp. */
+    sinceMs: int64,
+    indexes: string,
+    hasIds: bool,
+    batch: bytes,
+  },
+  places,
 )
 
 /**
  * Searches the partitions that one node leads for ids, on behalf of the leader of the partition `asker`.
  * REBALANCE_IN_PROGRESS tells the asker to yield to a rival.
  */
-export const findAddedApi = peerApi(
+export const findAddedApi = nodeApi(
+  20_141,
   'FindAdded',
-  message({
-    name: 'FindAddedRequest',
-    ...peerTable('findAdded'),
-    body: { topicId: uuid, asker: int32, partitions: array(int32), idKeys: bytes },
-  }),
-  message({ name: 'FindAddedResponse', ...peerTable('findAdded'), body: places }),
+  { topicId: uuid, asker: int32, partitions: array(int32), idKeys: bytes },
+  places,
 )
 
 export type AppendOnceRequest = Body<typeof appendOnceApi.request>

@@ -7,7 +7,7 @@ import type { LookupBudget } from '../../broker/records/record-timestamp-cache.t
 import type { BrokerDeps, RequestContext } from '../../broker/request/context.ts'
 import type { DescribedGroup, GroupState, GroupType } from '../../coordinator/groups/model/requests.ts'
 import type { RequestForwarder } from '../../engine/api/forward.ts'
-import { peerApi, peerTable } from '../../engine/api/peer-api.ts'
+import { nodeApi } from '../../engine/api/peer-api.ts'
 import { type KafkaErrorName, kafkaErrorName } from '../../wire/kafka-errors.ts'
 import {
   array,
@@ -18,7 +18,6 @@ import {
   int16,
   int32,
   int64,
-  message,
   nullableString,
   string,
   struct,
@@ -59,17 +58,12 @@ export interface GroupBounds {
   readonly lookups: LookupBudget
 }
 
-const request = message({
-  name: 'ViewGroupRequest',
-  ...peerTable('viewGroup'),
-  body: { groupId: string, offsetsMax: int32, lookupsMax: int32 },
-})
-
-/** A `lagSeconds` of -1 means unknown. */
-const response = message({
-  name: 'ViewGroupResponse',
-  ...peerTable('viewGroup'),
-  body: {
+export const viewGroupApi = nodeApi(
+  20_004,
+  'ViewGroup',
+  { groupId: string, offsetsMax: int32, lookupsMax: int32 },
+  /** A `lagSeconds` of -1 means unknown. */
+  {
     errorCode: int16,
     state: string,
     protocolType: string,
@@ -98,16 +92,14 @@ const response = message({
     leftOut: int32,
     type: tagged(0, 0, string, 'classic'),
   },
-})
-
-export const viewGroupApi = peerApi('ViewGroup', request, response)
+)
 
 /** Requests a group's view from its coordinator. Returns null if the coordinator does not respond. */
 export function viewGroup(
   forwarder: RequestForwarder,
   deps: Pick<BrokerDeps, 'groups' | 'storage'>,
-  body: Body<typeof request>,
-): Promise<Body<typeof response> | null> {
+  body: Body<typeof viewGroupApi.request>,
+): Promise<Body<typeof viewGroupApi.response> | null> {
   return forwardToCoordinator(forwarder, deps, body.groupId, { api: viewGroupApi, body }, whole => [whole])
 }
 
@@ -119,13 +111,13 @@ export async function describeGroup({ deps }: RequestContext, groupId: string): 
   return { error: errorOf(group), type: group.type, members: group.members, state: group.state }
 }
 
-export function encodeView({ described, offsets, leftOut }: GroupView): Draft<typeof response> {
+export function encodeView({ described, offsets, leftOut }: GroupView): Draft<typeof viewGroupApi.response> {
   const { type = 'classic', state, protocolType, protocol, members } = described
   const told = offsets.map(one => ({ ...one, lagSeconds: one.lagSeconds ?? -1 }))
   return { errorCode: 0, type, state, protocolType, protocol, members, offsets: told, leftOut }
 }
 
-export function decodeView(groupId: string, answer: Body<typeof response>): GroupView {
+export function decodeView(groupId: string, answer: Body<typeof viewGroupApi.response>): GroupView {
   const { errorCode, offsets, leftOut, state, type, ...rest } = answer
   const kind = type === 'classic' ? {} : { type: type as GroupType }
   const error = kafkaErrorName(errorCode)

@@ -4,12 +4,12 @@
  */
 import type { NodeId, Offset } from '../../base/ids.ts'
 import type { RecordTimestampCache } from '../../broker/records/record-timestamp-cache.ts'
-import { type Handler, handler } from '../../broker/request/handler.ts'
+import { type Handler, internalHandler } from '../../broker/request/handler.ts'
 import type { RequestForwarder } from '../../engine/api/forward.ts'
-import { peerApi, peerTable } from '../../engine/api/peer-api.ts'
+import { nodeApi } from '../../engine/api/peer-api.ts'
 import type { PartitionStore, Storage } from '../../engine/api/storage.ts'
 import { noNextRecord } from '../../engine/partition/next-record-time.ts'
-import { array, int16, int32, int64, message, struct, uuid } from '../../wire/messages/schema.ts'
+import { array, int16, int32, int64, struct, uuid } from '../../wire/messages/schema.ts'
 
 /** The displayed state of a partition, whichever node leads it. */
 export type PartitionView = Pick<
@@ -51,32 +51,27 @@ export interface FactsQuery {
   readonly timeOf: number
 }
 
-const request = message({
-  name: 'FactsRequest',
-  ...peerTable('facts'),
-  body: { partitions: array(struct({ topicId: uuid, index: int32, timeOf: int64 })) },
-})
-/** Lists the partitions in request order. `start` is -1 for a partition that the responding node does not lead. */
-const response = message({
-  name: 'FactsResponse',
-  ...peerTable('facts'),
-  body: {
+const factsApi = nodeApi(
+  20_003,
+  'Facts',
+  { partitions: array(struct({ topicId: uuid, index: int32, timeOf: int64 })) },
+  /** Lists the partitions in request order. `start` is -1 for a partition that the responding node does not lead. */
+  {
     errorCode: int16,
     partitions: array(
       struct({ start: int64, end: int64, bytes: int64, openBytes: int64, newestMs: int64, writtenMs: int64 }),
     ),
   },
-})
-const factsApi = peerApi('Facts', request, response)
+)
 
 const unknown = { start: -1, end: -1, bytes: 0, openBytes: 0, newestMs: -1, writtenMs: -1 }
 const waitMs = 1_500
 const perRequestMax = 10_000
 
 export function factsHandler(storage: Storage, times: RecordTimestampCache): Handler {
-  return handler({
-    api: factsApi,
-    async handle({ partitions }) {
+  return internalHandler(
+    factsApi,
+    async ({ partitions }) => {
       const lookups = { left: perRequestMax }
       const told = []
       for (const { topicId, index, timeOf } of partitions) {
@@ -101,8 +96,8 @@ export function factsHandler(storage: Storage, times: RecordTimestampCache): Han
       }
       return { errorCode: 0, partitions: told }
     },
-    failed: () => ({ errorCode: -1, partitions: [] }),
-  })
+    () => ({ errorCode: -1 }),
+  )
 }
 
 /**

@@ -10,7 +10,7 @@ import type { QueueSubsystem } from '../../broker/queues/node-queues.ts'
 import { queueTroubleApi, troubleNotes } from '../../broker/queues/trouble.ts'
 import type { LookupBudget, RecordTimestampCache } from '../../broker/records/record-timestamp-cache.ts'
 import type { BrokerDeps } from '../../broker/request/context.ts'
-import { type Handler, handler } from '../../broker/request/handler.ts'
+import { type Handler, internalHandler } from '../../broker/request/handler.ts'
 import { storageNodeCount } from '../../broker/request/replica-placement.ts'
 import { type ShownMetrics, shownMetrics } from '../../config/shown-metrics.ts'
 import { amazonsPrices, pricesOf, type StorePrices } from '../../config/store-prices.ts'
@@ -20,9 +20,11 @@ import type { GroupState, GroupType, ListedGroup } from '../../coordinator/group
 import type { StateUsage } from '../../coordinator/state/state-memory.ts'
 import type { ClusterNote } from '../../engine/api/cluster-findings.ts'
 import { newGroups } from '../../engine/api/features.ts'
+import { failureOf } from '../../engine/api/peer-api.ts'
 import type { PartitionStore, Topic } from '../../engine/api/storage.ts'
 import { noNextRecord } from '../../engine/partition/next-record-time.ts'
 import { apis } from '../../wire/api-keys.ts'
+import type { KafkaErrorName } from '../../wire/kafka-errors.ts'
 import { kafkaErrorName, kafkaErrors } from '../../wire/kafka-errors.ts'
 import type { ClusterRouting } from './cluster-routing.ts'
 import {
@@ -262,16 +264,16 @@ export class BrokerOverview {
 
 /** Handles other nodes' requests for a group that this node coordinates. */
 export function viewGroupHandler(overview: BrokerOverview): Handler {
-  const nothing = { state: 'Dead', protocolType: '', protocol: '', members: [], offsets: [], leftOut: 0 }
-  return handler({
-    api: viewGroupApi,
-    async handle({ groupId, offsetsMax, lookupsMax }) {
+  const nothing = (error: KafkaErrorName) => ({ ...failureOf(viewGroupApi, error), state: 'Dead' })
+  return internalHandler(
+    viewGroupApi,
+    async ({ groupId, offsetsMax, lookupsMax }) => {
       const view = await overview.groupHere(groupId, { offsetsMax, lookups: { left: lookupsMax } })
-      if (view === null) return { errorCode: kafkaErrors.GROUP_ID_NOT_FOUND, ...nothing }
-      return view === 'LOADING' ? { errorCode: kafkaErrors.NOT_COORDINATOR, ...nothing } : encodeView(view)
+      if (view === null) return nothing('GROUP_ID_NOT_FOUND')
+      return view === 'LOADING' ? nothing('NOT_COORDINATOR') : encodeView(view)
     },
-    failed: (_asked, error) => ({ errorCode: kafkaErrors[error], ...nothing }),
-  })
+    nothing,
+  )
 }
 
 type Committed = FirstOffsets['offsets'][number]

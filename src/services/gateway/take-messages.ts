@@ -3,7 +3,7 @@
  * text listeners of all nodes.
  */
 
-import { peerApi, peerTable } from '../../engine/api/peer-api.ts'
+import { nodeApi } from '../../engine/api/peer-api.ts'
 import {
   array,
   bool,
@@ -11,7 +11,6 @@ import {
   int16,
   int32,
   int64,
-  message,
   nullableBytes,
   string,
   struct,
@@ -25,20 +24,15 @@ import type { Refused } from './outcomes.ts'
  */
 const taker = { nodeId: int32, boot: int64 }
 
-const takeRequest = message({
-  name: 'TakeRequest',
-  ...peerTable('take'),
+export const takeApi = nodeApi(
+  20_000,
+  'Take',
   /**
    * `incarnation` lets the coordinator detect that the requesting node restarted, and so will never report whether the
    * record reached the client.
    */
-  body: { ...taker, incarnation: int64, number: int64, groupId: string, topicId: uuid, wanted: int8 },
-})
-
-const takeResponse = message({
-  name: 'TakeResponse',
-  ...peerTable('take'),
-  body: {
+  { ...taker, incarnation: int64, number: int64, groupId: string, topicId: uuid, wanted: int8 },
+  {
     errorCode: int16,
     /** Explains the error, or why the record is not text. */
     message: string,
@@ -47,41 +41,29 @@ const takeResponse = message({
     outcome: int8,
     text: nullableBytes,
   },
-})
-
-/** Reports whether the records from earlier Take requests were sent to the clients. */
-const settleRequest = message({
-  name: 'SettleRequest',
-  ...peerTable('settle'),
-  body: { ...taker, takes: array(struct({ number: int64, isSent: bool })) },
-})
-
-const settleResponse = message({ name: 'SettleResponse', ...peerTable('settle'), body: { errorCode: int16 } })
-
-/**
- * A group's new coordinator requests the cursor positions from the previous coordinators. Those then stop handing out
- * records for the groups of that offsets topic partition. With `hasBegun`, the new coordinator confirms that it has
- * taken the positions over.
- */
-const leaveRequest = message({
-  name: 'LeaveRequest',
-  ...peerTable('leave'),
-  body: { groupId: string, topicId: uuid, partition: int32, epoch: int32, hasBegun: bool },
-})
-
-/** An absent offset is encoded as -1. */
-const leaveResponse = message({
-  name: 'LeaveResponse',
-  ...peerTable('leave'),
-  body: {
+)
+export const settleApi = nodeApi(
+  20_001,
+  'Settle',
+  /** Reports whether the records from earlier Take requests were sent to the clients. */
+  { ...taker, takes: array(struct({ number: int64, isSent: bool })) },
+  { errorCode: int16 },
+)
+export const leaveApi = nodeApi(
+  20_002,
+  'Leave',
+  /**
+   * A group's new coordinator requests the cursor positions from the previous coordinators. Those then stop handing out
+   * records for the groups of that offsets topic partition. With `hasBegun`, the new coordinator confirms that it has
+   * taken the positions over.
+   */
+  { groupId: string, topicId: uuid, partition: int32, epoch: int32, hasBegun: bool },
+  /** An absent offset is encoded as -1. */
+  {
     errorCode: int16,
     places: array(struct({ partition: int32, ours: array(int64), offset: int64, sent: array(int64) })),
   },
-})
-
-export const takeApi = peerApi('Take', takeRequest, takeResponse)
-export const settleApi = peerApi('Settle', settleRequest, settleResponse)
-export const leaveApi = peerApi('Leave', leaveRequest, leaveResponse)
+)
 
 /** On the wire, the Take request's `wanted` and the response's `outcome` are indexes into these lists. */
 export const wantedKinds = ['text', 'no text', 'nothing'] as const

@@ -27,12 +27,13 @@ const promoteMsMax = 10_000
 const alter = accessRules.createPartitions
 const noController = failure('REQUEST_TIMED_OUT', 'the controller cannot be reached')
 
-export const linkToolHandlers = (links: NodeLinks): Handler[] => [
+export const linkHandlers = (links: NodeLinks): Handler[] => [
   linkTopicsHandler,
   copyBatchesHandler(links),
   copyOffsetsHandler(),
   describeLinksHandler(links),
   promoteTopicHandler(links),
+  finishCopyHandler(links),
 ]
 
 function copyBatchesHandler(links: NodeLinks): Handler {
@@ -116,7 +117,7 @@ function promoteTopicHandler(links: NodeLinks): Handler {
   })
 }
 
-export function finishCopyHandler(links: NodeLinks): Handler {
+function finishCopyHandler(links: NodeLinks): Handler {
   return handler({
     api: finishCopyApi,
     async handle({ topicId, partitions }, { deps: { storage } }) {

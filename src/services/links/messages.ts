@@ -1,6 +1,6 @@
 /** The requests of `tidelog link`, which nodes also pass on to leaders and coordinators (docs/formats/links.md). */
 import { noTopicId } from '../../base/ids.ts'
-import { peerApi, type peerKeys, peerTable } from '../../engine/api/peer-api.ts'
+import { nodeApi, toolApi } from '../../engine/api/peer-api.ts'
 import { type KafkaErrorName, kafkaErrors } from '../../wire/kafka-errors.ts'
 import {
   array,
@@ -10,30 +10,15 @@ import {
   int16,
   int32,
   int64,
-  message,
   nullableArray,
   nullableBytes,
   nullableString,
   records,
   string,
   struct,
-  type Table,
   uuid,
   withDefault,
 } from '../../wire/messages/schema.ts'
-
-function linkApi<const Request extends Table, const Response extends Table>(
-  key: keyof typeof peerKeys,
-  request: Request,
-  response: Response,
-) {
-  const name = key.replace(/^./, first => first.toUpperCase())
-  return peerApi(
-    name,
-    message({ name: `${name}Request`, ...peerTable(key), body: request }),
-    message({ name: `${name}Response`, ...peerTable(key), body: response }),
-  )
-}
 
 const outcome = { errorCode: withDefault(int16, 0), errorMessage: withDefault(nullableString, null) }
 const configs = array(struct({ name: string, value: string }))
@@ -45,8 +30,9 @@ export const failure = (error: KafkaErrorName, errorMessage: string | null = nul
 })
 
 /** Creates linked topics, or brings their partition counts and configs up to date. */
-export const linkTopicsApi = linkApi(
-  'linkTopics',
+export const linkTopicsApi = toolApi(
+  20_200,
+  'LinkTopics',
   {
     sourceClusterId: string,
     /** If false, a missing topic is refused. */
@@ -70,8 +56,9 @@ export const linkTopicsApi = linkApi(
 )
 
 /** Appends batches at the offsets that they have in the source. */
-export const copyBatchesApi = linkApi(
-  'copyBatches',
+export const copyBatchesApi = toolApi(
+  20_201,
+  'CopyBatches',
   {
     partitions: array(
       struct({
@@ -102,8 +89,9 @@ export const copyBatchesApi = linkApi(
 )
 
 /** Advances the committed offsets of groups, or the start offsets of share groups. */
-export const copyOffsetsApi = linkApi(
-  'copyOffsets',
+export const copyOffsetsApi = toolApi(
+  20_202,
+  'CopyOffsets',
   {
     groups: array(
       struct({
@@ -129,8 +117,9 @@ const partitionStatus = struct({
 })
 
 /** Describes the named topics, or all, if they are or were linked. A promoted partition has only its `end`. */
-export const describeLinksApi = linkApi(
-  'describeLinks',
+export const describeLinksApi = toolApi(
+  20_203,
+  'DescribeLinks',
   { names: nullableArray(string) },
   {
     ...outcome,
@@ -139,11 +128,12 @@ export const describeLinksApi = linkApi(
 )
 
 /** Begins a promotion, and waits some seconds for its end. After REQUEST_TIMED_OUT the brokers may still finish it. */
-export const promoteTopicApi = linkApi('promoteTopic', { name: string }, outcome)
+export const promoteTopicApi = toolApi(20_204, 'PromoteTopic', { name: string }, outcome)
 
 /** Between nodes: asks a leader to abort the open transactions of a topic that is being promoted. */
-export const finishCopyApi = linkApi(
-  'finishCopy',
+export const finishCopyApi = nodeApi(
+  20_205,
+  'FinishCopy',
   { topicId: uuid, partitions: array(int32) },
   { partitions: array(struct({ ...outcome, offset: unknown, leaderEpoch: withDefault(int32, -1) })) },
 )

@@ -1,6 +1,6 @@
 /**
  * The REST API of Confluent's Schema Registry as a table of operations, by method and path. The HTTP port serves it,
- * and the command line reaches it over the Kafka port (`services/tools/registry.ts`).
+ * and the command line reaches it over the Kafka port (`services/registry/handler.ts`).
  */
 
 import type { Operation as Permission } from '../../broker/access/api-permissions.ts'

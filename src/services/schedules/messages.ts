@@ -1,14 +1,14 @@
-/** The requests between nodes about schedules. They need the feature level of schedules. */
+/** The requests about schedules. Those between nodes need the feature level of schedules. */
 
 import { outcome } from '../../broker/queues/messages.ts'
-import { peerApi, peerTable } from '../../engine/api/peer-api.ts'
+import { nodeApi, toolApi } from '../../engine/api/peer-api.ts'
+import type { KafkaErrorName } from '../../wire/kafka-errors.ts'
 import {
   array,
   type Body,
   bool,
   int32,
   int64,
-  message,
   nullableSince,
   nullableString,
   string,
@@ -20,21 +20,14 @@ import { definitionFields, jobField, lastField, timingFields, timingOf } from '.
 import { noTick } from './timing.ts'
 
 /** To the coordinator of schedules. A null definition removes the schedule. */
-export const changeScheduleApi = peerApi(
+export const changeScheduleApi = nodeApi(
+  20_160,
   'ChangeSchedule',
-  message({
-    name: 'ChangeScheduleRequest',
-    ...peerTable('changeSchedule'),
-    body: { topicId: uuid, name: string, definition: nullableSince(0, struct(definitionFields)) },
-  }),
-  message({
-    name: 'ChangeScheduleResponse',
-    ...peerTable('changeSchedule'),
-    body: { ...outcome, existed: bool, nextMs: int64 },
-  }),
+  { topicId: uuid, name: string, definition: nullableSince(0, struct(definitionFields)) },
+  { ...outcome, existed: bool, nextMs: int64 },
 )
 
-export const listedFields = {
+const listedFields = {
   ...outcome,
   schedules: array(
     struct({ topic: string, name: string, ...timingFields, nextMs: int64, last: lastField, problem: nullableString }),
@@ -42,42 +35,42 @@ export const listedFields = {
 }
 
 /** To the coordinator of schedules. A null topic means all topics. */
-export const readSchedulesApi = peerApi(
-  'ReadSchedules',
-  message({ name: 'ReadSchedulesRequest', ...peerTable('readSchedules'), body: { topic: nullableString } }),
-  message({ name: 'ReadSchedulesResponse', ...peerTable('readSchedules'), body: listedFields }),
-)
+export const readSchedulesApi = nodeApi(20_161, 'ReadSchedules', { topic: nullableString }, listedFields)
 
 /**
  * To a partition's leader: appends a tick's job, unless the log has it at or after `fromOffset`. Without a tick, it only
  * asks for the high watermark.
  */
-export const appendTickApi = peerApi(
+export const appendTickApi = nodeApi(
+  20_162,
   'AppendTick',
-  message({
-    name: 'AppendTickRequest',
-    ...peerTable('appendTick'),
-    body: {
-      topicId: uuid,
-      partition: int32,
-      tick: nullableSince(
-        0,
-        struct({ name: string, tickMs: int64, fromOffset: int64, leaderEpoch: int32, job: jobField }),
-      ),
-    },
-  }),
-  message({
-    name: 'AppendTickResponse',
-    ...peerTable('appendTick'),
-    body: {
-      ...outcome,
-      /** Null if the job is not known to be in the log. */
-      added: nullableSince(0, struct({ offset: int64, timestampMs: int64 })),
-      /** The job is not before this offset, so the next request can begin there. Also set with some errors. */
-      searched: nullableSince(0, struct({ fromOffset: int64, leaderEpoch: int32 })),
-    },
-  }),
+  {
+    topicId: uuid,
+    partition: int32,
+    tick: nullableSince(
+      0,
+      struct({ name: string, tickMs: int64, fromOffset: int64, leaderEpoch: int32, job: jobField }),
+    ),
+  },
+  {
+    ...outcome,
+    /** Null if the job is not known to be in the log. */
+    added: nullableSince(0, struct({ offset: int64, timestampMs: int64 })),
+    /** The job is not before this offset, so the next request can begin there. Also set with some errors. */
+    searched: nullableSince(0, struct({ fromOffset: int64, leaderEpoch: int32 })),
+  },
 )
+
+export const listSchedulesApi = toolApi(20_163, 'ListSchedules', { topic: nullableString }, listedFields)
+
+export const removeScheduleApi = toolApi(
+  20_164,
+  'RemoveSchedule',
+  { topic: string, name: string },
+  { ...outcome, removed: bool },
+)
+
+export const requestFailed = (error: KafkaErrorName) => ({ message: `The request failed: ${error}.` })
 
 export type ChangeRequest = Body<typeof changeScheduleApi.request>
 export type ChangeResponse = Body<typeof changeScheduleApi.response>

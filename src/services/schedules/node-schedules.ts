@@ -5,6 +5,8 @@
 import { isClosed } from '../../base/errors.ts'
 import type { NodeId } from '../../base/ids.ts'
 import { type Failure, failure } from '../../broker/queues/api.ts'
+import type { Subsystem } from '../../broker/request/handler.ts'
+import { internalHandler } from '../../broker/request/handler.ts'
 import { schedulesTopicName } from '../../cluster/commands.ts'
 import type { ClusterNote } from '../../engine/api/cluster-findings.ts'
 import { isFatal, isUndecided } from '../../engine/api/faults.ts'
@@ -16,7 +18,7 @@ import type { Body, Draft } from '../../wire/messages/schema.ts'
 import { coordinatorMoved, leaderMoved } from '../../wire/moved-errors.ts'
 import type { Schedules } from './api.ts'
 import { ScheduleCoordinator, type ScheduleCoordinatorDeps } from './coordinator.ts'
-import { appendTickApi, changeScheduleApi, readSchedulesApi, type TickRequest } from './messages.ts'
+import { appendTickApi, changeScheduleApi, readSchedulesApi, requestFailed, type TickRequest } from './messages.ts'
 import { type ScheduleCaller, ScheduleService, type ScheduleServiceDeps } from './service.ts'
 import { TickAppender } from './tick-appender.ts'
 
@@ -33,9 +35,18 @@ export interface ScheduleSubsystemDeps extends Omit<ScheduleCoordinatorDeps, 'ap
 const waitMs = 12_000
 const none = -1 as NodeId
 
-export class ScheduleSubsystem {
+export class ScheduleSubsystem implements Subsystem {
   readonly coordinator: ScheduleCoordinator
   readonly appender: TickAppender
+  readonly handlers = [
+    internalHandler(
+      changeScheduleApi,
+      request => this.coordinator.change(request),
+      error => ({ ...requestFailed(error), nextMs: -1 }),
+    ),
+    internalHandler(readSchedulesApi, ({ topic }) => this.coordinator.list(topic), requestFailed),
+    internalHandler(appendTickApi, request => this.appender.append(request), requestFailed),
+  ]
   readonly #deps: ScheduleSubsystemDeps
   readonly #service: ScheduleServiceDeps
 

@@ -53,7 +53,7 @@ class Nodes {
     const askNode: AskNode = async (to, _, body) => {
       this.requests.push({ to, json: JSON.stringify(body) })
       if (!(await cross())) return null
-      const response = await this.at(to).peerHandler.handle(body as never, null as never)
+      const response = await this.at(to).handlers[0]!.handle(body as never, null as never)
       return (await cross()) ? (response as never) : null
     }
     const storage = {

@@ -3,7 +3,7 @@
  * each login and logout, and once a second while it knows of any session. Nothing is stored.
  */
 import type { NodeId } from '../../base/ids.ts'
-import { type Handler, handler } from '../../broker/request/handler.ts'
+import { internalHandler } from '../../broker/request/handler.ts'
 import { jobs } from '../../cluster/commands.ts'
 import type { AskNode } from '../../engine/api/peer-api.ts'
 import type { ClusterNode, Storage } from '../../engine/api/storage.ts'
@@ -103,20 +103,16 @@ export class ConsoleSessions {
     this.#timer?.cancel()
   }
 
-  get peerHandler(): Handler {
-    return handler({
-      api: exchangeSessionsApi,
-      handle: ({ tableId, after, entries }) => {
-        // Drawn at first use, because a draw at startup would change what every simulator seed does.
-        this.#tableId ??= this.#deps.random.bytes(12).toString('base64')
-        const changes = this.#table.changesAfter(tableId === this.#tableId ? after : 0, pageEntriesMax)
-        this.#table.merge(entries)
-        this.#keepExchanging()
-        return { errorCode: kafkaErrors.NONE, tableId: this.#tableId, ...changes }
-      },
-      failed: (_, error) => ({ errorCode: kafkaErrors[error], tableId: '', through: 0, hasMore: false, entries: [] }),
-    })
-  }
+  readonly handlers = [
+    internalHandler(exchangeSessionsApi, ({ tableId, after, entries }) => {
+      // Drawn at first use, because a draw at startup would change what every simulator seed does.
+      this.#tableId ??= this.#deps.random.bytes(12).toString('base64')
+      const changes = this.#table.changesAfter(tableId === this.#tableId ? after : 0, pageEntriesMax)
+      this.#table.merge(entries)
+      this.#keepExchanging()
+      return { errorCode: kafkaErrors.NONE, tableId: this.#tableId, ...changes }
+    }),
+  ]
 
   /** The other nodes that are up, except those of earlier releases, which keep their sessions to themselves. */
   #others(): NodeId[] {

@@ -12,7 +12,7 @@
  */
 import type { NodeId } from '../../base/ids.ts'
 import type { Subsystem } from '../../broker/request/handler.ts'
-import { type Handler, handler } from '../../broker/request/handler.ts'
+import { type Handler, handler, internalHandler } from '../../broker/request/handler.ts'
 import { within } from '../../engine/api/deadline.ts'
 import type { Timer } from '../../io/clock.ts'
 import { kafkaErrors } from '../../wire/kafka-errors.ts'
@@ -82,27 +82,19 @@ export class CoordinatorCursorServer implements Subsystem {
         handle: asked => this.#take(asked),
         failed: (_asked, error) => this.#refused({ error: error as Refused['error'], message: 'the request failed' }),
       }),
-      handler({
-        api: settleApi,
-        handle: ({ nodeId, boot, takes }) => {
-          for (const { number, isSent } of takes) this.#settle(keyOf({ nodeId, boot, number }), isSent)
-          return { errorCode: kafkaErrors.NONE }
-        },
-        failed: (_asked, error) => ({ errorCode: kafkaErrors[error] }),
+      internalHandler(settleApi, ({ nodeId, boot, takes }) => {
+        for (const { number, isSent } of takes) this.#settle(keyOf({ nodeId, boot, number }), isSent)
+        return { errorCode: kafkaErrors.NONE }
       }),
-      handler({
-        api: leaveApi,
-        handle: async ({ groupId, topicId, partition, epoch, hasBegun }) => {
-          if (hasBegun) {
-            this.#cursors.left.begun(groupId, topicId, epoch)
-            return { errorCode: kafkaErrors.NONE, places: [] }
-          }
-          this.#left.set(partition, Math.max(epoch, this.#left.get(partition) ?? 0))
-          const places = await this.#cursors.leave(groupId, topicId, epoch)
-          const ours = (place: UncommittedPosition) => place.ours.map(offset => offset ?? -1)
-          return { errorCode: kafkaErrors.NONE, places: places.map(place => ({ ...place, ours: ours(place) })) }
-        },
-        failed: (_asked, error) => ({ errorCode: kafkaErrors[error], places: [] }),
+      internalHandler(leaveApi, async ({ groupId, topicId, partition, epoch, hasBegun }) => {
+        if (hasBegun) {
+          this.#cursors.left.begun(groupId, topicId, epoch)
+          return { errorCode: kafkaErrors.NONE, places: [] }
+        }
+        this.#left.set(partition, Math.max(epoch, this.#left.get(partition) ?? 0))
+        const places = await this.#cursors.leave(groupId, topicId, epoch)
+        const ours = (place: UncommittedPosition) => place.ours.map(offset => offset ?? -1)
+        return { errorCode: kafkaErrors.NONE, places: places.map(place => ({ ...place, ours: ours(place) })) }
       }),
     ]
   }

@@ -1,30 +1,11 @@
-/**
- * The command line's request to the schema registry: an operation of `services/registry/operations.ts`, in JSON. It
- * travels over the Kafka port, so the commands need no HTTP port and log in like all others.
- */
-
+/** Handles the command line's request to the schema registry. */
 import type { ConnectionContext } from '../../broker/request/context.ts'
 import { type Handler, handler } from '../../broker/request/handler.ts'
-import { peerApi, peerTable } from '../../engine/api/peer-api.ts'
 import { kafkaErrors } from '../../wire/kafka-errors.ts'
-import { bytes, int16, message, string } from '../../wire/messages/schema.ts'
 import { ProtocolError } from '../../wire/protocol-error.ts'
 import type { Gateway } from '../gateway/gateway.ts'
-import type { RegistryResponse } from '../registry/operations.ts'
-
-export const registryApi = peerApi(
-  'SchemaRegistry',
-  message({
-    name: 'SchemaRegistryRequest',
-    ...peerTable('schemaRegistry'),
-    body: { operation: string, parameters: bytes, body: bytes },
-  }),
-  message({
-    name: 'SchemaRegistryResponse',
-    ...peerTable('schemaRegistry'),
-    body: { errorCode: int16, response: bytes },
-  }),
-)
+import { registryApi } from './messages.ts'
+import type { RegistryResponse } from './operations.ts'
 
 /** Enough for the largest schema with its escapes. */
 const jsonBytesMax = 2 << 20
@@ -34,7 +15,7 @@ export function registryHandler(gatewayOf: (connection: ConnectionContext) => Ga
     api: registryApi,
     async handle({ operation, parameters, body }, { connection }) {
       const [given, fields] = [parameters, body].map(parsed)
-      const { serveRegistry } = await import('../registry/operations.ts')
+      const { serveRegistry } = await import('./operations.ts')
       return encoded(await serveRegistry(gatewayOf(connection), operation, given, fields))
     },
     failed: (_, error) => encoded({ code: 500, message: `The request failed: ${error}.` }),

@@ -4,7 +4,7 @@
  * because that would take records from a consumer that is working on them.
  */
 import type { KafkaErrorName } from '../../wire/kafka-errors.ts'
-import type { Member, QueuePartition } from './leader-api.ts'
+import type { Member, QueuePartition } from './share-delivery.ts'
 
 export const shareEpochs = { initial: 0, final: -1 } as const
 

@@ -1,69 +1,20 @@
-/** The requests of `tidelog tenant`. Any node serves them. */
+/** Handles the requests of `tidelog tenant`. Any node serves them. */
 
 import type { NodeId } from '../../base/ids.ts'
 import { clusterAdvice } from '../../broker/access/acl-authorizer.ts'
 import { accessRules, clusterResource } from '../../broker/access/api-permissions.ts'
 import type { TenantTraffic } from '../../broker/access/tenant-traffic.ts'
 import { peerConnection, type RequestContext } from '../../broker/request/context.ts'
-import { type Handler, handler } from '../../broker/request/handler.ts'
+import { type Handler, internalHandler } from '../../broker/request/handler.ts'
 import { jobs } from '../../cluster/commands.ts'
-import { tenantLimits } from '../../cluster/record-tables.ts'
 import type { Feature } from '../../engine/api/features.ts'
-import { peerApi, peerTable } from '../../engine/api/peer-api.ts'
 import { changeOutcomeOf } from '../../engine/api/security-store.ts'
 import { resourceTypes } from '../../security/acl.ts'
 import { listLimits, prefixOf, prefixOfPrincipal, prefixOfUser, type Tenant } from '../../security/tenants.ts'
 import { type KafkaErrorName, kafkaErrors } from '../../wire/kafka-errors.ts'
-import {
-  array,
-  type Body,
-  bool,
-  int16,
-  int32,
-  int64,
-  message,
-  nullableString,
-  string,
-  struct,
-} from '../../wire/messages/schema.ts'
+import type { Body } from '../../wire/messages/schema.ts'
 import type { BrokerOverview } from '../gateway/overview.ts'
-
-const outcome = { errorCode: int16, errorMessage: nullableString }
-
-export const changeTenantApi = peerApi(
-  'ChangeTenant',
-  message({
-    name: 'ChangeTenantRequest',
-    ...peerTable('changeTenant'),
-    /** The fields of the metadata command. */
-    body: { name: string, action: string, limits: tenantLimits, adopts: bool },
-  }),
-  message({ name: 'ChangeTenantResponse', ...peerTable('changeTenant'), body: outcome }),
-)
-
-export const describeTenantsApi = peerApi(
-  'DescribeTenants',
-  message({ name: 'DescribeTenantsRequest', ...peerTable('describeTenants'), body: { name: nullableString } }),
-  message({
-    name: 'DescribeTenantsResponse',
-    ...peerTable('describeTenants'),
-    body: {
-      ...outcome,
-      tenants: array(
-        struct({
-          name: string,
-          limits: tenantLimits,
-          partitions: int64,
-          bytes: int64,
-          users: int32,
-          superUsers: array(string),
-          /** Only if the request names the tenant. The figures are -1 for a node that does not respond. */
-          nodes: array(struct({ nodeId: int32, connections: int32, produceRate: int64, consumeRate: int64 })),
-        }),
-      ),
-    },
-  }),
-)
+import { changeTenantApi, describeTenantsApi } from './messages.ts'
 
 type Change = Body<typeof changeTenantApi.request>
 
@@ -76,16 +27,12 @@ const noMajority = coded('REQUEST_TIMED_OUT', 'no majority of the nodes responds
 
 export function tenantToolHandlers(traffic: TenantTraffic, overview: () => BrokerOverview): Handler[] {
   return [
-    handler({
-      api: changeTenantApi,
-      handle: (request, context) => change(request, context, overview()),
-      failed: (_, error) => coded(error, 'the request failed; the change may still be applied'),
-    }),
-    handler({
-      api: describeTenantsApi,
-      handle: ({ name }, context) => describe(name, context, traffic),
-      failed: (_, error) => ({ ...coded(error, null), tenants: [] }),
-    }),
+    internalHandler(
+      changeTenantApi,
+      (request, context) => change(request, context, overview()),
+      () => ({ errorMessage: 'the request failed; the change may still be applied' }),
+    ),
+    internalHandler(describeTenantsApi, ({ name }, context) => describe(name, context, traffic)),
   ]
 }
 

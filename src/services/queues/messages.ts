@@ -1,0 +1,86 @@
+/** The requests of `tidelog queue`, for operations that Kafka's APIs lack. */
+
+import type { Offset } from '../../base/ids.ts'
+import type { QueueDescription } from '../../broker/queues/api.ts'
+import { countFields, excerpt, outcome } from '../../broker/queues/messages.ts'
+import { toolApi } from '../../engine/api/peer-api.ts'
+import {
+  array,
+  type Body,
+  bool,
+  int32,
+  int64,
+  nullableSince,
+  nullableString,
+  string,
+  struct,
+} from '../../wire/messages/schema.ts'
+
+export const groupsPerRequestMax = 20
+
+const counts = struct({ startOffset: int64, ...countFields })
+const job = { groupId: string, topic: string, partition: int32, offset: int64 }
+
+export const countQueuesApi = toolApi(
+  20_100,
+  'CountQueues',
+  { groupIds: array(string) },
+  {
+    groups: array(
+      struct({
+        groupId: string,
+        ...outcome,
+        partitions: array(
+          struct({ topic: string, partition: int32, problem: nullableString, counts: nullableSince(0, counts) }),
+        ),
+      }),
+    ),
+  },
+)
+
+export const retryDeadLettersApi = toolApi(
+  20_101,
+  'RetryDeadLetters',
+  { groupId: string },
+  { ...outcome, retried: int64, skipped: int64 },
+)
+
+export const retryDeadJobApi = toolApi(20_105, 'RetryDeadJob', job, { ...outcome, retried: int64, skipped: int64 })
+
+export const cancelJobApi = toolApi(20_104, 'CancelJob', job, { ...outcome, outcome: string })
+
+export const pauseQueueApi = toolApi(20_103, 'PauseQueue', { groupId: string, isPaused: bool }, outcome)
+
+/** `state` is locked, delayed or dead. `timeMs` is when the lock ends, when the job is due, or when it died. */
+export const listQueueJobsApi = toolApi(
+  20_106,
+  'ListQueueJobs',
+  { groupId: string, topic: string, state: string, limit: int32, after: nullableString },
+  {
+    ...outcome,
+    next: nullableString,
+    jobs: array(
+      struct({
+        partition: int32,
+        offset: int64,
+        deliveries: int32,
+        timeMs: int64,
+        error: nullableString,
+        key: excerpt,
+        value: excerpt,
+      }),
+    ),
+  },
+)
+
+type SentPartition = Body<typeof countQueuesApi.response>['groups'][number]['partitions'][number]
+
+export function packDescription({ counts, ...rest }: QueueDescription): SentPartition {
+  return { ...rest, counts: counts && { ...counts, oldestAgeMs: counts.oldestAgeMs ?? -1 } }
+}
+
+export function unpackDescription({ counts, ...rest }: SentPartition): QueueDescription {
+  if (counts === null) return { ...rest, counts }
+  const oldestAgeMs = counts.oldestAgeMs < 0 ? null : counts.oldestAgeMs
+  return { ...rest, counts: { ...counts, startOffset: counts.startOffset as Offset, oldestAgeMs } }
+}

@@ -1,0 +1,19 @@
+/**
+ * Nodes and command lines of different releases talk to each other, so an internal request keeps its key, its senders
+ * and its bytes. A new request gets an entry in `internal-requests.json`; an entry never changes.
+ */
+import assert from 'node:assert/strict'
+import { test } from 'node:test'
+import { samplesOf } from '../src/broker/testing/internal-samples.ts'
+import { TestCluster } from '../src/broker/testing/test-cluster.ts'
+import { isForTools } from '../src/engine/api/peer-api.ts'
+import recorded from './internal-requests.json' with { type: 'json' }
+
+test('every internal request, response and failure has its recorded bytes', async () => {
+  await using broker = (await TestCluster.open(2)).node(2).broker
+  const found = broker.internalHandlers.map(handler => {
+    const { api } = handler
+    return [api.name, { key: api.key, senders: isForTools(api) ? 'tools' : 'nodes', ...samplesOf(handler) }]
+  })
+  assert.deepEqual(Object.fromEntries(found), recorded)
+})
