@@ -2,12 +2,13 @@
  * The startup phase that reads certificates and keys, so that an invalid file is reported before any port is opened.
  */
 import { nodeClock } from '../platform/clock.ts'
+import { readText } from '../platform/read-text.ts'
 import { RateLimitedLog } from './logging/log.ts'
 import type { PeerTransport } from './peers/transport.ts'
-import type { TlsSettings } from './settings/tls-settings.ts'
+import { ownFiles, type TlsSettings } from './settings/tls-settings.ts'
 import type { Startup } from './startup.ts'
 import type { TlsCredentials } from './tls/credentials.ts'
-import { type CertificateExpiry, earliestOfEach } from './tls/expiry.ts'
+import { type CertificateExpiry, earliestOfEach, expiriesIn } from './tls/expiry.ts'
 import { makeCertificate } from './tls/make-certificate.ts'
 
 export interface NodeTls {
@@ -34,7 +35,19 @@ export async function openTls({ settings, log, opened }: Startup): Promise<NodeT
   }
   const main = settings.tls === null ? null : await credentialsOf(settings.tls)
   for (const listener of settings.listeners ?? []) if (listener.tls !== null) await credentialsOf(listener.tls)
-  return { main, credentialsOf, expiries: () => earliestOfEach([...known.values()].flatMap(one => one.expiries)) }
+  const ofOwnCa = await ownAuthorityExpiries(settings)
+  const expiries = () => earliestOfEach([...known.values()].flatMap(one => one.expiries).concat(ofOwnCa))
+  return { main, credentialsOf, expiries }
+}
+
+/**
+ * The CA of a generated certificate is in neither its chain nor the trust store, and no start renews it. The path
+ * identifies that certificate, because a shard does not generate it itself.
+ */
+async function ownAuthorityExpiries({ tls, dataDir }: Startup['settings']): Promise<CertificateExpiry[]> {
+  const files = ownFiles(dataDir)
+  const isOwn = tls !== null && 'file' in tls.certificate && tls.certificate.file === files['tls-cert']
+  return isOwn ? expiriesIn(await readText(files.authority).catch(() => ''), 'served') : []
 }
 
 /**

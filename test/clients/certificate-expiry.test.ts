@@ -1,20 +1,27 @@
 /** A certificate's last weeks show in the metrics and in health, until it is renewed. */
 import assert from 'node:assert/strict'
 import { createPrivateKey } from 'node:crypto'
-import { writeFile } from 'node:fs/promises'
+import { mkdir, writeFile } from 'node:fs/promises'
 import type { IncomingMessage } from 'node:http'
 import { get } from 'node:https'
 import { join } from 'node:path'
 import { text } from 'node:stream/consumers'
 import { it } from 'node:test'
 import type { ClusterNote } from '../../src/engine/api/cluster-findings.ts'
+import { ownFiles } from '../../src/server/settings/tls-settings.ts'
 import { issue, issueAuthority } from '../../src/server/tls/certificate.ts'
+import { writeIssued } from '../../src/server/tls/certificate-files.ts'
+import { makeOwnCertificate } from '../../src/server/tls/own-certificate.ts'
 import { tempDir } from '../support/temp-dir.ts'
 import { Tidelog } from '../support/tidelog.ts'
 import { eventually } from '../support/waiting.ts'
 
 const nowMs = 1000 * Math.floor(Date.now() / 1000)
 const days = (from: number, to: number) => ({ fromMs: nowMs + from * 86_400_000, toMs: nowMs + to * 86_400_000 })
+const readPage = ({ httpPort }: Tidelog, ca: string, page: string) =>
+  new Promise<IncomingMessage>((resolve, reject) => {
+    get(`https://127.0.0.1:${httpPort}${page}`, { ca }, resolve).on('error', reject)
+  }).then(text)
 
 it("warns of the node's certificate and of a trusted one, until both are renewed", async () => {
   await using dir = await tempDir()
@@ -31,10 +38,7 @@ it("warns of the node's certificate and of a trusted one, until both are renewed
   await install(days(-300, 20), days(-300, -1))
   const flags = ['cert', 'key', 'ca'].flatMap(name => [`--tls-${name}`, path(name)])
   await using tidelog = await Tidelog.start({ dataDir: path('data'), httpPort: 0, flags })
-  const read = (page: string) =>
-    new Promise<IncomingMessage>((resolve, reject) => {
-      get(`https://127.0.0.1:${tidelog.httpPort}${page}`, { ca: root.certificate }, resolve).on('error', reject)
-    }).then(text)
+  const read = (page: string) => readPage(tidelog, root.certificate, page)
   const notes = async (): Promise<ClusterNote[]> => JSON.parse(await read('/api/v1/cluster')).notes
   const series = async () => (await read('/metrics')).split('\n').filter(line => line.startsWith('tidelog_certificate'))
   const line = (use: string, name: string, left: number) =>
@@ -55,4 +59,17 @@ it("warns of the node's certificate and of a trusted one, until both are renewed
   await eventually(30_000, 'the renewal', async () => (await series()).includes('tidelog_certificates_expiring 0'))
   assert.ok((await series()).includes(line('served', 'node', 5)))
   assert.deepEqual(await notes(), [])
+})
+
+it('warns of the CA that the broker made itself, which no restart renews', async () => {
+  await using dir = await tempDir()
+  const authority = issueAuthority({ name: 'own', ...days(-3640, 10) })
+  await mkdir(join(dir.path, 'tls'))
+  await writeIssued(join(dir.path, 'tls'), 'authority', authority)
+  // On a loopback address, the broker would not do this itself.
+  await makeOwnCertificate(dir.path, [])
+  const flags = (['tls-cert', 'tls-key'] as const).flatMap(name => [`--${name}`, ownFiles(dir.path)[name]])
+  await using tidelog = await Tidelog.start({ dataDir: dir.path, httpPort: 0, flags })
+  const { notes } = JSON.parse(await readPage(tidelog, authority.certificate, '/api/v1/cluster'))
+  assert.match(String(notes[0]?.message), /CN=own, which expires/)
 })

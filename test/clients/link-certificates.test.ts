@@ -10,7 +10,7 @@ import { eventually } from '../support/waiting.ts'
 
 const waitMsMax = 60_000
 
-it('a link takes a renewed certificate, key and CA for both clusters, but not half a renewal', async t => {
+it('a link takes a renewed certificate, key and CA for both clusters, but neither half a renewal nor an expired one', async t => {
   await using dir = await tempDir()
   await using stack = new AsyncDisposableStack()
   const ports = [await steadyPort(), await steadyPort()]
@@ -46,7 +46,7 @@ it('a link takes a renewed certificate, key and CA for both clusters, but not ha
   }
   await assertCopies('before')
 
-  await renewAll()
+  const renewed = await renewAll()
   await restartBrokers()
   await assertCopies('renewed')
 
@@ -54,4 +54,8 @@ it('a link takes a renewed certificate, key and CA for both clusters, but not ha
   await restartBrokers()
   await assertCopies('half-renewed')
   await eventually(waitMsMax, 'a warning', () => /link\.properties.*keeps its previous/.test(link.stderr))
+
+  await renewed.authority.files('link', { hours: 0.5 })
+  await restartBrokers()
+  await assertCopies('expired')
 })

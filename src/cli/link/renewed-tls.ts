@@ -1,5 +1,6 @@
 /** A link runs for longer than certificates are valid, so it reads its TLS settings again for each new connection. */
 import { type ConnectionOptions, createSecureContext } from 'node:tls'
+import { checkRenewal } from '../../server/tls/expiry.ts'
 import { readClientFile } from '../client/client-config.ts'
 import { say } from '../terminal/say.ts'
 
@@ -13,6 +14,7 @@ export function renewedTls(path: string, first: ConnectionOptions): () => Connec
       if (tls === undefined) throw new Error('security.protocol no longer has TLS')
       // Throws in the middle of a renewal, when the key is not that of the certificate.
       createSecureContext(tls)
+      checkRenewal(String(current.cert ?? ''), String(tls.cert ?? ''), Date.now())
       current = tls
       lastProblem = ''
     } catch (error) {

@@ -5,7 +5,9 @@ import { it } from 'node:test'
 import { setTimeout as sleep } from 'node:timers/promises'
 import { pino } from 'pino'
 import { nodeClock } from '../../platform/clock.ts'
-import { readTls } from '../settings/tls-settings.ts'
+import { ManualClock, virtualEpochMs } from '../../sim/testing/clock.ts'
+import { readTls, type TlsSettings } from '../settings/tls-settings.ts'
+import { type Issued, issueAuthority } from './certificate.ts'
 import { TlsCredentials } from './credentials.ts'
 
 it('names the first of several files that cannot be read, whichever the machine is done with first', async t => {
@@ -28,3 +30,36 @@ it('names the first of several files that cannot be read, whichever the machine 
   const opening = TlsCredentials.open(settings, nodeClock, pino({ level: 'silent' }))
   await assert.rejects(opening, { code: 'CONFIG', message: 'TLS: no.pem cannot be read (gone)' })
 })
+
+const minuteMs = 60_000
+const validIn = (from: number, to: number) =>
+  issueAuthority({ name: 'node', fromMs: virtualEpochMs + from * minuteMs, toMs: virtualEpochMs + to * minuteMs })
+const withExpiredIssuer = (own: Issued) => ({ ...own, certificate: own.certificate + validIn(-9, -1).certificate })
+
+for (const [what, first, next, taken] of [
+  ['keeps a valid certificate instead of an expired one', validIn(-9, 9), validIn(-9, -1), [false, false]],
+  ['waits until the new certificate is valid', validIn(-9, 9), validIn(1, 99), [false, true]],
+  ['takes an expired chain only as a last resort', validIn(-9, 1), withExpiredIssuer(validIn(-9, 9)), [false, true]],
+  [
+    'prefers an expired chain to an expired certificate',
+    withExpiredIssuer(validIn(-9, 9)),
+    validIn(-9, -1),
+    [false, false],
+  ],
+  ['replaces an expired certificate with any other', validIn(-9, -2), validIn(-9, -1), [true, true]],
+] as const) {
+  it(`a reload ${what}`, async () => {
+    const clock = new ManualClock()
+    const pems = ({ certificate, key }: Issued) => ({ certificate: { text: certificate }, key: { text: key } })
+    const settings = { ...pems(first), authorities: null, keyPassword: null, versions: {} } as TlsSettings
+    const lines: string[] = []
+    const credentials = await TlsCredentials.open(settings, clock, pino({}, { write: line => lines.push(line) }))
+    Object.assign(settings, pems(next))
+    for (const isTaken of taken) {
+      await clock.run(0.75 * minuteMs)
+      assert.equal(credentials.options.cert === next.certificate, isTaken)
+    }
+    assert.equal(lines.filter(line => /CN=node .* stays in use/.test(line)).length, taken[0] ? 0 : 1)
+    credentials.close()
+  })
+}

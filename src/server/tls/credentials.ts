@@ -1,7 +1,7 @@
 /**
  * This node's certificate and key, in the form that OpenSSL needs. The files are polled every few seconds, and a change
  * applies to new connections. A certificate and key that do not match are logged and ignored, since the two files are
- * rarely replaced at the same instant.
+ * rarely replaced at the same instant. So is a certificate that has expired or is not valid yet.
  */
 import { createPrivateKey, type KeyObject, X509Certificate } from 'node:crypto'
 import { createSecureContext, type SecureContextOptions } from 'node:tls'
@@ -10,7 +10,7 @@ import type { Clock, Timer } from '../../io/clock.ts'
 import { readText } from '../../platform/read-text.ts'
 import type { Logger } from '../logging/log.ts'
 import type { Pem, TlsSettings } from '../settings/tls-settings.ts'
-import { type CertificateExpiry, dayMs, expiriesIn, warnDays } from './expiry.ts'
+import { type CertificateExpiry, checkRenewal, dayMs, expiriesIn, warnDays } from './expiry.ts'
 import { trustAnchors } from './trust-anchors.ts'
 
 const checkEveryMs = 2_000
@@ -84,7 +84,9 @@ export class TlsCredentials {
     try {
       const texts = await textsOf(this.settings)
       if (texts.every((text, index) => text === this.#read.texts[index])) return
-      this.#read = optionsOf(this.settings, texts)
+      const read = optionsOf(this.settings, texts)
+      checkRenewal(String(this.options.cert), String(read.options.cert), this.#clock.nowMs())
+      this.#read = read
       this.#complaint = null
       this.#log.info({ until: this.#read.certificate.validTo }, 'the certificate was reloaded')
       this.#warnedDay = Number.NaN

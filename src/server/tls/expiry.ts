@@ -1,4 +1,4 @@
-/** When the certificates that a node serves or trusts expire, for its metrics and its health. */
+/** When the certificates that a node serves or trusts expire, for its metrics, its health and its reloads. */
 import { X509Certificate } from 'node:crypto'
 import type { ClusterNote } from '../../engine/api/cluster-findings.ts'
 
@@ -10,6 +10,7 @@ export interface CertificateExpiry {
   /** `served` is the node's own certificate or one of its chain, and `trusted` one of its trust store. */
   readonly use: 'served' | 'trusted'
   readonly subject: string
+  readonly fromMs: number
   readonly untilMs: number
   readonly warnsFromMs: number
 }
@@ -46,6 +47,20 @@ export function expiryNotes(nodeId: number, all: readonly CertificateExpiry[], n
   })
 }
 
+/** Throws if the chain `next` would be refused for its dates where the chain `current` is accepted. Both are in PEM. */
+export function checkRenewal(current: string, next: string, nowMs: number): void {
+  if (next === current) return
+  const isInvalid = ({ fromMs, untilMs }: CertificateExpiry) => nowMs < fromMs || nowMs >= untilMs
+  const chain = expiriesIn(next, 'served')
+  const at = chain.findIndex(isInvalid)
+  const currentAt = expiriesIn(current, 'served').findIndex(isInvalid)
+  // An invalid certificate further up does less harm, because a client may know another path to a CA.
+  if (at < 0 || (currentAt >= 0 && currentAt <= at)) return
+  const { subject, fromMs, untilMs } = chain[at]!
+  const [verb, ms] = nowMs < fromMs ? ['is not valid before', fromMs] : ['expired at', untilMs]
+  throw new Error(`the new certificate ${subject} ${verb} ${new Date(ms).toISOString()}`)
+}
+
 function lastOfEach(all: readonly CertificateExpiry[]): CertificateExpiry[] {
   return [...new Map(all.map(one => [`${one.use} ${one.subject}`, one])).values()]
 }
@@ -54,10 +69,10 @@ function lastOfEach(all: readonly CertificateExpiry[]): CertificateExpiry[] {
 function expiryOf(block: string, use: CertificateExpiry['use']): CertificateExpiry | null {
   try {
     const { subject, subjectAltName, validFrom, validTo } = new X509Certificate(block)
-    const untilMs = Date.parse(validTo)
+    const [fromMs, untilMs] = [Date.parse(validFrom), Date.parse(validTo)]
     // Tools renew a short-lived certificate when a third of its time is left, which deserves no warning.
-    const warnsFromMs = untilMs - Math.min(warnDays * dayMs, (untilMs - Date.parse(validFrom)) / 4)
-    return { use, subject: (subject || subjectAltName || '').replaceAll('\n', ','), untilMs, warnsFromMs }
+    const warnsFromMs = untilMs - Math.min(warnDays * dayMs, (untilMs - fromMs) / 4)
+    return { use, subject: (subject || subjectAltName || '').replaceAll('\n', ','), fromMs, untilMs, warnsFromMs }
   } catch {
     return null
   }
