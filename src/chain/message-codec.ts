@@ -3,12 +3,13 @@
  * in their stored form, and the decoder reads their offsets and producer fields from the batch headers.
  */
 import type { Offset, SegmentId } from '../base/ids.ts'
+import { producerTable } from '../log/producer-table.ts'
+import type { ProducerState } from '../log/producers.ts'
 import { betweenNodes, enumIndexOf, enumValueAt, type Kinds, kind, PeerMessageUnionCodec } from '../wire/kinds.ts'
 import {
   array,
   bool,
   int8,
-  int16,
   int32,
   int64,
   message,
@@ -26,19 +27,7 @@ const segmentId = int64 as Type<SegmentId>
 const offset = int64 as Type<Offset>
 const partitionId = struct({ topicId: uuid, index: int32 })
 
-const producers = nullableArray(
-  struct({
-    producerId: int64,
-    epoch: int16,
-    seenAtMs: int64,
-    batches: array(struct({ firstSequence: int32, lastSequence: int32, base: offset, end: offset })),
-    coordinatorEpoch: tagged(0, 0, int32, -1),
-    transactionStart: tagged(1, 0, int64 as Type<Offset | -1>, -1),
-    unsequencedEnd: tagged(2, 0, int64, 0),
-    gapless: tagged(3, 0, int32, 0),
-    firstFingerprint: tagged(4, 0, uint32, 0),
-  }),
-)
+const producers = nullableArray(producerTable as Type<ProducerState>)
 
 /** On the wire, a value is encoded as its index in these lists. */
 const reasons: readonly Unfit[] = ['dirty', 'damaged', 'stranger']

@@ -18,6 +18,7 @@ import {
   isDiskless,
   isOfEarlierGeneration,
   isReplica,
+  isRewritten,
   mayAckUnsynced,
   mayLackCommitted,
   type Partition,
@@ -205,7 +206,7 @@ function forgetOldProducers({ chain }: StepContext, record: Partition): void {
 function fitStray(context: StepContext, state: PartitionState, local: LocalSegment, record: Partition): void {
   // The metadata does not list this segment. A cache copy is only created after the metadata has listed its segment, so
   // it is obsolete and safe to drop.
-  if (local.isCache || isReplacedEmpty(local, record) || isCompacted(local, record)) {
+  if (local.isCache || isReplacedEmpty(local, record) || wasRewritten(local, record)) {
     dropReplica(context, local)
     return
   }
@@ -234,14 +235,13 @@ function isReplacedEmpty(local: LocalSegment, { chain, config }: Partition): boo
 
 /**
  * Whether compaction or a merge has replaced this replica's segment, possibly with others. The new segment has all
- * the records that are still needed. A partial replica is recognized too: a segment that is older than the compacted
+ * the records that are still needed. A partial replica is recognized too: a segment that is older than the new
  * one and begins inside its offset range must have been replaced by it.
  */
-function isCompacted(local: LocalSegment, { chain, config }: Partition): boolean {
+function wasRewritten(local: LocalSegment, { chain, config }: Partition): boolean {
   const { id, base, sealedEnd } = local
   return chain.some(segment => {
-    const isRewritten = segment.sealReason === 'compaction' || segment.sealReason === 'merge'
-    if (!isRewritten || segment.id <= id || segment.end === null) return false
+    if (!isRewritten(segment) || segment.id <= id || segment.end === null) return false
     // With `uncleanSeal`, a segment can be sealed without its only replica, so a partial replica may be all that is
     // left of the lost records.
     if (sealedEnd === null) return !config.uncleanSeal && segment.base <= base && base < segment.end

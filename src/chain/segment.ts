@@ -256,6 +256,10 @@ export const isDiskless = ({ journal }: Pick<Segment, 'journal'>): boolean => jo
 export const isInJournal = (segment: Segment): boolean =>
   isDiskless(segment) && segment.state !== 'deleting' && !isUploaded(segment) && !isGivenUp(segment)
 
+/** Whether compaction or a merge made the segment from others. A merge of one segment keeps its seal reason. */
+export const isRewritten = ({ sealReason, originId }: Segment): boolean =>
+  sealReason === 'compaction' || originId !== undefined
+
 /**
  * Returns an id that reflects when the segment's records were written. Segment ids rise over time, and this preserves
  * that order across a rewrite.

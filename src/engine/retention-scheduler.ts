@@ -1,6 +1,5 @@
 /** Periodically applies retention and expires the state of idempotent producers that have been idle for too long. */
 
-import { forgetProducers } from '../chain/queries.ts'
 import { skewMsMax } from '../cluster/clock-agreement.ts'
 import { type Clock, deletionTimeMs, sleep, type Timer } from '../io/clock.ts'
 import { WorkSliceCounter } from '../io/steps.ts'
@@ -65,8 +64,9 @@ export class RetentionScheduler {
         const segments = node().metadata.partition({ topicId: topic.id, index: partition.index })?.chain.length ?? 1
         if (meter.isFullWith(segments)) await sleep(clock, 0)
         if (this.#isStopped) return
-        this.#expireProducers(topic, partition.index, expireBefore)
-        partition.expireProducers(expireBefore)
+        const producers = partition.expireProducers(expireBefore)
+        if (producers > 0)
+          onEvent({ event: 'producers expired', topic: topic.name, partition: partition.index, producers })
         const retained = await partition.tick(async () => {
           held ??= this.#deps.hold(topic)
           return (await held)(partition.index)
@@ -86,11 +86,5 @@ export class RetentionScheduler {
     const wasBehind = clock.trust !== undefined && nowMs - runsForMs - this.#openedAt.nowMs > skewMsMax
     if (wasBehind && runsForMs < settings.producerIdExpirationMs) return Number.NEGATIVE_INFINITY
     return nowMs - settings.producerIdExpirationMs
-  }
-
-  #expireProducers({ id, name: topic }: OpenTopic, index: number, beforeMs: number): void {
-    const { chain } = this.#deps.node()
-    const producers = chain === null ? 0 : forgetProducers(chain, { topicId: id, index }, beforeMs)
-    if (producers > 0) this.#deps.onEvent({ event: 'producers expired', topic, partition: index, producers })
   }
 }

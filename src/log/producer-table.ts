@@ -1,4 +1,4 @@
-/** The on-disk format of an idempotent producer's state, used in checkpoints, seal files and replica entries. */
+/** The format of an idempotent producer's state in checkpoints, seal files, replica entries and messages between nodes. */
 import type { Offset } from '../base/ids.ts'
 import { array, int16, int32, int64, struct, tagged, uint32 } from '../wire/messages/schema.ts'
 import type { ProducerState } from './producers.ts'

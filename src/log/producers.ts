@@ -300,9 +300,12 @@ export function expireProducers(table: ProducerTable, beforeMs: number, kept?: R
     if (isExpired(state, beforeMs) && kept?.has(state.producerId) !== true) table.delete(state.producerId)
 }
 
-/** A list of producers without the expired ones. An unknown list stays unknown. */
-export const unexpired = (states: readonly ProducerState[] | null, beforeMs: number): readonly ProducerState[] | null =>
-  states?.filter(state => !isExpired(state, beforeMs)) ?? null
+/** A list of producers without the expired ones. It is the same list if none has expired, or if it is unknown. */
+export const unexpired = (
+  states: readonly ProducerState[] | null,
+  beforeMs: number,
+): readonly ProducerState[] | null =>
+  states?.some(state => isExpired(state, beforeMs)) ? states.filter(state => !isExpired(state, beforeMs)) : states
 
 function checkSequence(header: Sequenced, state: ProducerState): Verdict {
   const last = state.batches.at(-1)

@@ -545,8 +545,8 @@ export class SegmentReplica {
   /** Removes expired producers from memory, and so from later checkpoints. A seal file is read again when needed. */
   expireProducers(beforeMs: number): void {
     if (this.producers !== null) expireProducers(this.producers, beforeMs, this.#openAtBase)
-    const { producersAtBase } = this.facts
-    if (producersAtBase?.length) this.facts = { ...this.facts, producersAtBase: unexpired(producersAtBase, beforeMs) }
+    const producersAtBase = unexpired(this.facts.producersAtBase, beforeMs)
+    if (producersAtBase !== this.facts.producersAtBase) this.facts = { ...this.facts, producersAtBase }
     const lists = [this.#sealBody?.producers, this.#sealBody?.producersAtBase]
     if (!lists.some(list => list?.some(state => isExpired(state, beforeMs)))) return
     this.#seal = null

@@ -9,13 +9,18 @@ import type { StoredTransaction } from './transaction-record.ts'
 
 /** The end of a commit whose markers were still being written at the last record of its producer. */
 const unfinished = -1
+/** Producers share the lists that a lookup follows, because an entry for each would take more than its commit. */
+const listCount = 251
 
 export class TransactionCommitHistory {
   /**
-   * Four numbers for each commit, because a log may have hundreds of thousands: the producer id and epoch of its
-   * batches, and the times between which it was open. With transaction version 2 the epoch alone identifies it.
+   * Five numbers for each commit, because a log may have hundreds of thousands: the producer id and epoch of its
+   * batches, the times between which it was open, and the position of the previous commit of its list. With
+   * transaction version 2 the epoch alone identifies it.
    */
   readonly #commits: number[] = []
+  /** The position of the last commit of each list. */
+  readonly #lists = new Map<number, number>()
   /** The position of each producer's commit whose PrepareCommit is its last record. The next record gives its end. */
   readonly #decided = new Map<number, { readonly at: number; readonly startMs: number }>()
   /** The newest timestamp read from `__transaction_state`. The outcome of any later transaction is unknown. */
@@ -30,7 +35,7 @@ export class TransactionCommitHistory {
 
   has({ producerId, producerEpoch, openMs }: EndedTransaction): boolean {
     const commits = this.#commits
-    for (let at = 0; at < commits.length; at += 4) {
+    for (let at = this.#lists.get(producerId % listCount) ?? -1; at >= 0; at = commits[at + 4]!) {
       if (commits[at] !== producerId || commits[at + 1] !== producerEpoch) continue
       const untilMs = commits[at + 3] === unfinished ? this.#latestMs : commits[at + 3]!
       if (openMs >= commits[at + 2]! && openMs <= untilMs) return true
@@ -49,7 +54,9 @@ export class TransactionCommitHistory {
     if (version < 2 && id !== producerId) return
     if (isDecision) this.#decided.set(id, { at: commits.length, startMs })
     const epochBefore = (id === producerId ? producerEpoch : epochMax) - 1
-    if (version >= 2) commits.push(id, epochBefore, Number.NEGATIVE_INFINITY, Number.POSITIVE_INFINITY)
-    else commits.push(id, producerEpoch, startMs, isDecision ? unfinished : updatedMs)
+    const previous = this.#lists.get(id % listCount) ?? -1
+    this.#lists.set(id % listCount, commits.length)
+    if (version >= 2) commits.push(id, epochBefore, Number.NEGATIVE_INFINITY, Number.POSITIVE_INFINITY, previous)
+    else commits.push(id, producerEpoch, startMs, isDecision ? unfinished : updatedMs, previous)
   }
 }

@@ -18,9 +18,8 @@ import { encodeSealFile, type SealBody } from '../../log/seal-file.ts'
 import { SegmentIndex } from '../../log/segment-index.ts'
 import type { PartitionStore, Topic } from '../api/storage.ts'
 import { DamagedRuns } from '../rewriting/damaged-runs.ts'
-import { commonHolders, localMergeRulesOf, mergedBytesMax, nextMerge } from '../rewriting/merge-policy.ts'
-import { type Rewritten, rewriteStore, SegmentRewrite, type SegmentRewriteDeps } from '../rewriting/rewrite.ts'
-import { UploadedSegmentReader } from '../rewriting/store-reads.ts'
+import { commonHolders, localMergeRulesOf, nextMerge } from '../rewriting/merge-policy.ts'
+import { beginMerge, type Rewritten, type SegmentRewriteDeps } from '../rewriting/rewrite.ts'
 import { isTopicUnchanged } from '../tiering/deps.ts'
 
 /** How the compactor, which owns the staging of replicas, takes part in a merge. */
@@ -68,9 +67,7 @@ export class ReplicatedMerges {
   /** Returns whether the segments were replaced. */
   async merge(topic: Topic, partition: PartitionId, segments: readonly Segment[], staging: Staging): Promise<boolean> {
     const deps = this.#deps
-    const reads = new UploadedSegmentReader(deps, rewriteStore(deps), partition)
-    const objectBytes = Math.min(deps.settings.objectBytes, mergedBytesMax)
-    const rewrite = new SegmentRewrite(deps, { partition, segments, objectBytes, reads, isTieredMerge: true })
+    const { reads, rewrite } = beginMerge(deps, { partition, segments, isTieredMerge: true })
     const log = deps.replicas.logOf(partition)
     const summary = summaryOf(await this.#sealsOf(segments))
     const { base, leaderEpoch } = segments[0]!

@@ -5,6 +5,7 @@
  */
 
 import type { LeaderEpoch, NodeId, Offset } from '../../base/ids.ts'
+import { forgetProducers } from '../../chain/queries.ts'
 import type { PartitionId } from '../../chain/segment.ts'
 import { moveOf, replicasOf } from '../../cluster/assignment.ts'
 import { grantedMs } from '../../cluster/control/liveness.ts'
@@ -343,11 +344,12 @@ export class Partition implements PartitionStore {
     return this.#rolls.seal()
   }
 
-  /** Removes expired producers from the state that checkpoints, seal files and objects are made from. */
-  expireProducers(beforeMs: number): void {
-    const { log, last, deps } = this.#state
+  /** Removes expired producers from replication, and from later checkpoints, seal files and objects. Returns how many. */
+  expireProducers(beforeMs: number): number {
+    const { id, node, log, last, deps } = this.#state
     for (const replica of log.replicas) replica.expireProducers(beforeMs)
     if (last?.journal !== undefined) deps.diskless?.expireProducers(last.id, beforeMs)
+    return node.chain === null ? 0 : forgetProducers(node.chain, id, beforeMs)
   }
 
   /** The leader's periodic check: rolls an old segment and applies retention. Returns the amount deleted, or null. */

@@ -8,7 +8,7 @@ import { TidelogError } from '../../base/errors.ts'
 import type { Offset } from '../../base/ids.ts'
 import { flattenRope } from '../../base/rope.ts'
 import type { RestoredSegment } from '../../chain/events.ts'
-import { isDiskless, isGivenUp, isUploaded, type Partition, type Segment, uploadedEnd } from '../../chain/segment.ts'
+import { isDiskless, isGivenUp, isRewritten, isUploaded, type Partition, uploadedEnd } from '../../chain/segment.ts'
 import { isLost } from '../../cluster/chain-changes.ts'
 import { type Command, rejoins } from '../../cluster/commands.ts'
 import { otherHolders } from '../../cluster/holdings.ts'
@@ -125,11 +125,10 @@ function firstLeftOver(
   if (partition === null || end <= partition.logStartOffset) return end
   const segment = partition.chain.find(one => one.id === id)
   if (segment !== undefined) return segment.sealReason === 'forced recovery' ? (segment.end ?? end) : end
-  const isRewrite = ({ sealReason, originId }: Segment) => sealReason === 'compaction' || originId !== undefined
   const successor = partition.chain.findLast(one => one.base <= Math.max(base, partition.logStartOffset))
   // A merge keeps the leader epoch, so one of another epoch has other records at these offsets.
   if (successor?.sealReason === 'merge' && successor.leaderEpoch !== leaderEpoch) return base
-  return successor !== undefined && isRewrite(successor) ? end : base
+  return successor !== undefined && isRewritten(successor) ? end : base
 }
 
 /** Saves the records in the format of Kafka's segment files. */

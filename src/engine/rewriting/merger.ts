@@ -18,9 +18,8 @@ import type { PartitionStore, Topic } from '../api/storage.ts'
 import { isTopicUnchanged, proposeOrNull, type TieringTask } from '../tiering/deps.ts'
 import { DamagedRuns } from './damaged-runs.ts'
 import { type Expired, emptyBatchesOf, expiredInStore, mayErase } from './expired.ts'
-import { mergedBytesMax, mergeRulesOf, mergesTiered, nextMerge } from './merge-policy.ts'
-import { rewriteStore, SegmentRewrite, type SegmentRewriteDeps } from './rewrite.ts'
-import { UploadedSegmentReader } from './store-reads.ts'
+import { mergeRulesOf, mergesTiered, nextMerge } from './merge-policy.ts'
+import { beginMerge, type SegmentRewriteDeps } from './rewrite.ts'
 
 /** Each merge has one request in flight and one object in memory. Merges share eight connections with uploads. */
 const partitionsAtOnce = 4
@@ -110,10 +109,8 @@ export class SegmentMerger implements TieringTask {
   async #merge({ topic, partition }: Due, segments: readonly Segment[], isExpired = false): Promise<boolean> {
     const deps = this.#deps
     const id: PartitionId = { topicId: topic.id, index: partition.index }
-    const reads = new UploadedSegmentReader(deps, rewriteStore(deps), id)
-    const objectBytes = Math.min(deps.settings.objectBytes, mergedBytesMax)
     const isTieredMerge = !isExpired && !segments.some(isDiskless)
-    const rewrite = new SegmentRewrite(deps, { partition: id, segments, objectBytes, reads, isTieredMerge })
+    const { reads, rewrite } = beginMerge(deps, { partition: id, segments, isTieredMerge })
     try {
       for (const segment of segments) {
         const all = isExpired ? emptyBatchesOf(segment) : reads.batchesOf(segment.id)

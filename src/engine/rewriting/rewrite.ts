@@ -20,7 +20,8 @@ import { withRetries } from '../../objects/retry.ts'
 import { batchUnsummedBytes, readBatchHeader } from '../../wire/record-batch.ts'
 import type { Topic } from '../api/storage.ts'
 import { proposeOrNull, type TieringDeps } from '../tiering/deps.ts'
-import type { UploadedSegmentReader } from './store-reads.ts'
+import { mergedBytesMax } from './merge-policy.ts'
+import { UploadedSegmentReader } from './store-reads.ts'
 
 export interface SegmentRewriteDeps extends TieringDeps {
   /** Whether this cluster may write to the object store. */
@@ -74,6 +75,13 @@ export type Rewritten = Pick<Segment, 'bytes' | 'checksum' | 'maxTimestamp' | 'a
 
 export const spansEpochs = (segments: Run['segments']): boolean =>
   segments[0]?.leaderEpoch !== segments.at(-1)?.leaderEpoch
+
+/** The reader of a merge's old segments, and the writer of its new one. */
+export function beginMerge(deps: SegmentRewriteDeps, run: Omit<Run, 'objectBytes' | 'reads'>) {
+  const reads = new UploadedSegmentReader(deps, rewriteStore(deps), run.partition)
+  const objectBytes = Math.min(deps.settings.objectBytes, mergedBytesMax)
+  return { reads, rewrite: new SegmentRewrite(deps, { ...run, objectBytes, reads }) }
+}
 
 export class SegmentRewrite {
   readonly #deps: SegmentRewriteDeps

@@ -45,8 +45,8 @@ export const yearMutants: readonly NodesMutant[] = [
     'tombstonesFullnessMax = 1',
   ]),
   bug('expired producers stay until a roll', season, 'SegmentReplica.producers', [
-    'engine/retention-scheduler.ts',
-    'partition.expireProducers(expireBefore)',
+    'engine/partition/partition.ts',
+    'replica.expireProducers(beforeMs)',
     '{}',
   ]),
   bug('small segments of internal topics stay', season, 'segments of __', [

@@ -214,7 +214,7 @@ export const clusterMutants: readonly ClusterMutant[] = [
   planted('rivals', 'drops what the record does not name', 42, [
     chain(
       'record.ts',
-      '  if (local.isCache || isReplacedEmpty(local, record) || isCompacted(local, record)) {\n    dropReplica',
+      '  if (local.isCache || isReplacedEmpty(local, record) || wasRewritten(local, record)) {\n    dropReplica',
       '  if (record.version >= 0) {\n    dropReplica',
     ),
   ]),

@@ -8,6 +8,7 @@ import { newestFeatureLevel } from '../../../cluster/commands.ts'
 import { compactionSettings } from '../../../config/compaction-settings.ts'
 import { tieringSettings } from '../../../config/tiering-settings.ts'
 import type { PartitionStore } from '../../../engine/api/storage.ts'
+import { leftOverFolder } from '../../../engine/recovery/take-back.ts'
 import { endOf } from '../../../log/read.ts'
 import { loadParts } from '../../../objects/directory.ts'
 import { parsePartitionKey } from '../../../objects/keys.ts'
@@ -16,6 +17,8 @@ import { batchHeaderBytes, controlBit, readBatchHeader } from '../../../wire/rec
 import { readRecords } from '../../../wire/records.ts'
 import type { SimulatedBucket } from '../../testing/object-store.ts'
 import { NodesRun } from '../run.ts'
+import { allServe, recoverPartitions } from '../scenarios/losses.ts'
+import { rejoinRefused } from '../scenarios/refused-disks.ts'
 import { restore } from './testing/steps.ts'
 
 const compacted = { 'cleanup.policy': 'compact', 'min.cleanable.dirty.ratio': '0' }
@@ -37,9 +40,10 @@ class Cluster implements Disposable {
     this.bucket = this.run.bucket as SimulatedBucket
   }
 
-  async begin(configs: Record<string, string>): Promise<void> {
+  async begin(configs: Record<string, string>, replicationFactor = 3): Promise<void> {
     await this.run.begin(true)
-    await this.run.createTopic('t', 1, { 'file.delete.delay.ms': '0', ...configs })
+    const all = new Map(Object.entries({ 'file.delete.delay.ms': '0', ...configs }))
+    await this.finish(this.run.engines[0]!.createTopic({ name: 't', partitions: 1, replicationFactor, configs: all }))
     await this.until('it has a leader', () => this.#engine !== undefined)
   }
 
@@ -422,3 +426,55 @@ for (const [kind, local] of Object.entries({ with: '-2', without: '0' })) {
     await cluster.until('the second pair is merged', () => String(cluster.sealed.map(({ base }) => base)) === '0,1,2,4')
   })
 }
+
+for (const [kind, local] of Object.entries({ with: '-2', without: '0' })) {
+  test(`a merge ${kind} replicas keeps a log start inside a segment, and the offsets of timestamps`, async () => {
+    using cluster = new Cluster(false)
+    await cluster.begin({ ...tiered, 'local.retention.ms': local, 'tidelog.segment.records': '6' })
+    const times: number[] = []
+    for (let i = 0; i < 8; i++) {
+      times.push(cluster.run.scheduler.wallMs)
+      await cluster.write('k', String(i))
+      await cluster.run.pass(10)
+      if (i % 2 === 1) await cluster.seal()
+    }
+    await cluster.finish(cluster.partition.deleteRecords(1 as Offset))
+    await cluster.run.pass(3000)
+    await cluster.allowMerges()
+    await cluster.until('three have become one', () => cluster.sealed.length === 2 && cluster.isTidy)
+    await cluster.moveLeader()
+    const offsets = []
+    for (const ms of times) offsets.push((await cluster.finish(cluster.partition.findByTime(ms)))?.offset)
+    assert.deepEqual([cluster.partition.logStartOffset, offsets], [1, [1, 1, 2, 3, 4, 5, 6, 7]])
+  })
+}
+
+test('a disk that rejoins after merges saves only the records whose offsets were given out again', async () => {
+  using cluster = new Cluster(false)
+  const { run } = cluster
+  await cluster.begin({ ...tiered, 'tidelog.segment.records': '2' }, 1)
+  const sealEach = async (values: string) => {
+    for (const value of values) {
+      await cluster.write('k', value)
+      await cluster.seal()
+    }
+    await run.pass(3000)
+  }
+  await sealEach('01')
+  await cluster.write('k', 'lost')
+  const { nodeId, files } = run.machine(cluster.partition.leader)
+  run.kill(nodeId)
+  await run.format(nodeId, 'joins')
+  run.start(nodeId)
+  await allServe(run)
+  await recoverPartitions(run, run.nodeIds)
+  await cluster.until('it has a leader again', () => true)
+  await sealEach('234')
+  await cluster.configure({ 'local.retention.ms': '0' })
+  await cluster.allowMerges()
+  await cluster.until('two pairs are merged', () => String(cluster.sealed.map(({ base }) => base)) === '0,2,4')
+  run.kill(nodeId)
+  await rejoinRefused(run, nodeId, files)
+  assert.match(String(files.walk(leftOverFolder)), /^left-over\/t-0\.2\.\d+\.log$/)
+  assert.deepEqual(run.anomalies, [])
+})

@@ -137,7 +137,7 @@ async function loseJournal(run: NodesRun, nodeId: number): Promise<void> {
  * Starts the node on `files`, expects the cluster to refuse it, and runs the `tidelog rejoin` that the refusal
  * recommends.
  */
-async function rejoinRefused(run: NodesRun, nodeId: number, files: FileSystem): Promise<void> {
+export async function rejoinRefused(run: NodesRun, nodeId: number, files: FileSystem): Promise<void> {
   if (run.isBroken) return
   const machine = run.machine(nodeId)
   await machine.mount(files)
