@@ -2,17 +2,14 @@
 # whatever became of those before it. The last lines of the output name what failed.
 set -u -o pipefail
 cd "$(dirname "${BASH_SOURCE[0]}")/.."
-export CI=true NO_COLOR=1
+export CI=true NO_COLOR=1 TEST_KAFKA_MESSAGES=required
 
 node_test=(node_modules/.bin/node --require ./test/support/compile-cache.cjs --require ./test/support/must-end.cjs --test --test-reporter=spec)
 wanted=()
 # The folder in which results are kept, if any.
 results=
-# The suites whose failed files get a second run. Only the gate names any, and only suites of real processes.
-repeatable=()
 passed=()
 failed=()
-unsteady=()
 begun=()
 # What suites print is kept until the end; `failures` has the names of those that failed and their files.
 said=$(mktemp -d)
@@ -36,7 +33,6 @@ suite() {
   exec 3>&-
   # What a suite left running may hold its output open for ever.
   timeout 2 tail -s 0.1 --pid=$! -f /dev/null
-  if [ $status -eq 1 ] && again "$name"; then status=0; fi
   record "$name" "$minutes" $status "$((SECONDS - began)) s"
   return $status
 }
@@ -90,22 +86,10 @@ show_results() {
   exit $status
 }
 
-# again NAME: whether up to three failed files of a repeatable suite pass when they run once more, alone. A busy machine can starve real
-# processes. Such a test is still a bug, of the test or of the product, and the summary names it.
-again() {
-  local name=$1 tests
-  [[ " ${repeatable[*]-} " == *" $name "* ]] || return 1
-  mapfile -t tests < <(node_modules/.bin/node scripts/failures.ts --tests "$said/$name")
-  [ ${#tests[@]} -ge 1 ] && [ ${#tests[@]} -le 3 ] || return 1
-  printf '\n=== %s, once more: %s\n' "$name" "${tests[*]}"
-  timeout --kill-after=10s 5m "${node_test[@]}" --test-concurrency=1 "${tests[@]}" </dev/null || return 1
-  unsteady+=("$name" "$said/$name")
-}
-
 # The Debian package of each program or header that tests need. A test skips itself without its tool, so a tool that cannot
 # be installed fails the run here.
 declare -A packages=(
-  [chromium]=chromium [kcat]=kcat [strace]=strace [gcc]=gcc [openssl]=openssl [mkfs.ext4]=e2fsprogs [ip]=iproute2 [haproxy]=haproxy
+  [chromium]=chromium [kcat]=kcat [strace]=strace [gcc]=gcc [openssl]=openssl [mkfs.ext4]=e2fsprogs [ip]=iproute2 [haproxy]=haproxy [mvn]=maven
   [/usr/include/stdlib.h]=libc6-dev [/usr/include/librdkafka/rdkafka.h]=librdkafka-dev [/usr/include/jansson.h]=libjansson-dev
 )
 
@@ -146,6 +130,7 @@ install() {
   echo "node $(node --version), npm $(npm --version), $(nproc) cores"
   suite install 3 npm install --no-audit --no-fund || give_up 'install; nothing else can run'
   install_packages
+  timeout --kill-after=10s 5m npm run kafka-messages </dev/null || give_up "Maven could not fetch Kafka's message schemas"
   install_s3_server
 }
 
@@ -155,10 +140,6 @@ summary() {
   printf '\n=== %s of %s suites passed in %s s\n' "${#passed[@]}" "$((${#passed[@]} + ${#failed[@]}))" "$SECONDS"
   for each in ${passed[@]+"${passed[@]}"}; do echo "passed: $each"; done
   for each in ${failed[@]+"${failed[@]}"}; do echo "FAILED: $each"; done
-  if [ ${#unsteady[@]} -gt 0 ]; then
-    printf '\nfailed once and passed alone; fix these before the work is done:\n'
-    node_modules/.bin/node scripts/failures.ts "${unsteady[@]}"
-  fi
   [ ${#failed[@]} -eq 0 ] && exit 0
   echo
   node_modules/.bin/node scripts/failures.ts "${failures[@]}"

@@ -2,7 +2,6 @@
  * The lines that name what failed in suites of `.ci/run`, few enough to stand at the end of its output:
  *
  *     node scripts/failures.ts NAME FILE …     each file has what the suite printed
- *     node scripts/failures.ts --tests FILE    the test files in which something failed, a line each
  */
 import { readFileSync } from 'node:fs'
 
@@ -40,11 +39,6 @@ function testAt(lines: readonly string[], at: number): string {
 
 const cut = (line: string) => line.replaceAll(/ +━*/g, ' ').trim().slice(0, charsMax)
 
-/** By Node's test runner. */
-export function failedFiles(output: string): string[] {
-  return [...new Set([...output.matchAll(/^test at (.+?):\d+:\d+\s*$/gm)].map(([, path]) => path as string))]
-}
-
 /** Each suite has the same share of the lines; what is beyond is counted. */
 export function summaryOf(suites: readonly { readonly name: string; readonly output: string }[]): string[] {
   const share = Math.max(1, Math.floor(linesMax / suites.length))
@@ -58,10 +52,6 @@ export function summaryOf(suites: readonly { readonly name: string; readonly out
 
 if (import.meta.main) {
   const words = process.argv.slice(2)
-  if (words[0] === '--tests') {
-    for (const path of failedFiles(readFileSync(words[1] ?? '', 'utf8'))) console.log(path)
-    process.exit()
-  }
   const suites = words.flatMap((name, i) =>
     i % 2 === 0 ? { name, output: readFileSync(words[i + 1] ?? '', 'utf8') } : [],
   )

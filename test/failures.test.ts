@@ -1,7 +1,7 @@
 /** What the end of CI's output says of suites that failed. */
 import assert from 'node:assert/strict'
 import { describe, it } from 'node:test'
-import { failedFiles, failuresIn, summaryOf } from '../scripts/failures.ts'
+import { failuresIn, summaryOf } from '../scripts/failures.ts'
 
 const tests = `▶ a journal
   ✖ grows (8.4 ms)
@@ -56,17 +56,4 @@ describe('the failures of a suite', () => {
     assert.equal(lines.length, 14)
     assert.equal(lines.at(-1), 'two: DIFFERS: 6 (and 33 more)')
   })
-})
-
-it('names each file of the test runner in which something failed once', () => {
-  const output = [
-    '✖ failing tests:',
-    '',
-    'test at test/a.test.ts:1:2',
-    '✖ one',
-    'test at src/b.test.ts:30:1',
-    'test at test/a.test.ts:9:1',
-  ]
-  assert.deepEqual(failedFiles(output.join('\n')), ['test/a.test.ts', 'src/b.test.ts'])
-  assert.deepEqual(failedFiles('ℹ fail 0\n'), [])
 })

@@ -1,10 +1,9 @@
 /**
  * The tables against Apache Kafka's own schemas, field by field and version by version, and the bytes against an encoder that
- * knows nothing but those schemas. The schemas are not part of this tree: without them, the tests skip.
+ * knows nothing but those schemas.
  */
 import assert from 'node:assert/strict'
 import { createHash } from 'node:crypto'
-import { existsSync, readFileSync } from 'node:fs'
 import { describe, test } from 'node:test'
 import { flattenRope, type Rope } from '../base/rope.ts'
 import fc from '../base/testing/fast-check.ts'
@@ -13,10 +12,8 @@ import { writeBody } from './compile.ts'
 import { kafkaErrors } from './kafka-errors.ts'
 import { type Field, hasField, type Message, type StructNode, type TypeNode, versionsOf } from './messages/schema.ts'
 import { draftsOf, expectedBody } from './testing/arbitraries.ts'
+import { kafkaErrorCodes, kafkaMessage, withoutKafkaMessages as skip } from './testing/kafka-messages.ts'
 import { WireWriter } from './writer.ts'
-
-const reference = new URL('../../../shared/reference/kafka-messages/', import.meta.url)
-const skip = existsSync(reference) ? false : "Kafka's schemas are not at hand (../shared/reference/kafka-messages)"
 
 // Kafka's side
 
@@ -41,12 +38,6 @@ interface KafkaMessage {
   readonly latestVersionUnstable?: boolean
   readonly fields: readonly KafkaField[]
   readonly commonStructs?: readonly { readonly name: string; readonly fields: readonly KafkaField[] }[]
-}
-
-function kafkaMessage(folder: string, name: string): KafkaMessage | null {
-  const file = new URL(`${folder}/${name}.json`, reference)
-  if (!existsSync(file)) return null
-  return JSON.parse(readFileSync(file, 'utf8').replace(/^\s*\/\/.*$/gm, ''))
 }
 
 function inRange(version: number, range: string | undefined): boolean {
@@ -386,8 +377,8 @@ function kafkaIgnorable(message: KafkaMessage, fields = message.fields, path = '
 
 for (const message of apiList.flatMap(api => [api.request, api.response])) {
   describe(`${message.name} and Kafka's schema`, { skip }, () => {
-    const current = skip ? null : kafkaMessage('clients', message.name)
-    const older = skip ? null : kafkaMessage('pre-kip896-3.9.2/clients', message.name)
+    const current = skip ? null : kafkaMessage<KafkaMessage>('clients-4.3.1', message.name)
+    const older = skip ? null : kafkaMessage<KafkaMessage>('clients-3.9.2', message.name)
 
     test('key, versions and first flexible version are the same', () => {
       assert.ok(current)
@@ -434,23 +425,15 @@ test('the tables are as they were when they were last compared with the schemas'
 })
 
 describe("tables of Kafka's", { skip }, () => {
-  const rows = (file: string) =>
-    readFileSync(new URL(file, reference), 'utf8')
-      .trim()
-      .split('\n')
-      .slice(1)
-      .map(line => line.split('\t'))
-
   test('the error table has every name and code', () => {
-    const theirs = Object.fromEntries(rows('ERROR-CODES.tsv').map(([code, name]) => [name, Number(code)]))
-    assert.deepEqual({ ...kafkaErrors }, theirs)
+    assert.deepEqual({ ...kafkaErrors }, kafkaErrorCodes())
   })
 
   test('each API has the range of 4.3.1, without an unstable last version', () => {
-    const theirs = new Map(rows('API-VERSIONS.tsv').map(row => [Number(row[0]), row[6]!]))
     for (const api of apiList) {
-      const [, from, to = from, unstable] = /^(\d+)(?:-(\d+))?(u?) /.exec(theirs.get(api.key)!)!
-      const wanted = [Number(from), Number(to) - (unstable ? 1 : 0)]
+      const { validVersions, latestVersionUnstable } = kafkaMessage<KafkaMessage>('clients-4.3.1', api.request.name)!
+      const [from, to] = rangeOf(validVersions)
+      const wanted = [from, to - (latestVersionUnstable ? 1 : 0)]
       assert.deepEqual(api.versions, wanted, api.name)
       assert.deepEqual(api.advertised, api.name === 'Produce' ? [0, wanted[1]] : wanted, api.name)
     }

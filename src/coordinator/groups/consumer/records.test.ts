@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict'
-import { existsSync, readFileSync } from 'node:fs'
 import { test } from 'node:test'
 import type { StructNode } from '../../../wire/messages/schema.ts'
+import { kafkaMessage, withoutKafkaMessages as skip } from '../../../wire/testing/kafka-messages.ts'
 import { type ConsumerRecord, consumerTables, decodeConsumerRecord, encodeConsumerRecord } from './records.ts'
 
 const topicId = '0123456789abcdef0123456789abcdef'
@@ -36,8 +36,12 @@ interface KafkaField {
   readonly fields?: readonly KafkaField[]
 }
 
-const reference = new URL('../../../../../shared/reference/kafka-messages/group-coordinator/', import.meta.url)
-const skip = existsSync(reference) ? false : "Kafka's schemas are not at hand (../shared/reference/kafka-messages)"
+interface KafkaSchema {
+  readonly apiKey: number
+  readonly flexibleVersions: string
+  readonly fields: readonly KafkaField[]
+  readonly commonStructs?: readonly KafkaField[]
+}
 
 function ourRows({ fields }: StructNode): unknown[] {
   return fields.map(({ name, type, tag }) => {
@@ -69,8 +73,8 @@ function kafkaRows(fields: readonly KafkaField[], structs: readonly KafkaField[]
 
 test("the tables are Kafka's schemas", { skip }, () => {
   for (const table of Object.values(consumerTables).flatMap(({ key, value }) => [key, value])) {
-    const text = readFileSync(new URL(`${table.name}.json`, reference), 'utf8')
-    const { apiKey, flexibleVersions, fields, commonStructs = [] } = JSON.parse(text.replace(/^\s*\/\/.*$/gm, ''))
+    const schema = kafkaMessage<KafkaSchema>('group-coordinator-4.3.1', table.name)!
+    const { apiKey, flexibleVersions, fields, commonStructs = [] } = schema
     assert.deepEqual([table.apiKey, table.flexibleSince === 0], [apiKey, flexibleVersions === '0+'], table.name)
     assert.deepEqual(ourRows(table.body), kafkaRows(fields, commonStructs), table.name)
   }

@@ -3,12 +3,12 @@
  * hand, and against themselves.
  */
 import assert from 'node:assert/strict'
-import { existsSync, readFileSync } from 'node:fs'
 import { describe, test } from 'node:test'
 import type { TopicId } from '../../../base/ids.ts'
 import { noTopicId } from '../../../base/ids.ts'
 import fc from '../../../base/testing/fast-check.ts'
 import { hasField, type Message, type StructNode, type TypeNode, versionsOf } from '../../../wire/messages/schema.ts'
+import { kafkaMessage, withoutKafkaMessages as skip } from '../../../wire/testing/kafka-messages.ts'
 import type { GroupRecord, StoredGroup } from './group-record.ts'
 import {
   decodeGroupRecord,
@@ -264,11 +264,6 @@ test('any record comes back as it was written', () => {
 
 // Kafka's schemas
 
-const reference = new URL('../../../../../shared/reference/kafka-messages/group-coordinator/', import.meta.url)
-const skip = existsSync(reference)
-  ? false
-  : "Kafka's schemas are not at hand (../shared/reference/kafka-messages/group-coordinator)"
-
 interface KafkaField {
   readonly name: string
   readonly type: string
@@ -334,8 +329,7 @@ function structsIn(type: TypeNode): StructNode[] {
 const tables: readonly Message[] = [offsetCommitKey, offsetCommitValue, groupMetadataKey, groupMetadataValue]
 for (const table of tables) {
   test(`${table.name} has the fields of Kafka's schema`, { skip }, () => {
-    const text = readFileSync(new URL(`${table.name}.json`, reference), 'utf8')
-    const schema: KafkaSchema = JSON.parse(text.replace(/^\s*\/\/.*$/gm, ''))
+    const schema = kafkaMessage<KafkaSchema>('group-coordinator-4.3.1', table.name)!
     assert.equal(table.apiKey, schema.apiKey)
     assert.deepEqual(table.versions, rangeOf(schema.validVersions))
     assert.equal(table.flexibleSince, rangeOf(schema.flexibleVersions)[0])
