@@ -239,3 +239,39 @@ test('a batch that is acknowledged without an offset must be in the log', () => 
     assert.deepEqual(kinds(story), isStored ? [] : ['lost write'])
   }
 })
+
+test('a batch without an offset may be missing only if a trim or a total loss can have taken it', () => {
+  const missing = (happen: (story: Story) => unknown, logStart = 0) => {
+    const story = new Story()
+    const [a, b, c] = [story.batch(), story.batch(1, by(0)), story.batch()]
+    happen(story.ok(a, 0).ok(b, -1).ok(c, 1))
+    return kinds(story.drained(log(0, [a], [c]).slice(logStart), { logStart }))
+  }
+  assert.deepEqual(
+    missing(story => story.trim(2), 2),
+    [],
+  )
+  assert.deepEqual(
+    missing(story => story.trim(1), 1),
+    ['lost write'],
+  )
+  assert.deepEqual(
+    missing(story => story.destroyed({ from: 1, to: 2, what: 'everything' })),
+    [],
+  )
+  assert.deepEqual(
+    missing(story => story.destroyed({ from: 0, to: 1, what: 'everything' })),
+    ['lost write'],
+  )
+  assert.deepEqual(
+    missing(story => story.destroyed({ from: 1, to: 2, what: 'writer only' })),
+    ['lost write'],
+  )
+})
+
+test('a retry that is confirmed without an offset must not be stored again', () => {
+  const story = new Story()
+  const a = story.batch(1, by(0))
+  story.ok(a, 0).ok(a, -1)
+  assert.ok(kinds(story.drained(log(0, [a], [a]))).includes('duplicate'))
+})

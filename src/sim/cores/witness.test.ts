@@ -20,7 +20,7 @@ function atWork() {
   const other = cluster.live.find(({ host }) => host.nodeId !== open().writer)
   assert.ok(batch !== undefined && writer !== null && other !== undefined)
   const kinds = () => witness.anomalies.map(({ kind }) => kind)
-  return { witness, segment: open().id, batch, writer, other, kinds }
+  return { cluster, witness, segment: open().id, batch, writer, other, kinds }
 }
 
 const append = (batch: Batch, segment: number) =>
@@ -72,4 +72,21 @@ test('acks=1 records that a cut-off writer takes after the seal, within its leas
   const scenario = clusterScenarios.find(({ name }) => name === 'zombie-with-one-replica')
   assert.ok(scenario !== undefined)
   assert.deepEqual(runCluster({ seed: 1798500502, scenario }).anomalies, [])
+})
+
+test('only a batch beyond the end of a sealed segment is excused as taken by a cut-off writer', () => {
+  const { cluster, witness, segment, batch, writer } = atWork()
+  const excused = (base: number) => {
+    const from: number[] = []
+    witness.onDropped = dropped => from.push(dropped.from)
+    const { record } = append({ ...batch, base, end: base + 1 } as Batch, segment)
+    witness.onDurable(writer, [{ kind: 'chain', write: 1, record }])
+    return [...from]
+  }
+  assert.ok(cluster.until(() => writer.host.disk.durable.segments.has(segment), 10_000))
+  assert.deepEqual(excused(batch.end), [], 'the segment is open')
+  cluster.crash(writer.host.nodeId)
+  assert.ok(cluster.until(() => cluster.openSegment(0).id !== segment, 60_000))
+  const sealedEnd = cluster.openSegment(0).base
+  assert.deepEqual([excused(sealedEnd - 1), excused(sealedEnd)], [[], [sealedEnd]])
 })

@@ -1,12 +1,36 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { runNodes } from './run.ts'
-import { lossScenarios } from './scenarios/losses.ts'
+import { Ledger } from './ledger.ts'
+import { NodesRun } from './run.ts'
+import { keptByBackupAt, lossScenarios } from './scenarios/losses.ts'
+import { runUntil } from './testing/seeds.ts'
 
 for (const scenario of lossScenarios) {
   test(scenario.title, async () => {
-    const { anomalies, counts } = await runNodes({ seed: 2, scenario })
-    assert.deepEqual(anomalies, [])
-    assert.ok((counts.get('ledger: records kept') ?? 0) > 0)
+    await runUntil(scenario, ['ledger: records kept'], 2)
   })
 }
+
+test('the ledger lets a backup lack only the last second of a relaxed topic', async () => {
+  for (const [isRelaxed, ageMs, expected] of [
+    [true, 500, []],
+    [true, 1500, ['lost']],
+    [false, 1, ['lost']],
+  ] as const) {
+    const run = new NodesRun(1)
+    await run.begin(true)
+    const ledger = new Ledger(run)
+    await ledger.begin()
+    await run.pass(300)
+    ledger.stop()
+    const { nowMs } = run.scheduler
+    const book = Object.assign(ledger.books[0]!, { isRelaxed })
+    book.acknowledged.unshift({ offset: 0, value: 'not in the log', atMs: nowMs - ageMs })
+    await ledger.check(keptByBackupAt(nowMs))
+    run.end()
+    assert.deepEqual(
+      run.anomalies.map(({ kind }) => kind),
+      expected,
+    )
+  }
+})

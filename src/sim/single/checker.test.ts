@@ -127,6 +127,23 @@ test('a sound history has no anomaly', () => {
   assert.deepEqual(check(story.events), [])
 })
 
+test('a retry may be confirmed without an offset only if its batch is stored, and stored once', () => {
+  const kinds = (firstOffset: number, bases: number[]) => {
+    const story = new Story()
+    const a = story.batch(1, producer(0))
+    story.ok(a, firstOffset).ok(a, -1)
+    story.drained(
+      bases.map(base => at(base, a)),
+      upTo(bases.length),
+    )
+    return check(story.events).map(({ kind }) => kind)
+  }
+  assert.deepEqual(kinds(0, [0]), [])
+  assert.ok(kinds(-1, []).includes('lost write'))
+  assert.ok(kinds(0, []).includes('lost write'))
+  assert.ok(kinds(0, [0, 1]).includes('duplicate'))
+})
+
 test('a relaxed topic may lose its newest records with the power, and only then', () => {
   const lose = (rules: Partial<PartitionRules>, how: 'power' | 'kill') => {
     const story = new Story(rules)

@@ -98,6 +98,18 @@ test('lost commit, though the deletion was refused', () => {
   assertFinds('lost commit', new Story().commit(1).remove('NON_EMPTY_GROUP').fetch(null))
 })
 
+test('a fetch may overtake a deletion, but the outcome of the deletion still holds', () => {
+  const overtaken = (error: KafkaErrorName | null) =>
+    new Story()
+      .commit(1)
+      .note({ type: 'offsets going', request: 100, group: 'g', partition: null })
+      .fetch(1)
+      .note({ type: 'offsets gone', request: 100, error })
+  assert.deepEqual(check(overtaken(null).fetch(null).events), [])
+  assertFinds('deleted offset is back', overtaken('NONE').fetch(1))
+  assertFinds('lost commit', overtaken('NON_EMPTY_GROUP').fetch(null))
+})
+
 test('commit went back', () => assertFinds('commit went back', new Story().commit(1).commit(2).restart().fetch(1)))
 
 test('deleted offset is back', () => {

@@ -167,6 +167,12 @@ const rolesLost: NodesScenario = {
 /** How long a simulated disk may take to sync a record that it has written. */
 const unsyncedMsMax = 1_000
 
+/** A backup has what a power loss would have left, so it may lack the last records of a relaxed topic. */
+export function keptByBackupAt(firstMs: number) {
+  return ({ isRelaxed }: { isRelaxed: boolean }, { atMs }: { atMs: number }) =>
+    atMs + (isRelaxed ? unsyncedMsMax : 0) < firstMs ? 'it was acknowledged before the first backup' : null
+}
+
 async function restoreApart(run: NodesRun, ledger: Ledger): Promise<void> {
   const { prng, scheduler } = run
   const taken: { nodeId: number; files: ReadonlyMap<string, Buffer>; had: ReturnType<typeof whatTheyHave> }[] = []
@@ -210,10 +216,7 @@ async function restoreApart(run: NodesRun, ledger: Ledger): Promise<void> {
   }
   await allServe(run)
   await giveUpLostSegments(run)
-  // A backup has what a power loss would have left, so it may lack the last records of a relaxed topic.
-  await ledger.check(({ isRelaxed }, { atMs }) =>
-    atMs + (isRelaxed ? unsyncedMsMax : 0) < firstMs ? 'it was acknowledged before the first backup' : null,
-  )
+  await ledger.check(keptByBackupAt(firstMs))
   await run.pass(1000)
   // A record that only the newest backup has must either survive or be reported as missing in that node's log.
   await ledger.check((book, entry) => {

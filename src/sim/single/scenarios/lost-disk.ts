@@ -126,7 +126,7 @@ interface Compared {
  * A7: every batch below the uploaded end is restored, once and at its offset. No restored batch differs from what the
  * partition once had at that offset.
  */
-function compare({ world }: Simulation, { before, earlier, after, uploadedEnd, metadata }: Compared): void {
+export function compare({ world }: Simulation, { before, earlier, after, uploadedEnd, metadata }: Compared): void {
   const { key } = after.partition
   world.count('restored partitions')
   world.count('restored batches', after.batches.length)

@@ -1,0 +1,60 @@
+/** What the oracle of queues excuses, and what it still refuses. */
+import assert from 'node:assert/strict'
+import { test } from 'node:test'
+import { type Delivery, type End, type Letter, QueueOracle } from './oracle.ts'
+
+const log = [0, 1].map(offset => ({
+  job: { serial: offset, key: 'k', dueMs: 0, visibleFromMs: 0 },
+  partition: 0,
+  offset,
+}))
+
+/** A delivery that its worker ends a millisecond later. */
+function delivery(offset: number, atMs: number, type: End['type'], count = 1): Delivery {
+  const end = { type, sentMs: atMs + 1, delayMs: 0, confirmedMs: atMs + 1 }
+  return {
+    ...log[offset]!,
+    askedMs: atMs,
+    lockedMs: atMs,
+    ownerEpoch: 1,
+    lockId: atMs,
+    count,
+    heldUntilMs: atMs + 1,
+    end,
+  }
+}
+
+function findings(seen: Partial<QueueOracle>, letters: Letter[] = []): string[] {
+  const oracle = Object.assign(new QueueOracle({ isOrdered: true, deliveryLimit: 3 }), seen)
+  return [...oracle.violations(log, letters)].map(({ kind }) => kind)
+}
+
+test('a key is free without a dead letter only if its job died before a restore', () => {
+  const after = (first: Delivery, lettersLostMs: number) =>
+    findings({ deliveries: [first, delivery(1, 20, 'accept')], lettersLostMs })
+  assert.deepEqual(after(delivery(0, 10, 'reject'), 30), [])
+  assert.deepEqual(after(delivery(0, 10, 'release', 3), 30), [])
+  assert.deepEqual(after(delivery(0, 10, 'reject'), 5), ['key out of order'])
+  assert.deepEqual(after(delivery(0, 10, 'release', 2), 30), ['key out of order'])
+})
+
+test('a cancellation frees the key of its own job, which is then not delivered', () => {
+  const cancelled = (offset: number) =>
+    findings({ deliveries: [delivery(1, 20, 'accept')], cancellations: [{ partition: 0, offset, confirmedMs: 10 }] })
+  assert.deepEqual(cancelled(0), [])
+  assert.deepEqual(cancelled(1), ['cancelled job delivered', 'key out of order'])
+})
+
+test('a retry of dead letters brings back only a dead job, and not before it began', () => {
+  const again = (type: End['type'], beganMs: number) =>
+    findings(
+      {
+        deliveries: [delivery(0, 10, type), delivery(0, 30, 'accept')],
+        revivals: [{ of: 'dead', beganMs, endedMs: 50 }],
+      },
+      [{ serial: 0, partition: 0, offset: 0, writtenMs: 11 }],
+    )
+  assert.deepEqual(again('reject', 20), [])
+  assert.deepEqual(again('reject', 40), ['finished job came again'])
+  assert.deepEqual(again('accept', 20), ['finished job came again'])
+})
