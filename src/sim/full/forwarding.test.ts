@@ -1,12 +1,9 @@
-import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { runNodes } from './run.ts'
 import { forwardingScenarios } from './scenarios/forwarding.ts'
+import { runUntil } from './testing/seeds.ts'
 
 for (const scenario of forwardingScenarios) {
   test(`${scenario.name}: ${scenario.title}`, async () => {
-    const { anomalies, counts } = await runNodes({ seed: 1, scenario })
-    assert.deepEqual(anomalies, [])
-    assert.ok(counts.get('batches forwarded'))
+    await runUntil(scenario, ['batches forwarded'])
   })
 }

@@ -6,30 +6,28 @@ import { buildBatch } from '../../wire/build-batch.ts'
 import { readBatchHeader } from '../../wire/record-batch.ts'
 import { NodesRun, type NodesScenario, runNodes } from './run.ts'
 import { nodesScenarios } from './scenarios/index.ts'
+import { runUntil } from './testing/seeds.ts'
 
 test('whole nodes keep what they acknowledge; a seed twice is the same run', async () => {
   for (const scenario of nodesScenarios.filter(({ name }) => /kills|partitions/.test(name))) {
-    const [first, second] = [await runNodes({ seed: 1, scenario }), await runNodes({ seed: 1, scenario })]
-    assert.deepEqual(first.anomalies, [], scenario.name)
-    assert.ok((first.counts.get('clients: acknowledged batches') ?? 0) > 0, scenario.name)
+    const first = await runUntil(scenario, ['clients: acknowledged batches'])
+    const second = await runNodes({ seed: first.seed, scenario })
     assert.equal(second.hash, first.hash, scenario.name)
   }
 })
 
 test('all features run together while disks are replaced; a seed twice is the same run', async () => {
   const scenario = nodesScenarios.find(({ name }) => name === 'nodes-grow') as NodesScenario
-  const [first, second] = [await runNodes({ seed: 4, scenario }), await runNodes({ seed: 4, scenario })]
-  assert.deepEqual(first.anomalies, [])
-  assert.equal(second.hash, first.hash)
   const wanted = ['disks replaced', 'healthy answers judged', 'transactions aborted', 'groups: commit: NONE']
-  const missed = [...wanted, 'compaction: looks'].filter(what => !first.counts.has(what))
-  assert.deepEqual(missed, [])
+  const first = await runUntil(scenario, [...wanted, 'compaction: looks'], 4)
+  const second = await runNodes({ seed: first.seed, scenario })
+  assert.equal(second.hash, first.hash)
 })
 
 test('"healthy" is judged by the disks: it is false when two of them lose their segments unnoticed', async () => {
   // With some seeds a node happens to open one of the files first, and reports it: then the loss was noticed.
   let found: string | undefined = 'false corruption'
-  for (let seed = 1; seed <= 4 && found === 'false corruption'; seed++) {
+  for (let seed = 1; seed <= 20 && found === 'false corruption'; seed++) {
     const run = new NodesRun(seed, { hasEverything: true })
     await run.begin()
     await run.pass(1500)

@@ -6,8 +6,8 @@ import { buildBatch } from '../../wire/build-batch.ts'
 import { kafkaErrors } from '../../wire/kafka-errors.ts'
 import { DisklessFixture } from './diskless/fixture.ts'
 import { ZoneClient } from './relay/zone-client.ts'
-import { runNodes } from './run.ts'
 import { relayObjectsOf, zoneScenarios } from './scenarios/zones.ts'
+import { runUntil } from './testing/seeds.ts'
 
 const large = Buffer.alloc(300_000, 1)
 
@@ -45,9 +45,8 @@ async function site() {
 
 describe('zones', () => {
   it('keep the order of batches under faults', async () => {
-    const { anomalies, counts } = await runNodes({ seed: 7, scenario: zoneScenarios[0]! })
-    assert.deepEqual(anomalies, [])
-    for (const what of ['hints', 'lookups', 'referrals', 'relay objects']) assert.ok(counts.get(`zones: ${what}`), what)
+    const wanted = ['hints', 'lookups', 'referrals', 'relay objects'].map(what => `zones: ${what}`)
+    await runUntil(zoneScenarios[0]!, wanted, 7)
   })
 
   it('name the writer to clients without a zone, of an unknown zone, and of a zone without a live node', async () => {

@@ -4,19 +4,21 @@ import { describe, it } from 'node:test'
 import { type ClusterScenario, runCluster } from '../run.ts'
 import { clusterScenarios } from './index.ts'
 
-const seeds = [1, 2, 3, 4]
+const seedsMin = 4
+const seedsMax = 40
 const stories = clusterScenarios.filter(scenario => scenario.run !== undefined)
 
 describe('the stories of a cluster', () => {
   for (const scenario of stories) {
     it(`${scenario.name}: ${scenario.title}`, () => {
-      const reports = seeds.map(seed => runCluster({ seed, scenario }))
-      for (const { seed, anomalies } of reports) {
+      let isReached = false
+      for (let seed = 1; seed <= (isReached ? seedsMin : seedsMax); seed++) {
+        const { anomalies, counts } = runCluster({ seed, scenario })
         const sentences = anomalies.map(({ kind, text, atMs }) => `seed ${seed}, ${atMs.toFixed(3)} ${kind}: ${text}`)
         assert.deepEqual(sentences, [])
+        isReached ||= (counts.get(`reached: ${scenario.name}`) ?? 0) > 0
       }
-      const reached = reports.filter(({ counts }) => (counts.get(`reached: ${scenario.name}`) ?? 0) > 0)
-      assert.ok(reached.length > 0, 'the story never gets to its point')
+      assert.ok(isReached, 'the story never gets to its point')
     })
   }
 

@@ -5,8 +5,8 @@ import type { Journal } from '../../../cluster/journals.ts'
 import type { Engine } from '../../../engine/engine.ts'
 import { handOverMs } from '../../../node/settings.ts'
 import { isSeal, journalObjectKey, parseJournalKey } from '../../../objects/keys.ts'
-import { runNodes } from '../run.ts'
 import { disklessScenarios } from '../scenarios/diskless.ts'
+import { runUntil } from '../testing/seeds.ts'
 import { DisklessFixture } from './fixture.ts'
 
 const journalOf = ({ run }: DisklessFixture) => [...(run.metadata?.journals.records.values() ?? [])][0] as Journal
@@ -14,9 +14,7 @@ const journalOf = ({ run }: DisklessFixture) => [...(run.metadata?.journals.reco
 test('a frozen writer acknowledges nothing that the takeover has not found', async () => {
   const scenario = disklessScenarios.find(({ name }) => name === 'nodes-stored-frozen')
   assert.ok(scenario !== undefined)
-  const { anomalies, counts } = await runNodes({ seed: 2, scenario })
-  assert.deepEqual(anomalies, [])
-  assert.ok(counts.has('frozen writers'))
+  await runUntil(scenario, ['frozen writers'], 2)
 })
 
 test('a store that is away during a takeover holds up the stored topic alone, and loses nothing', async () => {

@@ -2,18 +2,16 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import type { NodeId } from '../../../base/ids.ts'
 import { Joiner } from '../joiner.ts'
-import { NodesRun, runNodes } from '../run.ts'
+import { NodesRun } from '../run.ts'
+import { runUntil } from '../testing/seeds.ts'
 import { joinScenarios } from './joins.ts'
 
 test('nodes join under faults, and are found at new addresses', async () => {
-  const counts: string[] = []
-  for (const scenario of joinScenarios) {
-    const report = await runNodes({ seed: 1, scenario })
-    assert.deepEqual(report.anomalies, [], scenario.name)
-    counts.push(...report.counts.keys())
+  const wanted: Record<string, string[]> = {
+    'nodes-joins': ['nodes added', 'joins cut'],
+    'nodes-new-addresses': ['nodes moved'],
   }
-  const missed = ['nodes added', 'joins cut', 'nodes moved'].filter(what => !counts.includes(what))
-  assert.deepEqual(missed, [])
+  for (const scenario of joinScenarios) await runUntil(scenario, wanted[scenario.name]!)
 })
 
 test('the id of a running node is refused, and that changes nothing', async () => {

@@ -1,6 +1,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { runNodes } from '../run.ts'
+import { runUntil } from '../testing/seeds.ts'
 import { rackScenarios } from './racks.ts'
 
 const [calm, faulty] = rackScenarios
@@ -13,8 +14,9 @@ test('with three racks, less than 1 % of the fetched bytes cross racks', async (
 })
 
 test('under faults, followers serve what the leader would, and send consumers back', async () => {
-  const { anomalies, counts } = await runNodes({ seed: 1, scenario: faulty! })
-  assert.deepEqual(anomalies, [])
-  for (const what of ['records from followers', 'committed records from followers', 'sent back'])
-    assert.ok((counts.get(`racks: ${what}`) ?? 0) > 0, what)
+  const wanted = ['records from followers', 'committed records from followers', 'sent back']
+  await runUntil(
+    faulty!,
+    wanted.map(what => `racks: ${what}`),
+  )
 })
