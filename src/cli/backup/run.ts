@@ -16,7 +16,7 @@ import { kafkaErrors } from '../../wire/kafka-errors.ts'
 import { type BrokerConnection, withBroker } from '../client/broker-connection.ts'
 import { parseBrokers } from '../client/brokers.ts'
 import { isOneAddress } from '../client/one-address.ts'
-import { credentialsAdvice, isConnectionRefused, noBrokerResponds } from '../client/unreachable.ts'
+import { credentialsAdvice, isConnectionRefused, loginRefusal, noBrokerResponds } from '../client/unreachable.ts'
 import { verdictOf } from '../inspect/run.ts'
 import { CliError, interruptedExitCode } from '../terminal/failure.ts'
 import { interrupted } from '../terminal/interrupt.ts'
@@ -102,6 +102,7 @@ async function brokerOf({ brokers }: BrokerFlags): Promise<Address> {
       if (!(await isOneAddress(address))) return address
     } catch (error) {
       if (isConnectionRefused(error)) continue
+      if (loginRefusal(error) !== null) throw noBrokerResponds(addressText(address), [error])
       const fact = `${addressText(address)} does not respond like a broker`
       throw new CliError(exitCodes.unreachable, `${fact}; ${credentialsAdvice}`)
     }

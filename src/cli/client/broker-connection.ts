@@ -17,6 +17,7 @@ import { kafkaErrors } from '../../wire/kafka-errors.ts'
 import type { Body, Draft } from '../../wire/messages/schema.ts'
 import { CliError } from '../terminal/failure.ts'
 import { type ClientSecurity, kafkaSecurity } from './client-config.ts'
+import { tokenOf } from './oauth/login.ts'
 
 const answerMsMax = 3_000
 const answerBytesMax = 16 << 20
@@ -60,12 +61,13 @@ export async function openBroker(
   security: ClientSecurity,
   limits: ConnectionLimits,
 ): Promise<BrokerConnection & { readonly close: () => void }> {
-  const socket = await socketTo(address, security, limits.connectMsMax)
+  const { socket, renewSession } = await socketTo(address, security, limits.connectMsMax)
   socket.setTimeout(limits.silentMsMax, () => socket.destroy(new Error('no answer')))
   // Ignore socket errors between requests. The next request reports them.
   socket.on('error', () => undefined)
   return {
     async ask(api, version, body) {
+      await renewSession?.()
       socket.cork()
       for (const chunk of encodeRequest(api, version, { correlationId, clientId: 'tidelog-cli' }, body).chunks)
         socket.write(chunk)
@@ -79,18 +81,42 @@ export async function openBroker(
 }
 
 /** Opens a socket to the broker. If TLS or SASL is configured, the client library sets up the connection. */
-async function socketTo({ host, port }: Address, security: ClientSecurity, connectTimeout: number): Promise<Socket> {
-  if (security.tls === undefined && security.sasl === undefined) return connect({ host, port, noDelay: true })
+async function socketTo(
+  { host, port }: Address,
+  security: ClientSecurity,
+  connectTimeout: number,
+): Promise<{ readonly socket: Socket; readonly renewSession?: () => Promise<void> }> {
+  if (security.tls === undefined && security.sasl === undefined)
+    return { socket: connect({ host, port, noDelay: true }) }
+  await tokenOf(security.sasl)
   const { Connection } = await import('@platformatic/kafka')
   const connection = new Connection('tidelog-cli', { connectTimeout, ...security })
   connection.on('error', () => undefined)
+  // The library's timer would authenticate again in the middle of our requests, and never see the broker's responses.
+  let isDue = false
+  connection.reauthenticate = () => {
+    isDue = true
+  }
   try {
     await connection.connect(host, port)
   } catch (error) {
     connection.socket?.destroy()
     throw error
   }
-  return connection.socket.removeAllListeners('data')
+  const { socket } = connection
+  const [libraryReader] = socket.listeners('data') as [(chunk: Buffer) => void]
+  // Closing the library's connection cancels its timer.
+  socket.off('data', libraryReader).once('close', () => connection.close(() => undefined))
+  const renewSession = async () => {
+    if (!isDue || socket.destroyed) return
+    isDue = false
+    await tokenOf(security.sasl)
+    const ready = connection.ready()
+    socket.on('data', libraryReader)
+    Connection.prototype.reauthenticate.call(connection)
+    await ready.finally(() => socket.off('data', libraryReader))
+  }
+  return { socket, renewSession }
 }
 
 /**

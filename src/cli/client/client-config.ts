@@ -15,6 +15,8 @@ import { jaasForm, parseJaas } from '../../server/settings/jaas.ts'
 import { isSaslProtocol, securityProtocols, usesTls } from '../../server/settings/kafka-listeners.ts'
 import { CliError, noteCredentials } from '../terminal/failure.ts'
 import { type ClientFile, readBytes, tlsIn } from './client-tls.ts'
+import { tokenOf } from './oauth/login.ts'
+import { commandSetting, oauthIn } from './oauth-settings.ts'
 import { withServerName } from './server-name.ts'
 
 export interface ClientSecurity {
@@ -77,10 +79,14 @@ function useBootstrapServers(command: Command): void {
   if (servers) command.setOptionValueWithSource('brokers', servers, 'config')
 }
 
-/** Returns `user:password` for HTTP Basic authentication, or null if no SASL credentials are configured. */
-export function basicCredentials(): string | null {
-  const { username, password } = clientSecurity().sasl ?? {}
-  return typeof username === 'string' && typeof password === 'string' ? `${username}:${password}` : null
+/** The Authorization header of HTTP requests, or null if no SASL credentials are configured. */
+export async function httpAuthorization(): Promise<string | null> {
+  const { sasl } = clientSecurity()
+  if (sasl === undefined) return null
+  const token = await tokenOf(sasl)
+  return token === null
+    ? `Basic ${Buffer.from(`${sasl.username}:${sasl.password}`).toString('base64')}`
+    : `Bearer ${token}`
 }
 
 /** Adds `--client-config` to every command that connects to a broker. */
@@ -127,11 +133,15 @@ function parseClientFile(path: string, text: string): ClientFile {
   return { path, settings, find, wrong }
 }
 
-function saslIn({ find, wrong }: ClientFile): SASLOptions {
+function saslIn(file: ClientFile): SASLOptions {
+  const { find, wrong } = file
   const asked = find('sasl.mechanism', 'sasl.mechanisms') ?? 'SCRAM-SHA-512'
+  if (asked.toUpperCase() === 'OAUTHBEARER') return oauthIn(file)
+  if (asked === 'AWS_MSK_IAM')
+    throw wrong(`for IAM, set sasl.mechanism=OAUTHBEARER, and ${commandSetting} to a command that prints MSK's token`)
   const mechanism = (['SCRAM-SHA-512', 'SCRAM-SHA-256', 'PLAIN'] as const).find(each => each === asked.toUpperCase())
   if (mechanism === undefined)
-    throw wrong(`sasl.mechanism=${asked} is not supported; use SCRAM-SHA-512, SCRAM-SHA-256 or PLAIN`)
+    throw wrong(`sasl.mechanism=${asked} is not supported; use SCRAM-SHA-512, SCRAM-SHA-256, PLAIN or OAUTHBEARER`)
   const inJaas = (name: string) => {
     const jaas = find('sasl.jaas.config')
     if (jaas === undefined) return undefined

@@ -61,12 +61,16 @@ function pemIn(file: ClientFile, part: Part): string | undefined {
 }
 
 /**
- * Reads a PEM file. A relative path is resolved against the directory of the properties file. If no file is there, it
+ * A relative path is resolved against the directory of the properties file. If no file is there, it
  * is resolved against the working directory, as in Kafka's tools.
  */
-function pemAt(file: ClientFile, name: string, location: string, part: Part): string {
+export function pathIn(file: ClientFile, location: string): string {
   const beside = resolve(dirname(file.path), location)
-  const path = existsSync(beside) || !existsSync(location) ? beside : resolve(location)
+  return existsSync(beside) || !existsSync(location) ? beside : resolve(location)
+}
+
+function pemAt(file: ClientFile, name: string, location: string, part: Part): string {
+  const path = pathIn(file, location)
   const bytes = readBytes(path)
   const format = formatOf(bytes)
   if (format === null) return decodeText(bytes)

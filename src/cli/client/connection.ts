@@ -15,6 +15,7 @@ import { leaderMoved } from '../../wire/moved-errors.ts'
 import { CliError, everyError, kafkaErrorName } from '../terminal/failure.ts'
 import { parseBrokers } from './brokers.ts'
 import { kafkaSecurity } from './client-config.ts'
+import { tokenOf } from './oauth/login.ts'
 import { unreachable } from './unreachable.ts'
 
 const moved: ReadonlySet<string | null> = leaderMoved
@@ -109,6 +110,7 @@ export class ClusterConnection implements AsyncDisposable {
 
   /** Rejects with exit code 3 if no broker responds. */
   static async connect(addresses: readonly Address[]): Promise<ClusterConnection> {
+    await tokenOf(kafkaSecurity().sasl)
     const probe = new kafka.Admin({ ...clientOptions(addresses), retries: 0, requestTimeout: connectMsMax })
     let apis: readonly ApiRange[]
     try {

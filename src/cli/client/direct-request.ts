@@ -6,6 +6,7 @@ import { kafkaErrorName } from '../../wire/kafka-errors.ts'
 import type { Body, Draft } from '../../wire/messages/schema.ts'
 import { CliError, refusalOf } from '../terminal/failure.ts'
 import { withBroker } from './broker-connection.ts'
+import { loginRefusal } from './unreachable.ts'
 
 export interface DirectRequest<A extends Api> {
   /** The action, for error messages. Example: `describe group senders`. */
@@ -21,13 +22,16 @@ export async function sendDirectRequest<A extends Api>(
   { doing, api, body, waitMs = 30_000 }: DirectRequest<A>,
 ): Promise<Body<A['response']>> {
   let why = ''
+  let refusal: string | null = null
   for (const address of addresses) {
     try {
       return await withBroker(address, broker => broker.ask(api, api.versions[1], body), waitMs)
     } catch (error) {
+      refusal ??= loginRefusal(error)
       why = (error as Error).message
     }
   }
+  if (refusal !== null) throw new CliError(exitCodes.denied, `${doing}: ${refusal}`)
   const where = addresses.map(addressText).join(',')
   throw new CliError(
     exitCodes.unreachable,

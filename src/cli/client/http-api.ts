@@ -8,7 +8,7 @@ import { type Address, addressText, isLoopback, parseAddress } from '../../platf
 import { CliError, everyError } from '../terminal/failure.ts'
 import type { BrokerFlags } from '../terminal/options.ts'
 import { parseBrokers } from './brokers.ts'
-import { basicCredentials, clientSecurity } from './client-config.ts'
+import { clientSecurity, httpAuthorization } from './client-config.ts'
 
 const answerMsMax = 10_000
 
@@ -27,12 +27,17 @@ export async function askText(
   address: Address,
   path: string,
 ): Promise<{ readonly status: number; readonly text: string }> {
+  // A readiness probe must not depend on the identity provider.
+  const authorization = await httpAuthorization().catch(error => (path === '/readyz' ? null : Promise.reject(error)))
+  const headers = authorization === null ? {} : { authorization }
   try {
-    return await send(address, path, clientSecurity().tls)
+    return await send(address, path, headers, clientSecurity().tls)
   } catch (error) {
     // `/readyz` is public, so on the same machine it may be retried over TLS without verifying the certificate.
     const mayTryAnyBroker = clientSecurity().tls === undefined && isLoopback(address.host) && path === '/readyz'
-    const answer = mayTryAnyBroker ? await send(address, path, { rejectUnauthorized: false }).catch(() => null) : null
+    const answer = mayTryAnyBroker
+      ? await send(address, path, headers, { rejectUnauthorized: false }).catch(() => null)
+      : null
     if (answer !== null) return answer
     throw new CliError(exitCodes.unreachable, noAnswer(urlOf(address), error))
   }
@@ -41,23 +46,20 @@ export async function askText(
 function send(
   { host, port }: Address,
   path: string,
+  headers: Readonly<{ authorization?: string }>,
   tls: ConnectionOptions | undefined,
 ): Promise<{ readonly status: number; readonly text: string }> {
   const { request } = tls === undefined ? process.getBuiltinModule('node:http') : process.getBuiltinModule('node:https')
-  const auth = basicCredentials()
   return new Promise((resolve, reject) => {
     const signal = AbortSignal.timeout(answerMsMax)
-    const asked = request(
-      { ...tls, host, port, path, signal, agent: false, ...(auth !== null && { auth }) },
-      answer => {
-        let text = ''
-        answer.setEncoding('utf8').on('data', (part: string) => {
-          text += part
-        })
-        answer.on('end', () => resolve({ status: answer.statusCode ?? 0, text }))
-        answer.on('error', reject)
-      },
-    )
+    const asked = request({ ...tls, host, port, path, signal, agent: false, headers }, answer => {
+      let text = ''
+      answer.setEncoding('utf8').on('data', (part: string) => {
+        text += part
+      })
+      answer.on('end', () => resolve({ status: answer.statusCode ?? 0, text }))
+      answer.on('error', reject)
+    })
     asked.on('error', reject).end()
   })
 }

@@ -1,7 +1,7 @@
 /** Turns a failure to connect or authenticate to a broker into an error with advice and an exit code. */
 import { exitCodes, systemCode } from '../../base/errors.ts'
 import { type Address, addressText } from '../../platform/sockets/address.ts'
-import { CliError, closedLoginAdvice, everyError, failureOf } from '../terminal/failure.ts'
+import { CliError, closedLoginAdvice, everyError, failureOf, TokenError } from '../terminal/failure.ts'
 
 /** A node of a cluster may only be down. A new broker would then take its port, and its clients. */
 const noBrokerAdvice =
@@ -14,6 +14,8 @@ export const isConnectionRefused = (error: unknown): boolean =>
 
 /** `errors` says why each address failed. A broker with users closes the connection of a client without credentials. */
 export function noBrokerResponds(where: string, errors: readonly unknown[] = []): CliError {
+  const refusal = errors.map(loginRefusal).find(Boolean)
+  if (refusal) return new CliError(exitCodes.denied, `${where}: ${refusal}`)
   const advice = errors.every(isConnectionRefused)
     ? noBrokerAdvice
     : `${credentialsAdvice}, otherwise ${noBrokerAdvice}`
@@ -46,8 +48,10 @@ export function unreachable(addresses: readonly Address[], error: unknown): CliE
   return failureOf(error, `broker ${where}`)
 }
 
-/** Returns the broker's reason for rejecting the credentials, or null if the error is not an authentication failure. */
+/** Returns why the login failed, or null if the error is not an authentication failure. */
 export function loginRefusal(error: unknown): string | null {
+  const ofToken = everyError(error).find(each => each instanceof TokenError)
+  if (ofToken !== undefined) return ofToken.message
   const refused = everyError(error).find(each => (each as { code?: unknown }).code === 'PLT_KFK_AUTHENTICATION')
   if (refused === undefined) return null
   const said = everyError(error)

@@ -17,6 +17,11 @@ export class CliError extends Error {
   }
 }
 
+/** There is no OAuth token, or the broker has refused it. The client library wraps this in errors of its own. */
+export class TokenError extends Error {
+  override readonly name = 'TokenError'
+}
+
 /** The reader of standard output has closed it, as `head` does. The command stops, and this is not a failure. */
 export class OutputClosed extends Error {
   override readonly name = 'OutputClosed'
@@ -47,6 +52,8 @@ export function failureOf(error: unknown, doing = ''): CliError {
   const before = doing === '' ? '' : `${doing}: `
   if (error instanceof TidelogError) return new CliError(error.exitCode, `${before}${error.message}`)
   const all = everyError(error)
+  const ofToken = all.findLast(each => each instanceof TokenError)
+  if (ofToken !== undefined) return new CliError(exitCodes.denied, `${before}${ofToken.message}`)
   const refusal = all.findLast(isKafkaError)
   if (refusal !== undefined) return new CliError(exitCodeOf(refusal.apiId), `${before}${sentenceOf(refusal)}`)
   const network = all.find(isOfNetwork)

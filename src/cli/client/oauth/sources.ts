@@ -1,0 +1,89 @@
+/** Gets tokens from a provider's token endpoint or from a command, within limits on time and size. */
+import { once } from 'node:events'
+import type { IncomingMessage } from 'node:http'
+import type { Readable } from 'node:stream'
+import { setTimeout as sleep } from 'node:timers/promises'
+import type { ConnectionOptions } from 'node:tls'
+import { systemCode } from '../../../base/errors.ts'
+import { fieldsOf } from './tokens.ts'
+
+export interface ClientCredentials {
+  readonly url: URL
+  readonly id: string
+  readonly secret: string
+  /** RFC 6749 encodes the id and the secret, but not all providers decode them, so Kafka does it only on request. */
+  readonly isEncoded: boolean
+  readonly parameters: Readonly<Record<string, string>>
+  readonly tls: ConnectionOptions
+}
+
+const outputCharsMax = 1 << 18
+const attemptsMax = 3
+const retryMs = 200
+
+/** The client credentials grant. A redirect is not followed, because it would pass the secret on. */
+export async function requestToken(client: ClientCredentials, timeoutMs: number): Promise<string> {
+  const signal = AbortSignal.timeout(timeoutMs)
+  for (let attempts = 1; ; await sleep(retryMs * attempts++)) {
+    const { status, text } = await post(client, signal).catch((error: Error) => {
+      if (signal.aborted) throw new Error(`it did not respond within ${timeoutMs} ms`)
+      const hint = /SELF_SIGNED|UNABLE_TO/.test(String((error as { code?: string }).code))
+        ? '; set https.ca.location'
+        : ''
+      return { status: 0, text: `${error.message || systemCode(error)}${hint}` }
+    })
+    if (status === 200) return text
+    if (attempts < attemptsMax && (status === 0 || status === 429 || status >= 500)) continue
+    if (status === 0) throw new Error(text)
+    const { error, error_description: description } = fieldsOf(text)
+    const said = [`status ${status}`, error, description].filter(one => typeof one === 'string').join(', ')
+    const mayNeedEncoding =
+      [400, 401].includes(status) && !client.isEncoded && /[^\w.~-]/.test(client.id + client.secret)
+    const hint = mayNeedEncoding ? '; the provider may need sasl.oauthbearer.header.urlencode=true' : ''
+    throw new Error(excerptOf(said.replaceAll(client.secret, '…')) + hint)
+  }
+}
+
+async function post({ url, id, secret, isEncoded, parameters, tls }: ClientCredentials, signal: AbortSignal) {
+  const { request } = process.getBuiltinModule(url.protocol === 'https:' ? 'node:https' : 'node:http')
+  const auth = [id, secret].map(isEncoded ? encodeURIComponent : String).join(':')
+  const headers = { accept: 'application/json', 'content-type': 'application/x-www-form-urlencoded' }
+  const body = new URLSearchParams({ grant_type: 'client_credentials', ...parameters }).toString()
+  const response = await new Promise<IncomingMessage>((resolve, reject) => {
+    request(url, { ...tls, method: 'POST', auth, headers, signal }, resolve)
+      .on('error', reject)
+      .end(body)
+  })
+  return { status: response.statusCode ?? 0, text: await textOf(response) }
+}
+
+/** Runs a shell command. It gets no standard input, which may hold the records of `produce`. */
+export async function runTokenCommand(command: string, timeoutMs: number): Promise<string> {
+  // With a process group, a timeout also ends what the shell has started.
+  const detached = process.platform !== 'win32'
+  const { spawn } = process.getBuiltinModule('node:child_process')
+  const child = spawn(command, { shell: true, detached, stdio: ['ignore', 'pipe', 'pipe'] })
+  const signal = AbortSignal.timeout(timeoutMs)
+  const ending = Promise.all([textOf(child.stdout), textOf(child.stderr), once(child, 'close', { signal })])
+  const [output, errors, [code, cause]] = await ending.catch(error => {
+    try {
+      if (child.pid !== undefined) process.kill(detached ? -child.pid : child.pid, 'SIGKILL')
+    } catch {
+      // It has ended.
+    }
+    throw signal.aborted ? new Error(`it did not end within ${timeoutMs} ms`) : error
+  })
+  if (code === 0) return output
+  throw new Error(`it ended with ${code ?? cause}: ${excerptOf(errors.trim().split('\n').at(-1) || 'no message')}`)
+}
+
+async function textOf(stream: Readable): Promise<string> {
+  let text = ''
+  for await (const part of stream.setEncoding('utf8')) {
+    text += part
+    if (text.length > outputCharsMax) throw new Error('its output is too long')
+  }
+  return text
+}
+
+export const excerptOf = (text: string): string => text.slice(0, 300).replaceAll(/\p{Cc}+/gu, ' ')

@@ -1,0 +1,179 @@
+/** Where commands get OAuth tokens, and when they renew them. */
+import assert from 'node:assert/strict'
+import { once } from 'node:events'
+import { Socket } from 'node:net'
+import { describe, it } from 'node:test'
+import { promisify } from 'node:util'
+import type { SASLOptions } from '@platformatic/kafka'
+import { securityIn } from '../src/cli/client/client-config.ts'
+import { bearerLogin, tokenOf } from '../src/cli/client/oauth/login.ts'
+import { Tokens } from '../src/cli/client/oauth/tokens.ts'
+import { TestAuthority } from './support/certificates.ts'
+import { tempDir } from './support/temp-dir.ts'
+import { tokenEndpoint } from './support/token-endpoint.ts'
+import { TokenIssuer } from './support/tokens.ts'
+import { within } from './support/waiting.ts'
+
+const saslOf = (...lines: string[]) =>
+  securityIn('client', ['security.protocol=SASL_PLAINTEXT', 'sasl.mechanism=OAUTHBEARER', ...lines].join('\n'))
+    .sasl as SASLOptions
+const o = 'sasl.oauthbearer'
+const jaas = 'sasl.jaas.config=org.apache.kafka.common.security.oauthbearer.OAuthBearerLoginModule required'
+/** Its base64 has both characters that the URL-safe alphabet replaces. */
+const secret = '>>>???+%:'
+const clientAt = (url: string, ...more: string[]) =>
+  saslOf(`${o}.token.endpoint.url=${url}`, `${o}.client.id=link`, `${o}.client.secret=${secret}`, ...more)
+const granted = [200, { access_token: 'opaque', token_type: 'Bearer', expires_in: '3599' }] as const
+
+/** Logs in at a broker that responds with this session lifetime and challenge. */
+async function logIn({ authenticate }: SASLOptions, sessionMs: number, challenge = '') {
+  const socket = new Socket()
+  let sent = ''
+  const async = async (_: unknown, message: Buffer) => {
+    sent = message.toString()
+    return { authBytes: Buffer.from(challenge), sessionLifetimeMs: BigInt(sessionMs) }
+  }
+  const connection = Object.assign(socket, { socket })
+  const response = await promisify(authenticate ?? assert.fail())(
+    'OAUTHBEARER',
+    connection as never,
+    { async } as never,
+    '',
+    '',
+    '',
+  )
+  return { sent, socket, sessionMs: Number(response?.sessionLifetimeMs) }
+}
+
+describe('client credentials', () => {
+  for (const [dialect, lines] of Object.entries({
+    'Kafka 3': `${o}.token.endpoint.url=URL\n${jaas} clientId="link" clientSecret="${secret}" scope="a b" extension_logicalCluster="c" extension_identityPoolId="p";`,
+    'Kafka 4': `${o}.token.endpoint.url=URL\n${o}.client.credentials.client.id=link\n${o}.client.credentials.client.secret=${secret}\n${o}.scope=a b\n${jaas} extension_logicalCluster=c extension_identityPoolId=p;`,
+    librdkafka: `${o}.method=oidc\n${o}.token.endpoint.url=URL\n${o}.client.id=link\n${o}.client.secret=${secret}\n${o}.scope=a b\n${o}.extensions=logicalCluster=c,identityPoolId=p`,
+    Strimzi: `${jaas} oauth.token.endpoint.uri="URL" oauth.client.id="link" oauth.client.secret="${secret}" oauth.scope="a b" oauth.sasl.extension.logicalCluster="c" oauth.sasl.extension.identityPoolId="p";`,
+  })) {
+    it(`are read from a file for ${dialect}, and two connections share one token`, async () => {
+      using provider = await tokenEndpoint(() => granted)
+      const sasl = saslOf(lines.replace('URL', provider.url))
+      for (const { sent } of await Promise.all([logIn(sasl, 60_000), logIn(sasl, 60_000)]))
+        assert.equal(sent, 'n,,\x01auth=Bearer opaque\x01logicalCluster=c\x01identityPoolId=p\x01\x01')
+      const authorization = `Basic ${btoa(`link:${secret}`)}`
+      assert.deepEqual(provider.requests, [{ authorization, body: 'grant_type=client_credentials&scope=a+b' }])
+    })
+  }
+
+  it('are encoded on request, as the refusal advises without showing them', async () => {
+    const encoded = `Basic ${btoa('link:%3E%3E%3E%3F%3F%3F%2B%25%3A')}`
+    const refusal = [401, { error: 'invalid_client', error_description: `not ${secret}` }] as const
+    using provider = await tokenEndpoint((): readonly [number, unknown] =>
+      provider.requests.at(-1)?.authorization === encoded ? granted : refusal,
+    )
+    await assert.rejects(
+      tokenOf(clientAt(provider.url)),
+      /status 401, invalid_client, not …; .*header\.urlencode=true$/,
+    )
+    assert.equal(await tokenOf(clientAt(provider.url, `${o}.header.urlencode=true`)), 'opaque')
+  })
+
+  it('go only to a provider with a trusted certificate', async () => {
+    await using dir = await tempDir()
+    const authority = await TestAuthority.make(dir.path)
+    const { certificate: cert, key } = authority.issue('provider', { hosts: ['127.0.0.1'] })
+    using provider = await tokenEndpoint(() => granted, { cert, key })
+    await assert.rejects(tokenOf(clientAt(provider.url)), /set https\.ca\.location/)
+    assert.equal(provider.requests.length, 0)
+    for (const line of [
+      `https.ca.location=${authority.caFile}`,
+      `${jaas} ssl.truststore.location="${authority.caFile}";`,
+    ])
+      assert.equal(await tokenOf(clientAt(provider.url, line)), 'opaque')
+  })
+
+  for (const [response, message, requests] of [
+    [[429, {}], /status 429/, 3],
+    [[307, {}], /status 307/, 1],
+    [[200, '<html>'], /neither a bare token nor JSON/, 1],
+    [[200, 'x'.repeat(1 << 20)], /too long/, 3],
+  ] as const) {
+    it(`fail with ${message}`, async () => {
+      using provider = await tokenEndpoint(() => response)
+      await assert.rejects(tokenOf(clientAt(provider.url)), message)
+      assert.equal(provider.requests.length, requests)
+    })
+  }
+})
+
+it('a provider or a command that hangs is given up', async () => {
+  using provider = await tokenEndpoint(() => null)
+  const limit = 'sasl.login.read.timeout.ms=50'
+  await assert.rejects(tokenOf(clientAt(provider.url, limit)), /within 50 ms/)
+  await assert.rejects(tokenOf(saslOf('tidelog.oauthbearer.token.command=sleep 600 | cat', limit)), /within 50 ms/)
+})
+
+it('incomplete settings are refused with the missing name', () => {
+  assert.throws(() => saslOf(), /needs sasl\.oauthbearer\.token\.endpoint\.url/)
+  assert.throws(() => saslOf(`${o}.token.endpoint.url=http://127.0.0.1:0`), /needs .*client\.id/)
+  assert.throws(() => saslOf(`${o}.extensions=auth=x`), /SASL extension/)
+  assert.throws(() => saslOf('sasl.mechanism=AWS_MSK_IAM'), /token\.command/)
+})
+
+describe('a token', () => {
+  function scene(seconds?: number) {
+    const state = { nowMs: 0, reads: 0, failure: null as null | (() => Promise<string>), warnings: [] as string[] }
+    const read = async () => {
+      state.reads++
+      return state.failure?.() ?? JSON.stringify({ access_token: `t${state.reads}`, expires_in: seconds })
+    }
+    const tokens = new Tokens(
+      { name: 'it', read },
+      text => state.warnings.push(text),
+      () => state.nowMs,
+    )
+    const at = async (second: number) => {
+      state.nowMs = second * 1000
+      return (await tokens.current()).text
+    }
+    return { state, at, sasl: bearerLogin(tokens, []) }
+  }
+
+  it('is renewed after half its lifetime, or after a minute if that is unknown', async () => {
+    for (const { at } of [scene(120), scene()])
+      assert.deepEqual([await at(0), await at(59), await at(60)], ['t1', 't1', 't2'])
+  })
+
+  it('stays in use until it expires, while its file is empty or its provider hangs', async () => {
+    const { at, state } = scene(100)
+    await at(0)
+    state.failure = async () => ''
+    assert.deepEqual([await at(60), await at(60.5), await at(70)], ['t1', 't1', 't1'])
+    assert.deepEqual([state.reads, state.warnings.length], [3, 1])
+    const hanging = Promise.withResolvers<string>()
+    state.failure = () => hanging.promise
+    assert.equal(await within(60_000, 'the previous token', at(80)), 't1')
+    hanging.resolve(new TokenIssuer('key').token({ exp: 90 }))
+    await assert.rejects(at(100), /its token expired at 1970-01-01T00:01:30/)
+  })
+
+  it('is renewed before a session ends that is shorter, as when the AWS credentials behind it expire', async () => {
+    const { at, sasl } = scene(900)
+    await logIn(sasl, 100_000)
+    assert.equal(await at(80), 't2')
+  })
+
+  it('is renewed after Kafka has refused it with a challenge', async () => {
+    const { at, sasl } = scene(900)
+    await assert.rejects(logIn(sasl, 0, '{"status":"invalid_token"}'), /rejected the OAuth token: .*invalid_token/)
+    assert.equal(await at(1), 't2')
+  })
+
+  it('for a year, or for a millisecond, causes no loop of logins', async () => {
+    const { sasl } = scene()
+    assert.ok((await logIn(sasl, 365 * 86_400_000)).sessionMs < 2 ** 31)
+    assert.ok((await logIn(sasl, 1)).sessionMs * 0.8 > 1000)
+  })
+
+  it('ends its connection at a broker without re-authentication', async () => {
+    const { socket } = await logIn(scene(1).sasl, 0)
+    await within(60_000, 'the end of the connection', once(socket, 'close'))
+  })
+})
