@@ -35,6 +35,7 @@ import { MarkerWriter } from '../coordinator/transactions/marker-writer.ts'
 import type { BrokerEvent } from '../engine/api/events.ts'
 import { isFatal } from '../engine/api/faults.ts'
 import { RequestForwarder } from '../engine/api/forward.ts'
+import type { FaultHooks } from '../engine/api/refusals.ts'
 import type { Storage } from '../engine/api/storage.ts'
 import { readOldClock } from '../engine/health/clock-skew.ts'
 import { PeerReplicas } from '../engine/partition/peer-replicas.ts'
@@ -122,6 +123,7 @@ export function assembleBroker(given: BrokerOptions): AssembledBroker {
   const options = { ...given, configs: live, clock: given.storage.clusterClock ?? given.clock }
   const { storage, clock, random, compute, configs } = options
   const { onFault = () => {}, onFatal = () => {}, onEvent = () => {} } = options
+  const hooks: FaultHooks = { onFault: (error, api) => onFault(error, { api, version: 0, clientId: null }), onFatal }
   const recordTimes = new RecordTimestampCache()
   const news = new MetadataCatchUp(storage)
   const quotas = new ClientQuotas(storage.security, clock, configs.settings.quotas)
@@ -132,9 +134,14 @@ export function assembleBroker(given: BrokerOptions): AssembledBroker {
   const producerIds = new ProducerIdAllocator(storage)
   const groups = new GroupCoordinator(options)
   const calls = options.calls == null ? null : callsTo(storage.nodeId, options.calls, () => broker, onFatal)
-  const forwarder = calls === null ? null : new RequestForwarder({ storage, clock, calls })
-  if (forwarder !== null && storage.clusterClock !== null)
-    storage.clusterClock.askOldRelease = nodeId => readOldClock(forwarder, nodeId)
+  const forwarder = new RequestForwarder({
+    storage,
+    clock,
+    calls,
+    groups,
+    handleHere: (api, body) => broker.handleHere(api, body),
+  })
+  if (storage.clusterClock !== null) storage.clusterClock.askOldRelease = nodeId => readOldClock(forwarder, nodeId)
   const queueStore = new RoutedQueueStore({ storage, clock, groups, forwarder })
   const markers = new MarkerWriter({ storage, groups })
   const transactions = new TransactionCoordinator({ ...options, producerIds, markers, forwarder })
@@ -145,18 +152,18 @@ export function assembleBroker(given: BrokerOptions): AssembledBroker {
   const fetchWaits = new DelayedFetches(clock)
   const local = new StandaloneRouting({ storage, clock, groups, fetchWaits })
   const knowsNearOffsets = (nodeId: NodeId) => activity.peers().includes(nodeId)
-  const cluster =
-    calls === null
-      ? null
-      : new ClusterRouting({ storage, clock, calls, groups, producerIds, random, local, knowsNearOffsets })
+  const cluster = forwarder.isStandalone
+    ? null
+    : new ClusterRouting({ storage, clock, forwarder, producerIds, random, local, knowsNearOffsets })
   const objects = storage.tiering?.relayObjects ?? null
   const serve = (frame: Rope, connection: ConnectionContext) =>
     broker.handlePeer(frame, connection).catch(error => {
       if (isFatal(error)) onFatal(error)
       return null
     })
-  const relay =
-    forwarder === null ? null : new ClientRequestRelay({ storage, clock, random, forwarder, objects, readHere, serve })
+  const relay = forwarder.isStandalone
+    ? null
+    : new ClientRequestRelay({ storage, clock, random, forwarder, objects, readHere, serve })
   const forClients = handlers.map(one => relay?.withRelay(one) ?? one)
   const queues: QueueSubsystem = new QueueSubsystem({
     storage,
@@ -171,14 +178,12 @@ export function assembleBroker(given: BrokerOptions): AssembledBroker {
     append: (topic, partition, records) => (cluster ?? local).append(topic, partition, records, clock.nowMs()),
     createTopic: (name, configs) => services.ownGateway(peerConnection.principal).createTopic(name, { configs }),
     report: what => options.onReport?.(what),
-    onFault: error => onFault(error, { api: 'queues', version: 0, clientId: null }),
-    onFatal,
+    ...hooks,
   })
   const deduplicator = new Deduplicator({
     ...options,
     forwarder,
-    onFault: error => onFault(error, { api: 'add', version: 0, clientId: null }),
-    onFatal,
+    ...hooks,
   })
   const schedules = new ScheduleSubsystem({
     storage,
@@ -188,8 +193,7 @@ export function assembleBroker(given: BrokerOptions): AssembledBroker {
     forwarder,
     rewriteBytesMin: options.bounds?.rewriteBytesMin,
     report: what => options.onReport?.(what),
-    onFault: error => onFault(error, { api: 'schedules', version: 0, clientId: null }),
-    onFatal,
+    ...hooks,
   })
   const deps: GatewayDeps & BrokerOverviewDeps = {
     relaying: relay,
@@ -226,12 +230,10 @@ export function assembleBroker(given: BrokerOptions): AssembledBroker {
     }),
     onEvent,
     compute,
-    onFault: (error, what) => onFault(error, { api: what, version: 0, clientId: null }),
-    onFatal,
+    ...hooks,
   }
   let takes: CoordinatorCursorServer | null = null
   if (cluster !== null) {
-    const { forwarder } = cluster
     storage.readRemotely(new PeerReplicas({ forwarder, storage, clock }))
     takes = new CoordinatorCursorServer({
       storage,
@@ -251,7 +253,7 @@ export function assembleBroker(given: BrokerOptions): AssembledBroker {
     clock,
     random,
     connected: () => activity.peers(),
-    askNode: async (nodeId, api, body, waitMs) => forwarder?.askNode(nodeId, api, body, waitMs) ?? null,
+    askNode: (nodeId, api, body, waitMs) => forwarder.askNode(nodeId, api, body, waitMs),
     reauthMs: configs.settings.sessionMsMax,
     onFault: error => deps.onFault(error, 'sessions'),
   })
@@ -317,7 +319,10 @@ const addressOf = (clientHost: string) => clientHost.replace(/^\//, '')
 /** Returns a gateway that reads partitions from any leader, but accesses only the groups that this node coordinates. */
 function cursorGateway(deps: GatewayDeps, local: StandaloneRouting): CursorGateway {
   const gateway = new Gateway(deps, peerConnection.principal)
-  const here = new Gateway({ ...deps, routing: local }, peerConnection.principal)
+  const here = new Gateway(
+    { ...deps, routing: local, forwarder: deps.forwarder.asStandalone() },
+    peerConnection.principal,
+  )
   return {
     topic: name => gateway.topic(name),
     marksHere: (topic, partition) => gateway.marksHere(topic, partition),

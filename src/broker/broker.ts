@@ -219,6 +219,13 @@ export class Broker implements AsyncDisposable {
     return release === undefined ? bare : { ...bare, release }
   }
 
+  /** Calls a handler for this node itself, without encoding the request and without ACLs. */
+  handleHere(api: Api, body: unknown): unknown {
+    const header = { apiVersion: api.request.versions[1], clientId: null }
+    const context = this.#contextOf(header, peerConnection, this.#handlerDeps.clock.monotonicMs(), undefined)
+    return (this.#forPeers.get(api.key) as Handler).handle(body, context)
+  }
+
   /** Returns the handler dependencies for a connection, with its own authorizer, which caches ACL decisions. */
   #depsFor(connection: ConnectionContext): BrokerDeps {
     if (connection === peerConnection) return this.#handlerDeps
@@ -234,7 +241,7 @@ export class Broker implements AsyncDisposable {
   }
 
   #contextOf(
-    { apiVersion, clientId }: RequestHeader,
+    { apiVersion, clientId }: Pick<RequestHeader, 'apiVersion' | 'clientId'>,
     connection: ConnectionContext,
     beganMs: number,
     releaseRequest: ArrivedFrame['release'],

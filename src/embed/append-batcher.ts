@@ -10,9 +10,9 @@
  */
 import { queueMicrotask } from '../base/fake-timers.ts'
 import type { TopicSettings } from '../config/topic-settings.ts'
+import type { Done } from '../engine/api/refusals.ts'
 import { sizeOf } from '../services/gateway/add-records.ts'
 import type { NewRecord } from '../services/gateway/new-records.ts'
-import type { Done } from '../services/gateway/outcomes.ts'
 import { orThrow } from './failure.ts'
 
 /**

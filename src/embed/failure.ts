@@ -1,6 +1,6 @@
 /** Errors for programs that embed tidelog. Each is a `TidelogError` with a one-sentence message and a code. */
 import { type ErrorCode, TidelogError } from '../base/errors.ts'
-import type { Done, Refused } from '../services/gateway/outcomes.ts'
+import type { Done, Refused } from '../engine/api/refusals.ts'
 import type { KafkaErrorName } from '../wire/kafka-errors.ts'
 
 /** The Kafka errors that map to a specific code. Any other maps to `REFUSED`. */

@@ -8,11 +8,11 @@ import {
   type RecordContent,
   type Transport,
 } from '../client/transport.ts'
+import type { Done, Refused } from '../engine/api/refusals.ts'
 import { addHeader } from '../services/dedup/marks.ts'
 import type { AddedRecord } from '../services/gateway/add-records.ts'
 import { retryDeadJob } from '../services/gateway/admin/dead-jobs.ts'
 import type { Gateway } from '../services/gateway/gateway.ts'
-import type { Done, Refused } from '../services/gateway/outcomes.ts'
 import { countQueue } from '../services/gateway/queue-counts.ts'
 import { cancelJob } from '../services/gateway/queue-setup.ts'
 import { kindOfRefusal, type RefusalKind } from '../services/gateway/refusal-kinds.ts'

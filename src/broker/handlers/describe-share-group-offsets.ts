@@ -117,7 +117,7 @@ async function endsOf(topics: readonly AskedTopic[], { storage, forwarder }: Bro
     Map.groupBy(new Set(asked), ({ leader }) => leader),
     async ([leader, led]) => {
       if (leader === storage.nodeId) for (const one of led) if (one.isReady) ends.set(one, one.highWatermark)
-      if (leader === storage.nodeId || leader < 0 || forwarder === null) return
+      if (leader === storage.nodeId || leader < 0) return
       const listed = Array.from(
         Map.groupBy(led, ({ topicId }) => storage.topicById(topicId)?.name ?? ''),
         ([name, some]) => ({

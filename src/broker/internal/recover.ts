@@ -1,14 +1,15 @@
 /** Handles the requests defined in `engine/api/recovery-requests.ts`. Recovery requires ALTER on the cluster. */
 
+import type { RequestForwarder } from '../../engine/api/forward.ts'
 import { recoverClusterApi, refusalOf, surveyApi } from '../../engine/api/recovery-requests.ts'
-import type { RecoveryService, Survivors } from '../../engine/api/services.ts'
+import type { RecoveryService } from '../../engine/api/services.ts'
 import { kafkaErrors } from '../../wire/kafka-errors.ts'
 import { clusterAdvice } from '../access/acl-authorizer.ts'
 import { accessRules, clusterResource } from '../access/api-permissions.ts'
 import { peerConnection } from '../request/context.ts'
 import { type Handler, handler } from '../request/handler.ts'
 
-export function recoverHandler(recovery: RecoveryService, others: Survivors | null): Handler {
+export function recoverHandler(recovery: RecoveryService, others: RequestForwarder): Handler {
   return handler({
     api: recoverClusterApi,
     async handle(request, { principal, deps, connection }) {
@@ -18,7 +19,7 @@ export function recoverHandler(recovery: RecoveryService, others: Survivors | nu
           kafkaErrors.CLUSTER_AUTHORIZATION_FAILED,
         )
       }
-      if (others === null) return refusalOf('this node is not part of a cluster')
+      if (others.isStandalone) return refusalOf('this node is not part of a cluster')
       return recovery.recover(request, others, connection === peerConnection)
     },
     failed: (_request, error) => refusalOf(`the request failed (${error}); try again`, kafkaErrors[error]),

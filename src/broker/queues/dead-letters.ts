@@ -11,6 +11,7 @@ import type { DeadLetterConfig, ShareGroupConfig } from '../../config/group-conf
 import type { StoredSummary } from '../../coordinator/groups/share/queue-store.ts'
 import { endOfFormerEpoch } from '../../engine/api/epoch-end.ts'
 import { canWait } from '../../engine/api/faults.ts'
+import type { Done } from '../../engine/api/refusals.ts'
 import type { AppendOutcome, PartitionStore, Storage, Topic } from '../../engine/api/storage.ts'
 import { type Clock, sleep } from '../../io/clock.ts'
 import type { SharePartitionQueue } from '../../queues/queue.ts'
@@ -19,7 +20,6 @@ import type { DeadCause, DeadLetter } from '../../queues/types.ts'
 import type { RecordDraft } from '../../wire/build-batch.ts'
 import { batchHeaderBytes } from '../../wire/record-batch.ts'
 import type { KafkaRecord } from '../../wire/records.ts'
-import type { Outcome } from './api.ts'
 import { errorHeader, errorText, type JobErrors } from './job-errors.ts'
 import type { QueueReader } from './queue-reader.ts'
 import { lettersRemedy } from './trouble.ts'
@@ -29,7 +29,7 @@ export interface DeadLetterDeps {
   readonly clock: Clock
   /** Appends at the partition's leader, which may be another node. */
   append(topic: Topic, partition: PartitionStore, records: readonly RecordDraft[]): Promise<AppendOutcome>
-  createTopic(name: string, configs: Readonly<Record<string, string>>): Promise<Outcome>
+  createTopic(name: string, configs: Readonly<Record<string, string>>): Promise<Done>
   report(what: string): void
   fail(error: unknown): void
 }

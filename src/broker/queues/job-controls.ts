@@ -1,12 +1,13 @@
 /** The partition leader's side of cancelling and listing jobs, of rate limits, and of reading a dead letter. */
+
+import { coded, failure, ok } from '../../engine/api/refusals.ts'
 import { type Clock, sleep } from '../../io/clock.ts'
 import { RateLimit } from '../../queues/rate-limit.ts'
 import type { Body } from '../../wire/messages/schema.ts'
 import { internalHandler } from '../request/handler.ts'
-import { failure } from './api.ts'
 import { excerptOf } from './excerpts.ts'
 import type { LoadedQueues } from './loaded-queues.ts'
-import { cancelApi, coded, jobStates, leaderFailed, listApi, ok, permitApi, readLetterApi } from './messages.ts'
+import { cancelApi, jobStates, leaderFailed, listApi, permitApi, readLetterApi } from './messages.ts'
 import { QueueDriver, searchMsMax } from './queue-driver.ts'
 import { readRecord } from './queue-reader.ts'
 import { batchOfLetter } from './revived-jobs.ts'

@@ -4,25 +4,20 @@ import type { RequestForwarder } from '../../engine/api/forward.ts'
 import type { Storage, Topic } from '../../engine/api/storage.ts'
 import { type Clock, sleep } from '../../io/clock.ts'
 import type { Api } from '../../wire/api-keys.ts'
-import { kafkaErrorName, kafkaErrors } from '../../wire/kafka-errors.ts'
-import type { Body, Draft } from '../../wire/messages/schema.ts'
-import { type Failure, failure, type Scrape } from './api.ts'
-import type { JobControls } from './job-controls.ts'
+import { kafkaErrors } from '../../wire/kafka-errors.ts'
+import type { Body } from '../../wire/messages/schema.ts'
+import type { Scrape } from './api.ts'
 import {
   acknowledgeApi,
-  cancelApi,
   describeApi,
   type LockResult,
-  learnConfigsApi,
-  listApi,
   lockApi,
   permitApi,
-  readLetterApi,
   retryApi,
   unpackLock,
   watchApi,
 } from './messages.ts'
-import { durableMsMax, searchMsMax } from './queue-driver.ts'
+import { durableMsMax } from './queue-driver.ts'
 import type { GatewayQueueDelivery, LockRequest } from './receipt-delivery.ts'
 
 export interface QueueLeaderRouterDeps {
@@ -30,12 +25,11 @@ export interface QueueLeaderRouterDeps {
   readonly clock: Clock
   readonly isClosed: () => boolean
   readonly local: GatewayQueueDelivery
-  readonly controls: JobControls
-  /** Null on a standalone node. */
-  readonly forwarder: RequestForwarder | null
+  readonly forwarder: RequestForwarder
 }
 
 type Request<A extends Api> = Body<A['request']>
+type PartitionRequest<A extends Api> = Request<A> & { readonly topicId: TopicId; readonly partition: number }
 
 /** Time allowed for the leader's response, in addition to the request's own maximum wait. */
 const responseMs = 10_000
@@ -44,11 +38,10 @@ const moveMsMax = 3_000
 const moveAgainMs = 50
 /** A permit that arrives later would count for the wrong part of the rate limit's window. */
 const permitMsMax = 500
-const learnMsMax = 2_000
+const direct = 'when leading'
+const ofChange = { direct, waitMs: durableMsMax + responseMs } as const
 const moving = kafkaErrors.NOT_LEADER_OR_FOLLOWER
 const none = -1 as NodeId
-
-export const leaderSilent = failure('LEADER_NOT_AVAILABLE', "The partition's leader does not respond; try again.")
 
 /**
  * Each method calls the leader of the first partition in its request, and resolves to null if that leader does not
@@ -61,17 +54,31 @@ export class QueueLeaderRouter {
     this.#deps = deps
   }
 
+  ask<A extends Api>(api: A, request: PartitionRequest<A>, waitMs = responseMs) {
+    return this.#ask(request.topicId, request.partition, api, request, waitMs)
+  }
+
+  /** For a request that the leader confirms when its change is durable. */
+  change<A extends Api>(api: A, request: PartitionRequest<A>) {
+    return this.#deps.forwarder.route(this.#whileUp(request.topicId, request.partition), api, request, ofChange)
+  }
+
   async lock(request: LockRequest): Promise<LockResult | null> {
-    const leader = this.#remote(request.topicId, request.partitions[0])
-    if (leader === null) return this.#deps.local.lock(request)
-    const response = await this.#ask(this.#whileUp(leader), lockApi, request, responseMs)
+    const { forwarder, local } = this.#deps
+    const leader = this.#whileUp(request.topicId, request.partitions[0])
+    // The handler would pack the records' headers.
+    if (forwarder.isDirect(direct, leader())) return local.lock(request)
+    const response = await forwarder.route(
+      leader,
+      lockApi,
+      { ...request, only: request.only ?? -1 },
+      { direct, waitMs: responseMs },
+    )
     return response === null ? null : unpackLock(response)
   }
 
   watch(request: Request<typeof watchApi>) {
-    const leader = this.#remote(request.topicId, request.partitions[0])
-    if (leader === null) return this.#deps.local.watch(request)
-    return this.#ask(leader, watchApi, request, request.waitMs + responseMs)
+    return this.#ask(request.topicId, request.partitions[0], watchApi, request, request.waitMs + responseMs)
   }
 
   /** Follows the partitions that are moving, because their locks move with them. */
@@ -95,86 +102,44 @@ export class QueueLeaderRouter {
   }
 
   #acknowledge(request: Request<typeof acknowledgeApi>) {
-    const leader = this.#remote(request.topicId, request.receipts[0]?.partition)
-    if (leader === null) return this.#deps.local.acknowledge(request)
-    return this.#ask(this.#whileUp(leader), acknowledgeApi, request, durableMsMax + responseMs)
+    const leader = this.#whileUp(request.topicId, request.receipts[0]?.partition)
+    return this.#deps.forwarder.route(leader, acknowledgeApi, request, ofChange)
   }
 
   describe(asked: Omit<Request<typeof describeApi>, 'isScrape' | 'creates'>, scrape?: Scrape, creates = false) {
     const request = { ...asked, creates, isScrape: scrape !== undefined }
-    const leader = this.#remote(request.topicId, request.partitions[0]?.partition)
-    return leader === null
-      ? this.#deps.local.describe(request)
-      : this.#ask(leader, describeApi, request, scrape?.waitMs ?? responseMs)
+    return this.#ask(
+      request.topicId,
+      request.partitions[0]?.partition,
+      describeApi,
+      request,
+      scrape?.waitMs ?? responseMs,
+    )
   }
 
   retry(request: Request<typeof retryApi>) {
-    const leader = this.#remote(request.topicId, request.partition)
-    if (leader === null) return this.#deps.local.retry(request)
-    return this.#ask(leader, retryApi, request, durableMsMax + responseMs)
-  }
-
-  cancel(request: Request<typeof cancelApi>) {
-    const leader = this.#remote(request.topicId, request.partition)
-    if (leader === null) return this.#deps.controls.cancel(request)
-    return this.#ask(this.#whileUp(leader), cancelApi, request, durableMsMax + responseMs)
-  }
-
-  list(request: Request<typeof listApi>) {
-    const leader = this.#remote(request.topicId, request.partition)
-    return leader === null ? this.#deps.controls.list(request) : this.#ask(leader, listApi, request, responseMs)
-  }
-
-  readLetter(request: Request<typeof readLetterApi>) {
-    const leader = this.#remote(request.topicId, request.partition)
-    return leader === null
-      ? this.#deps.controls.readLetter(request)
-      : this.#ask(leader, readLetterApi, request, searchMsMax)
+    return this.ask(retryApi, request, ofChange.waitMs)
   }
 
   /** Goes to the leader of partition 0, whichever partition asks. */
-  async permit(request: Request<typeof permitApi>) {
-    const leader = this.#remote(request.topicId, 0)
-    return leader === null ? this.#deps.controls.permit(request) : this.#ask(leader, permitApi, request, permitMsMax)
-  }
-
-  /** Goes to all other nodes that are up. */
-  async learnConfigs(groupId: string): Promise<void> {
-    const { storage, forwarder } = this.#deps
-    const others = storage.nodes().filter(({ nodeId, isUp }) => isUp && nodeId !== storage.nodeId)
-    await Promise.all(others.map(({ nodeId }) => forwarder?.askNode(nodeId, learnConfigsApi, { groupId }, learnMsMax)))
-  }
-
-  /**
-   * Returns a function that looks up the partition's leader on another node. Returns null if this node handles the
-   * call: it is the leader, or the partition has no leader and this node returns the error.
-   */
-  #remote(topicId: TopicId, index = 0): (() => NodeId) | null {
-    const { storage, forwarder } = this.#deps
-    const leader = () => storage.topicById(topicId)?.partitions[index]?.leader ?? none
-    const now = forwarder === null ? none : leader()
-    return now === none || now === storage.nodeId ? null : leader
+  permit(request: Request<typeof permitApi>) {
+    return this.#ask(request.topicId, 0, permitApi, request, permitMsMax)
   }
 
   /**
    * Keeps a request at the present leader while that node is up. After a planned move its response still counts: it has
    * handed over the locks that it granted, and stored the acknowledgements that it applied.
    */
-  #whileUp(leader: () => NodeId): () => NodeId {
+  #whileUp(topicId: TopicId, partition = 0): () => NodeId {
+    const leader = () => this.#deps.forwarder.leaderOf(topicId, partition)
     const first = leader()
     const isUp = () => this.#deps.storage.nodes().some(({ nodeId, isUp }) => nodeId === first && isUp)
     return () => (leader() === first || isUp() ? first : leader())
   }
 
-  async #ask<A extends Api>(leader: () => NodeId, api: A, body: Draft<A['request']>, waitMs: number) {
-    return (await this.#deps.forwarder?.ask({ api, body: () => body, leader, hasMoved: () => false, waitMs })) ?? null
+  #ask<A extends Api>(topicId: TopicId, partition: number | undefined, api: A, body: Request<A>, waitMs: number) {
+    return this.#deps.forwarder.askLeader(topicId, partition ?? 0, api, body, { direct, waitMs })
   }
-}
-
-/** Returns the failure in a leader's response, or null on success. A missing response is a failure. */
-export function failureIn(response: { readonly errorCode: number; readonly message: string } | null): Failure | null {
-  if (response === null) return leaderSilent
-  return response.errorCode === 0 ? null : failure(kafkaErrorName(response.errorCode), response.message)
 }
 
 /** Groups the items by partition leader into lists of at most `countMax`, preserving their order. */

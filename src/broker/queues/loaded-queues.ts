@@ -17,11 +17,12 @@ import { within } from '../../engine/api/deadline.ts'
 import { canWait } from '../../engine/api/faults.ts'
 import type { RequestForwarder } from '../../engine/api/forward.ts'
 import { groupConfigOf } from '../../engine/api/group-configs.ts'
+import type { Refused } from '../../engine/api/refusals.ts'
+import { failure } from '../../engine/api/refusals.ts'
 import type { PartitionStore } from '../../engine/api/storage.ts'
 import { sleep, type Timer } from '../../io/clock.ts'
 import type { Compute } from '../../io/compute.ts'
 import type { Random } from '../../io/random.ts'
-import { type Failure, failure } from './api.ts'
 import { BatchCache } from './batch-cache.ts'
 import type { DeadLetterDeps } from './dead-letters.ts'
 import { handOverApi, jobControls } from './messages.ts'
@@ -35,8 +36,7 @@ export interface LoadedQueuesDeps extends DeadLetterDeps, Pick<QueueHost, 'permi
   readonly random: Random
   readonly compute: Compute
   readonly store: QueueStore
-  /** Null on a standalone node. */
-  readonly forwarder: RequestForwarder | null
+  readonly forwarder: RequestForwarder
   /** Overrides the memory limit, for tests. Above the limit, queues do not read new records. */
   readonly memoryBytesMax?: number | undefined
   /** For the health notes, which this node's queues report. */
@@ -78,7 +78,7 @@ export class LoadedQueues {
   readonly #deps: LoadedQueuesDeps
   readonly #host: QueueHost
   readonly #groups = new Map<string, Group>()
-  readonly #loading = new Map<string, Promise<QueueDriver | Failure>>()
+  readonly #loading = new Map<string, Promise<QueueDriver | Refused>>()
   /** The last writes of retired queues that are not over yet. */
   readonly #lastWrites = new WeakMap<PartitionStore, Set<Promise<unknown>>>()
   /** For each partition, this node's request that the former leader hand its queues over. */
@@ -176,7 +176,7 @@ export class LoadedQueues {
   }
 
   /** Returns the partition if this node leads it, otherwise a failure. */
-  led({ topicId, partition: index }: QueueId): PartitionStore | Failure {
+  led({ topicId, partition: index }: QueueId): PartitionStore | Refused {
     const { storage } = this.#deps
     const topic = storage.topicById(topicId)
     if (topic === undefined) return failure('UNKNOWN_TOPIC_ID', 'The topic was deleted.')
@@ -201,7 +201,7 @@ export class LoadedQueues {
    * Returns a queue that may deliver records, synchronously if it is already loaded. Fails with OFFSET_NOT_AVAILABLE if
    * the queue has no stored state and `beginning`, its default start position, is null.
    */
-  open(groupId: string, id: QueueId, beginning: Beginning): QueueDriver | Failure | Promise<QueueDriver | Failure> {
+  open(groupId: string, id: QueueId, beginning: Beginning): QueueDriver | Refused | Promise<QueueDriver | Refused> {
     const partition = this.led(id)
     if ('error' in partition) return partition
     // Without a lease, another node may already lead and deliver the same records.
@@ -276,9 +276,8 @@ export class LoadedQueues {
     const known = this.#takeovers.get(partition)
     if (known?.leaderEpoch === leaderEpoch) return known.done
     const mayHaveFormer = leaderEpoch > 0 && storage.features.isSupported(jobControls)
-    const others = storage.nodes().filter(({ nodeId, isUp }) => mayHaveFormer && isUp && nodeId !== storage.nodeId)
     const request = { topicId, partition: index, leaderEpoch }
-    const done = Promise.all(others.map(({ nodeId }) => forwarder?.askNode(nodeId, handOverApi, request, flushMsMax)))
+    const done = mayHaveFormer ? forwarder.askOthers(handOverApi, request, flushMsMax) : Promise.resolve()
     this.#takeovers.set(partition, { leaderEpoch, done })
     return done
   }
@@ -293,7 +292,7 @@ export class LoadedQueues {
     this.#host.rounds.close()
   }
 
-  async #loadOnce(groupId: string, partition: PartitionStore, beginning: Beginning): Promise<QueueDriver | Failure> {
+  async #loadOnce(groupId: string, partition: PartitionStore, beginning: Beginning): Promise<QueueDriver | Refused> {
     const { topicId, index } = partition
     const key = `${topicId} ${index} ${groupId}`
     const other = this.#loading.get(key)
@@ -308,7 +307,7 @@ export class LoadedQueues {
     return loading
   }
 
-  async #load(groupId: string, partition: PartitionStore, beginning: Beginning): Promise<QueueDriver | Failure> {
+  async #load(groupId: string, partition: PartitionStore, beginning: Beginning): Promise<QueueDriver | Refused> {
     const { store, storage, clock } = this.#deps
     const { topicId, index, leaderEpoch } = partition
     const starter = starterOf(beginning)

@@ -6,8 +6,8 @@ import { flattenRope, ropeOf } from '../../base/rope.ts'
 import { jobs } from '../../cluster/commands.ts'
 import type { Feature } from '../../engine/api/features.ts'
 import { nodeApi } from '../../engine/api/peer-api.ts'
+import { outcome } from '../../engine/api/refusals.ts'
 import type { KafkaErrorName } from '../../wire/kafka-errors.ts'
-import { kafkaErrors } from '../../wire/kafka-errors.ts'
 import {
   array,
   type Body,
@@ -28,16 +28,13 @@ import {
 import { WireReader } from '../../wire/reader.ts'
 import type { RecordHeader } from '../../wire/records.ts'
 import { WireWriter } from '../../wire/writer.ts'
-import { acknowledgementTypes, type Failure, type TakenRecord } from './api.ts'
+import { acknowledgementTypes, type TakenRecord } from './api.ts'
 
 /** Maximum number of records or acknowledgements per request. A message is limited to 65,536 elements. */
 export const itemsMax = 10_000
 
 const queues = { groupId: string, topicId: uuid }
 
-export const outcome = { errorCode: int16, message: string }
-export const ok = { errorCode: kafkaErrors.NONE, message: '' }
-export const coded = ({ error, message }: Failure) => ({ errorCode: kafkaErrors[error], message })
 export const leaderFailed = (error: KafkaErrorName) => ({
   message: `The request failed at the partition's leader: ${error}.`,
 })

@@ -1,20 +1,21 @@
 /** Assembles a node's queue components for the broker. docs/internals/queues.md has the overview. */
-import { isClosed } from '../../base/errors.ts'
 import type { TopicId } from '../../base/ids.ts'
 import type { RoutedQueueStore } from '../../coordinator/queues/routed-queue-store.ts'
-import { isFatal, isUndecided } from '../../engine/api/faults.ts'
+import type { FaultHooks, Refused } from '../../engine/api/refusals.ts'
+import { failure, ok, refusalFor, refusalUnlessFatal, stopping } from '../../engine/api/refusals.ts'
 import { setRetentionHold } from '../../engine/api/retention-holds.ts'
 import type { LeaderQueues } from '../records/share-delivery.ts'
 import { ShareSessions } from '../records/share-sessions.ts'
 import type { Handler, Subsystem } from '../request/handler.ts'
 import { internalHandler } from '../request/handler.ts'
-import { type Failure, failure, type Queues, type TakenRecord } from './api.ts'
+import type { Queues, TakenRecord } from './api.ts'
 import { DeadLetterSweeper } from './dead-letter-sweeper.ts'
 import { DeletedQueues } from './deleted-queues.ts'
 import { JobControls } from './job-controls.ts'
 import { byLeader, QueueLeaderRouter } from './leader-router.ts'
 import { LoadedQueues, type LoadedQueuesDeps } from './loaded-queues.ts'
-import { handOverApi, itemsMax, leaderFailed, learnConfigsApi, ok, withAction } from './messages.ts'
+import { handOverApi, itemsMax, leaderFailed, learnConfigsApi, readLetterApi, withAction } from './messages.ts'
+import { searchMsMax } from './queue-driver.ts'
 import { GatewayQueueDelivery } from './receipt-delivery.ts'
 import { holdForQueues } from './retention.ts'
 import { type QueueCaller, QueueService, type QueueServiceDeps } from './service.ts'
@@ -22,18 +23,14 @@ import { ShareFetchDelivery } from './share-fetch-delivery.ts'
 import { queueTroubleApi } from './trouble.ts'
 import { type PooledTake, QueueLongPolls } from './waiting-takes.ts'
 
-export interface QueueSubsystemDeps extends Omit<LoadedQueuesDeps, 'fail' | 'permit' | 'readLetter'> {
+export interface QueueSubsystemDeps extends Omit<LoadedQueuesDeps, 'fail' | 'permit' | 'readLetter'>, FaultHooks {
   readonly store: RoutedQueueStore
-  /** Called on an unexpected error, which indicates a bug. The caller gets UNKNOWN_SERVER_ERROR. */
-  readonly onFault: (error: unknown) => void
-  readonly onFatal: (error: unknown) => void
 }
 
 const waitingTakesMax = 100_000
 /** Up to this many idle `QueueLongPolls` objects are kept, because each remembers which leaders it is watching. */
 const poolsKept = 1_000
 
-const stopping = failure('BROKER_NOT_AVAILABLE', 'The broker is stopping.')
 const crowded = failure('THROTTLING_QUOTA_EXCEEDED', `${waitingTakesMax} takes wait at this node already; try again.`)
 
 export class QueueSubsystem implements Subsystem {
@@ -67,13 +64,11 @@ export class QueueSubsystem implements Subsystem {
         const topicId = letterTopicId as TopicId
         const isDeleted = () => storage.topicById(topicId) === undefined
         if (isDeleted() && (await storage.catchUp()) && isDeleted()) return { ...ok, batch: null }
-        return this.service.leaders.readLetter({
-          groupId,
-          topicId,
-          partition: letterPartition,
-          offset: letterOffset,
-          jobOffset,
-        })
+        return this.service.leaders.ask(
+          readLetterApi,
+          { groupId, topicId, partition: letterPartition, offset: letterOffset, jobOffset },
+          searchMsMax,
+        )
       },
       permit: async (groupId, { topicId, index }, wanted) => {
         const response = await this.service.leaders.permit({ groupId, topicId, partition: index, wanted })
@@ -106,23 +101,19 @@ export class QueueSubsystem implements Subsystem {
       storage,
       clock,
       store,
+      forwarder,
       leaders: new QueueLeaderRouter({
         storage,
         clock,
         forwarder,
         local: this.receipts,
-        controls: this.controls,
         isClosed: () => this.#isClosed,
       }),
       configOf: groupId => this.loaded.configOf(groupId),
       learnConfigs: groupId => this.loaded.learnConfigs(groupId),
       take: (...take) => this.#take(...take),
       giveBack: (...records) => this.#giveBack(...records),
-      failed: error => {
-        const failed = this.#report(error)
-        if (isFatal(error)) throw error
-        return failed
-      },
+      failed: error => refusalUnlessFatal(error, 'queues', deps),
     }
     const fail = (error: unknown) => this.#report(error)
     const deleted = new DeletedQueues({ ...deps, fail })
@@ -151,7 +142,7 @@ export class QueueSubsystem implements Subsystem {
     await this.loaded.close()
   }
 
-  async #take(groupId: string, topicId: TopicId, take: PooledTake): Promise<readonly TakenRecord[] | Failure> {
+  async #take(groupId: string, topicId: TopicId, take: PooledTake): Promise<readonly TakenRecord[] | Refused> {
     if (this.#isClosed) return stopping
     if (this.#waiting >= waitingTakesMax) return crowded
     this.#waiting++
@@ -184,11 +175,7 @@ export class QueueSubsystem implements Subsystem {
   }
 
   /** Reports an exception, and returns the failure to give to the caller. */
-  #report(error: unknown): Failure {
-    if (isClosed(error)) return stopping
-    if (isUndecided(error)) return failure('REQUEST_TIMED_OUT', error.message)
-    if (isFatal(error)) this.#deps.onFatal(error)
-    else this.#deps.onFault(error)
-    return failure('UNKNOWN_SERVER_ERROR', 'The queue request failed.')
+  #report(error: unknown): Refused {
+    return refusalFor(error, 'queues', this.#deps)
   }
 }

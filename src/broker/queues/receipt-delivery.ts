@@ -5,6 +5,8 @@
  */
 import type { Offset } from '../../base/ids.ts'
 import { canWait } from '../../engine/api/faults.ts'
+import type { Refused } from '../../engine/api/refusals.ts'
+import { coded, failure, ok } from '../../engine/api/refusals.ts'
 import type { PartitionStore } from '../../engine/api/storage.ts'
 import { noNextRecord } from '../../engine/partition/next-record-time.ts'
 import { type Clock, sleep } from '../../io/clock.ts'
@@ -13,19 +15,17 @@ import { type KafkaErrorName, kafkaErrors } from '../../wire/kafka-errors.ts'
 import type { Body } from '../../wire/messages/schema.ts'
 import { type LookupBudget, RecordTimestampCache } from '../records/record-timestamp-cache.ts'
 import { internalHandler } from '../request/handler.ts'
-import { type Failure, failure, type TakenRecord } from './api.ts'
+import type { TakenRecord } from './api.ts'
 import { notReached, notStored } from './job-controls.ts'
 import type { LoadedQueues } from './loaded-queues.ts'
 import {
   acknowledgeApi,
-  coded,
   describeApi,
   formatReceipt,
   itemsMax,
   type LockResult,
   leaderFailed,
   lockApi,
-  ok,
   packLock,
   receiptActions,
   retryApi,
@@ -233,7 +233,7 @@ export class GatewayQueueDelivery {
       partitions.map(partition => this.#queues.open(groupId, { topicId, partition }, 'earliest')),
     )
     const queues = opened.filter(one => one instanceof QueueDriver)
-    return { queues, failed: opened.find((one): one is Failure => !(one instanceof QueueDriver)) ?? null }
+    return { queues, failed: opened.find((one): one is Refused => !(one instanceof QueueDriver)) ?? null }
   }
 
   /**
@@ -350,7 +350,7 @@ const noCounts: Described = {
 }
 
 async function lockOne(queue: QueueDriver, offset: number): Promise<LockResult> {
-  const without = (why: Failure | null) => ({ ...(why ? coded(why) : ok), isDrained: why === null, takes: [] })
+  const without = (why: Refused | null) => ({ ...(why ? coded(why) : ok), isDrained: why === null, takes: [] })
   if (offset >= queue.partition.highWatermark) return without(null)
   const record = (await queue.reach(offset)) ? await queue.reader.record(offset) : 'late'
   if (typeof record === 'string' || queue.isRetired) return without(notReached)
@@ -401,6 +401,6 @@ function decode(queue: QueueDriver, { taken, pieces }: Locked, records: TakenRec
   return bytes
 }
 
-function readFailure({ readError, partition }: QueueDriver): Failure {
+function readFailure({ readError, partition }: QueueDriver): Refused {
   return failure(readError, `The next records of partition ${partition.index} cannot be read: ${readError}.`)
 }

@@ -12,21 +12,15 @@ import { jobs } from '../../cluster/commands.ts'
 import { retryGroupPrefix } from '../../coordinator/groups/model/internal-groups.ts'
 import type { QueueStore } from '../../coordinator/groups/share/queue-store.ts'
 import type { Feature } from '../../engine/api/features.ts'
+import type { Done, Refused } from '../../engine/api/refusals.ts'
+import { failure, failureIn, leaderSilent } from '../../engine/api/refusals.ts'
 import type { Storage, Topic } from '../../engine/api/storage.ts'
 import { type Clock, sleep } from '../../io/clock.ts'
 import { keyHash } from '../../queues/key-order.ts'
 import { kafkaErrorName } from '../../wire/kafka-errors.ts'
-import {
-  type Failure,
-  failure,
-  type JobAddress,
-  type JobPlace,
-  type Outcome,
-  type Retried,
-  type TakenRecord,
-} from './api.ts'
+import type { JobAddress, JobPlace, Retried, TakenRecord } from './api.ts'
 import { addressOf, outdatedAmong } from './dead-letters.ts'
-import { failureIn, leaderSilent, type QueueLeaderRouter } from './leader-router.ts'
+import type { QueueLeaderRouter } from './leader-router.ts'
 import { withAction } from './messages.ts'
 import type { NamedLetter } from './revived-jobs.ts'
 
@@ -36,7 +30,7 @@ export interface DeadLetterRetryDeps {
   readonly store: QueueStore
   readonly leaders: Pick<QueueLeaderRouter, 'describe' | 'lock' | 'retry' | 'acknowledge'>
   /** Returns the authorization error if the caller may not read the topic, otherwise null. */
-  refuseSource(topic: string): Failure | null
+  refuseSource(topic: string): Refused | null
 }
 
 /** The dead letters whose original records are in one partition. */
@@ -63,7 +57,7 @@ export async function retryDeadLetters(
   groupId: string,
   letterTopic: Topic,
   one: { readonly job: JobAddress; readonly letter: JobPlace } | null,
-): Promise<Outcome<Retried>> {
+): Promise<Done<Retried>> {
   const retry = new DeadLetterRetry(deps, groupId, letterTopic)
   const failed = await (one === null ? retry.run() : retry.runOne(one.job, one.letter))
   const { retried, skipped } = retry
@@ -91,7 +85,7 @@ class DeadLetterRetry {
     this.#letterQueues = { groupId: retryGroupPrefix + groupId, topicId: letterTopic.id }
   }
 
-  async run(): Promise<Failure | null> {
+  async run(): Promise<Refused | null> {
     // Get all end offsets first: a retried record may fail again immediately, and its new dead letter belongs to the
     // next retry.
     const responses = await Promise.all(
@@ -116,7 +110,7 @@ class DeadLetterRetry {
   }
 
   /** Locks the one letter, so that concurrent retries requeue its job once. */
-  async runOne(job: JobAddress, { partition, offset }: JobPlace): Promise<Failure | null> {
+  async runOne(job: JobAddress, { partition, offset }: JobPlace): Promise<Refused | null> {
     const { leaders, clock } = this.#deps
     if (partition >= this.#letterTopic.partitions.length) return null
     for (const untilMs = clock.monotonicMs() + lockedMsMax; ; await sleep(clock, lockedAgainMs)) {
@@ -134,7 +128,7 @@ class DeadLetterRetry {
   }
 
   /** Waits until other retries have finished the dead letters below `end`, and takes over any that they release. */
-  async #leftByOthers(index: number, end: number, untilMs: number): Promise<Failure | null> {
+  async #leftByOthers(index: number, end: number, untilMs: number): Promise<Refused | null> {
     const { leaders, clock } = this.#deps
     for (;;) {
       const response = await leaders.describe({
@@ -154,7 +148,7 @@ class DeadLetterRetry {
     }
   }
 
-  async #partition(index: number, end: number): Promise<Failure | null> {
+  async #partition(index: number, end: number): Promise<Refused | null> {
     for (let isOver = end === 0; !isOver; ) {
       const result = await this.#deps.leaders.lock({ ...this.#letterQueues, partitions: [index], takes: [take] })
       const records = result?.takes[0] ?? []
@@ -173,7 +167,7 @@ class DeadLetterRetry {
   }
 
   /** Requeues the records of the dead letters. Adds to `handled` the dead letters that need no further retry. */
-  async #revive(letters: readonly TakenRecord[], handled: Set<TakenRecord>): Promise<Failure | null> {
+  async #revive(letters: readonly TakenRecord[], handled: Set<TakenRecord>): Promise<Refused | null> {
     const { storage, store, leaders, refuseSource } = this.#deps
     if (letters.length === 0) return null
     // Catch up with the metadata first, because a dead letter whose source topic is unknown to this node is skipped
@@ -252,7 +246,7 @@ class DeadLetterRetry {
     ]
   }
 
-  async #acknowledge(records: readonly TakenRecord[], handled: ReadonlySet<TakenRecord>): Promise<Failure | null> {
+  async #acknowledge(records: readonly TakenRecord[], handled: ReadonlySet<TakenRecord>): Promise<Refused | null> {
     if (records.length === 0) return null
     const receipts = records.map(record => withAction(record, handled.has(record) ? 'accept' : 'giveBack'))
     const response = await this.#deps.leaders.acknowledge({ ...this.#letterQueues, receipts })

@@ -2,6 +2,9 @@
  * Delivers retried jobs from their dead letters, after retention has deleted the original (decision 82). Such a job
  * keeps its offset, and nothing is appended to its topic, so other groups do not see it again.
  */
+
+import type { Refused } from '../../engine/api/refusals.ts'
+import { failure } from '../../engine/api/refusals.ts'
 import type { PartitionStore, Storage } from '../../engine/api/storage.ts'
 import type { SharePartitionQueue } from '../../queues/queue.ts'
 import { revivedMax } from '../../queues/revived.ts'
@@ -10,7 +13,6 @@ import { buildBatch } from '../../wire/build-batch.ts'
 import type { Body } from '../../wire/messages/schema.ts'
 import { readBatchHeader } from '../../wire/record-batch.ts'
 import type { KafkaRecord } from '../../wire/records.ts'
-import { type Failure, failure } from './api.ts'
 import type { ReadMiss } from './batch-cache.ts'
 import { addressOf, ownHeaders } from './dead-letters.ts'
 import { jobControls, type readLetterApi, type retryApi } from './messages.ts'
@@ -49,7 +51,7 @@ export class RevivedJobs {
   }
 
   /** Why the jobs of these letters cannot be retried now. The letters then stay for the next retry. */
-  refusal(letters: readonly NamedLetter[]): Failure | null {
+  refusal(letters: readonly NamedLetter[]): Refused | null {
     const { length } = letters.filter(({ offset }) => offset < this.#partition.logStartOffset)
     if (length === 0) return null
     if (!this.#deps.storage.features.has(jobControls)) return justExpired

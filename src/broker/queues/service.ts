@@ -8,6 +8,9 @@ import type { ShareGroupConfig } from '../../config/group-configs.ts'
 import { retryGroupPrefix } from '../../coordinator/groups/model/internal-groups.ts'
 import type { QueueStore } from '../../coordinator/groups/share/queue-store.ts'
 import { newGroups } from '../../engine/api/features.ts'
+import type { RequestForwarder } from '../../engine/api/forward.ts'
+import type { Done, Refused } from '../../engine/api/refusals.ts'
+import { failure, failureIn } from '../../engine/api/refusals.ts'
 import type { Storage, Topic } from '../../engine/api/storage.ts'
 import { type Clock, sleep } from '../../io/clock.ts'
 import { type KafkaErrorName, kafkaErrorName } from '../../wire/kafka-errors.ts'
@@ -15,14 +18,11 @@ import { type AccessRule, accessRules, topicRules } from '../access/api-permissi
 import {
   type Acknowledged,
   type Acknowledgement,
-  type Failure,
-  failure,
   type JobAddress,
   type JobPage,
   type JobPlace,
   type ListedJob,
   lastErrorOf,
-  type Outcome,
   type QueueDescription,
   type Queues,
   type Retried,
@@ -33,8 +33,17 @@ import {
 } from './api.ts'
 import type { Excerpt } from './excerpts.ts'
 import { errorText } from './job-errors.ts'
-import { byLeader, failureIn, type QueueLeaderRouter } from './leader-router.ts'
-import { itemsMax, jobControls, jobStates, parseReceipt, receiptActions } from './messages.ts'
+import { byLeader, type QueueLeaderRouter } from './leader-router.ts'
+import {
+  cancelApi,
+  itemsMax,
+  jobControls,
+  jobStates,
+  learnConfigsApi,
+  listApi,
+  parseReceipt,
+  receiptActions,
+} from './messages.ts'
 import { delayAdvice } from './retention.ts'
 import { retryDeadLetters } from './retry.ts'
 import type { PooledTake } from './waiting-takes.ts'
@@ -43,21 +52,22 @@ export interface QueueServiceDeps {
   readonly storage: Storage
   readonly clock: Clock
   readonly store: QueueStore
+  readonly forwarder: RequestForwarder
   readonly leaders: QueueLeaderRouter
   configOf(groupId: string): ShareGroupConfig
   learnConfigs(groupId: string): Promise<void>
-  take(groupId: string, topicId: TopicId, take: PooledTake): Promise<readonly TakenRecord[] | Failure>
+  take(groupId: string, topicId: TopicId, take: PooledTake): Promise<readonly TakenRecord[] | Refused>
   giveBack(groupId: string, topicId: TopicId, records: readonly TakenRecord[]): void
   /** Converts an exception to the failure to report. Rethrows fatal errors. */
-  failed(error: unknown): Failure
+  failed(error: unknown): Refused
 }
 
 /** The client on whose behalf the service acts. */
 export interface QueueCaller {
   /** Returns the authorization error, or null if the client has the permission. */
-  refusal(rule: AccessRule, name: string): Failure | null
+  refusal(rule: AccessRule, name: string): Refused | null
   /** Authorizes and looks up a topic, including one that another node has just created. */
-  topic(rule: AccessRule, name: string): Promise<Outcome<{ readonly topic: Topic }>>
+  topic(rule: AccessRule, name: string): Promise<Done<{ readonly topic: Topic }>>
   /** Charges consumed bytes to the client's quota. */
   consumed(bytes: number): void
 }
@@ -70,6 +80,7 @@ const partitionsPerRequestMax = 1_000
 
 /** How long the creation of a queue waits for the leaders of a new topic. */
 const createMsMax = 2_000
+const learnMsMax = 2_000
 const createAgainMs = 20
 const alterGroupConfigs: AccessRule = { ...accessRules.offsetCommit, operation: 'ALTER_CONFIGS' }
 
@@ -91,11 +102,11 @@ export class QueueService implements Queues {
     this.#caller = caller
   }
 
-  create(groupId: string, topic: string): Promise<Outcome> {
+  create(groupId: string, topic: string): Promise<Done> {
     return this.#create(groupId, topic).catch(this.#deps.failed)
   }
 
-  take(request: TakeRequest): Promise<Outcome<Taken>> {
+  take(request: TakeRequest): Promise<Done<Taken>> {
     return this.#take(request).catch(this.#deps.failed)
   }
 
@@ -111,11 +122,11 @@ export class QueueService implements Queues {
     return this.#describe(groupId, topic, scrape).catch(this.#deps.failed)
   }
 
-  retry(groupId: string): Promise<Outcome<Retried>> {
+  retry(groupId: string): Promise<Done<Retried>> {
     return this.#retry(groupId, null).catch(this.#deps.failed)
   }
 
-  async retryOne(groupId: string, job: JobAddress, letter: JobPlace): Promise<Outcome<Retried>> {
+  async retryOne(groupId: string, job: JobAddress, letter: JobPlace): Promise<Done<Retried>> {
     return isPlace(job) && isPlace(letter) ? this.#retry(groupId, { job, letter }).catch(this.#deps.failed) : noPlace
   }
 
@@ -132,8 +143,11 @@ export class QueueService implements Queues {
   }
 
   async spreadConfigs(groupId: string): Promise<void> {
-    const { learnConfigs, leaders, failed } = this.#deps
-    await Promise.all([learnConfigs(groupId), this.#isUpgraded && leaders.learnConfigs(groupId)]).catch(failed)
+    const { learnConfigs, forwarder, failed } = this.#deps
+    await Promise.all([
+      learnConfigs(groupId),
+      this.#isUpgraded && forwarder.askOthers(learnConfigsApi, { groupId }, learnMsMax),
+    ]).catch(failed)
   }
 
   async #retriedAmong(groupId: string, name: string, partition: number, offsets: readonly number[]) {
@@ -143,7 +157,7 @@ export class QueueService implements Queues {
     // Only this release retries single letters.
     if (!this.#isUpgraded) return { error: 'NONE', offsets: new Set<number>() } as const
     const request = { groupId: retryGroupPrefix + groupId, topicId: found.topic.id, partition, offsets, cancels: false }
-    const response = await this.#deps.leaders.cancel(request)
+    const response = await this.#deps.leaders.change(cancelApi, request)
     const retried = offsets.filter((_, i) => jobStates[response?.states[i] ?? 0] === 'finished')
     return failureIn(response) ?? ({ error: 'NONE', offsets: new Set(retried) } as const)
   }
@@ -156,12 +170,12 @@ export class QueueService implements Queues {
     if (refusal !== null) return refusal
     if (partition >= found.topic.partitions.length) return { error: 'NONE', outcome: 'unknown' }
     const request = { groupId, topicId: found.topic.id, partition, offsets: [offset], cancels: true }
-    const response = await this.#deps.leaders.cancel(request)
+    const response = await this.#deps.leaders.change(cancelApi, request)
     const state = jobStates[response?.states[0] ?? 0] ?? 'unread'
     return failureIn(response) ?? { error: 'NONE', outcome: cancelOutcomeOf[state] }
   }
 
-  async #refuseMissing(groupId: string, { id, name }: Topic): Promise<Failure | null> {
+  async #refuseMissing(groupId: string, { id, name }: Topic): Promise<Refused | null> {
     const { error, queues } = await this.#deps.store.summaries(groupId)
     if (error !== 'NONE' && error !== 'GROUP_ID_NOT_FOUND') return noCoordinator(groupId, error)
     if (queues.some(({ topicId }) => topicId === id)) return null
@@ -183,8 +197,8 @@ export class QueueService implements Queues {
       const from = partition === resumeAt?.partition ? resumeAt.offset : 0
       if (jobs.length >= limit) return page(`${partition}-${from}`)
       const wanted = { partition, isLocked: state === 'locked', from, limit: limit - jobs.length }
-      const response = await this.#deps.leaders.list({ groupId, topicId: found.topic.id, ...wanted })
-      if (response === null || response.errorCode !== 0) return failureIn(response) as Failure
+      const response = await this.#deps.leaders.ask(listApi, { groupId, topicId: found.topic.id, ...wanted })
+      if (response === null || response.errorCode !== 0) return failureIn(response) as Refused
       for (const { timestampMs, key, value, ...job } of response.jobs) {
         const content = { key: key as Excerpt | null, value: value as Excerpt | null }
         jobs.push({ partition, ...job, timestampMs: timestampMs < 0 ? null : timestampMs, ...content })
@@ -195,11 +209,11 @@ export class QueueService implements Queues {
   }
 
   /** For requests that earlier releases do not know, but that store nothing new and so need no higher level. */
-  #refuseOutdated(): Promise<Failure | null> {
+  #refuseOutdated(): Promise<Refused | null> {
     return this.#deps.storage.features.requireSupport(jobControls)
   }
 
-  async #create(groupId: string, name: string): Promise<Outcome> {
+  async #create(groupId: string, name: string): Promise<Done> {
     const { storage, store, leaders, clock } = this.#deps
     const refusal =
       this.#refuseGroup(accessRules.offsetCommit, groupId) && this.#refuseGroup(alterGroupConfigs, groupId)
@@ -221,13 +235,13 @@ export class QueueService implements Queues {
       // One stored partition makes the queue known. The others are counted without state until a worker uses them.
       const failures = (await Promise.all(asking)).flat()
       if (failures.includes(null)) return done
-      const { error, message } = failures[0] as Failure
+      const { error, message } = failures[0] as Refused
       if (error === 'GROUP_ID_NOT_FOUND' || error === 'POLICY_VIOLATION') return failure(error, message)
       if (clock.monotonicMs() >= untilMs) return failure('LEADER_NOT_AVAILABLE', message)
     }
   }
 
-  async #take(request: TakeRequest): Promise<Outcome<Taken>> {
+  async #take(request: TakeRequest): Promise<Done<Taken>> {
     const { groupId, recordsMax = 1, bytesMax = bytesMaxDefault, waitMs = 0, signal } = request
     const { features } = this.#deps.storage
     if (!(recordsMax >= 1 && bytesMax >= 1 && waitMs >= 0))
@@ -261,7 +275,7 @@ export class QueueService implements Queues {
     if (found.error !== 'NONE') return found
     const { topic } = found
     const mayHaveLocks = this.#deps.storage.features.has(newGroups) || (await this.#hasLevelByNow())
-    const results: Outcome<Acknowledged>[] = []
+    const results: Done<Acknowledged>[] = []
     const keepsErrors = acknowledgements.some(({ error }) => error) && this.#isUpgraded
     const asked = []
     for (const [place, { receipt: text, type, delayMs, error: given }] of acknowledgements.entries()) {
@@ -340,7 +354,7 @@ export class QueueService implements Queues {
     return descriptions
   }
 
-  async #retry(groupId: string, one: Parameters<typeof retryDeadLetters>[3]): Promise<Outcome<Retried>> {
+  async #retry(groupId: string, one: Parameters<typeof retryDeadLetters>[3]): Promise<Done<Retried>> {
     const refusal = this.#refuseGroup(accessRules.offsetCommit, groupId) ?? (one && (await this.#refuseOutdated()))
     if (refusal !== null) return refusal
     // Catch up with the metadata: the group's dead-letter topic may just have been configured through another node.
@@ -358,11 +372,11 @@ export class QueueService implements Queues {
     return this.#deps.storage.features.isSupported(jobControls)
   }
 
-  #readable(groupId: string, topic: string): Failure | ReturnType<QueueCaller['topic']> {
+  #readable(groupId: string, topic: string): Refused | ReturnType<QueueCaller['topic']> {
     return this.#refuseGroup(accessRules.offsetCommit, groupId) ?? this.#caller.topic(topicRules.read, topic)
   }
 
-  #refuseGroup(rule: AccessRule, groupId: string): Failure | null {
+  #refuseGroup(rule: AccessRule, groupId: string): Refused | null {
     if (groupId === '' || groupId.length > groupIdCharsMax || groupId.startsWith(retryGroupPrefix)) {
       const message = `A group id has 1 to ${groupIdCharsMax} characters, and does not start with ${retryGroupPrefix}`
       return failure('INVALID_GROUP_ID', message)
@@ -382,7 +396,7 @@ export class QueueService implements Queues {
 
 const isPlace = ({ partition, offset }: JobPlace) => [partition, offset].every(n => Number.isSafeInteger(n) && n >= 0)
 
-function resultOf(error: KafkaErrorName, lockMs: number): Outcome<Acknowledged> {
+function resultOf(error: KafkaErrorName, lockMs: number): Done<Acknowledged> {
   if (error === 'NONE') return lockMs === 0 ? done : { error, lockMs }
   if (error === 'INVALID_RECORD_STATE') return lockLost
   if (error === 'INVALID_REQUEST')
@@ -396,7 +410,7 @@ function resultOf(error: KafkaErrorName, lockMs: number): Outcome<Acknowledged> 
   return failure(error, 'The acknowledgement was not stored in time; it may still be.')
 }
 
-function noCoordinator(groupId: string, error: KafkaErrorName): Failure {
+function noCoordinator(groupId: string, error: KafkaErrorName): Refused {
   return failure(error, `The coordinator of group ${groupId} does not respond; try again.`)
 }
 

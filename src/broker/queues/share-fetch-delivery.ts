@@ -4,6 +4,7 @@
  */
 import type { Offset } from '../../base/ids.ts'
 import { emptyRope, ropeFrom } from '../../base/rope.ts'
+import type { Refused } from '../../engine/api/refusals.ts'
 import type { Clock } from '../../io/clock.ts'
 import type { Acknowledgement, AcknowledgeType } from '../../queues/types.ts'
 import type { KafkaErrorName } from '../../wire/kafka-errors.ts'
@@ -16,7 +17,6 @@ import type {
   Member,
   QueuePartition,
 } from '../records/share-delivery.ts'
-import type { Failure } from './api.ts'
 import type { LoadedQueues } from './loaded-queues.ts'
 import { type Locked, QueueDriver } from './queue-driver.ts'
 import { untilCalled } from './waits.ts'
@@ -89,7 +89,7 @@ export class ShareFetchDelivery implements LeaderQueues {
 
   async #acquireNow(
     { memberId, isRecordLimit, signal, memory, ...limits }: AcquireRequest,
-    opened: readonly (QueueDriver | Failure)[],
+    opened: readonly (QueueDriver | Refused)[],
   ) {
     const as = isRecordLimit ? 'cut batches' : 'batches'
     let { recordsMax } = limits

@@ -4,11 +4,13 @@
  * one leader at a time. A leader that had no records gets a WatchQueues long poll instead of repeated lock requests.
  */
 import type { NodeId, TopicId } from '../../base/ids.ts'
+import type { Refused } from '../../engine/api/refusals.ts'
+import { failure, failureIn } from '../../engine/api/refusals.ts'
 import type { Storage } from '../../engine/api/storage.ts'
 import { type Clock, sleep, type Timer } from '../../io/clock.ts'
 import type { KafkaErrorName } from '../../wire/kafka-errors.ts'
-import { type Failure, failure, type TakenRecord } from './api.ts'
-import { failureIn, type QueueLeaderRouter } from './leader-router.ts'
+import type { TakenRecord } from './api.ts'
+import type { QueueLeaderRouter } from './leader-router.ts'
 
 export interface QueueLongPollsDeps {
   readonly storage: Storage
@@ -17,7 +19,7 @@ export interface QueueLongPollsDeps {
   /** Releases the locks of records that arrived after the client's `take` call had ended. */
   giveBack(groupId: string, topicId: TopicId, records: readonly TakenRecord[]): void
   /** Converts an exception to the failure to report. */
-  failed(error: unknown): Failure
+  failed(error: unknown): Refused
 }
 
 export interface PooledTake {
@@ -34,7 +36,7 @@ interface Waiter extends Pick<PooledTake, 'recordsMax' | 'bytesMax'> {
   readonly graceUntilMs: number
   timer: Timer | null
   isAtLeader: boolean
-  end(result: readonly TakenRecord[] | Failure): void
+  end(result: readonly TakenRecord[] | Refused): void
 }
 
 /** One leader: its partitions of the topic, and the state of this node's requests to it. */
@@ -43,7 +45,7 @@ interface Source {
   mayHaveRecords: boolean
   /** The leader had no records for the waiting `take` calls up to this sequence number. */
   drainedThrough: number
-  failure: Failure | null
+  failure: Refused | null
   isLocking: boolean
   isWatched: boolean
 }
@@ -85,7 +87,7 @@ export class QueueLongPolls {
     return this.#waiters.size
   }
 
-  take(take: PooledTake): Promise<readonly TakenRecord[] | Failure> {
+  take(take: PooledTake): Promise<readonly TakenRecord[] | Refused> {
     const { recordsMax, bytesMax, waitMs, signal } = take
     return new Promise(resolve => {
       const abort = () => waiter.end([])
@@ -116,7 +118,7 @@ export class QueueLongPolls {
     })
   }
 
-  endAll(result: Failure): void {
+  endAll(result: Refused): void {
     for (const waiter of this.#waiters) waiter.end(result)
   }
 

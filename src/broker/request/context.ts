@@ -93,8 +93,8 @@ export interface BrokerDeps {
   readonly topicMaker: TopicCreator
   readonly groups: GroupCoordinator
   readonly queueStore: RoutedQueueStore
-  /** Sends requests to other nodes. Null on a standalone node. */
-  readonly forwarder: RequestForwarder | null
+  /** Sends requests to leaders and coordinators, on this node or others. */
+  readonly forwarder: RequestForwarder
   /** The queues of the partitions that this node leads. */
   readonly queues: LeaderQueues
   readonly shareSessions: ShareSessions

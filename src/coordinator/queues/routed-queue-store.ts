@@ -2,9 +2,9 @@
  * The `QueueStore` of a node. It calls the coordinator directly if that is this node, and sends internal requests
  * otherwise. It also notifies partition leaders when this node, as a coordinator, has fenced their queues.
  */
-import type { NodeId } from '../../base/ids.ts'
 import { newGroups } from '../../engine/api/features.ts'
-import type { RequestForwarder } from '../../engine/api/forward.ts'
+import type { Answer, RequestForwarder } from '../../engine/api/forward.ts'
+import { hasErrorAmong } from '../../engine/api/forward.ts'
 import type { Storage } from '../../engine/api/storage.ts'
 import { type Clock, sleep } from '../../io/clock.ts'
 import {
@@ -41,8 +41,7 @@ export interface RoutedQueueStoreDeps {
   readonly storage: Storage
   readonly clock: Clock
   readonly groups: GroupCoordinator
-  /** Null on a standalone node. */
-  readonly forwarder: RequestForwarder | null
+  readonly forwarder: RequestForwarder
 }
 
 type Listener = (groupId: string, queues: readonly FencedQueue[]) => void
@@ -51,6 +50,7 @@ const waitMs = 10_000
 const fenceWaitMs = 1_000
 /** The bytes of queue state that are decoded before yielding to the event loop: about 30,000 delayed records. */
 const decodedBytesPerStep = 256 << 10
+const hasMoved = hasErrorAmong(coordinatorMoved)
 const unavailable = 'COORDINATOR_NOT_AVAILABLE'
 
 export class RoutedQueueStore implements QueueStore {
@@ -135,7 +135,7 @@ export class RoutedQueueStore implements QueueStore {
   async deleteAnywhere(groupId: string): Promise<void> {
     if ((await this.summaries(groupId)).error !== 'NONE') return
     const { forwarder, groups } = this.#deps
-    if (forwarder === null) await this.deleteGroup(groupId)
+    if (forwarder.isStandalone) await this.deleteGroup(groupId)
     else await forwarder.askNode(groups.coordinatorOf(groupId), apis.deleteGroups, { groupsNames: [groupId] }, waitMs)
   }
 
@@ -145,11 +145,10 @@ export class RoutedQueueStore implements QueueStore {
    */
   async tellLeaders(groupId: string, queues: readonly FencedQueue[]): Promise<void> {
     const { storage, forwarder } = this.#deps
-    const leaderOf = ({ topicId, partition }: FencedQueue) =>
-      storage.topicById(topicId)?.partitions[partition]?.leader ?? (-1 as NodeId)
+    const leaderOf = ({ topicId, partition }: FencedQueue) => forwarder.leaderOf(topicId, partition)
     const told = Array.from(Map.groupBy(queues, leaderOf), async ([leader, led]) => {
       if (leader === storage.nodeId) this.fenced(groupId, led)
-      else if (leader >= 0) await forwarder?.askNode(leader, fenceQueuesApi, { groupId, queues: led }, fenceWaitMs)
+      else if (leader >= 0) await forwarder.askNode(leader, fenceQueuesApi, { groupId, queues: led }, fenceWaitMs)
     })
     await Promise.all(told)
   }
@@ -176,26 +175,14 @@ export class RoutedQueueStore implements QueueStore {
     return portionOf(await this.#ask(groupId, claimQueueApi, { groupId, ...request, ...numbers }))
   }
 
-  /**
-   * Whether the coordinator can be called directly. If not, the request is forwarded, even to this node, because the
-   * forwarder waits while the coordinator moves.
-   */
+  /** Whether the coordinator is called directly, which saves converting its state to a message. */
   isLocal(groupId: string): boolean {
-    const { forwarder, groups, storage } = this.#deps
-    return forwarder === null || (groups.coordinatorOf(groupId) === storage.nodeId && storage.isLeased)
+    return this.#deps.forwarder.isDirect('when leading with a lease', this.#deps.groups.coordinatorOf(groupId))
   }
 
-  async #ask<A extends Api>(groupId: string, api: A, body: Draft<A['request']>): Promise<Body<A['response']> | null> {
-    const { forwarder, groups, storage } = this.#deps
-    if (forwarder === null) return null
-    return forwarder.ask({
-      api,
-      body: () => body,
-      // If `__consumer_offsets` does not exist, the request goes to this node, which creates it.
-      leader: () => (groups.hasTopic ? groups.coordinatorOf(groupId) : storage.nodeId),
-      hasMoved: response => coordinatorMoved.has(kafkaErrorName((response as { errorCode: number }).errorCode)),
-      waitMs,
-    })
+  #ask<A extends Api>(groupId: string, api: A, body: Draft<A['request']>): Answer<A> {
+    const { forwarder } = this.#deps
+    return forwarder.ask({ api, body: () => body, leader: () => forwarder.coordinatorOf(groupId), hasMoved, waitMs })
   }
 }
 

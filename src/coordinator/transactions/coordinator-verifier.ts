@@ -17,7 +17,7 @@ export interface CoordinatorVerifierDeps {
   readonly clock: Clock
   readonly transactions: Pick<TransactionCoordinator, 'coordinatorOf' | 'addPartitions'>
   /** Null on a standalone broker. */
-  readonly forwarder: Pick<RequestForwarder, 'ask'> | null
+  readonly forwarder: Pick<RequestForwarder, 'ask' | 'isStandalone'>
 }
 
 interface PendingVerification {
@@ -84,9 +84,9 @@ export class CoordinatorVerifier implements TransactionVerifier {
     const { transactionalId, producerId, producerEpoch, adds } = questions[0] as VerificationRequest
     const partitions = questions.map(({ topic, partition }) => ({ topic, partition }))
     const request = { transactionalId, producerId, producerEpoch, partitions, verifyOnly: !adds, version: adds ? 2 : 0 }
-    if (forwarder === null || transactions.coordinatorOf(transactionalId) === nodeId) {
+    if (forwarder.isStandalone || transactions.coordinatorOf(transactionalId) === nodeId) {
       const { errors } = await transactions.addPartitions(request)
-      if (forwarder === null || !coordinatorMoved.has(errors[0] ?? 'NONE')) return errors
+      if (forwarder.isStandalone || !coordinatorMoved.has(errors[0] ?? 'NONE')) return errors
     }
     return this.#askOther(forwarder, request)
   }

@@ -59,8 +59,7 @@ export interface TransactionCoordinatorDeps {
   readonly configs: BrokerConfigs
   readonly producerIds: Pick<ProducerIdAllocator, 'next'>
   readonly markers: Pick<MarkerWriter, 'write'>
-  /** Null on a standalone broker. */
-  readonly forwarder: RequestForwarder | null
+  readonly forwarder: RequestForwarder
   /** Reports lost or unexpected data in `__transaction_state` to the operator. */
   readonly onReport?: (what: string) => void
   readonly onEvent?: (event: BrokerEvent) => void

@@ -22,8 +22,7 @@ export interface DanglingTransactionsDeps {
   readonly clock: Clock
   readonly markers: Pick<MarkerWriter, 'write'>
   readonly transactions: Pick<TransactionCoordinator, 'areCommitted'>
-  /** Null on a standalone broker. */
-  readonly forwarder: Pick<RequestForwarder, 'askNode'> | null
+  readonly forwarder: Pick<RequestForwarder, 'askNode'>
   readonly onEvent: (event: BrokerEvent) => void
   readonly fail: (error: unknown) => void
 }
@@ -158,7 +157,7 @@ export class DanglingTransactions {
     const answers = await Promise.all(
       logsByNode(storage).map(async ([node, logs]) => {
         if (node < 0) return null
-        if (node === storage.nodeId || forwarder === null) return transactions.areCommitted(logs, asked)
+        if (node === storage.nodeId) return transactions.areCommitted(logs, asked)
         const answer = await forwarder.askNode(node, outcomesApi, { left: asked, logs }, answerMsMax)
         return answer?.errorCode === 0 ? answer.areCommitted : null
       }),

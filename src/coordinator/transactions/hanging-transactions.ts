@@ -171,7 +171,7 @@ export class HangingTransactions {
       if (nodeId === storage.nodeId) return transactions.fatesOf(logs, open)
       // A node on an earlier release does not support the TransactionFates request, so its response counts as unknown.
       if (levelOf(nodeId) < forwarding) return null
-      const response = await forwarder?.askNode(nodeId, fatesApi, { logs, open }, responseMsMax)
+      const response = await forwarder.askNode(nodeId, fatesApi, { logs, open }, responseMsMax)
       return response?.errorCode === 0 ? response.fates : null
     })
     return Promise.all(responses)

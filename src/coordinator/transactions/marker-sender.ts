@@ -21,8 +21,7 @@ export interface MarkerSenderDeps {
   readonly storage: Pick<Storage, 'topicByName' | 'nodeId'>
   readonly clock: Clock
   readonly writer: Pick<MarkerWriter, 'write'>
-  /** Null on a standalone broker. */
-  readonly forwarder: Pick<RequestForwarder, 'askNode'> | null
+  readonly forwarder: Pick<RequestForwarder, 'askNode'>
   readonly fail: (error: unknown) => void
 }
 
@@ -103,9 +102,9 @@ export class MarkerSender {
     }
     errand.leader = store.leader
     errand.attempts++
-    const { storage, forwarder } = this.#deps
+    const { storage } = this.#deps
     if (store.leader === storage.nodeId) void this.#writeHere(errand)
-    else if (store.leader < 0 || forwarder === null) this.#retry(errand)
+    else if (store.leader < 0) this.#retry(errand)
     else this.#enqueue(store.leader, errand)
   }
 
@@ -146,7 +145,7 @@ export class MarkerSender {
         topics: [{ name: place.topic, partitionIndexes: [place.partition] }],
       }))
       const { forwarder } = this.#deps
-      const answer = await forwarder?.askNode(node, transactionApis.writeTxnMarkers, { markers }, answerMsMax)
+      const answer = await forwarder.askNode(node, transactionApis.writeTxnMarkers, { markers }, answerMsMax)
       for (const [i, errand] of errands.entries()) {
         const code = answer?.markers[i]?.topics[0]?.partitions[0]?.errorCode
         this.#settle(

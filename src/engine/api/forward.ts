@@ -6,21 +6,45 @@
  * A request may reach two nodes, or one node twice, so requests that change state must be idempotent.
  */
 import { TidelogError } from '../../base/errors.ts'
-import type { NodeId } from '../../base/ids.ts'
+import type { NodeId, TopicId } from '../../base/ids.ts'
 import { type Rope, sliceRope } from '../../base/rope.ts'
 import type { Clock } from '../../io/clock.ts'
 import type { Calls } from '../../io/network.ts'
 import { type Api, apis } from '../../wire/api-keys.ts'
 import { decodeResponse, encodeRequest } from '../../wire/exchange.ts'
 import { frameLengthBytes } from '../../wire/frame.ts'
+import type { KafkaErrorName } from '../../wire/kafka-errors.ts'
+import { kafkaErrorName } from '../../wire/kafka-errors.ts'
 import type { Body, Draft } from '../../wire/messages/schema.ts'
 import type { Storage } from './storage.ts'
 
 export interface ForwardDeps {
-  readonly storage: Pick<Storage, 'onChange' | 'nodeId' | 'isLeased'>
+  readonly storage: Pick<Storage, 'onChange' | 'nodeId' | 'isLeased' | 'topicById' | 'nodes'>
   readonly clock: Clock
-  readonly calls: Calls
+  /** Null on a standalone broker. */
+  readonly calls: Calls | null
+  readonly groups: { readonly hasTopic: boolean; coordinatorOf(groupId: string): NodeId }
+  /** Calls this node's handler without encoding the request. */
+  readonly handleHere: (api: Api, body: unknown) => unknown
 }
+
+/**
+ * When this node calls a handler directly. Otherwise it forwards the request, even to itself, because the forwarder
+ * waits while the target moves. `when leading` includes a target without a leader, so the handler refuses at once.
+ */
+export type DirectCall = 'when standalone' | 'when leading' | 'when leading with a lease'
+
+export interface Route<A extends Api> {
+  readonly direct: DirectCall
+  readonly waitMs: number
+  /** See `Forwarded`. By default, every response is final. */
+  readonly hasMoved?: (answer: Body<A['response']>) => boolean
+  /** Replaces the direct call of the handler. */
+  readonly here?: () => Promise<Body<A['response']>>
+}
+
+/** Null if the target did not respond in time. The request may still have been executed. */
+export type Answer<A extends Api> = Promise<Body<A['response']> | null>
 
 export interface Forwarded<A extends Api> {
   readonly api: A
@@ -44,6 +68,11 @@ const leaderlessMsMax = 1_900
 const checkMs = 500
 const retryMs = 20
 const clientId = 'tidelog'
+const staysPut = () => false
+
+/** A `hasMoved` for responses with one error code. */
+export const hasErrorAmong = (errors: ReadonlySet<KafkaErrorName>) => (answer: unknown) =>
+  errors.has(kafkaErrorName((answer as { errorCode: number }).errorCode))
 
 export class RequestForwarder {
   readonly #deps: ForwardDeps
@@ -52,8 +81,73 @@ export class RequestForwarder {
     this.#deps = deps
   }
 
+  get isStandalone(): boolean {
+    return this.#deps.calls === null
+  }
+
+  /** For work that must stay on this node: its handlers refuse what it does not lead. */
+  asStandalone(): RequestForwarder {
+    return new RequestForwarder({ ...this.#deps, calls: null })
+  }
+
+  isDirect(rule: DirectCall, target: NodeId): boolean {
+    const { storage } = this.#deps
+    if (this.isStandalone) return true
+    if (rule === 'when leading') return target === storage.nodeId || target < 0
+    return rule === 'when leading with a lease' && target === storage.nodeId && storage.isLeased
+  }
+
+  /** -1 if the partition has no leader or was deleted. */
+  leaderOf(topicId: TopicId, partition: number): NodeId {
+    return this.#deps.storage.topicById(topicId)?.partitions[partition]?.leader ?? (-1 as NodeId)
+  }
+
+  /** This node if the offsets topic does not exist yet, because the handler then creates it. */
+  coordinatorOf(groupId: string): NodeId {
+    const { groups, storage } = this.#deps
+    return groups.hasTopic ? groups.coordinatorOf(groupId) : storage.nodeId
+  }
+
+  askLeader<A extends Api>(
+    topicId: TopicId,
+    partition: number,
+    api: A,
+    body: Body<A['request']>,
+    route: Route<A>,
+  ): Answer<A> {
+    return this.route(() => this.leaderOf(topicId, partition), api, body, route)
+  }
+
+  askCoordinator<A extends Api>(groupId: string, api: A, body: Body<A['request']>, route: Route<A>): Answer<A> {
+    return this.route(() => this.coordinatorOf(groupId), api, body, route)
+  }
+
+  /** A direct call fills in no defaults, so the body has all fields, and the handler must return all that are read. */
+  route<A extends Api>(
+    leader: () => NodeId,
+    api: A,
+    body: Body<A['request']>,
+    { direct, waitMs, hasMoved = staysPut, here }: Route<A>,
+  ): Answer<A> {
+    if (this.isDirect(direct, leader()))
+      return here?.() ?? (Promise.resolve(this.#deps.handleHere(api, body)) as Answer<A>)
+    return this.ask({ api, body: () => body as Draft<A['request']>, leader, hasMoved, waitMs })
+  }
+
+  /** Asks all other nodes that are up, without retries. The result has those that responded. */
+  async askOthers<A extends Api>(api: A, body: Draft<A['request']>, waitMs: number) {
+    const { storage } = this.#deps
+    const answers = new Map<NodeId, Body<A['response']>>()
+    const asking = storage.nodes().map(async ({ nodeId, isUp }) => {
+      const answer = isUp && nodeId !== storage.nodeId ? await this.askNode(nodeId, api, body, waitMs) : null
+      if (answer !== null) answers.set(nodeId, answer)
+    })
+    await Promise.all(asking)
+    return answers
+  }
+
   /** Returns null if no leader responded in time. The request may still have been executed. */
-  async ask<A extends Api>(request: Forwarded<A>): Promise<Body<A['response']> | null> {
+  async ask<A extends Api>(request: Forwarded<A>): Answer<A> {
     const { clock } = this.#deps
     const endMs = clock.monotonicMs() + request.waitMs
     /**
@@ -87,7 +181,7 @@ export class RequestForwarder {
     body: Draft<A['request']>,
     waitMs: number,
     version = newestOf(api),
-  ): Promise<Body<A['response']> | null> {
+  ): Answer<A> {
     return this.#call(nodeId, api, version, body, waitMs)
   }
 
@@ -98,6 +192,7 @@ export class RequestForwarder {
     body: Draft<A['request']>,
     waitMs: number,
   ): Promise<DeliveryStatus> {
+    if (this.#deps.calls === null) return 'unsent'
     const frame = frameOf(api, newestOf(api), body)
     try {
       await this.#deps.calls.call(nodeId, frame, waitMs)
@@ -118,11 +213,7 @@ export class RequestForwarder {
   }
 
   /** Sends the request once. Returns null if the node is unreachable or the leader changes. */
-  async #attempt<A extends Api>(
-    leader: NodeId,
-    request: Forwarded<A>,
-    leftMs: number,
-  ): Promise<Body<A['response']> | null> {
+  async #attempt<A extends Api>(leader: NodeId, request: Forwarded<A>, leftMs: number): Answer<A> {
     const { storage, clock } = this.#deps
     const { promise: over, resolve: end } = Promise.withResolvers<null>()
     const unsubscribe = storage.onChange(() => {
@@ -152,7 +243,8 @@ export class RequestForwarder {
     version: number,
     body: Draft<A['request']>,
     timeoutMs: number,
-  ): Promise<Body<A['response']> | null> {
+  ): Answer<A> {
+    if (this.#deps.calls === null) return null
     const frame = frameOf(api, version, body)
     let answer: Rope
     try {

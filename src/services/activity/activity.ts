@@ -21,8 +21,7 @@ export interface ClusterMetricsCollectorDeps {
   readonly storage: Storage
   readonly clock: Clock
   readonly groups: GroupCoordinator
-  /** Null on a standalone node. */
-  readonly forwarder: RequestForwarder | null
+  readonly forwarder: RequestForwarder
   readonly onFault: (error: unknown) => void
 }
 
@@ -120,7 +119,7 @@ export class ClusterMetricsCollector {
     const { storage, forwarder } = this.#deps
     if (this.#running === null) return null
     if (nodeId === storage.nodeId) return (await responders.get(api)?.(this.#running.recorder, request)) as Reply<A>
-    if (forwarder === null || !this.peers().includes(nodeId)) return null
+    if (!this.peers().includes(nodeId)) return null
     const response = await forwarder.askNode(nodeId, api, request as never, waitMs)
     return (response as { errorCode: number } | null)?.errorCode === kafkaErrors.NONE ? response : null
   }

@@ -6,6 +6,8 @@
 import { partitionOfKey } from '../../base/murmur2.ts'
 import { jobs } from '../../cluster/commands.ts'
 import type { Feature } from '../../engine/api/features.ts'
+import { hasErrorAmong } from '../../engine/api/forward.ts'
+import type { Refused } from '../../engine/api/refusals.ts'
 import type { Topic } from '../../engine/api/storage.ts'
 import type { Random } from '../../io/random.ts'
 import { kafkaErrorName } from '../../wire/kafka-errors.ts'
@@ -19,8 +21,6 @@ import {
   type Once,
   type RecordPlace,
 } from '../gateway/add-records.ts'
-import type { Refused } from '../gateway/outcomes.ts'
-import { errorOf, leaderOf } from '../gateway/requests.ts'
 import { aheadMsMax, DeduplicatingLeader, type DeduplicatingLeaderDeps, placeIn, respondMs } from './leader.ts'
 import { addHeader, idHeader, indexesText, markBytes, markedBatch, tokenOf } from './marks.ts'
 import { type AppendOnceRequest, appendOnceApi, type PlacesResponse } from './messages.ts'
@@ -96,7 +96,7 @@ export class Deduplicator implements Deduplicating {
   }
 
   get #isSupported(): boolean {
-    return this.#deps.forwarder === null || this.#deps.storage.features.isSupported(deduplication)
+    return this.#deps.forwarder.isStandalone || this.#deps.storage.features.isSupported(deduplication)
   }
 
   async #add(topic: Topic, given: readonly AddedRecord[], plan: Plan): Promise<AddedRecords> {
@@ -145,14 +145,14 @@ export class Deduplicator implements Deduplicating {
   }
 
   #send(request: AppendOnceRequest): Promise<PlacesResponse | null> {
-    const { storage, forwarder } = this.#deps
-    if (forwarder === null) return this.leader.append(request)
+    const { forwarder } = this.#deps
+    if (forwarder.isStandalone) return this.leader.append(request)
     return forwarder.ask({
       api: appendOnceApi,
       // Copy the batch for each attempt, because the leader takes ownership of the bytes that it receives.
       body: () => ({ ...request, batch: Buffer.from(request.batch) }),
-      leader: () => leaderOf(storage, request.topicId, request.partition),
-      hasMoved: response => leaderMoved.has(errorOf(response)),
+      leader: () => forwarder.leaderOf(request.topicId, request.partition),
+      hasMoved: hasErrorAmong(leaderMoved),
       waitMs: respondMs + 5_000,
     })
   }

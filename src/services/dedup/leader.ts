@@ -13,9 +13,11 @@ import { ropeOf } from '../../base/rope.ts'
 import { appendBatch, rulesOf } from '../../broker/records/append.ts'
 import { type Handler, internalHandler } from '../../broker/request/handler.ts'
 import { within } from '../../engine/api/deadline.ts'
-import { canWait, isFatal, isUndecided } from '../../engine/api/faults.ts'
+import { canWait, isUndecided } from '../../engine/api/faults.ts'
 import type { RequestForwarder } from '../../engine/api/forward.ts'
 import { failureOf } from '../../engine/api/peer-api.ts'
+import type { FaultHooks } from '../../engine/api/refusals.ts'
+import { refusalFor } from '../../engine/api/refusals.ts'
 import type { Topic } from '../../engine/api/storage.ts'
 import { sleep } from '../../io/clock.ts'
 import { apis } from '../../wire/api-keys.ts'
@@ -23,7 +25,6 @@ import { type KafkaErrorName, kafkaErrors } from '../../wire/kafka-errors.ts'
 import { batchHeaderBytes, readBatchHeader } from '../../wire/record-batch.ts'
 import { type KafkaRecord, readRecords } from '../../wire/records.ts'
 import type { RecordPlace } from '../gateway/add-records.ts'
-import { leaderOf } from '../gateway/requests.ts'
 import type { AddCache } from './add-cache.ts'
 import { AddCaches, type AddCachesDeps } from './add-caches.ts'
 import { idKeyBytes } from './id-table.ts'
@@ -36,11 +37,8 @@ import {
   type PlacesResponse,
 } from './messages.ts'
 
-export interface DeduplicatingLeaderDeps extends AddCachesDeps {
-  /** Null on a standalone node. */
-  readonly forwarder: RequestForwarder | null
-  readonly onFault: (error: unknown) => void
-  readonly onFatal: (error: unknown) => void
+export interface DeduplicatingLeaderDeps extends AddCachesDeps, FaultHooks {
+  readonly forwarder: RequestForwarder
 }
 
 interface Claim {
@@ -221,10 +219,10 @@ export class DeduplicatingLeader {
       async ([nodeId, led]) => {
         const partitions = led.map(({ index }) => index)
         const request = { topicId, asker: partition, partitions, idKeys }
-        if (nodeId === storage.nodeId || forwarder === null) return this.#findHere(request, claim)
-        const leader = () => leaderOf(storage, topicId, partitions[0] as number)
-        const ask = { api: findAddedApi, body: () => request, leader, hasMoved: () => false, waitMs: respondMs }
-        return (await forwarder.ask(ask)) ?? notLeader
+        const here = () => this.#findHere(request, claim)
+        const route = { direct: 'when standalone', waitMs: respondMs, here } as const
+        if (nodeId === storage.nodeId) return here()
+        return (await forwarder.askLeader(topicId, partitions[0] as number, findAddedApi, request, route)) ?? notLeader
       },
     )
     return Promise.all(asking)
@@ -264,14 +262,14 @@ export class DeduplicatingLeader {
     )
   }
 
+  /** An add is never stored twice, so the sender may retry more errors than usual, at the next leader if this one stops. */
   #failure(error: unknown): PlacesResponse {
     if (isClosed(error)) return notLeader
     if (isUndecided(error)) return refused('KAFKA_STORAGE_ERROR', error.message)
     if (canWait(error))
       return refused('KAFKA_STORAGE_ERROR', 'The leader could not read its recent records; try again.')
-    if (isFatal(error)) this.#deps.onFatal(error)
-    else this.#deps.onFault(error)
-    return refused('UNKNOWN_SERVER_ERROR', 'The append failed.')
+    const refusal = refusalFor(error, 'add', this.#deps)
+    return refused(refusal.error, refusal.message)
   }
 }
 

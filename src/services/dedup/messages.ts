@@ -1,7 +1,7 @@
 /** The requests by which any node has a partition's leader store a batch once (docs/formats/added-records.md). */
 
-import { outcome } from '../../broker/queues/messages.ts'
 import { nodeApi } from '../../engine/api/peer-api.ts'
+import { outcome } from '../../engine/api/refusals.ts'
 import { array, type Body, bool, bytes, int32, int64, string, uuid } from '../../wire/messages/schema.ts'
 
 /** The partition and offset of each record or key that the request had. Both are -1 for one that is not stored. */

@@ -6,10 +6,10 @@
 
 import { delayHeader } from '../../broker/queues/queue-reader.ts'
 import { delayAdvice, outlasts } from '../../broker/queues/retention.ts'
+import type { Done, Refused } from '../../engine/api/refusals.ts'
 import type { Topic } from '../../engine/api/storage.ts'
 import { batchHeaderBytes } from '../../wire/record-batch.ts'
 import type { NewRecord, Produced } from './new-records.ts'
-import type { Done, Refused } from './outcomes.ts'
 
 export interface AddedRecord extends NewRecord {
   /** If omitted, the key determines the partition. All keyless records of a call go to the same partition. */
@@ -60,7 +60,6 @@ export interface Deduplicating {
   /** Whether the records go through `add`. While a node runs an earlier release, `once` is ignored. */
   isFor(records: readonly AddedRecord[], once: Once | undefined): boolean
   add(topic: Topic, records: readonly AddedRecord[], once: Once | undefined): Promise<AddedRecords>
-  close(): void
 }
 
 export interface BatchWriter {

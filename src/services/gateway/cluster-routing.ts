@@ -5,13 +5,11 @@
 import type { NodeId, Offset } from '../../base/ids.ts'
 import { emptyRope } from '../../base/rope.ts'
 import { nothingFound, type ReadResult, upToStable } from '../../broker/records/fetch-read.ts'
-import type { GroupCoordinator } from '../../coordinator/groups/coordinator.ts'
 import { within } from '../../engine/api/deadline.ts'
-import { RequestForwarder } from '../../engine/api/forward.ts'
+import type { RequestForwarder } from '../../engine/api/forward.ts'
 import type { AbortedTransaction, AppendOutcome, PartitionStore, Storage, Topic } from '../../engine/api/storage.ts'
 import type { ProducerIdAllocator } from '../../engine/producer-ids.ts'
 import { type Clock, sleep } from '../../io/clock.ts'
-import type { Calls } from '../../io/network.ts'
 import type { Random } from '../../io/random.ts'
 import { apis } from '../../wire/api-keys.ts'
 import type { RecordDraft } from '../../wire/build-batch.ts'
@@ -22,14 +20,13 @@ import { IdempotentAppender } from './idempotent-appender.ts'
 import { askFacts, type FactsQuery, type LeaderFacts, type PartitionView, viewOf } from './leader-offsets.ts'
 import type { StandaloneRouting } from './local-routing.ts'
 import { nearOffsetApi } from './near-offsets.ts'
-import { coordinatorOf, errorOf, leaderOf } from './requests.ts'
+import { errorOf } from './requests.ts'
 import type { FoundOffset, RoutedRead, Routing, Voter } from './routing.ts'
 
 export interface ClusterRoutingDeps {
   readonly storage: Storage
   readonly clock: Clock
-  readonly calls: Calls
-  readonly groups: GroupCoordinator
+  readonly forwarder: RequestForwarder
   readonly producerIds: ProducerIdAllocator
   readonly random: Random
   readonly local: StandaloneRouting
@@ -57,22 +54,20 @@ const unreadable: ReadonlySet<KafkaErrorName> = new Set([...leaderMoved, 'KAFKA_
 
 export class ClusterRouting implements Routing {
   readonly #deps: ClusterRoutingDeps
-  readonly forwarder: RequestForwarder
   readonly #appends: IdempotentAppender
   readonly cursors: TextCursorClient
 
   constructor(deps: ClusterRoutingDeps) {
     this.#deps = deps
-    this.forwarder = new RequestForwarder(deps)
-    this.#appends = new IdempotentAppender({ ...deps, forwarder: this.forwarder })
+    this.#appends = new IdempotentAppender(deps)
     this.cursors = new TextCursorClient({
       nodeId: deps.storage.nodeId,
       boot: deps.random.bytes(6).readUIntBE(0, 6),
       incarnation: () => deps.storage.incarnation,
       clock: deps.clock,
-      forwarder: this.forwarder,
+      forwarder: deps.forwarder,
       isUp: nodeId => deps.storage.nodes().some(node => node.nodeId === nodeId && node.isUp),
-      coordinatorOf: groupId => coordinatorOf(deps, groupId),
+      coordinatorOf: groupId => deps.forwarder.coordinatorOf(groupId),
     })
   }
 
@@ -84,7 +79,7 @@ export class ClusterRouting implements Routing {
     const { isLeased, nodeId } = this.#deps.storage
     const partition = topic.partitions[index]
     const isCurrent = partition?.isReady === true && (isLeased || partition.isIrreplaceable)
-    return isCurrent && leaderOf(this.#deps.storage, topic.id, index) === nodeId
+    return isCurrent && this.#deps.forwarder.leaderOf(topic.id, index) === nodeId
   }
 
   async isSureOf(topicName: string): Promise<boolean> {
@@ -131,9 +126,9 @@ export class ClusterRouting implements Routing {
     const { from: fetchOffset, bytesMax, waitMs: maxWaitMs } = ask
     const partitions = [{ partition: index, fetchOffset, partitionMaxBytes: bytesMax }]
     let refusal: KafkaErrorName = 'NOT_LEADER_OR_FOLLOWER'
-    const answer = await this.forwarder.ask({
+    const answer = await this.#deps.forwarder.ask({
       api: apis.fetch,
-      leader: () => leaderOf(this.#deps.storage, topic.id, index),
+      leader: () => this.#deps.forwarder.leaderOf(topic.id, index),
       body: () => {
         const topics = [{ topicId: topic.id, partitions }]
         return { maxWaitMs, minBytes: 1, maxBytes: bytesMax, isolationLevel: +ask.isCommitted, topics }
@@ -163,7 +158,7 @@ export class ClusterRouting implements Routing {
     if (this.leads(topic, index)) return this.#deps.local.offsetNear(topic, partition, nearMs)
     const request = { topicId: topic.id, index, timestampMs: nearMs }
     const isAsked = this.#deps.knowsNearOffsets(leader)
-    const found = isAsked ? await this.forwarder.askNode(leader, nearOffsetApi, request, nearOffsetWaitMs) : null
+    const found = isAsked ? await this.#deps.forwarder.askNode(leader, nearOffsetApi, request, nearOffsetWaitMs) : null
     if (found === null || errorOf(found) !== 'NONE') return null
     return { error: 'NONE', offset: found.offset < 0 ? null : (found.offset as Offset) }
   }
@@ -179,7 +174,7 @@ export class ClusterRouting implements Routing {
   }
 
   coordinates(groupId: string): boolean {
-    return coordinatorOf(this.#deps, groupId) === this.#deps.storage.nodeId
+    return this.#deps.forwarder.coordinatorOf(groupId) === this.#deps.storage.nodeId
   }
 
   /**
@@ -187,7 +182,7 @@ export class ClusterRouting implements Routing {
    * this node leads the partition or its leader does not respond.
    */
   facts(asked: readonly FactsQuery[]): Promise<readonly (LeaderFacts | null)[]> {
-    return askFacts({ storage: this.#deps.storage, forwarder: this.forwarder }, asked)
+    return askFacts(this.#deps, asked)
   }
 
   async voters(): Promise<readonly Voter[] | null> {
@@ -195,7 +190,7 @@ export class ClusterRouting implements Routing {
     if (leaderId === this.#deps.storage.nodeId) return voters
     if (leaderId < 0) return null
     const topics = [{ topicName: '__cluster_metadata', partitions: [{ partitionIndex: 0 }] }]
-    const answer = await this.forwarder.askNode(leaderId, apis.describeQuorum, { topics }, quorumWaitMs)
+    const answer = await this.#deps.forwarder.askNode(leaderId, apis.describeQuorum, { topics }, quorumWaitMs)
     const told = answer?.topics[0]?.partitions[0]
     if (told === undefined || errorOf(told) !== 'NONE') return null
     return told.currentVoters.map(({ replicaId, logEndOffset, lastFetchTimestamp }) => ({

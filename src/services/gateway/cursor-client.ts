@@ -6,11 +6,11 @@
 import type { NodeId } from '../../base/ids.ts'
 import { within } from '../../engine/api/deadline.ts'
 import type { RequestForwarder } from '../../engine/api/forward.ts'
+import type { Refused } from '../../engine/api/refusals.ts'
 import type { Topic } from '../../engine/api/storage.ts'
 import type { Clock } from '../../io/clock.ts'
 import { kafkaErrorName } from '../../wire/kafka-errors.ts'
 import { coordinatorMoved } from '../../wire/moved-errors.ts'
-import type { Refused } from './outcomes.ts'
 import { outcomeKinds, settleApi, type TakeKind, type Taken, takeApi, wantedKinds } from './take-messages.ts'
 
 export interface TextCursorClientDeps {

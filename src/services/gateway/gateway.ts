@@ -6,7 +6,6 @@
  * Errors are returned, not thrown: each result has NONE, or a Kafka error name with a message. A rejected promise means
  * an invariant violation or a disk failure, and the process stops.
  */
-import { isClosed } from '../../base/errors.ts'
 import type { NodeId, Offset, TopicId } from '../../base/ids.ts'
 import { partitionOfKey } from '../../base/murmur2.ts'
 import { outsideTenantHint } from '../../broker/access/acl-authorizer.ts'
@@ -25,7 +24,8 @@ import type { ReadResult } from '../../broker/records/fetch-read.ts'
 import type { BrokerDeps, RequestContext } from '../../broker/request/context.ts'
 import { findTopic } from '../../broker/request/find-partition.ts'
 import { clientAddressesOf, hostSeen } from '../../cluster/metadata.ts'
-import { isFatal, isUndecided, isWorthARetry } from '../../engine/api/faults.ts'
+import type { Done, FaultHooks, Refused } from '../../engine/api/refusals.ts'
+import { refusalUnlessFatal } from '../../engine/api/refusals.ts'
 import type { PartitionStore, Topic } from '../../engine/api/storage.ts'
 import { sleep } from '../../io/clock.ts'
 import type { Compute } from '../../io/compute.ts'
@@ -47,14 +47,14 @@ import { describeGroup } from './group-view.ts'
 import type { PartitionView } from './leader-offsets.ts'
 import type { NewRecord, Produced } from './new-records.ts'
 import { commitOffset, committedOffsets, marksOf, offsetAt } from './offsets.ts'
-import { type Done, denied, type Refused, refuse, sentenceOf, unknownTopic } from './outcomes.ts'
+import { denied, refuse, sentenceOf, unknownTopic } from './outcomes.ts'
 import { delayConfig, pauseQueue, type QueueSettings, setUpQueue } from './queue-setup.ts'
 import { timeoutMs } from './requests.ts'
 import type { FoundOffset, OffsetBounds, OffsetQuery, Routing, Voter } from './routing.ts'
 import type { TakeKind, Taken } from './take-messages.ts'
 import { createTopic, deleteTopic, type NewTopic } from './topics.ts'
 
-export interface GatewayDeps extends BrokerDeps {
+export interface GatewayDeps extends BrokerDeps, FaultHooks {
   /** The alternative principal name from the client's certificate, used for quotas. See `Identity`. */
   readonly alias?: string | undefined
   readonly compute: Compute
@@ -62,9 +62,6 @@ export interface GatewayDeps extends BrokerDeps {
   readonly nodeQueues: Pick<QueueSubsystem, 'serviceFor'>
   readonly deduplicator: Deduplicating
   readonly schedules: Pick<ScheduleSubsystem, 'serviceFor'>
-  /** Called when a request fails unexpectedly. The caller gets UNKNOWN_SERVER_ERROR. */
-  readonly onFault: (error: unknown, what: string) => void
-  readonly onFatal: (error: unknown) => void
 }
 
 export interface ReadRequest {
@@ -652,7 +649,7 @@ export class Gateway {
    * authorized.
    */
   #authorizedContext(): RequestContext {
-    this.#authorizedParts ??= { ...this.#deps, access: allowAll, forwarder: this.#deps.routing.forwarder }
+    this.#authorizedParts ??= { ...this.#deps, access: allowAll }
     return this.#context(this.#authorizedParts)
   }
 
@@ -670,19 +667,7 @@ export class Gateway {
   }
 
   #failed(what: string, error: unknown): Refused {
-    if (isFatal(error)) {
-      this.#deps.onFatal(error)
-      throw error
-    }
-    if (isClosed(error)) {
-      return { error: 'BROKER_NOT_AVAILABLE', message: 'The broker is stopping.' }
-    }
-    if (isUndecided(error)) return { error: 'REQUEST_TIMED_OUT', message: error.message }
-    if (isWorthARetry(error)) {
-      return { error: 'KAFKA_STORAGE_ERROR', message: 'The disk or the compute thread did not do this; try again.' }
-    }
-    this.#deps.onFault(error, what)
-    return { error: 'UNKNOWN_SERVER_ERROR', message: `The request failed: ${what}.` }
+    return refusalUnlessFatal(error, what, this.#deps)
   }
 }
 

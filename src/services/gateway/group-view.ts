@@ -4,9 +4,10 @@
  */
 import type { Offset } from '../../base/ids.ts'
 import type { LookupBudget } from '../../broker/records/record-timestamp-cache.ts'
-import type { BrokerDeps, RequestContext } from '../../broker/request/context.ts'
+import type { RequestContext } from '../../broker/request/context.ts'
 import type { DescribedGroup, GroupState, GroupType } from '../../coordinator/groups/model/requests.ts'
 import type { RequestForwarder } from '../../engine/api/forward.ts'
+import { hasErrorAmong } from '../../engine/api/forward.ts'
 import { nodeApi } from '../../engine/api/peer-api.ts'
 import { type KafkaErrorName, kafkaErrorName } from '../../wire/kafka-errors.ts'
 import {
@@ -23,7 +24,8 @@ import {
   struct,
   tagged,
 } from '../../wire/messages/schema.ts'
-import { errorOf, forwardToCoordinator } from './requests.ts'
+import { coordinatorMoved } from '../../wire/moved-errors.ts'
+import { errorOf, timeoutMs } from './requests.ts'
 
 export interface GroupView {
   readonly described: DescribedGroup
@@ -97,16 +99,19 @@ export const viewGroupApi = nodeApi(
 /** Requests a group's view from its coordinator. Returns null if the coordinator does not respond. */
 export function viewGroup(
   forwarder: RequestForwarder,
-  deps: Pick<BrokerDeps, 'groups' | 'storage'>,
   body: Body<typeof viewGroupApi.request>,
 ): Promise<Body<typeof viewGroupApi.response> | null> {
-  return forwardToCoordinator(forwarder, deps, body.groupId, { api: viewGroupApi, body }, whole => [whole])
+  return forwarder.askCoordinator(body.groupId, viewGroupApi, body, {
+    direct: 'when standalone',
+    waitMs: timeoutMs,
+    hasMoved: hasErrorAmong(coordinatorMoved),
+  })
 }
 
 /** Returns a group's type, members and state. */
 export async function describeGroup({ deps }: RequestContext, groupId: string): Promise<GroupSummary> {
-  if (deps.forwarder === null) return deps.groups.view(groupId)
-  const group = await viewGroup(deps.forwarder, deps, { groupId, offsetsMax: 0, lookupsMax: 0 })
+  if (deps.forwarder.isStandalone) return deps.groups.view(groupId)
+  const group = await viewGroup(deps.forwarder, { groupId, offsetsMax: 0, lookupsMax: 0 })
   if (group === null) return { error: 'COORDINATOR_NOT_AVAILABLE', members: [], state: 'Dead' }
   return { error: errorOf(group), type: group.type, members: group.members, state: group.state }
 }

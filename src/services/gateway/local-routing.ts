@@ -17,7 +17,6 @@ const produceWaitMs = 30_000
 const nothingChanged: ReadonlySet<number> = new Set()
 
 export class StandaloneRouting implements Routing {
-  readonly forwarder = null
   readonly cursors = null
   readonly #deps: LocalRoutingDeps
 

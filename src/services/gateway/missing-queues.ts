@@ -8,10 +8,10 @@ import { type AccessRule, accessRules, topicRules } from '../../broker/access/ap
 import type { BrokerDeps } from '../../broker/request/context.ts'
 import { offsetsTopicName } from '../../config/topic-names.ts'
 import { newGroups } from '../../engine/api/features.ts'
+import type { Refused } from '../../engine/api/refusals.ts'
 import type { Topic } from '../../engine/api/storage.ts'
 import { apis } from '../../wire/api-keys.ts'
 import { type KafkaErrorName, kafkaErrors } from '../../wire/kafka-errors.ts'
-import type { Refused } from './outcomes.ts'
 
 interface Caller {
   refusal(rule: AccessRule, name: string): Refused | null
@@ -94,7 +94,7 @@ function shareGroupsByNode({ storage, groups, forwarder }: BrokerDeps): Promise<
       return listed.error === 'NONE' ? listed.groups.flatMap(one => (one.type === 'share' ? one.groupId : [])) : null
     }
     const body = { statesFilter: [], typesFilter: ['share'] }
-    const listed = nodeId < 0 ? null : await forwarder?.askNode(nodeId, apis.listGroups, body, listMsMax)
+    const listed = nodeId < 0 ? null : await forwarder.askNode(nodeId, apis.listGroups, body, listMsMax)
     return listed?.errorCode === kafkaErrors.NONE ? listed.groups.map(({ groupId }) => groupId) : null
   })
   return Promise.all(asking)

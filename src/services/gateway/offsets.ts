@@ -28,7 +28,7 @@ export async function offsetAt(
   at: ExactQuery,
   isCommitted = false,
 ): Promise<FoundOffset> {
-  if (context.deps.forwarder === null) return standaloneOffsetAt(partition, at, isCommitted)
+  if (context.deps.forwarder.isStandalone) return standaloneOffsetAt(partition, at, isCommitted)
   const found = (await listedOffsets(context, topic, [partition], at, isCommitted)).get(partition.index)
   if (found === undefined) return { error: 'NOT_LEADER_OR_FOLLOWER', offset: null }
   return { error: errorOf(found), offset: offsetOrNull(found.offset) }
@@ -134,7 +134,7 @@ export async function commitOffset(
   const error = result === undefined ? 'COORDINATOR_NOT_AVAILABLE' : errorOf(result)
   // For a topic that was deleted meanwhile, OffsetCommit turns the coordinator's UNKNOWN_TOPIC_OR_PARTITION into
   // UNKNOWN_TOPIC_ID. Callers on a standalone broker expect the original error.
-  return error === 'UNKNOWN_TOPIC_ID' && context.deps.forwarder === null ? 'UNKNOWN_TOPIC_OR_PARTITION' : error
+  return error === 'UNKNOWN_TOPIC_ID' && context.deps.forwarder.isStandalone ? 'UNKNOWN_TOPIC_OR_PARTITION' : error
 }
 
 const offsetOrNull = (offset = -1) => (offset < 0 ? null : (offset as Offset))

@@ -1,14 +1,8 @@
-/** The outcomes of the gateway's operations: NONE, or a Kafka error with a message for the client. */
+/** The gateway's refusals, with their messages for the client. */
 
 import type { AccessRule } from '../../broker/access/api-permissions.ts'
+import type { Refused } from '../../engine/api/refusals.ts'
 import type { KafkaErrorName } from '../../wire/kafka-errors.ts'
-
-export interface Refused {
-  readonly error: Exclude<KafkaErrorName, 'NONE'>
-  readonly message: string
-}
-
-export type Done<T = unknown> = ({ readonly error: 'NONE' } & T) | Refused
 
 export function unknownTopic(name: string): Refused {
   return { error: 'UNKNOWN_TOPIC_OR_PARTITION', message: `There is no topic ${name}.` }

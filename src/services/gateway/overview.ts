@@ -125,7 +125,7 @@ export class BrokerOverview {
     const here = await this.groups()
     if (cluster === null || others.length === 0) return here
     const ask = ({ nodeId }: (typeof others)[number]) =>
-      cluster.forwarder.askNode(nodeId, apis.listGroups, { statesFilter: [], typesFilter: [] }, waitMs)
+      this.#deps.forwarder.askNode(nodeId, apis.listGroups, { statesFilter: [], typesFilter: [] }, waitMs)
     const answers = await Promise.all(others.map(ask))
     const all = new Map(here.groups.map(group => [group.groupId, group]))
     for (const { groupId, protocolType, groupState, groupType } of answers.flatMap(answer => answer?.groups ?? [])) {
@@ -142,13 +142,10 @@ export class BrokerOverview {
   async queueNotes(): Promise<readonly ClusterNote[]> {
     const { forwarder, storage, nodeQueues } = this.#deps
     if (!storage.features.has(newGroups)) return []
-    const byNode = new Map([[storage.nodeId, nodeQueues.loaded.trouble()]])
-    const others = storage.nodes().filter(({ nodeId, isUp }) => isUp && nodeId !== storage.nodeId)
-    const asking = others.map(async ({ nodeId }) => {
-      const response = await forwarder?.askNode(nodeId, queueTroubleApi, {}, waitMs)
-      if (response != null) byNode.set(nodeId, response)
-    })
-    await Promise.all(asking)
+    const byNode = new Map([
+      [storage.nodeId, nodeQueues.loaded.trouble()],
+      ...(await forwarder.askOthers(queueTroubleApi, {}, waitMs)),
+    ])
     return troubleNotes(byNode, ({ groupId, topic }) => this.#maySeeGroup(groupId) && this.#mayDescribe(topic))
   }
 
@@ -180,7 +177,7 @@ export class BrokerOverview {
     const { cluster } = this.#deps
     if (cluster === null || cluster.coordinates(groupId)) return this.groupHere(groupId, bounds)
     const { offsetsMax, lookups } = bounds
-    const answer = await viewGroup(cluster.forwarder, this.#deps, { groupId, offsetsMax, lookupsMax: lookups.left })
+    const answer = await viewGroup(this.#deps.forwarder, { groupId, offsetsMax, lookupsMax: lookups.left })
     const error = answer === null ? 'COORDINATOR_NOT_AVAILABLE' : kafkaErrorName(answer.errorCode)
     if (error === 'GROUP_ID_NOT_FOUND') return null
     if (answer === null || error !== 'NONE') return 'LOADING'

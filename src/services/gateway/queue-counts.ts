@@ -1,16 +1,11 @@
 /** A queue's job counts (ready, locked, dead and so on), summed over the partitions of its topic. */
-import {
-  type LastError,
-  lastErrorOf,
-  type Outcome,
-  type QueueCounts,
-  type QueueDescription,
-} from '../../broker/queues/api.ts'
+import { type LastError, lastErrorOf, type QueueCounts, type QueueDescription } from '../../broker/queues/api.ts'
+import type { Done } from '../../engine/api/refusals.ts'
 import type { Gateway } from './gateway.ts'
 
 export type QueueTotals = Omit<QueueCounts, 'startOffset' | 'badDelayHeaders' | 'lastError'>
 
-type Counted = Outcome<{
+type Counted = Done<{
   readonly counts: QueueTotals & { readonly hasBegun: boolean; readonly lastError: LastError | null }
 }>
 

@@ -3,18 +3,19 @@
  * leader or coordinator. The receiving node trusts this one, so the caller's ACLs must be checked before a request is
  * forwarded.
  */
-import { type NodeId, noTopicId, type TopicId, topicIdText } from '../../base/ids.ts'
+import { type NodeId, noTopicId, topicIdText } from '../../base/ids.ts'
 import type { AccessRule } from '../../broker/access/api-permissions.ts'
-import type { BrokerDeps, RequestContext } from '../../broker/request/context.ts'
+import type { RequestContext } from '../../broker/request/context.ts'
 import { findTopic } from '../../broker/request/find-partition.ts'
 import type { Handler } from '../../broker/request/handler.ts'
-import type { RequestForwarder } from '../../engine/api/forward.ts'
-import type { PartitionStore, Storage, Topic } from '../../engine/api/storage.ts'
+import type { Route } from '../../engine/api/forward.ts'
+import type { Done, Refused } from '../../engine/api/refusals.ts'
+import type { PartitionStore, Topic } from '../../engine/api/storage.ts'
 import type { Api } from '../../wire/api-keys.ts'
 import { type KafkaErrorName, kafkaErrorName, kafkaErrors } from '../../wire/kafka-errors.ts'
 import type { Body, Draft } from '../../wire/messages/schema.ts'
 import { coordinatorMoved, leaderMoved } from '../../wire/moved-errors.ts'
-import { type Done, denied, type Refused, unknownTopic } from './outcomes.ts'
+import { denied, unknownTopic } from './outcomes.ts'
 
 export const timeoutMs = 30_000
 export const done = { error: 'NONE' } as const
@@ -31,9 +32,6 @@ export interface KafkaRequest<A extends Api> {
   readonly handler: Handler
   readonly body: Body<A['request']>
 }
-
-type ForwardedRequest<A extends Api> = Omit<KafkaRequest<A>, 'handler'>
-type CoordinatorDeps = Pick<BrokerDeps, 'groups' | 'storage'>
 
 export interface Coded {
   /** Omitted means NONE. */
@@ -55,25 +53,9 @@ export function askCoordinator<A extends Api>(
   request: KafkaRequest<A>,
   outcomesIn: (response: Draft<A['response']>) => readonly Coded[],
 ): Promise<Draft<A['response']> | null> {
-  const { deps } = context
-  const { forwarder } = deps
-  if (forwarder === null) return handleHere(context, request)
-  return forwardToCoordinator(forwarder, deps, groupId, request, outcomesIn)
-}
-
-/**
- * Like `askCoordinator`, for internal requests between the nodes of a cluster, which always go through the forwarder.
- */
-export function forwardToCoordinator<A extends Api>(
-  forwarder: RequestForwarder,
-  deps: CoordinatorDeps,
-  groupId: string,
-  request: ForwardedRequest<A>,
-  outcomesIn: (response: Draft<A['response']>) => readonly Coded[],
-) {
   const hasMoved = (response: Draft<A['response']>) =>
     outcomesIn(response).some(one => coordinatorMoved.has(errorOf(one)))
-  return forward(forwarder, request, () => coordinatorOf(deps, groupId), hasMoved)
+  return route(context, request, () => context.deps.forwarder.coordinatorOf(groupId), hasMoved)
 }
 
 /** Sends one request to each leader. The result contains only the partitions whose leaders responded. */
@@ -83,51 +65,27 @@ export async function askLeaders<A extends Api, Result extends Coded & { readonl
   requestFor: (indexes: readonly number[]) => KafkaRequest<A>,
   resultsIn: (response: Draft<A['response']>) => readonly Result[],
 ): Promise<ReadonlyMap<number, Result>> {
-  const { forwarder, storage } = context.deps
   const hasMoved = (response: Draft<A['response']>) => resultsIn(response).every(one => leaderMoved.has(errorOf(one)))
   const asking = Array.from(Map.groupBy(partitions, ({ leader }) => leader).values(), async led => {
     const { topicId, index } = led[0] as PartitionStore
     const request = requestFor(led.map(one => one.index))
-    const leader = () => leaderOf(storage, topicId, index)
-    const response = await (forwarder === null
-      ? handleHere(context, request)
-      : forward(forwarder, request, leader, hasMoved))
+    const response = await route(context, request, () => context.deps.forwarder.leaderOf(topicId, index), hasMoved)
     return response === null ? [] : resultsIn(response)
   })
   return new Map((await Promise.all(asking)).flat().map(result => [result.partitionIndex, result]))
 }
 
-/**
- * Sends the request through the forwarder, which retries it if the leader or coordinator moves. For that reason it is
- * used even if the target is this node.
- */
-async function forward<A extends Api>(
-  forwarder: RequestForwarder,
-  { api, body }: ForwardedRequest<A>,
-  leader: () => NodeId,
+/** The result is a draft, because a handler that is called directly leaves out defaults. */
+function route<A extends Api>(
+  context: RequestContext,
+  request: KafkaRequest<A>,
+  target: () => NodeId,
   hasMoved: (response: Draft<A['response']>) => boolean,
-): Promise<(Body<A['response']> & Draft<A['response']>) | null> {
-  const response = await forwarder.ask({
-    api,
-    body: () => body as Draft<A['request']>,
-    leader,
-    hasMoved: response => hasMoved(response as Draft<A['response']>),
-    waitMs: timeoutMs,
-  })
-  return response as (Body<A['response']> & Draft<A['response']>) | null
-}
-
-/** Returns the partition's leader, or -1 if the partition has no leader or was deleted. */
-export function leaderOf(storage: Storage, topicId: TopicId, index: number): NodeId {
-  return storage.topicById(topicId)?.partitions[index]?.leader ?? (-1 as NodeId)
-}
-
-/**
- * Returns the group's coordinator. If the offsets topic does not exist yet, returns this node, whose handler creates
- * it.
- */
-export function coordinatorOf({ groups, storage }: CoordinatorDeps, groupId: string): NodeId {
-  return groups.hasTopic ? groups.coordinatorOf(groupId) : storage.nodeId
+) {
+  const how = { direct: 'when standalone', waitMs: timeoutMs, hasMoved, here: () => handleHere(context, request) }
+  return context.deps.forwarder.route<Api>(target, request.api, request.body, how as Route<Api>) as Promise<Draft<
+    A['response']
+  > | null>
 }
 
 /**

@@ -5,7 +5,6 @@
  */
 import type { Offset } from '../../base/ids.ts'
 import type { ReadResult } from '../../broker/records/fetch-read.ts'
-import type { RequestForwarder } from '../../engine/api/forward.ts'
 import type { AppendOutcome, PartitionStore, QuorumMember, Topic } from '../../engine/api/storage.ts'
 import type { RecordDraft } from '../../wire/build-batch.ts'
 import type { KafkaErrorName } from '../../wire/kafka-errors.ts'
@@ -37,11 +36,6 @@ export interface Routing {
   views(partitions: readonly PartitionStore[]): Promise<readonly PartitionView[]>
   /** The metadata quorum as the controller knows it; null if the controller does not respond. */
   voters(): Promise<readonly Voter[] | null>
-  /**
-   * Sends requests about offsets and groups to their leader or coordinator. Null if this node handles them all
-   * (`requests.ts`).
-   */
-  readonly forwarder: RequestForwarder | null
   /** Reaches the text protocol's cursors at a group's coordinator. Null on a standalone node, whose text service keeps them itself. */
   readonly cursors: Pick<TextCursorClient, 'take'> | null
 }

@@ -4,6 +4,7 @@
  */
 
 import { nodeApi } from '../../engine/api/peer-api.ts'
+import type { Refused } from '../../engine/api/refusals.ts'
 import {
   array,
   bool,
@@ -16,7 +17,6 @@ import {
   struct,
   uuid,
 } from '../../wire/messages/schema.ts'
-import type { Refused } from './outcomes.ts'
 
 /**
  * Identifies the requesting node and its process. With `number` it identifies one Take request, so that a retry gets

@@ -3,9 +3,9 @@ import { noTopicId, topicIdText } from '../../base/ids.ts'
 import { createTopics } from '../../broker/handlers/create-topics.ts'
 import { deleteTopics } from '../../broker/handlers/delete-topics.ts'
 import type { RequestContext } from '../../broker/request/context.ts'
+import type { Done } from '../../engine/api/refusals.ts'
 import type { Topic } from '../../engine/api/storage.ts'
 import { apis } from '../../wire/api-keys.ts'
-import type { Done } from './outcomes.ts'
 import { type Coded, done, handleHere, outcomeOf, timeoutMs } from './requests.ts'
 
 export interface NewTopic {

@@ -8,9 +8,9 @@ import { type BrokerDeps, peerConnection, type RequestContext } from '../../brok
 import { type Handler, handler } from '../../broker/request/handler.ts'
 import { isRefused } from '../../coordinator/groups/model/membership.ts'
 import { type ShareGroup, shareKind } from '../../coordinator/groups/share/share-group.ts'
+import { atNodes } from '../../engine/api/at-nodes.ts'
 import type { KafkaErrorName } from '../../wire/kafka-errors.ts'
 import type { Body, Draft } from '../../wire/messages/schema.ts'
-import { atNodes } from './at-nodes.ts'
 import { copyOffsetsApi, failure } from './messages.ts'
 
 type Asked = Body<typeof copyOffsetsApi.request>['groups'][number]
@@ -48,7 +48,7 @@ export function copyOffsetsHandler(): Handler {
         },
         here: async asked => denials.get(asked) ?? alone(asked, deps),
         there: async (nodeId, some) =>
-          (await forwarder?.askNode(nodeId, copyOffsetsApi, { groups: some }, responseMsMax))?.groups,
+          (await forwarder.askNode(nodeId, copyOffsetsApi, { groups: some }, responseMsMax))?.groups,
         unreachable: failure('COORDINATOR_NOT_AVAILABLE'),
       })
       return { groups: results }

@@ -5,8 +5,8 @@ import { logChange } from '../../broker/request/audit.ts'
 import { peerConnection, type RequestContext } from '../../broker/request/context.ts'
 import { findTopic } from '../../broker/request/find-partition.ts'
 import { type Handler, handler } from '../../broker/request/handler.ts'
+import { atNodes } from '../../engine/api/at-nodes.ts'
 import type { PartitionStore, Topic } from '../../engine/api/storage.ts'
-import { atNodes } from './at-nodes.ts'
 import { copyOffsetsHandler } from './group-offsets.ts'
 import { linkTopicsHandler } from './linked-topics.ts'
 import {
@@ -59,7 +59,7 @@ function copyBatchesHandler(links: NodeLinks): Handler {
         async there(nodeId, some) {
           isForwarded = true
           const waitMs = copyMsMax + forwardingMsMax
-          return (await forwarder?.askNode(nodeId, copyBatchesApi, { partitions: some }, waitMs))?.partitions
+          return (await forwarder.askNode(nodeId, copyBatchesApi, { partitions: some }, waitMs))?.partitions
         },
         unreachable: failure('LEADER_NOT_AVAILABLE', 'the partition has no leader that responds'),
       })

@@ -9,12 +9,12 @@
 import { isClosed } from '../../base/errors.ts'
 import type { LeaderEpoch, NodeId, Offset, TopicId } from '../../base/ids.ts'
 import { asPromoted, asPromoting, isLinked } from '../../config/topic-link.ts'
+import { atNodes } from '../../engine/api/at-nodes.ts'
 import type { ClusterNote } from '../../engine/api/cluster-findings.ts'
 import { canWait } from '../../engine/api/faults.ts'
 import type { RequestForwarder } from '../../engine/api/forward.ts'
 import type { PartitionStore, Storage, Topic } from '../../engine/api/storage.ts'
 import { type Clock, sleep, type Timer } from '../../io/clock.ts'
-import { atNodes } from './at-nodes.ts'
 import { LinkedPartition } from './linked-partition.ts'
 import {
   describeLinksApi,
@@ -28,8 +28,7 @@ import {
 export interface NodeLinksDeps {
   readonly storage: Storage
   readonly clock: Clock
-  /** Null on a standalone broker. */
-  readonly forwarder: RequestForwarder | null
+  readonly forwarder: RequestForwarder
   readonly onFatal: (error: unknown) => void
 }
 
@@ -83,7 +82,7 @@ export class NodeLinks {
     const names = linked.map(({ name }) => name)
     const leaders = new Set(linked.flatMap(({ partitions }) => partitions.map(({ leader }) => leader)))
     const others = [...leaders].filter(nodeId => nodeId >= 0 && nodeId !== storage.nodeId)
-    const asked = others.map(nodeId => forwarder?.askNode(nodeId, describeLinksApi, { names }, responseMsMax))
+    const asked = others.map(nodeId => forwarder.askNode(nodeId, describeLinksApi, { names }, responseMsMax))
     const told = [...(await Promise.all(asked)).flatMap(response => response?.topics ?? []), ...this.led(linked)]
     const known = new Map(
       told.flatMap(({ name, partitions }) => partitions.map(one => [`${name} ${one.partition}`, one])),
@@ -140,7 +139,7 @@ export class NodeLinks {
       here: store => this.finishHere(store),
       there: async (nodeId: NodeId, stores) => {
         const request = { topicId, partitions: stores.map(({ index }) => index) }
-        return (await forwarder?.askNode(nodeId, finishCopyApi, request, finishMsMax + responseMsMax))?.partitions
+        return (await forwarder.askNode(nodeId, finishCopyApi, request, finishMsMax + responseMsMax))?.partitions
       },
       unreachable: failure('LEADER_NOT_AVAILABLE'),
     })

@@ -1,8 +1,9 @@
 /** Handles the requests of `tidelog queue`. Any node serves them, under the client's ACLs. */
-import { type Failure, listedStates, placeIn } from '../../broker/queues/api.ts'
-import { coded, ok } from '../../broker/queues/messages.ts'
+import { listedStates, placeIn } from '../../broker/queues/api.ts'
 import type { ConnectionContext } from '../../broker/request/context.ts'
 import { type Handler, handler, internalHandler } from '../../broker/request/handler.ts'
+import type { Refused } from '../../engine/api/refusals.ts'
+import { coded, ok } from '../../engine/api/refusals.ts'
 import { type KafkaErrorName, kafkaErrors } from '../../wire/kafka-errors.ts'
 import type { Body } from '../../wire/messages/schema.ts'
 import { deadJobs, retryDeadJob } from '../gateway/admin/dead-jobs.ts'
@@ -21,7 +22,7 @@ import {
 const jobsPerPageMax = 500
 
 const failed = (error: KafkaErrorName) => ({ errorCode: kafkaErrors[error], message: 'The request failed.' })
-const tooMany: Failure = { error: 'INVALID_REQUEST', message: `A request may name ${groupsPerRequestMax} groups.` }
+const tooMany: Refused = { error: 'INVALID_REQUEST', message: `A request may name ${groupsPerRequestMax} groups.` }
 
 export function queueToolHandlers(gatewayOf: (connection: ConnectionContext) => Gateway): Handler[] {
   return [

@@ -2,21 +2,21 @@
  * The API of schedules for HTTP, the command line and embedding programs. It works at any node, under the caller's
  * ACLs. Errors are returned as values, and every call may be repeated.
  */
-import type { Outcome } from '../../broker/queues/api.ts'
+import type { Done } from '../../engine/api/refusals.ts'
 
 export interface Schedules {
   /**
    * Creates or replaces a schedule of a topic, and resolves when it is durable. If the timing is the same as before,
    * the next tick stays as it is. Needs WRITE on the topic.
    */
-  set(topic: string, name: string, timing: Timing, job: ScheduledJob): Promise<Outcome<{ readonly nextMs: number }>>
+  set(topic: string, name: string, timing: Timing, job: ScheduledJob): Promise<Done<{ readonly nextMs: number }>>
   /** A tick that has begun may still add its job. Needs WRITE on the topic. */
-  remove(topic: string, name: string): Promise<Outcome<{ readonly removed: boolean }>>
+  remove(topic: string, name: string): Promise<Done<{ readonly removed: boolean }>>
   /**
    * Lists schedules by topic and name. Without a topic, it covers every topic that the caller may describe. Needs
    * DESCRIBE on the topic, and therefore never returns a job's bytes.
    */
-  list(topic?: string): Promise<Outcome<{ readonly schedules: readonly ScheduleDescription[] }>>
+  list(topic?: string): Promise<Done<{ readonly schedules: readonly ScheduleDescription[] }>>
 }
 
 /** Either `cron`, with a `timeZone` that is UTC by default, or `everyMs`. */

@@ -3,13 +3,13 @@
  * and makes their ticks. The first schedule creates the topic; until then, this has no timer and does no work.
  */
 
-import { type Failure, failure } from '../../broker/queues/api.ts'
-import { coded, ok } from '../../broker/queues/messages.ts'
 import { schedulesTopicName } from '../../cluster/commands.ts'
 import type { BrokerConfigs } from '../../config/configs.ts'
 import { CoordinatorStateLog } from '../../coordinator/state/state-log.ts'
 import { type LoadableShard, StateTopicManager } from '../../coordinator/state/topic-manager.ts'
 import { within } from '../../engine/api/deadline.ts'
+import type { Refused } from '../../engine/api/refusals.ts'
+import { coded, failure, ok } from '../../engine/api/refusals.ts'
 import type { PartitionStore, Topic } from '../../engine/api/storage.ts'
 import type { ChangeRequest, ChangeResponse, ListResponse } from './messages.ts'
 import { decodeScheduleRecord, encodeScheduleRecord } from './records.ts'
@@ -31,7 +31,7 @@ export const noCoordinator = failure(
   'COORDINATOR_NOT_AVAILABLE',
   'The coordinator of schedules does not respond; try again.',
 )
-const refusedChange = (why: Failure): ChangeResponse => ({ ...coded(why), existed: false, nextMs: noTick })
+const refusedChange = (why: Refused): ChangeResponse => ({ ...coded(why), existed: false, nextMs: noTick })
 const timedOut = failure('REQUEST_TIMED_OUT', 'The change was not durable in time; it may be yet.')
 
 export class ScheduleCoordinator {
@@ -103,7 +103,7 @@ export class ScheduleCoordinator {
   }
 
   /** Null if no schedule was ever set. */
-  async #shard(createsTopic: boolean): Promise<ScheduleShard | Failure | null> {
+  async #shard(createsTopic: boolean): Promise<ScheduleShard | Refused | null> {
     // A response may come from memory alone, and a lease does not prove that no other node has taken over.
     if (!(await this.#deps.storage.catchUp())) return noCoordinator
     const shard = this.#topic.current(await this.#topic.find('', createsTopic))

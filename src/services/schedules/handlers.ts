@@ -1,7 +1,7 @@
 /** Handles the requests of `tidelog queue` about schedules. Any node serves them, under the client's ACLs. */
-import { coded, ok } from '../../broker/queues/messages.ts'
 import type { ConnectionContext } from '../../broker/request/context.ts'
 import { type Handler, internalHandler } from '../../broker/request/handler.ts'
+import { coded, ok } from '../../engine/api/refusals.ts'
 import type { Schedules } from './api.ts'
 import { listSchedulesApi, packSchedule, removeScheduleApi, requestFailed } from './messages.ts'
 

@@ -1,7 +1,7 @@
 /** The requests about schedules. Those between nodes need the feature level of schedules. */
 
-import { outcome } from '../../broker/queues/messages.ts'
 import { nodeApi, toolApi } from '../../engine/api/peer-api.ts'
+import { outcome } from '../../engine/api/refusals.ts'
 import type { KafkaErrorName } from '../../wire/kafka-errors.ts'
 import {
   array,

@@ -1,10 +1,11 @@
 /** Implements the `Schedules` API for one client: checks the client's ACLs and input, and asks the coordinator. */
 
 import { accessRules, topicRules } from '../../broker/access/api-permissions.ts'
-import { type Failure, failure } from '../../broker/queues/api.ts'
 import type { QueueCaller } from '../../broker/queues/service.ts'
 import { jobs, schedulesTopicName } from '../../cluster/commands.ts'
 import type { Feature } from '../../engine/api/features.ts'
+import type { Refused } from '../../engine/api/refusals.ts'
+import { failure } from '../../engine/api/refusals.ts'
 import type { Storage, Topic } from '../../engine/api/storage.ts'
 import type { Clock } from '../../io/clock.ts'
 import { kafkaErrorName } from '../../wire/kafka-errors.ts'
@@ -20,7 +21,7 @@ export interface ScheduleServiceDeps {
   change(request: ChangeRequest): Promise<ChangeResponse | null>
   list(topic: string | null): Promise<ListResponse | null>
   /** Converts an exception to the failure to report. Rethrows fatal errors. */
-  failed(error: unknown): Failure
+  failed(error: unknown): Refused
 }
 
 export type ScheduleCaller = Pick<QueueCaller, 'refusal' | 'topic'>
@@ -97,20 +98,20 @@ export class ScheduleService implements Schedules {
   }
 
   /** False if no schedule was ever set. Other nodes may then run a release that does not know the requests. */
-  async #mayExist(): Promise<boolean | Failure> {
+  async #mayExist(): Promise<boolean | Refused> {
     const { storage } = this.#deps
     const isInUse = () => storage.features.has(feature) && storage.topicByName(schedulesTopicName) !== undefined
     return isInUse() || ((await storage.catchUp()) ? isInUse() : noCoordinator)
   }
 }
 
-function refuseName(name: unknown): Failure | null {
+function refuseName(name: unknown): Refused | null {
   const isText = typeof name === 'string' && name.isWellFormed() && /^\P{Cc}+$/u.test(name)
   if (isText && Buffer.byteLength(name) <= nameBytesMax) return null
   return invalid(`The name of a schedule has 1 to ${nameBytesMax} bytes, and no control characters.`)
 }
 
-function refuseJob({ key, value, headers = [] }: ScheduledJob, name: string, topic: Topic): Failure | null {
+function refuseJob({ key, value, headers = [] }: ScheduledJob, name: string, topic: Topic): Refused | null {
   const { maxMessageBytes, segmentBytes, compacts } = topic.settings
   let bytes = (key?.length ?? 0) + (value?.length ?? 0)
   for (const [header, content] of headers) {
@@ -124,7 +125,7 @@ function refuseJob({ key, value, headers = [] }: ScheduledJob, name: string, top
   return compacts && key == null ? invalid(`The topic ${topic.name} is compacted, so a job needs a key.`) : null
 }
 
-function failureOf(response: { readonly errorCode: number; readonly message: string } | null): Failure {
+function failureOf(response: { readonly errorCode: number; readonly message: string } | null): Refused {
   return response === null ? noCoordinator : failure(kafkaErrorName(response.errorCode), response.message)
 }
 

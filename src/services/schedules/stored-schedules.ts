@@ -3,8 +3,9 @@
  * changes of one schedule are made one at a time, so each is computed from the result of the one before.
  */
 
-import { type Failure, failure } from '../../broker/queues/api.ts'
 import type { CoordinatorStateLog, Live } from '../../coordinator/state/state-log.ts'
+import type { Refused } from '../../engine/api/refusals.ts'
+import { failure } from '../../engine/api/refusals.ts'
 import {
   type Definition,
   decodeDefinition,
@@ -89,8 +90,8 @@ export class StoredSchedules {
   set(
     { topicId, name }: ScheduleId,
     given: Definition,
-    progressOf: (former: Schedule | undefined) => Progress | Failure,
-  ): Promise<Schedule | Failure> {
+    progressOf: (former: Schedule | undefined) => Progress | Refused,
+  ): Promise<Schedule | Refused> {
     const encoded = encodeDefinition(given)
     const key = keyOf({ topicId, name })
     return this.#change(key, async () => {
@@ -116,7 +117,7 @@ export class StoredSchedules {
   }
 
   /** Resolves with whether the schedule existed. */
-  remove({ topicId, name }: ScheduleId): Promise<boolean | Failure> {
+  remove({ topicId, name }: ScheduleId): Promise<boolean | Refused> {
     const key = keyOf({ topicId, name })
     return this.#change(key, async () => {
       const former = this.#schedules.get(key)
@@ -131,7 +132,7 @@ export class StoredSchedules {
   }
 
   /** Stores the progress that `progressOf` returns, unless that is null or the schedule was removed. */
-  advance(schedule: Schedule, progressOf: () => Progress | Failure | null): Promise<Failure | null> {
+  advance(schedule: Schedule, progressOf: () => Progress | Refused | null): Promise<Refused | null> {
     const { topicId, name } = schedule
     return this.#change(keyOf(schedule), async () => {
       const value = this.has(schedule) ? progressOf() : null
@@ -142,7 +143,7 @@ export class StoredSchedules {
     })
   }
 
-  async #change<T>(key: string, change: () => Promise<T>): Promise<T | Failure> {
+  async #change<T>(key: string, change: () => Promise<T>): Promise<T | Refused> {
     if (this.#changes >= changesMax) return crowded
     const changing = (this.#latest.get(key) ?? Promise.resolve()).then(change)
     this.#latest.set(key, changing)
@@ -156,7 +157,7 @@ export class StoredSchedules {
   }
 
   /** `apply` runs in the log's callback, because the next step of a rewrite must see the change. */
-  #write(records: readonly ScheduleRecord[], apply: () => void): Promise<Failure | null> {
+  #write(records: readonly ScheduleRecord[], apply: () => void): Promise<Refused | null> {
     return new Promise(resolve =>
       this.#log.write(records, error => {
         if (error === 'NONE') apply()

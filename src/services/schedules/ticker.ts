@@ -10,8 +10,8 @@
  */
 import type { TopicId } from '../../base/ids.ts'
 import { partitionOfKey } from '../../base/murmur2.ts'
-import { type Failure, failure } from '../../broker/queues/api.ts'
-import { failureIn } from '../../broker/queues/leader-router.ts'
+import type { Refused } from '../../engine/api/refusals.ts'
+import { failure, failureIn } from '../../engine/api/refusals.ts'
 import type { Storage, Topic } from '../../engine/api/storage.ts'
 import type { Clock, Timer } from '../../io/clock.ts'
 import type { TickRequest, TickResponse } from './messages.ts'
@@ -94,7 +94,7 @@ export class Ticker {
   }
 
   /** The progress of a schedule that gets this definition. A tick that is due stays due. */
-  progressFor(definition: Definition, former: Schedule | undefined): Progress | Failure {
+  progressFor(definition: Definition, former: Schedule | undefined): Progress | Refused {
     const { cron, timeZone, everyMs } = former?.definition ?? {}
     if (former && cron === definition.cron && timeZone === definition.timeZone && everyMs === definition.everyMs)
       return former.progress
@@ -196,7 +196,7 @@ export class Ticker {
     if (--attempts.running === 0) this.#attempts.delete(topicId)
   }
 
-  async #attempt(schedule: Schedule, work: Work): Promise<Failure | null> {
+  async #attempt(schedule: Schedule, work: Work): Promise<Refused | null> {
     const { topicId, name } = schedule
     const topic = this.#deps.storage.topicById(topicId)
     if (topic === undefined) return this.#removeIfTopicIsGone(schedule)
@@ -217,7 +217,7 @@ export class Ticker {
     })
   }
 
-  async #claim(schedule: Schedule, { id: topicId, partitions: { length } }: Topic): Promise<Failure | null> {
+  async #claim(schedule: Schedule, { id: topicId, partitions: { length } }: Topic): Promise<Refused | null> {
     const { key } = schedule.definition.job
     const partition = key === null ? this.#keyless++ % length : partitionOfKey(key, length)
     const response = await this.#deps.appendTick({ topicId, partition, tick: null })
@@ -232,7 +232,7 @@ export class Ticker {
     })
   }
 
-  async #removeIfTopicIsGone(schedule: Schedule): Promise<Failure | null> {
+  async #removeIfTopicIsGone(schedule: Schedule): Promise<Refused | null> {
     const { storage } = this.#deps
     // A former coordinator may have known a topic that this node has not learned of yet.
     if (!(await storage.catchUp())) return noController
@@ -240,7 +240,7 @@ export class Ticker {
     return typeof removed === 'boolean' ? null : removed
   }
 
-  #retryLater({ topicId, name }: Schedule, work: Work, { message }: Failure): void {
+  #retryLater({ topicId, name }: Schedule, work: Work, { message }: Refused): void {
     const { clock, storage, report } = this.#deps
     const nowMs = clock.monotonicMs()
     const delayMs = Math.min(retryMsMin + (nowMs - work.sinceMs) / 4, retryMsMax)
@@ -266,7 +266,7 @@ export class Ticker {
 
 const isDue = ({ nextMs }: Position, nowMs: number) => nextMs !== noTick && nextMs <= nowMs
 
-function waitingAfter(definition: Definition, afterMs: number, last: Progress['last']): Progress | Failure {
+function waitingAfter(definition: Definition, afterMs: number, last: Progress['last']): Progress | Refused {
   const nextMs = tickAfter(timingOf(definition), afterMs)
   if (typeof nextMs === 'string') return failure('INVALID_REQUEST', nextMs)
   return { afterMs: Math.floor(afterMs), nextMs, claim: null, last }

@@ -109,7 +109,7 @@ async function trafficByNode(tenant: Tenant, { deps, connection }: RequestContex
   const { storage, clock, forwarder } = deps
   const ofNode = async (nodeId: NodeId) => {
     if (nodeId !== storage.nodeId) {
-      const response = await forwarder?.askNode(nodeId, describeTenantsApi, { name: tenant.name }, nodeMsMax)
+      const response = await forwarder.askNode(nodeId, describeTenantsApi, { name: tenant.name }, nodeMsMax)
       return response?.tenants[0]?.nodes[0] ?? { nodeId, connections: -1, produceRate: -1, consumeRate: -1 }
     }
     const { connections, produceRate, consumeRate } = traffic.of(tenant)

@@ -7,10 +7,10 @@
  * committed. Otherwise another client has changed the group's offset since.
  */
 import type { NodeId, Offset } from '../../base/ids.ts'
+import type { Refused } from '../../engine/api/refusals.ts'
 import type { Topic } from '../../engine/api/storage.ts'
 import { sleep } from '../../io/clock.ts'
 import type { Body } from '../../wire/messages/schema.ts'
-import type { Refused } from '../gateway/outcomes.ts'
 import { leaveApi } from '../gateway/take-messages.ts'
 import { movedOn } from './cursor.ts'
 import type { TakeServerDeps } from './cursor-server-deps.ts'

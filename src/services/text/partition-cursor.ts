@@ -13,11 +13,11 @@
 import { advance, type Offset, type TopicId } from '../../base/ids.ts'
 import { invariant } from '../../base/invariant.ts'
 import { within } from '../../engine/api/deadline.ts'
+import type { Refused } from '../../engine/api/refusals.ts'
 import type { PartitionStore, Topic } from '../../engine/api/storage.ts'
 import type { Clock, Timer } from '../../io/clock.ts'
 import type { KafkaRecord } from '../../wire/records.ts'
 import type { Gateway } from '../gateway/gateway.ts'
-import type { Refused } from '../gateway/outcomes.ts'
 import type { OffsetBounds } from '../gateway/routing.ts'
 import type { AheadHolder, ReadAheadBudget } from './read-ahead.ts'
 

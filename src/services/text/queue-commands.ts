@@ -1,7 +1,7 @@
 /** The text commands that work on a queue: LATER, TAKE, ACCEPT, REJECT, RELEASE and RENEW. */
 import { isUtf8 } from 'node:buffer'
+import type { Refused } from '../../engine/api/refusals.ts'
 import type { Gateway } from '../gateway/gateway.ts'
-import type { Refused } from '../gateway/outcomes.ts'
 import type { TextCommand } from './commands.ts'
 
 type CommandOf<Verb> = Extract<TextCommand, { readonly do: Verb }>

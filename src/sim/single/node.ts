@@ -5,6 +5,7 @@
 
 import { gunzipSync, gzipSync, zstdCompressSync, zstdDecompressSync } from 'node:zlib'
 import { TidelogError } from '../../base/errors.ts'
+import { invariant } from '../../base/invariant.ts'
 import { flattenRope, ropeOf } from '../../base/rope.ts'
 import { AclAuthorizer } from '../../broker/access/acl-authorizer.ts'
 import { allowAll } from '../../broker/access/api-permissions.ts'
@@ -24,6 +25,7 @@ import { CoordinatorVerifier } from '../../coordinator/transactions/coordinator-
 import { DanglingTransactions } from '../../coordinator/transactions/dangling-transactions.ts'
 import { MarkerWriter } from '../../coordinator/transactions/marker-writer.ts'
 import type { TransactionVerifier } from '../../coordinator/transactions/verifier.ts'
+import { RequestForwarder } from '../../engine/api/forward.ts'
 import { Engine } from '../../engine/engine.ts'
 import { ProducerIdAllocator } from '../../engine/producer-ids.ts'
 import type { EngineSettings } from '../../engine/settings.ts'
@@ -82,6 +84,13 @@ export function openEngine(tuning: NodeTuning): OpenNode {
       onReport: what => onReport({ event: what.includes('are lost') ? 'damage' : 'groups' }),
       onFatal: error => onFailure(error as Error),
     })
+    const forwarder = new RequestForwarder({
+      storage: engine,
+      clock,
+      groups,
+      calls: null,
+      handleHere: () => invariant(false, 'this simulator uses no queues or schedules'),
+    })
     const producerIds = new ProducerIdAllocator(engine)
     const markers = new MarkerWriter({ storage: engine, groups })
     const transactions = new TransactionCoordinator({
@@ -96,11 +105,11 @@ export function openEngine(tuning: NodeTuning): OpenNode {
       },
       producerIds,
       markers,
-      forwarder: null,
+      forwarder,
       onReport: what => onReport({ event: what.includes('are lost') ? 'damage' : 'groups' }),
       onFatal: error => onFailure(error as Error),
     })
-    const coordinator = new CoordinatorVerifier({ nodeId: engine.nodeId, clock, transactions, forwarder: null })
+    const coordinator = new CoordinatorVerifier({ nodeId: engine.nodeId, clock, transactions, forwarder })
     const verifier = fromAfar(coordinator, clock, random)
     const appends = new TransactionalAppends({ verifier, markers, clock, storage: engine })
     const leftOpen = new DanglingTransactions({
@@ -108,7 +117,7 @@ export function openEngine(tuning: NodeTuning): OpenNode {
       clock,
       markers,
       transactions,
-      forwarder: null,
+      forwarder,
       onEvent: event => onReport({ event: event.event, ...('outcome' in event ? { what: event.outcome } : {}) }),
       fail: error => onFailure(error as Error),
     })
@@ -131,7 +140,7 @@ export function openEngine(tuning: NodeTuning): OpenNode {
       get text() {
         text ??= textService(
           engine,
-          { groups, transactions, producerIds, verifier, transactionalAppends: appends },
+          { groups, transactions, producerIds, verifier, forwarder, transactionalAppends: appends },
           { clock, random, onFailure },
         )
         return text
@@ -143,12 +152,16 @@ export function openEngine(tuning: NodeTuning): OpenNode {
 
 function textService(
   engine: Engine,
-  deps: Pick<GatewayDeps, 'groups' | 'transactions' | 'producerIds' | 'verifier' | 'transactionalAppends'>,
+  deps: Pick<
+    GatewayDeps,
+    'groups' | 'transactions' | 'producerIds' | 'verifier' | 'forwarder' | 'transactionalAppends'
+  >,
   { clock, random, onFailure }: Pick<NodeDeps, 'clock' | 'random' | 'onFailure'>,
 ): TextService {
+  const { forwarder } = deps
   const fetchWaits = new DelayedFetches(clock)
   const routing = new StandaloneRouting({ storage: engine, clock, groups: deps.groups, fetchWaits })
-  const queueStore = new RoutedQueueStore({ storage: engine, clock, groups: deps.groups, forwarder: null })
+  const queueStore = new RoutedQueueStore({ storage: engine, clock, groups: deps.groups, forwarder })
   const fail = (error: unknown) => onFailure(error as Error)
   const nodeQueues = new QueueSubsystem({
     storage: engine,
@@ -156,7 +169,7 @@ function textService(
     random,
     compute: inlineCompute,
     configs: defaults,
-    forwarder: null,
+    forwarder,
     store: queueStore,
     append: (topic, partition, records) => routing.append(topic, partition, records, clock.nowMs()),
     createTopic: (name, configs) => gateway.createTopic(name, { configs }),
@@ -175,7 +188,7 @@ function textService(
       clock,
       compute: inlineCompute,
       configs: defaults,
-      forwarder: null,
+      forwarder,
       report: () => {},
       onFault: fail,
       onFatal: fail,
@@ -186,11 +199,10 @@ function textService(
       random,
       compute: inlineCompute,
       configs: defaults,
-      forwarder: null,
+      forwarder,
       onFault: fail,
       onFatal: fail,
     }),
-    forwarder: null,
     served: [],
     storage: engine,
     clock,

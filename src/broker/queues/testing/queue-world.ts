@@ -9,13 +9,14 @@ import { ropeOf } from '../../../base/rope.ts'
 import { brokerConfigs } from '../../../config/configs.ts'
 import { offsetsTopicName } from '../../../config/topic-names.ts'
 import { type GroupConfigValues, setGroupConfigs } from '../../../engine/api/group-configs.ts'
+import type { Done } from '../../../engine/api/refusals.ts'
 import { ManualClock } from '../../../sim/testing/clock.ts'
 import { type BatchOptions, buildBatch, type RecordDraft } from '../../../wire/build-batch.ts'
 import { readBatchHeader } from '../../../wire/record-batch.ts'
 import { inlineCompute } from '../../testing/inline-compute.ts'
 import { ScriptedCluster } from '../../testing/scripted-cluster.ts'
 import type { TestPartition } from '../../testing/test-storage.ts'
-import type { Acknowledgement, Outcome, QueueCounts, Queues, TakenRecord, TakeRequest } from '../api.ts'
+import type { Acknowledgement, QueueCounts, Queues, TakenRecord, TakeRequest } from '../api.ts'
 
 export const groupId = 'workers'
 export const topic = 'jobs'
@@ -189,7 +190,7 @@ export class QueueWorld implements AsyncDisposable {
   }
 }
 
-export function ok<T>(outcome: Outcome<T>): T {
+export function ok<T>(outcome: Done<T>): T {
   if (outcome.error !== 'NONE') assert.fail(JSON.stringify(outcome))
   return outcome as T
 }

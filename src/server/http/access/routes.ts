@@ -2,10 +2,10 @@
 
 import { array, integer, named, object, string } from '../../../base/json-schema.ts'
 import { accessRules, clusterResource } from '../../../broker/access/api-permissions.ts'
+import type { Done, Refused } from '../../../engine/api/refusals.ts'
 import { nodeRandom } from '../../../platform/random.ts'
 import { type Acl, operations, resourceTypes } from '../../../security/acl.ts'
 import { anonymous, everyone, principalOf } from '../../../security/principal.ts'
-import type { Done, Refused } from '../../../services/gateway/outcomes.ts'
 import * as admin from '../../../services/gateway/security-admin.ts'
 import { pageByName, pageByNumber, pageQuery, parsePageParams } from '../paging.ts'
 import { HttpProblem, type Problem, problem } from '../problem.ts'

@@ -1,6 +1,7 @@
 /** Parses the queries and bodies of the routes for topics and groups, and turns the gateway's errors into responses. */
+
+import type { Done } from '../../../engine/api/refusals.ts'
 import type { Target } from '../../../services/gateway/admin/types.ts'
-import type { Done } from '../../../services/gateway/outcomes.ts'
 import { kindOfRefusal, type RefusalKind } from '../../../services/gateway/refusal-kinds.ts'
 import type { KafkaErrorName } from '../../../wire/kafka-errors.ts'
 import { HttpProblem, type ProblemCode } from '../problem.ts'

@@ -1,5 +1,6 @@
 /** Turns the gateway's refusals into the responses of the routes that change something. */
-import type { Refused } from '../../../services/gateway/outcomes.ts'
+
+import type { Refused } from '../../../engine/api/refusals.ts'
 import { kindOfRefusal, type RefusalKind } from '../../../services/gateway/refusal-kinds.ts'
 import { type Problem, type ProblemCode, problem, problemStatus } from '../problem.ts'
 import type { Reply } from '../route.ts'

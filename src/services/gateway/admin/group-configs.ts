@@ -3,7 +3,7 @@
 import { accessRefusal, resourceTypes } from '../../../broker/admin/config-resources.ts'
 import { describeGroupConfigs } from '../../../broker/admin/described-configs.ts'
 import type { RequestContext } from '../../../broker/request/context.ts'
-import type { Done } from '../outcomes.ts'
+import type { Done } from '../../../engine/api/refusals.ts'
 import { done } from '../requests.ts'
 import type { GroupConfigs } from './types.ts'
 

@@ -4,9 +4,9 @@
  */
 
 import type { RequestContext } from '../../../broker/request/context.ts'
+import type { Done } from '../../../engine/api/refusals.ts'
 import type { PartitionStore, Topic } from '../../../engine/api/storage.ts'
 import { type ExactQuery, listedOffsets } from '../offsets.ts'
-import type { Done } from '../outcomes.ts'
 import { errorOf } from '../requests.ts'
 import type { Target } from './types.ts'
 

@@ -7,8 +7,8 @@ import { accessRules } from '../../../broker/access/api-permissions.ts'
 import { createPartitions } from '../../../broker/handlers/create-partitions.ts'
 import { deleteRecords, whyNotTrimmed } from '../../../broker/handlers/delete-records.ts'
 import type { RequestContext } from '../../../broker/request/context.ts'
+import type { Done } from '../../../engine/api/refusals.ts'
 import { apis } from '../../../wire/api-keys.ts'
-import type { Done } from '../outcomes.ts'
 import {
   askLeaders,
   done,

@@ -12,7 +12,7 @@ import { alterIncrementally } from '../../../broker/handlers/incremental-alter-c
 import type { RequestContext } from '../../../broker/request/context.ts'
 import { storageNodeCount } from '../../../broker/request/replica-placement.ts'
 import { topicDefinition } from '../../../config/configs.ts'
-import type { Done } from '../outcomes.ts'
+import type { Done } from '../../../engine/api/refusals.ts'
 import { done, outcomeOf, outdated, refusalOf, refuseStale, type SeenTopic, topicFor } from '../requests.ts'
 import type { ConfigChange, ShownConfig, TopicConfigs } from './types.ts'
 

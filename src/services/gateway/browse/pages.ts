@@ -8,10 +8,10 @@
  * further. A partition with nothing for this page is therefore read little or not at all.
  */
 import { forEachConcurrently } from '../../../base/concurrently.ts'
+import type { Done, Refused } from '../../../engine/api/refusals.ts'
 import type { Clock } from '../../../io/clock.ts'
 import type { RecordPreview, UnreadableBatch } from '../../../io/record-scan.ts'
 import type { Gateway } from '../gateway.ts'
-import type { Done, Refused } from '../outcomes.ts'
 import { kindOfRefusal } from '../refusal-kinds.ts'
 import { encodeCursor } from './cursor.ts'
 import { PartitionScan } from './partition-scan.ts'

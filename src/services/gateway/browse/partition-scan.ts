@@ -6,8 +6,8 @@
  * far back, and corrects the estimate from the result.
  */
 
+import type { Done, Refused } from '../../../engine/api/refusals.ts'
 import type { ScanJob, Scanned } from '../../../io/record-scan.ts'
-import type { Done, Refused } from '../outcomes.ts'
 import { ScanSchemas } from './scan-schemas.ts'
 import { type BatchSource, joined, readStored, type StoredBatches } from './stored-batches.ts'
 

@@ -1,7 +1,8 @@
 /** The schemas that one scan of records has met. A user gets only those that the registry would show to that user. */
+
+import type { Done } from '../../../engine/api/refusals.ts'
 import type { SchemaSource, SchemasById } from '../../../io/schemas.ts'
 import type { Gateway } from '../gateway.ts'
-import type { Done } from '../outcomes.ts'
 
 /** Every step of the scan copies the schemas to another process. */
 const charsMax = 8 << 20

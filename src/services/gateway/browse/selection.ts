@@ -1,10 +1,10 @@
 /** The records of a topic that a client asks to browse, and the resulting start position in each partition. */
 import { forEachConcurrently } from '../../../base/concurrently.ts'
+import type { Done, Refused } from '../../../engine/api/refusals.ts'
 import type { PartitionStore, Topic } from '../../../engine/api/storage.ts'
 import type { RecordFilter } from '../../../io/record-scan.ts'
 import type { Gateway } from '../gateway.ts'
 import type { PartitionView } from '../leader-offsets.ts'
-import type { Done, Refused } from '../outcomes.ts'
 import { decodeCursor } from './cursor.ts'
 import { type OffsetRange, PartitionScan, stepBytesMin } from './partition-scan.ts'
 import type { BatchSource } from './stored-batches.ts'

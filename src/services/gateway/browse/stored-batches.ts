@@ -6,12 +6,12 @@
 import type { Offset } from '../../../base/ids.ts'
 import { ropeOf } from '../../../base/rope.ts'
 import { hiddenBy } from '../../../broker/records/decode-records.ts'
+import type { Done } from '../../../engine/api/refusals.ts'
 import type { AbortedTransaction } from '../../../engine/api/storage.ts'
 import type { TransactionState } from '../../../io/record-scan.ts'
 import { readMarker } from '../../../wire/control-batch.ts'
 import { type BatchHeader, controlBit, readBatchHeader, transactionalBit } from '../../../wire/record-batch.ts'
 import type { Gateway } from '../gateway.ts'
-import type { Done } from '../outcomes.ts'
 
 export interface BatchSource {
   readonly gateway: Gateway

@@ -2,9 +2,10 @@
  * Reads complete, untruncated records: a single record, or an export. An export goes partition by partition, and holds
  * only one scan step in memory at a time.
  */
+
+import type { Done } from '../../../engine/api/refusals.ts'
 import type { ExportFormat, RecordPreview, ScanOutput } from '../../../io/record-scan.ts'
 import type { Gateway } from '../gateway.ts'
-import type { Done } from '../outcomes.ts'
 import { PartitionScan, stepBytesMax, stepBytesMin } from './partition-scan.ts'
 import { type PartitionPosition, placesOf, type Selection } from './selection.ts'
 

@@ -1,4 +1,4 @@
-/** Serves each item of a link's request at its leader or coordinator, so that a copier may send it to any node. */
+/** Serves each item of a request at its leader or coordinator, with one request to each node. */
 import type { NodeId } from '../../base/ids.ts'
 
 export interface Spread<Item, Result> {
