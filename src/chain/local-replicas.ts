@@ -6,7 +6,7 @@
 import type { Offset } from '../base/ids.ts'
 import { noteBatch, type ProducerState, putProducer } from '../log/producers.ts'
 import type { Batch, MessageOf, Peer } from './messages.ts'
-import { isSealedInEarlierGeneration, noteCommit, sequenced, tableOf } from './replica.ts'
+import { isSealedInEarlierGeneration, noteCommit, tableOf } from './replica.ts'
 import { hasChecksum, type Segment } from './segment.ts'
 import { type LocalSegment, postpone, type StepContext, send, write } from './state.ts'
 import { type Later, later } from './store.ts'
@@ -70,8 +70,7 @@ export function producersAfter(
 ): readonly ProducerState[] | null {
   if (atBase === null) return null
   const table = tableOf(atBase)
-  for (const batch of batches)
-    noteBatch(table, sequenced(batch), batch.base, batch.end, nowMs, batch.transaction ?? null)
+  for (const batch of batches) noteBatch(table, batch, batch.base, batch.end, nowMs, batch.transaction ?? null)
   return [...table.values()]
 }
 

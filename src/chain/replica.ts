@@ -325,18 +325,8 @@ function noteProducer(chain: Chain, local: LocalSegment, batch: Batch): void {
   if (batch.producerId < 0 || local.producers === null) return
   const before = local.producers.get(batch.producerId) ?? null
   local.undo.push({ end: batch.end, producerId: batch.producerId, before })
-  noteBatch(local.producers, sequenced(batch), batch.base, batch.end, chain.wallMs, batch.transaction ?? null)
+  noteBatch(local.producers, batch, batch.base, batch.end, chain.wallMs, batch.transaction ?? null)
 }
-
-export const sequenced = (batch: Omit<Batch, 'payload' | 'transaction'>) => ({
-  producerId: batch.producerId,
-  producerEpoch: batch.producerEpoch,
-  baseSequence: batch.baseSequence,
-  lastOffsetDelta: batch.end - batch.base - 1,
-  crc: batch.crc,
-  bytes: batch.bytes,
-  maxTimestamp: batch.maxTimestamp,
-})
 
 // ── the commit offset
 

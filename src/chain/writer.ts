@@ -20,7 +20,7 @@ import {
 } from './backpressure.ts'
 import type { Acks, ChainEvent, NewBatch, ProduceError } from './events.ts'
 import type { Batch, MessageOf, Peer } from './messages.ts'
-import { learnCommit, sequenced, stateOf, takeBatch } from './replica.ts'
+import { learnCommit, stateOf, takeBatch } from './replica.ts'
 import { type PartitionId, partitionKey, type SealReason } from './segment.ts'
 import {
   type Chain,
@@ -218,8 +218,8 @@ function append(context: StepContext, writer: Writer, { token, batch, acks }: Pr
   }
   const isFirst = batch.isOfOwnEpoch === true && producers?.has(batch.producerId) === false
   if (isFirst && batch.baseSequence > 0) return refuse(context, token, 'OUT_OF_ORDER_SEQUENCE_NUMBER', true)
-  const verdict = producers === null ? null : checkBatch(producers, sequenced(placed), placed.transaction ?? null)
-  if (verdict?.kind === 'refuse' && local.producers !== null) noteRefusal(local.producers, sequenced(placed))
+  const verdict = producers === null ? null : checkBatch(producers, placed, placed.transaction ?? null)
+  if (verdict?.kind === 'refuse' && local.producers !== null) noteRefusal(local.producers, placed)
   if (verdict?.kind === 'refuse') return refuse(context, token, verdict.error, true)
   if (verdict?.kind === 'duplicate') {
     answerDuplicate(context, writer, { base: verdict.of.base, end: verdict.of.end, token, acks })

@@ -82,17 +82,22 @@ export const producersMax = 100_000
 
 const append: Verdict = { kind: 'append' }
 
-/** The fields of a batch header that give its position in a producer's sequence, and its fingerprint. */
+/** A batch's position in a producer's sequence, and its fingerprint. A header and a replicated batch both fit as they are. */
 export type Sequenced = Pick<
   BatchHeader,
-  'producerId' | 'producerEpoch' | 'baseSequence' | 'lastOffsetDelta' | 'crc' | 'bytes' | 'maxTimestamp'
->
+  'producerId' | 'producerEpoch' | 'baseSequence' | 'crc' | 'bytes' | 'maxTimestamp'
+> &
+  (Pick<BatchHeader, 'lastOffsetDelta'> | Pick<ProducerBatch, 'base' | 'end'>)
+
+const lastDeltaOf = (batch: Sequenced) =>
+  'lastOffsetDelta' in batch ? batch.lastOffsetDelta : batch.end - batch.base - 1
 
 const isLost = (batch: ProducerBatch | undefined) => batch?.firstSequence === -1
+const isKnown = (batch: ProducerBatch) => !isLost(batch)
 
 /** The newest batch that is known, whether or not later ones may be lost. */
 export const newestBatch = ({ batches }: Pick<ProducerState, 'batches'>): ProducerBatch | undefined =>
-  batches.findLast(batch => !isLost(batch))
+  batches.findLast(isKnown)
 
 /**
  * Marks a producer whose batches up to `end` may have been lost, as in a restore. The producer may continue with any
@@ -106,8 +111,17 @@ export function withLoss(state: ProducerState, end: Offset): ProducerState {
 
 function windowOf(batches: readonly ProducerBatch[]): readonly ProducerBatch[] {
   if (!batches.some(isLost)) return batches.slice(-windowBatches)
-  const known = batches.filter(batch => !isLost(batch)).slice(-windowBatches)
+  const known = batches.filter(isKnown).slice(-windowBatches)
   return isLost(batches.at(-1)) ? [...known, ...batches.slice(-1)] : known
+}
+
+/** This runs several times for each batch, so a full window is copied only once. */
+function windowWith(known: readonly ProducerBatch[], batch: ProducerBatch): readonly ProducerBatch[] {
+  if (known.length !== windowBatches || known.some(isLost)) return windowOf([...known, batch])
+  const window = known.slice()
+  for (let i = 1; i < windowBatches; i++) window[i - 1] = known[i]!
+  window[windowBatches - 1] = batch
+  return window
 }
 
 /** The state of all producers by id, in order of their latest batch. Plain data, changed by the functions below. */
@@ -203,13 +217,11 @@ export function noteBatch(
     producerId: header.producerId,
     epoch: header.producerEpoch,
     seenAtMs,
-    batches: isSequenced ? windowOf([...known, batchAt(header, base, end)]) : known,
+    batches: isSequenced ? windowWith(known, batchAt(header, base, end)) : known,
     coordinatorEpoch: isMarker ? part.coordinatorEpoch : coordinatorEpoch,
     transactionStart: isMarker ? -1 : part === 'records' && transactionStart < 0 ? base : transactionStart,
     unsequencedEnd: isSequenced ? unsequencedEnd : end,
-    gapless: isSequenced
-      ? gaplessWith(ofEpoch, header.baseSequence, header.lastOffsetDelta + 1)
-      : (ofEpoch?.gapless ?? 0),
+    gapless: isSequenced ? gaplessWith(ofEpoch, header.baseSequence, lastDeltaOf(header) + 1) : (ofEpoch?.gapless ?? 0),
     firstFingerprint: header.baseSequence === 0 ? fingerprintOf(header) : (ofEpoch?.firstFingerprint ?? 0),
   })
 }
@@ -244,8 +256,9 @@ export function noteRefusal(table: ProducerTable, header: Sequenced): void {
   if (state.firstFingerprint !== fingerprintOf(header)) table.set(state.producerId, { ...state, gapless: 0 })
 }
 
-function batchAt({ baseSequence, lastOffsetDelta }: Sequenced, base: Offset, end: Offset): ProducerBatch {
-  return { firstSequence: baseSequence, lastSequence: sequenceAfter(baseSequence, lastOffsetDelta), base, end }
+function batchAt(header: Sequenced, base: Offset, end: Offset): ProducerBatch {
+  const { baseSequence } = header
+  return { firstSequence: baseSequence, lastSequence: sequenceAfter(baseSequence, lastDeltaOf(header)), base, end }
 }
 
 export function putProducer(table: ProducerTable, state: ProducerState): void {
@@ -311,7 +324,7 @@ function checkSequence(header: Sequenced, state: ProducerState): Verdict {
   const last = state.batches.at(-1)
   // The producer has no batch in this epoch yet, because a transaction marker has just raised the epoch.
   if (last === undefined) return header.baseSequence === 0 ? append : notFromZero(header)
-  const lastSequence = sequenceAfter(header.baseSequence, header.lastOffsetDelta)
+  const lastSequence = sequenceAfter(header.baseSequence, lastDeltaOf(header))
   const original = state.batches.find(
     batch => batch.firstSequence === header.baseSequence && batch.lastSequence === lastSequence,
   )
@@ -337,8 +350,7 @@ function checkSequence(header: Sequenced, state: ProducerState): Verdict {
 function isOldRetry(header: Sequenced, state: ProducerState, newest: ProducerBatch): boolean {
   const countFrom = (sequence: number) => sequenceAfter(newest.lastSequence, sequenceCount - sequence) + 1
   const behind = countFrom(header.baseSequence)
-  if (behind > state.gapless || behind - header.lastOffsetDelta <= countFrom(state.batches[0]!.firstSequence))
-    return false
+  if (behind > state.gapless || behind - lastDeltaOf(header) <= countFrom(state.batches[0]!.firstSequence)) return false
   return header.baseSequence !== 0 || fingerprintOf(header) === state.firstFingerprint
 }
 

@@ -16,7 +16,6 @@ import type { Offset, SegmentId } from '../../base/ids.ts'
 import { InvariantViolation } from '../../base/invariant.ts'
 import { peekRope, type Rope, ropeOf, sliceRope } from '../../base/rope.ts'
 import type { Batch } from '../../chain/messages.ts'
-import { sequenced } from '../../chain/replica.ts'
 import type { Journal } from '../../cluster/journals.ts'
 import type { Timer } from '../../io/clock.ts'
 import { expireProducers, noteBatch, type ProducerTable, tableOf } from '../../log/producers.ts'
@@ -150,7 +149,7 @@ export class JournalWriter {
     const atBase = known === undefined ? (node().chain?.segments.get(id)?.producersAtBase ?? null) : null
     const { producers } = known ?? this.#begin(id, batch.base, tableOf(atBase ?? []), openedAt)
     const { base, end, producerId } = batch
-    noteBatch(producers, sequenced(batch), base, end, clock.nowMs(), batch.transaction ?? null)
+    noteBatch(producers, batch, base, end, clock.nowMs(), batch.transaction ?? null)
     // Copy the header, because a batch that is appended again after a roll gets its new offset and epoch in place.
     const header = Buffer.from(peekRope(cached, 0, batchHeaderBytes))
     const bytes = ropeOf(header, ...sliceRope(cached, batchHeaderBytes, cached.length).chunks)
