@@ -10,6 +10,7 @@ import { ropeOf, sliceRope } from '../base/rope.ts'
 import { offsetsTopicName } from '../config/topic-names.ts'
 import type { ProducerIdentity } from '../coordinator/transactions/requests.ts'
 import { readSealApi } from '../engine/integrity/repair-requests.ts'
+import { queuesOf } from '../services/queues/service.ts'
 import { MemoryDisk } from '../sim/testing/disk.ts'
 import { apis } from '../wire/api-keys.ts'
 import type { BatchOptions, RecordDraft } from '../wire/build-batch.ts'
@@ -445,7 +446,7 @@ const provocations: Partial<Record<KafkaErrorName, () => Promise<Seen>>> = {
   BROKER_NOT_AVAILABLE: async () => {
     const { broker, storage } = await testBroker()
     await storage.add('t')
-    const { queues } = broker.gateway('User:me')
+    const queues = queuesOf(broker.gateway('User:me'))
     await broker.close()
     const taken = await queues.take({ groupId, topic: 't' })
     return 'error' in taken ? taken.error : 'NONE'

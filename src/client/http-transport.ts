@@ -12,15 +12,11 @@ import {
   type Basis,
   type Bytes,
   bufferOf,
-  type CancelOutcome,
   type Delivery,
   type Once,
   type OutgoingRecord,
-  type QueueInfo,
   type QueueName,
-  type QueueSettings,
   type RecordContent,
-  type RetriedJobs,
   type Schedule,
   type Scheduled,
   type Timing,
@@ -59,9 +55,6 @@ const unnamedMs = 10_000
 const earlierRelease = 'the node runs an earlier release, which lacks this feature'
 const unknownRouteAdvice = `either the URL of connect() leads to another port or path than the HTTP API's, or ${earlierRelease}`
 
-/** The fields that a node of release 0.3.0 leaves out. */
-const olderInfo: Partial<QueueInfo> = { lastError: null, isPaused: false, holdsLog: false }
-
 export class HttpTransport implements Transport {
   readonly #client: HttpClient
   /** The timeout of one request: half of the queue's timeout, which leaves time to try another node if one hangs. */
@@ -76,8 +69,8 @@ export class HttpTransport implements Transport {
     this.#timeoutMs = timeoutMs / 2
   }
 
-  async setUp({ topic, group }: QueueName, settings: QueueSettings): Promise<void> {
-    bodyOf(await this.#post(groupPath(group, 'setup'), { topic, ...settings }))
+  async control<Result>(group: string, name: string, body: object): Promise<Result> {
+    return bodyOf(await this.#post(groupPath(group, name), body))
   }
 
   async add(topic: string, records: readonly OutgoingRecord[], once: Once): Promise<AddOutcome> {
@@ -136,22 +129,6 @@ export class HttpTransport implements Transport {
   async giveBack({ topic, group }: QueueName, receipts: readonly string[]): Promise<void> {
     const acknowledgements = receipts.map(receipt => ({ receipt, type: 'giveBack' }))
     bodyOf(await this.#post(groupPath(group, 'acknowledge'), { topic, acknowledgements }))
-  }
-
-  async info({ topic, group }: QueueName): Promise<QueueInfo> {
-    return { ...olderInfo, ...bodyOf<QueueInfo>(await this.#post(groupPath(group, 'info'), { topic })) }
-  }
-
-  async retryDead({ topic, group }: QueueName, job: Added | null): Promise<RetriedJobs> {
-    return bodyOf(await this.#post(groupPath(group, 'retry'), job === null ? {} : { job: { topic, ...job } }))
-  }
-
-  async cancel({ topic, group }: QueueName, job: Added): Promise<CancelOutcome> {
-    return bodyOf<{ outcome: CancelOutcome }>(await this.#post(groupPath(group, 'cancel'), { topic, ...job })).outcome
-  }
-
-  async pause({ group }: QueueName, isPaused: boolean): Promise<void> {
-    bodyOf(await this.#post(groupPath(group, isPaused ? 'pause' : 'resume'), {}))
   }
 
   async schedule(topic: string, name: string, timing: Timing, job: RecordContent): Promise<Scheduled> {

@@ -51,22 +51,18 @@ async function scripted(options: QueueOptions<unknown> = {}) {
   }
   const unused = () => Promise.reject(new Error('not asked in these tests'))
   const transport: Transport = {
-    setUp: async () => {},
+    control: (_group, name) => (name === 'setup' ? Promise.resolve({} as never) : new Promise(() => {})),
     add: (_topic, records, once) => {
       names.push(once)
       return ask(adds, records)
     },
     take: (_queue, max, waitMs, signal) => ask(takes, { max, waitMs, signal }),
     acknowledge: (_queue, sent) => ask(acknowledgements, sent),
-    info: () => new Promise(() => {}),
     giveBack: async (queue, receipts) =>
       void (await transport.acknowledge(
         queue,
         receipts.map(receipt => ({ receipt, type: 'giveBack' })),
       )),
-    retryDead: unused,
-    cancel: unused,
-    pause: unused,
     schedule: unused,
     schedules: unused,
     unschedule: unused,

@@ -17,6 +17,7 @@ import type {
   Added,
   Bytes,
   CancelOutcome,
+  Controls,
   OutgoingRecord,
   QueueInfo,
   QueueSettings,
@@ -168,7 +169,7 @@ export function queueOpener({ transport, clock = nodeClock, open = new OpenQueue
     const name = { topic: nameOf('topic', topic), group: nameOf('group', group) }
     const deps = { name, transport: transport(wholeNumber('timeoutMs', timeoutMs, 1)), clock, timeoutMs }
     const queue: Queue<T> = new OpenedQueue(deps, codecOf(codec), onError, open)
-    await retrying(deps, () => deps.transport.setUp(name, settings))
+    await retrying(deps, () => deps.transport.control(name.group, 'setup', { topic: name.topic, ...settings }))
     open.queues.add(queue)
     return queue
   }
@@ -244,27 +245,25 @@ class OpenedQueue<T> implements Queue<T> {
     return taking.finally(() => this.#waits.delete(wait))
   }
 
-  info(): Promise<QueueInfo> {
-    return this.#call(transport => transport.info(this.#deps.name))
+  async info(): Promise<QueueInfo> {
+    return { ...olderInfo, ...(await this.#control('info', { topic: this.topic })) }
   }
 
   async retryDead(...given: readonly Added[]): Promise<RetriedJobs> {
     // A job that is undefined by mistake must not retry all the others.
-    const job = given.length === 0 ? null : placeIn(this.topic, given[0])
-    return this.#call(transport => transport.retryDead(this.#deps.name, job))
+    return this.#control('retry', given.length === 0 ? {} : { job: this.#addressOf(given[0]) })
   }
 
   async cancel(job: Added): Promise<CancelOutcome> {
-    const place = placeIn(this.topic, job)
-    return this.#call(transport => transport.cancel(this.#deps.name, place))
+    return (await this.#control('cancel', this.#addressOf(job))).outcome
   }
 
-  pause(): Promise<void> {
-    return this.#call(transport => transport.pause(this.#deps.name, true))
+  async pause(): Promise<void> {
+    await this.#control('pause', {})
   }
 
-  resume(): Promise<void> {
-    return this.#call(transport => transport.pause(this.#deps.name, false))
+  async resume(): Promise<void> {
+    await this.#control('resume', {})
   }
 
   async schedule(name: string, timing: Timing, job: JobContent<T>): Promise<Scheduled> {
@@ -300,6 +299,14 @@ class OpenedQueue<T> implements Queue<T> {
     this.#isClosed = true
     await Promise.all([this.#adds.drained(), this.#locks.close(Promise.allSettled(this.#waits.values()))])
     this.#host.queues.delete(this)
+  }
+
+  #addressOf(job: Added | undefined) {
+    return { topic: this.topic, ...placeIn(this.topic, job) }
+  }
+
+  #control<Name extends keyof Controls>(name: Name, body: Controls[Name]['body']) {
+    return this.#call(transport => transport.control(this.group, name, body))
   }
 
   async #call<R>(call: (transport: Transport) => Promise<R>): Promise<R> {
@@ -367,5 +374,8 @@ function checkJob(job: unknown, names: readonly string[], owner: string): void {
   }
   checkOptions(job, names, owner)
 }
+
+/** The fields that a node of release 0.3.0 leaves out. */
+const olderInfo: Partial<QueueInfo> = { lastError: null, isPaused: false, holdsLog: false }
 
 const closed = () => new TidelogError('CLOSED', 'The queue is closed.')

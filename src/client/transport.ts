@@ -9,7 +9,11 @@ import { TidelogError } from '../base/errors.ts'
 export type Bytes = string | Uint8Array
 
 export interface Transport {
-  setUp(queue: QueueName, settings: QueueSettings): Promise<void>
+  control<Name extends keyof Controls>(
+    group: string,
+    name: Name,
+    body: Controls[Name]['body'],
+  ): Promise<Controls[Name]['result']>
   /**
    * Appends records. Returns an error in the outcome instead of rejecting, because some of the records may have been
    * written.
@@ -23,14 +27,22 @@ export interface Transport {
   acknowledge(queue: QueueName, acknowledgements: readonly Acknowledgement[]): Promise<readonly AcknowledgeResult[]>
   /** Frees jobs at no cost of an attempt. A node that cannot do that leaves them locked. */
   giveBack(queue: QueueName, receipts: readonly string[]): Promise<void>
-  info(queue: QueueName): Promise<QueueInfo>
-  /** Retries one dead job, or all for null. */
-  retryDead(queue: QueueName, job: Added | null): Promise<RetriedJobs>
-  cancel(queue: QueueName, job: Added): Promise<CancelOutcome>
-  pause(queue: QueueName, isPaused: boolean): Promise<void>
   schedule(topic: string, name: string, timing: Timing, job: RecordContent): Promise<Scheduled>
   schedules(topic: string): Promise<Schedule[]>
   unschedule(topic: string, name: string): Promise<boolean>
+}
+
+type OfTopic = { readonly topic: string }
+
+/** The operations on a queue whose bodies are plain JSON. Each is an HTTP route, and a method of the queue service. */
+export interface Controls {
+  readonly setup: { body: OfTopic & QueueSettings; result: unknown }
+  readonly info: { body: OfTopic; result: QueueInfo }
+  /** Retries one dead job, or all. */
+  readonly retry: { body: { readonly job?: OfTopic & Added }; result: RetriedJobs }
+  readonly cancel: { body: OfTopic & Added; result: { readonly outcome: CancelOutcome } }
+  readonly pause: { body: object; result: unknown }
+  readonly resume: { body: object; result: unknown }
 }
 
 export interface QueueName {

@@ -1,6 +1,7 @@
 /** A queue transport that calls a broker in this process directly. */
 import { type ErrorCode, TidelogError } from '../base/errors.ts'
 import type { TakenRecord } from '../broker/queues/api.ts'
+import type { Controls } from '../client/transport.ts'
 import {
   bufferOf,
   type Delivery,
@@ -11,11 +12,9 @@ import {
 import type { Done, Refused } from '../engine/api/refusals.ts'
 import { addHeader } from '../services/dedup/marks.ts'
 import type { AddedRecord } from '../services/gateway/add-records.ts'
-import { retryDeadJob } from '../services/gateway/admin/dead-jobs.ts'
 import type { Gateway } from '../services/gateway/gateway.ts'
-import { countQueue } from '../services/gateway/queue-counts.ts'
-import { cancelJob } from '../services/gateway/queue-setup.ts'
 import { kindOfRefusal, type RefusalKind } from '../services/gateway/refusal-kinds.ts'
+import { queuesOf } from '../services/queues/service.ts'
 
 /** Runs `work` with the in-process API (`Gateway`) of a broker that is currently serving. */
 export type WithGateway = <T>(work: (gateway: Gateway) => Promise<T>) => Promise<T>
@@ -33,15 +32,21 @@ const codes: Readonly<Record<RefusalKind, ErrorCode>> = {
   unavailable: 'OVERLOADED',
 }
 
+/** Its type makes the compiler check that the service has each control, with the client's body and result. */
+const controlsOf: (gateway: Gateway) => {
+  [Name in keyof Controls]: (group: string, body: Controls[Name]['body']) => Promise<Done<Controls[Name]['result']>>
+} = queuesOf
+
 export function embeddedTransport(withGateway: WithGateway): Transport {
-  const ask = async <T>(work: (gateway: Gateway) => Promise<Done<T>>): Promise<T> => {
+  const ask = async <T>(work: (gateway: Gateway) => Promise<Done<T>>) => {
     const done = await withGateway(work)
     if (done.error !== 'NONE') throw errorOf(done as Refused)
-    return done as T
+    return done as { readonly error: 'NONE' } & T
   }
   return {
-    async setUp({ topic, group }, settings) {
-      await ask(gateway => gateway.setUpQueue(group, topic, settings))
+    async control(group, name, body) {
+      const { error: _, ...result } = await ask<object>(gateway => controlsOf(gateway)[name](group, body))
+      return result as never
     },
     async add(topic, records, once) {
       const { places, refusal, basis } = await withGateway(gateway =>
@@ -51,31 +56,16 @@ export function embeddedTransport(withGateway: WithGateway): Transport {
       return { places, basis, error: new TidelogError('OVERLOADED', refusal.message), isStale: true }
     },
     async take({ topic, group }, recordsMax, waitMs, signal) {
-      const taken = await ask(({ queues }) => queues.take({ groupId: group, topic, recordsMax, waitMs, signal }))
+      const taken = await ask(gateway => queuesOf(gateway).take({ groupId: group, topic, recordsMax, waitMs, signal }))
       return taken.records.map(deliveryOf)
     },
     async acknowledge({ topic, group }, acknowledgements) {
-      const { results } = await ask(({ queues }) => queues.acknowledge(group, topic, acknowledgements))
+      const { results } = await ask(gateway => queuesOf(gateway).acknowledge(group, topic, acknowledgements))
       return results.map(result => (result.error === 'NONE' ? result.lockMs : errorOf(result)))
     },
     async giveBack({ topic, group }, receipts) {
       const acknowledgements = receipts.map(receipt => ({ receipt, type: 'giveBack' as const }))
-      await ask(({ queues }) => queues.acknowledge(group, topic, acknowledgements))
-    },
-    async info({ topic, group }) {
-      return (await ask(gateway => countQueue(gateway, group, topic))).counts
-    },
-    async retryDead({ topic, group }, job) {
-      const { retried, skipped } = await ask(gateway =>
-        job === null ? gateway.queues.retry(group) : retryDeadJob(gateway, group, { topic, ...job }),
-      )
-      return { retried, skipped }
-    },
-    async cancel({ topic, group }, job) {
-      return (await ask(gateway => cancelJob(gateway, group, topic, job))).outcome
-    },
-    async pause({ group }, isPaused) {
-      await ask(gateway => gateway.pauseQueue(group, isPaused))
+      await ask(gateway => queuesOf(gateway).acknowledge(group, topic, acknowledgements))
     },
     async schedule(topic, name, timing, job) {
       const { nextMs } = await ask(({ schedules }) => schedules.set(topic, name, timing, contentOf(job)))

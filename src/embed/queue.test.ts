@@ -4,6 +4,7 @@ import { type Connection, connect } from '../client/connection.ts'
 import type { Job } from '../client/job.ts'
 import type { OpenQueue, Queue } from '../client/queue.ts'
 import { pause } from '../platform/real-time.ts'
+import { queuesOf } from '../services/queues/service.ts'
 import { type EmbeddedBroker, startBroker } from './broker.ts'
 import { startCluster } from './cluster.ts'
 
@@ -143,7 +144,7 @@ for (const way of ['in the program', 'over HTTP']) {
       await using senders = await open('late', { group: 'senders' })
       await using _ = await open('early', { group: 'senders' })
       await using late = await open('late')
-      const listed = await broker.withGateway(({ queues }) => queues.describe('late'))
+      const listed = await broker.withGateway(gateway => queuesOf(gateway).describe('late'))
       assert.equal(listed.error, 'GROUP_ID_NOT_FOUND')
       const refusal = { code: 'REFUSED', message: /has the queues? senders\./ }
       for (const producer of [early, late]) {

@@ -11,6 +11,7 @@ import { groupId, ok, topic } from '../../src/broker/queues/testing/queue-world.
 import { machineClock, startNode, type TestNode } from '../../src/broker/testing/engine-broker.ts'
 import { brokerConfigs } from '../../src/config/configs.ts'
 import { type GroupConfigValues, setGroupConfigs } from '../../src/engine/api/group-configs.ts'
+import { queuesOf } from '../../src/services/queues/service.ts'
 import { MemoryDisk } from '../../src/sim/testing/disk.ts'
 
 const million = 1_000_000
@@ -32,7 +33,7 @@ async function fill(node: TestNode, group: GroupConfigValues, dueMs?: number): P
 }
 
 async function failAll(node: TestNode, type: Acknowledgement['type']): Promise<void> {
-  const { queues } = gatewayOf(node)
+  const queues = queuesOf(gatewayOf(node))
   for (let failed = 0; failed < million; await setImmediate()) {
     const { records } = ok(await queues.take({ groupId, topic, recordsMax: perRequest, waitMs: 10_000 }))
     assert.equal(records[0]?.offset, failed)
@@ -43,7 +44,7 @@ async function failAll(node: TestNode, type: Acknowledgement['type']): Promise<v
 }
 
 async function counts(node: TestNode) {
-  return ok(await gatewayOf(node).queues.describe(groupId, topic)).partitions[0]?.counts
+  return ok(await queuesOf(gatewayOf(node)).describe(groupId, topic)).partitions[0]?.counts
 }
 
 async function besideProducer(t: TestContext, node: TestNode, work: () => Promise<void>): Promise<void> {
@@ -83,7 +84,7 @@ test('a million jobs are due in the same millisecond, and all are rejected while
   await using node = await startNode(new MemoryDisk({}), { set, clock })
   await fill(node, { 'errors.deadletterqueue.topic.name': 'dlq.missing' }, clock.nowMs() + hourMs)
   await besideProducer(t, node, async () => {
-    do assert.deepEqual(ok(await gatewayOf(node).queues.take({ groupId, topic })).records, [])
+    do assert.deepEqual(ok(await queuesOf(gatewayOf(node)).take({ groupId, topic })).records, [])
     while ((await counts(node))?.delayed !== million)
     aheadMs = hourMs
     await failAll(node, 'reject')

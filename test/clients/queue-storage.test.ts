@@ -4,6 +4,7 @@ import { test } from 'node:test'
 import { numbered, ok } from '../../src/broker/queues/testing/queue-world.ts'
 import { EngineCluster } from '../../src/broker/testing/engine-cluster.ts'
 import { MemoryStore } from '../../src/engine/tiering/testing/tiering.ts'
+import { queuesOf } from '../../src/services/queues/service.ts'
 
 const set = {
   'offsets.topic.num.partitions': '1',
@@ -32,7 +33,7 @@ for (const [kind, configs] of Object.entries(kinds)) {
     const accepted = new Set<string>()
     const workUntil = async (count: number) => {
       for (let turn = 0; accepted.size < count; turn++) {
-        const at = (step: number) => gateway(cluster.running[(turn + step) % cluster.running.length]).queues
+        const at = (step: number) => queuesOf(gateway(cluster.running[(turn + step) % cluster.running.length]))
         const taken = await at(0).take({ groupId: 'workers', topic: 'jobs', recordsMax: 5, waitMs: 1000 })
         assert.ok(turn < 200, `no progress: ${JSON.stringify(taken)}`)
         if (taken.error !== 'NONE') continue
@@ -50,7 +51,7 @@ for (const [kind, configs] of Object.entries(kinds)) {
     await cluster.restart(leader)
     await cluster.stop(cluster.node(cluster.running.find(id => id !== leader)!).broker.groups.coordinatorOf('workers'))
     await workUntil(100)
-    const { partitions } = ok(await gateway().queues.describe('workers'))
+    const { partitions } = ok(await queuesOf(gateway()).describe('workers'))
     assert.partialDeepStrictEqual(partitions, [{ counts: { startOffset: 100, ready: 0, locked: 0, dead: 0 } }])
   })
 }

@@ -3,6 +3,7 @@ import assert from 'node:assert/strict'
 import type { Offset } from '../../src/base/ids.ts'
 import { encodeConsumerAssignment } from '../../src/coordinator/groups/model/assignment.ts'
 import type { ClusterBroker } from '../../src/embed/cluster.ts'
+import { queuesOf } from '../../src/services/queues/service.ts'
 import { apis } from '../../src/wire/api-keys.ts'
 import { GroupMember } from '../support/group-member.ts'
 
@@ -51,14 +52,14 @@ export async function queueWithDead(
 ) {
   const settings = { partitions: 1, deadLetters, order: 'key', lockMs: 600_000 }
   await broker.withGateway(async gateway => {
-    assert.equal((await gateway.setUpQueue(name, name, settings)).error, 'NONE')
+    assert.equal((await queuesOf(gateway).setup(name, { topic: name, ...settings })).error, 'NONE')
     const job = (key: string, value: string | Buffer) => ({
       key: Buffer.from(key),
       value: Buffer.from(value),
       headers: [],
     })
     const take = async (recordsMax: number) => {
-      const taken = await gateway.queues.take({ groupId: name, topic: name, recordsMax, waitMs: 10_000 })
+      const taken = await queuesOf(gateway).take({ groupId: name, topic: name, recordsMax, waitMs: 10_000 })
       assert.ok(taken.error === 'NONE' && taken.records.length === recordsMax)
       return taken.records
     }
@@ -67,12 +68,12 @@ export async function queueWithDead(
       dead.map((value, i) => job(`user-${i}`, value)),
     )
     const receipts = (await take(dead.length)).map(({ receipt }) => ({ receipt, type: 'reject' as const }))
-    await gateway.queues.acknowledge(name, name, receipts)
+    await queuesOf(gateway).acknowledge(name, name, receipts)
     await gateway.addRecords(name, [job('a', 'locked'), job('a', 'blocked')])
     await take(1)
     await gateway.addRecords(name, [{ ...job('b', 'delayed'), delayMs: 3_600_000 }, job('c', 'ready')])
     for (;;) {
-      const described = await gateway.queues.describe(name, name)
+      const described = await queuesOf(gateway).describe(name, name)
       if (described.error === 'NONE' && described.partitions[0]?.counts?.deadLettersWaiting === 0) return
       await new Promise(resolve => setTimeout(resolve, 10))
     }

@@ -4,6 +4,7 @@ import { test } from 'node:test'
 import type { Page } from 'playwright-core'
 import type { ClusterBroker } from '../../src/embed/cluster.ts'
 import { startBroker } from '../../src/index.ts'
+import { queuesOf } from '../../src/services/queues/service.ts'
 import { startCluster } from '../../src/testing.ts'
 import { openConsole } from './browser.ts'
 import { queueWithDead } from './groups.ts'
@@ -89,7 +90,7 @@ test('one job is cancelled, and one is retried, and the others stay as they are'
   await rowOf(page, '"unwanted"').waitFor({ state: 'detached' })
 
   await button(page, 'Cancel partition 0, offset 3').click()
-  await broker.withGateway(({ queues }) => queues.cancel('mail', 'mail', { partition: 0, offset: 3 }))
+  await broker.withGateway(gateway => queuesOf(gateway).cancelJob('mail', 'mail', { partition: 0, offset: 3 }))
   await confirm(page, 'Cancel job')
   await page.getByText('The job is already finished or cancelled.').waitFor()
   await confirm(page, 'Keep job')

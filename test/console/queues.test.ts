@@ -2,6 +2,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { startBroker } from '../../src/index.ts'
+import { queuesOf } from '../../src/services/queues/service.ts'
 import { openConsole } from './browser.ts'
 import { logIn } from './login.ts'
 import { cellsOf } from './rows.ts'
@@ -49,7 +50,7 @@ test("a queue's settings are shown to a user who may describe its configs", asyn
   const settings = { attempts: 3, backoffMs: 90_000, order: 'key', deadLetters: 'dlq.mail' } as const
   await (await broker.queue('mail', settings)).take({ waitMs: 0 })
   const more = { rateMax: 5, ratePerMs: 60_000, keepUnfinished: true }
-  await broker.withGateway(gateway => gateway.setUpQueue('mail', 'mail', more))
+  await broker.withGateway(gateway => queuesOf(gateway).setup('mail', { topic: 'mail', ...more }))
   await broker.addUser('admin', 'admin-secret')
   await broker.addUser('ada', 'ada-secret')
   await broker.addRule({ user: 'ada', operations: 'describe', topic: 'mail', group: 'mail' })

@@ -4,6 +4,7 @@ import { after, before, describe, test } from 'node:test'
 import { startCluster, type TestCluster } from '../../src/embed/cluster.ts'
 import { startBroker } from '../../src/index.ts'
 import type * as T from '../../src/services/gateway/admin/types.ts'
+import { queuesOf } from '../../src/services/queues/service.ts'
 import { apis } from '../../src/wire/api-keys.ts'
 import { KafkaClient } from '../support/kafka-client.ts'
 import { type Api, apiAt, basic } from '../support/openapi.ts'
@@ -342,7 +343,7 @@ describe('in a cluster', () => {
       ],
     )
     assert.equal(second.next, null)
-    await cluster.broker(2).withGateway(({ queues }) => queues.retry('mail'))
+    await cluster.broker(2).withGateway(gateway => queuesOf(gateway).retry('mail'))
     assert.deepEqual((await at(1).get<T.DeadJobs>('groups/mail/dead')).jobs, [])
     assert.equal((await at(1).get<T.DeadJobs>('groups/sms/dead')).jobs.length, 1)
     await at(3).ok('POST', 'groups/mail/reset', await at(2).get('groups/mail/reset?to=latest'))

@@ -1,6 +1,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { emptyRope, sliceRope } from '../../base/rope.ts'
+import { queuesOf } from '../../services/queues/service.ts'
 import { TextService } from '../../services/text/text-service.ts'
 import { apis } from '../../wire/api-keys.ts'
 import { encodeRequest } from '../../wire/exchange.ts'
@@ -228,7 +229,7 @@ test('a take from a queue counts for the consumer quota of its caller, and an em
   await set({ user: 'ada' }, 1_000, 'consumer_byte_rate')
   const gateway = broker.gateway('User:ada')
   const take = async () => {
-    const taken = await gateway.queues.take({ groupId: 'workers', topic: 'jobs' })
+    const taken = await queuesOf(gateway).take({ groupId: 'workers', topic: 'jobs' })
     return [taken.error === 'NONE' && taken.records.length, Math.round(gateway.owedMs(['consumer_byte_rate']) / 1000)]
   }
   assert.deepEqual(await take(), [0, 0])

@@ -11,6 +11,7 @@ import { aclsOf } from '../../security/acl-spec.ts'
 import { listLimits, type TenantLimits } from '../../security/tenants.ts'
 import { problemOf } from '../../server/http/writes/refusals.ts'
 import { copyBatchesApi, linkTopicsApi } from '../../services/links/messages.ts'
+import { queuesOf } from '../../services/queues/service.ts'
 import { changeTenantApi, describeTenantsApi } from '../../services/tenants/messages.ts'
 import { type Api, apis } from '../../wire/api-keys.ts'
 import { encodeRequest } from '../../wire/exchange.ts'
@@ -146,7 +147,7 @@ test('no API shows or changes anything of another tenant, whatever the ACLs allo
   for (const tenant of ['acme', 'globex']) {
     const own = broker.gateway(`User:${tenant}/admin`)
     for (const topic of [`${tenant}.topic`, `${tenant}.hidden`]) {
-      ok(await until(own.setUpQueue(`${tenant}.queue`, topic, { deadLetters: `dlq.${tenant}.letters` })))
+      ok(await until(queuesOf(own).setup(`${tenant}.queue`, { topic, deadLetters: `dlq.${tenant}.letters` })))
       ok(await until(own.produce(topic, 0, [{ value: Buffer.from(`${tenant}-value`) }])))
       ok(await until(own.schedules.set(topic, 'tick', { cron: '0 0 29 2 *' }, { value: Buffer.from(tenant) })))
       // The operator has given each tenant's group an offset in the other's topic too.
@@ -334,7 +335,7 @@ test('a tenant at its limit on bytes stores nothing more, but reads, and produce
   const { broker, ask, storage, until, ...node } = await world({ partitions: 2, bytes: 2 * mebibyte })
   const own = broker.gateway('User:acme/admin')
   const settings = { deadLetters: 'dlq.acme.jobs', partitions: 1 }
-  ok(await until(own.setUpQueue('acme.workers', 'acme.jobs', settings)))
+  ok(await until(queuesOf(own).setup('acme.workers', { topic: 'acme.jobs', ...settings })))
   const produce = () => until(own.produce('acme.jobs', 0, [{ value: Buffer.alloc(300_000) }]))
   let stored = 0
   while (stored < 20 && (await produce()).error === 'NONE') stored++
@@ -347,8 +348,12 @@ test('a tenant at its limit on bytes stores nothing more, but reads, and produce
   await storage.add('globex.jobs')
   ok(await until(broker.gateway('User:globex/admin').produce('globex.jobs', 0, [{ value: Buffer.alloc(1) }])))
 
-  const { records } = ok(await until(own.queues.take({ groupId: 'acme.workers', topic: 'acme.jobs', recordsMax: 1 })))
-  await until(own.queues.acknowledge('acme.workers', 'acme.jobs', [{ receipt: records[0]!.receipt, type: 'reject' }]))
+  const { records } = ok(
+    await until(queuesOf(own).take({ groupId: 'acme.workers', topic: 'acme.jobs', recordsMax: 1 })),
+  )
+  await until(
+    queuesOf(own).acknowledge('acme.workers', 'acme.jobs', [{ receipt: records[0]!.receipt, type: 'reject' }]),
+  )
   ok(await until(own.schedules.set('acme.jobs', 'tick', { everyMs: 1000 }, { value: Buffer.from('x') })))
   await node.clock.run(3000)
   const ends = () => ['acme.jobs', 'dlq.acme.jobs'].map(name => storage.topicByName(name)!.partitions[0]!.highWatermark)
@@ -393,7 +398,7 @@ test('dead letters neither leave a tenant nor enter one', async () => {
   const { broker, storage, until, clock } = node
   const root = broker.gateway('User:root')
   const setUp = async (groupId: string, deadLetters: string) =>
-    (await until(root.setUpQueue(groupId, `${groupId}-jobs`, { deadLetters }))).error
+    (await until(queuesOf(root).setup(groupId, { topic: `${groupId}-jobs`, deadLetters }))).error
   for (const topic of ['dlq.globex.a', 'dlq.shared']) assert.equal(await setUp('acme.a', topic), 'INVALID_CONFIG')
   assert.equal(await setUp('plain', 'dlq.acme.a'), 'INVALID_CONFIG')
   assert.deepEqual(storage.created, [])
@@ -401,10 +406,10 @@ test('dead letters neither leave a tenant nor enter one', async () => {
   assert.equal(await setUp('old.a', 'dlq.shared'), 'NONE')
   assert.equal(await changeTenant(node, 'add', 'old', {}, true), 'NONE')
   ok(await until(root.produce('old.a-jobs', 0, [{ value: Buffer.from('x') }])))
-  const { records } = ok(await until(root.queues.take({ groupId: 'old.a', topic: 'old.a-jobs' })))
-  await until(root.queues.acknowledge('old.a', 'old.a-jobs', [{ receipt: records[0]!.receipt, type: 'reject' }]))
+  const { records } = ok(await until(queuesOf(root).take({ groupId: 'old.a', topic: 'old.a-jobs' })))
+  await until(queuesOf(root).acknowledge('old.a', 'old.a-jobs', [{ receipt: records[0]!.receipt, type: 'reject' }]))
   await clock.run(2000)
-  assert.match(textOf(await until(root.queues.describe('old.a'))), /must begin with 'dlq\.old\.'/)
+  assert.match(textOf(await until(queuesOf(root).describe('old.a'))), /must begin with 'dlq\.old\.'/)
   assert.equal(await setUp('old.a', 'dlq.old.a'), 'NONE')
   await clock.run(2000)
   const endOf = (name: string) => storage.topicByName(name)?.partitions[0]?.highWatermark
@@ -422,22 +427,22 @@ test("a job's dead letter stays in the tenant of the job's topic, whatever its g
   ] as const
   for (const [groupId, topic] of pairs) {
     const deadLetters = `dlq.${groupId}`
-    ok(await until(root.setUpQueue(groupId, `${groupId}-own`, { deadLetters })))
-    ok(await until(root.setUpQueue(groupId, topic, {})))
+    ok(await until(queuesOf(root).setup(groupId, { topic: `${groupId}-own`, deadLetters })))
+    ok(await until(queuesOf(root).setup(groupId, { topic })))
     ok(await until(root.produce(topic, 0, [{ value: Buffer.from('secret') }])))
-    const { records } = ok(await until(root.queues.take({ groupId, topic })))
+    const { records } = ok(await until(queuesOf(root).take({ groupId, topic })))
     await until(
-      root.queues.acknowledge(groupId, topic, [{ receipt: records[0]!.receipt, type: 'reject', error: 'secret' }]),
+      queuesOf(root).acknowledge(groupId, topic, [{ receipt: records[0]!.receipt, type: 'reject', error: 'secret' }]),
     )
     await clock.run(2000)
     assert.equal(storage.topicByName(deadLetters)?.partitions[0]?.highWatermark, 0, groupId)
-    assert.match(textOf(await until(root.queues.describe(groupId))), /"deadLettersWaiting":1,[^}]*same tenant/)
+    assert.match(textOf(await until(queuesOf(root).describe(groupId))), /"deadLettersWaiting":1,[^}]*same tenant/)
     assert.match(
-      textOf(await until(root.setUpQueue(`${groupId}2`, topic, { deadLetters }))),
+      textOf(await until(queuesOf(root).setup(`${groupId}2`, { topic, deadLetters }))),
       /INVALID_CONFIG.*same tenant/,
     )
   }
-  const own = broker.gateway('User:acme/admin').queues
+  const own = queuesOf(broker.gateway('User:acme/admin'))
   assert.doesNotMatch(textOf(ok(await until(own.describe('acme.a')))), /globex|secret/)
   assert.equal(
     (await own.list('acme.a', 'globex.jobs', { state: 'locked', limit: 1, resumeAt: null })).error,
@@ -449,7 +454,7 @@ test("a job's dead letter stays in the tenant of the job's topic, whatever its g
   await until(ask(apis.incrementalAlterConfigs, 1, { resources, validateOnly: false }, as('root')))
   await clock.run(3000)
   assert.doesNotMatch(
-    textOf(ok(await until(root.queues.describe('plain')))),
+    textOf(ok(await until(queuesOf(root).describe('plain')))),
     /"deadLettersWaiting":1/,
     'the advice works',
   )
@@ -460,21 +465,21 @@ test("a retry does not deliver a tenant's record as a job of a topic outside it"
   const { broker, until, ask, clock } = await world()
   const root = broker.gateway('User:root')
   const groupId = 'acme.a'
-  ok(await until(root.setUpQueue(groupId, 'acme.jobs', { deadLetters: 'dlq.acme.a' })))
+  ok(await until(queuesOf(root).setup(groupId, { topic: 'acme.jobs', deadLetters: 'dlq.acme.a' })))
   const delivered = []
   for (const topic of ['acme.jobs', 'globex.jobs']) {
-    ok(await until(root.setUpQueue(groupId, topic, {})))
+    ok(await until(queuesOf(root).setup(groupId, { topic })))
     ok(await until(root.produce(topic, 0, [{ value: Buffer.from('job') }])))
-    const { records } = ok(await until(root.queues.take({ groupId, topic })))
-    await until(root.queues.acknowledge(groupId, topic, [{ receipt: records[0]!.receipt, type: 'accept' }]))
+    const { records } = ok(await until(queuesOf(root).take({ groupId, topic })))
+    await until(queuesOf(root).acknowledge(groupId, topic, [{ receipt: records[0]!.receipt, type: 'accept' }]))
     const topics = [{ name: topic, partitions: [{ partitionIndex: 0, offset: -1 }] }]
     await until(ask(apis.deleteRecords, 2, { topics, timeoutMs: 5000 }, as('root')))
     await clock.run(2000)
     const facts = Object.entries({ group: groupId, topic, partition: '0', offset: '0' })
     const headers = facts.map(([name, value]) => [`__dlq.errors.${name}`, Buffer.from(value)] as const)
     ok(await until(broker.gateway('User:acme/admin').produce('dlq.acme.a', 0, [{ value: Buffer.from('x'), headers }])))
-    ok(await until(root.queues.retry(groupId)))
-    delivered.push(ok(await until(root.queues.take({ groupId, topic }))).records.length)
+    ok(await until(queuesOf(root).retry(groupId)))
+    delivered.push(ok(await until(queuesOf(root).take({ groupId, topic }))).records.length)
   }
   assert.deepEqual(delivered, [1, 0])
   await until(broker.close())

@@ -1,69 +1,8 @@
-/**
- * The queue API for HTTP, the text protocol and embedding programs. It works at any node, under the caller's ACLs and
- * quotas. A queue is a share group on a topic. Errors are returned as values; a rejected promise means an invariant
- * violation or a disk failure.
- */
+/** What the operations on queues (`services/queues/service.ts`) take and return. */
 import type { Offset } from '../../base/ids.ts'
-import type { Done } from '../../engine/api/refusals.ts'
 import type { JobError } from '../../queues/types.ts'
 import type { KafkaRecord } from '../../wire/records.ts'
 import type { Excerpt } from './excerpts.ts'
-
-export interface Queues {
-  /**
-   * Creates the queue if the group has no state for the topic, so that it is listed before a worker has used it. Needs
-   * READ or ALTER_CONFIGS on the group, and DESCRIBE on the topic.
-   */
-  create(groupId: string, topic: string): Promise<Done>
-  /**
-   * Locks records at one partition leader and returns them. Resolves as soon as a record is available, or with none
-   * after `waitMs`. Needs READ on the group and on the topic. Charges `consumer_byte_rate`; as after a read, the caller
-   * must apply the throttle time.
-   */
-  take(request: TakeRequest): Promise<Done<Taken>>
-  /**
-   * Resolves when all acknowledgements are durable, with one result for each, in order. Needs READ on the group and on
-   * the topic.
-   */
-  acknowledge(
-    groupId: string,
-    topic: string,
-    acknowledgements: readonly Acknowledgement[],
-  ): Promise<Done<{ readonly results: readonly Done<Acknowledged>[] }>>
-  /**
-   * Returns the queue's job counts for all partitions of `topic`. Without a topic, it covers every topic that the group
-   * has used and the caller may describe. Needs DESCRIBE on the group.
-   *
-   * With `scrape` (for metrics), the call waits at most `scrape.waitMs` for leaders, and a leader that is short of
-   * memory does not load the queue just to count it. `hasBegun` is true if the group has stored state for one of the
-   * topics, and a worker has asked it for a record.
-   */
-  describe(
-    groupId: string,
-    topic?: string,
-    scrape?: Scrape,
-  ): Promise<Done<{ readonly partitions: readonly QueueDescription[]; readonly hasBegun: boolean }>>
-  /**
-   * Requeues the records that the group's dead letters refer to, with a delivery count of 0. Each dead letter is
-   * retried once. Needs READ on the group, on its dead-letter topic and on the records' topics.
-   */
-  retry(groupId: string): Promise<Done<Retried>>
-  /** Like `retry`, for the dead letter at `letter` if that refers to `job`. Both counts are 0 if it does not. */
-  retryOne(groupId: string, job: JobAddress, letter: JobPlace): Promise<Done<Retried>>
-  /** Returns those offsets in a partition of the group's dead-letter topic that are retried. Needs DESCRIBE on the group. */
-  retriedAmong(
-    groupId: string,
-    letterTopic: string,
-    partition: number,
-    offsets: readonly number[],
-  ): Promise<Done<{ readonly offsets: ReadonlySet<number> }>>
-  /** Finishes a job that no worker has locked. Resolves when that is durable. Needs READ on the group and on the topic. */
-  cancel(groupId: string, topic: string, job: JobPlace): Promise<Done<{ readonly outcome: CancelOutcome }>>
-  /** Lists jobs by partition and offset. Needs DESCRIBE on the group and READ on the topic. */
-  list(groupId: string, topic: string, page: JobPage): Promise<Done<JobList>>
-  /** Makes the running nodes apply the group's newest configs now. It waits two seconds at most for a node. */
-  spreadConfigs(groupId: string): Promise<void>
-}
 
 export interface JobPlace {
   readonly partition: number
@@ -176,6 +115,11 @@ export interface Acknowledgement {
 export interface Acknowledged {
   /** After `renew`: how long the lock lasts from now. Otherwise 0. */
   readonly lockMs: number
+}
+
+export interface DescribedQueue {
+  readonly partitions: readonly QueueDescription[]
+  readonly hasBegun: boolean
 }
 
 export interface QueueDescription {

@@ -3,11 +3,12 @@ import { test } from 'node:test'
 import type { Offset } from '../../base/ids.ts'
 import { retryGroupPrefix } from '../../coordinator/groups/model/internal-groups.ts'
 import { configuredGroupsMax } from '../../engine/api/group-config-store.ts'
+import { queuesOf } from '../../services/queues/service.ts'
 import { groupId, ok, QueueWorld, topic } from './testing/queue-world.ts'
 
 const gatewayOf = (world: QueueWorld, node = 1) => world.broker(node).gateway('User:ada')
 const open = (world: QueueWorld, id = groupId, node = 1) =>
-  world.until(gatewayOf(world, node).setUpQueue(id, topic, { attempts: 2, deadLetters: 'dlq.jobs' }))
+  world.until(queuesOf(gatewayOf(world, node)).setup(id, { topic, attempts: 2, deadLetters: 'dlq.jobs' }))
 const hasSettings = (world: QueueWorld, id = groupId) =>
   world.cluster.node(1).groupConfigs.overrides(id).get('share.delivery.count.limit') === '2'
 
@@ -116,7 +117,7 @@ test('a topic that another node deletes within a second of its creation leaves n
   await using world = await QueueWorld.start({ nodes: 3 })
   const gateway = gatewayOf(world, 3)
   for (const name of ['of-queue', 'of-group']) await world.createTopic(name)
-  ok(await world.until(gateway.setUpQueue(groupId, 'of-queue', {})))
+  ok(await world.until(queuesOf(gateway).setup(groupId, { topic: 'of-queue' })))
   ok(await world.until(gateway.commit('readers', 'of-group', 0, 0 as Offset)))
   for (const name of ['of-queue', 'of-group']) ok(await world.until(gateway.deleteTopic(name)))
   await world.clock.run(2000)

@@ -2,8 +2,7 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import type { Offset } from '../../base/ids.ts'
 import type { Partition } from '../../engine/partition/partition.ts'
-import { deadJobs, retryDeadJob } from '../../services/gateway/admin/dead-jobs.ts'
-import { countQueue } from '../../services/gateway/queue-counts.ts'
+import { queuesOf } from '../../services/queues/service.ts'
 import { ManualClock } from '../../sim/testing/clock.ts'
 import { MemoryDisk } from '../../sim/testing/disk.ts'
 import { startNode } from '../testing/engine-broker.ts'
@@ -15,11 +14,11 @@ const letters = 'dlq.jobs'
 const gatewayOf = (world: QueueWorld, node = 1) => world.broker(node).gateway('User:ada')
 
 async function setUp(world: QueueWorld, settings: object = {}): Promise<void> {
-  ok(await world.until(gatewayOf(world).setUpQueue(groupId, topic, settings)))
+  ok(await world.until(queuesOf(gatewayOf(world)).setup(groupId, { topic, ...settings })))
 }
 
 async function info(world: QueueWorld, node = 1) {
-  return ok(await world.until(countQueue(gatewayOf(world, node), groupId, topic))).counts
+  return ok(await world.until(queuesOf(gatewayOf(world, node)).info(groupId, { topic })))
 }
 
 async function send(world: QueueWorld, record: TakenRecord | undefined, rest: Omit<Acknowledgement, 'receipt'>) {
@@ -31,7 +30,7 @@ async function dead(world: QueueWorld) {
   await world.clock.run(100)
   const gateway = gatewayOf(world)
   const page = { limit: 100, resumeAt: null }
-  return ok(await world.until(gateway.withContext('admin', context => deadJobs(context, gateway, groupId, page)))).jobs
+  return ok(await world.until(queuesOf(gateway).deadJobs(groupId, page))).jobs
 }
 
 test('a queue is listed and counted from its setup on, and its first worker still decides the isolation', async () => {
@@ -84,7 +83,7 @@ test("a job's last error is cut, reaches its dead letter through a move, and sta
 const at = (offset: number, partition = 0) => ({ topic, partition, offset })
 
 async function cancel(world: QueueWorld, offset: number, partition = 0) {
-  return ok(await world.until(world.queues().cancel(groupId, topic, { partition, offset }))).outcome
+  return ok(await world.until(world.queues().cancelJob(groupId, topic, { partition, offset }))).outcome
 }
 
 test('a cancellation in an unknown queue is refused, and stores nothing', async () => {
@@ -94,10 +93,13 @@ test('a cancellation in an unknown queue is refused, and stores nothing', async 
   await world.add(['a'])
   const gateway = gatewayOf(world, 2)
   const refusals = await world.until(
-    Promise.all([gateway.queues.cancel('wrokers', topic, at(0)), gateway.queues.cancel(groupId, 'other', at(0))]),
+    Promise.all([
+      queuesOf(gateway).cancelJob('wrokers', topic, at(0)),
+      queuesOf(gateway).cancelJob(groupId, 'other', at(0)),
+    ]),
   )
   for (const refusal of refusals) assert.match('message' in refusal ? refusal.message : '', /has no queue/)
-  assert.equal((await world.until(gateway.queues.describe('wrokers'))).error, 'GROUP_ID_NOT_FOUND')
+  assert.equal((await world.until(queuesOf(gateway).describe('wrokers'))).error, 'GROUP_ID_NOT_FOUND')
 })
 
 test('a paused queue delivers nothing at any node, and a waiting take goes on as soon as it is resumed', async () => {
@@ -105,7 +107,7 @@ test('a paused queue delivers nothing at any node, and a waiting take goes on as
   world.cluster.lead(topic, 0, 2)
   await world.add(['running', 'waiting'])
   const running = await world.take({ recordsMax: 1 })
-  ok(await world.until(gatewayOf(world).pauseQueue(groupId, true)))
+  ok(await world.until(queuesOf(gatewayOf(world)).pause(groupId)))
   assert.deepEqual(await world.take({ waitMs: 3000 }), [])
   assert.deepEqual(await world.acknowledge(running), ['NONE'])
   await world.restart(2)
@@ -113,7 +115,7 @@ test('a paused queue delivers nothing at any node, and a waiting take goes on as
   assert.deepEqual({ isPaused, ready }, { isPaused: true, ready: 1 })
   const taking = world.queues().take({ groupId, topic, waitMs: 30_000 })
   await world.clock.run(10)
-  ok(await world.until(gatewayOf(world).pauseQueue(groupId, false)))
+  ok(await world.until(queuesOf(gatewayOf(world)).resume(groupId)))
   assert.deepEqual(valuesOf(ok(await world.until(taking, 100)).records), ['waiting'])
 })
 
@@ -171,7 +173,7 @@ test('one dead job is retried once, and leaves the list of dead jobs', async () 
   await world.acknowledge(await world.take(), 'reject')
   const listed = await dead(world)
   const retry = async (offset: number, letter?: JobPlace) =>
-    ok(await retryDeadJob(gatewayOf(world), groupId, at(offset), letter)).retried
+    ok(await queuesOf(gatewayOf(world)).retry(groupId, { job: at(offset), letter: letter })).retried
   const twice = await world.until(Promise.all([retry(1, listed[1]?.letter), retry(1, listed[1]?.letter)]))
   assert.deepEqual(twice.sort(), [0, 1])
   assert.equal(await world.until(retry(3)), 1)
@@ -304,26 +306,26 @@ test('retention by time waits for the unfinished jobs of a group that keeps them
   const node = await run(startNode(new MemoryDisk(), { clock, set: { 'offsets.topic.num.partitions': '1' } }))
   await using _ = { [Symbol.asyncDispose]: () => run(Promise.resolve(node[Symbol.asyncDispose]())) }
   const gateway = node.broker.gateway('User:ada')
-  ok(await run(gateway.setUpQueue(groupId, topic, { partitions: 1, retentionMs: 1000, keepUnfinished: true })))
+  ok(await run(queuesOf(gateway).setup(groupId, { topic, partitions: 1, retentionMs: 1000, keepUnfinished: true })))
   assert.equal(node.engine.node.metadata.featureLevel, 13)
   const partition = node.engine.topicByName(topic)!.partitions[0] as Partition
   for (const value of numbered(4)) {
     await run(gateway.addRecords(topic, [{ value: Buffer.from(value) }]))
     await run(partition.seal())
   }
-  const { records } = ok(await run(gateway.queues.take({ groupId, topic, recordsMax: 3 })))
+  const { records } = ok(await run(queuesOf(gateway).take({ groupId, topic, recordsMax: 3 })))
   const types = ['accept', 'release', 'accept'] as const
   const acknowledgements = records.map(({ receipt }, i) => ({ receipt, type: types[i]! }))
-  ok(await run(gateway.queues.acknowledge(groupId, topic, acknowledgements)))
+  ok(await run(queuesOf(gateway).acknowledge(groupId, topic, acknowledgements)))
   const afterRetention = async () => {
     await clock.run(61_000)
-    const { holdsLog, expired } = ok(await run(countQueue(gateway, groupId, topic))).counts
+    const { holdsLog, expired } = ok(await run(queuesOf(gateway).info(groupId, { topic })))
     return [partition.logStartOffset, holdsLog, expired]
   }
   assert.deepEqual(await afterRetention(), [1, true, 0])
   const { id, version, configs } = node.engine.topicByName(topic)!
   await run(node.engine.configureTopic(id, version, new Map(configs).set('retention.bytes', '1')))
   assert.deepEqual(await afterRetention(), [3, true, 1])
-  ok(await run(gateway.setUpQueue(groupId, topic, { keepUnfinished: false })))
+  ok(await run(queuesOf(gateway).setup(groupId, { topic, keepUnfinished: false })))
   assert.deepEqual(await afterRetention(), [4, false, 2])
 })

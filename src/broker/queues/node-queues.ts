@@ -1,14 +1,19 @@
 /** Assembles a node's queue components for the broker. docs/internals/queues.md has the overview. */
 import type { TopicId } from '../../base/ids.ts'
+import type { ShareGroupConfig } from '../../config/group-configs.ts'
+import type { QueueStore } from '../../coordinator/groups/share/queue-store.ts'
 import type { RoutedQueueStore } from '../../coordinator/queues/routed-queue-store.ts'
+import type { RequestForwarder } from '../../engine/api/forward.ts'
 import type { FaultHooks, Refused } from '../../engine/api/refusals.ts'
 import { failure, ok, refusalFor, refusalUnlessFatal, stopping } from '../../engine/api/refusals.ts'
 import { setRetentionHold } from '../../engine/api/retention-holds.ts'
+import type { Storage } from '../../engine/api/storage.ts'
+import type { Clock } from '../../io/clock.ts'
 import type { LeaderQueues } from '../records/share-delivery.ts'
 import { ShareSessions } from '../records/share-sessions.ts'
 import type { Handler, Subsystem } from '../request/handler.ts'
 import { internalHandler } from '../request/handler.ts'
-import type { Queues, TakenRecord } from './api.ts'
+import type { TakenRecord } from './api.ts'
 import { DeadLetterSweeper } from './dead-letter-sweeper.ts'
 import { DeletedQueues } from './deleted-queues.ts'
 import { JobControls } from './job-controls.ts'
@@ -18,13 +23,26 @@ import { handOverApi, itemsMax, leaderFailed, learnConfigsApi, readLetterApi, wi
 import { searchMsMax } from './queue-driver.ts'
 import { GatewayQueueDelivery } from './receipt-delivery.ts'
 import { holdForQueues } from './retention.ts'
-import { type QueueCaller, QueueService, type QueueServiceDeps } from './service.ts'
 import { ShareFetchDelivery } from './share-fetch-delivery.ts'
 import { queueTroubleApi } from './trouble.ts'
 import { type PooledTake, QueueLongPolls } from './waiting-takes.ts'
 
 export interface QueueSubsystemDeps extends Omit<LoadedQueuesDeps, 'fail' | 'permit' | 'readLetter'>, FaultHooks {
   readonly store: RoutedQueueStore
+}
+
+export interface QueueServiceDeps {
+  readonly storage: Storage
+  readonly clock: Clock
+  readonly store: QueueStore
+  readonly forwarder: RequestForwarder
+  readonly leaders: QueueLeaderRouter
+  configOf(groupId: string): ShareGroupConfig
+  learnConfigs(groupId: string): Promise<void>
+  take(groupId: string, topicId: TopicId, take: PooledTake): Promise<readonly TakenRecord[] | Refused>
+  giveBack(groupId: string, topicId: TopicId, records: readonly TakenRecord[]): void
+  /** Converts an exception to the failure to report. Rethrows fatal errors. */
+  failed(error: unknown): Refused
 }
 
 const waitingTakesMax = 100_000
@@ -122,10 +140,6 @@ export class QueueSubsystem implements Subsystem {
       this.#letterSweep.arm()
       for (const pool of this.#pools.values()) pool.schedule()
     })
-  }
-
-  serviceFor(caller: QueueCaller): Queues {
-    return new QueueService(this.service, caller)
   }
 
   /** Stops deliveries and flushes acknowledgements, before other nodes take over this node's partitions and groups. */

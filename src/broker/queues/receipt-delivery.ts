@@ -1,5 +1,5 @@
 /**
- * The partition leader's side of the `Queues` API for non-Kafka clients: delivers decoded records, each with a receipt
+ * The partition leader's side of the queue API for non-Kafka clients: delivers decoded records, each with a receipt
  * for acknowledging it. Each method handles one request of `messages.ts`. The sending node, which may be this one, has
  * already authorized the client.
  */

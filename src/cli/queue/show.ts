@@ -1,7 +1,7 @@
 /** `queue ls` and `queue info`. A count that is not known is null, and a dash in a table. */
 
 import { type LastError, lastErrorOf } from '../../broker/queues/api.ts'
-import { type ShownCounts, type ShownQueue, shownQueues } from '../../services/gateway/queue-counts.ts'
+import { type ShownCounts, type ShownQueue, shownQueues } from '../../broker/queues/counts.ts'
 import { countQueuesApi, groupsPerRequestMax, unpackDescription } from '../../services/queues/messages.ts'
 import { kafkaErrors } from '../../wire/kafka-errors.ts'
 import { type ClusterConnection, withCluster } from '../client/connection.ts'

@@ -6,7 +6,7 @@
 import type { NodeId } from '../../base/ids.ts'
 import type { Api } from '../../wire/api-keys.ts'
 import { type KafkaErrorName, kafkaErrors } from '../../wire/kafka-errors.ts'
-import { type Body, type Draft, message, type Table } from '../../wire/messages/schema.ts'
+import { type Body, type Draft, type MessageOf, message, type Table } from '../../wire/messages/schema.ts'
 
 /** Declares a request that only nodes may send. `test/internal-requests.json` lists the keys that are taken. */
 export const nodeApi = declaring('nodes')
@@ -19,7 +19,7 @@ function declaring(senders: 'nodes' | 'tools') {
     name: string,
     request: Request,
     response: Response,
-  ) => {
+  ): Api<MessageOf<Request>, MessageOf<Response>> & { readonly senders: typeof senders } => {
     const shared = { versions: [0, 0], flexibleSince: 0 } as const
     return {
       key,

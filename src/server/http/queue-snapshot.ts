@@ -7,6 +7,7 @@
 import type { AssembledBroker } from '../../assembly/broker.ts'
 import { peerConnection } from '../../broker/request/context.ts'
 import { within } from '../../engine/api/deadline.ts'
+import { queuesOf } from '../../services/queues/service.ts'
 import { labelText } from './metric.ts'
 import type { QueueSnapshot } from './snapshot-types.ts'
 import { type NodeAccess, yieldToEventLoop } from './subject.ts'
@@ -62,7 +63,7 @@ export async function gatherQueues(
  * counts. That number is updated for each group that responds in time.
  */
 async function count({ clock }: NodeAccess, broker: AssembledBroker, unknown: Map<string, number>) {
-  const { queues } = broker.ownGateway(peerConnection.principal)
+  const queues = queuesOf(broker.ownGateway(peerConnection.principal))
   const partitions: QueueSnapshot['partitions'][number][] = []
   const waiting = [...unknown.keys()].values()
   let isOver = false

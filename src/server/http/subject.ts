@@ -5,12 +5,12 @@
 
 import type { AssembledBroker } from '../../assembly/broker.ts'
 import type { Histogram } from '../../base/histogram.ts'
-import type { Queues } from '../../broker/queues/api.ts'
 import type { Engine } from '../../engine/engine.ts'
 import type { Clock } from '../../io/clock.ts'
 import { setImmediate } from '../../platform/real-time.ts'
 import type { Gateway } from '../../services/gateway/gateway.ts'
 import type { BrokerOverview } from '../../services/gateway/overview.ts'
+import { type QueueService, queuesOf } from '../../services/queues/service.ts'
 import type { Caller } from '../auth/caller.ts'
 import type { ClientSettings } from '../kafka/listeners.ts'
 import type { CertificateExpiry } from '../tls/expiry.ts'
@@ -46,7 +46,7 @@ export interface CallerView extends NodeAccess {
   /** The broker under the caller's ACLs and quotas. */
   readonly gateway: () => Gateway
   readonly see: () => BrokerOverview
-  readonly queues: () => Queues
+  readonly queues: () => QueueService
 }
 
 export function callerViewOf(subject: NodeAccess, caller: Caller): CallerView {
@@ -57,7 +57,7 @@ export function callerViewOf(subject: NodeAccess, caller: Caller): CallerView {
     caller,
     gateway,
     see: () => subject.broker().overview(principal, clientHost, alias),
-    queues: () => gateway().queues,
+    queues: () => queuesOf(gateway()),
   }
 }
 

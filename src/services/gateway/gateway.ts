@@ -16,8 +16,7 @@ import {
   clusterResource,
   topicRules,
 } from '../../broker/access/api-permissions.ts'
-import type { Queues } from '../../broker/queues/api.ts'
-import type { QueueSubsystem } from '../../broker/queues/node-queues.ts'
+import type { QueueServiceDeps, QueueSubsystem } from '../../broker/queues/node-queues.ts'
 import { refuseTopic } from '../../broker/records/append.ts'
 import { decodeRecords } from '../../broker/records/decode-records.ts'
 import type { ReadResult } from '../../broker/records/fetch-read.ts'
@@ -48,18 +47,17 @@ import type { PartitionView } from './leader-offsets.ts'
 import type { NewRecord, Produced } from './new-records.ts'
 import { commitOffset, committedOffsets, marksOf, offsetAt } from './offsets.ts'
 import { denied, refuse, sentenceOf, unknownTopic } from './outcomes.ts'
-import { delayConfig, pauseQueue, type QueueSettings, setUpQueue } from './queue-setup.ts'
 import { timeoutMs } from './requests.ts'
 import type { FoundOffset, OffsetBounds, OffsetQuery, Routing, Voter } from './routing.ts'
 import type { TakeKind, Taken } from './take-messages.ts'
-import { createTopic, deleteTopic, type NewTopic } from './topics.ts'
+import { createTopic, delayConfig, deleteTopic, type NewTopic } from './topics.ts'
 
 export interface GatewayDeps extends BrokerDeps, FaultHooks {
   /** The alternative principal name from the client's certificate, used for quotas. See `Identity`. */
   readonly alias?: string | undefined
   readonly compute: Compute
   readonly routing: Routing
-  readonly nodeQueues: Pick<QueueSubsystem, 'serviceFor'>
+  readonly nodeQueues: Pick<QueueSubsystem, 'service'>
   readonly deduplicator: Deduplicating
   readonly schedules: Pick<ScheduleSubsystem, 'serviceFor'>
 }
@@ -109,7 +107,6 @@ export class Gateway {
   readonly #principal: string
   /** Round-robin state: for each topic, the partition that received the last keyless records. */
   readonly #turns = new Map<TopicId, number>()
-  #queues: Queues | null = null
   #authorizedParts: BrokerDeps | null = null
 
   constructor(deps: GatewayDeps, principal: string) {
@@ -121,23 +118,14 @@ export class Gateway {
     return this.#principal
   }
 
-  /** The queue operations, subject to this caller's ACLs and quotas. */
-  get queues(): Queues {
-    this.#queues ??= this.#deps.nodeQueues.serviceFor({
-      refusal: (rule, name) => this.refusal(rule, name),
-      topic: async (rule, name) =>
-        (this.#isKnown(name) ? null : await this.#refuseUnsure(name)) ?? this.#topic(rule, name),
-      consumed: bytes => this.charge('consumer_byte_rate', bytes),
-    })
-    return this.#queues
+  /** For `queuesOf`, which checks this caller's ACLs. */
+  get queueDeps(): QueueServiceDeps {
+    return this.#deps.nodeQueues.service
   }
 
   /** The schedules of topics, subject to this caller's ACLs. */
   get schedules(): Schedules {
-    return this.#deps.schedules.serviceFor({
-      refusal: (rule, name) => this.refusal(rule, name),
-      topic: async (rule, name) => (await this.#refuseUnsure(name)) ?? this.#topic(rule, name),
-    })
+    return this.#deps.schedules.serviceFor(this)
   }
 
   get schemaWork(): Compute['schemaWork'] {
@@ -217,15 +205,6 @@ export class Gateway {
     return this.createTopic(name, { partitions: 1, configs: { ...Object.fromEntries(wanted), [delayConfig]: 'true' } })
   }
 
-  /** Creates a queue's missing topics, and stores the group configs that differ from `settings`. */
-  setUpQueue(groupId: string, topic: string, settings: QueueSettings): Promise<Done> {
-    return this.#attempt('setUpQueue', () => setUpQueue(this, this.#context(), { groupId, topic, settings }))
-  }
-
-  pauseQueue(groupId: string, isPaused: boolean): Promise<Done> {
-    return this.#attempt('pauseQueue', () => pauseQueue(this, this.#context(), groupId, isPaused))
-  }
-
   /**
    * Runs `work` with a request context for Kafka's handlers, subject to this caller's ACLs and quotas. An exception
    * becomes an error result.
@@ -235,22 +214,6 @@ export class Gateway {
     work: (context: RequestContext) => Promise<D>,
   ): Promise<D | Refused> {
     return this.#attempt(what, () => work(this.#context()))
-  }
-
-  /**
-   * Checks that `groupId` can be used for a queue. Refuses an existing group that is not a share group, and fails if
-   * the group's type cannot be determined. The check is skipped if the caller may not describe the group.
-   */
-  checkQueueGroup(groupId: string): Promise<Done> {
-    return this.#attempt<Done>('checkQueueGroup', async () => {
-      if (this.refusal(accessRules.describeGroups, groupId) !== null) return { error: 'NONE' }
-      const { error, type = 'classic' } = await describeGroup(this.#authorizedContext(), groupId)
-      if (error !== 'NONE' && error !== 'GROUP_ID_NOT_FOUND') return refuse(error, groupId)
-      if (error !== 'NONE' || type === 'share') return { error: 'NONE' }
-      const kind = type === 'classic' ? 'classic consumer' : type
-      const message = `${groupId} is a ${kind} group, not a queue. Give the queue another group.`
-      return { error: 'GROUP_ID_NOT_FOUND', message }
-    })
   }
 
   /** Deletes a topic. When the promise resolves, the topic and all committed offsets for it are gone. */
@@ -268,6 +231,11 @@ export class Gateway {
    */
   async find(name: string): Promise<Done<{ readonly topic: Topic }>> {
     return (await this.#refuseUnsure(name)) ?? this.topic(name)
+  }
+
+  /** Like `find`, for a topic on which the principal needs another permission. */
+  async authorized(rule: AccessRule, name: string): Promise<Done<{ readonly topic: Topic }>> {
+    return (this.#isKnown(name) ? null : await this.#refuseUnsure(name)) ?? this.#topic(rule, name)
   }
 
   /** Looks up a topic that the principal may describe. */

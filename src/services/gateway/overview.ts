@@ -47,7 +47,7 @@ export interface TopicConfig {
 
 export interface BrokerOverviewDeps extends BrokerDeps {
   readonly routing: Routing
-  readonly nodeQueues: Pick<QueueSubsystem, 'loaded' | 'serviceFor'>
+  readonly nodeQueues: Pick<QueueSubsystem, 'loaded' | 'service'>
   /** Reaches the groups and partitions of other nodes; null on a standalone node. */
   readonly cluster: ClusterRouting | null
 }

@@ -40,3 +40,5 @@ export async function deleteTopic(context: RequestContext, topic: Topic | string
   const body = { topics: [asked], topicNames: [], timeoutMs }
   return (await handleHere(context, { api: apis.deleteTopics, handler: deleteTopics, body })).responses[0]
 }
+
+export const delayConfig = 'tidelog.share.delay.enable'

@@ -1,10 +1,10 @@
 /** Implements the `Schedules` API for one client: checks the client's ACLs and input, and asks the coordinator. */
 
+import type { AccessRule } from '../../broker/access/api-permissions.ts'
 import { accessRules, topicRules } from '../../broker/access/api-permissions.ts'
-import type { QueueCaller } from '../../broker/queues/service.ts'
 import { jobs, schedulesTopicName } from '../../cluster/commands.ts'
 import type { Feature } from '../../engine/api/features.ts'
-import type { Refused } from '../../engine/api/refusals.ts'
+import type { Done, Refused } from '../../engine/api/refusals.ts'
 import { failure } from '../../engine/api/refusals.ts'
 import type { Storage, Topic } from '../../engine/api/storage.ts'
 import type { Clock } from '../../io/clock.ts'
@@ -24,7 +24,13 @@ export interface ScheduleServiceDeps {
   failed(error: unknown): Refused
 }
 
-export type ScheduleCaller = Pick<QueueCaller, 'refusal' | 'topic'>
+/** The client on whose behalf the service acts. */
+export interface ScheduleCaller {
+  /** Returns the authorization error, or null if the client has the permission. */
+  refusal(rule: AccessRule, name: string): Refused | null
+  /** Authorizes and looks up a topic, including one that another node has just created. */
+  authorized(rule: AccessRule, name: string): Promise<Done<{ readonly topic: Topic }>>
+}
 
 const feature: Feature = { level: jobs, name: 'Schedules' }
 const nameBytesMax = 256
@@ -58,7 +64,7 @@ export class ScheduleService implements Schedules {
 
   async #set(topicName: string, name: string, given: Timing, job: ScheduledJob): ReturnType<Schedules['set']> {
     const { storage, clock } = this.#deps
-    const found = await this.#caller.topic(accessRules.produce, topicName)
+    const found = await this.#caller.authorized(accessRules.produce, topicName)
     if (found.error !== 'NONE') return found
     const timing = parseTiming(given, clock.nowMs())
     if (typeof timing === 'string') return invalid(timing)
@@ -77,7 +83,7 @@ export class ScheduleService implements Schedules {
   }
 
   async #remove(topicName: string, name: string): ReturnType<Schedules['remove']> {
-    const found = await this.#caller.topic(accessRules.produce, topicName)
+    const found = await this.#caller.authorized(accessRules.produce, topicName)
     if (found.error !== 'NONE') return found
     const mayExist = refuseName(name) ?? (await this.#mayExist())
     if (mayExist !== true) return mayExist || { error: 'NONE', removed: false }
@@ -86,7 +92,7 @@ export class ScheduleService implements Schedules {
   }
 
   async #list(topicName: string | undefined): ReturnType<Schedules['list']> {
-    const found = topicName === undefined ? null : await this.#caller.topic(topicRules.describe, topicName)
+    const found = topicName === undefined ? null : await this.#caller.authorized(topicRules.describe, topicName)
     if (found !== null && found.error !== 'NONE') return found
     const mayExist = await this.#mayExist()
     if (mayExist !== true) return mayExist || { error: 'NONE', schedules: [] }

@@ -2,6 +2,7 @@
 import { isUtf8 } from 'node:buffer'
 import type { Refused } from '../../engine/api/refusals.ts'
 import type { Gateway } from '../gateway/gateway.ts'
+import { queuesOf } from '../queues/service.ts'
 import type { TextCommand } from './commands.ts'
 
 type CommandOf<Verb> = Extract<TextCommand, { readonly do: Verb }>
@@ -21,7 +22,7 @@ export async function later(gateway: Gateway, { topic, delayMs, payload }: Comma
 
 export async function take(gateway: Gateway, command: CommandOf<'take'>, signal: AbortSignal): Promise<QueueReply> {
   const { topic, group: groupId, waitMs } = command
-  const taken = await gateway.queues.take({ groupId, topic, waitMs: Math.min(waitMs, waitMsMax), signal })
+  const taken = await queuesOf(gateway).take({ groupId, topic, waitMs: Math.min(waitMs, waitMsMax), signal })
   if (taken.error !== 'NONE') return taken
   const [record] = taken.records
   if (record === undefined) return { text: 'EMPTY' }
@@ -31,12 +32,12 @@ export async function take(gateway: Gateway, command: CommandOf<'take'>, signal:
   }
   // The value is not text, so release the record as a failed delivery. Another client may be able to read it; otherwise
   // it eventually becomes a dead letter.
-  await gateway.queues.acknowledge(groupId, topic, [{ receipt, type: 'release' }])
+  await queuesOf(gateway).acknowledge(groupId, topic, [{ receipt, type: 'release' }])
   return { text: 'ERR value is not text' }
 }
 
 export async function acknowledge(gateway: Gateway, command: CommandOf<'acknowledge'>): Promise<QueueReply> {
-  const done = await gateway.queues.acknowledge(command.group, command.topic, [command.acknowledgement])
+  const done = await queuesOf(gateway).acknowledge(command.group, command.topic, [command.acknowledgement])
   const [result = done] = done.error === 'NONE' ? done.results : []
   if (result.error === 'INVALID_RECORD_STATE') return { text: 'ERR lock lost' }
   return result.error === 'NONE' ? ok : result

@@ -90,7 +90,9 @@ function changed({ node: { broker, engine } }: Rig, change: (gateway: Gateway) =
   const changes = change(gateway)
   const get = (_target: Gateway, name: keyof Gateway) =>
     changes[name] ??
-    (name === 'queues' || name === 'schedules' || name === 'schemaWork' ? gateway[name] : gateway[name].bind(gateway))
+    (name === 'queueDeps' || name === 'schedules' || name === 'schemaWork'
+      ? gateway[name]
+      : gateway[name].bind(gateway))
   const { nodeId, clusterId } = engine
   const rest = { clock, nodeId, clusterId, raft: () => engine.raft, address: () => '' }
   return new TextService({ gateway: new Proxy(gateway, { get: get as ProxyHandler<Gateway>['get'] & {} }), ...rest })

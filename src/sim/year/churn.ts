@@ -4,6 +4,7 @@ import { operations, patternTypes, permissions, resourceTypes } from '../../secu
 import { deleteGroup } from '../../services/gateway/admin/group-changes.ts'
 import type { Gateway } from '../../services/gateway/gateway.ts'
 import { addAcls, deleteUser, removeAcls } from '../../services/gateway/security-admin.ts'
+import { queuesOf } from '../../services/queues/service.ts'
 import { type OperationKey, serveRegistry } from '../../services/registry/operations.ts'
 import { changeTenantApi } from '../../services/tenants/messages.ts'
 import { apis } from '../../wire/api-keys.ts'
@@ -114,22 +115,22 @@ export class Churn {
   /** Adds a job with an id. It dies at times, and is then retried. */
   async #work(groupId: string, topic: string, id: string): Promise<void> {
     const settings = { partitions: 1, attempts: 3, deadLetters: 'dlq.all', rateMax: 1000, order: 'key' }
-    await this.#client.call('open a queue', gateway => gateway.setUpQueue(groupId, topic, settings))
+    await this.#client.call('open a queue', gateway => queuesOf(gateway).setup(groupId, { topic, ...settings }))
     await this.#client.call('add', gateway =>
       gateway.addRecords(topic, [{ id, key: Buffer.from(id), value: Buffer.from(id) }]),
     )
-    const taken = await this.#client.call('take', ({ queues }) =>
-      queues.take({ groupId, topic, recordsMax: 10, waitMs: 500 }),
+    const taken = await this.#client.call('take', gateway =>
+      queuesOf(gateway).take({ groupId, topic, recordsMax: 10, waitMs: 500 }),
     )
     const type = this.#round % 3 === 0 ? 'reject' : 'accept'
     const all = taken.error === 'NONE' ? taken.records.map(({ receipt }) => ({ receipt, type }) as const) : []
     this.#cluster.count('jobs', all.length)
     await this.#client.call(
       'acknowledge',
-      ({ queues }) => queues.acknowledge(groupId, topic, all),
+      gateway => queuesOf(gateway).acknowledge(groupId, topic, all),
       'INVALID_RECORD_STATE',
     )
-    if (type === 'reject') await this.#client.call('retry', ({ queues }) => queues.retry(groupId))
+    if (type === 'reject') await this.#client.call('retry', gateway => queuesOf(gateway).retry(groupId))
   }
 
   async #useUser(name: string): Promise<void> {

@@ -210,13 +210,15 @@ export function essential<R, W, O extends boolean>(field: FieldSpec<R, W, O>): F
   return { kind: 'field', row: { ...field.row, essential: true } }
 }
 
+export type MessageOf<T extends Table> = Message<TableRead<T>, TableWritten<T>>
+
 export function message<const T extends Table>(definition: {
   readonly name: string
   readonly apiKey: number
   readonly versions: readonly [number, number]
   readonly flexibleSince: number
   readonly body: T
-}): Message<TableRead<T>, TableWritten<T>> {
+}): MessageOf<T> {
   return { ...definition, body: structNode(definition.body) }
 }
 

@@ -10,13 +10,14 @@ import { brokerConfigs } from '../../../config/configs.ts'
 import { offsetsTopicName } from '../../../config/topic-names.ts'
 import { type GroupConfigValues, setGroupConfigs } from '../../../engine/api/group-configs.ts'
 import type { Done } from '../../../engine/api/refusals.ts'
+import { type QueueService, queuesOf } from '../../../services/queues/service.ts'
 import { ManualClock } from '../../../sim/testing/clock.ts'
 import { type BatchOptions, buildBatch, type RecordDraft } from '../../../wire/build-batch.ts'
 import { readBatchHeader } from '../../../wire/record-batch.ts'
 import { inlineCompute } from '../../testing/inline-compute.ts'
 import { ScriptedCluster } from '../../testing/scripted-cluster.ts'
 import type { TestPartition } from '../../testing/test-storage.ts'
-import type { Acknowledgement, QueueCounts, Queues, TakenRecord, TakeRequest } from '../api.ts'
+import type { Acknowledgement, QueueCounts, TakenRecord, TakeRequest } from '../api.ts'
 
 export const groupId = 'workers'
 export const topic = 'jobs'
@@ -67,8 +68,8 @@ export class QueueWorld implements AsyncDisposable {
     return this.#brokers.get(node) as AssembledBroker
   }
 
-  queues(node = 1): Queues {
-    return this.broker(node).gateway('User:ada').queues
+  queues(node = 1): QueueService {
+    return queuesOf(this.broker(node).gateway('User:ada'))
   }
 
   partition(index = 0, name = topic): TestPartition {

@@ -8,7 +8,6 @@ import type { OpenRule } from '../../../broker/access/api-permissions.ts'
 import { listedStates, placeIn } from '../../../broker/queues/api.ts'
 import type { RequestContext } from '../../../broker/request/context.ts'
 import type { Done } from '../../../engine/api/refusals.ts'
-import { deadJobs } from '../../../services/gateway/admin/dead-jobs.ts'
 import { deleteGroup, previewReset, resetGroup } from '../../../services/gateway/admin/group-changes.ts'
 import { groupConfigs } from '../../../services/gateway/admin/group-configs.ts'
 import {
@@ -293,13 +292,12 @@ function showJobs(seen: CallerView, call: ReadCall) {
   const state = listedStates.find(known => known === query.state)
   if (state === undefined) throw wrongField('state', `must be ${listedStates.join(' or ')}`)
   const page = { state, ...jobPageIn(query) }
-  return resultOf(seen.gateway().queues.list(call.params.name, textIn(query.topic, 'topic'), page))
+  return resultOf(seen.queues().list(call.params.name, textIn(query.topic, 'topic'), page))
 }
 
 function showDead(seen: CallerView, call: ReadCall) {
   const page = jobPageIn(parametersIn(call.query, ['limit', 'after']))
-  const gateway = seen.gateway()
-  return carryOut(gateway, context => deadJobs(context, gateway, call.params.name, page))
+  return resultOf(seen.queues().deadJobs(call.params.name, page))
 }
 
 async function create({ gateway, body }: WriteCall): Promise<Reply> {

@@ -2,11 +2,10 @@
 
 import type { Acknowledgement, JobAddress, JobPlace, TakenRecord } from '../../../broker/queues/api.ts'
 import { receiptActions } from '../../../broker/queues/messages.ts'
+import type { Done } from '../../../engine/api/refusals.ts'
 import { addHeader } from '../../../services/dedup/marks.ts'
 import type { AddedRecord, Once } from '../../../services/gateway/add-records.ts'
-import { retryDeadJob } from '../../../services/gateway/admin/dead-jobs.ts'
-import { countQueue } from '../../../services/gateway/queue-counts.ts'
-import { cancelJob } from '../../../services/gateway/queue-setup.ts'
+import { queuesOf } from '../../../services/queues/service.ts'
 import { problem, problemStatus } from '../problem.ts'
 import type { Reply, WriteCall, WriteRoute } from '../route.ts'
 import { bytesIn, bytesToJson, headersIn, listIn, numberIn, objectIn, textIn, wrongField } from './fields.ts'
@@ -33,12 +32,12 @@ export const queueHandlers = {
   'POST /api/v1/groups/:name/pause': {
     action: 'pause queue',
     quotas: ['request_percentage'],
-    run: call => pause(call, true),
+    run: call => pause(call, 'pause'),
   },
   'POST /api/v1/groups/:name/resume': {
     action: 'resume queue',
     quotas: ['request_percentage'],
-    run: call => pause(call, false),
+    run: call => pause(call, 'resume'),
   },
 } satisfies Readonly<Record<string, WriteRoute>>
 
@@ -53,6 +52,11 @@ const acknowledgementFields = ['receipt', 'type', 'delayMs', 'error'] as const
 const confirmed = { code: 'OK' }
 
 const ok = (body: object): Reply => ({ status: 200, body })
+
+function replyOf(done: Done): Reply {
+  const { error: _, ...body } = done
+  return done.error === 'NONE' ? ok(body) : refusedReply(done)
+}
 
 async function produce({ gateway, name, body, bodyBytes }: WriteCall): Promise<Reply> {
   const fields = objectIn(body, 'the body', ['records', 'once'])
@@ -98,7 +102,7 @@ function recordIn(given: unknown, position: number): AddedRecord {
 
 async function take({ gateway, name, body, responseBytesMax, signal }: WriteCall): Promise<Reply> {
   const { topic, max, waitMs } = objectIn(body, 'the body', ['topic', 'max', 'waitMs'])
-  const taken = await gateway.queues.take({
+  const taken = await queuesOf(gateway).take({
     groupId: name,
     topic: textIn(topic, 'topic'),
     recordsMax: numberIn(max, 'max', 1) ?? 1,
@@ -123,7 +127,7 @@ function takenToJson(record: TakenRecord) {
 async function acknowledge({ gateway, name, body }: WriteCall): Promise<Reply> {
   const { topic, acknowledgements } = objectIn(body, 'the body', ['topic', 'acknowledgements'])
   const asked = listIn(acknowledgements, 'acknowledgements', recordsMax).map(acknowledgementIn)
-  const done = await gateway.queues.acknowledge(name, textIn(topic, 'topic'), asked)
+  const done = await queuesOf(gateway).acknowledge(name, textIn(topic, 'topic'), asked)
   if (done.error !== 'NONE') return refusedReply(done)
   const results = done.results.map(result => {
     if (result.error !== 'NONE') return problemOf(result)
@@ -167,35 +171,29 @@ async function setUp({ gateway, name, body }: WriteCall): Promise<Reply> {
     'keepUnfinished',
   ]
   const { topic, ...settings } = objectIn(body, 'the body', known)
-  const done = await gateway.setUpQueue(name, textIn(topic, 'topic'), settings)
-  return done.error === 'NONE' ? ok({}) : refusedReply(done)
+  return replyOf(await queuesOf(gateway).setup(name, { topic: textIn(topic, 'topic'), ...settings }))
 }
 
 async function info({ gateway, name, body }: WriteCall): Promise<Reply> {
-  const done = await countQueue(gateway, name, textIn(objectIn(body, 'the body', ['topic']).topic, 'topic'))
-  return done.error === 'NONE' ? ok(done.counts) : refusedReply(done)
+  const { topic } = objectIn(body, 'the body', ['topic'])
+  return replyOf(await queuesOf(gateway).info(name, { topic: textIn(topic, 'topic') }))
 }
 
 async function retry({ gateway, name, body }: WriteCall): Promise<Reply> {
   const { job, letter } = objectIn(body, 'the body', ['job', 'letter'])
   // A null `job` is refused too: a client's mistake must not retry every job.
   const place = letter == null ? undefined : placeIn(objectIn(letter, 'letter', ['partition', 'offset']), 'letter.')
-  const done = await (job === undefined && letter === undefined
-    ? gateway.queues.retry(name)
-    : retryDeadJob(gateway, name, addressIn(job, 'job', 'job.'), place))
-  return done.error === 'NONE' ? ok({ retried: done.retried, skipped: done.skipped }) : refusedReply(done)
+  const which = job === undefined && letter === undefined ? {} : { job: addressIn(job, 'job', 'job.'), letter: place }
+  return replyOf(await queuesOf(gateway).retry(name, which))
 }
 
 async function cancel({ gateway, name, body }: WriteCall): Promise<Reply> {
-  const { topic, ...place } = addressIn(body, 'the body', '')
-  const done = await cancelJob(gateway, name, topic, place)
-  return done.error === 'NONE' ? ok({ outcome: done.outcome }) : refusedReply(done)
+  return replyOf(await queuesOf(gateway).cancel(name, addressIn(body, 'the body', '')))
 }
 
-async function pause({ gateway, name, body }: WriteCall, isPaused: boolean): Promise<Reply> {
+async function pause({ gateway, name, body }: WriteCall, change: 'pause' | 'resume'): Promise<Reply> {
   objectIn(body, 'the body', [])
-  const done = await gateway.pauseQueue(name, isPaused)
-  return done.error === 'NONE' ? ok({}) : refusedReply(done)
+  return replyOf(await queuesOf(gateway)[change](name))
 }
 
 function addressIn(given: unknown, field: string, prefix: string): JobAddress {

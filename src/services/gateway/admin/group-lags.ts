@@ -3,21 +3,22 @@
  * partition's leader does not respond, every sum that includes the partition is unknown.
  */
 import { forEachConcurrently } from '../../../base/concurrently.ts'
-import type { Queues } from '../../../broker/queues/api.ts'
+import type { DescribedQueue, Scrape } from '../../../broker/queues/api.ts'
+import { type ShownCounts, type ShownQueue, shownQueues } from '../../../broker/queues/counts.ts'
 import type { LookupBudget } from '../../../broker/records/record-timestamp-cache.ts'
 import { consumerAssignment } from '../../../coordinator/groups/model/assignment.ts'
 import type { DescribedGroup, ListedGroup } from '../../../coordinator/groups/model/requests.ts'
 import { within } from '../../../engine/api/deadline.ts'
+import type { Done } from '../../../engine/api/refusals.ts'
 import type { PartitionStore } from '../../../engine/api/storage.ts'
 import { type Clock, sleep } from '../../../io/clock.ts'
 import type { GroupView } from '../group-view.ts'
 import { lagIn } from '../lag.ts'
-import { type ShownCounts, type ShownQueue, shownQueues } from '../queue-counts.ts'
 import { type ExtentDeps, type Extents, extentsOf, sumOf } from './extents.ts'
 import type { GroupDetails, GroupLag, JobCounts, Lag, Member, Position, TopicPositions } from './types.ts'
 
 export interface LagDeps extends ExtentDeps {
-  readonly queues: Queues
+  readonly queues: { describe(groupId: string, topic?: string, scrape?: Scrape): Promise<Done<DescribedQueue>> }
   readonly clock: Clock
 }
 

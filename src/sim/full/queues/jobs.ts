@@ -4,6 +4,7 @@ import { addressOf } from '../../../broker/queues/dead-letters.ts'
 import { brokerConfigs } from '../../../config/configs.ts'
 import { offsetsTopicName } from '../../../config/topic-names.ts'
 import { setGroupConfigs } from '../../../engine/api/group-configs.ts'
+import { queuesOf } from '../../../services/queues/service.ts'
 import type { KafkaRecord } from '../../../wire/records.ts'
 import { type Feature, startLimitMs } from '../cluster.ts'
 import type { NodesRun } from '../run.ts'
@@ -116,7 +117,9 @@ export class Jobs implements Feature {
 
   /** Describes the remaining backlog. Returns null if the queue reports that it is empty. */
   async #backlog(): Promise<string | null> {
-    const described = await this.ground.throughGateway('describe', ({ queues }) => queues.describe(groupId, jobsTopic))
+    const described = await this.ground.throughGateway('describe', gateway =>
+      queuesOf(gateway).describe(groupId, jobsTopic),
+    )
     if (described === null) return 'no response'
     if (described.error !== 'NONE') return described.message
     const expired = described.partitions.find(({ counts }) => (counts?.expired ?? 0) > 0)

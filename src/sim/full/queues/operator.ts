@@ -1,12 +1,12 @@
 /** What an operator does to a queue while its workers run and nodes fail. */
 import type { Offset } from '../../../base/ids.ts'
 import type { Prng } from '../../../base/prng.ts'
-import { type DeadLetterRetryDeps, retryDeadLetters } from '../../../broker/queues/retry.ts'
 import { brokerConfigs } from '../../../config/configs.ts'
 import { isUndecided } from '../../../engine/api/faults.ts'
 import { type GroupConfigValues, setGroupConfigs } from '../../../engine/api/group-configs.ts'
 import type { Engine } from '../../../engine/engine.ts'
-import { retryDeadJob } from '../../../services/gateway/admin/dead-jobs.ts'
+import { type DeadLetterRetryDeps, retryDeadLetters } from '../../../services/queues/retry.ts'
+import { queuesOf } from '../../../services/queues/service.ts'
 import { apis } from '../../../wire/api-keys.ts'
 import { groupKeys, orNull } from '../kafka-client.ts'
 import { groupId, jobsTopic, lettersTopic, type QueueContext } from './context.ts'
@@ -21,7 +21,7 @@ const againMs = 200
 /** Resolves to how many records were retried, or null if that is not known. */
 export async function retryLetters(ground: QueueContext): Promise<number | null> {
   const ended = beginRevival(ground, 'dead')
-  const outcome = await ground.throughGateway('retry', ({ queues }) => queues.retry(groupId))
+  const outcome = await ground.throughGateway('retry', gateway => queuesOf(gateway).retry(groupId))
   ended(outcome?.error === 'NONE')
   if (outcome?.error !== 'NONE') return null
   ground.count('dead jobs retried', outcome.retried)
@@ -58,7 +58,7 @@ export async function retryOneLetter(ground: QueueContext): Promise<void> {
   if (last === undefined) return
   const job = { topic: jobsTopic, partition: last.partition, offset: last.offset }
   const ended = beginRevival(ground, 'dead')
-  const outcome = await ground.throughGateway('retry one', gateway => retryDeadJob(gateway, groupId, job))
+  const outcome = await ground.throughGateway('retry one', gateway => queuesOf(gateway).retry(groupId, { job }))
   ended(outcome?.error === 'NONE')
   if (outcome?.error === 'NONE') ground.count('single dead jobs retried', outcome.retried)
 }
@@ -76,7 +76,9 @@ export async function pauseAndCancel(ground: QueueContext, prng: Prng): Promise<
   for (let left = 6; left > 0; left--) {
     const { partition, offset: delivered } = ground.oracle.deliveries.at(-1) ?? { partition: 0, offset: 0 }
     const place = { partition, offset: delivered + prng.between(0, 6) }
-    const done = await ground.throughGateway('cancel', ({ queues }) => queues.cancel(groupId, jobsTopic, place))
+    const done = await ground.throughGateway('cancel', gateway =>
+      queuesOf(gateway).cancelJob(groupId, jobsTopic, place),
+    )
     const outcome = done?.error === 'NONE' ? done.outcome : 'not known'
     ground.count(`cancel: ${outcome}`)
     if (outcome !== 'locked' && outcome !== 'unknown')

@@ -4,6 +4,7 @@ import { gunzipSync } from 'node:zlib'
 import type { Prng } from '../../../base/prng.ts'
 import { flattenRope, ropeOf } from '../../../base/rope.ts'
 import { parseReceipt } from '../../../broker/queues/messages.ts'
+import { queuesOf } from '../../../services/queues/service.ts'
 import { apis } from '../../../wire/api-keys.ts'
 import { batchHeaderBytes, codecMask, readBatchHeader } from '../../../wire/record-batch.ts'
 import { type KafkaRecord, readRecords } from '../../../wire/records.ts'
@@ -23,9 +24,9 @@ export async function work(ground: QueueContext, prng: Prng): Promise<void> {
     while (ground.isResting) await ground.run.sleep(againMs / 5)
     const request = { groupId, topic: jobsTopic, recordsMax: prng.pick([1, 3, 10]), waitMs }
     // Records deliveries at the node, so that those with a lost response count too.
-    const taken = await ground.throughGateway('take', async ({ queues }) => {
+    const taken = await ground.throughGateway('take', async gateway => {
       const askedMs = ground.nowMs
-      const outcome = await queues.take(request)
+      const outcome = await queuesOf(gateway).take(request)
       if (outcome.error !== 'NONE') return null
       return outcome.records.map(record => {
         const { receipt, partition, deliveryCount: count } = record
@@ -44,8 +45,8 @@ async function handle(ground: QueueContext, prng: Prng, receipt: string, deliver
   const { lockMs } = ground.plan
   const send = async (type: End['type'] | 'renew', delayMs?: number) => {
     const acknowledgement = { receipt, type, ...(delayMs === undefined ? {} : { delayMs }) }
-    const outcome = await ground.throughGateway(type, ({ queues }) =>
-      queues.acknowledge(groupId, jobsTopic, [acknowledgement]),
+    const outcome = await ground.throughGateway(type, gateway =>
+      queuesOf(gateway).acknowledge(groupId, jobsTopic, [acknowledgement]),
     )
     const error = outcome?.error === 'NONE' ? outcome.results[0]?.error : outcome?.error
     ground.count(`${type}: ${error ?? 'no response'}`)

@@ -4,18 +4,17 @@
  * controls would do nothing to the real one.
  */
 
-import { type AccessRule, accessRules, topicRules } from '../../broker/access/api-permissions.ts'
+import { accessRules, topicRules } from '../../broker/access/api-permissions.ts'
 import type { BrokerDeps } from '../../broker/request/context.ts'
 import { offsetsTopicName } from '../../config/topic-names.ts'
 import { newGroups } from '../../engine/api/features.ts'
-import type { Refused } from '../../engine/api/refusals.ts'
+import type { Done, Refused } from '../../engine/api/refusals.ts'
 import type { Topic } from '../../engine/api/storage.ts'
 import { apis } from '../../wire/api-keys.ts'
 import { type KafkaErrorName, kafkaErrors } from '../../wire/kafka-errors.ts'
-
-interface Caller {
-  refusal(rule: AccessRule, name: string): Refused | null
-}
+import type { Gateway } from '../gateway/gateway.ts'
+import { describeGroup } from '../gateway/group-view.ts'
+import { refuse } from '../gateway/outcomes.ts'
 
 const listMsMax = 1_500
 const groupsAtOnce = 32
@@ -33,7 +32,7 @@ const isUnknown = (error: KafkaErrorName) => !['NONE', 'GROUP_ID_NOT_FOUND', 'IN
  * the real queue existed.
  */
 export async function refuseWrongGroup(
-  caller: Caller,
+  caller: Gateway,
   deps: BrokerDeps,
   groupId: string,
   topicName: string,
@@ -57,7 +56,7 @@ export async function refuseWrongGroup(
 }
 
 /** For a request that names no topic: refuses a group that does not exist, or is the wrong one for the topic of its name. */
-export async function refuseMissingGroup(caller: Caller, deps: BrokerDeps, groupId: string): Promise<Refused | null> {
+export async function refuseMissingGroup(caller: Gateway, deps: BrokerDeps, groupId: string): Promise<Refused | null> {
   if (caller.refusal(accessRules.describeGroups, groupId) !== null) return null
   const { error, queues } = await deps.queueStore.summaries(groupId)
   if (isUnknown(error)) return unsure
@@ -67,6 +66,22 @@ export async function refuseMissingGroup(caller: Caller, deps: BrokerDeps, group
     if (wrong !== null) return wrong
   }
   return error === 'NONE' ? null : { error, message: `There is no queue ${groupId}. Open it first.` }
+}
+
+/**
+ * Checks that `groupId` can be used for a queue. Refuses an existing group that is not a share group, and fails if
+ * the group's type cannot be determined. The check is skipped if the caller may not describe the group.
+ */
+export function checkQueueGroup(gateway: Gateway, groupId: string): Promise<Done> {
+  return gateway.withContext<Done>('checkQueueGroup', async context => {
+    if (gateway.refusal(accessRules.describeGroups, groupId) !== null) return { error: 'NONE' }
+    const { error, type = 'classic' } = await describeGroup(context, groupId)
+    if (error !== 'NONE' && error !== 'GROUP_ID_NOT_FOUND') return refuse(error, groupId)
+    if (error !== 'NONE' || type === 'share') return { error: 'NONE' }
+    const kind = type === 'classic' ? 'classic consumer' : type
+    const message = `${groupId} is a ${kind} group, not a queue. Give the queue another group.`
+    return { error: 'GROUP_ID_NOT_FOUND', message }
+  })
 }
 
 /** Searches the share groups until it has enough for a message. No index leads from a topic to its groups. */

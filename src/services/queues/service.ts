@@ -1,20 +1,12 @@
 /**
- * Implements the `Queues` API for one client: checks the client's ACLs and input, and sends the work to the partition
- * leaders.
+ * The queue API for HTTP, the command line, the text protocol and embedding programs. It works at any node, under the
+ * caller's ACLs and quotas. A queue is a share group on a topic. Errors are returned as values; a rejected
+ * promise means an invariant violation or a disk failure.
  */
 
-import type { Offset, TopicId } from '../../base/ids.ts'
-import type { ShareGroupConfig } from '../../config/group-configs.ts'
-import { retryGroupPrefix } from '../../coordinator/groups/model/internal-groups.ts'
-import type { QueueStore } from '../../coordinator/groups/share/queue-store.ts'
-import { newGroups } from '../../engine/api/features.ts'
-import type { RequestForwarder } from '../../engine/api/forward.ts'
-import type { Done, Refused } from '../../engine/api/refusals.ts'
-import { failure, failureIn } from '../../engine/api/refusals.ts'
-import type { Storage, Topic } from '../../engine/api/storage.ts'
-import { type Clock, sleep } from '../../io/clock.ts'
-import { type KafkaErrorName, kafkaErrorName } from '../../wire/kafka-errors.ts'
-import { type AccessRule, accessRules, topicRules } from '../access/api-permissions.ts'
+import type { Offset } from '../../base/ids.ts'
+import { type AccessRule, accessRules, topicRules } from '../../broker/access/api-permissions.ts'
+import type { CancelOutcome, DescribedQueue, JobList, LastError } from '../../broker/queues/api.ts'
 import {
   type Acknowledged,
   type Acknowledgement,
@@ -24,16 +16,17 @@ import {
   type ListedJob,
   lastErrorOf,
   type QueueDescription,
-  type Queues,
   type Retried,
   type Scrape,
   type Taken,
   type TakenRecord,
   type TakeRequest,
-} from './api.ts'
-import type { Excerpt } from './excerpts.ts'
-import { errorText } from './job-errors.ts'
-import { byLeader, type QueueLeaderRouter } from './leader-router.ts'
+} from '../../broker/queues/api.ts'
+import type { QueueTotals } from '../../broker/queues/counts.ts'
+import { totalsOf } from '../../broker/queues/counts.ts'
+import type { Excerpt } from '../../broker/queues/excerpts.ts'
+import { errorText } from '../../broker/queues/job-errors.ts'
+import { byLeader, type QueueLeaderRouter } from '../../broker/queues/leader-router.ts'
 import {
   cancelApi,
   itemsMax,
@@ -43,34 +36,24 @@ import {
   listApi,
   parseReceipt,
   receiptActions,
-} from './messages.ts'
-import { delayAdvice } from './retention.ts'
+} from '../../broker/queues/messages.ts'
+import type { QueueServiceDeps } from '../../broker/queues/node-queues.ts'
+import { delayAdvice } from '../../broker/queues/retention.ts'
+import { retryGroupPrefix } from '../../coordinator/groups/model/internal-groups.ts'
+import { newGroups } from '../../engine/api/features.ts'
+import type { Done, Refused } from '../../engine/api/refusals.ts'
+import { failure, failureIn } from '../../engine/api/refusals.ts'
+import type { Topic } from '../../engine/api/storage.ts'
+import { sleep } from '../../io/clock.ts'
+import { type KafkaErrorName, kafkaErrorName } from '../../wire/kafka-errors.ts'
+import type { DeadJobs } from '../gateway/admin/types.ts'
+import type { Gateway } from '../gateway/gateway.ts'
+import type { DeadPage } from './dead-jobs.ts'
+import { deadJobs, retryDeadJob } from './dead-jobs.ts'
+import { checkQueueGroup, refuseWrongGroup } from './missing-queues.ts'
 import { retryDeadLetters } from './retry.ts'
-import type { PooledTake } from './waiting-takes.ts'
-
-export interface QueueServiceDeps {
-  readonly storage: Storage
-  readonly clock: Clock
-  readonly store: QueueStore
-  readonly forwarder: RequestForwarder
-  readonly leaders: QueueLeaderRouter
-  configOf(groupId: string): ShareGroupConfig
-  learnConfigs(groupId: string): Promise<void>
-  take(groupId: string, topicId: TopicId, take: PooledTake): Promise<readonly TakenRecord[] | Refused>
-  giveBack(groupId: string, topicId: TopicId, records: readonly TakenRecord[]): void
-  /** Converts an exception to the failure to report. Rethrows fatal errors. */
-  failed(error: unknown): Refused
-}
-
-/** The client on whose behalf the service acts. */
-export interface QueueCaller {
-  /** Returns the authorization error, or null if the client has the permission. */
-  refusal(rule: AccessRule, name: string): Refused | null
-  /** Authorizes and looks up a topic, including one that another node has just created. */
-  topic(rule: AccessRule, name: string): Promise<Done<{ readonly topic: Topic }>>
-  /** Charges consumed bytes to the client's quota. */
-  consumed(bytes: number): void
-}
+import type { QueueSettings } from './setup.ts'
+import { setUpQueue, storePause } from './setup.ts'
 
 const bytesMaxDefault = 1 << 20
 const bytesMaxMax = 16 << 20
@@ -93,66 +76,168 @@ const noPlace = failure('INVALID_REQUEST', 'A partition and an offset must be wh
 const cancelOutcomeOf = { unread: 'unknown', waiting: 'cancelled', locked: 'locked', finished: 'finished' } as const
 const done = { error: 'NONE', lockMs: 0 } as const
 
-export class QueueService implements Queues {
-  readonly #deps: QueueServiceDeps
-  readonly #caller: QueueCaller
+type Cancelled = { readonly outcome: CancelOutcome }
+type QueueInfo = QueueTotals & { readonly hasBegun: boolean; readonly lastError: LastError | null }
 
-  constructor(deps: QueueServiceDeps, caller: QueueCaller) {
-    this.#deps = deps
-    this.#caller = caller
+export const queuesOf = (gateway: Gateway): QueueService => new QueueService(gateway)
+
+/**
+ * `setup`, `info`, `retry`, `cancel`, `pause` and `resume` take and return the bodies of the HTTP routes with those
+ * names, so an embedded client calls them without a translation (`Controls` in `client/transport.ts`).
+ */
+export class QueueService {
+  readonly #deps: QueueServiceDeps
+  readonly #gateway: Gateway
+
+  constructor(gateway: Gateway) {
+    this.#deps = gateway.queueDeps
+    this.#gateway = gateway
   }
 
+  /** Creates a queue's missing topics, and stores the group configs that differ from the settings. */
+  setup(groupId: string, { topic, ...settings }: { readonly topic: string } & QueueSettings): Promise<Done> {
+    const create = () => this.create(groupId, topic)
+    return this.#gateway.withContext('setUpQueue', context =>
+      setUpQueue(this.#gateway, context, { groupId, topic, settings }, create),
+    )
+  }
+
+  /** Sums a queue's job counts. Fails if a partition's leader does not respond, because a partial sum would be too low. */
+  async info(groupId: string, { topic }: { readonly topic: string }): Promise<Done<QueueInfo>> {
+    const described = await this.describe(groupId, topic)
+    if (described.error !== 'NONE' && described.error !== 'GROUP_ID_NOT_FOUND') return described
+    const hasBegun = described.error === 'NONE' && described.hasBegun
+    const checked = hasBegun ? null : await checkQueueGroup(this.#gateway, groupId)
+    if (checked !== null && checked.error !== 'NONE') return checked
+    if (described.error !== 'NONE') return countRecords(this.#gateway, topic)
+    const silent = described.partitions.find(({ counts }) => counts === null)
+    if (silent !== undefined)
+      return failure('LEADER_NOT_AVAILABLE', `${topic}-${silent.partition} has no counts: ${silent.problem}`)
+    const totals = totalsOf(described.partitions.flatMap(({ counts }) => counts ?? []))
+    return { error: 'NONE', ...totals, hasBegun, lastError: lastErrorOf(described.partitions) }
+  }
+
+  /** Like `cancelJob`, for a client that may have left out the group, and so names the wrong one. */
+  cancel(groupId: string, { topic, ...job }: JobAddress): Promise<Done<Cancelled>> {
+    return this.#gateway.withContext(
+      'cancelJob',
+      async ({ deps }) =>
+        (await refuseWrongGroup(this.#gateway, deps, groupId, topic)) ?? this.#cancel(groupId, topic, job),
+    )
+  }
+
+  pause(groupId: string): Promise<Done> {
+    return this.#pause(groupId, true)
+  }
+
+  resume(groupId: string): Promise<Done> {
+    return this.#pause(groupId, false)
+  }
+
+  deadJobs(groupId: string, page: DeadPage): Promise<Done<DeadJobs>> {
+    const gateway = this.#gateway
+    return gateway.withContext('deadJobs', context => deadJobs(context, { gateway, queues: this }, groupId, page))
+  }
+
+  /**
+   * Creates the queue if the group has no state for the topic, so that it is listed before a worker has used it. Needs
+   * READ or ALTER_CONFIGS on the group, and DESCRIBE on the topic.
+   */
   create(groupId: string, topic: string): Promise<Done> {
     return this.#create(groupId, topic).catch(this.#deps.failed)
   }
 
+  /**
+   * Locks records at one partition leader and returns them. Resolves as soon as a record is available, or with none
+   * after `waitMs`. Needs READ on the group and on the topic. Charges `consumer_byte_rate`; as after a read, the caller
+   * must apply the throttle time.
+   */
   take(request: TakeRequest): Promise<Done<Taken>> {
     return this.#take(request).catch(this.#deps.failed)
   }
 
+  /**
+   * Resolves when all acknowledgements are durable, with one result for each, in order. Needs READ on the group and on
+   * the topic.
+   */
   acknowledge(
     groupId: string,
     topic: string,
     acknowledgements: readonly Acknowledgement[],
-  ): ReturnType<Queues['acknowledge']> {
+  ): Promise<Done<{ readonly results: readonly Done<Acknowledged>[] }>> {
     return this.#acknowledge(groupId, topic, acknowledgements).catch(this.#deps.failed)
   }
 
-  describe(groupId: string, topic?: string, scrape?: Scrape): ReturnType<Queues['describe']> {
+  /**
+   * Returns the queue's job counts for all partitions of `topic`. Without a topic, it covers every topic that the group
+   * has used and the caller may describe. Needs DESCRIBE on the group.
+   *
+   * With `scrape` (for metrics), the call waits at most `scrape.waitMs` for leaders, and a leader that is short of
+   * memory does not load the queue just to count it. `hasBegun` is true if the group has stored state for one of the
+   * topics, and a worker has asked it for a record.
+   */
+  describe(groupId: string, topic?: string, scrape?: Scrape): Promise<Done<DescribedQueue>> {
     return this.#describe(groupId, topic, scrape).catch(this.#deps.failed)
   }
 
-  retry(groupId: string): Promise<Done<Retried>> {
-    return this.#retry(groupId, null).catch(this.#deps.failed)
+  /**
+   * Requeues the records that the group's dead letters refer to, with a delivery count of 0. Each dead letter is
+   * retried once. Needs READ on the group, on its dead-letter topic and on the records' topics. With `job`, it
+   * retries only that one.
+   */
+  retry(
+    groupId: string,
+    { job, letter }: { readonly job?: JobAddress; readonly letter?: JobPlace | undefined } = {},
+  ): Promise<Done<Retried>> {
+    if (job === undefined) return this.#retry(groupId, null).catch(this.#deps.failed)
+    const gateway = this.#gateway
+    return gateway.withContext('retryDeadJob', context =>
+      retryDeadJob(context, { gateway, queues: this }, groupId, { job, letter }),
+    )
   }
 
+  /** Like `retry`, for the dead letter at `letter` if that refers to `job`. Both counts are 0 if it does not. */
   async retryOne(groupId: string, job: JobAddress, letter: JobPlace): Promise<Done<Retried>> {
     return isPlace(job) && isPlace(letter) ? this.#retry(groupId, { job, letter }).catch(this.#deps.failed) : noPlace
   }
 
-  retriedAmong(...asked: Parameters<Queues['retriedAmong']>): ReturnType<Queues['retriedAmong']> {
-    return this.#retriedAmong(...asked).catch(this.#deps.failed)
+  /** Returns those offsets in a partition of the group's dead-letter topic that are retried. Needs DESCRIBE on the group. */
+  retriedAmong(
+    groupId: string,
+    letterTopic: string,
+    partition: number,
+    offsets: readonly number[],
+  ): Promise<Done<{ readonly offsets: ReadonlySet<number> }>> {
+    return this.#retriedAmong(groupId, letterTopic, partition, offsets).catch(this.#deps.failed)
   }
 
-  cancel(groupId: string, topic: string, job: JobPlace): ReturnType<Queues['cancel']> {
+  /** Finishes a job that no worker has locked. Resolves when that is durable. Needs READ on the group and on the topic. */
+  cancelJob(groupId: string, topic: string, job: JobPlace): Promise<Done<Cancelled>> {
     return this.#cancel(groupId, topic, job).catch(this.#deps.failed)
   }
 
-  list(groupId: string, topic: string, page: JobPage): ReturnType<Queues['list']> {
+  /** Lists jobs by partition and offset. Needs DESCRIBE on the group and READ on the topic. */
+  list(groupId: string, topic: string, page: JobPage): Promise<Done<JobList>> {
     return this.#list(groupId, topic, page).catch(this.#deps.failed)
   }
 
-  async spreadConfigs(groupId: string): Promise<void> {
+  /** When this resolves, the running leaders have applied the change. It waits two seconds at most for a node. */
+  async #pause(groupId: string, isPaused: boolean): Promise<Done> {
     const { learnConfigs, forwarder, failed } = this.#deps
+    const stored = await this.#gateway.withContext('pauseQueue', context =>
+      storePause(this.#gateway, context, groupId, isPaused),
+    )
+    if (stored.error !== 'NONE') return stored
     await Promise.all([
       learnConfigs(groupId),
       this.#isUpgraded && forwarder.askOthers(learnConfigsApi, { groupId }, learnMsMax),
     ]).catch(failed)
+    return stored
   }
 
   async #retriedAmong(groupId: string, name: string, partition: number, offsets: readonly number[]) {
     const found =
-      this.#refuseGroup(accessRules.describeGroups, groupId) ?? (await this.#caller.topic(topicRules.read, name))
+      this.#refuseGroup(accessRules.describeGroups, groupId) ?? (await this.#gateway.authorized(topicRules.read, name))
     if (found.error !== 'NONE') return found
     // Only this release retries single letters.
     if (!this.#isUpgraded) return { error: 'NONE', offsets: new Set<number>() } as const
@@ -162,7 +247,7 @@ export class QueueService implements Queues {
     return failureIn(response) ?? ({ error: 'NONE', offsets: new Set(retried) } as const)
   }
 
-  async #cancel(groupId: string, name: string, job: JobPlace): ReturnType<Queues['cancel']> {
+  async #cancel(groupId: string, name: string, job: JobPlace): Promise<Done<Cancelled>> {
     const found = isPlace(job) ? await this.#readable(groupId, name) : noPlace
     if (found.error !== 'NONE') return found
     const { partition, offset } = job
@@ -182,9 +267,9 @@ export class QueueService implements Queues {
     return failure('GROUP_ID_NOT_FOUND', `The group ${groupId} has no queue on ${name}. Check the name of the group.`)
   }
 
-  async #list(groupId: string, name: string, { state, limit, resumeAt }: JobPage): ReturnType<Queues['list']> {
+  async #list(groupId: string, name: string, { state, limit, resumeAt }: JobPage): Promise<Done<JobList>> {
     const found =
-      this.#refuseGroup(accessRules.describeGroups, groupId) ?? (await this.#caller.topic(topicRules.read, name))
+      this.#refuseGroup(accessRules.describeGroups, groupId) ?? (await this.#gateway.authorized(topicRules.read, name))
     if (found.error !== 'NONE') return found
     const described = (await this.#refuseOutdated()) ?? (await this.#describe(groupId, name))
     if (described.error !== 'NONE') return described
@@ -217,7 +302,7 @@ export class QueueService implements Queues {
     const { storage, store, leaders, clock } = this.#deps
     const refusal =
       this.#refuseGroup(accessRules.offsetCommit, groupId) && this.#refuseGroup(alterGroupConfigs, groupId)
-    const found = refusal ?? (await this.#caller.topic(topicRules.describe, name))
+    const found = refusal ?? (await this.#gateway.authorized(topicRules.describe, name))
     if (found.error !== 'NONE') return found
     const { topic } = found
     const withoutLevel = await storage.features.requireLevel(newGroups)
@@ -261,12 +346,15 @@ export class QueueService implements Queues {
     if ('error' in records) return records
     const giveBack = () => this.#deps.giveBack(groupId, id, records)
     // An ACL may have been removed during the wait.
-    const revoked = this.#refuseGroup(accessRules.offsetCommit, groupId) ?? this.#caller.refusal(topicRules.read, name)
+    const revoked = this.#refuseGroup(accessRules.offsetCommit, groupId) ?? this.#gateway.refusal(topicRules.read, name)
     if (revoked !== null || signal?.aborted === true) {
       giveBack()
       return revoked ?? { error: 'NONE', records: [], giveBack: () => {} }
     }
-    this.#caller.consumed(records.reduce((sum, record) => sum + bytesOf(record), 0))
+    this.#gateway.charge(
+      'consumer_byte_rate',
+      records.reduce((sum, record) => sum + bytesOf(record), 0),
+    )
     return { error: 'NONE', records, giveBack }
   }
 
@@ -304,11 +392,11 @@ export class QueueService implements Queues {
     return { error: 'NONE', results } as const
   }
 
-  async #describe(groupId: string, name: string | undefined, scrape?: Scrape): ReturnType<Queues['describe']> {
+  async #describe(groupId: string, name: string | undefined, scrape?: Scrape): Promise<Done<DescribedQueue>> {
     const { storage, store } = this.#deps
     const refusal = this.#refuseGroup(accessRules.describeGroups, groupId)
     if (refusal !== null) return refusal
-    const named = name === undefined ? null : await this.#caller.topic(topicRules.describe, name)
+    const named = name === undefined ? null : await this.#gateway.authorized(topicRules.describe, name)
     if (named !== null && named.error !== 'NONE') return named
     const noGroup = failure('GROUP_ID_NOT_FOUND', `There is no share group ${groupId}.`)
     const { error, queues, isUnused } = await store.summaries(groupId)
@@ -316,7 +404,7 @@ export class QueueService implements Queues {
     if (error !== 'NONE' && error !== 'GROUP_ID_NOT_FOUND') return noCoordinator(groupId, error)
     const stored = new Set(queues.map(({ topicId, partition }) => `${topicId} ${partition}`))
     const used = [...new Set(queues.map(({ topicId }) => topicId))].flatMap(id => storage.topicById(id) ?? [])
-    const visible = used.filter(topic => this.#caller.refusal(topicRules.describe, topic.name) === null)
+    const visible = used.filter(topic => this.#gateway.refusal(topicRules.describe, topic.name) === null)
     const topics = named === null ? visible.sort((a, b) => (a.name < b.name ? -1 : 1)) : [named.topic]
     const described = await Promise.all(topics.map(topic => this.#describeTopic(groupId, topic, stored, scrape)))
     return {
@@ -338,7 +426,7 @@ export class QueueService implements Queues {
     }))
     const descriptions: QueueDescription[] = []
     // An error may quote the record.
-    const mayRead = () => this.#caller.refusal(topicRules.read, topic.name) === null
+    const mayRead = () => this.#gateway.refusal(topicRules.read, topic.name) === null
     const asking = byLeader(topic, asked, ({ partition }) => partition, partitionsPerRequestMax).map(
       async partitions => {
         const response = await this.#deps.leaders.describe({ groupId, topicId: topic.id, partitions }, scrape)
@@ -362,9 +450,9 @@ export class QueueService implements Queues {
     const name = this.#deps.configOf(groupId).deadLetters?.topic
     if (name === undefined)
       return failure('INVALID_CONFIG', `The group ${groupId} has no errors.deadletterqueue.topic.name.`)
-    const found = await this.#caller.topic(topicRules.read, name)
+    const found = await this.#gateway.authorized(topicRules.read, name)
     if (found.error !== 'NONE') return found
-    const refuseSource = (source: string) => this.#caller.refusal(topicRules.read, source)
+    const refuseSource = (source: string) => this.#gateway.refusal(topicRules.read, source)
     return retryDeadLetters({ ...this.#deps, refuseSource }, groupId, found.topic, one)
   }
 
@@ -372,8 +460,8 @@ export class QueueService implements Queues {
     return this.#deps.storage.features.isSupported(jobControls)
   }
 
-  #readable(groupId: string, topic: string): Refused | ReturnType<QueueCaller['topic']> {
-    return this.#refuseGroup(accessRules.offsetCommit, groupId) ?? this.#caller.topic(topicRules.read, topic)
+  #readable(groupId: string, topic: string): Refused | ReturnType<Gateway['authorized']> {
+    return this.#refuseGroup(accessRules.offsetCommit, groupId) ?? this.#gateway.authorized(topicRules.read, topic)
   }
 
   #refuseGroup(rule: AccessRule, groupId: string): Refused | null {
@@ -381,7 +469,7 @@ export class QueueService implements Queues {
       const message = `A group id has 1 to ${groupIdCharsMax} characters, and does not start with ${retryGroupPrefix}`
       return failure('INVALID_GROUP_ID', message)
     }
-    return this.#caller.refusal(rule, groupId)
+    return this.#gateway.refusal(rule, groupId)
   }
 
   /**
@@ -391,6 +479,28 @@ export class QueueService implements Queues {
   async #hasLevelByNow(): Promise<boolean> {
     await this.#deps.storage.catchUp()
     return this.#deps.storage.features.has(newGroups)
+  }
+}
+
+/**
+ * Counts every record as a ready job, for a cluster that has never used a queue. A read-only query must not raise the
+ * cluster's feature level to enable queues.
+ */
+async function countRecords(gateway: Gateway, name: string): Promise<Done<QueueInfo>> {
+  const found = gateway.topic(name)
+  if (found.error !== 'NONE') return found
+  let ready = 0
+  for (const marks of await Promise.all(found.topic.partitions.map(one => gateway.marks(found.topic, one)))) {
+    if (marks.error !== 'NONE') return marks
+    ready += marks.highWatermark - marks.logStartOffset
+  }
+  return {
+    error: 'NONE',
+    ...totalsOf([]),
+    ready,
+    oldestAgeMs: ready === 0 ? 0 : null,
+    hasBegun: false,
+    lastError: null,
   }
 }
 

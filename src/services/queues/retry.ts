@@ -8,6 +8,11 @@
  * retry may still hold locks on some.
  */
 
+import type { JobAddress, JobPlace, Retried, TakenRecord } from '../../broker/queues/api.ts'
+import { addressOf, outdatedAmong } from '../../broker/queues/dead-letters.ts'
+import type { QueueLeaderRouter } from '../../broker/queues/leader-router.ts'
+import { withAction } from '../../broker/queues/messages.ts'
+import type { NamedLetter } from '../../broker/queues/revived-jobs.ts'
 import { jobs } from '../../cluster/commands.ts'
 import { retryGroupPrefix } from '../../coordinator/groups/model/internal-groups.ts'
 import type { QueueStore } from '../../coordinator/groups/share/queue-store.ts'
@@ -18,11 +23,6 @@ import type { Storage, Topic } from '../../engine/api/storage.ts'
 import { type Clock, sleep } from '../../io/clock.ts'
 import { keyHash } from '../../queues/key-order.ts'
 import { kafkaErrorName } from '../../wire/kafka-errors.ts'
-import type { JobAddress, JobPlace, Retried, TakenRecord } from './api.ts'
-import { addressOf, outdatedAmong } from './dead-letters.ts'
-import type { QueueLeaderRouter } from './leader-router.ts'
-import { withAction } from './messages.ts'
-import type { NamedLetter } from './revived-jobs.ts'
 
 export interface DeadLetterRetryDeps {
   readonly storage: Storage

@@ -5,11 +5,10 @@
  */
 
 import { outsideTenantHint } from '../../broker/access/acl-authorizer.ts'
-import { type AccessRule, accessRules } from '../../broker/access/api-permissions.ts'
+import { accessRules } from '../../broker/access/api-permissions.ts'
 import { configOperations } from '../../broker/admin/config-changes.ts'
 import { resourceTypes } from '../../broker/admin/config-resources.ts'
 import { incrementalAlterConfigs } from '../../broker/handlers/incremental-alter-configs.ts'
-import type { JobPlace, Queues } from '../../broker/queues/api.ts'
 import type { RequestContext } from '../../broker/request/context.ts'
 import { jobs } from '../../cluster/commands.ts'
 import { topicSettings } from '../../config/configs.ts'
@@ -20,31 +19,21 @@ import type { Done, Refused } from '../../engine/api/refusals.ts'
 import type { Topic } from '../../engine/api/storage.ts'
 import { apis } from '../../wire/api-keys.ts'
 import { kafkaErrorName } from '../../wire/kafka-errors.ts'
-import { refuseMissingGroup, refuseWrongGroup } from './missing-queues.ts'
-import { denied } from './outcomes.ts'
-import { kindOfRefusal } from './refusal-kinds.ts'
-import { handleHere } from './requests.ts'
-import type { NewTopic } from './topics.ts'
+import type { Gateway } from '../gateway/gateway.ts'
+import { denied } from '../gateway/outcomes.ts'
+import { kindOfRefusal } from '../gateway/refusal-kinds.ts'
+import { handleHere } from '../gateway/requests.ts'
+import { delayConfig } from '../gateway/topics.ts'
+import { checkQueueGroup, refuseMissingGroup, refuseWrongGroup } from './missing-queues.ts'
 
 /** Queue settings as supplied by a client, not yet validated. */
 export type QueueSettings = Readonly<
   Partial<Record<keyof typeof configNames | 'partitions' | 'idWindowMs' | 'retentionMs' | 'keepUnfinished', unknown>>
 >
 
-/** The gateway's operations that the setup needs. */
-interface Gateway {
-  readonly queues: Pick<Queues, 'create' | 'spreadConfigs' | 'cancel'>
-  find(name: string): Promise<Done<{ readonly topic: Topic }>>
-  createTopic(name: string, options: NewTopic): Promise<Done<{ readonly topic: Topic }>>
-  refusal(rule: AccessRule, name: string): Refused | null
-  checkQueueGroup(groupId: string): Promise<Done>
-  withContext<T>(what: string, work: (context: RequestContext) => Promise<Done<T>>): Promise<Done<T>>
-}
-
 /** A null value removes the config. */
 type Configs = readonly (readonly [name: string, value: string | null, operation?: number])[]
 
-export const delayConfig = 'tidelog.share.delay.enable'
 const deadLetterTopicConfig = 'errors.deadletterqueue.group.enable'
 const keptForConfig = 'tidelog.retention.share.groups'
 const keepingJobs: Feature = { level: jobs, name: 'Queues with keepUnfinished' }
@@ -65,6 +54,7 @@ export async function setUpQueue(
   gateway: Gateway,
   context: RequestContext,
   { groupId, topic, settings }: { readonly groupId: string; readonly topic: string; readonly settings: QueueSettings },
+  create: () => Promise<Done>,
 ): Promise<Done> {
   const problem = problemIn(settings, topic, context) ?? retentionProblemIn(settings, groupId)
   if (problem !== null) return { error: 'INVALID_CONFIG', message: problem }
@@ -82,7 +72,7 @@ export async function setUpQueue(
   if (outdated !== null) return outdated
   const hadConfigs = groupConfigs.overrides(groupId).size > 0
   const changes = changesOfGroup(gateway, context, groupId, settings)
-  const checked = await gateway.checkQueueGroup(groupId)
+  const checked = await checkQueueGroup(gateway, groupId)
   // If no group config needs to change, ignore a failed check, so that a client can add jobs while the group has no
   // coordinator.
   if (checked.error === 'GROUP_ID_NOT_FOUND' || (checked.error !== 'NONE' && changes.length > 0)) return checked
@@ -106,44 +96,28 @@ export async function setUpQueue(
   const wrong = groupId === topic && !isNew ? await refuseWrongGroup(gateway, context.deps, groupId, topic) : null
   if (wrong?.error === 'GROUP_ID_NOT_FOUND') return { error: 'NONE' }
   // A client that only adds jobs needs no ACL on the group, and no cluster that supports queues yet.
-  const created = await gateway.queues.create(groupId, topic)
+  const created = await create()
   if (created.error === 'POLICY_VIOLATION') return created
   if (created.error !== 'NONE') return kindOfRefusal(created.error) === 'unavailable' ? created : { error: 'NONE' }
   // The configs may be those of a deleted queue. Either this stops their removal, or they are gone and are set again.
   if (hadConfigs) await groupConfigs.mark(groupId, null)
   const lost = groupConfigs.overrides(groupId).size === 0 ? changesOfGroup(gateway, context, groupId, settings) : []
-  return (await setConfigs(context, resourceTypes.group, groupId, lost, false)) ?? created
+  return (await setConfigs(context, resourceTypes.group, groupId, lost, false)) ?? { error: 'NONE' }
 }
 
-/** When this resolves, the running leaders have applied the change. */
-export async function pauseQueue(
+export async function storePause(
   gateway: Gateway,
   context: RequestContext,
   groupId: string,
   isPaused: boolean,
 ): Promise<Done> {
-  const checked = await gateway.checkQueueGroup(groupId)
+  const checked = await checkQueueGroup(gateway, groupId)
   if (checked.error === 'GROUP_ID_NOT_FOUND') return checked
   // A deleted queue keeps its configs for a while, so resuming needs no queue.
   const missing = isPaused ? await refuseMissingGroup(gateway, context.deps, groupId) : null
   if (missing !== null) return missing
   const changes = [['tidelog.share.paused', isPaused ? 'true' : null]] as const
-  const refusal = await setConfigs(context, resourceTypes.group, groupId, changes, false)
-  if (refusal === null) await gateway.queues.spreadConfigs(groupId)
-  return refusal ?? { error: 'NONE' }
-}
-
-export function cancelJob(
-  gateway: Gateway,
-  groupId: string,
-  topic: string,
-  job: JobPlace,
-): ReturnType<Queues['cancel']> {
-  return gateway.withContext(
-    'cancelJob',
-    async ({ deps }) =>
-      (await refuseWrongGroup(gateway, deps, groupId, topic)) ?? gateway.queues.cancel(groupId, topic, job),
-  )
+  return (await setConfigs(context, resourceTypes.group, groupId, changes, false)) ?? { error: 'NONE' }
 }
 
 function problemIn(settings: QueueSettings, topic: string, { deps }: RequestContext): string | null {

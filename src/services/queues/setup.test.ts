@@ -6,8 +6,7 @@ import { groupId, ok, QueueWorld, topic } from '../../broker/queues/testing/queu
 import { offsetsTopicName } from '../../config/topic-names.ts'
 import { operations } from '../../security/acl.ts'
 import { operationOf } from '../../security/acl-spec.ts'
-import { countQueue } from './queue-counts.ts'
-import { cancelJob } from './queue-setup.ts'
+import { queuesOf } from './service.ts'
 
 for (const nodes of [1, 3]) {
   test(`the id of a consumer group is refused for a queue, and nothing is stored (${nodes} nodes)`, async () => {
@@ -18,19 +17,19 @@ for (const nodes of [1, 3]) {
       error: 'GROUP_ID_NOT_FOUND',
       message: 'harbour is a classic consumer group, not a queue. Give the queue another group.',
     }
-    assert.deepEqual(await world.until(gateway.setUpQueue('harbour', 'new', { attempts: 2 })), refusal)
-    assert.deepEqual(await world.until(countQueue(gateway, 'harbour', topic)), refusal)
+    assert.deepEqual(await world.until(queuesOf(gateway).setup('harbour', { topic: 'new', attempts: 2 })), refusal)
+    assert.deepEqual(await world.until(queuesOf(gateway).info('harbour', { topic })), refusal)
     assert.equal(world.cluster.node(1).groupConfigs.overrides('harbour').size, 0)
     assert.equal(world.cluster.node(1).topicByName('new'), undefined)
     await world.take()
-    assert.deepEqual(await world.until(countQueue(gateway, 'harbour', topic)), refusal)
+    assert.deepEqual(await world.until(queuesOf(gateway).info('harbour', { topic })), refusal)
   })
 }
 
 test('the counts say whether the queue has begun', async () => {
   await using world = await QueueWorld.start()
   const gateway = world.broker().gateway('User:ada')
-  const counts = async (id: string) => ok(await world.until(countQueue(gateway, id, topic))).counts
+  const counts = async (id: string) => ok(await world.until(queuesOf(gateway).info(id, { topic })))
   await world.add(['a', 'b'])
   assert.partialDeepStrictEqual(await counts(groupId), { hasBegun: false, ready: 2 })
   await world.take({ recordsMax: 1 })
@@ -40,7 +39,7 @@ test('the counts say whether the queue has begun', async () => {
 
 test('a retry lowers the count of dead jobs, durably', async () => {
   await using world = await QueueWorld.start()
-  ok(await world.until(world.broker().gateway('User:ada').setUpQueue(groupId, topic, { deadLetters: 'dlq.jobs' })))
+  ok(await world.until(queuesOf(world.broker().gateway('User:ada')).setup(groupId, { topic, deadLetters: 'dlq.jobs' })))
   await world.add(['a', 'b'])
   for (let round = 0; round < 2; round++) {
     await world.acknowledge(await world.take(), 'reject')
@@ -55,7 +54,7 @@ test('a retry lowers the count of dead jobs, durably', async () => {
 test('the setting isolation becomes a group config', async () => {
   await using world = await QueueWorld.start()
   const setUp = (isolation: string) =>
-    world.until(world.broker().gateway('User:ada').setUpQueue(groupId, topic, { isolation }))
+    world.until(queuesOf(world.broker().gateway('User:ada')).setup(groupId, { topic, isolation }))
   assert.equal((await setUp('committed')).error, 'INVALID_CONFIG')
   ok(await setUp('read_uncommitted'))
   const overrides = world.cluster.node(1).groupConfigs.overrides(groupId)
@@ -65,7 +64,11 @@ test('the setting isolation becomes a group config', async () => {
 test('a new dead-letter topic keeps its letters at least as long as the topic keeps jobs', async () => {
   await using world = await QueueWorld.start()
   const kept = async (deadLetters: string, retentionMs?: number) => {
-    ok(await world.until(world.broker().gateway('User:ada').setUpQueue(groupId, topic, { deadLetters, retentionMs })))
+    ok(
+      await world.until(
+        queuesOf(world.broker().gateway('User:ada')).setup(groupId, { topic, deadLetters, retentionMs }),
+      ),
+    )
     return world.cluster.node(1).topicByName(deadLetters)?.settings.retentionMs
   }
   const weekMs = 7 * 86_400_000
@@ -82,7 +85,7 @@ test('the settings of a new topic need no AlterConfigs on it, also at the next s
   await using world = await QueueWorld.start({ access: { check } as Access })
   const setUp = (idWindowMs: number) => {
     const settings = { idWindowMs, retentionMs: -1, keepUnfinished: true, deadLetters: 'dlq.new' }
-    return world.until(world.broker().gateway('User:ada').setUpQueue(groupId, 'new', settings))
+    return world.until(queuesOf(world.broker().gateway('User:ada')).setup(groupId, { topic: 'new', ...settings }))
   }
   ok(await setUp(5_000))
   ok(await setUp(5_000))
@@ -94,16 +97,19 @@ test('every node refuses the controls of a missing queue, and names only the gro
   const check: Access['check'] = (principal, _rule, name) => principal !== 'User:ada' || name !== 'secret'
   await using world = await QueueWorld.start({ nodes: 3, access: { check } as Access })
   for (const id of ['senders', 'secret'])
-    ok(await world.until(world.broker().gateway('User:bo').setUpQueue(id, topic, {})))
+    ok(await world.until(queuesOf(world.broker().gateway('User:bo')).setup(id, { topic })))
   for (const node of [1, 2, 3]) {
     const gateway = world.broker(node).gateway('User:ada')
-    ok(await world.until(gateway.setUpQueue(topic, topic, {})))
+    ok(await world.until(queuesOf(gateway).setup(topic, { topic })))
     const outcomes = await world.until(
-      Promise.all([gateway.pauseQueue(topic, true), cancelJob(gateway, 'sendres', topic, { partition: 0, offset: 0 })]),
+      Promise.all([
+        queuesOf(gateway).pause(topic),
+        queuesOf(gateway).cancel('sendres', { topic, partition: 0, offset: 0 }),
+      ]),
     )
     for (const outcome of outcomes) assert.match(outcome.error === 'NONE' ? '' : outcome.message, /the queue senders\./)
-    assert.equal((await world.until(gateway.pauseQueue('sendres', true))).error, 'GROUP_ID_NOT_FOUND')
-    assert.equal((await world.until(gateway.pauseQueue('', true))).error, 'INVALID_GROUP_ID')
+    assert.equal((await world.until(queuesOf(gateway).pause('sendres'))).error, 'GROUP_ID_NOT_FOUND')
+    assert.equal((await world.until(queuesOf(gateway).pause(''))).error, 'INVALID_GROUP_ID')
   }
   const { groups } = await world.until(world.broker().ownOverview().allGroups())
   assert.deepEqual(
@@ -119,9 +125,9 @@ test('a refusal names the missing operation as acl add takes it', async () => {
   const gateway = world.broker().gateway('User:ada')
   const outcomes = await world.until(
     Promise.all([
-      gateway.queues.take({ groupId, topic }),
-      gateway.queues.take({ groupId: 'other', topic }),
-      gateway.setUpQueue(groupId, 'new', {}),
+      queuesOf(gateway).take({ groupId, topic }),
+      queuesOf(gateway).take({ groupId: 'other', topic }),
+      queuesOf(gateway).setup(groupId, { topic: 'new' }),
     ]),
   )
   assert.deepEqual(

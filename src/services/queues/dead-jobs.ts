@@ -2,21 +2,34 @@
  * Lists a queue's dead jobs (those sent to the dead-letter topic) that a retry request would requeue. The list starts
  * where the last retry ended, oldest first.
  */
-import type { Offset } from '../../../base/ids.ts'
-import { accessRules, topicRules } from '../../../broker/access/api-permissions.ts'
-import { type JobAddress, type JobPlace, placeIn, type Retried } from '../../../broker/queues/api.ts'
-import { addressOf, causeOf, type LetterAddress, outdatedAmong } from '../../../broker/queues/dead-letters.ts'
-import { excerptOf } from '../../../broker/queues/excerpts.ts'
-import { isLetterOf } from '../../../broker/queues/retry.ts'
-import type { RequestContext } from '../../../broker/request/context.ts'
-import { retryGroupPrefix } from '../../../coordinator/groups/model/internal-groups.ts'
-import { groupConfigOf } from '../../../engine/api/group-configs.ts'
-import type { Done } from '../../../engine/api/refusals.ts'
-import type { KafkaRecord } from '../../../wire/records.ts'
-import type { Gateway } from '../gateway.ts'
-import { done, refusalOf, topicFor } from '../requests.ts'
-import { locate } from './targets.ts'
-import type { DeadJob, DeadJobs } from './types.ts'
+import type { Offset } from '../../base/ids.ts'
+import { accessRules, topicRules } from '../../broker/access/api-permissions.ts'
+import { type JobAddress, type JobPlace, placeIn, type Retried } from '../../broker/queues/api.ts'
+import { addressOf, causeOf, type LetterAddress, outdatedAmong } from '../../broker/queues/dead-letters.ts'
+import { excerptOf } from '../../broker/queues/excerpts.ts'
+import type { RequestContext } from '../../broker/request/context.ts'
+import { retryGroupPrefix } from '../../coordinator/groups/model/internal-groups.ts'
+import { groupConfigOf } from '../../engine/api/group-configs.ts'
+import type { Done } from '../../engine/api/refusals.ts'
+import type { KafkaRecord } from '../../wire/records.ts'
+import { locate } from '../gateway/admin/targets.ts'
+import type { DeadJob, DeadJobs } from '../gateway/admin/types.ts'
+import type { Gateway } from '../gateway/gateway.ts'
+import { done, refusalOf, topicFor } from '../gateway/requests.ts'
+import { isLetterOf } from './retry.ts'
+
+interface Caller {
+  readonly gateway: Gateway
+  readonly queues: {
+    retryOne(groupId: string, job: JobAddress, letter: JobPlace): Promise<Done<Retried>>
+    retriedAmong(
+      groupId: string,
+      letterTopic: string,
+      partition: number,
+      offsets: readonly number[],
+    ): Promise<Done<{ readonly offsets: ReadonlySet<number> }>>
+  }
+}
 
 export interface DeadPage {
   readonly limit: number
@@ -34,7 +47,7 @@ const recordsPerRead = 500
 
 export async function deadJobs(
   context: RequestContext,
-  gateway: Gateway,
+  { gateway, queues }: Caller,
   groupId: string,
   { limit, resumeAt, only = () => true }: DeadPage,
 ): Promise<Done<DeadJobs>> {
@@ -61,7 +74,7 @@ export async function deadJobs(
       from = read.next
       const doubtful = read.records.flatMap(({ offset }) => (offset < mayBeRetriedTo ? offset : []))
       const retried =
-        doubtful.length === 0 ? null : await gateway.queues.retriedAmong(groupId, deadLetterTopic, partition, doubtful)
+        doubtful.length === 0 ? null : await queues.retriedAmong(groupId, deadLetterTopic, partition, doubtful)
       if (retried !== null && retried.error !== 'NONE') return retried
       for (const letter of read.records) {
         const address = retried?.offsets.has(letter.offset) === true ? null : addressOf(letter)
@@ -136,32 +149,23 @@ function jobOf(letter: KafkaRecord, letterPartition: number, { topic, partition,
 const searchMsMax = 10_000
 
 /** Retries one dead job. Without `letter`, it searches the list of dead jobs for it. */
-export function retryDeadJob(
-  gateway: Gateway,
-  groupId: string,
-  job: JobAddress,
-  letter?: JobPlace,
-): Promise<Done<Retried>> {
-  return gateway.withContext('retryDeadJob', context => findAndRetry(context, gateway, groupId, { job, letter }))
-}
-
-async function findAndRetry(
+export async function retryDeadJob(
   context: RequestContext,
-  gateway: Gateway,
+  caller: Caller,
   groupId: string,
   { job, letter }: { readonly job: JobAddress; readonly letter: JobPlace | undefined },
 ): Promise<Done<Retried>> {
   const refusal =
     refusalOf(context, accessRules.offsetCommit, groupId) ?? refusalOf(context, topicRules.read, job.topic)
   if (refusal !== null) return refusal
-  if (letter !== undefined) return gateway.queues.retryOne(groupId, job, letter)
+  if (letter !== undefined) return caller.queues.retryOne(groupId, job, letter)
   const { clock } = context.deps
   const only = (address: LetterAddress) => isLetterOf(job, address)
   let resumeAt: JobPlace | null = null
   for (const untilMs = clock.monotonicMs() + searchMsMax; clock.monotonicMs() < untilMs; ) {
-    const page: Done<DeadJobs> = await deadJobs(context, gateway, groupId, { limit: 1, resumeAt, only })
+    const page: Done<DeadJobs> = await deadJobs(context, caller, groupId, { limit: 1, resumeAt, only })
     if (page.error !== 'NONE') return page
-    if (page.jobs[0] !== undefined) return gateway.queues.retryOne(groupId, job, page.jobs[0].letter)
+    if (page.jobs[0] !== undefined) return caller.queues.retryOne(groupId, job, page.jobs[0].letter)
     if (page.next === null) return { ...done, retried: 0, skipped: 0 }
     resumeAt = placeIn(page.next)
   }
