@@ -24,7 +24,6 @@ import {
   saveIdentity,
 } from '../cluster/identity.ts'
 import type { NodeAddress } from '../cluster/metadata.ts'
-import type { RaftStatus } from '../cluster/raft-status.ts'
 import { loadRaft, RaftStore } from '../cluster/raft-store.ts'
 import { RefusedDiskError } from '../cluster/refused-disk.ts'
 import { LogStore } from '../log/log-store.ts'
@@ -33,38 +32,22 @@ import { LocalReplicas } from '../node/local-replicas.ts'
 import { Node } from '../node/node.ts'
 import { DiskBackedNodeStore } from '../node/node-disk.ts'
 import { recoverReplicas } from '../node/replicas-on-disk.ts'
-import type { KafkaErrorName } from '../wire/kafka-errors.ts'
 import { BrokerConfigStore } from './api/broker-config-store.ts'
-import type { ChangeOutcome } from './api/change-outcome.ts'
 import { Features } from './api/features.ts'
 import { GroupConfigStore } from './api/group-config-store.ts'
 import { MetadataStore } from './api/metadata-store.ts'
 import { SecurityStore } from './api/security-store.ts'
-import type { Sweeping } from './api/services.ts'
-import type {
-  Assignments,
-  ClusterNode,
-  CreateOutcome,
-  Election,
-  GrowOutcome,
-  LogDir,
-  Move,
-  Quorum,
-  RemoteReplicas,
-  Storage,
-  Topic,
-  TopicSpec,
-} from './api/storage.ts'
+import type { Storage } from './api/storage.ts'
 import { withDynamicConfigs } from './dynamic-settings.ts'
 import { ClusterEventReporter } from './health/cluster-health.ts'
 import { JoinBalanceReporter } from './health/join-balance.ts'
 import { mustBeStandalone } from './joining/not-standalone.ts'
 import { noteRefusal } from './joining/rejoin.ts'
-import { NodeList } from './node-list.ts'
+import { NodeStorage } from './node-storage.ts'
 import { OpenTopicRegistry, reportUnknown, whenTakenOver } from './open-topics.ts'
 import { DecompressionLimit } from './partition/decompression-limit.ts'
 import { rebuildProducers } from './partition/rebuild-producers.ts'
-import { quorumOf, whenAllVote } from './quorum.ts'
+import { whenAllVote } from './quorum.ts'
 import { knownAtStart, needsSnapshotAtStop } from './recovery/metadata-at-start.ts'
 import { afterLostJournal, afterLostSeal, beginGenerationIfNeeded, noteSegmentId } from './recovery/new-generation.ts'
 import { DisasterRecovery } from './recovery/recovery.ts'
@@ -77,9 +60,7 @@ import { type EngineFigures, figuresOf } from './stats.ts'
 import { historyOf } from './tiering/restore-history.ts'
 import { TopicAdmin } from './topics.ts'
 
-const producerIdBlock = 1000
-
-export class Engine implements Storage, AsyncDisposable {
+export class Engine extends NodeStorage implements Storage, AsyncDisposable {
   readonly nodeId: NodeId
   readonly clusterId: string
   identity: NodeIdentity
@@ -99,40 +80,38 @@ export class Engine implements Storage, AsyncDisposable {
     this.#hooks.onEvent?.(event)
     if (event.event === 'node') this.health.nodesChanged()
   })
-  readonly #services: BackgroundServices
+  protected readonly services: BackgroundServices
   /** Called when the node continues under a different incarnation than the one that it announced to its peers. */
   onRenamed: () => void = () => {}
   /**
    * Called when the metadata has changed, and once more when it is known to belong to the current cluster generation.
    */
   onApplied: () => void = () => {}
-  readonly #io: EngineIo
+  protected readonly io: EngineIo
   readonly #settings: EngineSettings
   readonly #hooks: EngineHooks
   readonly #store: LogStore
   readonly #replicas: LocalReplicas
   readonly #gate: DecompressionLimit
-  readonly #topics = new OpenTopicRegistry({
+  protected readonly openTopics = new OpenTopicRegistry({
     node: () => this.node,
     metadata: () => this.#node?.metadata ?? null,
     settingsOf: configs => this.#settings.topicSettings(configs),
     dynamic: () => this.brokerConfigs.of(this.nodeId),
     partitionDeps: () => ({
-      clock: this.#io.clock,
-      compute: this.#io.compute,
+      clock: this.io.clock,
+      compute: this.io.compute,
       gate: this.#gate,
       node: this.node,
       replicas: this.#replicas,
       census: this.health.census,
-      others: () => this.#others,
+      others: () => this.others,
       tiering: this.tiering,
       diskless: this.diskless,
       fail: error => this.#fail(error),
     }),
   })
-  readonly #admin: TopicAdmin
-  readonly #nodeList = new NodeList()
-  readonly #listeners = new Set<() => void>()
+  protected readonly admin: TopicAdmin
   readonly #addresses: NodeAddress[] = []
   readonly #registered = Promise.withResolvers<void>()
   #node: Node | null = null
@@ -140,7 +119,6 @@ export class Engine implements Storage, AsyncDisposable {
   #restored: RestoredReplicaReconciler | null = null
   #raft: RaftStore | null = null
   #disk: DiskBackedNodeStore | null = null
-  #others: RemoteReplicas | null = null
   #closing: Promise<void> | null = null
   /** Rejects when the engine fails, so that a start in progress does not wait forever. */
   readonly #failure = Promise.withResolvers<never>()
@@ -153,7 +131,8 @@ export class Engine implements Storage, AsyncDisposable {
     store: LogStore,
     { identity }: ClusterConfig,
   ) {
-    this.#io = io
+    super()
+    this.io = io
     this.clusterClock = io.clock instanceof ClusterClock ? io.clock : null
     this.#settings = withDynamicConfigs(settings, () => this.brokerConfigs.of(this.nodeId))
     this.#hooks = hooks
@@ -164,7 +143,7 @@ export class Engine implements Storage, AsyncDisposable {
     this.clusterId = topicIdText(identity.clusterId)
     this.#replicas = new LocalReplicas({
       store,
-      settingsOf: id => this.#topics.logSettings(id),
+      settingsOf: id => this.openTopics.logSettings(id),
       node: () => this.node,
       fail: error => this.#fail(error),
       requestBytesMax: settings.requestBytesMax,
@@ -180,7 +159,7 @@ export class Engine implements Storage, AsyncDisposable {
     const { confirmed, statelessEra } = identity
     const isStateless = statelessEra !== notStateless
     this.recovery = new DisasterRecovery({ ...this.#lossDeps, clock, random, confirmed, isStateless })
-    this.#services = new BackgroundServices({
+    this.services = new BackgroundServices({
       io,
       settings: this.#settings,
       hooks,
@@ -188,19 +167,19 @@ export class Engine implements Storage, AsyncDisposable {
       store,
       replicas: this.#replicas,
       storage: this,
-      topics: this.#topics,
+      topics: this.openTopics,
       node: () => this.node,
-      others: () => this.#others,
+      others: () => this.others,
       propose: command => this.metadata.propose(command),
       saveMetadata: () => this.saveMetadata(),
       noteOlder: () => this.#disk?.noteOlder(),
       fail: error => this.#fail(error),
     })
-    this.#admin = new TopicAdmin({
+    this.admin = new TopicAdmin({
       clock: io.clock,
       random: io.random,
       node: () => this.node,
-      topics: this.#topics,
+      topics: this.openTopics,
       propose: command => this.metadata.propose(command),
       onChange: listener => this.onChange(listener),
       whyNotStored: () => this.whyNotStored(),
@@ -264,7 +243,7 @@ export class Engine implements Storage, AsyncDisposable {
       await mustBeStandalone(io.disk, identity, engine.raft.membership)
       engine.begin([])
       await Promise.race([engine.whenRegistered.then(() => engine.#whenServing()), engine.#failure.promise])
-      await whenTakenOver(io.clock, engine.#topics)
+      await whenTakenOver(io.clock, engine.openTopics)
       return engine
     } catch (error) {
       await engine.close().catch(() => {})
@@ -282,7 +261,7 @@ export class Engine implements Storage, AsyncDisposable {
    * so the cluster would not survive the loss of that node. Nodes that are down are not waited for.
    */
   async whenAllVote(): Promise<void> {
-    await whenAllVote(this.#io.clock, this)
+    await whenAllVote(this.io.clock, this)
   }
 
   /**
@@ -291,7 +270,7 @@ export class Engine implements Storage, AsyncDisposable {
    */
   async #whenServing(): Promise<void> {
     await this.#disk?.settled()
-    const partitions = this.#topics.all().flatMap(topic => topic.partitions)
+    const partitions = this.openTopics.all().flatMap(topic => topic.partitions)
     for (const one of partitions) {
       if (!one.isReady && !one.isStored && (this.node.isAlone || one.leader === this.nodeId)) await one.whenReady()
     }
@@ -304,9 +283,9 @@ export class Engine implements Storage, AsyncDisposable {
 
   async #start(cluster: ClusterConfig): Promise<void> {
     const { network, nodeIds, rack, role } = cluster
-    const { segmentWriter } = this.#topics.settingsOf()
+    const { segmentWriter } = this.openTopics.settingsOf()
     const settings = nodeSettingsOf(cluster, this.#settings, segmentWriter)
-    const { clock, random, disk } = this.#io
+    const { clock, random, disk } = this.io
     const self = { nodeId: this.nodeId, diskId: this.identity.diskId }
     const initialMembership = this.identity.isGuest ? [] : [{ ...self, role: 'voter' as const }]
     const { restored, kept } = await loadRaft(disk, this.#store.raft.splice(0), initialMembership)
@@ -337,29 +316,29 @@ export class Engine implements Storage, AsyncDisposable {
         random,
         network,
         store: this.#disk,
-        trafficOf: ({ topicId, index }) => this.#topics.byId(topicId)?.partitions[index]?.traffic,
+        trafficOf: ({ topicId, index }) => this.openTopics.byId(topicId)?.partitions[index]?.traffic,
         hooks: {
           onRegistered: () => this.#onRegistered(),
           onTakeBack: () => this.#takeBack(),
           onTopics: changed => this.#follow(changed),
           onUnknown: partitions => reportUnknown(partitions, this.#replicas, this.#hooks.onEvent),
           onUsersGone: () => this.#hooks.onUsersGone?.(),
-          onReadable: ({ topicId, index }, end) => this.#topics.byId(topicId)?.partitions[index]?.advanced(end),
+          onReadable: ({ topicId, index }, end) => this.openTopics.byId(topicId)?.partitions[index]?.advanced(end),
           onApplied: () => {
-            if (this.#topics.hasNewDefaults) this.#follow(null)
+            if (this.openTopics.hasNewDefaults) this.#follow(null)
             this.onApplied()
             this.diskless?.changed()
-            if (this.#nodeList.haveStatesChanged(this.node.metadata.nodes)) this.#tellListeners()
+            if (this.nodeList.haveStatesChanged(this.node.metadata.nodes)) this.tellListeners()
             this.#news.update(this.node)
           },
           onLongLog: () => void this.#saveMetadataIfPossible(),
           onLeader: () => {
             this.recovery.watch.leaderChanged()
             this.#news.update(this.node)
-            this.#tellListeners()
+            this.tellListeners()
           },
           onBalance: status => share?.update(this.node, status),
-          onMembership: () => this.#tellListeners(),
+          onMembership: () => this.tellListeners(),
           onRenamed: () => this.onRenamed(),
           onHalt: (sentence, cause) => this.#halt(sentence, cause),
         },
@@ -381,7 +360,7 @@ export class Engine implements Storage, AsyncDisposable {
   begin(addresses: readonly NodeAddress[]): void {
     this.#addresses.push(...addresses)
     this.node.start()
-    this.#services.retention.start()
+    this.services.retention.start()
     this.recovery.watch.leaderChanged()
   }
 
@@ -394,148 +373,13 @@ export class Engine implements Storage, AsyncDisposable {
     await this.#node?.stop()
   }
 
-  // ── accessors and the Storage interface
-
-  /** Null without an object store. */
-  get tiering(): BackgroundServices['tiering'] {
-    return this.#services.tiering
-  }
-
-  get diskless(): BackgroundServices['diskless'] {
-    return this.#services.diskless
-  }
-
-  whyNotStored(): Promise<string | null> {
-    return this.#services.whyNotStored()
-  }
-
-  get compactor(): BackgroundServices['compactor'] {
-    return this.#services.compactor
-  }
-
-  get integrity(): BackgroundServices['integrity'] {
-    return this.#services.integrity
-  }
-
-  get backups(): BackgroundServices['backups'] {
-    return this.#services.backups
-  }
-
-  get health(): BackgroundServices['health'] {
-    return this.#services.health
-  }
-
-  nodes(): readonly ClusterNode[] {
-    return this.#nodeList.of(this.node.metadata.nodes)
-  }
-
-  get incarnation(): number {
-    return this.node.peer.incarnation
-  }
-
-  get isLeased(): boolean {
-    return this.node.isLeased
-  }
-
-  get isCutOff(): boolean {
-    return this.node.isCutOff
-  }
-
-  async catchUp(): Promise<boolean> {
-    // Even the Raft leader must catch up: it applies an entry only after its own disk write, so other nodes may be
-    // ahead of it.
-    return this.node.isAlone || this.node.catchUp(catchUpMs)
-  }
-
-  onChange(listener: () => void): () => void {
-    this.#listeners.add(listener)
-    return () => this.#listeners.delete(listener)
-  }
-
-  topics(): readonly Topic[] {
-    return this.#topics.sorted()
-  }
-
-  topicByName(name: string): Topic | undefined {
-    const id = this.node.metadata.byName.get(name)
-    return id === undefined ? undefined : this.#topics.byId(id)
-  }
-
-  topicById(id: TopicId): Topic | undefined {
-    return this.#topics.byId(id)
-  }
-
-  createTopic(spec: TopicSpec): Promise<CreateOutcome> {
-    return this.#admin.createTopic(spec)
-  }
-
-  createPartitions(id: TopicId, total: number, given: Assignments = []): Promise<GrowOutcome> {
-    return this.#admin.createPartitions(id, total, given)
-  }
-
-  configureTopic(id: TopicId, version: number, configs: ReadonlyMap<string, string>) {
-    return this.#admin.configureTopic(id, version, configs)
-  }
-
-  whyNoTopicLeavesStore(): Promise<string | null> {
-    return this.#admin.whyNoTopicLeavesStore()
-  }
-
-  deleteTopic(id: TopicId): Promise<KafkaErrorName> {
-    return this.#admin.deleteTopic(id)
-  }
-
-  reassign(id: TopicId, moves: readonly Move[]): Promise<readonly ChangeOutcome[]> {
-    return this.#admin.reassign(id, moves)
-  }
-
-  unassign(id: TopicId): Promise<ChangeOutcome> {
-    return this.#admin.unassign(id)
-  }
-
-  replicate(id: TopicId, factor: number): Promise<ChangeOutcome> {
-    return this.#admin.replicate(id, factor)
-  }
-
-  electLeaders(id: TopicId, elections: readonly Election[]): Promise<readonly ChangeOutcome[]> {
-    return this.#admin.electLeaders(id, elections)
-  }
-
-  async allocateProducerIds(count = producerIdBlock): Promise<{ readonly first: number; readonly count: number }> {
-    const outcome = await this.node.propose({ do: 'allocateProducerIds', nodeId: this.nodeId, count })
-    if (!outcome.ok) throw new TidelogError('REFUSED', outcome.message)
-    return { first: outcome.value, count }
-  }
-
-  async logDirs(): Promise<readonly LogDir[]> {
-    const { path, totalBytes, freeBytes } = await this.#io.disk.space()
-    return [{ path, totalBytes, usableBytes: freeBytes }]
-  }
-
-  sweeping(): Sweeping | null {
-    return this.tiering?.sweeping ?? null
-  }
-
-  readRemotely(others: RemoteReplicas): void {
-    this.#others = others
-  }
-
-  /** The status of the metadata Raft, as this node knows it. */
-  get raft(): RaftStatus {
-    return this.node.raft
-  }
-
-  quorum(): Quorum {
-    return quorumOf(this.node, this.nodeId, this.#io.clock.nowMs())
-  }
-
   figures(): EngineFigures {
     return figuresOf(this.#store, this.#settings.log, this.compactor.counts, this.integrity.figures)
   }
 
   /** Seals a partition's open segment now, as a roll by size would. An empty segment stays open. */
   async seal(id: TopicId, index: number): Promise<void> {
-    await this.#topics.byId(id)?.partitions[index]?.seal()
+    await this.openTopics.byId(id)?.partitions[index]?.seal()
   }
 
   /**
@@ -560,15 +404,15 @@ export class Engine implements Storage, AsyncDisposable {
   async #close(): Promise<void> {
     this.recovery.watch.close()
     this.#restored?.close()
-    await this.#services.stopWhileLeading(!this.#failed)
+    await this.services.stopWhileLeading(!this.#failed)
     if (!this.#failed && needsSnapshotAtStop(this.node)) await this.#saveMetadataIfPossible()
-    await Promise.all([this.#services.stopWithNode(), this.node.stop()])
+    await Promise.all([this.services.stopWithNode(), this.node.stop()])
     this.#gate.close()
-    for (const topic of this.#topics.all()) for (const partition of topic.partitions) partition.close()
+    for (const topic of this.openTopics.all()) for (const partition of topic.partitions) partition.close()
     await this.#store.close()
     if (!this.#failed) await this.#replicas.close()
     await this.#disk?.settled()
-    await this.#services.retention.ended()
+    await this.services.retention.ended()
     // After a clean stop, records that `tidelog.flush=relaxed` acknowledged before their sync are on disk too.
     // `noteStop` marks the stop as clean for the next start.
     const isRelaxed = this.topics().some(({ settings }) => settings.flush === 'relaxed')
@@ -594,13 +438,13 @@ export class Engine implements Storage, AsyncDisposable {
   // ── reacting to metadata changes
 
   #follow(changed: ReadonlySet<TopicId> | null): void {
-    this.#topics.follow(changed)
+    this.openTopics.follow(changed)
     this.compactor.settingsChanged()
-    this.#tellListeners()
+    this.tellListeners()
   }
 
   #takeBack(): void {
-    const [{ clock, disk }, { node }, { warn }] = [this.#io, this, this.#lossDeps]
+    const [{ clock, disk }, { node }, { warn }] = [this.io, this, this.#lossDeps]
     takeBack({ clock, disk, node, warn, replicas: this.#replicas, wholeThrough: this.identity.takesBack }).then(
       () => node.tookBack(),
       error => this.#registered.reject(error),
@@ -614,7 +458,7 @@ export class Engine implements Storage, AsyncDisposable {
       ? this.identity
       : afterLostSeal(this.identity, {
           metadata: this.node.metadata,
-          replicasOf: ({ topicId, index }) => this.#topics.byId(topicId)?.partitions[index]?.log.replicas ?? [],
+          replicasOf: ({ topicId, index }) => this.openTopics.byId(topicId)?.partitions[index]?.log.replicas ?? [],
           acceptDataLoss: this.#settings.log.acceptDataLoss,
         })
     if (identity instanceof TidelogError) {
@@ -625,7 +469,7 @@ export class Engine implements Storage, AsyncDisposable {
       identity,
       mayHaveLost: this.#store.raftMayBeDamaged,
       report: event => this.#hooks.report(event),
-      clock: this.#io.clock,
+      clock: this.io.clock,
       node: () => this.node,
       propose: (command, requestId) => this.metadata.propose(command, requestId),
       saveMetadata: () => this.saveMetadata(),
@@ -647,12 +491,8 @@ export class Engine implements Storage, AsyncDisposable {
   #serve(): void {
     this.node.generationBegun()
     this.onApplied()
-    this.#services.start(() => this.#whenServing())
+    this.services.start(() => this.#whenServing())
     this.#registered.resolve()
-  }
-
-  #tellListeners(): void {
-    for (const listener of this.#listeners) listener()
   }
 
   // ── refusals and failures
@@ -685,6 +525,3 @@ export class Engine implements Storage, AsyncDisposable {
     this.#hooks.fail(failure)
   }
 }
-
-/** How long `catchUp` waits for the Raft leader, for example before the node reports a topic as unknown. */
-const catchUpMs = 1000

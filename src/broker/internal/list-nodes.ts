@@ -36,5 +36,3 @@ function leadersIn(name: string, { principal, deps: { storage, access } }: Reque
   if (name === '' || !access.check(principal, accessRules.describeTopicPartitions, name)) return []
   return storage.topicByName(name)?.partitions.map(({ leader }) => leader) ?? []
 }
-
-export { listNodesApi }

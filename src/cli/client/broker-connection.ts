@@ -140,7 +140,7 @@ export function brokerConfigAt(
     if (results.every(({ errorCode }) => errorCode !== 0)) {
       // Metadata does not list storage nodes, so try the ids from ListNodes. Older releases close the connection on
       // that request.
-      const { listNodesApi } = await import('../../broker/internal/list-nodes.ts')
+      const { listNodesApi } = await import('../../broker/internal/messages.ts')
       const all = await broker.ask(listNodesApi, 0, {}).catch(() => null)
       if (all?.errorCode === 0) results = await askAs(all.nodes)
     }

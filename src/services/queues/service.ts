@@ -1,7 +1,7 @@
 /**
  * The queue API for HTTP, the command line, the text protocol and embedding programs. It works at any node, under the
- * caller's ACLs and quotas. A queue is a share group on a topic. Errors are returned as values; a rejected
- * promise means an invariant violation or a disk failure.
+ * caller's ACLs and quotas. A queue is a share group on a topic. Errors are returned as values; a rejected promise means
+ * an invariant violation or a disk failure.
  */
 
 import type { Offset } from '../../base/ids.ts'
