@@ -11,6 +11,7 @@ import kafka.server.KafkaConfig;
 import kafka.server.KafkaRaftServer;
 import kafka.tools.StorageTool;
 import org.apache.kafka.common.utils.AppInfoParser;
+import org.apache.kafka.common.utils.Exit;
 import org.apache.kafka.common.utils.Time;
 
 /**
@@ -34,8 +35,9 @@ public final class ApacheKafka {
     if (!Files.exists(Path.of(properties.getProperty("log.dirs"), "meta.properties"))) {
       Stream<String> format = Stream.of("format", "--cluster-id", clusterId, "--config", file);
       boolean isController = properties.getProperty("process.roles").contains("controller");
-      if (isController) format = Stream.concat(format, Stream.of("--standalone"));
-      if (StorageTool.execute(format.toArray(String[]::new), System.err) != 0) System.exit(1);
+      boolean hasFixedVoters = properties.containsKey("controller.quorum.voters");
+      if (isController && !hasFixedVoters) format = Stream.concat(format, Stream.of("--standalone"));
+      runStorageTool(format.toArray(String[]::new));
     }
 
     KafkaRaftServer server = new KafkaRaftServer(new KafkaConfig(properties), Time.SYSTEM);
@@ -50,6 +52,22 @@ public final class ApacheKafka {
     server.awaitShutdown();
     if (!isAwaited) remove(Path.of(file).getParent());
     System.exit(0);
+  }
+
+  private static final class Succeeded extends RuntimeException {}
+
+  /** Kafka 3.6 offers only the tool's main method, which ends the process. */
+  private static void runStorageTool(String[] args) {
+    Exit.setExitProcedure(
+        (code, message) -> {
+          if (code == 0) throw new Succeeded();
+          System.exit(code);
+        });
+    try {
+      StorageTool.main(args);
+    } catch (Succeeded expected) {
+      Exit.resetExitProcedure();
+    }
   }
 
   private static void remove(Path folder) throws IOException {

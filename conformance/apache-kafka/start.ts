@@ -51,6 +51,8 @@ export interface Outfit {
   readonly configs: Readonly<Record<string, string>>
   /** Flags of the Java machine. */
   readonly java: readonly string[]
+  /** Instead of the newest. */
+  readonly release?: '3.6'
 }
 
 const smallAndQuick = [...QUICK_START, '-Xms128m', '-Xmx320m']
@@ -72,11 +74,12 @@ export const asReleased: Outfit = {
 
 /** Starts a node and resolves when it answers. With `joins` it is another broker of a cluster that is there. */
 export async function startApacheKafka(
-  { configs = {}, java = smallAndQuick }: Partial<Outfit> = {},
+  { configs = {}, java = smallAndQuick, release }: Partial<Outfit> = {},
   joins: { readonly cluster: KafkaCluster; readonly nodeId: number } | null = null,
 ): Promise<ApacheKafka> {
   const folder = import.meta.dirname
-  const classes = await classPath(join(folder, 'pom.xml'), folder, join(folder, '..', '.cache', 'apache-kafka'))
+  const pom = join(folder, release ?? '', 'pom.xml')
+  const classes = await classPath(pom, folder, join(folder, '..', '.cache', 'apache-kafka'))
   const home = await mkdtemp(join(tmpdir(), 'apache-kafka-'))
   // Kafka must know its ports before it starts, and keeps them while it is down.
   const port = await steadyPort()
@@ -84,6 +87,7 @@ export async function startApacheKafka(
   const dataDir = join(home, 'data')
   const propertiesFile = join(home, 'server.properties')
   const own = joins === null ? {} : brokerConfigs(port, joins.nodeId)
+  if (release !== undefined) own['controller.quorum.voters'] = `1@${HOST}:${cluster.controllerPort}`
   await writeFile(
     propertiesFile,
     properties({ ...serverConfigs(port, cluster.controllerPort, dataDir), ...own, ...configs }),
