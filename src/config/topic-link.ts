@@ -30,11 +30,18 @@ export interface TopicLink extends LinkSource {
   readonly ends: ReadonlyMap<number, CopiedEnd>
 }
 
+/** When the copy of a compacted topic had all that its source had, and the source's lowest `delete.retention.ms` since. */
+export interface Completion {
+  readonly atMs: number
+  readonly retentionMs: number
+}
+
 type Configs = ReadonlyMap<string, string>
 
 const prefix = 'tidelog.link.'
 const clusterConfig = `${prefix}cluster`
 const topicConfig = `${prefix}topic`
+const completionConfig = `${prefix}complete`
 const endPrefix = `${prefix}end.`
 const copiedPrefix = `${prefix}config.`
 
@@ -59,10 +66,18 @@ export function withLink(configs: Configs, { clusterId, topicId }: LinkSource): 
   return new Map([...configs, [linkStateConfig, 'linked'], [clusterConfig, clusterId], [topicConfig, topicId]])
 }
 
+export function completionIn(configs: Configs): Completion | null {
+  const [atMs, retentionMs] = configs.get(completionConfig)?.split(' ').map(Number) ?? []
+  return atMs === undefined || retentionMs === undefined ? null : { atMs, retentionMs }
+}
+
+export const withCompletion = (configs: Configs, { atMs, retentionMs }: Completion): Configs =>
+  new Map(configs).set(completionConfig, `${Math.floor(atMs)} ${retentionMs}`)
+
 export const asPromoting = (configs: Configs): Configs => new Map(configs).set(linkStateConfig, 'promoting')
 
 export function asPromoted(configs: Configs, ends: readonly CopiedEnd[]): Configs {
-  const promoted = new Map([...configs].filter(([name]) => !name.startsWith(copiedPrefix)))
+  const promoted = new Map([...configs].filter(([name]) => !name.startsWith(copiedPrefix) && name !== completionConfig))
   for (const [partition, { offset, leaderEpoch }] of ends.entries()) {
     if (offset > 0) promoted.set(`${endPrefix}${partition}`, `${offset} ${leaderEpoch}`)
   }

@@ -4,16 +4,19 @@
  */
 import { backoffMs } from '../base/backoff.ts'
 import { BoundedMap } from '../base/bounded-map.ts'
-import { type Clock, sleep } from '../io/clock.ts'
+import { sleep } from '../io/clock.ts'
 import { copyBatchesApi } from '../services/links/messages.ts'
 import { Fetcher, type FetcherDeps } from './fetcher.ts'
 import { GroupCopier } from './group-copier.ts'
+import { lateRecordsIn, staleText } from './late-records.ts'
 import { type LinkedTopic, LinkedTopics, type LinkedTopicsDeps } from './linked-topics.ts'
+import type { MessageCodecs } from './old-messages.ts'
 import type { PartitionCopy } from './partition-copy.ts'
 import { messageOf, OtherClusterError, type RemoteCluster } from './remote-cluster.ts'
+import { describeLinks } from './target-links.ts'
 
 export interface CopierOptions extends LinkedTopicsDeps {
-  readonly clock: Clock
+  readonly codecs: MessageCodecs
   hasGroup(id: string): boolean
   /** How often topics, configs and offsets are copied. */
   readonly intervalMs?: number
@@ -47,6 +50,8 @@ export class Copier {
   readonly #fetchers = new Map<string, Fetcher>()
   readonly #fetcherDeps: FetcherDeps
   readonly #reportedMs = new BoundedMap<string, number>(10_000)
+  /** The topics that were promoted before this copier saw them, and whether their source has moved on. */
+  readonly #isStale = new WeakMap<LinkedTopic, boolean>()
   #hasTrouble = false
   /** When topics, partition counts and configs are copied next. */
   #fullAtMs = 0
@@ -83,9 +88,9 @@ export class Copier {
 
   /**
    * Copies until it is closed, or until nothing is left to copy: all topics are promoted, or the rest was refused or
-   * stopped.
+   * stopped. `stale` means that all are promoted, and that the source has records which some of them lack.
    */
-  async run(): Promise<'closed' | 'promoted' | 'stopped'> {
+  async run(): Promise<'closed' | 'promoted' | 'stale' | 'stopped'> {
     const { clock } = this.#options
     this.#copyGroups().catch(this.#fetcherDeps.onFatal)
     for (let failures = 0; !this.#isClosed; await sleep(clock, backoffMs(failures, refreshMsMin, this.#intervalMs))) {
@@ -93,6 +98,7 @@ export class Copier {
       if (!isFull && !this.#hasTrouble && this.#fault === null) continue
       try {
         await this.refresh(isFull)
+        if (isFull) await this.#checkPromoted()
         failures = 0
       } catch (error) {
         failures++
@@ -106,7 +112,10 @@ export class Copier {
       this.#fullAtMs = clock.monotonicMs() + (isNew ? this.#intervalMs / 5 : this.#intervalMs)
       await this.#tellProblems()
       if (all.length === 0) this.#report('the source lists no topic that matches; waiting for one')
-      else if (all.every(isOver)) return all.every(({ state }) => state === 'promoted') ? 'promoted' : 'stopped'
+      else if (all.every(isOver)) {
+        if (all.some(({ state }) => state !== 'promoted')) return 'stopped'
+        return all.some(one => this.#isStale.get(one)) ? 'stale' : 'promoted'
+      }
     }
     return 'closed'
   }
@@ -154,14 +163,27 @@ export class Copier {
     for (const [key, some] of wanted) this.#fetchers.set(key, new Fetcher(this.#fetcherDeps, some as [PartitionCopy]))
   }
 
+  /** The applications may have gone back to the source since an earlier move. */
+  async #checkPromoted(): Promise<void> {
+    const { source, target } = this.#options
+    for (const topic of this.topics.byName.values()) {
+      if (topic.state !== 'promoted' || topic.partitions.length > 0 || this.#isStale.has(topic)) continue
+      const promoted = (await describeLinks(target, [topic.name])).filter(({ state }) => state === 'promoted')
+      const late = await lateRecordsIn(source, target, promoted)
+      this.#isStale.set(topic, late.length > 0)
+      if (late.length > 0) this.#report(staleText(topic.name, late))
+    }
+  }
+
   async #copyGroups(): Promise<void> {
     const { clock } = this.#options
     let before: ReadonlySet<string> = new Set()
     for (await sleep(clock, this.#intervalMs / 5); !this.#isClosed; await sleep(clock, this.#intervalMs)) {
       // A problem is reported if it lasts, because coordinators move and load.
-      const { problems } = await this.groups.copy()
+      const { problems, remarks } = await this.groups.copy()
       for (const problem of problems.filter(one => before.has(one)).slice(0, 10)) this.#report(problem)
-      before = new Set(problems)
+      for (const remark of remarks.filter(one => !before.has(one))) this.#report(remark)
+      before = new Set([...problems, ...remarks])
     }
   }
 

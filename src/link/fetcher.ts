@@ -3,12 +3,14 @@
  * target stores the previous ones, so it holds two responses at most.
  */
 import { noTopicId } from '../base/ids.ts'
+import { ropeOf } from '../base/rope.ts'
 import { type Clock, sleep } from '../io/clock.ts'
 import { copyBatchesApi } from '../services/links/messages.ts'
 import { apis } from '../wire/api-keys.ts'
 import { kafkaErrors } from '../wire/kafka-errors.ts'
 import { listOffsetsTimes } from '../wire/messages/list-offsets.ts'
 import type { Body } from '../wire/messages/schema.ts'
+import { inFormat2, type MessageCodecs } from './old-messages.ts'
 import type { Chunk, Cursor, PartitionCopy } from './partition-copy.ts'
 import { errorText, messageOf, type RemoteCluster } from './remote-cluster.ts'
 import { byTopic, sourceOffsets } from './source-offsets.ts'
@@ -17,6 +19,7 @@ export interface FetcherDeps {
   readonly source: RemoteCluster
   readonly target: RemoteCluster
   readonly clock: Clock
+  readonly codecs: MessageCodecs
   /** How often the target hears of an idle partition. */
   readonly intervalMs: number
   fetchBytesMax(): number
@@ -91,7 +94,8 @@ export class Fetcher {
   }
 
   async #fetch(cursors: Cursors): Promise<Chunk[]> {
-    const { source, onTrouble, onStop } = this.#deps
+    const { source, clock, codecs, onTrouble, onStop } = this.#deps
+    const sentMs = clock.nowMs()
     const maxBytes = this.#deps.fetchBytesMax()
     const grouped = byTopic(cursors.keys())
     const topics = grouped.map(([{ name, sourceId }, some]) => ({
@@ -123,7 +127,8 @@ export class Fetcher {
       else if (isOutside) outside.set(one, cursor)
       else if (result?.errorCode !== 0) onTrouble(one, `the source refuses a fetch: ${errorText(result ?? response)}`)
       else {
-        const taken = one.take(cursor, result)
+        const converted = inFormat2(result.records ?? ropeOf(), codecs)
+        const taken = one.take(cursor, { ...result, ...converted, sentMs, receivedMs: clock.nowMs() })
         if (typeof taken === 'string') onStop(one, taken)
         else if (taken !== null) chunks.push(taken)
       }
@@ -159,7 +164,8 @@ export class Fetcher {
       // Without a response the gap may be stored, and would then never be reported.
       if (hasLoss && (typeof result === 'string' || result.errorCode !== kafkaErrors.INVALID_RECORD)) {
         const offsets = `offsets ${request.expectedEnd} to ${request.sourceStart - 1}`
-        report(`${partition.name}: the source deleted ${offsets} before they were copied`)
+        const remark = typeof result === 'string' || result.remark === '' ? '' : `; ${result.remark}`
+        report(`${partition.name}: the source deleted ${offsets} before they were copied${remark}`)
       }
       if (partition.cursor !== cursor) continue
       if (typeof result === 'string') onTrouble(partition, result)

@@ -1,14 +1,18 @@
 /**
  * Copies the offsets of groups, and the start offsets and configs of share groups. An offset is capped at the end of
  * the copy, or the group would skip the records that a promoted topic stores there.
+ *
+ * A lower offset may be a rewind, or only older than another copier's. It is a rewind if the source returns it after the
+ * target has named the higher one, so a rewind takes two rounds.
  */
-import { forEachConcurrently } from '../base/concurrently.ts'
+
 import { resourceTypes } from '../broker/admin/config-resources.ts'
 import { copyOffsetsApi } from '../services/links/messages.ts'
 import { apis } from '../wire/api-keys.ts'
 import { kafkaErrors } from '../wire/kafka-errors.ts'
+import { type ClusterGroup, firstError, groupsAtOnce, readGroups } from './cluster-groups.ts'
 import { type LinkedTopics, slices } from './linked-topics.ts'
-import { errorText, LinkError, messageOf, type RemoteCluster } from './remote-cluster.ts'
+import { errorText, messageOf, type RemoteCluster } from './remote-cluster.ts'
 
 export interface GroupCopierDeps {
   readonly source: RemoteCluster
@@ -18,138 +22,67 @@ export interface GroupCopierDeps {
   report(text: string): void
 }
 
-interface SourceOffset {
-  readonly topic: string
-  readonly partition: number
-  readonly offset: number
-  readonly metadata: string
-}
-
-/** A group with offsets for the topics that are being copied. */
-export interface SourceGroup {
-  readonly groupId: string
-  readonly isShare: boolean
-  /** Whether it has members at the source. */
-  readonly isActive: boolean
-  readonly offsets: readonly SourceOffset[]
-}
-
 export interface GroupRound {
-  readonly groups: readonly SourceGroup[]
+  readonly groups: readonly ClusterGroup[]
   /** Why some offsets were not copied. */
   readonly problems: readonly string[]
-  /** Groups that keep other offsets, because they have consumed the copy. */
+  /** Groups that keep other offsets than the source has. */
   readonly remarks: readonly string[]
-  /** False if offsets were left out because their partition is not known to agree with the source. */
+  /** False if a partition is not known to agree with the source, or if a rewind needs another round. */
   readonly isComplete: boolean
 }
 
 interface Round {
-  readonly groups: SourceGroup[]
+  readonly groups: ClusterGroup[]
   readonly problems: string[]
   readonly remarks: string[]
   isComplete: boolean
 }
 
-type Listed = Omit<SourceGroup, 'offsets'>
-/** A group's offsets, or why the source does not return them. */
-type Found = readonly SourceOffset[] | string
-
-const groupsAtOnce = 100
 const groupConfigSource = 8
-const withoutMembers: ReadonlySet<string> = new Set(['', 'Empty', 'Dead'])
+/** The target's groups are read in every such round, and when the source has lost offsets. */
+const roundsPerComparison = 12
 
 export class GroupCopier {
   /** The groups that the latest round found. */
-  groups: readonly SourceGroup[] = []
+  groups: readonly ClusterGroup[] = []
   readonly #deps: GroupCopierDeps
   /** The configs that the target has accepted, by share group. */
   #configs = new Map<string, string>()
+  /** The copied offsets that were higher than those of the last round, by group, topic id and partition. */
+  #higher = new Map<string, number>()
+  /** The remarks about offsets that only the target had at the last comparison. */
+  #missing: readonly string[] = []
+  #roundsToComparison = 0
 
   constructor(deps: GroupCopierDeps) {
     this.#deps = deps
   }
 
-  async copy(): Promise<GroupRound> {
-    const { source, topics } = this.#deps
-    const round: Round = { groups: [], problems: [], remarks: [], isComplete: true }
+  async copy(compares = this.#roundsToComparison-- <= 0): Promise<GroupRound> {
+    const { source, target, topics, hasGroup } = this.#deps
+    const names = new Set(topics.copying.map(({ name }) => name))
+    if (names.size === 0) return { groups: [], problems: [], remarks: [], isComplete: true }
+    const read = (cluster: RemoteCluster) => readGroups(cluster, hasGroup, name => names.has(name))
+    // The target comes first, because another copier may bring it a new group at any time.
+    const here = compares ? await read(target) : null
+    const round: Round = { ...(await read(source)), remarks: [], isComplete: true }
+    round.problems.push(...(here?.problems ?? []))
+    if (here !== null) {
+      const isKnown = round.problems.length === 0
+      if (isKnown) this.#missing = missingIn(round.groups, here.groups)
+      this.#roundsToComparison = isKnown ? roundsPerComparison : 0
+    } else if (missingIn(round.groups, this.groups).length > 0) this.#roundsToComparison = 0
     const note = (error: unknown) => void round.problems.push(messageOf(error))
-    if (topics.copying.length === 0) return round
-    // A broker lists the groups that it coordinates.
-    await Promise.all(source.nodeIds.map(nodeId => this.#read(nodeId, round).catch(note)))
-    round.groups.sort((a, b) => (a.groupId < b.groupId ? -1 : 1))
     await this.#copyConfigs(round.groups.filter(({ isShare }) => isShare)).catch(note)
-    for (const some of slices(round.groups, groupsAtOnce)) await this.#write(some, round).catch(note)
+    const higher = this.#higher
+    this.#higher = new Map()
+    for (const some of slices(round.groups, groupsAtOnce)) await this.#write(some, higher, round).catch(note)
     this.groups = round.groups
-    return round
+    return { ...round, remarks: [...round.remarks, ...this.#missing] }
   }
 
-  async #read(nodeId: number, { groups, problems }: Round): Promise<void> {
-    const { source, topics, hasGroup } = this.#deps
-    const response = await source.ask(nodeId, apis.listGroups, {})
-    if (response.errorCode !== 0) throw new LinkError(`the source does not list its groups: ${errorText(response)}`)
-    const listed = response.groups.flatMap(({ groupId, groupType, groupState }): Listed[] => {
-      const isShare = groupType.toLowerCase() === 'share'
-      return hasGroup(groupId) ? [{ groupId, isShare, isActive: !withoutMembers.has(groupState) }] : []
-    })
-    for (const [isShare, ofKind] of Map.groupBy(listed, one => one.isShare)) {
-      for (const some of slices(ofKind, groupsAtOnce)) {
-        const ids = some.map(({ groupId }) => groupId)
-        const found = await (isShare ? this.#startOffsets(nodeId, ids) : this.#committedOffsets(nodeId, ids))
-        for (const group of some) {
-          const all = found.get(group.groupId) ?? 'it is missing in the response'
-          if (typeof all === 'string')
-            problems.push(`the source does not return the offsets of group ${group.groupId}: ${all}`)
-          else {
-            const offsets = all.filter(one => one.offset >= 0 && topics.byName.get(one.topic)?.state === 'copying')
-            if (offsets.length > 0) groups.push({ ...group, offsets })
-          }
-        }
-      }
-    }
-  }
-
-  async #committedOffsets(nodeId: number, ids: readonly string[]): Promise<Map<string, Found>> {
-    const found = new Map<string, Found>()
-    const ask = async (groupId: string, all: readonly string[]) => {
-      const groups = all.map(id => ({ groupId: id, topics: null }))
-      // Before version 8, a request has one group.
-      const request = (version: number) => (version >= 8 ? { groups } : { groupId, topics: null })
-      const response = await this.#deps.source.ask(nodeId, apis.offsetFetch, request, 9)
-      for (const group of response.groups.length > 0 ? response.groups : [{ ...response, groupId }]) {
-        const parts = group.topics.flatMap(({ name: topic, partitions }) => partitions.map(one => ({ topic, ...one })))
-        const offsets = parts.map(({ topic, partitionIndex: partition, committedOffset: offset, metadata }) => {
-          return { topic, partition, offset, metadata: metadata ?? '' }
-        })
-        found.set(group.groupId, firstError([group, ...parts]) ?? offsets)
-      }
-    }
-    await ask(ids[0] as string, ids)
-    await forEachConcurrently(
-      4,
-      ids.filter(id => !found.has(id)),
-      id => ask(id, [id]),
-    )
-    return found
-  }
-
-  async #startOffsets(nodeId: number, ids: readonly string[]): Promise<Map<string, Found>> {
-    const groups = ids.map(groupId => ({ groupId, topics: null }))
-    const response = await this.#deps.source.ask(nodeId, apis.describeShareGroupOffsets, { groups }, 0)
-    return new Map(
-      response.groups.map(group => {
-        const parts = group.topics.flatMap(({ topicName: topic, partitions }) =>
-          partitions.map(one => ({ topic, ...one })),
-        )
-        const offsets = parts.map(({ topic, partitionIndex: partition, startOffset: offset }) => {
-          return { topic, partition, offset, metadata: '' }
-        })
-        return [group.groupId, firstError([group, ...parts]) ?? offsets]
-      }),
-    )
-  }
-
-  async #write(groups: readonly SourceGroup[], round: Round): Promise<void> {
+  async #write(groups: readonly ClusterGroup[], higher: ReadonlyMap<string, number>, round: Round): Promise<void> {
     const { target, topics } = this.#deps
     const asked = groups.map(({ groupId, isShare, offsets }) => ({
       groupId,
@@ -161,24 +94,30 @@ export class GroupCopier {
           round.isComplete = false
           return []
         }
-        return [{ topicId: copy.topic.targetId, partition, offset: Math.min(offset, copy.end), metadata }]
+        const place = { topicId: copy.topic.targetId, partition, metadata }
+        const replaces = higher.get(`${groupId} ${place.topicId} ${partition}`) ?? -1
+        return [offset < replaces ? { ...place, offset, replaces } : { ...place, offset: Math.min(offset, copy.end) }]
       }),
     }))
     const response = await target.ask(null, copyOffsetsApi, { groups: asked })
     for (const [i, result] of response.groups.entries()) {
       const name = `group ${asked[i]?.groupId}`
+      for (const { topicId, partition, offset } of result.higher) {
+        this.#higher.set(`${asked[i]?.groupId} ${topicId} ${partition}`, offset)
+        if (result.errorCode === 0) round.isComplete = false
+      }
       if (result.errorCode === kafkaErrors.NON_EMPTY_GROUP)
         round.remarks.push(
-          `${name} has members in this cluster, and keeps its offsets although they are behind the source's`,
+          `${name} has members in this cluster, and keeps its offsets although they differ from the source's`,
         )
       else if (result.errorCode !== 0)
         round.problems.push(`the target refuses the offsets of ${name}: ${errorText(result)}`)
-      else if (result.isAhead)
+      else if (result.isAhead && result.higher.length === 0)
         round.remarks.push(`${name} keeps its offsets in this cluster, which are ahead of the source's`)
     }
   }
 
-  async #copyConfigs(groups: readonly SourceGroup[]): Promise<void> {
+  async #copyConfigs(groups: readonly ClusterGroup[]): Promise<void> {
     const { source, target, report } = this.#deps
     const accepted = new Map<string, string>()
     for (const some of slices(groups, groupsAtOnce)) {
@@ -201,7 +140,15 @@ export class GroupCopier {
   }
 }
 
-function firstError(parts: readonly { readonly errorCode: number; readonly errorMessage?: string | null }[]) {
-  const failed = parts.find(({ errorCode }) => errorCode !== 0)
-  return failed === undefined ? null : errorText(failed)
+/** One sentence for each of the groups `others` that has an offset which the source lacks. */
+function missingIn(ofSource: readonly ClusterGroup[], others: readonly ClusterGroup[]): string[] {
+  const namesOf = (group?: ClusterGroup) => group?.offsets.map(one => `${one.topic}-${one.partition}`) ?? []
+  const byId = new Map(ofSource.map(group => [group.groupId, group]))
+  return others.flatMap(group => {
+    const known = new Set(namesOf(byId.get(group.groupId)))
+    const [first, ...more] = namesOf(group).filter(name => !known.has(name))
+    if (first === undefined) return []
+    const partitions = more.length === 0 ? first : `${first} and ${more.length} more`
+    return `group ${group.groupId} has no offset for ${partitions} at the source, and keeps its offsets in this cluster`
+  })
 }

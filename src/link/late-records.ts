@@ -11,7 +11,6 @@ import { readMarker } from '../wire/control-batch.ts'
 import { kafkaErrors } from '../wire/kafka-errors.ts'
 import { listOffsetsTimes } from '../wire/messages/list-offsets.ts'
 import { PartitionCopy } from './partition-copy.ts'
-import { retrying, type Waiting } from './promotion.ts'
 import { type ClusterMetadata, errorText, LinkError, type RemoteCluster } from './remote-cluster.ts'
 import { sourceOffsets } from './source-offsets.ts'
 
@@ -19,33 +18,37 @@ const partitionsAtOnce = 8
 const fetchWaitMs = 5000
 
 /** One sentence for each partition of the promoted `topics` whose source has records that were not copied. */
-export async function lateSincePromotion(
+export async function lateRecordsIn(
   source: RemoteCluster,
   target: RemoteCluster,
   topics: readonly LinkStatus[],
-  waiting: Waiting,
 ): Promise<string[]> {
   if (topics.length === 0) return []
   const copiedEnds = new Map(
     topics.flatMap(({ name, partitions }) => partitions.map(({ partition, end }) => [`${name}-${partition}`, end])),
   )
   const names = new Set(topics.map(({ name }) => name))
-  return retrying(waiting, async () => {
-    const originals = partitionsIn(await source.metadata(null), names)
-    const copies = new Map(partitionsIn(await target.metadata([...names]), names).map(one => [one.name, one]))
-    const ends = await sourceOffsets(source, originals, listOffsetsTimes.latest)
-    const late = new Map<PartitionCopy, string>()
-    await forEachConcurrently(partitionsAtOnce, originals, async original => {
-      const { name } = original
-      const [copy, end, copiedEnd = 0] = [copies.get(name), ends.get(original), copiedEnds.get(name)]
-      if (end === undefined) throw new LinkError(`the source does not return the end of ${name}`)
-      if (copiedEnd < 0) throw new LinkError(`the target does not return the end of ${name}`)
-      const from = copy === undefined ? 0 : await endBeforeAborts(target, copy, 0, copiedEnd)
-      const to = await endBeforeAborts(source, original, from, end)
-      if (to > from) late.set(original, `${name} has offsets ${from} to ${to - 1} only at the source`)
-    })
-    return originals.flatMap(one => late.get(one) ?? [])
+  const originals = partitionsIn(await source.metadata([...names]), names)
+  const copies = new Map(partitionsIn(await target.metadata([...names]), names).map(one => [one.name, one]))
+  const ends = await sourceOffsets(source, originals, listOffsetsTimes.latest)
+  const late = new Map<PartitionCopy, string>()
+  await forEachConcurrently(partitionsAtOnce, originals, async original => {
+    const { name } = original
+    const [copy, end, copiedEnd = 0] = [copies.get(name), ends.get(original), copiedEnds.get(name)]
+    if (end === undefined) throw new LinkError(`the source does not return the end of ${name}`)
+    if (copiedEnd < 0) throw new LinkError(`the target does not return the end of ${name}`)
+    const from = copy === undefined ? 0 : await endBeforeAborts(target, copy, 0, copiedEnd)
+    const to = await endBeforeAborts(source, original, from, end)
+    if (to > from) late.set(original, `${name} has offsets ${from} to ${to - 1} only at the source`)
   })
+  return originals.flatMap(one => late.get(one) ?? [])
+}
+
+/** `late` has the topic's sentences of `lateRecordsIn`. */
+export function staleText(name: string, late: readonly string[]): string {
+  const advice =
+    'if its applications went back to the source, save what they wrote here, delete the copy, and copy it again'
+  return `the promoted copy of ${name} is stale: ${late.slice(0, 3).join(', ')}; ${advice}`
 }
 
 /** The cluster that `metadata` describes takes the role of the source in each result. */

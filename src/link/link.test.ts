@@ -1,113 +1,20 @@
 import assert from 'node:assert/strict'
 import { describe, it } from 'node:test'
 import type { Offset, TopicId } from '../base/ids.ts'
-import { flattenRope, ropeOf } from '../base/rope.ts'
+import { ropeOf } from '../base/rope.ts'
 import { readCommitted } from '../broker/testing/committed-reader.ts'
 import { errorIn } from '../broker/testing/test-broker.ts'
-import { timedCluster } from '../broker/testing/timed-cluster.ts'
-import { endOf } from '../log/read.ts'
 import { idHeader, markedBatch, tokenOf } from '../services/dedup/marks.ts'
 import { splitBatches } from '../services/links/copied-batches.ts'
 import { copyBatchesApi, copyOffsetsApi, linkTopicsApi, promoteTopicApi } from '../services/links/messages.ts'
-import { linkSummaryOf } from '../services/links/summary.ts'
-import { ModelSource, type SourceLog, sourceAddress, withoutEpoch } from '../sim/full/links/source.ts'
+import { type ModelSource, type SourceLog, withoutEpoch } from '../sim/full/links/source.ts'
 import { apis } from '../wire/api-keys.ts'
-import { type BatchOptions, buildBatch, updateBatchCrc } from '../wire/build-batch.ts'
+import { buildBatch, updateBatchCrc } from '../wire/build-batch.ts'
 import { writeInt64 } from '../wire/record-batch.ts'
-import { Copier } from './copier.ts'
-import { lateSincePromotion } from './late-records.ts'
-import { catchUp, describeLinks, lateRecords, promote } from './promotion.ts'
-import { RemoteCluster } from './remote-cluster.ts'
-
-/** A source, and a node in virtual time that is to copy it. */
-async function world(set: Record<string, string> = {}) {
-  const node = await timedCluster(1, { set: { 'offsets.topic.num.partitions': '1', ...set }, hostOf: () => 'target' })
-  const { time: clock, until } = node
-  const member = () => node.cluster.node(1)
-  const source = new ModelSource(clock)
-  const reports: string[] = []
-  const copiers: Copier[] = []
-  const toTarget = async () => ({ ask: member().ask, close() {} })
-  const target = new RemoteCluster({
-    name: 'the target',
-    bootstrap: [{ host: 'target', port: 9092 }],
-    connect: toTarget,
-    clock,
-  })
-  const copier = (fetchBytesMax = 1 << 20) => {
-    const connect = async () => source.connect()
-    const from = new RemoteCluster({ name: 'the source', bootstrap: [sourceAddress], connect, clock })
-    const names = { hasTopic: () => true, hasGroup: () => true, creation: { replicationFactor: -1, configs: [] } }
-    const report = (text: string) => void reports.push(text)
-    copiers.push(new Copier({ source: from, target, clock, ...names, report, intervalMs: 500, fetchBytesMax }))
-    return copiers.at(-1) as Copier
-  }
-  const topic = (name = 't') => member().engine.topicByName(name) ?? assert.fail(`there is no topic ${name}`)
-  const waits: string[] = []
-  const waiting = { clock, timeoutMs: 3000, onWait: (why: string) => void waits.push(why) }
-  return {
-    ...{ node, source, reports, copier, topic, target, waiting, waits, until, member },
-    /** Copies until the topic has all of `log`, and kills the copier. */
-    async copy(log: SourceLog, name = 't') {
-      const one = copier()
-      void one.run()
-      await until(
-        'the copy',
-        () => node.partition(1, name)?.highWatermark === log.end && one.progress().every(({ lag }) => lag === 0),
-      )
-      await node.wait(100)
-      one.close()
-      await node.wait(700)
-    },
-    promote: () => promote(target, ['t'], waiting),
-    link: async () => linkSummaryOf((await describeLinks(target, ['t']))[0] ?? assert.fail()),
-    notes: () =>
-      member()
-        .engine.health.ownNotes()
-        .map(({ code }) => code),
-    /** What a consumer gets. */
-    async batches(name = 't') {
-      const store = node.partition(1, name)
-      const found: string[] = []
-      for (let from = store.logStartOffset; from < store.highWatermark; ) {
-        for (const { header, bytes } of splitBatches(
-          (await store.read({ from, bytesMax: 1 << 20, minOne: true })).records,
-        ).batches) {
-          found.push(withoutEpoch(flattenRope(bytes)))
-          from = endOf(header)
-        }
-      }
-      return found
-    },
-    async produce(options: BatchOptions = {}) {
-      const records = ropeOf(buildBatch([{ key: 'k', value: 'local' }], { baseTimestamp: clock.nowMs(), ...options }))
-      const topicData = [{ name: 't', partitionData: [{ index: 0, records }] }]
-      const response = await member().ask(apis.produce, 9, {
-        transactionalId: null,
-        acks: -1,
-        timeoutMs: 5000,
-        topicData,
-      })
-      const result = response.responses[0]?.partitionResponses[0]
-      return errorIn(result) === 'NONE' ? result?.baseOffset : errorIn(result)
-    },
-    async committed(groupId = 'g') {
-      const { topics } = await member().ask(apis.offsetFetch, 7, { groupId, topics: null })
-      return topics[0]?.partitions[0]
-    },
-    async [Symbol.asyncDispose]() {
-      for (const one of copiers) one.close()
-      await node[Symbol.asyncDispose]()
-    },
-  }
-}
-
-const inTransaction = (producerId: number, baseSequence = 0) => ({
-  producerId,
-  producerEpoch: 5,
-  baseSequence,
-  transactional: true,
-})
+import { lateRecordsIn } from './late-records.ts'
+import { catchUp, lateRecords } from './promotion.ts'
+import { describeLinks } from './target-links.ts'
+import { inTransaction, world } from './testing/world.ts'
 
 describe('a link', () => {
   it('copies batches as they are, past gaps, limits and a start above 2^32 in the middle of a batch', async () => {
@@ -280,7 +187,8 @@ describe('a source that lies or changes stops the partition, and leaves the copy
   }
   const cases: readonly (readonly [RegExp, (log: SourceLog, source: ModelSource, name: string) => unknown])[] = [
     [/offset 3 has a wrong checksum/, changed(batch => batch.fill('?', 70, 71))],
-    [/message format 1 at offset 3/, changed(batch => batch.fill(1, 16, 17))],
+    [/message format 3 at offset 3/, changed(batch => batch.fill(3, 16, 17))],
+    [/message at offset 3 .*wrong checksum/, changed(batch => batch.fill(1, 16, 17))],
     [/offset 3 has an invalid header/, changed(batch => updateBatchCrc(batch.fill(0x7f, 57, 58)))],
     [/offset 3 has an invalid length/, changed(batch => batch.writeInt32BE(5, 8))],
     [/exceeds 2\^40/, changed(batch => writeInt64(batch, 2 ** 41, 0))],
@@ -291,10 +199,6 @@ describe('a source that lies or changes stops the partition, and leaves the copy
       log => [log.truncate(2), log.write(['other']), log.write(['more'])],
     ],
     [/created another of that name/, (_, source, name) => source.create(name)[0]?.write(['a', 'b', 'c', 'd'])],
-    [
-      /outcome of the transaction of producer 9/,
-      log => [log.endTransaction(9, false), Object.assign(log, { start: log.end })],
-    ],
   ]
 
   it('with a reason for each case', async () => {
@@ -376,7 +280,7 @@ it('a copy is compacted here, and the link goes on', async () => {
 })
 
 describe('the offsets of a group', () => {
-  it('stay within the copy, never move back, and have no leader epoch', async () => {
+  it('stay within the copy, and have no leader epoch', async () => {
     await using w = await world()
     const [log] = w.source.create('t') as [SourceLog]
     // All records have expired, and the group's offset is beyond the end.
@@ -391,9 +295,6 @@ describe('the offsets of a group', () => {
     assert.equal(w.node.partition(1).logStartOffset, 100)
     log.write(Array(40).fill('x'))
     await w.until('the next offset', async () => (await w.committed())?.committedOffset === 130)
-    offsets[0] = 110
-    await w.node.wait(2000)
-    assert.equal((await w.committed())?.committedOffset, 130)
     assert.deepEqual(w.reports, [])
   })
 
@@ -441,7 +342,7 @@ describe('a promotion', () => {
     assert.deepEqual(await lateRecords(copier, caughtUp), [])
     log.write(['late'])
     assert.match((await lateRecords(copier, caughtUp)).join(), /t-0 got offsets \d+ to \d+ at the source/)
-    assert.equal(await w.copier().run(), 'promoted')
+    assert.equal(await w.copier().run(), 'stale')
     assert.equal(w.node.partition(1).highWatermark, log.end - 1)
   })
 
@@ -455,7 +356,7 @@ describe('a promotion', () => {
     await catchUp(first, w.waiting)
     first.close()
     await w.promote()
-    const repeat = async () => lateSincePromotion(w.copier().source, w.target, await w.promote(), w.waiting)
+    const repeat = async () => lateRecordsIn(w.copier().source, w.target, await w.promote())
     assert.deepEqual(await repeat(), [])
     for (const log of [late, hidden]) log.write(['late'])
     for (let i = 0; i < 3; i++) await w.produce()

@@ -1,27 +1,24 @@
 /** The topics of a link: finds them at the source, has the target create or update their copies, and finds the leaders. */
 import { noTopicId, type TopicId } from '../base/ids.ts'
 import { resourceTypes } from '../broker/admin/config-resources.ts'
-import { configSources } from '../broker/admin/described-configs.ts'
 import { isInternalTopic } from '../config/topic-names.ts'
+import type { Clock } from '../io/clock.ts'
 import { linkTopicsApi } from '../services/links/messages.ts'
 import { apis } from '../wire/api-keys.ts'
 import { type KafkaErrorName, kafkaErrorName } from '../wire/kafka-errors.ts'
 import type { Body } from '../wire/messages/schema.ts'
 import { type CopiedTopic, PartitionCopy } from './partition-copy.ts'
 import { type ClusterMetadata, errorText, type RemoteCluster } from './remote-cluster.ts'
+import { type Config, copiedConfigs, deleteRetentionIn } from './source-configs.ts'
 
 export interface LinkedTopicsDeps {
   readonly source: RemoteCluster
   readonly target: RemoteCluster
+  readonly clock: Clock
   hasTopic(name: string): boolean
   /** How missing copies are created. If null, a topic without a copy is refused. */
   readonly creation: { readonly replicationFactor: number; readonly configs: readonly Config[] } | null
   report(text: string): void
-}
-
-export interface Config {
-  readonly name: string
-  readonly value: string
 }
 
 export interface LinkedTopic extends CopiedTopic {
@@ -38,8 +35,6 @@ type SourceTopic = ClusterMetadata['topics'][number] & { readonly name: string }
 type LinkResult = Body<typeof linkTopicsApi.response>['topics'][number]
 
 const topicsAtOnce = 100
-/** Copied even if they are Kafka's defaults, because other defaults of the target would delete records. */
-const alwaysCopied: ReadonlySet<string> = new Set(['cleanup.policy', 'retention.ms', 'retention.bytes'])
 const refusals: ReadonlySet<KafkaErrorName> = new Set([
   'POLICY_VIOLATION',
   'TOPIC_AUTHORIZATION_FAILED',
@@ -99,7 +94,7 @@ export class LinkedTopics {
   }
 
   async #link(found: readonly SourceTopic[]): Promise<void> {
-    const { source, target, creation } = this.#deps
+    const { source, target, creation, clock } = this.#deps
     const resources = found.map(({ name }) => ({
       resourceType: resourceTypes.topic,
       resourceName: name,
@@ -107,6 +102,7 @@ export class LinkedTopics {
     }))
     const { results } = await source.ask(null, apis.describeConfigs, { resources })
     const described = new Map(results.map(one => [one.resourceName, one]))
+    const sentMs = clock.nowMs()
     const topics = found.flatMap(({ name, topicId: sourceTopicId, partitions, errorCode }) => {
       const result = described.get(name) ?? { errorCode: -1, configs: [] }
       // A copy without its configs could delete records that the source keeps.
@@ -118,10 +114,13 @@ export class LinkedTopics {
         return []
       }
       this.isSourceTidelog = result.configs.some(one => one.name.startsWith('tidelog.'))
-      const configs = result.configs.flatMap(({ name, value, configSource }) =>
-        value !== null && (configSource !== configSources.default || alwaysCopied.has(name)) ? [{ name, value }] : [],
-      )
-      return [{ name, sourceTopicId, partitions: partitions.length, configs }]
+      const configs = copiedConfigs(result.configs)
+      const deleteRetentionMs = deleteRetentionIn(result.configs)
+      const known = this.byName.get(name)?.partitions.map(({ tombstones }) => tombstones.completion) ?? []
+      // A longer retention does not bring back what a shorter one has removed.
+      const isValid = known.length > 0 && known.every(({ retentionMs }) => retentionMs === deleteRetentionMs)
+      const completeAgeMs = isValid ? known.reduce((ms, { atMs }) => Math.max(ms, Math.ceil(sentMs - atMs)), 0) : -1
+      return [{ name, sourceTopicId, partitions: partitions.length, configs, deleteRetentionMs, completeAgeMs }]
     })
     const response = await target.ask(null, linkTopicsApi, {
       sourceClusterId: source.clusterId ?? '',
@@ -130,11 +129,11 @@ export class LinkedTopics {
       ownConfigs: creation?.configs ?? [],
       topics,
     })
-    for (const [i, asked] of topics.entries()) this.#apply(asked, response.topics[i] as LinkResult)
+    for (const [i, asked] of topics.entries()) this.#apply(asked, response.topics[i] as LinkResult, sentMs)
   }
 
-  #apply(asked: Body<typeof linkTopicsApi.request>['topics'][number], result: LinkResult): void {
-    const { name, sourceTopicId, partitions, configs } = asked
+  #apply(asked: Body<typeof linkTopicsApi.request>['topics'][number], result: LinkResult, sentMs: number): void {
+    const { name, sourceTopicId, partitions, deleteRetentionMs } = asked
     const isRefused = refusals.has(kafkaErrorName(result.errorCode))
     if (result.errorCode !== 0 && !isRefused) {
       const topic = this.byName.get(name) ?? this.#topic(name, sourceTopicId, noTopicId)
@@ -148,9 +147,12 @@ export class LinkedTopics {
     }
     const topic = this.#topic(name, sourceTopicId, result.topicId)
     this.#failures.delete(topic)
-    topic.isCompacted ||= configs.some(one => one.name === 'cleanup.policy' && one.value.includes('compact'))
+    topic.isCompacted ||= deleteRetentionMs >= 0
     const count = result.state === 'linked' ? partitions : 0
     while (topic.partitions.length < count) topic.partitions.push(new PartitionCopy(topic, topic.partitions.length))
+    const stored = { atMs: sentMs - result.completeAgeMs, retentionMs: result.deleteRetentionMs }
+    for (const one of topic.partitions)
+      one.tombstones.update(deleteRetentionMs, result.completeAgeMs < 0 ? null : stored)
     if (isRefused) this.#set(topic, 'refused', result.errorMessage ?? errorText(result))
     else this.#set(topic, result.state === 'linked' ? 'copying' : 'promoted', '')
     const skipped = result.skipped.join(' ')

@@ -9,7 +9,15 @@ import { type Rope, sliceRope } from '../base/rope.ts'
 import { endOf } from '../log/read.ts'
 import { fillerOffsetsMax, isFiller, splitBatches } from '../services/links/copied-batches.ts'
 import type { CopyRequest } from '../services/links/messages.ts'
-import { type BatchHeader, deleteHorizonBit, readBatchHeader } from '../wire/record-batch.ts'
+import {
+  type BatchHeader,
+  codecMask,
+  deleteHorizonBit,
+  hasHugeTimestamp,
+  readBatchHeader,
+  type StoredBatch,
+} from '../wire/record-batch.ts'
+import { TombstoneWindow } from './tombstone-window.ts'
 
 export interface CopiedTopic {
   readonly name: string
@@ -35,7 +43,12 @@ export interface Cursor {
 export interface Fetched {
   readonly highWatermark: number
   readonly logStartOffset: number
-  readonly records: Rope | null
+  /** In format 2. */
+  readonly records: Rope
+  /** What is wrong with the message after `records`. */
+  readonly problem: string | null
+  readonly sentMs: number
+  readonly receivedMs: number
 }
 
 /** What one fetch has for the copy. */
@@ -50,6 +63,8 @@ export interface Chunk {
 
 const retryMsFirst = 50
 const retryMsMax = 5000
+const missedTombstones =
+  "the link was behind for longer than the source's delete.retention.ms, and may have missed tombstones, so the copy may have deleted keys; delete the copy, and the link copies the topic again"
 
 export class PartitionCopy {
   readonly topic: CopiedTopic
@@ -70,6 +85,11 @@ export class PartitionCopy {
   /** When the target last heard of this partition. */
   reportedMs = Number.NEGATIVE_INFINITY
   isProbing = false
+  /** Whether the last fetch was empty although the source ends later. Some brokers compact their last batch away. */
+  isUnserved = false
+  /** Whether the newest batch has a timestamp that producers of the target must not send. */
+  hasHugeTimestamp = false
+  readonly tombstones = new TombstoneWindow()
 
   constructor(topic: CopiedTopic, index: number) {
     this.topic = topic
@@ -111,12 +131,12 @@ export class PartitionCopy {
    * Advances the cursor past the fetched batches. Returns null if the response shows nothing yet, and a string if the
    * partition must stop.
    */
-  take(
-    cursor: Cursor,
-    { highWatermark: sourceEnd, logStartOffset: sourceStart, records }: Fetched,
-  ): Chunk | string | null {
+  take(cursor: Cursor, fetched: Fetched): Chunk | string | null {
+    const { highWatermark: sourceEnd, logStartOffset: sourceStart, records } = fetched
     this.sourceEnd = sourceEnd
-    const { batches, problem } = records === null ? { batches: [], problem: null } : splitBatches(records)
+    this.isUnserved = records.length === 0 && cursor.from < sourceEnd
+    const { batches, ...split } = splitBatches(records)
+    const problem = split.problem ?? fetched.problem
     if (batches.length === 0 && problem !== null) return problem
     const first = batches.find(({ header }) => endOf(header) > cursor.from)?.header
     if (first === undefined && batches.length > 0)
@@ -138,11 +158,16 @@ export class PartitionCopy {
       return `diverged: the source's batch at offset ${base} reaches beyond the copy's end, offset ${expectedEnd}`
     const lastEnd = batches.length === 0 ? 0 : endOf((batches.at(-1) as (typeof batches)[number]).header)
     const end = fresh.length > 0 ? lastEnd : Math.max(base, expectedEnd)
+    this.tombstones.noteFetch(cursor.hasRecords ? this.end : null, sourceEnd, fetched.sentMs)
+    const missing = lastMissing(fresh, expectedEnd, end)
+    if (missing !== null && this.tombstones.mayHaveMissed(missing, fetched.receivedMs)) return missedTombstones
+    const newest = batches.at(-1)
+    if (newest !== undefined) this.hasHugeTimestamp = hasHugeTimestamp(newest.header)
     const hasLoss = cursor.hasRecords && sourceStart > expectedEnd && base > expectedEnd
     const from = Math.max(cursor.from, lastEnd, end)
     Object.assign(cursor, { end, from, isConfirmed: true, hasRecords: cursor.hasRecords || end > expectedEnd })
     const wholeBytes = bytesOf(batches)
-    const sent = records === null ? null : sliceRope(records, wholeBytes - bytesOf(fresh), wholeBytes)
+    const sent = sliceRope(records, wholeBytes - bytesOf(fresh), wholeBytes)
     const place = { topicId: this.topic.targetId, partition: this.index }
     const request = { ...place, expectedEnd, sourceStart, sourceEnd, problem: null, records: sent }
     return { partition: this, cursor, request, end, hasLoss }
@@ -162,6 +187,18 @@ export class PartitionCopy {
   }
 }
 
+/** Where the last gap between `from` and `end` begins, or the last batch that has lost records. Null without either. */
+function lastMissing(batches: readonly StoredBatch[], from: number, end: number): number | null {
+  let missing = null
+  let next = from
+  for (const { header } of batches) {
+    if (header.recordCount <= header.lastOffsetDelta) missing = header.baseOffset
+    else if (header.baseOffset > next) missing = next
+    next = endOf(header)
+  }
+  return end > next ? next : missing
+}
+
 const bytesOf = (batches: readonly { readonly header: BatchHeader }[]) =>
   batches.reduce((bytes, { header }) => bytes + header.bytes, 0)
 
@@ -172,6 +209,11 @@ const bytesOf = (batches: readonly { readonly header: BatchHeader }[]) =>
 function isSameBatch(copied: BatchHeader, ofSource: BatchHeader, isCompacted: boolean): boolean {
   const hasSame = (...fields: readonly (keyof BatchHeader)[]) => fields.every(one => copied[one] === ofSource[one])
   if (hasSame('baseOffset', 'lastOffsetDelta', 'crc')) return true
+  // A batch without a leader epoch was an old message. Another copier's codec may have packed it differently, and
+  // compaction moves its base offset.
+  if (ofSource.leaderEpoch < 0 && (ofSource.attributes & codecMask) !== 0 && endOf(copied) === endOf(ofSource)) {
+    if (hasSame('baseOffset') ? hasSame('recordCount', 'maxTimestamp') : isCompacted) return true
+  }
   if (!isCompacted) return false
   if (ofSource.baseOffset >= endOf(copied) || isFiller(ofSource)) return true
   const isRewritten = !hasSame('recordCount') || ((copied.attributes | ofSource.attributes) & deleteHorizonBit) !== 0

@@ -4,7 +4,7 @@
  */
 import { forEachConcurrently } from '../base/concurrently.ts'
 import { type Clock, sleep } from '../io/clock.ts'
-import { describeLinksApi, type LinkStatus, promoteTopicApi } from '../services/links/messages.ts'
+import { type LinkStatus, promoteTopicApi } from '../services/links/messages.ts'
 import { countQueuesApi, groupsPerRequestMax } from '../services/queues/messages.ts'
 import { kafkaErrors } from '../wire/kafka-errors.ts'
 import { listOffsetsTimes } from '../wire/messages/list-offsets.ts'
@@ -14,6 +14,7 @@ import { slices } from './linked-topics.ts'
 import type { PartitionCopy } from './partition-copy.ts'
 import { errorText, LinkError, messageOf, OtherClusterError, type RemoteCluster } from './remote-cluster.ts'
 import { sourceOffsets } from './source-offsets.ts'
+import { describeLinks } from './target-links.ts'
 
 export interface Waiting {
   readonly clock: Clock
@@ -37,6 +38,8 @@ export interface CaughtUp extends GroupRound {
 const quietMs = 2000
 const retryMs = 300
 const topicsAtOnce = 8
+const noLastBatch =
+  'the source returns no batch there. If compaction has removed its last batches, let a producer write a record to that partition'
 const noSourceTopic =
   "the source lists no topic that matches; check --from and its user's ACLs, or, if the source has deleted the topics, promote their copies with --now"
 
@@ -103,15 +106,19 @@ async function checkSource(copier: Copier, seen: Map<PartitionCopy, number>): Pr
   const behind = partitions.find(one => !one.isConfirmed || one.end !== ends.get(one))
   if (behind !== undefined) {
     const how = `the copy ends at offset ${behind.end}, and the source at ${ends.get(behind) ?? 'an unknown offset'}`
-    throw new Behind(`${behind.name} is not copied yet: ${behind.trouble ?? how}`)
+    const advice = behind.isUnserved && behind.topic.isCompacted ? `; ${noLastBatch}` : ''
+    throw new Behind(`${behind.name} is not copied yet: ${behind.trouble ?? how + advice}`)
   }
-  const round = await copier.groups.copy()
+  const round = await copier.groups.copy(true)
   if (!round.isComplete) throw new LinkError('the offsets of some partitions are not copied yet')
   if (round.problems.length > 0) throw new LinkError(round.problems[0])
   const active = round.groups.find(({ isActive }) => isActive)
   if (active !== undefined) throw new StillUsed(`group ${active.groupId} still has members at the source; stop them`)
   await checkLocks(copier, round)
-  return { ...round, ends }
+  const huge = new Set(partitions.flatMap(one => (one.hasHugeTimestamp ? one.topic.name : [])))
+  const advice = 'this cluster refuses such records, so its producers must send milliseconds'
+  const remarks = Array.from(huge, name => `${name} has timestamps beyond 2^53 in its newest records; ${advice}`)
+  return { ...round, remarks: [...round.remarks, ...remarks], ends }
 }
 
 /** The workers of tidelog's queues are not members of their group. Only their locks show that they are at work. */
@@ -145,18 +152,6 @@ export async function lateRecords({ source }: Copier, { ends }: CaughtUp): Promi
       ? []
       : `${partition.name} got offsets ${before} to ${end - 1} at the source during the promotion`
   })
-}
-
-/** Describes the named topics, or all, that are or were linked. */
-export async function describeLinks(
-  target: RemoteCluster,
-  names: readonly string[] | null,
-  nodeId: number | null = null,
-): Promise<readonly LinkStatus[]> {
-  const response = await target.ask(nodeId, describeLinksApi, { names })
-  if (response.errorCode === 0) return response.topics
-  target.rotate()
-  throw new LinkError(`the target does not describe its links: ${errorText(response)}`)
 }
 
 /** Promotes topics, or finishes their promotion. Resolves when every broker that responds accepts their producers. */

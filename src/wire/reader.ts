@@ -123,6 +123,12 @@ export class WireReader {
 
   /** A zigzag varint of at most 64 bits whose value is a safe integer. */
   varlong(): number {
+    const value = this.varlongRounded()
+    if (!Number.isSafeInteger(value)) throw new ProtocolError('a varlong is beyond 2^53')
+    return value
+  }
+
+  varlongRounded(): number {
     const first = this.#byte()
     // Accumulates the magnitude without the sign bit, so that the sum stays exact up to 2^53.
     let magnitude = (first & 0x7f) >> 1
@@ -132,9 +138,7 @@ export class WireReader {
       byte = this.#byte()
       magnitude += (byte & 0x7f) * factor
     }
-    const value = first & 1 ? -magnitude - 1 : magnitude
-    if (!Number.isSafeInteger(value)) throw new ProtocolError('a varlong is beyond 2^53')
-    return value
+    return first & 1 ? -magnitude - 1 : magnitude
   }
 
   /**

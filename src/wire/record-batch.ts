@@ -38,6 +38,7 @@ export interface BatchHeader {
   readonly crc: number
   readonly attributes: number
   readonly lastOffsetDelta: number
+  /** Beyond 2^53, which only a link stores, `baseTimestamp` is rounded and `maxTimestamp` is `saturated`. */
   readonly baseTimestamp: number
   readonly maxTimestamp: number
   /** -1 for none. tidelog allocates ids far below 2^53; an id outside the safe integer range reads as NaN. */
@@ -69,8 +70,8 @@ export function readBatchHeader(buffer: Buffer, at = 0): BatchHeader {
     crc: buffer.readUInt32BE(at + 17),
     attributes: buffer.readInt16BE(at + 21),
     lastOffsetDelta: buffer.readInt32BE(at + 23),
-    baseTimestamp: readInt64(buffer, at + 27),
-    maxTimestamp: readInt64(buffer, at + 35),
+    baseTimestamp: readRounded(buffer, at + 27),
+    maxTimestamp: saturated(readRounded(buffer, at + 35)),
     producerId: readInt64(buffer, at + 43),
     producerEpoch: buffer.readInt16BE(at + 51),
     baseSequence: buffer.readInt32BE(at + 53),
@@ -140,6 +141,19 @@ export function readInt64(buffer: Buffer, at: number): number {
   const value = high * 0x1_0000_0000 + (low >>> 0)
   return Number.isSafeInteger(value) ? value : Number.NaN
 }
+
+function readRounded(buffer: Buffer, at: number): number {
+  const value = readInt64(buffer, at)
+  return Number.isNaN(value) ? Number(buffer.readBigInt64BE(at)) : value
+}
+
+/** The nearest timestamp that indexes, metadata and responses can hold. */
+export const saturated = (timestamp: number): number =>
+  Math.min(Math.max(timestamp, Number.MIN_SAFE_INTEGER), Number.MAX_SAFE_INTEGER)
+
+/** Whether a timestamp of the header is beyond 2^53, as those in nanoseconds are. */
+export const hasHugeTimestamp = ({ baseTimestamp, maxTimestamp }: BatchHeader): boolean =>
+  Math.max(Math.abs(baseTimestamp), Math.abs(maxTimestamp)) >= Number.MAX_SAFE_INTEGER
 
 export function writeInt64(buffer: Buffer, value: number, at: number): void {
   buffer.writeInt32BE(Math.floor(value / 0x1_0000_0000), at)

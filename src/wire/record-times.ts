@@ -5,7 +5,14 @@
  */
 import type { Rope } from '../base/rope.ts'
 import type { RecordTimes, StatedRecords } from '../io/compute.ts'
-import { type BatchHeader, batchHeaderBytes, codecOfBatch, logAppendTimeBit, noTimestamp } from './record-batch.ts'
+import {
+  type BatchHeader,
+  batchHeaderBytes,
+  codecOfBatch,
+  logAppendTimeBit,
+  noTimestamp,
+  saturated,
+} from './record-batch.ts'
 
 /** The maximum size of a record's length, attributes and timestamp delta: 5 + 1 + 10 bytes. */
 const startBytesMax = 16
@@ -69,7 +76,7 @@ export function timesOfRecords(stated: StatedRecords, bytes: Rope, from: number)
   }
   // An unterminated length varint makes `position` NaN. The bounds checks in the loop miss that, but this equality
   // check rejects it.
-  return position === end ? { min, max } : null
+  return position === end ? { min, max: saturated(max) } : null
 }
 
 /**

@@ -13,7 +13,7 @@ import type { Offset } from '../base/ids.ts'
 import type { Rope } from '../base/rope.ts'
 import { ProtocolError } from './protocol-error.ts'
 import { WireReader } from './reader.ts'
-import { type BatchHeader, logAppendTimeBit } from './record-batch.ts'
+import { type BatchHeader, logAppendTimeBit, saturated } from './record-batch.ts'
 
 export interface TimedOffset {
   readonly offset: Offset
@@ -45,7 +45,7 @@ export function walkRecords(header: BatchHeader, records: Rope, visit: RecordVis
   for (let i = 0; i < header.recordCount; i++) {
     const end = readEnd(from)
     from.skip(attributesBytes)
-    const timestampMs = readTimestamp(from, header)
+    const timestampMs = timestampOf(header, from.varlongRounded())
     const offset = readOffset(from, header)
     if (from.position > end) throw new ProtocolError('a record is longer than it states')
     from.skip(end - from.position)
@@ -66,7 +66,7 @@ export function checkRecords(header: BatchHeader, records: Rope, check: RecordCh
   for (let i = 0; i < header.recordCount; i++) {
     const end = readEnd(from)
     from.skip(attributesBytes)
-    const timestampMs = readTimestamp(from, header)
+    const timestampMs = timestampOf(header, from.varlong())
     if (readOffset(from, header) !== header.baseOffset + i) {
       throw new ProtocolError('the offsets of records do not follow each other')
     }
@@ -95,7 +95,7 @@ export function readRecords(header: BatchHeader, records: Rope): KafkaRecord[] {
 export function readRecord(from: WireReader, header: BatchHeader, headersMax = Number.POSITIVE_INFINITY): KafkaRecord {
   const end = readEnd(from)
   from.skip(attributesBytes)
-  const timestampMs = readTimestamp(from, header)
+  const timestampMs = timestampOf(header, from.varlongRounded())
   const offset = readOffset(from, header)
   const key = readNullable(from)
   const value = readNullable(from)
@@ -111,9 +111,8 @@ function readEnd(from: WireReader): number {
   return from.position + length
 }
 
-function readTimestamp(from: WireReader, header: BatchHeader): number {
-  const delta = from.varlong()
-  return header.attributes & logAppendTimeBit ? header.maxTimestamp : header.baseTimestamp + delta
+function timestampOf(header: BatchHeader, delta: number): number {
+  return header.attributes & logAppendTimeBit ? header.maxTimestamp : saturated(header.baseTimestamp + delta)
 }
 
 function readOffset(from: WireReader, header: BatchHeader): Offset {

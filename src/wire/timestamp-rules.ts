@@ -7,8 +7,9 @@ export interface TimestampRules {
   readonly timestampAfterMaxMs: number
 }
 
-/** Whether the timestamp is within the topic's limits. NaN never is. */
+/** Whether the timestamp is within the topic's limits. NaN and a saturated timestamp never are. */
 export function isTimestampInRange(timestampMs: number, { nowMs, ...rules }: TimestampRules): boolean {
+  if (Math.abs(timestampMs) >= Number.MAX_SAFE_INTEGER) return false
   return timestampMs >= nowMs - rules.timestampBeforeMaxMs && timestampMs <= nowMs + rules.timestampAfterMaxMs
 }
 

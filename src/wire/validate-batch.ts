@@ -154,7 +154,7 @@ function refuseProducer(header: BatchHeader): Verdict {
 }
 
 function settleTimes(records: Rope, header: BatchHeader, rules: BatchRules): ValidBatch | RefusedBatch {
-  if (Number.isNaN(header.baseTimestamp)) return refuse('INVALID_TIMESTAMP', 'a timestamp is beyond 2^53 ms')
+  if (!Number.isSafeInteger(header.baseTimestamp)) return refuse('INVALID_TIMESTAMP', 'a timestamp is beyond 2^53 ms')
   const times = codecOfBatch(header) === 'none' ? timesOfRecords(header, records, batchHeaderBytes) : undefined
   if (times === null) return refuse('INVALID_RECORD', 'the records of a batch do not decode')
   if (header.attributes & logAppendTimeBit) return settleAppendTime(records, header, rules)

@@ -1,11 +1,17 @@
-/** A link between two clusters of three nodes, of which the target has one address, with groups of kafkajs and librdkafka. */
+/** The commands of a link between real tidelog clusters, with groups of kafkajs and librdkafka. */
 import assert from 'node:assert/strict'
+import { join } from 'node:path'
 import { it } from 'node:test'
 import { Kafka, logLevel } from 'kafkajs'
 import { startCluster } from '../../src/embed/cluster.ts'
+import { describeLinksApi } from '../../src/services/links/messages.ts'
+import { buildBatch } from '../../src/wire/build-batch.ts'
 import { Cli } from '../support/cli.ts'
+import { KafkaClient } from '../support/kafka-client.ts'
 import { leave, runOn } from '../support/kafkajs.ts'
 import { kcat, withoutKcat } from '../support/kcat.ts'
+import { tempDir } from '../support/temp-dir.ts'
+import { Tidelog } from '../support/tidelog.ts'
 import { eventually } from '../support/waiting.ts'
 
 const waitMsMax = 60_000
@@ -93,6 +99,46 @@ it('groups continue behind one address, after failovers on both sides and past a
     const repeated = await atTarget.run(['link', 'promote', ...flags])
     assert.equal(repeated.code, 1, repeated.stdout)
     assert.match(repeated.stderr, /orders-0 has offsets \d+ to \d+ only at the source/)
+  } finally {
+    copier.child.kill('SIGKILL')
+    await copier.ended()
+  }
+})
+
+it('a promotion warns and refuses before it promotes, as its dry run does, and its advice leads on', async () => {
+  await using dir = await tempDir()
+  await using source = await Tidelog.start({ dataDir: join(dir.path, 'source') })
+  await using target = await Tidelog.start({ dataDir: join(dir.path, 'target') })
+  await using there = await KafkaClient.connect(source.port)
+  await using here = await KafkaClient.connect(target.port)
+  const [atSource, atTarget] = [new Cli(source.address), new Cli(target.address)]
+  for (const name of ['early', 'gone', 'orders', 'tmp-1', 'test']) await there.createTopic(name)
+  const flags = ['--from', source.address, '--topics', '.*', '--exclude', 'tmp-.*', '--exclude', 'test']
+  const promote = (...more: string[]) => atTarget.run(['link', 'promote', ...flags, ...more])
+  const states = async () => {
+    const { topics } = await here.call(describeLinksApi, 0, { names: null })
+    return topics.map(({ name, state }) => `${name} ${state}`).sort()
+  }
+  const copier = atTarget.start(['link', 'copy', ...flags])
+  try {
+    await eventually(waitMsMax, 'the copies', async () => (await states()).length >= 3)
+    await atTarget.text(['link', 'promote', '--topics', 'early', '--now'])
+    await there.produce('early', 0, buildBatch([{ value: 'after the way back', timestampMs: Date.now() }]))
+    await atSource.text(['topic', 'rm', 'gone', '--yes'])
+    const refused = await promote()
+    assert.equal(refused.code, 1)
+    for (const why of [/copy of early is stale/, /does not list gone/]) assert.match(refused.stderr, why)
+    assert.match((await promote('--now', '--dry-run')).stderr, /warning: orders lacks 0 records/)
+
+    await atTarget.text(['topic', 'rm', 'early', '--yes'])
+    await atTarget.text(['group', 'seek', 'local', '--topic', 'orders', '--to-offset', '0', '--yes'])
+    await eventually(waitMsMax, 'the new copy', async () => (await states()).includes('early linked'))
+    const dry = await promote('--exclude', 'gone', '--dry-run')
+    assert.match(dry.stderr, /warning: group local has no offset for orders-0 at the source/)
+    assert.deepEqual([dry.code, await states()], [0, ['early linked', 'gone linked', 'orders linked']])
+    const stdout = dry.stdout.replaceAll('would accept', 'accepts')
+    assert.partialDeepStrictEqual(await promote('--exclude', 'gone'), { code: 0, stdout, stderr: dry.stderr })
+    assert.equal(await here.latest('early', 0), 1)
   } finally {
     copier.child.kill('SIGKILL')
     await copier.ended()

@@ -18,6 +18,7 @@ export interface LinkFlags extends BrokerFlags {
   readonly from?: string
   readonly fromConfig?: string
   readonly topics: string
+  readonly exclude?: readonly string[]
   readonly groups: string
 }
 
@@ -46,6 +47,12 @@ export function sourceOf({ from, fromConfig }: LinkFlags): RemoteCluster {
       'name the source with --from HOST:PORT, or with bootstrap.servers in --from-config',
     )
   return clusterAt('the source', parseBrokers(brokers, '--from'), file?.security ?? {}, '--from-config', fromConfig)
+}
+
+export function topicMatcher({ topics, exclude = [] }: LinkFlags): (name: string) => boolean {
+  const isIncluded = matcherOf('--topics', topics)
+  const excluded = exclude.map(pattern => matcherOf('--exclude', pattern))
+  return name => isIncluded(name) && !excluded.some(matches => matches(name))
 }
 
 export function matcherOf(flag: string, source: string): (name: string) => boolean {

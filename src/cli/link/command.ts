@@ -22,6 +22,7 @@ export function define(program: Command): void {
       .addOption(new Option('--from <HOST:PORT>', 'bootstrap brokers of the source (default: those of --from-config)'))
       .addOption(new Option('--from-config <FILE>', 'a Kafka client properties file for the source'))
       .requiredOption('--topics <PATTERN>', 'the topics')
+      .option('--exclude <PATTERN>', 'topics to leave out; may be repeated', collect(String))
       .option('--groups <PATTERN>', 'the groups whose offsets are copied', '.*')
   withSource(subcommand('copy', 'Keep copying topics and the offsets of groups from Apache Kafka or tidelog.'))
     .option('-r, --replication-factor <N>', 'replicas of new copies (default: the cluster’s)', wholeNumber(1, 32_767))
@@ -30,6 +31,7 @@ export function define(program: Command): void {
     .action(async flags => (await import('./copy.ts')).copyTopics(flags))
   withSource(subcommand('promote', 'End the link of topics, so that they accept producers.'))
     .option('--now', 'promote what has been copied, without the source')
+    .option('--dry-run', 'copy, check and warn as a promotion would, but promote nothing')
     .addOption(
       new Option('--timeout <DURATION>', 'how long to wait for each step')
         .argParser(parseDuration)

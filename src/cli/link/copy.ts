@@ -1,11 +1,12 @@
 /** `link copy`: runs a copier, and prints its progress. */
 import { exitCodes } from '../../base/errors.ts'
 import { Copier, type TopicProgress } from '../../link/copier.ts'
+import { messageCodecs as codecs } from '../../platform/compute/message-codecs.ts'
 import { CliError } from '../terminal/failure.ts'
 import { interrupted } from '../terminal/interrupt.ts'
 import { counted, printable, write } from '../terminal/output.ts'
 import { say } from '../terminal/say.ts'
-import { clock, type LinkFlags, matcherOf, sourceOf, targetOf } from './clusters.ts'
+import { clock, type LinkFlags, matcherOf, sourceOf, targetOf, topicMatcher } from './clusters.ts'
 
 interface CopyFlags extends LinkFlags {
   readonly replicationFactor?: number
@@ -20,9 +21,10 @@ export async function copyTopics(flags: CopyFlags): Promise<void> {
   const { replicationFactor = -1, config = [] } = flags
   const copier = new Copier({
     clock,
+    codecs,
     source: sourceOf(flags),
     target: targetOf(flags),
-    hasTopic: matcherOf('--topics', flags.topics),
+    hasTopic: topicMatcher(flags),
     hasGroup: matcherOf('--groups', flags.groups),
     creation: { replicationFactor, configs: config.map(([name, value]) => ({ name, value })) },
     report: text => say(printable(text)),
@@ -34,6 +36,8 @@ export async function copyTopics(flags: CopyFlags): Promise<void> {
   const end = await Promise.race([copier.run(), stop]).finally(() => clearInterval(timer))
   copier.close()
   if (end === 'stopped') throw new CliError(exitCodes.runtime, 'no partition is left to copy; the copies are unchanged')
+  if (end === 'stale')
+    throw new CliError(exitCodes.runtime, 'a promoted topic lacks records of the source, and is not copied any more')
   if (end === 'promoted') await write('all topics are promoted; nothing is left to copy\n')
 }
 

@@ -1,36 +1,34 @@
-/** `link promote`: ends the link of topics, after the source has stopped or without it. */
+/** `link promote`: ends the link of topics, after the source has stopped or without it. It warns before it promotes. */
 import { exitCodes } from '../../base/errors.ts'
 import { Copier } from '../../link/copier.ts'
-import { lateSincePromotion } from '../../link/late-records.ts'
-import {
-  catchUp,
-  describeLinks,
-  lateRecords,
-  PromotionError,
-  promote,
-  retrying,
-  type Waiting,
-} from '../../link/promotion.ts'
-import { messageOf, type RemoteCluster } from '../../link/remote-cluster.ts'
+import { lateRecordsIn, staleText } from '../../link/late-records.ts'
+import { catchUp, lateRecords, PromotionError, promote, retrying } from '../../link/promotion.ts'
+import { messageOf } from '../../link/remote-cluster.ts'
+import { describeLinks } from '../../link/target-links.ts'
+import { messageCodecs as codecs } from '../../platform/compute/message-codecs.ts'
 import type { LinkStatus } from '../../services/links/messages.ts'
+import { linkSummaryOf } from '../../services/links/summary.ts'
 import { kafkaErrors } from '../../wire/kafka-errors.ts'
 import { CliError } from '../terminal/failure.ts'
-import { counted, note, printable, tableOf, write } from '../terminal/output.ts'
+import { counted, printable, tableOf, write } from '../terminal/output.ts'
 import { say } from '../terminal/say.ts'
-import { clock, type LinkFlags, matcherOf, sourceOf, targetOf } from './clusters.ts'
+import { clock, type LinkFlags, matcherOf, sourceOf, targetOf, topicMatcher } from './clusters.ts'
 import { agoText, known } from './show.ts'
 
 interface PromoteFlags extends LinkFlags {
   readonly now?: true
+  readonly dryRun?: true
   readonly timeout: number
 }
 
 const unchanged = 'no topic was promoted'
 const unfinished = 'the brokers finish each promotion that has begun; run the command again for the rest'
 
+const warn = (text: string) => say(`warning: ${printable(text)}`)
+
 export async function promoteTopics(flags: PromoteFlags): Promise<void> {
   const target = targetOf(flags)
-  const hasTopic = matcherOf('--topics', flags.topics)
+  const hasTopic = topicMatcher(flags)
   const waiting = { clock, timeoutMs: flags.timeout, onWait: (why: string) => say(`waiting: ${printable(why)}`) }
   const source = flags.now ? null : sourceOf(flags)
   const reach = (error: unknown) => {
@@ -47,7 +45,13 @@ export async function promoteTopics(flags: PromoteFlags): Promise<void> {
   const before = await describe()
   if (before.length === 0)
     throw new CliError(exitCodes.notFound, `no linked topic matches '${flags.topics}'; 'tidelog link ls' lists them`)
-  if (source === null) return promoteNow(target, before, waiting)
+  const isDry = flags.dryRun === true
+  const finish = async (topics: readonly LinkStatus[]) => {
+    for (const topic of topics) for (const text of warningsOf(topic, source === null)) warn(text)
+    const names = topics.map(({ name }) => name)
+    return isDry ? topics : step(unfinished, promote(target, names, waiting))
+  }
+  if (source === null) return printEnds(before, await finish(before), isDry)
 
   await source.metadata([]).catch(error => {
     const advice = 'if it is gone for good, --now promotes what has been copied'
@@ -55,75 +59,88 @@ export async function promoteTopics(flags: PromoteFlags): Promise<void> {
   })
   const hasGroup = matcherOf('--groups', flags.groups)
   const report = (text: string) => say(printable(text))
-  const copier = new Copier({ clock, source, target, hasTopic, hasGroup, creation: null, report })
-  const caughtUp = await step(unchanged, catchUp(copier, waiting)).finally(() => copier.close())
+  const copier = new Copier({ clock, codecs, source, target, hasTopic, hasGroup, creation: null, report })
+  const caughtUp = await step(unchanged, catchUp(copier, waiting))
+    .catch(async error => {
+      // The error names only the first obstacle.
+      const { groups, problems, remarks } = await copier.groups.copy(true)
+      const active = groups.flatMap(one => (one.isActive ? `group ${one.groupId} has members at the source` : []))
+      for (const text of [...active, ...problems, ...remarks]) warn(text)
+      throw error
+    })
+    .finally(() => copier.close())
+  for (const remark of caughtUp.remarks) warn(remark)
   const linked = await describe()
   const chosen = linked.filter(({ name }) => copier.topics.byName.has(name))
-  const promoted = await step(
-    unfinished,
-    promote(
-      target,
-      chosen.map(({ name }) => name),
-      waiting,
-    ),
-  )
+  const lateIn = (topics: readonly LinkStatus[]) => retrying(waiting, () => lateRecordsIn(source, target, topics))
+  const obstacles: string[] = []
+  for (const topic of linked) {
+    const isListed = chosen.includes(topic)
+    const late = isListed && topic.state === 'promoted' ? await step(unchanged, lateIn([topic])) : []
+    if (late.length > 0) obstacles.push(staleText(topic.name, late))
+    if (!isListed && topic.state === 'linked')
+      obstacles.push(
+        `the source does not list ${topic.name}; check its user's ACLs, or, if it has deleted the topic, promote that copy alone with --now`,
+      )
+  }
+  for (const obstacle of obstacles) report(obstacle)
+  if (obstacles.length > 0) throw new CliError(exitCodes.runtime, `${unchanged}; --exclude leaves a topic out`)
+
+  const promoted = await finish(chosen)
   for (const topic of chosen) {
     const { length } = caughtUp.groups.filter(({ offsets }) => offsets.some(one => one.topic === topic.name))
-    await write(lineOf(topic, [`${counted(length, 'group')} ${length === 1 ? 'continues' : 'continue'}`]))
+    await write(lineOf(topic, [`${counted(length, 'group')} ${length === 1 ? 'continues' : 'continue'}`], isDry))
   }
-  for (const remark of caughtUp.remarks) note(printable(remark))
-  const missing = linked.filter(one => one.state === 'linked' && !chosen.includes(one)).map(({ name }) => name)
-  const compared = new Set(Array.from(caughtUp.ends.keys(), ({ topic }) => topic.name))
-  const earlier = promoted.filter(({ name }) => !compared.has(name))
+  if (isDry) return
+  // A promotion that an earlier command began had no ends to compare until now.
+  const resumed = promoted.filter(({ name }) => chosen.some(one => one.name === name && one.state === 'promoting'))
   const unknown = (error: unknown) => [
     `${error instanceof PromotionError ? error.message : messageOf(error)}, so late records cannot be ruled out`,
   ]
-  const late = [
-    ...(await lateRecords(copier, caughtUp).catch(unknown)),
-    ...(await lateSincePromotion(source, target, earlier, waiting).catch(unknown)),
-  ]
+  const late = [...(await lateRecords(copier, caughtUp).catch(unknown)), ...(await lateIn(resumed).catch(unknown))]
   if (late.length > 0)
     throw new CliError(
       exitCodes.runtime,
       `${late.slice(0, 10).join('; ')}. The topics are promoted, and may lack these records`,
     )
-  if (missing.length > 0)
-    throw new CliError(
-      exitCodes.runtime,
-      `the source does not list ${missing.join(', ')}; --now promotes what has been copied`,
-    )
 }
 
-async function promoteNow(target: RemoteCluster, topics: readonly LinkStatus[], waiting: Waiting): Promise<void> {
-  const after = await step(
-    unfinished,
-    promote(
-      target,
-      topics.map(({ name }) => name),
-      waiting,
-    ),
-  )
+function* warningsOf(topic: LinkStatus, isUnplanned: boolean): Generator<string> {
+  if (topic.state !== 'linked') return
+  const open = openCountOf(topic)
+  if (open > 0) yield `${topic.name} has ${counted(open, 'open transaction')}, which a promotion aborts`
+  if (!isUnplanned) return
+  const { lag, silentMs, stopped } = linkSummaryOf(topic)
+  for (const { partition, reason } of stopped) yield `${topic.name}-${partition} has stopped: ${reason}`
+  const lacked = lag === null ? 'an unknown number of records' : counted(lag, 'record')
+  yield `${topic.name} lacks ${lacked}, and all that the source got since the last copy (${agoText(silentMs) ?? 'time unknown'})`
+}
+
+const openCountOf = ({ partitions }: LinkStatus) => new Set(partitions.flatMap(one => one.openProducers)).size
+
+async function printEnds(topics: readonly LinkStatus[], after: readonly LinkStatus[], isDry: boolean): Promise<void> {
   for (const topic of topics) {
     const ends = after.find(({ name }) => name === topic.name)?.partitions ?? []
     const table = tableOf<LinkStatus['partitions'][number]>(
       [
         { title: 'partition', of: row => row.partition, right: true },
-        { title: 'end', of: row => ends[row.partition]?.end ?? null, right: true },
+        { title: 'end', of: row => known(ends[row.partition]?.end ?? -1), right: true },
         { title: 'behind', of: row => known(row.lag), right: true },
         { title: 'last copy', of: row => agoText(known(row.silentMs)) },
       ],
       topic.partitions,
     )
-    await write(lineOf(topic, []) + table)
+    await write(lineOf(topic, [], isDry) + table)
   }
 }
 
 /** `topic` is the description from before the promotion. */
-function lineOf({ name, state, partitions }: LinkStatus, more: readonly string[]): string {
+function lineOf(topic: LinkStatus, more: readonly string[], isDry: boolean): string {
+  const { name, state, partitions } = topic
   if (state !== 'linked') return `${name} accepts producers; an earlier command promoted it\n`
-  const open = new Set(partitions.flatMap(({ openProducers }) => openProducers))
+  const outcome = `${name} ${isDry ? 'would accept' : 'accepts'} producers`
   const bound = partitions.some(({ end }) => end < 0) ? 'at least ' : ''
-  return `${[`${name} accepts producers`, ...more, `${bound}${counted(open.size, 'transaction')} aborted`].join('; ')}\n`
+  return `${[outcome, ...more, `${bound}${counted(openCountOf(topic), 'transaction')} aborted`].join('; ')}\n`
 }
 
 /** `outcome` says what a failure of this step leaves. */

@@ -7,6 +7,7 @@ import { flattenRope, ropeOf } from '../../base/rope.ts'
 import { readBody, writeBody } from '../../wire/compile.ts'
 import {
   array,
+  bool,
   bytes,
   float64,
   int16,
@@ -38,6 +39,7 @@ const value = struct({
   commitMs: float64,
   topicId: uuid,
   expireMs: tagged(0, 0, float64, -1),
+  isCopied: tagged(1, 0, bool, false),
 })
 const offsetsPart = part('PackedGroupOffsets', {
   topics: array(struct({ topic: string, partitions: array(struct({ partition: int32, value })) })),

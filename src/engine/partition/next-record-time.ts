@@ -11,6 +11,7 @@ import {
   controlBit,
   logAppendTimeBit,
   readBatchHeaderOfRope,
+  saturated,
   transactionalBit,
 } from '../../wire/record-batch.ts'
 import type { PartitionStore } from '../api/storage.ts'
@@ -42,7 +43,7 @@ export async function nextRecordTime(partition: Readable, offset: Offset): Promi
     if (header === null) return isLate === true || !partition.isReady ? null : noNextRecord
     if (skipped === skippedMax || (await hasRecordsToRead(partition, header))) {
       const time = header.attributes & logAppendTimeBit ? header.maxTimestamp : header.baseTimestamp
-      return time < 0 ? null : time
+      return time < 0 ? null : saturated(time)
     }
     from = endOf(header)
   }

@@ -16,6 +16,7 @@ import {
   codecOfBatch,
   deleteHorizonBit,
   noTimestamp,
+  saturated,
 } from '../../wire/record-batch.ts'
 import { WireWriter } from '../../wire/writer.ts'
 import { endOf } from '../read.ts'
@@ -202,6 +203,7 @@ function siftRecords(header: BatchHeader, { bytes, from, to }: Records, rules: C
   let count = 0
   let hasTombstones = false
   let hasUnmapped = false
+  let magnitude = Math.abs(baseTimestamp)
   let maxTimestamp = noTimestamp
   walk.restart(bytes, from, to)
   scout.restart(bytes, from, to)
@@ -229,16 +231,18 @@ function siftRecords(header: BatchHeader, { bytes, from, to }: Records, rules: C
     hasUnmapped ||= isBehind
     const timestamp = baseTimestamp + walk.timestampDelta
     if (timestamp > maxTimestamp) maxTimestamp = timestamp
+    magnitude = Math.max(magnitude, Math.abs(timestamp))
   }
   if (count === 0) return null
-  if (hasTombstones && !hasUnmapped && horizonMs === null)
+  // New deltas would round timestamps in nanoseconds, so such a batch keeps its tombstones.
+  if (hasTombstones && !hasUnmapped && horizonMs === null && magnitude < 2 ** 52)
     return rebased(header, bytes, stretches, nowMs + deleteRetentionMs)
   if (count === recordCount) return 'all'
   // Copy the records unchanged: their timestamps and offsets are relative to the batch's base values, which do not
   // change.
   const records: Buffer[] = []
   for (let i = 0; i < stretches.length; i += 2) records.push(bytes.subarray(stretches[i], stretches[i + 1]))
-  return { records, count, maxTimestamp, horizonMs }
+  return { records, count, maxTimestamp: saturated(maxTimestamp), horizonMs }
 }
 
 /**

@@ -36,7 +36,7 @@ export function splitBatches(records: Rope): Batches {
     const start = peekRope(records, at, Math.min(at + batchHeaderBytes, records.length))
     const magic = start.readInt8(magicAt)
     if (magic !== 2) {
-      const problem = `the source has message format ${magic} at offset ${readInt64(start, 0)}, and only format 2 can be copied`
+      const problem = `the source has message format ${magic} at offset ${readInt64(start, 0)}, which this release does not know`
       return { batches, problem }
     }
     if (start.length < batchHeaderBytes) break
@@ -80,9 +80,9 @@ export function fillGap(from: number, to: number): Batches {
 
 function problemOf({ header, bytes }: StoredBatch, end: number): string | null {
   if (!batchCrcMatches(bytes, header)) return `${nameOf(header)} has a wrong checksum`
-  const { baseOffset, lastOffsetDelta, recordCount, producerId, baseTimestamp, maxTimestamp } = header
+  const { baseOffset, lastOffsetDelta, recordCount, producerId } = header
   const isSound =
-    [endOf(header), producerId, baseTimestamp, maxTimestamp].every(Number.isSafeInteger) &&
+    [endOf(header), producerId].every(Number.isSafeInteger) &&
     lastOffsetDelta >= 0 &&
     lastOffsetDelta < 2 ** 31 - 1 &&
     recordCount >= 0 &&

@@ -1,6 +1,7 @@
 /**
- * CopyOffsets: advances groups to the offsets that they have at the source. The coordinator compares and commits, one
- * request of a group at a time, so neither a second copier nor a late request moves an offset back.
+ * CopyOffsets: moves groups to the offsets that they have at the source. The coordinator compares and commits, one
+ * request of a group at a time, so neither a second copier nor a late request moves an offset back by accident: a
+ * rewind must name the offset that it replaces, and a link must have written that.
  */
 import type { Offset } from '../../base/ids.ts'
 import { accessRules, topicRules } from '../../broker/access/api-permissions.ts'
@@ -17,7 +18,17 @@ type Asked = Body<typeof copyOffsetsApi.request>['groups'][number]
 type Result = Draft<typeof copyOffsetsApi.response>['groups'][number]
 type SourceOffset = Asked['offsets'][number] & { readonly topic: string }
 
+/** The group's offset in this cluster. */
+interface Own {
+  readonly offset: number
+  readonly isCopied: boolean
+  /** True if it is to be committed again, even if the offset is the same. */
+  readonly isOutdated?: boolean
+}
+
 const responseMsMax = 10_000
+/** An offset that stays the same is renewed, or it could expire between a promotion and the start of its consumers. */
+const renewalMs = 86_400_000
 
 export function copyOffsetsHandler(): Handler {
   const underWay = new Set<string>()
@@ -83,40 +94,64 @@ async function advance({ groupId, isShare, offsets }: Asked, deps: BrokerDeps): 
   return isShare ? advanceQueues(groupId, linked, deps) : commit(groupId, linked, deps)
 }
 
-async function commit(groupId: string, wanted: readonly SourceOffset[], { groups }: BrokerDeps): Promise<Result> {
+async function commit(
+  groupId: string,
+  wanted: readonly SourceOffset[],
+  { groups, clock }: BrokerDeps,
+): Promise<Result> {
   const own = await groups.fetchOffsets({ groupId, memberId: null, memberEpoch: -1, partitions: wanted })
   if (own.error !== 'NONE') return failure(own.error)
-  const { later, isAhead } = compare(wanted, (_, i) => own.partitions[i]?.offset ?? -1)
-  if (later.length === 0) return { isAhead }
+  const { changed, ...kept } = compare(wanted, (one, i) => {
+    const { offset = -1, metadata, copiedMs } = own.partitions[i] ?? {}
+    if (copiedMs === undefined) return { offset, isCopied: false }
+    return { offset, isCopied: true, isOutdated: metadata !== one.metadata || clock.nowMs() - copiedMs > renewalMs }
+  })
+  if (changed.length === 0) return kept
   // Java's consumer ignores metadata that is older than a committed leader epoch, so the source's would stall it.
-  const offsets = later.map(one => ({ ...one, leaderEpoch: -1 }))
+  const offsets = changed.map(one => ({ ...one, leaderEpoch: -1, isCopied: true }))
   const outsider = { generation: -1, memberId: '', instanceId: null, retentionMs: -1 }
   const { errors } = await groups.commit({ groupId, ...outsider, offsets })
   const error: KafkaErrorName = errors.find(one => one !== 'NONE') ?? 'NONE'
-  return { ...failure(error === 'UNKNOWN_MEMBER_ID' ? 'NON_EMPTY_GROUP' : error), isAhead }
+  return { ...failure(error === 'UNKNOWN_MEMBER_ID' ? 'NON_EMPTY_GROUP' : error), ...kept }
 }
 
 async function advanceQueues(groupId: string, wanted: readonly SourceOffset[], deps: BrokerDeps): Promise<Result> {
   const compareWith = (group: ShareGroup | null) => {
-    const starts = new Map(
-      Array.from(group?.queues.states() ?? [], one => [`${one.topicId} ${one.partition}`, one.start]),
-    )
-    return compare(wanted, ({ topicId, partition }) => starts.get(`${topicId} ${partition}`) ?? -1)
+    const queues = new Map(Array.from(group?.queues.states() ?? [], one => [`${one.topicId} ${one.partition}`, one]))
+    return compare(wanted, ({ topicId, partition }) => {
+      const queue = queues.get(`${topicId} ${partition}`)
+      if (queue === undefined) return { offset: -1, isCopied: false }
+      // A queue counts as copied until it delivers a job.
+      return { offset: queue.start, isCopied: queue.frontier === queue.restarts.at(-1)?.start }
+    })
   }
   const read = await deps.groups.read(shareKind, groupId, compareWith)
-  const { later, isAhead } = isRefused(read) ? compareWith(null) : read
-  if (later.length === 0) return { isAhead }
+  const { changed, ...kept } = isRefused(read) ? compareWith(null) : read
+  if (changed.length === 0) return kept
   const outcome = await deps.queueStore.local.reset(groupId, true, group =>
-    compareWith(group).later.map(({ topicId, partition, offset }) => ({ topicId, partition, start: offset as Offset })),
+    compareWith(group).changed.map(({ topicId, partition, offset }) => ({
+      topicId,
+      partition,
+      start: offset as Offset,
+    })),
   )
   if (isRefused(outcome)) return failure(outcome.error, outcome.message)
   await deps.queueStore.tellLeaders(groupId, outcome.fenced)
-  return { isAhead }
+  return kept
 }
 
-function compare(wanted: readonly SourceOffset[], ownOf: (one: SourceOffset, i: number) => number) {
-  return {
-    later: wanted.filter((one, i) => one.offset > ownOf(one, i)),
-    isAhead: wanted.some((one, i) => one.offset < ownOf(one, i)),
+function compare(wanted: readonly SourceOffset[], ownOf: (one: SourceOffset, i: number) => Own) {
+  const changed: SourceOffset[] = []
+  const higher: SourceOffset[] = []
+  let isAhead = false
+  for (const [i, one] of wanted.entries()) {
+    const { offset, isCopied, isOutdated = false } = ownOf(one, i)
+    if (one.offset < offset) {
+      // A copier of release 0.4.0 confirms no rewind, and reads only `isAhead`.
+      if (isCopied && one.replaces === offset) changed.push(one)
+      else isAhead = true
+      if (isCopied) higher.push({ ...one, offset })
+    } else if (one.offset > offset || isOutdated) changed.push(one)
   }
+  return { changed, higher, isAhead }
 }

@@ -13,7 +13,14 @@ import type { PartitionStore, Storage } from '../../engine/api/storage.ts'
 import { markerBatch } from '../../engine/partition/transactions.ts'
 import { type Clock, sleep } from '../../io/clock.ts'
 import { endOf } from '../../log/read.ts'
-import { batchHeaderBytes, readBatchHeader, type StoredBatch, stampBatch } from '../../wire/record-batch.ts'
+import {
+  batchHeaderBytes,
+  hasHugeTimestamp,
+  readBatchHeader,
+  readBatchHeaderOfRope,
+  type StoredBatch,
+  stampBatch,
+} from '../../wire/record-batch.ts'
 import { type Batches, contiguousBatches, fillerOffsetsMax, fillGap, isFiller } from './copied-batches.ts'
 import { type CopyRequest, type CopyResult, type FinishResult, failure, type PartitionStatus } from './messages.ts'
 
@@ -27,20 +34,21 @@ const fillersReadMax = 1024
 const pollMs = 10
 const problemCharsMax = 500
 
+const hugeTimes = { level: 14, name: 'Copies of timestamps beyond 2^53' }
 const notLeader = failure('NOT_LEADER_OR_FOLLOWER', 'this node does not lead the partition')
 const timedOut = failure('REQUEST_TIMED_OUT', 'the partition did not commit its batches in time')
 const notLinked = failure('POLICY_VIOLATION', 'the topic is not linked, or has been promoted')
 
 export class LinkedPartition {
   readonly #store: PartitionStore
-  readonly #storage: Pick<Storage, 'topicById'>
+  readonly #storage: Pick<Storage, 'topicById' | 'features'>
   readonly #clock: Clock
   #isBusy = false
   /** True once the log is known to have had a batch of the source. */
   #hasRecords = false
   #news = { leaderEpoch: -1, copiedMs: 0, sourceEnd: -1, problem: null as string | null }
 
-  constructor(store: PartitionStore, storage: Pick<Storage, 'topicById'>, clock: Clock) {
+  constructor(store: PartitionStore, storage: Pick<Storage, 'topicById' | 'features'>, clock: Clock) {
     this.#store = store
     this.#storage = storage
     this.#clock = clock
@@ -80,13 +88,7 @@ export class LinkedPartition {
   finish(untilMs: number): Promise<FinishResult> {
     return this.#alone('promoting', untilMs, async () => {
       const { highWatermark: end, leaderEpoch } = this.#store
-      const markers = this.#open().map(({ producerId, producerEpoch, coordinatorEpoch }, i): StoredBatch => {
-        const marker = { producerId, producerEpoch, coordinatorEpoch: Math.max(coordinatorEpoch, 0), isCommit: false }
-        const { header, bytes } = markerBatch(marker, this.#clock.nowMs())
-        const baseOffset = (end + i) as Offset
-        stampBatch(bytes, baseOffset, leaderEpoch)
-        return { header: { ...header, baseOffset }, bytes }
-      })
+      const markers = this.#aborts(end)
       const refusal = await this.#append(markers, 'promoting', untilMs)
       return refusal ?? { offset: end + markers.length, leaderEpoch }
     })
@@ -118,7 +120,21 @@ export class LinkedPartition {
       return { ...failure('OUT_OF_ORDER_SEQUENCE_NUMBER', `the partition ends at offset ${end}`), end }
     const news = this.news()
     news.sourceEnd = sourceEnd
-    const { batches, problem } = this.#batchesOf(request, end)
+    const found = batchesOf(request, end)
+    if (found.batches.some(({ header }) => hasHugeTimestamp(header))) {
+      const outdated = await this.#storage.features.requireLevel(hugeTimes)
+      if (outdated !== null) return failure(outdated.error, outdated.message)
+    }
+    // Deleted offsets may have had the outcome of an open transaction. Its producer's next marker must not decide it.
+    const resumed = (request.records && readBatchHeaderOfRope(request.records))?.baseOffset ?? sourceStart
+    const deleted = found.batches.length === 0 ? 0 : Math.min(sourceStart, resumed) - end
+    const open = deleted > 0 ? this.#aborts(end) : []
+    const aborts = open.slice(0, deleted)
+    const isTrimmed = aborts.length < open.length
+    // Without an offset for each marker, the undecided records must go before anything follows them.
+    if (isTrimmed && (await store.deleteRecords(end)).logStartOffset < end) return timedOut
+    const rest = aborts.length === 0 ? found : batchesOf(request, end + aborts.length)
+    const [batches, problem] = [[...aborts, ...rest.batches], rest.problem]
     // Offsets before the first record ever copied are not part of the log.
     const startsLater = sourceStart >= end && sourceStart > store.logStartOffset && (await this.#isEmpty())
     const refusal = await this.#append(batches, 'linked', untilMs)
@@ -128,21 +144,23 @@ export class LinkedPartition {
     if (problem !== null) return failure('INVALID_RECORD', problem)
     if (batches.length > 0 || end >= sourceEnd)
       Object.assign(news, { copiedMs: this.#clock.monotonicMs(), problem: null })
-    return { end: batches.length === 0 ? end : endOf((batches.at(-1) as StoredBatch).header) }
+    const transactions = `${open.length} open ${open.length === 1 ? 'transaction' : 'transactions'}`
+    const remark = `the copy has ${isTrimmed ? 'deleted its earlier records, because of' : 'aborted'} ${transactions}`
+    return {
+      end: batches.length === 0 ? end : endOf((batches.at(-1) as StoredBatch).header),
+      remark: open.length > 0 ? remark : '',
+    }
   }
 
-  #batchesOf({ records, sourceStart, sourceEnd }: CopyRequest, end: Offset): Batches {
-    // Without a batch, only an empty source shows where its next batch will begin.
-    const none = () => fillGap(end, sourceStart === sourceEnd ? sourceStart : end)
-    const found = records === null || records.length === 0 ? none() : contiguousBatches(records, end)
-    const first = found.batches[0]
-    const isDeleted = sourceStart > end && first !== undefined && isFiller(first.header)
-    const [open] = isDeleted ? this.#open() : []
-    if (open === undefined) return found
-    // The next marker of that producer would decide the outcome of the wrong transaction.
-    const transaction = `the transaction of producer ${open.producerId} from offset ${open.transactionStart}`
-    const problem = `the source deleted offsets ${end} to ${sourceStart - 1} before they were copied, and with them perhaps the outcome of ${transaction}`
-    return { batches: [], problem }
+  /** An abort marker for each open transaction, from offset `end` on. */
+  #aborts(end: Offset): StoredBatch[] {
+    return this.#open().map(({ producerId, producerEpoch, coordinatorEpoch }, i) => {
+      const marker = { producerId, producerEpoch, coordinatorEpoch: Math.max(coordinatorEpoch, 0), isCommit: false }
+      const { header, bytes } = markerBatch(marker, this.#clock.nowMs())
+      const baseOffset = (end + i) as Offset
+      stampBatch(bytes, baseOffset, this.#store.leaderEpoch)
+      return { header: { ...header, baseOffset }, bytes }
+    })
   }
 
   /** Returns null when all batches are committed. Otherwise some of the first may be. */
@@ -207,4 +225,10 @@ export class LinkedPartition {
   #open() {
     return this.#store.producers().filter(({ transactionStart }) => transactionStart >= 0)
   }
+}
+
+function batchesOf({ records, sourceStart, sourceEnd }: CopyRequest, end: number): Batches {
+  if (records !== null && records.length > 0) return contiguousBatches(records, end)
+  // Without a batch, only an empty source shows where its next batch will begin.
+  return fillGap(end, sourceStart === sourceEnd ? sourceStart : end)
 }

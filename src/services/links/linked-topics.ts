@@ -1,6 +1,6 @@
 /**
  * LinkTopics: creates linked topics, and makes them follow the partition counts and configs of their source. A request
- * that finds nothing to change writes nothing.
+ * that finds nothing to change writes nothing, except that it sometimes notes that a compacted copy is complete.
  */
 import { noTopicId } from '../../base/ids.ts'
 import { accessRules } from '../../broker/access/api-permissions.ts'
@@ -12,7 +12,7 @@ import { logChange, logTopicCreation } from '../../broker/request/audit.ts'
 import type { RequestContext } from '../../broker/request/context.ts'
 import { handler } from '../../broker/request/handler.ts'
 import { checkTopicConfigs, conflictIn, topicDefinition } from '../../config/configs.ts'
-import { isLocalConfig, withLink, withSourceConfigs } from '../../config/topic-link.ts'
+import { completionIn, isLocalConfig, withCompletion, withLink, withSourceConfigs } from '../../config/topic-link.ts'
 import type { Topic } from '../../engine/api/storage.ts'
 import { apis } from '../../wire/api-keys.ts'
 import type { Body, Draft } from '../../wire/messages/schema.ts'
@@ -23,7 +23,10 @@ type Asked = Request['topics'][number]
 type Result = Draft<typeof linkTopicsApi.response>['topics'][number]
 
 const clusterIdCharsMax = 200
-const noCopy = "it has no copy in this cluster; run 'tidelog link copy' for it first, or leave it out of --topics"
+/** A completion is stored this often in each `delete.retention.ms`, but not more often than `completionMsMin` allows. */
+const completionsPerRetention = 8
+const completionMsMin = 10_000
+const noCopy = "it has no copy in this cluster; run 'tidelog link copy' for it first, or leave it out with --exclude"
 const overQuota = failure(tooManyChanges.error, tooManyChanges.message)
 
 export const linkTopicsHandler = handler({
@@ -58,7 +61,12 @@ async function link(
   const result = await (topic === undefined
     ? create(asked, request, configs, validator, context)
     : follow(topic, asked, request, configs, context))
-  return { ...result, skipped: [...skipped, ...(result.skipped ?? [])] }
+  const stored = completionIn(deps.storage.topicByName(asked.name)?.configs ?? new Map())
+  const completion = stored !== null && {
+    completeAgeMs: Math.max(Math.ceil(deps.clock.nowMs() - stored.atMs), 0),
+    deleteRetentionMs: stored.retentionMs,
+  }
+  return { ...result, ...completion, skipped: [...skipped, ...(result.skipped ?? [])] }
 }
 
 /** Configs that tidelog does not know belong to the source's vendor or release, and are left out without a remark. */
@@ -75,7 +83,7 @@ function acceptedConfigs(asked: Asked): { readonly configs: Configs; readonly sk
 }
 
 async function create(
-  { name, sourceTopicId, partitions }: Asked,
+  { name, sourceTopicId, partitions, deleteRetentionMs: retentionMs }: Asked,
   { sourceClusterId, replicationFactor, ownConfigs }: Request,
   ofSource: Configs,
   validator: CreateTopicsValidator,
@@ -87,7 +95,9 @@ async function create(
   if (checked.error !== 'NONE') return failure(checked.error, checked.message)
   if (!mayChange(context, apis.createTopics, partitions)) return overQuota
   const source = { clusterId: sourceClusterId, topicId: sourceTopicId }
-  const spec = { ...checked.value, configs: withLink(withSourceConfigs(checked.value.configs, ofSource), source) }
+  const linked = withLink(withSourceConfigs(checked.value.configs, ofSource), source)
+  const completion = { atMs: context.deps.clock.nowMs(), retentionMs }
+  const spec = { ...checked.value, configs: retentionMs < 0 ? linked : withCompletion(linked, completion) }
   const outcome = await context.deps.topicMaker.create(spec, logTopicCreation(context))
   if (outcome.error !== 'NONE') return failure(outcome.error, outcome.message)
   return { topicId: outcome.topic.id, state: 'linked' }
@@ -110,19 +120,22 @@ async function follow(
     const why = `its copy is from cluster ${link.clusterId}, and the source is now cluster ${sourceClusterId}`
     return { ...found, ...failure('POLICY_VIOLATION', why) }
   }
-  if (link.state !== 'linked') return found
   if (link.topicId !== noTopicId && link.topicId !== asked.sourceTopicId) {
     const why = 'the source has deleted the topic and created another of that name'
     return { ...found, ...failure('POLICY_VIOLATION', why) }
   }
-  const configs = withSourceConfigs(topic.configs, ofSource)
-  const conflict = conflictIn(broker, configs)
-  if (conflict === null && !areEqual(configs, topic.configs)) {
+  if (link.state !== 'linked') return found
+  const wanted = withSourceConfigs(topic.configs, ofSource)
+  const conflict = conflictIn(broker, wanted)
+  const followed = conflict === null ? wanted : topic.configs
+  const configs = withNewCompletion(followed, asked, context.deps.clock.nowMs())
+  if (!areEqual(configs, topic.configs)) {
     // The version keeps a late request from changing a topic that has been promoted meanwhile.
     const error = await storage.configureTopic(topicId, topic.version, configs)
     if (error !== 'NONE')
       return failure(error === 'STALE' ? 'REQUEST_TIMED_OUT' : error, 'its configs were not changed')
-    logChange(context, { event: 'topic configured', topic: name, configs: differences(topic.configs, configs) })
+    if (!areEqual(followed, topic.configs))
+      logChange(context, { event: 'topic configured', topic: name, configs: differences(topic.configs, followed) })
   }
   const from = topic.partitions.length
   if (asked.partitions > from) {
@@ -133,4 +146,16 @@ async function follow(
     logChange(context, { event: 'topic grown', topic: name, from, partitions })
   }
   return { ...found, skipped: conflict === null ? [] : [conflict] }
+}
+
+function withNewCompletion(configs: Configs, asked: Asked, nowMs: number): Configs {
+  const { completeAgeMs, deleteRetentionMs: retentionMs } = asked
+  if (retentionMs < 0) return configs
+  const stored = completionIn(configs) ?? { atMs: 0, retentionMs }
+  const atMs = nowMs - completeAgeMs
+  const stepMs = Math.max(Math.min(retentionMs, stored.retentionMs) / completionsPerRetention, completionMsMin)
+  // A completion that would be outdated before the next one is not worth a write.
+  const isDue = completeAgeMs >= 0 && atMs - stored.atMs > stepMs && retentionMs > stepMs
+  if (isDue) return withCompletion(configs, { atMs, retentionMs })
+  return retentionMs < stored.retentionMs ? withCompletion(configs, { ...stored, retentionMs }) : configs
 }

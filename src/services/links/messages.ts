@@ -16,6 +16,7 @@ import {
   records,
   string,
   struct,
+  tagged,
   uuid,
   withDefault,
 } from '../../wire/messages/schema.ts'
@@ -23,6 +24,9 @@ import {
 const outcome = { errorCode: withDefault(int16, 0), errorMessage: withDefault(nullableString, null) }
 const configs = array(struct({ name: string, value: string }))
 const unknown = withDefault(int64, -1)
+/** Of a compacted topic, and otherwise -1. A request has what its copier knows, and a response what is stored. */
+const completion = { deleteRetentionMs: tagged(0, 0, int64, -1), completeAgeMs: tagged(1, 0, int64, -1) }
+const groupOffset = { topicId: uuid, partition: int32, offset: int64 }
 
 export const failure = (error: KafkaErrorName, errorMessage: string | null = null) => ({
   errorCode: kafkaErrors[error],
@@ -40,7 +44,7 @@ export const linkTopicsApi = toolApi(
     /** This and `ownConfigs` apply to topics that the request creates. -1 for the default. */
     replicationFactor: int16,
     ownConfigs: configs,
-    topics: array(struct({ name: string, sourceTopicId: uuid, partitions: int32, configs })),
+    topics: array(struct({ name: string, sourceTopicId: uuid, partitions: int32, configs, ...completion })),
   },
   {
     topics: array(
@@ -50,6 +54,7 @@ export const linkTopicsApi = toolApi(
         state: withDefault(string, ''),
         /** One sentence for each config of the source that this cluster does not accept. */
         skipped: withDefault(array(string), []),
+        ...completion,
       }),
     ),
   },
@@ -83,12 +88,14 @@ export const copyBatchesApi = toolApi(
         end: unknown,
         /** The header of the last batch that does not merely fill a gap. Null if there is none. */
         lastHeader: withDefault(nullableBytes, null),
+        /** What became of the transactions that were open before deleted offsets. */
+        remark: tagged(0, 0, string, ''),
       }),
     ),
   },
 )
 
-/** Advances the committed offsets of groups, or the start offsets of share groups. */
+/** Copies the committed offsets of groups, or the start offsets of share groups. */
 export const copyOffsetsApi = toolApi(
   20_202,
   'CopyOffsets',
@@ -97,12 +104,22 @@ export const copyOffsetsApi = toolApi(
       struct({
         groupId: string,
         isShare: bool,
-        offsets: array(struct({ topicId: uuid, partition: int32, offset: int64, metadata: string })),
+        /** `replaces` confirms a rewind from that offset. */
+        offsets: array(struct({ ...groupOffset, metadata: string, replaces: tagged(0, 0, int64, -1) })),
       }),
     ),
   },
-  /** `isAhead`: the group has a higher offset here than the request, and keeps it. */
-  { groups: array(struct({ ...outcome, isAhead: withDefault(bool, false) })) },
+  {
+    groups: array(
+      struct({
+        ...outcome,
+        /** The group has a higher offset here than the request, and keeps it. */
+        isAhead: withDefault(bool, false),
+        /** The offsets from a link that were higher than those of the request. */
+        higher: tagged(0, 0, array(struct(groupOffset)), []),
+      }),
+    ),
+  },
 )
 
 const partitionStatus = struct({

@@ -65,13 +65,13 @@ function stagingError(group: Group, asked: CommitRequest): KafkaErrorName {
 
 function offsetRecord(
   group: Group,
-  { topic, partition, topicId, offset, leaderEpoch, metadata }: OffsetToCommit,
+  { topic, partition, topicId, offset, leaderEpoch, metadata, isCopied }: OffsetToCommit,
   retentionMs: number,
   at: Moment,
 ): GroupRecord {
   const expireMs = retentionMs === -1 ? -1 : at.nowMs + retentionMs
   const value = { offset, leaderEpoch, metadata, commitMs: at.nowMs, expireMs, topicId }
-  return { of: 'offset', groupId: group.groupId, topic, partition, value }
+  return { of: 'offset', groupId: group.groupId, topic, partition, value: isCopied ? { ...value, isCopied } : value }
 }
 
 /**

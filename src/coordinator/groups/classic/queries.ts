@@ -97,6 +97,7 @@ export function fetchOffsets(
         leaderEpoch: value?.leaderEpoch ?? -1,
         metadata: value?.metadata ?? '',
         error: isStable ? 'NONE' : 'UNSTABLE_OFFSET_COMMIT',
+        ...(value?.isCopied && { copiedMs: value.commitMs }),
       }
     }),
   }

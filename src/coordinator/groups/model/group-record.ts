@@ -34,6 +34,8 @@ export interface CommittedOffset {
   /** The time at which this offset expires, or -1 if the broker's offset retention applies. */
   readonly expireMs: number
   readonly topicId: TopicId
+  /** True if a link committed it. */
+  readonly isCopied?: boolean
 }
 
 /** One generation of a classic group, as its members agreed on it. `members` is empty for an empty group. */

@@ -12,6 +12,7 @@ import {
   array,
   type Body,
   between,
+  bool,
   bytes,
   type Draft,
   int32,
@@ -45,7 +46,7 @@ export const offsetCommitKey = message({
 })
 
 /** Only version 1 has the expiry time. Version 3 adds the leader epoch, and version 4 the topic id. */
-export const offsetCommitValue = message({
+const offsetValueTable = {
   name: 'OffsetCommitValue',
   apiKey: keyKinds.offset,
   versions: [0, 4],
@@ -58,6 +59,12 @@ export const offsetCommitValue = message({
     expireTimestamp: between(1, 1, int64, -1),
     topicId: tagged(0, 4, uuid, noTopicId),
   },
+} as const
+export const offsetCommitValue = message(offsetValueTable)
+/** With tidelog's own tag, far from those of Kafka, whose readers skip it. */
+const storedOffsetValue = message({
+  ...offsetValueTable,
+  body: { ...offsetValueTable.body, isCopied: tagged(10_000, 4, bool, false) },
 })
 
 export const groupMetadataKey = message({
@@ -151,25 +158,35 @@ function decodeKnown(key: Buffer, value: Buffer | null): GroupRecord | UnknownRe
   }
 }
 
-function encodeOffset({ offset, leaderEpoch, metadata, commitMs, expireMs, topicId }: CommittedOffset): Buffer {
+function encodeOffset({
+  offset,
+  leaderEpoch,
+  metadata,
+  commitMs,
+  expireMs,
+  topicId,
+  isCopied = false,
+}: CommittedOffset): Buffer {
   const version = expireMs >= 0 ? writtenVersions.offsetWithExpiry : writtenVersions.offset
   const commitTimestamp = commitMs
   // An absurdly long retention is clamped to the largest safe integer.
   const expireTimestamp = Math.min(expireMs, Number.MAX_SAFE_INTEGER)
-  return encodeRecordPart(offsetCommitValue, version, version, {
+  return encodeRecordPart(storedOffsetValue, version, version, {
     offset,
     leaderEpoch,
     metadata,
     commitTimestamp,
     expireTimestamp,
     topicId,
+    isCopied,
   })
 }
 
 function decodeOffset(value: Buffer): CommittedOffset {
-  const body = decodeRecordPart(offsetCommitValue, versionOf(value), value)
+  const body = decodeRecordPart(storedOffsetValue, versionOf(value), value)
   const { offset, leaderEpoch, metadata, commitTimestamp, expireTimestamp, topicId } = body
-  return { offset, leaderEpoch, metadata, commitMs: commitTimestamp, expireMs: expireTimestamp, topicId }
+  const committed = { offset, leaderEpoch, metadata, commitMs: commitTimestamp, expireMs: expireTimestamp, topicId }
+  return body.isCopied ? { ...committed, isCopied: true } : committed
 }
 
 function encodeGroup({ stateSinceMs, members, ...group }: StoredGroup): Buffer {

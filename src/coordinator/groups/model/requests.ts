@@ -131,6 +131,8 @@ export interface OffsetToCommit extends TopicPartition {
   /** -1 if the client sent none. */
   readonly leaderEpoch: number
   readonly metadata: string
+  /** True if a link commits it. */
+  readonly isCopied?: boolean
 }
 
 export interface TopicPartition {
@@ -164,6 +166,8 @@ export interface FetchOffsetsResult {
     readonly offset: number
     readonly leaderEpoch: number
     readonly metadata: string
+    /** The time of the commit, if a link made it. */
+    readonly copiedMs?: number
     readonly error: KafkaErrorName
   })[]
 }

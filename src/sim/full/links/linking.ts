@@ -5,9 +5,9 @@
 import { flattenRope, ropeOf } from '../../../base/rope.ts'
 import type { Clock } from '../../../io/clock.ts'
 import { Copier } from '../../../link/copier.ts'
-import type { Config } from '../../../link/linked-topics.ts'
 import { catchUp, PromotionError, promote } from '../../../link/promotion.ts'
 import { type BrokerAddress, type Connection, RemoteCluster } from '../../../link/remote-cluster.ts'
+import type { Config } from '../../../link/source-configs.ts'
 import { endOf } from '../../../log/read.ts'
 import { isFiller, splitBatches } from '../../../services/links/copied-batches.ts'
 import { apis } from '../../../wire/api-keys.ts'
@@ -22,6 +22,10 @@ const topic = 'linked'
 const groupId = 'billing'
 const localProducerId = 1
 const limitMs = 90_000
+const unused = (): never => {
+  throw new Error('the source has no messages of the old formats')
+}
+const codecs = { compress: unused, decompress: unused, crc32: unused }
 
 /** A process of the command line. Once it is killed, it sends nothing and none of its timers fires. */
 interface Command {
@@ -45,17 +49,21 @@ export class Linking {
   readonly #acknowledged: number[] = []
   /** The highest offsets of the group that the cluster has returned. */
   readonly #committed: number[]
+  /** Where the source's logs began before any trim. */
+  readonly #starts: readonly number[]
+  #isRewound = false
   #isSourceWritten = true
   #isOver = false
 
-  constructor(run: NodesRun, configs: Readonly<Record<string, string>>) {
+  constructor(run: NodesRun, configs: Readonly<Record<string, string>>, sourceConfigs: Record<string, string> = {}) {
     this.#run = run
     this.#client = new KafkaClient(run)
     this.#configs = Object.entries(configs).map(([name, value]) => ({ name, value }))
     this.source = new ModelSource(run.scheduler.clock(() => true))
     this.source.latencyMs = run.prng.pick([1, 75])
-    this.#logs = this.source.create(topic, 2)
+    this.#logs = this.source.create(topic, 2, sourceConfigs)
     for (const log of this.#logs) log.start = log.end = run.prng.pick([0, 0, 1000, 2 ** 32 + 5])
+    this.#starts = this.#logs.map(({ start }) => start)
     this.#committed = this.#logs.map(() => -1)
     this.#group = { state: 'Stable', offsets: { [topic]: this.#logs.map(({ start }) => start) } }
     this.source.groups.set(groupId, this.#group)
@@ -90,6 +98,31 @@ export class Linking {
 
   killCopiers(): void {
     for (const command of this.#copiers) command?.kill()
+  }
+
+  /** While no copier runs, the source deletes records and markers that the copy lacks. */
+  async trimUnseen(): Promise<void> {
+    this.killCopiers()
+    const ends = this.#logs.map(({ end }) => end)
+    await this.#run.until(() => this.#logs.every(({ end }, i) => end > (ends[i] as number) + 20), limitMs)
+    for (const log of this.#logs) log.start = log.end
+    for (const which of [0, 1]) this.restartCopier(which)
+  }
+
+  rewindGroup(): void {
+    this.#isRewound = true
+    this.#group.offsets[topic] = this.#logs.map(({ start }) => start)
+  }
+
+  /** A new copier must stop both partitions for the tombstones that it may have missed. */
+  async mustStop(): Promise<void> {
+    const reasons = new Set<string>()
+    const { copier, kill } = this.#command(true, text => /missed tombstones/.test(text) && reasons.add(text))
+    await this.#run.complete(copier.run(), limitMs)
+    if (reasons.size < this.#logs.length) this.#run.broken('tombstones missed', `${reasons.size} partitions stopped`)
+    kill()
+    this.#isOver = true
+    this.stopClients()
   }
 
   /** Stops the source's producers in the middle of their transactions, and its consumers. */
@@ -145,7 +178,7 @@ export class Linking {
       run.broken('unreadable', 'the reads do not end')
   }
 
-  #command(creates: boolean): Command {
+  #command(creates: boolean, report = (text: string): unknown => this.#checkReport(text)): Command {
     const run = this.#run
     let isAlive = true
     const clock = run.scheduler.clock(() => isAlive)
@@ -159,18 +192,22 @@ export class Linking {
     const toSource = async () => this.source.connect(clock)
     const source = new RemoteCluster({ name: 'the source', bootstrap: [sourceAddress], connect: toSource, clock })
     const copier = new Copier({
-      ...{ source, target, clock, hasTopic: () => true, hasGroup: () => true },
+      ...{ source, target, clock, codecs, hasTopic: () => true, hasGroup: () => true },
       creation: creates ? { replicationFactor: 3, configs: this.#configs } : null,
       intervalMs: run.prng.pick([300, 1000]),
       fetchBytesMax: run.prng.pick([1000, 1 << 20]),
-      report: text => {
-        if (/has stopped:|deleted offsets/.test(text)) run.broken('link stopped', text)
-      },
+      report,
     })
     const kill = () => {
       isAlive = false
     }
     return { clock, target, copier, kill }
+  }
+
+  #checkReport(text: string): void {
+    const isTrimmed = this.#logs[0]?.start !== this.#starts[0]
+    if (/has stopped:/.test(text) || (!isTrimmed && /deleted offsets/.test(text)))
+      this.#run.broken('link stopped', text)
   }
 
   /** Producer 3 leaves its transaction open for good. */
@@ -232,23 +269,24 @@ export class Linking {
     if (partitions.length === 0 || partitions.some(({ errorCode }) => errorCode !== 0)) return false
     for (const { partitionIndex: index, committedOffset: offset } of partitions) {
       // A coordinator that is cut off may return old offsets, so the cluster must be whole.
-      if (offset < (before[index] as number) && this.isWhole)
+      if (offset < (before[index] as number) && this.isWhole && !this.#isRewound)
         this.#run.broken('offset moved back', `partition ${index}: from ${before[index]} to ${offset}`)
-      this.#committed[index] = Math.max(offset, this.#committed[index] as number)
+      this.#committed[index] = this.#isRewound ? offset : Math.max(offset, this.#committed[index] as number)
     }
     return true
   }
 
   async #read(partition: number): Promise<StoredBatch[]> {
     const batches: StoredBatch[] = []
-    for (let fetchOffset = (this.#logs[partition] as SourceLog).start; ; ) {
+    const { start } = this.#logs[partition] as SourceLog
+    for (let fetchOffset = this.#starts[partition] as number; ; ) {
       const topics = [{ topic, partitions: [{ partition, fetchOffset, partitionMaxBytes: 1 << 20 }] }]
       const request = { maxWaitMs: 100, minBytes: 1, topics }
       const response = await orNull(this.#client.leader(topic, partition, apis.fetch, 12, request))
       const result = response?.responses[0]?.partitions[0]
       const error = this.#client.noting(topic, partition, result?.errorCode)
-      // The source was lost before the copy reached its start offset.
-      if (error === 'OFFSET_OUT_OF_RANGE' && batches.length === 0 && fetchOffset > 0) fetchOffset = 0
+      // The source was trimmed before the first copy, or lost before the copy reached its start offset.
+      if (error === 'OFFSET_OUT_OF_RANGE' && batches.length === 0) fetchOffset = fetchOffset < start ? start : 0
       if (error !== 'NONE' || result === undefined) await this.#run.sleep(100)
       else if (fetchOffset >= result.highWatermark) return batches
       else {
@@ -261,9 +299,15 @@ export class Linking {
   }
 
   /** The log must be a prefix of the source, then an abort for each open transaction, then the local batches. */
-  #checkLog(index: number, batches: readonly StoredBatch[], isPlanned: boolean): void {
+  #checkLog(index: number, all: readonly StoredBatch[], isPlanned: boolean): void {
     const broken = (kind: string, text: string) => this.#run.broken(kind, `partition ${index}: ${text}`)
-    const ofSource = (this.#logs[index] as SourceLog).batches
+    const { start, batches: written } = this.#logs[index] as SourceLog
+    const trimmed = all.filter(({ header }) => start !== this.#starts[index] && header.baseOffset < start)
+    const batches = all.slice(trimmed.length)
+    const ofSource = written.filter(batch => readBatchHeader(batch).baseOffset >= start)
+    const committed = committedIn(splitBatches(ropeOf(Buffer.concat(written))).batches)
+    const wrong = [...committedIn(all)].find(offset => !committed.has(offset))
+    if (wrong !== undefined) broken('wrongly committed', `the source did not commit offset ${wrong}`)
     const isCopy = ({ bytes }: StoredBatch, i: number) =>
       i < ofSource.length && withoutEpoch(flattenRope(bytes)) === withoutEpoch(ofSource[i] as Buffer)
     const firstOther = batches.findIndex((batch, i) => !isCopy(batch, i))
@@ -271,7 +315,7 @@ export class Linking {
     if (isPlanned && copied < ofSource.length)
       broken('records skipped', `offset ${readBatchHeader(ofSource[copied] as Buffer).baseOffset} is missing`)
     const open = new Set<number>()
-    for (const { header, bytes } of batches.slice(0, copied)) {
+    for (const { header, bytes } of all.slice(0, trimmed.length + copied)) {
       if (transactionPart(header, bytes) === 'records') open.add(header.producerId)
       else open.delete(header.producerId)
     }
@@ -289,4 +333,16 @@ export class Linking {
     }
     if (index === 0 && local.length < this.#acknowledged.length) broken('local batch lost', `${local.length} are left`)
   }
+}
+
+/** The base offsets of the batches whose producer's next marker is a commit. */
+function committedIn(batches: readonly StoredBatch[]): Set<number> {
+  const outcomes = new Map<number, boolean>()
+  const committed = new Set<number>()
+  for (const { header, bytes } of batches.toReversed()) {
+    const marker = readMarker(header, bytes)
+    if (marker !== null) outcomes.set(header.producerId, marker.isCommit)
+    else if (outcomes.get(header.producerId) === true) committed.add(header.baseOffset)
+  }
+  return committed
 }

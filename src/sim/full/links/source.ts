@@ -16,7 +16,7 @@ import { frameLengthBytes } from '../../../wire/frame.ts'
 import { kafkaErrors } from '../../../wire/kafka-errors.ts'
 import { listOffsetsTimes } from '../../../wire/messages/list-offsets.ts'
 import type { Body, Draft } from '../../../wire/messages/schema.ts'
-import { readBatchHeader, writeInt64 } from '../../../wire/record-batch.ts'
+import { readBatchHeader, readInt64, writeInt64 } from '../../../wire/record-batch.ts'
 
 /** Higher than the epochs of a young cluster, as at a source that has run for long. */
 export const sourceEpochs = { producer: 5, coordinator: 50 }
@@ -89,6 +89,8 @@ export class ModelSource {
   clusterId = 'the-source-cluster'
   readonly topics = new Map<string, SourceTopic>()
   readonly groups = new Map<string, SourceGroup>()
+  /** The defaults of topic configs. */
+  defaults: Record<string, string> = {}
   latencyMs = 1
   fetchedBytes = 0
   readonly #clock: Clock
@@ -145,19 +147,22 @@ export class ModelSource {
     serving(apis.metadata, ({ topics }) => ({
       clusterId: this.clusterId,
       brokers: [{ nodeId: 1, ...sourceAddress }],
-      topics: Array.from(topics === null ? this.topics : [], ([name, { id: topicId, partitions }]) => ({
-        ...{ errorCode: 0, name, topicId },
-        partitions: partitions.map(({ leaderEpoch }, partitionIndex) => {
-          return { errorCode: 0, partitionIndex, leaderId: 1, leaderEpoch, replicaNodes: [1], isrNodes: [1] }
-        }),
-      })),
+      topics: [...this.topics]
+        .filter(([name]) => topics?.some(one => one.name === name) ?? true)
+        .map(([name, { id: topicId, partitions }]) => ({
+          ...{ errorCode: 0, name, topicId },
+          partitions: partitions.map(({ leaderEpoch }, partitionIndex) => {
+            return { errorCode: 0, partitionIndex, leaderId: 1, leaderEpoch, replicaNodes: [1], isrNodes: [1] }
+          }),
+        })),
     })),
     serving(apis.describeConfigs, ({ resources }) => ({
       results: resources.map(({ resourceType, resourceName }) => {
         const isTopic = resourceType === 2
         const own = (isTopic ? this.topics : this.groups).get(resourceName)?.configs ?? {}
-        const configs = Object.entries(own).map(([name, value]) => {
-          return { name, value, readOnly: false, configSource: isTopic ? 1 : 8, isSensitive: false, synonyms: [] }
+        const configs = Object.entries({ ...(isTopic && this.defaults), ...own }).map(([name, value]) => {
+          const configSource = isTopic ? (name in own ? 1 : 5) : 8
+          return { name, value, readOnly: false, configSource, isSensitive: false, synonyms: [] }
         })
         return { errorCode: 0, errorMessage: null, resourceType, resourceName, configs }
       }),
@@ -239,7 +244,7 @@ export class ModelSource {
         if (log === undefined) return refused(kafkaErrors.UNKNOWN_TOPIC_ID)
         if (log.leaderEpoch !== currentLeaderEpoch) return refused(kafkaErrors.FENCED_LEADER_EPOCH)
         if (fetchOffset < log.start || fetchOffset > log.end) return refused(kafkaErrors.OFFSET_OUT_OF_RANGE)
-        const first = log.batches.findIndex(batch => endOf(readBatchHeader(batch)) > fetchOffset)
+        const first = log.batches.findIndex(batch => endOfEntry(batch) > fetchOffset)
         const rest = first < 0 ? [] : log.batches.slice(first)
         const bytes = Buffer.concat(rest).subarray(0, Math.max(left, left === maxBytes ? (rest[0]?.length ?? 0) : 0))
         left = Math.max(left - bytes.length, 0)
@@ -255,6 +260,9 @@ export class ModelSource {
     }))
   }
 }
+
+/** A message of format 0 or 1 begins with its last offset. */
+const endOfEntry = (bytes: Buffer) => (bytes.readInt8(16) < 2 ? readInt64(bytes, 0) + 1 : endOf(readBatchHeader(bytes)))
 
 /** A batch as text, without the leader epoch, which is all that a copy changes. */
 export const withoutEpoch = (batch: Buffer): string => batch.toString('hex', 0, 12) + batch.toString('hex', 16)

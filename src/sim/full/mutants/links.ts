@@ -1,8 +1,15 @@
 /** Planted bugs in links and their promotion. */
 import type { NodesMutant } from './mutant.ts'
 
-function planted(name: string, kinds: readonly string[], file: string, find: string, replace: string): NodesMutant {
-  return { name, scenario: 'links-faults', seedsMax: 16, kinds, edits: [{ file: `src/${file}`, find, replace }] }
+function planted(
+  name: string,
+  kinds: readonly string[],
+  file: string,
+  find: string,
+  replace: string,
+  scenario = 'links-faults',
+): NodesMutant {
+  return { name, scenario, seedsMax: 16, kinds, edits: [{ file: `src/${file}`, find, replace }] }
 }
 
 export const linkMutants = [
@@ -17,8 +24,8 @@ export const linkMutants = [
     'a promotion leaves transactions open',
     ['transaction left open', 'local producer refused'],
     'services/links/linked-partition.ts',
-    'const markers = this.#open().map(',
-    'const markers = this.#open().slice(1).map(',
+    'const markers = this.#aborts(end)',
+    'const markers = this.#aborts(end).slice(0, -1)',
   ),
   planted(
     'a promotion records an end before its own markers',
@@ -52,8 +59,8 @@ export const linkMutants = [
     "a coordinator takes a slower copier's offsets",
     ['offset moved back'],
     'services/links/group-offsets.ts',
-    'one.offset > ownOf(one, i)',
-    'one.offset !== ownOf(one, i)',
+    'isCopied && one.replaces === offset',
+    'isCopied',
   ),
   planted(
     'a planned promotion does not wait for the last records',
@@ -61,5 +68,29 @@ export const linkMutants = [
     'link/promotion.ts',
     'const first = await checkSource(copier, ends)',
     'const first = { ends, groups: [], problems: [], remarks: [], isComplete: true }',
+  ),
+  planted(
+    'a link leaves transactions open across deleted offsets',
+    ['wrongly committed'],
+    'services/links/linked-partition.ts',
+    'deleted > 0 ? this.#aborts(end) : []',
+    'this.#aborts(end).slice(0, 0)',
+    'links-outage',
+  ),
+  planted(
+    'a new coordinator forgets which offsets a link wrote',
+    ['offset not copied'],
+    'coordinator/groups/model/offsets-format.ts',
+    'return body.isCopied ?',
+    'return false ?',
+    'links-outage',
+  ),
+  planted(
+    'a link counts the retention of tombstones from its own start',
+    ['tombstones missed'],
+    'link/linked-topics.ts',
+    'sentMs - result.completeAgeMs',
+    'sentMs',
+    'links-tombstones',
   ),
 ]

@@ -25,7 +25,64 @@ export const linkScenarios: readonly NodesScenario[] = [
     title: 'the same with a tiered or diskless copy whose writer rotates',
     run: run => tell(run, drawTopicConfigs(run)),
   },
+  {
+    ...wishes,
+    name: 'links-outage',
+    title:
+      'the source is trimmed while no copier runs, a node dies at the gap, and a group moves back before the promotion',
+    run: trimAndRewind,
+  },
+  {
+    ...wishes,
+    name: 'links-tombstones',
+    title: 'copiers and nodes forget everything, once within the retention of tombstones and once beyond it',
+    run: missTombstones,
+  },
 ]
+
+async function trimAndRewind(run: NodesRun): Promise<void> {
+  const { prng } = run
+  const link = new Linking(run, {})
+  link.isWhole = false
+  await link.begin()
+  await run.pass(2000 + 2000 * prng.float())
+  await link.trimUnseen()
+  await run.pass(25 * link.source.latencyMs * prng.float())
+  await powerCut(run, [prng.pick(run.nodeIds)])
+  await run.pass(4000)
+  link.stopClients()
+  link.rewindGroup()
+  await powerCut(
+    run,
+    run.nodeIds.filter(() => prng.chance(0.5)),
+  )
+  await promoteWithKills(run, link, true)
+  await link.mustProduce()
+  if (!run.isBroken) await link.finish(true)
+}
+
+async function missTombstones(run: NodesRun): Promise<void> {
+  const retentionMs = 30_000
+  const ofSource = { 'cleanup.policy': 'compact', 'delete.retention.ms': String(retentionMs) }
+  const link = new Linking(run, { 'cleanup.policy': 'delete' }, ofSource)
+  link.isWhole = false
+  await link.begin()
+  await run.pass(retentionMs)
+  link.killCopiers()
+  await powerCut(run, run.nodeIds)
+  link.restartCopier(0)
+  await run.pass(8000)
+  link.killCopiers()
+  await run.pass(retentionMs + 1000)
+  await powerCut(run, run.nodeIds)
+  if (!run.isBroken) await link.mustStop()
+}
+
+async function powerCut(run: NodesRun, nodeIds: NodesRun['nodeIds']): Promise<void> {
+  for (const nodeId of nodeIds) run.losePower(nodeId)
+  await run.pass(2000 * run.prng.float())
+  for (const nodeId of nodeIds) run.start(nodeId)
+}
 
 async function tell(run: NodesRun, configs: Readonly<Record<string, string>>): Promise<void> {
   const { prng } = run
@@ -72,10 +129,7 @@ async function promoteWithKills(run: NodesRun, link: Linking, isPlanned: boolean
   if (link.state === 'promoting') run.count('links: kills during a promotion')
   const isCommandKilled = prng.chance(0.6)
   if (isCommandKilled) command.kill()
-  const killed = prng.chance(0.5) ? run.nodeIds : [prng.pick(run.nodeIds)]
-  for (const nodeId of killed) run.losePower(nodeId)
-  await run.pass(2000 * prng.float())
-  for (const nodeId of killed) run.start(nodeId)
+  await powerCut(run, prng.chance(0.5) ? run.nodeIds : [prng.pick(run.nodeIds)])
   const isDone = () => link.state === 'promoted' && (isCommandKilled || command.isDone)
   if (!(await run.until(isDone, promotedLimitMs)) && !run.isBroken)
     run.broken('not promoted', `the topic is ${link.state}`)

@@ -1,0 +1,118 @@
+/** Reads the offsets of groups, and the start offsets of share groups, from either cluster of a link. */
+import { forEachConcurrently } from '../base/concurrently.ts'
+import { apis } from '../wire/api-keys.ts'
+import { slices } from './linked-topics.ts'
+import { errorText, LinkError, messageOf, type RemoteCluster } from './remote-cluster.ts'
+
+interface GroupOffset {
+  readonly topic: string
+  readonly partition: number
+  readonly offset: number
+  readonly metadata: string
+}
+
+/** A group with offsets for the wanted topics. */
+export interface ClusterGroup {
+  readonly groupId: string
+  readonly isShare: boolean
+  /** Whether it has members. */
+  readonly isActive: boolean
+  readonly offsets: readonly GroupOffset[]
+}
+
+type Listed = Omit<ClusterGroup, 'offsets'>
+/** A group's offsets, or why the cluster does not return them. */
+type Found = readonly GroupOffset[] | string
+
+export const groupsAtOnce = 100
+const withoutMembers: ReadonlySet<string> = new Set(['', 'Empty', 'Dead'])
+
+/** Asks the brokers of the cluster's latest metadata. With `problems`, groups may be missing. */
+export async function readGroups(
+  cluster: RemoteCluster,
+  hasGroup: (id: string) => boolean,
+  hasTopic: (name: string) => boolean,
+): Promise<{ groups: ClusterGroup[]; problems: string[] }> {
+  const groups: ClusterGroup[] = []
+  const problems: string[] = []
+  // A broker lists the groups that it coordinates.
+  const readAt = async (nodeId: number) => {
+    const response = await cluster.ask(nodeId, apis.listGroups, {})
+    if (response.errorCode !== 0)
+      throw new LinkError(`${cluster.name} does not list its groups: ${errorText(response)}`)
+    const listed = response.groups.flatMap(({ groupId, groupType, groupState }): Listed[] => {
+      const isShare = groupType.toLowerCase() === 'share'
+      return hasGroup(groupId) ? [{ groupId, isShare, isActive: !withoutMembers.has(groupState) }] : []
+    })
+    for (const [isShare, ofKind] of Map.groupBy(listed, one => one.isShare)) {
+      for (const some of slices(ofKind, groupsAtOnce)) {
+        const ids = some.map(({ groupId }) => groupId)
+        const found = await (isShare ? startOffsets : committedOffsets)(cluster, nodeId, ids)
+        for (const group of some) {
+          const all = found.get(group.groupId) ?? 'it is missing in the response'
+          if (typeof all === 'string')
+            problems.push(`${cluster.name} does not return the offsets of group ${group.groupId}: ${all}`)
+          else {
+            const offsets = all.filter(one => one.offset >= 0 && hasTopic(one.topic))
+            if (offsets.length > 0) groups.push({ ...group, offsets })
+          }
+        }
+      }
+    }
+  }
+  await Promise.all(cluster.nodeIds.map(nodeId => readAt(nodeId).catch(error => problems.push(messageOf(error)))))
+  return { groups: groups.sort((a, b) => (a.groupId < b.groupId ? -1 : 1)), problems }
+}
+
+async function committedOffsets(
+  cluster: RemoteCluster,
+  nodeId: number,
+  ids: readonly string[],
+): Promise<Map<string, Found>> {
+  const found = new Map<string, Found>()
+  const ask = async (groupId: string, all: readonly string[]) => {
+    const groups = all.map(id => ({ groupId: id, topics: null }))
+    // Before version 8, a request has one group.
+    const request = (version: number) => (version >= 8 ? { groups } : { groupId, topics: null })
+    const response = await cluster.ask(nodeId, apis.offsetFetch, request, 9)
+    for (const group of response.groups.length > 0 ? response.groups : [{ ...response, groupId }]) {
+      const parts = group.topics.flatMap(({ name: topic, partitions }) => partitions.map(one => ({ topic, ...one })))
+      const offsets = parts.map(({ topic, partitionIndex: partition, committedOffset: offset, metadata }) => {
+        return { topic, partition, offset, metadata: metadata ?? '' }
+      })
+      found.set(group.groupId, firstError([group, ...parts]) ?? offsets)
+    }
+  }
+  await ask(ids[0] as string, ids)
+  await forEachConcurrently(
+    4,
+    ids.filter(id => !found.has(id)),
+    id => ask(id, [id]),
+  )
+  return found
+}
+
+async function startOffsets(
+  cluster: RemoteCluster,
+  nodeId: number,
+  ids: readonly string[],
+): Promise<Map<string, Found>> {
+  const groups = ids.map(groupId => ({ groupId, topics: null }))
+  const response = await cluster.ask(nodeId, apis.describeShareGroupOffsets, { groups }, 0)
+  return new Map(
+    response.groups.map(group => {
+      const parts = group.topics.flatMap(({ topicName: topic, partitions }) =>
+        partitions.map(one => ({ topic, ...one })),
+      )
+      const offsets = parts.map(({ topic, partitionIndex: partition, startOffset: offset }) => {
+        return { topic, partition, offset, metadata: '' }
+      })
+      return [group.groupId, firstError([group, ...parts]) ?? offsets]
+    }),
+  )
+}
+
+export function firstError(parts: readonly { readonly errorCode: number; readonly errorMessage?: string | null }[]) {
+  const failed = parts.find(({ errorCode }) => errorCode !== 0)
+  return failed === undefined ? null : errorText(failed)
+}

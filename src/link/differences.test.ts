@@ -1,0 +1,268 @@
+/** What a link does when its source has moved on without it, or has records that tidelog would not write. */
+import assert from 'node:assert/strict'
+import { describe, it } from 'node:test'
+import { ropeOf } from '../base/rope.ts'
+import { readCommitted } from '../broker/testing/committed-reader.ts'
+import { decompress } from '../platform/compute/decompress.ts'
+import { copyOffsetsApi } from '../services/links/messages.ts'
+import { type SourceLog, withoutEpoch } from '../sim/full/links/source.ts'
+import { apis } from '../wire/api-keys.ts'
+import { buildBatch, updateBatchCrc } from '../wire/build-batch.ts'
+import { batchHeaderBytes, codecOfBatch, readBatchHeader } from '../wire/record-batch.ts'
+import { readRecords } from '../wire/records.ts'
+import { catchUp } from './promotion.ts'
+import { oldMessages } from './testing/old-messages.ts'
+import { inTransaction, world } from './testing/world.ts'
+
+type World = Awaited<ReturnType<typeof world>>
+
+async function restart(w: World): Promise<void> {
+  await w.node.cluster.stop(1)
+  await w.node.cluster.restart(1)
+  await w.until('a leader', () => w.node.partition(1)?.isReady)
+}
+
+describe('a source that was trimmed beyond the copy', () => {
+  it('is followed, and a transaction whose outcome was trimmed never commits', async () => {
+    await using w = await world()
+    const [log] = w.source.create('t') as [SourceLog]
+    log.write(['kept'])
+    for (const id of [1, 2]) log.write(['aborted'], inTransaction(id))
+    await w.copy(log)
+    for (const id of [1, 2]) log.endTransaction(id, false)
+    log.start = log.end
+    await w.copy(log)
+    log.write(['aborted too'], inTransaction(1, 1))
+    await w.copy(log)
+    log.endTransaction(1, false)
+    log.write(['trimmed'])
+    log.write(['first of a batch', 'committed'], inTransaction(1, 2))
+    log.start = log.end - 1
+    log.endTransaction(1, true)
+    await w.copy(log)
+    const values = ['kept', 'first of a batch', 'committed']
+    assert.deepEqual(await readCommitted(w.member(), 't'), { values, end: log.end })
+    assert.match(
+      w.reports.join('\n'),
+      /^t-0: the source deleted offsets 3 to 4 .*2 open transactions.*\nt-0: .* offsets 6 to 8 .*$/,
+    )
+  })
+
+  it('trims the copy too, if the gap has no offset for each abort marker', async () => {
+    await using w = await world()
+    const [log] = w.source.create('t') as [SourceLog]
+    for (const id of [1, 2]) log.write(['early'], inTransaction(id))
+    await w.copy(log)
+    log.endTransaction(2, false)
+    log.start = log.end
+    for (const id of [1, 2]) log.write([`late ${id}`], inTransaction(id, 1))
+    for (const id of [1, 2]) log.endTransaction(id, true)
+    await w.copy(log)
+    const read = await readCommitted(w.member(), 't', w.node.partition(1).logStartOffset)
+    assert.deepEqual(read, { values: ['late 1', 'late 2'], end: log.end })
+  })
+})
+
+describe('a group that moves back at the source', () => {
+  it('is followed, also after a restart, but not by a late request, nor after a commit here', async () => {
+    await using w = await world()
+    w.source.create('t')[0]?.write(Array(100).fill('x'))
+    const offsets = [100]
+    w.source.groups.set('g', { state: 'Empty', offsets: { t: offsets } })
+    w.source.groups.set('q', { state: 'Empty', isShare: true, offsets: { t: offsets } })
+    const follow = async (offset: number) => {
+      offsets[0] = offset
+      const copier = w.copier()
+      const { remarks } = await catchUp(copier, w.waiting).finally(() => copier.close())
+      const shared = await w
+        .member()
+        .ask(apis.describeShareGroupOffsets, 0, { groups: [{ groupId: 'q', topics: null }] })
+      return [
+        (await w.committed())?.committedOffset,
+        shared.groups[0]?.topics[0]?.partitions[0]?.startOffset,
+        ...remarks,
+      ]
+    }
+    await follow(100)
+    await restart(w)
+    assert.deepEqual(await follow(40), [40, 40])
+    const late = { topicId: w.topic().id, partition: 0, offset: 10, metadata: '', replaces: 100 }
+    await w.member().ask(copyOffsetsApi, 0, { groups: [{ groupId: 'g', isShare: false, offsets: [late] }] })
+    assert.equal((await w.committed())?.committedOffset, 40)
+    const topics = [{ name: 't', partitions: [{ partitionIndex: 0, committedOffset: 40, committedMetadata: 'noted' }] }]
+    await w.member().ask(apis.offsetCommit, 8, { groupId: 'g', generationIdOrMemberEpoch: -1, memberId: '', topics })
+    assert.match((await follow(20)).join(), /^40,20,group g keeps its offsets .* ahead of the source's/)
+  })
+
+  it('is not followed while it has members here, and does not hold up a promotion', async () => {
+    await using w = await world({ 'group.initial.rebalance.delay.ms': '0' })
+    w.source.create('t')[0]?.write(['a', 'b'])
+    const offsets = [2]
+    w.source.groups.set('g', { state: 'Empty', offsets: { t: offsets } })
+    const copier = w.copier()
+    await catchUp(copier, w.waiting)
+    const member = { memberId: '', protocolType: 'consumer', protocols: [{ name: 'range', metadata: Buffer.alloc(0) }] }
+    await w
+      .member()
+      .ask(apis.joinGroup, 3, { groupId: 'g', sessionTimeoutMs: 60_000, rebalanceTimeoutMs: 60_000, ...member })
+    offsets[0] = 1
+    assert.match((await catchUp(copier, w.waiting)).remarks.join(), /^group g has members in this cluster/)
+    assert.equal((await w.committed())?.committedOffset, 2)
+  })
+
+  it('or is deleted there, is reported once, and keeps its offsets', async () => {
+    await using w = await world()
+    w.source.create('t')[0]?.write(['x'])
+    w.source.groups.set('g', { state: 'Empty', offsets: { t: [1] } })
+    void w.copier().run()
+    await w.until('the offset', async () => (await w.committed()) !== undefined)
+    // A source that does not respond has not lost its groups.
+    w.source.stop()
+    await w.node.wait(8000)
+    w.source.start()
+    assert.doesNotMatch(w.reports.splice(0).join(), /group g/)
+    w.source.groups.delete('g')
+    await w.node.wait(2000)
+    assert.match(w.reports.join('\n'), /^group g has no offset for t-0 at the source.*$/)
+    assert.deepEqual((await catchUp(w.copier(), w.waiting)).remarks, w.reports)
+    assert.equal((await w.committed())?.committedOffset, 1)
+  })
+})
+
+describe('a compacted source', () => {
+  const compacted = (retentionMs: number) => ({ 'cleanup.policy': 'compact', 'delete.retention.ms': `${retentionMs}` })
+
+  it('stops the partitions that may have missed tombstones, until they are copied again', async () => {
+    await using w = await world()
+    const configs = compacted(86_400_000)
+    const logs = w.source.create('t', 4, configs) as [SourceLog, SourceLog, SourceLog, SourceLog]
+    for (const log of logs) log.write(['deleted'], { baseTimestamp: w.node.time.nowMs() + 1e9 })
+    await w.copy(logs[0])
+    configs['delete.retention.ms'] = '3000'
+    await w.node.wait(3000)
+    for (const log of logs.slice(0, 3)) log.batches = []
+    logs[0].end++
+    logs[1].write(['rest of a batch'], { lastOffsetDelta: 1 })
+    logs[2].start = ++logs[2].end
+    for (const log of logs) log.write(['later'])
+    for (const retentionMs of ['3000', '86400000']) {
+      configs['delete.retention.ms'] = retentionMs
+      await restart(w)
+      const copier = w.copier()
+      await assert.rejects(catchUp(copier, w.waiting), /t-0 has stopped: .*tombstones.*delete the copy/)
+      copier.close()
+    }
+    void w.copier().run()
+    await w.until('the reasons', async () => (await w.link()).stopped.map(one => one.partition).join() === '0,1,2')
+    assert.deepEqual(w.notes(), ['LINK_STOPPED'])
+    await w.member().ask(apis.deleteTopics, 5, { topicNames: ['t'], timeoutMs: 1000 })
+    await w.until('the new copy', () => w.node.partition(1)?.highWatermark === 3)
+    await catchUp(w.copier(), w.waiting)
+    assert.deepEqual(await w.node.read(), ['later=later'])
+  })
+
+  it('goes on after a short outage, however old its records and its link are', async () => {
+    await using w = await world()
+    const [log] = w.source.create('t', 1, compacted(20_000)) as [SourceLog]
+    log.write(['old'], { baseTimestamp: 1 })
+    const copier = w.copier()
+    void copier.run()
+    await w.node.wait(25_000)
+    copier.close()
+    await restart(w)
+    log.end++
+    log.write(['new'])
+    await w.copy(log)
+    assert.deepEqual(w.reports, [])
+  })
+
+  it('that has removed its last batch makes a promotion say so, and goes on with the next record', async () => {
+    await using w = await world()
+    const [log] = w.source.create('t', 1, compacted(86_400_000)) as [SourceLog]
+    log.write(['removed'])
+    await w.copy(log)
+    log.batches = []
+    const copier = w.copier()
+    await assert.rejects(catchUp(copier, w.waiting), /returns no batch.*write a record/)
+    log.write(['next'])
+    await catchUp(copier, w.waiting)
+  })
+
+  it('has its messages of formats 0 and 1 copied at their offsets, across restarts and in small fetches', async () => {
+    await using w = await world()
+    const [log] = w.source.create('t', 1, compacted(86_400_000)) as [SourceLog]
+    for (const [text, ...records] of oldMessages) {
+      log.batches.push(Buffer.from(text, 'base64'))
+      log.end = Number.parseInt(records.at(-1) ?? '', 10) + 1
+      await w.copy(log)
+    }
+    log.write(['new'], { baseTimestamp: 7 })
+    Object.assign(w.source.create('u', 1, compacted(0))[0] ?? {}, log)
+    await catchUp(w.copier(200), w.waiting)
+    const copied = await w.batches()
+    assert.deepEqual([await w.batches('u'), w.reports], [copied, []])
+    const batches = copied.map(hex => Buffer.from(`${hex.slice(0, 24)}00000000${hex.slice(24)}`, 'hex'))
+    const records = batches.flatMap(batch => {
+      const header = readBatchHeader(batch)
+      const plain = decompress(codecOfBatch(header) ?? 'none', batch.subarray(batchHeaderBytes), 1000)
+      return readRecords(header, ropeOf(plain)).map(one => `${one.offset} ${one.timestampMs} ${one.key}=${one.value}`)
+    })
+    const wanted = oldMessages.flatMap(([, ...texts]) => texts.map(text => text.replace(/\d{19}/, `${2 ** 53 - 1}`)))
+    assert.deepEqual(records, [...wanted, '85 7 new=new'])
+    assert.equal(batches[5]?.readBigInt64BE(35), 1_700_000_000_123_456_789n)
+  })
+})
+
+it('timestamps in nanoseconds are copied as they are, and survive a seal, compaction and a restart', async () => {
+  await using w = await world({ 'log.cleaner.backoff.ms': '100' })
+  const [log] = w.source.create('t', 1, { 'cleanup.policy': 'compact', 'max.compaction.lag.ms': '1000' }) as [SourceLog]
+  log.write(['a', 'b'])
+  const batch = buildBatch([{ key: 'a' }, { key: 'c', value: '1' }, { key: 'c', value: '2', timestampMs: 5 }])
+  for (const at of [27, 35]) batch.writeBigInt64BE(1_700_000_000_123_456_789n, at)
+  log.add(updateBatchCrc(batch))
+  await w.copy(log)
+  assert.deepEqual(await w.batches(), log.batches.map(withoutEpoch))
+  assert.equal(w.member().engine.node.metadata.featureLevel, 14)
+  await w.node.seal()
+  await w.until('a compaction', async () => (await w.node.read()).join() === 'b=b,a=null,c=2')
+  await restart(w)
+  const found = await w.node.partition(1).findByTime(w.node.time.nowMs() + 1000)
+  assert.partialDeepStrictEqual(found, { offset: 2, timestampMs: Number.MAX_SAFE_INTEGER })
+  assert.match((await catchUp(w.copier(), w.waiting)).remarks.join(), /t has timestamps beyond 2\^53/)
+})
+
+it("a source's lax default for timestamps comes along", async () => {
+  await using w = await world()
+  const [log] = w.source.create('t') as [SourceLog]
+  const names = ['after', 'before', 'difference'].map(part => `message.timestamp.${part}.max.ms`)
+  const [after, before, difference] = names as [string, string, string]
+  const any = '9223372036854775807'
+  for (const [defaults, wanted] of [
+    [{ [after]: '3600000', [before]: any }, [undefined, undefined]],
+    [{ [after]: any, [before]: any, [difference]: any }, [any, undefined]],
+    [{ [after]: any, [before]: any, [difference]: '5' }, ['5', '5']],
+    [{ [difference]: any }, [any, undefined]],
+  ] as const) {
+    w.source.defaults = defaults
+    await w.copy(log)
+    assert.deepEqual([w.topic().configs.get(after), w.topic().configs.get(before)], wanted)
+  }
+  await w.promote()
+  assert.equal(await w.produce({ baseTimestamp: w.node.time.nowMs() * 1000 }), 0)
+  assert.equal(await w.produce({ baseTimestamp: w.node.time.nowMs() * 1e6 }), 'INVALID_TIMESTAMP')
+})
+
+it('a promoted copy is named as stale if its source was used or created again', async () => {
+  await using w = await world()
+  const [log] = w.source.create('t') as [SourceLog]
+  log.write(['one'])
+  await w.copy(log)
+  await w.promote()
+  assert.equal(await w.copier().run(), 'promoted')
+  log.write(['after', 'the way back'])
+  assert.equal(await w.copier().run(), 'stale')
+  assert.match(w.reports.join(), /t is stale.*t-0 has offsets 1 to 2 only at the source.*delete/)
+  w.source.create('t')[0]?.write(['other'])
+  assert.equal(await w.copier().run(), 'stopped')
+  assert.match(w.reports.at(-1) ?? '', /created another of that name/)
+})
