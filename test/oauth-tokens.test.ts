@@ -75,6 +75,15 @@ describe('client credentials', () => {
     assert.equal(await tokenOf(clientAt(provider.url, `${o}.header.urlencode=true`)), 'opaque')
   })
 
+  it('go into the body if the provider refuses them in the header', async () => {
+    using provider = await tokenEndpoint((): readonly [number, unknown] => {
+      const { authorization, body } = provider.requests.at(-1) ?? assert.fail()
+      const isRight = authorization === undefined && new URLSearchParams(body).get('client_secret') === secret
+      return isRight ? granted : [400, { error: 'invalid_grant' }]
+    })
+    assert.equal(await tokenOf(clientAt(provider.url)), 'opaque')
+  })
+
   it('go only to a provider with a trusted certificate', async () => {
     await using dir = await tempDir()
     const authority = await TestAuthority.make(dir.path)

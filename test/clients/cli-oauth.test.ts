@@ -24,8 +24,8 @@ function saved(name: string, text: string): string {
   return join(dir.path, name)
 }
 const issuer = new TokenIssuer('key')
-const tokenFor = (seconds: number, aud = 'tidelog') =>
-  issuer.token({ sub: 'admin', aud, exp: Math.ceil(Date.now() / 1000) + seconds })
+const tokenFor = (seconds: number, aud = 'tidelog', sub = 'admin') =>
+  issuer.token({ sub, aud, exp: Math.ceil(Date.now() / 1000) + seconds })
 const fileWith = (lines: string) =>
   saved('client', `security.protocol=SASL_PLAINTEXT\nsasl.mechanism=OAUTHBEARER\n${lines}`)
 const broker = cleanups.use(
@@ -36,7 +36,7 @@ const broker = cleanups.use(
     set: {
       'sasl.oauthbearer.jwks.endpoint.url': pathToFileURL(saved('keys.json', issuer.keySet)).href,
       'sasl.oauthbearer.expected.audience': 'tidelog',
-      'super.users': 'User:admin',
+      'super.users': 'User:admin;User:renamed',
       'connections.max.reauth.ms': sessionMs,
       'offsets.topic.num.partitions': 1,
     },
@@ -78,8 +78,10 @@ for (const words of [
 }
 
 it('a link, a producer and a group outlast their tokens, and the link also an outage of the provider', async () => {
-  let isDown = false
-  using provider = await tokenEndpoint(() => (isDown ? [503, {}] : [200, { access_token: tokenFor(4) }]))
+  let [isDown, user] = [false, 'admin']
+  using provider = await tokenEndpoint(() =>
+    isDown ? [503, {}] : [200, { access_token: tokenFor(4, 'tidelog', user) }],
+  )
   const file = fileWith(
     `sasl.oauthbearer.token.endpoint.url=${provider.url}\nsasl.oauthbearer.client.id=a\nsasl.oauthbearer.client.secret=low-water`,
   )
@@ -108,7 +110,9 @@ it('a link, a producer and a group outlast their tokens, and the link also an ou
   }
   await roundTrip()
   await eventually(waitMsMax, 'the copy', () => link.stdout.includes('0 records behind'))
-  for (const before = provider.requests.length; provider.requests.length < before + 12; ) await roundTrip()
+  // At Amazon MSK, a new session of a role is another principal, for which a connection cannot authenticate again.
+  for (user of ['admin', 'renamed'])
+    for (const before = provider.requests.length; provider.requests.length < before + 12; ) await roundTrip()
   producer.child.stdin.end()
   consumer.child.kill('SIGINT')
   for (const one of [producer, consumer]) assert.equal((await one.ended()).code, 0, one.stderr)

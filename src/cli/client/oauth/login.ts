@@ -39,11 +39,14 @@ export function bearerLogin(tokens: Tokens, extensions: readonly string[]): SASL
     authenticate(_mechanism, connection, api, _username, _password, _token, done) {
       // The library emits a failed login as an error, even when it has given up on the connection and does not listen.
       connection.off('error', ignore).on('error', ignore)
+      const isAgain = connection.status === 'reauthenticating'
       logIn(connection, api).then(
         response => done(null, response),
         error => {
           tokens.renewWithin(0)
-          done(error)
+          // The new token may name another principal, as at Amazon MSK, which a broker accepts only on a new connection.
+          // Without the broker's error code, the library opens one.
+          done(isAgain ? new Error('the SASL session was not renewed') : error)
         },
       )
     },

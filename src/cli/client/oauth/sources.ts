@@ -20,12 +20,13 @@ export interface ClientCredentials {
 const outputCharsMax = 1 << 18
 const attemptsMax = 3
 const retryMs = 200
+const refusals = [400, 401]
 
 /** The client credentials grant. A redirect is not followed, because it would pass the secret on. */
 export async function requestToken(client: ClientCredentials, timeoutMs: number): Promise<string> {
   const signal = AbortSignal.timeout(timeoutMs)
   for (let attempts = 1; ; await sleep(retryMs * attempts++)) {
-    const { status, text } = await post(client, signal).catch((error: Error) => {
+    const { status, text } = await postEitherWay(client, signal).catch((error: Error) => {
       if (signal.aborted) throw new Error(`it did not respond within ${timeoutMs} ms`)
       const hint = /SELF_SIGNED|UNABLE_TO/.test(String((error as { code?: string }).code))
         ? '; set https.ca.location'
@@ -37,16 +38,24 @@ export async function requestToken(client: ClientCredentials, timeoutMs: number)
     if (status === 0) throw new Error(text)
     const { error, error_description: description } = fieldsOf(text)
     const said = [`status ${status}`, error, description].filter(one => typeof one === 'string').join(', ')
-    const mayNeedEncoding =
-      [400, 401].includes(status) && !client.isEncoded && /[^\w.~-]/.test(client.id + client.secret)
+    const mayNeedEncoding = refusals.includes(status) && !client.isEncoded && /[^\w.~-]/.test(client.id + client.secret)
     const hint = mayNeedEncoding ? '; the provider may need sasl.oauthbearer.header.urlencode=true' : ''
     throw new Error(excerptOf(said.replaceAll(client.secret, '…')) + hint)
   }
 }
 
-async function post({ url, id, secret, isEncoded, parameters, tls }: ClientCredentials, signal: AbortSignal) {
+/** The standard place for the secret is the header, but some providers accept it only in the body. */
+async function postEitherWay(client: ClientCredentials, signal: AbortSignal) {
+  const { id, secret, isEncoded } = client
+  const first = await post(client, [id, secret].map(isEncoded ? encodeURIComponent : String).join(':'), signal)
+  if (!refusals.includes(first.status)) return first
+  const parameters = { ...client.parameters, client_id: id, client_secret: secret }
+  const second = await post({ ...client, parameters }, null, signal)
+  return refusals.includes(second.status) ? first : second
+}
+
+async function post({ url, parameters, tls }: ClientCredentials, auth: string | null, signal: AbortSignal) {
   const { request } = process.getBuiltinModule(url.protocol === 'https:' ? 'node:https' : 'node:http')
-  const auth = [id, secret].map(isEncoded ? encodeURIComponent : String).join(':')
   const headers = { accept: 'application/json', 'content-type': 'application/x-www-form-urlencoded' }
   const body = new URLSearchParams({ grant_type: 'client_credentials', ...parameters }).toString()
   const response = await new Promise<IncomingMessage>((resolve, reject) => {
