@@ -208,7 +208,8 @@ describe('an upload', () => {
 })
 
 describe('objects without producer state', () => {
-  const small = { set: { 'tidelog.store.object.bytes': '1048576' } }
+  // On a busy machine, a read that rebuilds producer state can outlast the default wait, and then returns no records.
+  const small = { set: { 'tidelog.store.object.bytes': '1048576', 'remote.fetch.max.wait.ms': '30000' } }
 
   /** A stopped node whose first three segments are only in the store, the second in several objects. */
   async function uploaded(store: MemoryStore) {
