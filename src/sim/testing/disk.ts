@@ -11,6 +11,7 @@
  */
 import { crc32c } from '../../base/crc32c.ts'
 import { Prng } from '../../base/prng.ts'
+import { sliceRope } from '../../base/rope.ts'
 import type { Disk, DiskFile, DiskSpace, LentFile, OpenMode } from '../../io/disk.ts'
 import { type FileMark, type FileNode, FileSystem, type PowerLossReport, systemError } from './file-system.ts'
 
@@ -396,14 +397,14 @@ class OpenFile implements DiskFile {
    */
   #writing(chunks: readonly Buffer[], length: number, position: number): (end: number) => number {
     const { files, watch } = this.#deps
-    const crc = chunks.reduce((sum, chunk) => crc32c(chunk, sum), 0)
+    const checksum = () => chunks.reduce((sum, chunk) => crc32c(chunk, sum), 0)
+    const crc = checksum()
     let done = 0
     return end => {
-      const data = Buffer.concat(chunks, length)
-      if (crc32c(data) !== crc) watch.violate(`${this.#path}: bytes changed while they were being written`)
+      if (checksum() !== crc) watch.violate(`${this.#path}: bytes changed while they were being written`)
       const room = files.room(this.#node, position, length)
       const stop = Math.min(end, room)
-      if (stop > done) files.write(this.#node, data.subarray(done, stop), position + done)
+      if (stop > done) files.write(this.#node, sliceRope({ chunks, length }, done, stop), position + done)
       done = Math.max(done, stop)
       return room
     }

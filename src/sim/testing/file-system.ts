@@ -8,6 +8,7 @@
  */
 import { invariant } from '../../base/invariant.ts'
 import type { Prng } from '../../base/prng.ts'
+import type { Rope } from '../../base/rope.ts'
 
 export const sectorBytes = 512
 
@@ -267,13 +268,14 @@ export class FileSystem {
     return Math.max(Math.min(length, file.size + this.freeBytes - position), 0)
   }
 
-  write(file: FileNode, data: Buffer, position: number): void {
+  write(file: FileNode, data: Buffer | Rope, position: number): void {
     if (data.length === 0) return
     const end = position + data.length
     const before = Buffer.from(file.bytes.subarray(position, Math.min(end, file.size)))
     const sizeBefore = file.size
     this.#resize(file, Math.max(file.size, end))
-    data.copy(file.bytes, position)
+    let at = position
+    for (const chunk of 'chunks' in data ? data.chunks : [data]) at += chunk.copy(file.bytes, at)
     file.unsynced.push({ position, length: data.length, before, sizeBefore, sizeAfter: file.size, abandoned: false })
   }
 
