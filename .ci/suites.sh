@@ -4,7 +4,6 @@ set -u -o pipefail
 cd "$(dirname "${BASH_SOURCE[0]}")/.."
 export CI=true NO_COLOR=1 TEST_KAFKA_MESSAGES=required
 
-node_test=(node_modules/.bin/node --require ./test/support/compile-cache.cjs --require ./test/support/must-end.cjs --test --test-reporter=spec)
 wanted=()
 # The folder in which results are kept, if any.
 results=

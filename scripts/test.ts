@@ -8,25 +8,38 @@
 import { spawn } from 'node:child_process'
 import { mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
 import { availableParallelism, tmpdir } from 'node:os'
-import { dirname, join, relative, resolve } from 'node:path'
+import { join, relative, resolve } from 'node:path'
 import { pathToFileURL } from 'node:url'
 import { filesAt, root, select, suiteOf, suites } from './suites.ts'
 
-/** Keeps a process well within the time limit of `must-end.cjs`. */
-const filesPerProcessMax = 10
+/** For the suites whose files share processes. Keeps a process well within the time limit of `must-end.cjs`. */
+const filesPerProcessMax: Readonly<Record<string, number>> = { test: 40, integration: 8, simulated: 6 }
+
+/**
+ * For those suites. With V8's defaults, a third of their CPU time goes to its background threads: memory disks cause a full
+ * garbage collection for every 64 MiB, and functions are optimized that will soon not run any more.
+ */
+const v8Options = [
+  '--initial-old-space-size=256',
+  '--min-semi-space-size=32',
+  '--invocation-count-for-turbofan=50000',
+  // Later versions do this by default, and refuse the flag.
+  ...(process.versions.v8.startsWith('13.6.') ? ['--external-memory-accounted-in-global-limit'] : []),
+]
 
 /** A hook outside `describe` applies to all tests of its process; the other calls observe or change the process. */
 const needsOwnProcess = /^(before|after)(Each)?\(|memoryUsage|getActiveResourcesInfo|mock\.timers|process\.env\.\w+ =/m
 
 /** The files of each process. */
 function groupsOf(files: readonly string[]): string[][] {
-  const folderOf = (file: string) =>
-    file.startsWith('src') && !needsOwnProcess.test(readFileSync(file, 'utf8')) ? dirname(file) : file
-  return [...Map.groupBy(files, folderOf).values()].flatMap(inFolder =>
-    Array.from({ length: Math.ceil(inFolder.length / filesPerProcessMax) }, (_, at) =>
-      inFolder.slice(at * filesPerProcessMax, (at + 1) * filesPerProcessMax),
-    ),
+  const { shared = [], alone = [] } = Object.groupBy(files, file =>
+    file.startsWith('src') && !needsOwnProcess.test(readFileSync(file, 'utf8')) ? 'shared' : 'alone',
   )
+  const groups = [...Map.groupBy(shared, file => suiteOf.get(file))].flatMap(([suite = '', all]) => {
+    const size = Math.min(filesPerProcessMax[suite] ?? 1, Math.ceil(all.length / availableParallelism()))
+    return Array.from({ length: Math.ceil(all.length / size) }, (_, at) => all.slice(at * size, (at + 1) * size))
+  })
+  return [...groups, ...alone.map(file => [file])]
 }
 
 /** Returns a file that runs the group. A failure still names the file of its test. */
@@ -61,6 +74,7 @@ const folder = mkdtempSync(join(tmpdir(), 'tidelog-tests-'))
 process.on('exit', () => rmSync(folder, { recursive: true }))
 const args = [
   ...['compile-cache', 'must-end'].map(name => `--require=./test/support/${name}.cjs`),
+  ...(files.every(file => `${suiteOf.get(file)}` in filesPerProcessMax) ? v8Options : []),
   '--test',
   `--test-concurrency=${availableParallelism()}`,
   '--test-reporter=./scripts/test-reporter.ts',
