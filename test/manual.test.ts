@@ -135,6 +135,7 @@ describe('the manual names only what exists', () => {
       'max.partition.fetch.bytes',
       'max.poll.interval.ms',
       'max.request.size',
+      'normalize.schemas',
       'replication.factor',
       'sasl.login.read.timeout.ms',
       'sasl.mechanism',
@@ -149,6 +150,8 @@ describe('the manual names only what exists', () => {
       'job.signal',
       'journal.bytes',
       'rule.met',
+      'use.latest.version',
+      'use.schema.id',
       'worker.done',
     ])
     const isFile = (name: string) => /\.(?:pem|key|properties|json|ya?ml|m?ts|js|md|log|conf|service)$/.test(name)
@@ -186,10 +189,10 @@ describe('the manual names only what exists', () => {
 
 describe('the manual agrees with the code', () => {
   it('on buffer sizes under a memory limit', () => {
-    const rows = [...textOf('docs/running.md').matchAll(/^\| `(\S+)` \| (\d+) \| (\d+) \| \d+ \|$/gm)]
+    const rows = [...textOf('docs/running.md').matchAll(/^\| `(\S+)` \| (\d+) \| (\d+) \| (\d+) \|$/gm)]
     for (const [column, limitMib] of [256, 1024].entries()) {
       assert.deepEqual(
-        rows.map(([, name, ...sizes]) => [name, Number(sizes[column]) << 20]),
+        rows.flatMap(([, name, ...sizes]) => (sizes[column] === sizes[2] ? [] : [[name, Number(sizes[column]) << 20]])),
         withinMemory(limitMib << 20).map(({ name, text }) => [name, Number(text)]),
       )
     }

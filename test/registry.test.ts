@@ -11,7 +11,7 @@ import { restOperations } from '../src/services/registry/operations.ts'
 import { startCluster } from '../src/testing.ts'
 import { addTenant, portOf } from './console/groups.ts'
 import { apiAt, basic } from './support/openapi.ts'
-import { avroOf, framed, longMax, referring, registryAt } from './support/registry.ts'
+import { avroOf, framed, longMax, referring, registryAt, served } from './support/registry.ts'
 import { tempDir } from './support/temp-dir.ts'
 
 async function started(options: Parameters<typeof startBroker>[0] = {}) {
@@ -39,12 +39,12 @@ describe('the schema registry', () => {
     }
     assert.deepEqual([await r.add('shop/orders %', saved), metadata.applied], [1, applied])
     assert.deepEqual([await r.add('b', saved), await r.add('b', avroOf('a', 'b?'))], [1, 2])
-    assert.deepEqual(await r.ok('GET /schemas/ids/1?subject=b'), avroOf('a'))
+    assert.deepEqual(await r.ok('GET /schemas/ids/1?subject=b'), served(avroOf('a')))
     assert.deepEqual(await r.ok('GET /schemas/ids/1/subjects'), ['b', 'shop/orders %'])
     assert.deepEqual(await r.ok('GET /schemas/ids/2/versions'), [{ subject: 'b', version: 2 }])
     assert.deepEqual(await r.ok('GET /subjects/shop%2Forders%20%25/versions/'), [1])
     assert.deepEqual(await r.ok('GET //subjects?offset=1&limit=1'), ['shop/orders %'])
-    const latest = { subject: 'b', version: 2, id: 2, ...avroOf('a', 'b?') }
+    const latest = { subject: 'b', version: 2, id: 2, ...served(avroOf('a', 'b?')) }
     for (const version of ['latest', -1, 2]) assert.deepEqual(await r.ok(`GET /subjects/b/versions/${version}`), latest)
     assert.deepEqual(await r.ok('POST /subjects/b', avroOf('a', 'b?')), latest)
     assert.deepEqual(await r.ok('GET /schemas?latestOnly=True&subjectPrefix=b'), [latest])
@@ -117,12 +117,15 @@ describe('the schema registry', () => {
     assert.deepEqual([await r.ok('GET /subjects'), await r.ok('GET /subjects?deleted=true')], [[], ['part', 'whole']])
     assert.equal(await r.add('part', avroOf('a')), 1)
     assert.deepEqual(await r.ok('GET /subjects/part/versions?deleted=true'), [1, 2])
-    assert.deepEqual(await r.ok('GET /schemas/ids/2'), referring('part'))
+    assert.deepEqual(await r.ok('GET /schemas/ids/2'), {
+      ...referring('part'),
+      guid: '88d5997f-0cfc-a4d3-8f6f-c6b0d8ac3ec3',
+    })
     await r.refuses(42206, 'DELETE /subjects/part/versions/1?permanent=true')
     await r.ok('DELETE /subjects/whole?permanent=true')
     await r.ok('DELETE /subjects/part/versions/1?permanent=true')
     await r.refuses(40403, 'GET /schemas/ids/2')
-    assert.deepEqual([await r.ok('GET /schemas/ids/1'), await r.add('whole', avroOf('b'))], [avroOf('a'), 3])
+    assert.deepEqual([await r.ok('GET /schemas/ids/1'), await r.add('whole', avroOf('b'))], [served(avroOf('a')), 3])
   })
 
   it('takes given ids only in mode IMPORT, and never for a second schema', async () => {
@@ -150,7 +153,7 @@ describe('the schema registry', () => {
   })
 
   it('refuses bad input with its cause or limit, and health warns before the registry is full', async () => {
-    await using r = await started()
+    await using r = await started({ configs: { 'tidelog.schemas.bytes': 16 << 20 } })
     const refusal = (code: number, body: unknown, subject = 's') =>
       r.refuses(code, `POST /subjects/${subject}/versions`, body)
     assert.match(await refusal(42201, { schema: '{"type":"lung"}' }), /lung/)
@@ -177,13 +180,14 @@ describe('the schema registry', () => {
     for (let n = 1; n < 32; n++) {
       await r.add(`large-${n}`, padded(512 * 1024, n))
       assert.deepEqual(
-        sizeNotes(r.broker.engine.node.metadata).map(({ code }) => code),
+        sizeNotes(r.broker.engine.node.metadata, 16 << 20).map(({ code }) => code),
         n > 25 ? ['REGISTRY_FILLING'] : [],
       )
     }
     assert.match(await refusal(42209, padded(512 * 1024)), /16 MiB/)
     await r.add('again', padded(512 * 1024, 1))
-    assert.match(await r.refuses(422, 'GET /schemas'), /offset and limit/)
+    assert.equal((await r.ok('GET /schemas')).length, 133)
+    assert.match(JSON.stringify(await r.ok('GET /api/v1/cluster')), /REGISTRY_FILLING/)
     for (const path of ['', '?permanent=true']) await r.ok(`DELETE /subjects/large-2${path}`)
     await r.add('s', padded(512 * 1024))
   })
@@ -289,7 +293,7 @@ describe('the schema registry', () => {
     const ids = await Promise.all(Array.from({ length: 60 }, (_, n) => at(n).add('s', avroOf(`f${n % 20}?`))))
     assert.deepEqual([new Set(ids).size, (await at(0).ok('GET /subjects/s/versions')).length], [20, 20])
     for (const [n, id] of ids.entries())
-      assert.deepEqual(await at(n + 1).ok(`GET /schemas/ids/${id}`), avroOf(`f${n % 20}?`))
+      assert.deepEqual(await at(n + 1).ok(`GET /schemas/ids/${id}`), served(avroOf(`f${n % 20}?`)))
     await cluster.kill(1, 2)
     const left = registryAt(cluster.schemaRegistry)
     const unsure = [

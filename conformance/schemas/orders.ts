@@ -67,8 +67,8 @@ ${hasReference ? `import "${name}";` : ''}
 message Order {
   ${total} total = 1; // Before tax.
   Customer customer = 2;
-  map<string, string> tags = 3 [deprecated = true];
   message Line { enum Unit { PIECE = 0; } Unit unit = 1; }
+  map<string, string> tags = 3 [deprecated = true];
   ${notes.map((note, n) => `optional string ${note} = ${n + 4};`).join('\n  ')}
 }
 ${hasReference ? '' : customer}

@@ -61,6 +61,7 @@ export function engineSettings(configs: BrokerConfigs, log: LogStoreSettings): E
   const { settings } = configs
   return {
     log,
+    schemasBytesMax: settings.schemasBytesMax,
     retentionCheckMs: settings.retentionCheckIntervalMs,
     scrub: settings.scrub,
     producerIdExpirationMs: settings.producerIdExpirationMs,

@@ -124,6 +124,8 @@ export const links = 13
 export const schemaRegistry = 13
 /** The feature level for merging the segments of tiered topics, and those that compaction has emptied. */
 export const merges = 14
+/** The feature level for the GUIDs of imported schemas, which earlier releases would drop. */
+export const schemaGuids = 14
 /** The config that a topic has if it is or was linked (`config/topic-link.ts`). */
 export const linkStateConfig = 'tidelog.link.state'
 export const offsetsTopicName = '__consumer_offsets'
@@ -597,6 +599,7 @@ const namesByType = new Map<number, CommandName>(
  * understand the command's content.
  */
 export function levelOf(command: Command): number {
+  if (command.do === 'registerSchema' && command.guid) return schemaGuids
   if (holdsRetention(command)) return jobs
   if (hasLink(command)) return links
   if ('replication' in command && command.replication?.flush === 'store') return diskless

@@ -354,6 +354,14 @@ const otherConfigs = [
     doc: 'Memory for the groups that a node coordinates, without their members. An empty group with one offset takes about 250 bytes. At this limit, new groups are refused.',
   },
   {
+    name: 'tidelog.schemas.bytes',
+    type: 'long',
+    default: '67108864',
+    min: 1,
+    max: 536_870_912,
+    doc: 'The capacity of the schema registry. It also holds one version for each KiB of this, and at least 20,000. Every node keeps all schemas in memory, so give all nodes the same value.',
+  },
+  {
     name: 'tidelog.transactional.ids.bytes',
     type: 'long',
     default: '268435456',

@@ -83,6 +83,7 @@ export interface BrokerSettings {
   readonly transactionalIdExpirationMs: number
   readonly transactionalIdsBytesMax: number
   readonly groupsBytesMax: number
+  readonly schemasBytesMax: number
   readonly transactionTopicPartitions: number
   /** Like the minimum ISR below, this is capped at the number of nodes when it is used. */
   readonly transactionTopicReplicationFactor: number
@@ -410,6 +411,7 @@ function resolveBroker(given: ReadonlyMap<string, string>): BrokerConfigs {
       offsetsTopicSegmentBytes: number('offsets.topic.segment.bytes'),
       transactionTimeoutMsMax: number('transaction.max.timeout.ms'),
       transactionalIdsBytesMax: number('tidelog.transactional.ids.bytes'),
+      schemasBytesMax: number('tidelog.schemas.bytes'),
       groupsBytesMax: number('tidelog.groups.bytes'),
       transactionalIdExpirationMs: number('transactional.id.expiration.ms'),
       transactionTopicPartitions: number('transaction.state.log.num.partitions'),

@@ -117,6 +117,7 @@ export class BackgroundServices {
       others,
       isDiskFull,
       waitsForStore,
+      schemasBytesMax: settings.schemasBytesMax ?? Infinity,
       serviceFailures,
       onEvent,
     })

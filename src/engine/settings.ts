@@ -44,6 +44,8 @@ export interface EngineSettings {
   readonly log: LogStoreSettings
   /** The interval between checks for retention and time-based rolls. */
   readonly retentionCheckMs: number
+  /** The capacity of the schema registry, for a note in the cluster's health. */
+  readonly schemasBytesMax?: number
   readonly producerIdExpirationMs: number
   /**
    * The memory limit for requests in flight. Producers that wait for other nodes may use only part of it. Unlimited if

@@ -3,7 +3,7 @@
  * or as lines of an export. This file has only plain data types, because the browser console uses the
  * preview types.
  */
-import type { Decoded, SchemasById } from './schemas.ts'
+import type { Decoded, SchemaKey, SchemasById } from './schemas.ts'
 
 export interface ScanJob {
   /** Whole batches in order, in memory that the job may keep. */
@@ -70,7 +70,7 @@ export interface Scanned {
   /** Records that were compared with the filter. */
   readonly count: number
   /** The schema ids of keys and values that `schemas` lacks. */
-  readonly unknownIds: readonly number[]
+  readonly unknownIds: readonly SchemaKey[]
 }
 
 /** The result of a search that cannot be run. `refusal` gives the reason. */

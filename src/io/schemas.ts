@@ -11,14 +11,36 @@ export interface SchemaSource {
   readonly imports: readonly { readonly name: string; readonly text: string }[]
 }
 
+/** What is left of a schema after a client has parsed it and printed it again. It is never stored. */
+export interface Likeness {
+  /** For Avro, it includes the types that the schema refers to. */
+  readonly content: string
+  /** Tells apart Protobuf schemas of equal content whose records have different message indexes. */
+  readonly indexes: string
+  /** Stands for the attributes that Java drops. Empty if there are none. */
+  readonly extras: string
+}
+
+export interface Identity {
+  /** Covers the canonical form and the salt. */
+  readonly hash: string
+  /** What the registry stores. */
+  readonly text: string
+  /** Why the schema is not valid. Only an import stores it then. */
+  readonly problem: string | null
+  readonly likeness?: Likeness
+  /** What release 0.4.0 made of the schema, if that differs. */
+  readonly former?: { readonly hash: string; readonly text: string }
+}
+
+/** Ends the hash of a `.proto` text with a map field before a nested message. Its descriptor has the entries last. */
+export const entriesLastMark = '.last'
+
 export interface SchemaJobs {
-  /**
-   * `hash` covers the canonical form and `salt`, and `text` is what the registry stores. A schema that is not valid
-   * has a `problem`. Only an import stores it.
-   */
-  identify(job: { source: SchemaSource; salt: string }): { hash: string; text: string; problem: string | null }
+  /** With `skipsEntries`, the sender's message indexes do not count the entries of Protobuf maps. */
+  identify(job: { source: SchemaSource; salt: string; skipsEntries?: boolean }): Identity
   conflicts(job: { reader: SchemaSource; writer: SchemaSource }): string[]
-  convert(job: { source: SchemaSource; isSerialized: boolean }): string
+  convert(job: { source: SchemaSource; isSerialized: boolean; hasEntriesLast?: boolean }): string
 }
 
 /**
@@ -35,18 +57,42 @@ export type SchemaWork = <Name extends keyof SchemaJobs>(
 export const isSerialized = ({ type, text }: Pick<SchemaSource, 'type' | 'text'>): boolean =>
   type === 'PROTOBUF' && /^[A-Za-z0-9+/]+=*$/.test(text)
 
-/** A serializer writes a zero and the schema's id before a key or a value. */
-export const schemaPrefixBytes = 5
+/** A schema's id, or its GUID. */
+export type SchemaKey = number | string
 
-/** Returns null unless the bytes begin as a serializer writes them. */
-export function schemaIdOf(bytes: Uint8Array | null): number | null {
-  if (bytes === null || bytes.length < schemaPrefixBytes || bytes[0] !== 0) return null
-  const id = (bytes[1]! << 24) | (bytes[2]! << 16) | (bytes[3]! << 8) | bytes[4]!
-  return id > 0 ? id : null
+/** A key or value that names a schema. `bytes` is what follows that name: any message indexes, and the data. */
+export interface Framed {
+  readonly schema: SchemaKey
+  readonly bytes: Buffer
 }
 
+type Serialized = Readonly<Record<'key' | 'value', Buffer | null>> & {
+  readonly headers: readonly { readonly key: string; readonly value: Buffer | null }[]
+}
+
+const schemaHeaders = { key: '__key_schema_id', value: '__value_schema_id' }
+
+/** A serializer writes a zero and the id before the data or into a header, or a one and the GUID into a header. */
+export function framedIn(record: Serialized, field: 'key' | 'value'): Framed | null {
+  const data = record[field]
+  if (data === null) return null
+  const header = record.headers.findLast(({ key }) => key === schemaHeaders[field])?.value
+  const start = header ?? data
+  const after = (at: number) => (header ? Buffer.concat([header.subarray(at), data]) : data.subarray(at))
+  if (header?.[0] === 1 && header.length >= 17)
+    return { schema: guidText(header.toString('hex', 1, 17)), bytes: after(17) }
+  const id = start[0] === 0 && start.length >= 5 ? start.readInt32BE(1) : 0
+  return id > 0 ? { schema: id, bytes: after(5) } : null
+}
+
+export const guidText = (hex: string): string => hex.replace(/^(.{8})(.{4})(.{4})(.{4})/, '$1-$2-$3-$4-')
+
+/** `id` is that of the GUID's schema, if it is known. */
+export const namesOf = (schema: SchemaKey, id = 0) =>
+  typeof schema === 'number' ? { id: schema } : { id, guid: schema }
+
 /** A key or value that names a schema: as JSON, or why it could not be decoded. */
-export type Decoded = { readonly id: number } & (
+export type Decoded = { readonly id: number; readonly guid?: string } & (
   | { readonly type: SchemaType; readonly json: string }
   | { readonly problem: string }
 )
@@ -56,7 +102,9 @@ export interface DecodedFields {
   readonly valueDecoded?: Decoded | undefined
 }
 
-/** The schemas with which records are decoded, by id. A text says why a schema is not available. */
-export type SchemasById = ReadonlyMap<number, SchemaSource | string>
+export type KnownSchema = SchemaSource & { readonly id: number }
+
+/** The schemas with which records are decoded. A text says why a schema is not available. */
+export type SchemasById = ReadonlyMap<SchemaKey, KnownSchema | string>
 
 export const unknownSchema = 'this node knows no schema with this id that you may read'

@@ -9,7 +9,7 @@ import { it } from 'node:test'
 import { startBroker } from '../../src/index.ts'
 import { Cli } from '../support/cli.ts'
 import { basic } from '../support/openapi.ts'
-import { avroOf, framed, longMax, referring, registryAt } from '../support/registry.ts'
+import { avroOf, framed, longMax, referring, registryAt, served } from '../support/registry.ts'
 import { tempDir } from '../support/temp-dir.ts'
 
 it('registers, checks and prints schema files however they were saved, without an HTTP port', async () => {
@@ -94,7 +94,7 @@ it('imports a registry with its ids, reports conflicts, and can be repeated', as
     (await Promise.all([run(), run()])).map(one => one.code),
     [0, 0],
   )
-  assert.deepEqual(await own.ok(`GET /schemas/ids/${late}`), avroOf('late'))
+  assert.deepEqual(await own.ok(`GET /schemas/ids/${late}`), served(avroOf('late')))
 })
 
 it("imports from a registry that throttles and cuts lists, and does not take a proxy's 404 for a deletion", async () => {
@@ -155,4 +155,42 @@ it('two registries that import each other issue different ids, and read all of t
     }
   }
   assert.match(await copy(east, west), /^0 schemas/)
+})
+
+it('refuses an import that does not fit before it begins, and names a capacity that is enough', async () => {
+  await using source = await startBroker({ http: true })
+  await using dir = await tempDir()
+  const large = (n: number) => ({ schema: JSON.stringify({ type: 'long', note: String(n).repeat(400_000) }) })
+  for (const n of [0, 1, 2, 3, 4, 5]) await registryAt(source.schemaRegistry).add(`s${n}`, large(n % 3))
+  const importWith = async (bytes: unknown) => {
+    await using target = await startBroker({
+      storage: { dir: dir.path },
+      configs: { 'tidelog.schemas.bytes': Number(bytes) },
+    })
+    const ran = await new Cli(target.bootstrap).run(['schema', 'import', '--from', source.schemaRegistry])
+    return { ...ran, registry: target.engine.node.metadata.registry }
+  }
+  const { code, stderr, registry } = await importWith(1 << 20)
+  assert.deepEqual([code, registry.revision], [1, 0])
+  const advised = /tidelog\.schemas\.bytes to at least (\d+)/.exec(stderr)?.[1]
+  assert.match((await importWith(advised)).stdout, /^3 schemas in 6 subjects/)
+  assert.match((await importWith(1 << 20)).stdout, /6 versions imported earlier/)
+})
+
+it('keeps the GUIDs of an import through a restart, and consume decodes by them', async () => {
+  const guid = '0123abcd-0000-1111-2222-333344445555'
+  await using source = await startBroker({ http: true })
+  await registryAt(source.schemaRegistry).ok('PUT /mode', { mode: 'IMPORT' })
+  await registryAt(source.schemaRegistry).add('t-value', { ...avroOf('a'), id: 7, guid })
+  await using dir = await tempDir()
+  {
+    await using target = await startBroker({ storage: { dir: dir.path } })
+    await new Cli(target.bootstrap).text(['schema', 'import', '--from', source.schemaRegistry])
+    assert.equal(target.engine.node.metadata.featureLevel, 14)
+  }
+  await using target = await startBroker({ storage: { dir: dir.path } })
+  await target.createTopic('t')
+  const headers = { __value_schema_id: Buffer.from(`01${guid.replaceAll('-', '')}`, 'hex') }
+  await target.produce('t', [{ value: Buffer.of(2), headers }, { value: framed(7, '04') }])
+  assert.equal(await new Cli(target.bootstrap).text(['consume', 't']), '{"a":1}\n{"a":2}\n')
 })

@@ -8,6 +8,7 @@ import { ask, json } from '../support/http.ts'
 import { kcat, withoutKcat } from '../support/kcat.ts'
 import { MemoryGroup } from '../support/memory-group.ts'
 import { apiAt } from '../support/openapi.ts'
+import { registryAt } from '../support/registry.ts'
 import { S3Server, s3Environment, skipWithoutS3 } from '../support/s3-server.ts'
 import { tempDir } from '../support/temp-dir.ts'
 import { Tidelog } from '../support/tidelog.ts'
@@ -185,4 +186,27 @@ it('a broker in 256 MiB searches and compacts a small segment that decompresses 
     await eventually(waitMs, 'compaction', isCompacted, 500)
   }
   await Promise.race([work(), tidelog.exited.then(() => assert.fail(`${group.kills} kills for lack of memory`))])
+})
+
+it('a full schema registry in 256 MiB is listed by many clients at once', async t => {
+  await using group = MemoryGroup.make(256 * mib)
+  if (group === null) return t.skip('needs the right to make a memory cgroup')
+  await using built = await builtPackage()
+  await using dir = await tempDir()
+  const program = join(built.path, 'bin', 'tidelog.cjs')
+  await using tidelog = await Tidelog.start({
+    program,
+    dataDir: dir.path,
+    httpPort: 0,
+    under: [...group.under, process.execPath],
+  })
+  const registry = registryAt(`http://127.0.0.1:${tidelog.httpPort}`)
+  const large = (n: number) => ({ schema: JSON.stringify({ type: 'long', note: String(n).padEnd(130_000, 'x') }) })
+  for (let n = 0; n < 129; n++) await registry.add(`s${n}`, large(n))
+  await registry.refuses(42209, 'POST /subjects/more/versions', large(-1))
+  const counts = await Promise.allSettled(
+    Array.from({ length: 8 }, async () => (await registry.ok('GET /schemas')).length),
+  )
+  assert.equal(group.kills, 0, 'kills for lack of memory')
+  assert.deepEqual(counts, Array(8).fill({ status: 'fulfilled', value: 129 }))
 })

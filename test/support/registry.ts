@@ -1,5 +1,7 @@
 /** A client of the schema registry's REST API, and records as serializers write them. */
 import assert from 'node:assert/strict'
+import { hash } from 'node:crypto'
+import { guidText } from '../../src/io/schemas.ts'
 import { ask } from './http.ts'
 
 export function registryAt(url: string, headers: Readonly<Record<string, string>> = {}) {
@@ -45,6 +47,12 @@ export function avroOf(...names: string[]) {
   }))
   return { schema: JSON.stringify({ type: 'record', name: 'Order', fields }) }
 }
+
+/** A schema without references as the registry serves it. */
+export const served = <T extends { schema: string }>(given: T) => ({
+  ...given,
+  guid: guidText(hash('md5', given.schema)),
+})
 
 /** An Avro record that has an `Order` of this subject. */
 export const referring = (subject: string, version = 1) => ({

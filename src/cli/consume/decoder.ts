@@ -1,9 +1,17 @@
 /**
- * Decodes consumed keys and values that begin with a schema id. The parsers run in a process with limits, as at the
+ * Decodes consumed keys and values that name a schema. The parsers run in a process with limits, as at the
  * broker, and load only when a record needs them. What cannot be decoded stays as it is, with the reason.
  */
 import { exitCodes } from '../../base/errors.ts'
-import { type Decoded, type SchemaSource, schemaIdOf, unknownSchema } from '../../io/schemas.ts'
+import {
+  type Decoded,
+  type Framed,
+  framedIn,
+  type KnownSchema,
+  namesOf,
+  type SchemaKey,
+  unknownSchema,
+} from '../../io/schemas.ts'
 import { nodeClock } from '../../platform/clock.ts'
 import { SchemaProcess } from '../../platform/compute/schema-process.ts'
 import type { Address } from '../../platform/sockets/address.ts'
@@ -25,8 +33,8 @@ export class RecordDecoder implements AsyncDisposable {
   readonly #addresses: readonly Address[]
   readonly #parsers = new SchemaProcess(nodeClock)
   /** Null for an id that the registry does not have. */
-  readonly #schemas = new Map<number, SchemaSource | null>()
-  readonly #noted = new Set<number>()
+  readonly #schemas = new Map<SchemaKey, KnownSchema | null>()
+  readonly #noted = new Set<SchemaKey>()
   #rememberedUntilMs = 0
   #failure = { message: '', untilMs: 0 }
 
@@ -38,29 +46,34 @@ export class RecordDecoder implements AsyncDisposable {
     records: readonly ConsumedRecord[],
     names: readonly ('key' | 'value')[],
   ): Promise<readonly ConsumedRecord[]> {
-    const fields = names.flatMap(name => records.map(record => record[name]).filter(one => schemaIdOf(one) !== null))
-    if (fields.length === 0) return records
-    const decoded = new Map<Buffer | null, Decoded>()
+    if (!records.some(record => names.some(name => framedIn(record, name)))) return records
+    const framed = records.map(record => Object.fromEntries(names.map(name => [name, framedIn(record, name)])))
+    const fields = framed.flatMap(each => Object.values(each).filter(one => one !== null))
+    const decoded = new Map<Framed | null | undefined, Decoded>()
     for (let at = 0; at < fields.length; at += fieldsPerJob) {
-      const byId = Map.groupBy(fields.slice(at, at + fieldsPerJob) as Buffer[], one => schemaIdOf(one) as number)
+      const byId = Map.groupBy(fields.slice(at, at + fieldsPerJob), one => one.schema)
       await this.#fetch([...byId.keys()])
       for (const [id, some] of byId)
-        for (const [index, result] of (await this.#decode(id, some)).entries())
-          decoded.set(some[index] as Buffer, result)
+        for (const [index, result] of (await this.#decode(id, some)).entries()) decoded.set(some[index], result)
     }
     for (const one of decoded.values()) {
-      if (!('problem' in one) || this.#noted.has(one.id) || this.#noted.size >= notesMax) continue
-      this.#noted.add(one.id)
-      note(printable(`not decoded with schema ${one.id}: ${one.problem}`))
+      const id = one.guid ?? one.id
+      if (!('problem' in one) || this.#noted.has(id) || this.#noted.size >= notesMax) continue
+      this.#noted.add(id)
+      note(printable(`not decoded with schema ${id}: ${one.problem}`))
     }
-    return records.map(one => ({ ...one, keyDecoded: decoded.get(one.key), valueDecoded: decoded.get(one.value) }))
+    return framed.map(({ key, value }, index) => ({
+      ...records[index]!,
+      keyDecoded: decoded.get(key),
+      valueDecoded: decoded.get(value),
+    }))
   }
 
   [Symbol.asyncDispose](): Promise<void> {
     return this.#parsers.close()
   }
 
-  async #fetch(all: readonly number[]): Promise<void> {
+  async #fetch(all: readonly SchemaKey[]): Promise<void> {
     if (this.#schemas.size > rememberedMax || nodeClock.monotonicMs() > this.#rememberedUntilMs) {
       this.#schemas.clear()
       this.#rememberedUntilMs = nodeClock.monotonicMs() + rememberedMs
@@ -68,7 +81,7 @@ export class RecordDecoder implements AsyncDisposable {
     const ids = all.filter(id => !this.#schemas.has(id))
     if (ids.length === 0 || nodeClock.monotonicMs() < this.#failure.untilMs) return
     try {
-      const readable = new Set(await askRegistry<number[]>(this.#addresses, 'readable', { ids }))
+      const readable = new Set(await askRegistry<SchemaKey[]>(this.#addresses, 'readable', { ids }))
       for (const id of ids)
         this.#schemas.set(id, readable.has(id) ? await askRegistry(this.#addresses, 'source', { id }) : null)
     } catch (error) {
@@ -81,9 +94,9 @@ export class RecordDecoder implements AsyncDisposable {
     }
   }
 
-  async #decode(id: number, some: readonly Buffer[]): Promise<Decoded[]> {
+  async #decode(id: SchemaKey, some: readonly Framed[]): Promise<Decoded[]> {
     const source = this.#schemas.get(id)
-    const failed = (problem: string) => some.map(() => ({ id, problem }))
+    const failed = (problem: string) => some.map(() => ({ ...namesOf(id, source?.id), problem }))
     if (source == null) return failed(source === null ? unknownSchema : this.#failure.message)
     const job = { schemas: new Map([[id, source]]), fields: some }
     return this.#parsers.do('', 'decode', job).catch(error => failed(error.message))

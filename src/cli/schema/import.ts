@@ -10,6 +10,7 @@ import { askRegistry } from '../client/registry.ts'
 import { CliError } from '../terminal/failure.ts'
 import type { BrokerFlags, OutputFlags } from '../terminal/options.ts'
 import { counted, note, printable, show } from '../terminal/output.ts'
+import { requireCapacity } from './capacity.ts'
 import { readText } from './files.ts'
 import { SourceRegistry, type SourceVersion } from './source-registry.ts'
 
@@ -25,6 +26,7 @@ export async function importSchemas(flags: ImportFlags): Promise<void> {
   const source = new SourceRegistry(flags.from, flags.fromCredentials && (await readText(flags.fromCredentials)).trim())
   await withCluster(flags.brokers, async ({ addresses }) => {
     const { versions, levels } = await source.read()
+    await requireCapacity(addresses, versions)
     await askRegistry(addresses, 'reserve', { highestId: versions.reduce((max, { id }) => Math.max(max, id), 0) })
     /** The number that each version of the source has here. */
     const numbers = new Map<string, number>()
@@ -49,12 +51,15 @@ export async function importSchemas(flags: ImportFlags): Promise<void> {
           throw new CliError(exitCodes.runtime, `It refers to ${missing}, which was not imported.`)
         schemaIn(body)
         const parameters = { subject, isDeleted, reusesId: flags.reuseDeletedIds }
-        const { version, isNew, problem } = await askRegistry<{
+        const { version, isNew, lacksGuid, problem } = await askRegistry<{
           version: number
           isNew: boolean
+          lacksGuid?: boolean
           problem: string | null
         }>(addresses, 'import', parameters, body)
         numbers.set(nameOf(one), version)
+        if (lacksGuid)
+          note(printable(`${nameOf(one)} has another GUID here, so records with the source's GUID cannot be read`))
         if (!isNew) return unchanged++
         if (version !== one.version)
           note(printable(`${nameOf(one)} is version ${version} here, because its number was taken`))

@@ -26,7 +26,11 @@ const responseMsMax = 20_000
 export class SourceRegistry {
   /** Without credentials, so that messages can show it. */
   readonly #url: string
-  readonly #headers: Record<string, string> = { accept: 'application/vnd.schemaregistry.v1+json, application/json' }
+  readonly #headers: Record<string, string> = {
+    accept: 'application/vnd.schemaregistry.v1+json, application/json',
+    // Confluent's clients ask for newer fields, such as the GUID, in this way.
+    'confluent-accept-unknown-properties': 'true',
+  }
 
   /** `credentials` is USER:PASSWORD or a bearer token. */
   constructor(from: string, credentials?: string) {

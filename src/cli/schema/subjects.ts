@@ -23,7 +23,15 @@ const columns: readonly Column<SubjectSummary>[] = [
 ]
 
 export async function listSubjects(subjectPrefix: string | undefined, flags: Flags): Promise<void> {
-  const data = await ask<SubjectSummary[]>(flags, 'summaries', { subjectPrefix })
+  const data: SubjectSummary[] = []
+  for (const limit = 2000; ; ) {
+    const after = data.at(-1)?.subject ?? ''
+    const all = await ask<SubjectSummary[]>(flags, 'summaries', { subjectPrefix, after, limit })
+    // Release 0.4.0 returns the whole list each time.
+    const page = all.filter(row => row.subject > after)
+    data.push(...page)
+    if (page.length !== limit) break
+  }
   await show(flags.output, { data, names: () => data.map(row => row.subject), table: () => tableOf(columns, data) })
 }
 

@@ -9,6 +9,7 @@ import {
   type Registration,
   type RegistryCommand,
   type SavedRegistry,
+  type SchemaReference,
   type StoredSchema,
   type Subject,
   schemaIdMax,
@@ -73,6 +74,10 @@ export class StoredRegistry {
 
   subject(name: string): Subject {
     return this.#subjects.get(name) ?? absent
+  }
+
+  hasHash(hash: string): boolean {
+    return this.#idsByHash.has(hash)
   }
 
   /** A subject is listed once for each of its versions that has the schema. */
@@ -210,8 +215,8 @@ export class StoredRegistry {
     return id
   }
 
-  #putSchema(id: number, { type, text, hash, references }: EncodedSchema): void {
-    const schema = { type, text: text.toString(), hash, references }
+  #putSchema(id: number, { type, text, hash, references, guid }: EncodedSchema): void {
+    const schema = { type, text: text.toString(), hash, references, ...(guid && { guid }) }
     this.#forgetDeleted(id)
     this.#schemas.set(id, schema)
     this.#countSchema(id, schema, 1)
@@ -220,7 +225,7 @@ export class StoredRegistry {
   #countSchema(id: number, schema: StoredSchema, sign: 1 | -1): void {
     this.bytes += sign * bytesOf(schema)
     index(this.#idsByHash, schema.hash, id, sign)
-    this.#account(`schema ${id} ${schema.hash} ${schema.text.length}`, sign)
+    this.#account(`schema ${id} ${schema.hash} ${schema.text.length}${schema.guid ?? ''}`, sign)
   }
 
   #putSubject(name: string, after: Subject): void {
@@ -262,7 +267,13 @@ export class StoredRegistry {
 }
 
 /** What a schema counts against the registry's limit. */
-export function bytesOf({ text, references }: StoredSchema | EncodedSchema): number {
+export function bytesOf({
+  text,
+  references,
+}: {
+  text: string | Buffer
+  references: readonly Omit<SchemaReference, 'id'>[]
+}): number {
   return references.reduce((sum, { name, subject }) => sum + name.length + subject.length + 64, Buffer.byteLength(text))
 }
 

@@ -1,6 +1,17 @@
 /** The schema registry's commands, and its part of a metadata snapshot (docs/formats/metadata.md). */
 import type { SchemaType } from '../../io/schemas.ts'
-import { array, bool, bytes, int32, int64, string, struct, type Type, withDefault } from '../../wire/messages/schema.ts'
+import {
+  array,
+  bool,
+  bytes,
+  int32,
+  int64,
+  string,
+  struct,
+  type Type,
+  tagged,
+  withDefault,
+} from '../../wire/messages/schema.ts'
 
 const schema = {
   type: string as unknown as Type<SchemaType>,
@@ -8,6 +19,7 @@ const schema = {
   text: bytes,
   hash: string,
   references: array(struct({ name: string, subject: string, version: int32, id: int32 })),
+  guid: tagged(0, 0, string, ''),
 }
 
 /** A command is refused if its subject or the registry's own settings have changed since the proposer read them. */

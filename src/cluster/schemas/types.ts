@@ -15,6 +15,8 @@ export interface StoredSchema {
   /** Equal for equal schemas. The proposer computes it. */
   readonly hash: string
   readonly references: readonly SchemaReference[]
+  /** Only for an imported schema whose GUID does not follow from its text. */
+  readonly guid?: string | undefined
 }
 
 export interface SubjectVersion {
@@ -39,8 +41,15 @@ export const defaults = ''
 
 export const schemaIdMax = 2 ** 31 - 1
 
-/** Every node keeps the registry in memory, and every metadata snapshot contains it. */
-export const registryLimits = { bytesMax: 16 << 20, versionsMax: 20_000, subjectsMax: 20_000 } as const
+export const versionsMaxMin = 20_000
+/** The registry takes one version and one subject for this much of its capacity. */
+export const bytesPerVersion = 1024
+
+/** What `tidelog.schemas.bytes` allows. Every node keeps the registry in memory, and every metadata snapshot contains it. */
+export function registryLimits(bytesMax: number) {
+  const versionsMax = Math.max(versionsMaxMin, Math.floor(bytesMax / bytesPerVersion))
+  return { bytesMax, versionsMax, subjectsMax: versionsMax }
+}
 
 export type EncodedSchema = Omit<StoredSchema, 'text'> & { readonly text: Buffer }
 

@@ -206,7 +206,9 @@ function Content({ name, content, file, highlight }: ContentProps) {
       </section>
       {content.decoded && 'problem' in content.decoded && (
         <div class="record-content-foot muted">
-          <Text value={`Not decoded with schema ${content.decoded.id}: ${content.decoded.problem}`} />
+          <Text
+            value={`Not decoded with schema ${content.decoded.id || content.decoded.guid}: ${content.decoded.problem}`}
+          />
         </div>
       )}
       {decoded?.cut && <div class="record-content-foot muted">The JSON is cut. An export has all of it.</div>}

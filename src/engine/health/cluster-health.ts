@@ -44,6 +44,7 @@ export interface ClusterHealthDeps {
     'nodes' | 'quorum' | 'health' | 'topics' | 'onChange' | 'integrity' | 'tiering' | 'recovery'
   >
   readonly others: () => RemoteReplicas | null
+  readonly schemasBytesMax: number
   readonly isDiskFull: () => boolean
   readonly waitsForStore: () => boolean
   readonly serviceFailures: () => readonly string[]
@@ -124,7 +125,13 @@ export class ClusterHealth implements Health {
         ...this.ownProblems(),
         ...sharing.problems,
       ],
-      notes: [...notes, ...failing, ...sizeNotes(node.metadata), ...sharing.notes, ...this.ownNotes()],
+      notes: [
+        ...notes,
+        ...failing,
+        ...sizeNotes(node.metadata, this.#deps.schemasBytesMax),
+        ...sharing.notes,
+        ...this.ownNotes(),
+      ],
     }
   }
 

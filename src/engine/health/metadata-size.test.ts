@@ -5,7 +5,7 @@ import { sizeNotes } from './metadata-size.ts'
 
 function notesOf(partitions: number, segmentsEach: number): string[] {
   const topic = { partitions: new Array(partitions).fill({ chain: new Array(segmentsEach).fill({ archive: [] }) }) }
-  return sizeNotes({ registry: new Metadata().registry, topics: new Map([['a', topic]]) as never }).map(
+  return sizeNotes({ registry: new Metadata().registry, topics: new Map([['a', topic]]) as never }, 1).map(
     ({ message }) => message.split(':')[0] as string,
   )
 }
@@ -23,7 +23,7 @@ test('the advice names the topic with the most segments, and goes by their cause
       return [name, { name, partitions: new Array(1000).fill({ chain }) }] as const
     }
     const topics = new Map([topicOf('few', 10), topicOf('many', 190)]) as never
-    return String(sizeNotes({ registry: new Metadata().registry, topics })[0]?.message)
+    return String(sizeNotes({ registry: new Metadata().registry, topics }, 1)[0]?.message)
   }
   assert.match(
     adviceFor(() => ({})),

@@ -11,7 +11,10 @@ export const partitionsMax = 20_000
 export const segmentsMax = 200_000
 const nearShare = 0.8
 
-export function sizeNotes({ topics, registry }: Pick<Metadata, 'topics' | 'registry'>): ClusterNote[] {
+export function sizeNotes(
+  { topics, registry }: Pick<Metadata, 'topics' | 'registry'>,
+  schemasBytesMax: number,
+): ClusterNote[] {
   let [partitions, segments] = [0, 0]
   for (const topic of topics.values()) {
     partitions += topic.partitions.length
@@ -20,7 +23,7 @@ export function sizeNotes({ topics, registry }: Pick<Metadata, 'topics' | 'regis
   return [
     ...noteOn(partitions, partitionsMax, 'partitions', () => 'delete topics, or put new ones on another cluster'),
     ...noteOn(segments, segmentsMax, 'segments', () => segmentAdvice([...topics.values()])),
-    ...registryNotes(registry),
+    ...registryNotes(registry, schemasBytesMax),
   ]
 }
 
@@ -48,10 +51,10 @@ function noteOn(count: number, max: number, what: string, advice: () => string):
 }
 
 /** Unlike the other parts of the metadata, the schema registry refuses what exceeds its limits. */
-function registryNotes({ bytes, versionCount, subjects }: Metadata['registry']): ClusterNote[] {
-  const { bytesMax, versionsMax, subjectsMax } = registryLimits
+function registryNotes({ bytes, versionCount, subjects }: Metadata['registry'], bytesMax: number): ClusterNote[] {
+  const { versionsMax, subjectsMax } = registryLimits(bytesMax)
   const share = Math.max(bytes / bytesMax, versionCount / versionsMax, subjects.size / subjectsMax)
   if (share < nearShare) return []
-  const message = `the schema registry is ${Math.floor(100 * share)} % full, and refuses new schemas at ${bytesMax >> 20} MiB or ${versionsMax} versions: permanently delete versions that no record uses`
+  const message = `the schema registry is ${Math.floor(100 * share)} % full, and refuses new schemas at ${bytesMax >> 20} MiB or ${versionsMax} versions: raise tidelog.schemas.bytes on all nodes, or permanently delete versions that no record uses`
   return [{ code: 'REGISTRY_FILLING', message }]
 }

@@ -66,7 +66,8 @@ function contentCell(name: string, bytes: Buffer | null, decoded: Decoded | unde
     notes.push(`${name} decoded with schema ${decoded.id}`)
     return cutToCell(name, decoded.json, notes)
   }
-  if (decoded !== undefined) notes.push(`${name} not decoded with schema ${decoded.id}: ${decoded.problem}`)
+  if (decoded !== undefined)
+    notes.push(`${name} not decoded with schema ${decoded.id || decoded.guid}: ${decoded.problem}`)
   const head = bytes.subarray(0, 4 * (cellCharsMax + 1))
   const isText = isUtf8(bytes) && !head.some(isControl)
   if (!isText) notes.push(`${name} in base64`)

@@ -17,7 +17,15 @@ import type {
   TransactionState,
   UnreadableBatch,
 } from '../../io/record-scan.ts'
-import { type Decoded, type DecodedFields, schemaIdOf, unknownSchema } from '../../io/schemas.ts'
+import {
+  type Decoded,
+  type DecodedFields,
+  type Framed,
+  framedIn,
+  namesOf,
+  type SchemaKey,
+  unknownSchema,
+} from '../../io/schemas.ts'
 import { ProtocolError } from '../../wire/protocol-error.ts'
 import { WireReader } from '../../wire/reader.ts'
 import {
@@ -44,7 +52,7 @@ const headersMax = 1 << 16
 const unknownIdsMax = 100_000
 
 /** `decode` is needed if `schemas` has a source. */
-type Job = ScanJob & { readonly decode?: (id: number, bytes: Buffer) => Decoded }
+type Job = ScanJob & { readonly decode?: (framed: Framed) => Decoded }
 
 const timed = new Script('work()')
 /** The last compiled search, which the next job probably uses too. RE2 gets faster as it builds up its states. */
@@ -85,7 +93,7 @@ class RecordScan {
   readonly #finder: Finder | null
   readonly #entries: (RecordPreview | UnreadableBatch)[] = []
   readonly #parts: Buffer[] = []
-  readonly #unknownIds = new Set<number>()
+  readonly #unknownIds = new Set<SchemaKey>()
   #selected = 0
   #bytes = 0
   #count = 0
@@ -198,21 +206,18 @@ class RecordScan {
     return starts.slice(-recordsMax)
   }
 
-  #matchIn(
-    { key, value, headers }: KafkaRecord,
-    mayBeInBytes = true,
-  ): { field: SearchMatch['field']; bytes: Buffer } | null {
+  #matchIn(record: KafkaRecord, mayBeInBytes = true): { field: SearchMatch['field']; bytes: Buffer } | null {
     const finder = this.#finder as Finder
     for (const field of this.#job.filter.search?.fields ?? []) {
       if (field !== 'headers') {
-        const bytes = field === 'key' ? key : value
-        const decoded = this.#decoded(bytes)
+        const bytes = record[field]
+        const decoded = this.#decoded(record, field)
         const json = decoded !== undefined && 'json' in decoded ? Buffer.from(decoded.json) : null
         if (json !== null && finder.isIn(json)) return { field, bytes: json }
         if (mayBeInBytes && bytes !== null && finder.isIn(bytes)) return { field, bytes }
         continue
       }
-      for (const header of mayBeInBytes ? headers : []) {
+      for (const header of mayBeInBytes ? record.headers : []) {
         const bytes = [Buffer.from(header.key), header.value].find(one => one !== null && finder.isIn(one))
         if (bytes) return { field, bytes }
       }
@@ -220,13 +225,14 @@ class RecordScan {
     return null
   }
 
-  #decoded(bytes: Buffer | null): Decoded | undefined {
-    const id = schemaIdOf(bytes)
-    if (id === null) return undefined
+  #decoded(record: KafkaRecord, field: 'key' | 'value'): Decoded | undefined {
+    const framed = framedIn(record, field)
+    if (framed === null) return undefined
+    const id = framed.schema
     const source = this.#job.schemas?.get(id)
-    if (typeof source === 'object') return this.#job.decode?.(id, bytes as Buffer)
+    if (typeof source === 'object') return this.#job.decode?.(framed)
     if (source === undefined && this.#unknownIds.size < unknownIdsMax) this.#unknownIds.add(id)
-    return { id, problem: source ?? unknownSchema }
+    return { ...namesOf(id), problem: source ?? unknownSchema }
   }
 
   #add(record: KafkaRecord, header: BatchHeader, transaction: TransactionState | null): void {
@@ -235,7 +241,7 @@ class RecordScan {
     const fieldBytesMax = output.as === 'previews' ? output.fieldBytesMax : 0
     const isShown = 'topic' in output || fieldBytesMax > 0
     const shown = isShown
-      ? { ...record, keyDecoded: this.#decoded(record.key), valueDecoded: this.#decoded(record.value) }
+      ? { ...record, keyDecoded: this.#decoded(record, 'key'), valueDecoded: this.#decoded(record, 'value') }
       : record
     if ('topic' in output) {
       this.#write(Buffer.from(recordLine(output, shown, transaction)))

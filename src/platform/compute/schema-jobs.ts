@@ -3,17 +3,28 @@ import { createHash } from 'node:crypto'
 import { asError, TidelogError } from '../../base/errors.ts'
 import {
   type Decoded,
+  entriesLastMark,
+  type Framed,
+  type Identity,
   isSerialized,
+  type KnownSchema,
+  namesOf,
   type SchemaJobs,
+  type SchemaKey,
   type SchemaSource,
   type SchemasById,
   type SchemaType,
-  schemaPrefixBytes,
 } from '../../io/schemas.ts'
 import { avro } from '../schemas/avro/format.ts'
 import type { Format } from '../schemas/format.ts'
 import { jsonSchema } from '../schemas/json/format.ts'
-import { protobuf } from '../schemas/protobuf/format.ts'
+import {
+  type ProtobufSchema,
+  protobuf,
+  serializedWithEntriesLast,
+  withAgreedIndexes,
+} from '../schemas/protobuf/format.ts'
+import { earlyEntries } from '../schemas/protobuf/indexes.ts'
 
 const formats: Readonly<Record<SchemaType, Format<unknown>>> = { AVRO: avro, JSON: jsonSchema, PROTOBUF: protobuf }
 
@@ -50,19 +61,36 @@ function parse(source: SchemaSource): unknown {
   return parsed
 }
 
+function identityOf(source: SchemaSource, salt: string, parsed = parse(source)): Identity {
+  const format = formats[source.type]
+  const likeness = format.likeness?.(parsed)
+  const short = (text: string) => text && hashOf(text)
+  return {
+    hash: hashOf(source.type, salt, format.canonical(parsed)),
+    text: isSerialized(source) ? source.text : format.text(parsed),
+    problem: null,
+    ...(likeness && {
+      likeness: { content: short(likeness.content), indexes: short(likeness.indexes), extras: short(likeness.extras) },
+    }),
+  }
+}
+
 export const schemaJobs: SchemaJobs = {
-  identify({ source, salt }) {
+  identify({ source, salt, skipsEntries = false }) {
     const { type, text } = source
-    const format = formats[type]
-    let identity = { hash: hashOf(type, salt, null, text), text }
+    let identity: Identity = { hash: hashOf(type, salt, null, text), text, problem: null }
     try {
       const parsed = parse(source)
-      identity = {
-        hash: hashOf(type, salt, format.canonical(parsed)),
-        text: isSerialized(source) ? text : format.text(parsed),
+      identity = identityOf(source, salt, parsed)
+      if (type === 'PROTOBUF' && earlyEntries(parsed as ProtobufSchema).length > 0) {
+        const former = { hash: identity.hash, text: identity.text }
+        const agreed = withAgreedIndexes(source, parsed as ProtobufSchema, skipsEntries)
+        identity = agreed
+          ? { ...identityOf({ ...source, text: agreed }, salt), former }
+          : { ...identity, hash: former.hash + entriesLastMark, former }
       }
-      format.checkNew?.(parsed)
-      return { ...identity, problem: null }
+      formats[type].checkNew?.(parsed)
+      return identity
     } catch (error) {
       return { ...identity, problem: messageOf(error) }
     }
@@ -74,9 +102,10 @@ export const schemaJobs: SchemaJobs = {
       return [`They could not be compared: ${messageOf(error)}`]
     }
   },
-  convert({ source, isSerialized }) {
+  convert({ source, isSerialized, hasEntriesLast }) {
     const format = formats[source.type]
     try {
+      if (isSerialized && hasEntriesLast) return bounded(serializedWithEntriesLast(source))
       return bounded((isSerialized ? format.serialized?.(parse(source)) : undefined) ?? format.text(parse(source)))
     } catch (error) {
       throw new TidelogError('REFUSED', `The schema could not be converted: ${messageOf(error)}`)
@@ -85,8 +114,8 @@ export const schemaJobs: SchemaJobs = {
 }
 
 /** Returns a function that decodes a key or value whose id has a source in `schemas`. Each is parsed at most once. */
-export function decoderOf(schemas: SchemasById): (id: number, bytes: Buffer) => Decoded {
-  const known = new Map<number, { readonly parsed: unknown } | { readonly problem: string }>()
+export function decoderOf(schemas: SchemasById): (framed: Framed) => Decoded {
+  const known = new Map<SchemaKey, { readonly parsed: unknown } | { readonly problem: string }>()
   const parsedOnce = (source: SchemaSource) => {
     try {
       return { parsed: parse(source) }
@@ -94,19 +123,16 @@ export function decoderOf(schemas: SchemasById): (id: number, bytes: Buffer) => 
       return { problem: `the schema does not parse: ${messageOf(error)}` }
     }
   }
-  return (id, bytes) => {
-    const source = schemas.get(id) as SchemaSource
-    const schema = known.get(id) ?? parsedOnce(source)
-    known.set(id, schema)
-    if ('problem' in schema) return { id, ...schema }
+  return ({ schema: key, bytes }) => {
+    const source = schemas.get(key) as KnownSchema
+    const schema = known.get(key) ?? parsedOnce(source)
+    known.set(key, schema)
+    const names = namesOf(key, source.id)
+    if ('problem' in schema) return { ...names, ...schema }
     try {
-      return {
-        id,
-        type: source.type,
-        json: bounded(formats[source.type].decode(schema.parsed, bytes.subarray(schemaPrefixBytes))),
-      }
+      return { ...names, type: source.type, json: bounded(formats[source.type].decode(schema.parsed, bytes)) }
     } catch (error) {
-      return { id, problem: `the bytes do not fit the schema: ${messageOf(error)}` }
+      return { ...names, problem: `the bytes do not fit the schema: ${messageOf(error)}` }
     }
   }
 }

@@ -4,7 +4,7 @@ import { readFileSync, writeFileSync } from 'node:fs'
 import { createContext, Script } from 'node:vm'
 import { asError } from '../../base/errors.ts'
 import type { ScanJob } from '../../io/record-scan.ts'
-import { type Decoded, type SchemasById, schemaIdOf } from '../../io/schemas.ts'
+import type { Decoded, Framed, SchemasById } from '../../io/schemas.ts'
 import { garbageCheck } from '../garbage.ts'
 import { lowerPriority } from '../priority.ts'
 import { loadNativeCodecs } from './native-codecs.ts'
@@ -15,9 +15,11 @@ const jobs = {
   ...schemaJobs,
   scan: (job: ScanJob) => scanRecords({ ...job, decode: decoderOf(job.schemas ?? new Map()) }),
   /** Each of `fields` has the id of a source in `schemas`. */
-  decode({ schemas, fields }: { schemas: SchemasById; fields: readonly Uint8Array[] }): Decoded[] {
+  decode({ schemas, fields }: { schemas: SchemasById; fields: readonly Framed[] }): Decoded[] {
     const decode = decoderOf(schemas)
-    return fields.map(one => decode(schemaIdOf(one) as number, Buffer.from(one.buffer, one.byteOffset, one.length)))
+    return fields.map(({ schema, bytes }) =>
+      decode({ schema, bytes: Buffer.from(bytes.buffer, bytes.byteOffset, bytes.length) }),
+    )
   },
 }
 

@@ -108,6 +108,7 @@ class HttpReadService {
       const call: ReadCall = {
         params,
         query,
+        headers: request.headers,
         signal: () => wait.signal,
         client: () => ({ ...permissions(), caller, tenant, methods: callers.methodsFor(caller) }),
         metrics: () => (tenant === null ? this.#metricsFor(request) : this.#metricsOfTenant(tenant, seen)),

@@ -1,4 +1,5 @@
 /** The types that define an HTTP route. `routes/all.ts` has the table of all routes. */
+import type { IncomingHttpHeaders } from 'node:http'
 import type { Schema } from '../../base/json-schema.ts'
 import type { AccessRule, OpenRule } from '../../broker/access/api-permissions.ts'
 import type { Gateway, SharedQuota } from '../../services/gateway/gateway.ts'
@@ -78,6 +79,7 @@ export interface ReadCall {
   /** The decoded path parameters, such as `:name`. */
   readonly params: PathParams
   readonly query: Query
+  readonly headers: IncomingHttpHeaders
   /** Aborts when the client disconnects or the node stops. */
   readonly signal: () => AbortSignal
   readonly client: () => Client
@@ -158,6 +160,7 @@ export interface WriteCall {
   readonly params: PathParams
   /** The path with its query. */
   readonly url: string | undefined
+  readonly headers: IncomingHttpHeaders
   readonly caller: HttpCaller
   readonly sessions: ConsoleSessions
   /** Returns a view of the node, filtered by the client's ACLs. */

@@ -19,6 +19,7 @@ const sized = [
   { name: 'tidelog.store.object.bytes', use: 'objects', usual: 64, min: 4, isDivided: false },
   { name: 'tidelog.store.shared.bytes', use: 'journal', usual: 128, min: 2, isDivided: false },
   { name: 'tidelog.groups.bytes', use: 'ceiling', usual: 256, min: 8, isDivided: false },
+  { name: 'tidelog.schemas.bytes', use: 'ceiling', usual: 64, min: 16, isDivided: false },
   // The minimum holds a week of a Flink job with four subtasks and a checkpoint every ten seconds.
   { name: 'tidelog.transactional.ids.bytes', use: 'ceiling', usual: 256, min: 32, isDivided: false },
 ] as const

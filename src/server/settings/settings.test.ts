@@ -183,6 +183,7 @@ describe('settings', () => {
       'tidelog.store.object.bytes': String(22 * 2 ** 20),
       'tidelog.store.shared.bytes': String(11 * 2 ** 20),
       'tidelog.groups.bytes': String(44 * 2 ** 20),
+      'tidelog.schemas.bytes': String(44 * 2 ** 20),
       'tidelog.transactional.ids.bytes': String(44 * 2 ** 20),
     })
   })

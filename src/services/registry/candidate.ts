@@ -1,21 +1,32 @@
 /** A schema that a client has sent: finds it among a subject's versions, and checks its compatibility with them. */
+import { schemaGuids } from '../../cluster/commands.ts'
 import type { SchemaReference, StoredSchema, SubjectVersion } from '../../cluster/schemas/types.ts'
-import type { SchemaJobs, SchemaSource } from '../../io/schemas.ts'
-import { RegistryError } from './errors.ts'
+import { entriesLastMark, type Identity, isSerialized, type Likeness, type SchemaSource } from '../../io/schemas.ts'
+import { RegistryError, registryErrors } from './errors.ts'
 import type { GivenSchema } from './request.ts'
 import type { RegistryView } from './view.ts'
 
 const conflictsMax = 20
 
+/** A node of release 0.4.0 would not find a schema whose map entries were moved, and would add it again. */
+const movedEntries = { level: schemaGuids, name: 'Agreed message indexes' }
+
+/** Undefined for a schema that does not parse. */
+const likenesses = new WeakMap<StoredSchema, Likeness | undefined>()
+
+type Version = Pick<SubjectVersion, 'id'>
+
 export class Candidate {
   readonly #view: RegistryView
   readonly #references: readonly SchemaReference[]
   readonly #source: SchemaSource
-  #identity: ReturnType<SchemaJobs['identify']> | null = null
+  readonly #given: GivenSchema
+  #identity: Identity | null = null
 
   /** With `withDeleted`, it may refer to soft-deleted versions. */
   constructor(view: RegistryView, given: GivenSchema, withDeleted = false) {
     this.#view = view
+    this.#given = given
     this.#references = given.references.map(({ name, subject, version }) => {
       view.require('DESCRIBE', subject)
       const found = view.versions(subject, withDeleted).findLast(one => version < 0 || one.version === version)
@@ -30,8 +41,27 @@ export class Candidate {
 
   /** The schema as it would be stored, and why it is not valid. */
   async identified(): Promise<StoredSchema & { readonly problem: string | null }> {
-    this.#identity ??= await this.#view.work('identify', { source: this.#source, salt: keyOf(this.#references) })
-    return { ...this.#identity, type: this.#source.type, references: this.#references }
+    const [identity, former] = [await this.#identify(), await this.#former()]
+    const { hash, text } = former && (this.#isUpgrading || this.#view.stored.hasHash(former.hash)) ? former : identity
+    return { hash, text, problem: identity.problem, type: this.#source.type, references: this.#references }
+  }
+
+  async #identify(): Promise<Identity> {
+    const job = { source: this.#source, salt: keyOf(this.#references), skipsEntries: this.#given.skipsEntries }
+    this.#identity ??= await this.#view.work('identify', job)
+    return this.#identity
+  }
+
+  get #isUpgrading(): boolean {
+    return !this.#view.context.deps.storage.features.isSupported(movedEntries)
+  }
+
+  /** An id of release 0.4.0 stays the sender's, unless the sender is Java and counts entries that the id's text lacks. */
+  async #former(): Promise<Identity['former']> {
+    const { hash, former } = await this.#identify()
+    const { client, skipsEntries } = this.#given
+    const isJava = isSerialized(this.#source) ? client === 'java' : !hash.endsWith(entriesLastMark)
+    return isJava && !skipsEntries && !this.#isUpgrading ? undefined : former
   }
 
   async parsed(): Promise<StoredSchema> {
@@ -44,7 +74,7 @@ export class Candidate {
    * Returns the newest of the versions that has this schema. Texts are compared first. That needs no parser, and still
    * works if a later release computes hashes differently.
    */
-  async findIn(versions: readonly SubjectVersion[]): Promise<SubjectVersion | undefined> {
+  async findExactly<V extends Version>(versions: readonly V[]): Promise<V | undefined> {
     const find = (isIt: (schema: StoredSchema) => boolean) =>
       versions.findLast(({ id }) => {
         const schema = this.#view.stored.schemas.get(id)
@@ -52,10 +82,57 @@ export class Candidate {
       })
     const withText = (text: string) =>
       find(one => one.text === text && keyOf(one.references) === keyOf(this.#references))
-    const same = withText(this.#source.text)
+    // Java reads the text of a descriptor, whose indexes may differ.
+    const same = this.#given.client === 'java' && isSerialized(this.#source) ? undefined : withText(this.#source.text)
     if (same !== undefined || versions.length === 0) return same
-    const { text, hash } = await this.identified()
-    return withText(text) ?? find(one => one.hash === hash)
+    const [{ text, hash }, former] = [await this.#identify(), await this.#former()]
+    return find(one => one.hash === former?.hash) ?? withText(text) ?? find(one => one.hash === hash)
+  }
+
+  /** The version that a registration returns instead of adding one. An edit of what Java drops is a new version. */
+  async findIn(versions: readonly SubjectVersion[]): Promise<SubjectVersion | undefined> {
+    const exact = await this.findExactly(versions)
+    // Go counts the entries where such a text implies them.
+    if (exact || versions.length === 0 || (await this.#identify()).hash.endsWith(entriesLastMark)) return exact
+    return this.#findLike(
+      versions,
+      (a, b) => a.indexes === b.indexes && (a.extras === b.extras || !a.extras || !b.extras),
+    )
+  }
+
+  async lookup(versions: readonly SubjectVersion[]): Promise<SubjectVersion | undefined> {
+    return (await this.findIn(versions)) ?? this.#findLike(versions, (a, b) => a.indexes === b.indexes)
+  }
+
+  /** A version that differs only in its message indexes. */
+  findRenumbered<V extends Version>(versions: readonly V[]): Promise<V | undefined> {
+    return this.#findLike(versions, (a, b) => a.indexes !== b.indexes)
+  }
+
+  async #findLike<V extends Version>(versions: readonly V[], fits: (own: Likeness, other: Likeness) => boolean) {
+    const { likeness: own } = await this.#identify()
+    if (own === undefined) return undefined
+    const { type } = this.#source
+    // Generated Avro classes have the types of their references inlined.
+    const mayBeInlined = type === 'AVRO' && this.#references.length === 0
+    for (const version of versions.toReversed()) {
+      const schema = this.#view.stored.schemas.get(version.id)
+      if (schema?.type !== type || !(mayBeInlined || keyOf(schema.references) === keyOf(this.#references))) continue
+      const other = likenesses.has(schema) ? likenesses.get(schema) : await this.#likenessOf(schema)
+      if (other?.content === own.content && fits(own, other)) return version
+    }
+    return undefined
+  }
+
+  async #likenessOf(schema: StoredSchema): Promise<Likeness | undefined> {
+    // A descriptor is served as a text that declares no entries.
+    const job = { source: this.#view.sourceOf(schema), salt: '', skipsEntries: isSerialized(schema) }
+    const identity = await this.#view.work('identify', job).catch(error => {
+      // A version that exceeds the parser's limits must not keep its subject from changing.
+      if (error.code !== registryErrors.invalidSchema) throw error
+    })
+    if (identity) likenesses.set(schema, identity.likeness)
+    return identity?.likeness
   }
 
   /** Why the schema may not follow these versions. Only a transitive level considers more than the last. */

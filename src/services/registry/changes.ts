@@ -3,23 +3,25 @@
  *
  *     catch up → read the subject → check → propose against the subject's revision → after a conflict, again
  */
-import { schemaRegistry } from '../../cluster/commands.ts'
+import { schemaGuids, schemaRegistry } from '../../cluster/commands.ts'
 import type { Obstacle } from '../../cluster/schemas/stored-registry.ts'
 import {
   defaults,
   type Registration,
   type RegistryCommand,
-  registryLimits,
   type StoredSchema,
   type SubjectChange,
   schemaIdMax,
+  versionsMaxMin,
 } from '../../cluster/schemas/types.ts'
 import { Candidate } from './candidate.ts'
 import { RegistryError } from './errors.ts'
+import { guidOf } from './guids.ts'
 import type { GivenSchema } from './request.ts'
 import type { RegistryView, Setting } from './view.ts'
 
 const feature = { level: schemaRegistry, name: 'Schemas' }
+const importedGuids = { level: schemaGuids, name: 'Imported schema GUIDs' }
 
 /** Returns the schema's id and version, which are the existing ones if the subject has the schema. */
 export async function register(view: RegistryView, subject: string, given: GivenSchema) {
@@ -32,7 +34,8 @@ export async function register(view: RegistryView, subject: string, given: Given
     known = await candidate.findIn(view.versions(subject))
     if (known !== undefined) return null
     requireMode(view, subject, 'READWRITE')
-    const level = view.setting('level', subject)
+    // A producer of an older version must go on working when only its message indexes need another id.
+    const level = (await candidate.findRenumbered(view.versions(subject))) ? 'NONE' : view.setting('level', subject)
     const conflicts = await candidate.conflicts(level, view.versions(subject))
     if (conflicts.length > 0) {
       const message = `The schema is incompatible with an earlier version of ${subject}, whose level is ${level}.`
@@ -44,7 +47,7 @@ export async function register(view: RegistryView, subject: string, given: Given
   return known ?? { id, version }
 }
 
-export type Imported = Pick<Registration, 'id' | 'version' | 'isDeleted' | 'reusesId'> & {
+export type Imported = Pick<Registration, 'id' | 'version' | 'isDeleted' | 'reusesId' | 'guid'> & {
   /** If its version number is taken, it gets the next one. */
   readonly mayRenumber: boolean
 }
@@ -55,23 +58,30 @@ export type Imported = Pick<Registration, 'id' | 'version' | 'isDeleted' | 'reus
  */
 export async function importVersion(view: RegistryView, subject: string, given: GivenSchema, imported: Imported) {
   const { id } = imported
-  const result = { id, version: 0, isNew: false, problem: null as string | null }
+  const result = { id, version: 0, isNew: false, lacksGuid: false, problem: null as string | null }
   await change(view, subject, async () => {
     const candidate = new Candidate(view, given, true)
-    const { problem, ...schema } = await candidate.identified()
+    const { problem, ...own } = await candidate.identified()
+    const isKnown = (await candidate.findExactly([{ id }])) !== undefined
+    if (!isKnown && (await candidate.findRenumbered([{ id }]))) {
+      const message = `Id ${id} has this schema with other message indexes here, so its nested messages are misread.`
+      throw new RegistryError('notPermitted', message)
+    }
+    const schema = (isKnown && view.stored.schemas.get(id)) || own
+    const guid = imported.guid === guidOf(schema) ? '' : imported.guid
     const versions = view.versions(subject, imported.version > 0)
     const numbered = versions.find(one => one.version === imported.version)
     const isRenumbered = imported.version === 0 || (imported.mayRenumber && (numbered?.id ?? id) !== id)
     const there = isRenumbered ? versions.findLast(one => one.id === id) : numbered
     const version = there?.version ?? (isRenumbered ? nextVersion(view, subject) : imported.version)
-    Object.assign(result, { version, problem, isNew: there === undefined })
+    Object.assign(result, { version, problem, isNew: there === undefined, lacksGuid: isKnown && Boolean(guid) })
     if (there === undefined) {
       requireMode(view, subject, 'READWRITE', 'IMPORT')
-      return { ...registration(view, schema, version), ...imported, version }
+      return { ...registration(view, schema, version), ...imported, version, guid: isKnown ? '' : guid }
     }
     if (there.id !== id)
       throw new RegistryError('notPermitted', `Version ${version} of ${subject} has id ${there.id} here.`)
-    if ((await candidate.findIn([there])) === undefined) throw idTaken(view, id)
+    if (!isKnown) throw idTaken(view, id)
     return null
   })
   return result
@@ -81,7 +91,7 @@ export async function importVersion(view: RegistryView, subject: string, given: 
 export async function reserveIds(view: RegistryView, highestId: number): Promise<void> {
   await change(view, defaults, async () => {
     const { nextId, restartMark } = view.stored
-    const isClear = nextId > highestId + (restartMark < 0 ? 0 : registryLimits.versionsMax)
+    const isClear = nextId > highestId + (restartMark < 0 ? 0 : versionsMaxMin)
     return isClear ? null : view.stored.reservation(highestId + 1, true)
   })
 }
@@ -125,7 +135,7 @@ export async function configure(view: RegistryView, subject: string, name: Setti
       if (value === view.setting(name, subject)) return null
       requireMode(view, subject)
     }
-    return { do: 'configureSubject', level, mode, [name]: value, subjectsMax: registryLimits.subjectsMax }
+    return { do: 'configureSubject', level, mode, [name]: value, subjectsMax: view.limits.subjectsMax }
   })
 }
 
@@ -156,7 +166,7 @@ function registration(view: RegistryView, schema: StoredSchema, version: number)
     version,
     nowMs,
     ...fresh,
-    ...registryLimits,
+    ...view.limits,
   }
 }
 
@@ -177,7 +187,7 @@ function change(view: RegistryView, subject: string, plan: () => Promise<Subject
       const obstacle = view.stored.obstacle(command)
       if (obstacle === 'stale') continue
       if (obstacle !== null) throw refusalOf(view, obstacle, command)
-      const refusal = await storage.features.requireLevel(feature)
+      const refusal = await storage.features.requireLevel('guid' in command && command.guid ? importedGuids : feature)
       if (refusal !== null) throw new RegistryError('unavailable', refusal.message)
       const outcome = await storage.metadata.propose(command)
       if (outcome.ok) return outcome.value
@@ -199,7 +209,7 @@ function idTaken(view: RegistryView, id: number): RegistryError {
 
 function refusalOf(view: RegistryView, obstacle: Exclude<Obstacle, 'stale'>, command: RegistryCommand): RegistryError {
   const id = 'id' in command ? command.id : 0
-  const { bytesMax, versionsMax, subjectsMax } = registryLimits
+  const { bytesMax, versionsMax, subjectsMax } = view.limits
   switch (obstacle) {
     case 'id taken':
       return idTaken(view, id)
@@ -216,7 +226,7 @@ function refusalOf(view: RegistryView, obstacle: Exclude<Obstacle, 'stale'>, com
     case 'full':
       return new RegistryError(
         'tooLarge',
-        `The registry holds at most ${bytesMax >> 20} MiB of schemas, ${versionsMax} versions and ${subjectsMax} subjects. Permanently delete versions that no record uses.`,
+        `The registry holds at most ${bytesMax >> 20} MiB of schemas, ${versionsMax} versions and ${subjectsMax} subjects. Raise tidelog.schemas.bytes on all nodes, or permanently delete versions that no record uses.`,
       )
   }
 }

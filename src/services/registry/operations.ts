@@ -4,22 +4,23 @@
  */
 
 import type { Operation as Permission } from '../../broker/access/api-permissions.ts'
-import { bytesOf } from '../../cluster/schemas/stored-registry.ts'
-import { defaults, registryLimits, type SubjectVersion } from '../../cluster/schemas/types.ts'
-import { schemaTypes } from '../../io/schemas.ts'
+import { defaults, type SubjectVersion } from '../../cluster/schemas/types.ts'
+import { type SchemaKey, schemaTypes } from '../../io/schemas.ts'
 import type { Gateway } from '../gateway/gateway.ts'
 import { Candidate } from './candidate.ts'
 import { configure, deleteVersions, importVersion, register, requireMode, reserveIds } from './changes.ts'
 import { RegistryError, registryErrors } from './errors.ts'
+import { guidOf } from './guids.ts'
+import { collected, isList, type List, paged } from './lists.ts'
 import {
   choiceIn,
   type Fields,
   fieldsIn,
+  guidIn,
   isSet,
   levels,
   modes,
   numberIn,
-  paged,
   refuseUnsupported,
   schemaIn,
   subjectIn,
@@ -35,18 +36,22 @@ type SubjectOperation = (view: RegistryView, subject: string, given: Fields, bod
 
 export type RegistryResponse = { readonly result: unknown } | { readonly code: number; readonly message: string }
 
+/** `send` turns a list into the result, and may go on reading it afterwards. */
 export async function serveRegistry(
   gateway: Gateway,
   key: string,
   given: unknown,
   body: unknown = {},
+  send: (list: List) => Promise<unknown> = collected,
 ): Promise<RegistryResponse> {
   const done = await gateway.withContext('registry', async context => {
     try {
       if (!Object.hasOwn(operations, key)) throw new RegistryError('unknownPath', 'The registry has no such operation.')
       const operation: Operation = operations[key as OperationKey]
       const view = new RegistryView(context, gateway.schemaWork)
-      const result = await operation(view, fieldsIn(given, 'The parameters'), fieldsIn(body, 'The body'))
+      const made = await operation(view, fieldsIn(given, 'The parameters'), fieldsIn(body, 'The body'))
+      const result = isList(made) ? await send(made) : made
+      view.isStreaming = true
       return { error: 'NONE', response: { result } } as const
     } catch (error) {
       if (!(error instanceof RegistryError)) throw error
@@ -102,6 +107,11 @@ export const restOperations = {
     paged([...new Set((await usesOf(view, given)).map(({ subject }) => subject))], given),
   ),
   'GET /schemas/ids/:id/versions': onRegistry(async (view, _, given) => paged(await usesOf(view, given), given)),
+  'GET /schemas/guids/:guid': async (view, { guid, format }) =>
+    view.described(await view.schemaById(guidIn(guid, 'unknownSchema')), textIn(format)),
+  'GET /schemas/guids/:guid/ids': onRegistry(async (view, _, given) =>
+    paged(view.readableIds(guidIn(given['guid'], 'unknownSchema')), given, id => ({ context: '.', id })),
+  ),
 
   'GET /subjects': onRegistry(listSubjects),
   'POST /subjects/:subject': onSubject('DESCRIBE', findVersion),
@@ -137,15 +147,17 @@ export const restOperations = {
 const operations = {
   ...restOperations,
   /** One line for each subject, without the texts. */
-  summaries: onRegistry(async (view, _, { subjectPrefix }) =>
-    view.subjects(textIn(subjectPrefix)).flatMap((subject): SubjectSummary[] => {
+  summaries: onRegistry(async (view, _, { subjectPrefix, after, limit }) => {
+    const subjects = view.subjects(textIn(subjectPrefix)).filter(subject => subject > textIn(after))
+    const all = subjects.values().flatMap((subject): SubjectSummary[] => {
       const versions = view.versions(subject)
       const latest = versions.at(-1)
       if (latest === undefined) return []
       const [{ type }, { id, version }] = [view.schemaOf(latest), latest]
       return [{ subject, type, id, version, versions: versions.length, compatibility: view.setting('level', subject) }]
-    }),
-  ),
+    })
+    return paged(all, { limit }, one => view.whenDurable(view.stored.subject(one.subject).revision).then(() => one))
+  }),
   detail: onSubject('DESCRIBE', async (view, subject, { version = -1 }): Promise<SubjectDetail> => {
     const {
       schemaType: type = 'AVRO',
@@ -160,13 +172,27 @@ const operations = {
     ...(await checkCompatibility(view, subject, { verbose: true }, body)),
     isFirst: view.versions(subject).length === 0,
   })),
-  /** Of these ids, those that the caller may read. */
+  /** Of these ids and GUIDs, those that the caller may read. */
   readable: async (view, { ids }) => {
-    const all: number[] = Array.isArray(ids) ? ids : []
+    const all: SchemaKey[] = Array.isArray(ids) ? ids : []
     if (!all.every(id => view.isReadable(id))) await view.catchUp()
     return all.filter(id => view.isReadable(id))
   },
-  source: async (view, given) => view.sourceOf(await view.schemaById(idIn(given))),
+  source: async (view, given) => {
+    const key = typeof given['id'] === 'string' ? guidIn(given['id']) : idIn(given)
+    await view.schemaById(key)
+    return view.known(key)
+  },
+  capacity: onRegistry(async (view, _, { versions }): Promise<Capacity> => {
+    view.requireOperator()
+    const { stored, limits } = view
+    const has = (Array.isArray(versions) ? versions : []).map(one => {
+      const { id, subject } = fieldsIn(one, 'A version')
+      const subjects = stored.subjectsOf(Number(id))
+      return { schema: subjects.length > 0, version: subjects.includes(textIn(subject)) }
+    })
+    return { ...limits, bytes: stored.bytes, versions: stored.versionCount, has }
+  }),
   reserve: onRegistry(async (view, _, { highestId }) => {
     view.requireOperator()
     await reserveIds(view, numberIn(highestId, 'highestId', 0))
@@ -178,12 +204,18 @@ const operations = {
     return importVersion(view, subject, schemaIn(body), {
       id: numberIn(body['id'], 'id', 1),
       version: numberIn(body['version'], 'version', 1),
+      guid: guidIn(body['guid']),
       isDeleted: isSet(isDeleted),
       reusesId: isSet(reusesId),
       mayRenumber: true,
     })
   }),
 } satisfies Record<string, Operation>
+
+/** How full the registry is, and for each version that was asked about, whether it or its schema is here. */
+export interface Capacity extends Readonly<Record<'bytes' | 'bytesMax' | 'versions' | 'versionsMax', number>> {
+  readonly has: readonly { readonly schema: boolean; readonly version: boolean }[]
+}
 
 export type OperationKey = keyof typeof operations
 
@@ -199,25 +231,30 @@ async function usesOf(view: RegistryView, given: Fields) {
   const id = idIn(given)
   await view.schemaById(id)
   const subjects = [...new Set(view.stored.subjectsOf(id))].filter(subject => view.may('DESCRIBE', subject)).sort()
-  return subjects.flatMap(subject =>
-    view
-      .versions(subject, isSet(given['deleted']))
-      .flatMap(one => (one.id === id ? { subject, version: one.version } : [])),
-  )
+  return subjects
+    .values()
+    .flatMap(subject =>
+      view
+        .versions(subject, isSet(given['deleted']))
+        .flatMap(one => (one.id === id ? { subject, version: one.version } : [])),
+    )
 }
 
 async function listSchemas(view: RegistryView, _: string, given: Fields) {
-  const all = view.subjects(prefixIn(given)).flatMap(subject => {
-    const versions = view.versions(subject, isSet(given['deleted'])).slice(isSet(given['latestOnly']) ? -1 : 0)
-    return versions.map(({ id, version }) => ({ subject, version, id, schema: view.schemaOf({ id }) }))
+  const all = view
+    .subjects(prefixIn(given))
+    .values()
+    .flatMap(subject => {
+      const versions = view.versions(subject, isSet(given['deleted'])).slice(isSet(given['latestOnly']) ? -1 : 0)
+      return versions.values().map(({ id, version }) => ({ subject, version, id }))
+    })
+  // Schemas are deleted and added while the list is sent.
+  const present = all.filter(({ id }) => view.stored.schemas.has(id))
+  return paged(present, given, async one => {
+    const described = await view.described(view.schemaOf(one))
+    await view.whenDurable(view.stored.subject(one.subject).revision)
+    return { ...one, ...described }
   })
-  const page = paged(all, given)
-  // One large schema can be in thousands of subjects.
-  if (page.reduce((sum, { schema }) => sum + bytesOf(schema), 0) > registryLimits.bytesMax)
-    throw new RegistryError('invalidRequest', 'The list is too large. Read it in parts, with offset and limit.')
-  const listed = []
-  for (const one of page) listed.push({ ...one, ...(await view.described(one.schema)) })
-  return listed
 }
 
 async function listSubjects(view: RegistryView, _: string, given: Fields) {
@@ -264,24 +301,40 @@ async function describeVersion(
 
 async function findVersion(view: RegistryView, subject: string, given: Fields, body: Fields) {
   const versions = view.requireVersions(subject, isSet(given['deleted']))
-  const candidate = new Candidate(view, schemaIn(body), true)
-  const found = await candidate.findIn(versions)
+  const candidate = new Candidate(view, schemaIn(body, given), true)
+  const found = await candidate.lookup(versions)
   if (found !== undefined) return describeVersion(view, subject, found, given)
   await candidate.parsed()
-  throw new RegistryError('unknownSchema', `Schema not found in subject '${subject}'.`)
+  const other = await candidate.findRenumbered(versions)
+  const hint = other
+    ? ` Version ${other.version} differs only in the message indexes after a map field. Let this client register its own form once, or declare nested messages before map fields.`
+    : ''
+  throw new RegistryError('unknownSchema', `Schema not found in subject '${subject}'.${hint}`)
 }
 
-async function addVersion(view: RegistryView, subject: string, _: Fields, body: Fields) {
-  const schema = schemaIn(body)
+async function addVersion(view: RegistryView, subject: string, given: Fields, body: Fields) {
+  const schema = schemaIn(body, given)
+  const withGuid = async (id: number) => ({
+    id,
+    guid: guidOf(view.stored.schemas.get(id) ?? (await view.schemaById(id))),
+  })
   // Clients send 0 or -1 for an id or a version that they leave to the registry.
   const [id = 0, version = 0] = ['id', 'version'].map(name => Math.max(numberIn(body[name] ?? 0, name, -1), 0))
-  if (id === 0) return { id: (await register(view, subject, schema)).id }
+  if (id === 0) return withGuid((await register(view, subject, schema)).id)
   requireMode(view, subject, 'IMPORT')
   // Ids belong to the whole registry, so Write on one topic is not enough to choose one.
   view.requireOperator()
   await new Candidate(view, schema, true).parsed()
-  await importVersion(view, subject, schema, { id, version, isDeleted: false, reusesId: false, mayRenumber: false })
-  return { id }
+  const guid = guidIn(body['guid'])
+  await importVersion(view, subject, schema, {
+    id,
+    guid,
+    version,
+    isDeleted: false,
+    reusesId: false,
+    mayRenumber: false,
+  })
+  return withGuid(id)
 }
 
 async function listReferrers(view: RegistryView, subject: string, given: Fields) {
@@ -297,7 +350,8 @@ async function checkCompatibility(view: RegistryView, subject: string, { version
   const all = view.versions(subject)
   const versions = number === null ? all : number < 0 ? all.slice(-1) : [view.version(subject, number)]
   // Without a version, the verdict is that of a registration, which accepts a schema that the subject has.
-  const isKnown = number === null && (await candidate.findIn(all)) !== undefined
+  const isKnown =
+    number === null && ((await candidate.findIn(all)) ?? (await candidate.findRenumbered(all))) !== undefined
   const messages = isKnown ? [] : await candidate.conflicts(view.setting('level', subject), versions)
   return { is_compatible: messages.length === 0, ...(isSet(verbose) && { messages }) }
 }
@@ -325,6 +379,12 @@ function putSetting(name: Setting): SubjectOperation {
       'defaultRuleSet',
       'overrideRuleSet',
     ])
+    // Schemas are always compared in a normal form, so there is nothing to store.
+    const echoed = name === 'level' && typeof body['normalize'] === 'boolean' && { normalize: body['normalize'] }
+    if (echoed && body[written] == null) {
+      requireAlter(view, subject, name)
+      return echoed
+    }
     const value = choiceIn(body[written], written, choices, invalid)
     await configure(view, subject, name, value, () => {
       const applies = value === view.setting(name, subject)
@@ -336,7 +396,7 @@ function putSetting(name: Setting): SubjectOperation {
       if (subjects.some(one => view.versions(one).length > 0))
         throw new RegistryError('notPermitted', 'There are schemas already. To import beside them, add force=true.')
     })
-    return { [written]: value }
+    return { [written]: value, ...echoed }
   }
 }
 

@@ -3,7 +3,7 @@
  * of the clients sends more of them. Those that ask for a missing feature are refused.
  */
 import { type SchemaReference, schemaIdMax } from '../../cluster/schemas/types.ts'
-import { type SchemaType, schemaTypes } from '../../io/schemas.ts'
+import { isSerialized, type SchemaType, schemaTypes } from '../../io/schemas.ts'
 import { RegistryError, type registryErrors } from './errors.ts'
 import { referencesMax, tooManyReferences } from './view.ts'
 
@@ -14,6 +14,9 @@ export interface GivenSchema {
   readonly type: SchemaType
   readonly text: string
   readonly references: readonly Omit<SchemaReference, 'id'>[]
+  readonly client: string
+  /** Whether the client's message indexes leave out the entries of Protobuf maps. */
+  readonly skipsEntries: boolean
 }
 
 const schemaBytesMax = 512 * 1024
@@ -67,7 +70,15 @@ function nameIn(name: string, what: string, kind: Kind): string {
   throw new RegistryError(kind, `${what} has 1 to ${nameCharsMax} characters, and no control characters.`)
 }
 
-export function schemaIn(body: Fields): GivenSchema {
+/** Empty if there is none. */
+export function guidIn(value: unknown, kind: Kind = 'invalidRequest'): string {
+  const guid = textIn(value).toLowerCase()
+  if (/^(?:[\da-f]{8}(?:-[\da-f]{4}){4}[\da-f]{8})?$/.test(guid)) return guid
+  throw new RegistryError(kind, 'A GUID has the form 01234567-89ab-cdef-0123-456789abcdef.')
+}
+
+/** `client` is the language of the sender's library, if the request tells it. */
+export function schemaIn(body: Fields, { client, normalize }: Fields = {}): GivenSchema {
   const { schema: text, schemaType, references } = body
   refuseUnsupported(body, ['ruleSet', 'metadata'])
   const type = choiceIn(schemaType || 'AVRO', 'schemaType', schemaTypes, 'invalidSchema')
@@ -81,8 +92,16 @@ export function schemaIn(body: Fields): GivenSchema {
   const list = references ?? []
   if (!Array.isArray(list)) throw new RegistryError('invalidSchema', "The field 'references' must be an array.")
   if (list.length > referencesMax) throw tooManyReferences()
+  // Only Java's client writes entries out in a text.
+  const isJava = client === 'java' || !isSerialized({ type, text })
+  const sender = { client: textIn(client), skipsEntries: isJava ? isSet(normalize) : client === 'javascript' }
   // Go's client lists a public import twice.
-  return { type, text, references: [...new Map(list.map(referenceIn).map(one => [JSON.stringify(one), one])).values()] }
+  return {
+    ...sender,
+    type,
+    text,
+    references: [...new Map(list.map(referenceIn).map(one => [JSON.stringify(one), one])).values()],
+  }
 }
 
 function referenceIn(value: unknown): GivenSchema['references'][number] {
@@ -103,10 +122,4 @@ export function refuseUnsupported(body: Fields, names: readonly string[]): void 
 export function hasContent(value: unknown): boolean {
   const partsOf = (whole: unknown) => (typeof whole === 'object' ? Object.values(whole ?? {}) : whole ? [whole] : [])
   return partsOf(value).some(part => partsOf(part).length > 0)
-}
-
-/** Applies `offset` and `limit`. A negative limit means none. */
-export function paged<T>(all: readonly T[], { offset = 0, limit = -1 }: Fields): T[] {
-  const [from, count] = [numberIn(offset, 'offset', 0), numberIn(limit, 'limit', -1)]
-  return all.slice(from, count < 0 ? undefined : from + count)
 }

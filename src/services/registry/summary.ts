@@ -20,6 +20,7 @@ export const subjectDetail = object({
   subject: string(),
   version: integer(),
   id: integer(),
+  guid: string(),
   type: oneOf(schemaTypes),
   schema: string('Protobuf is always text.'),
   references: array(object({ name: string(), subject: string(), version: integer() })),

@@ -7,9 +7,24 @@ import { clusterAdvice, outsideTenantHint } from '../../broker/access/acl-author
 import { clusterResource, clusterRule, type Operation, topicRule } from '../../broker/access/api-permissions.ts'
 import type { RequestContext } from '../../broker/request/context.ts'
 import type { StoredRegistry } from '../../cluster/schemas/stored-registry.ts'
-import { defaults, type SchemaReference, type StoredSchema, type SubjectVersion } from '../../cluster/schemas/types.ts'
-import { isSerialized, type SchemaJobs, type SchemaSource, type SchemaWork } from '../../io/schemas.ts'
+import {
+  defaults,
+  registryLimits,
+  type SchemaReference,
+  type StoredSchema,
+  type SubjectVersion,
+} from '../../cluster/schemas/types.ts'
+import {
+  entriesLastMark,
+  isSerialized,
+  type KnownSchema,
+  type SchemaJobs,
+  type SchemaKey,
+  type SchemaSource,
+  type SchemaWork,
+} from '../../io/schemas.ts'
 import { RegistryError } from './errors.ts'
+import { guidOf, idsOfGuid } from './guids.ts'
 
 /** Counts direct and indirect references. */
 export const referencesMax = 100
@@ -24,6 +39,8 @@ const topicOf = (subject: string) => subject.replace(/-(?:key|value)$/, '')
 export class RegistryView {
   readonly context: RequestContext
   readonly #work: SchemaWork | undefined
+  /** A list is made at its reader's pace, which the deadline of the request does not bound. */
+  isStreaming = false
 
   constructor(context: RequestContext, work?: SchemaWork) {
     this.context = context
@@ -35,6 +52,10 @@ export class RegistryView {
     const metadata = this.context.deps.storage.metadata.current
     if (metadata === null) throw new RegistryError('unavailable', 'The node is starting; try again.')
     return metadata.registry
+  }
+
+  get limits() {
+    return registryLimits(this.context.deps.configs.settings.schemasBytesMax)
   }
 
   /** Afterwards this node has every change that was acknowledged before. */
@@ -108,15 +129,31 @@ export class RegistryView {
     return this.stored.schemas.get(id) as StoredSchema
   }
 
-  isReadable(id: number): boolean {
-    return this.stored.subjectsOf(id).some(subject => this.may('DESCRIBE', subject))
+  #idsOf(key: SchemaKey): readonly number[] {
+    return typeof key === 'string' ? idsOfGuid(this.stored, key) : this.stored.schemas.has(key) ? [key] : []
+  }
+
+  readableIds(key: SchemaKey): number[] {
+    return this.#idsOf(key).filter(id => this.stored.subjectsOf(id).some(subject => this.may('DESCRIBE', subject)))
+  }
+
+  isReadable(key: SchemaKey): boolean {
+    return this.readableIds(key).length > 0
+  }
+
+  /** A readable schema, for decoding. */
+  known(key: SchemaKey): KnownSchema {
+    const [id] = this.readableIds(key)
+    if (id === undefined) throw new RegistryError('unknownSchema', `Schema ${key} not found.`)
+    return { ...this.sourceOf(this.schemaOf({ id })), id }
   }
 
   /** Calls no other node if this one knows the id. */
-  async schemaById(id: number): Promise<StoredSchema> {
+  async schemaById(id: SchemaKey): Promise<StoredSchema> {
     if (!this.isReadable(id)) await this.catchUp()
-    if (this.isReadable(id)) return this.schemaOf({ id })
-    if (!this.stored.schemas.has(id)) throw new RegistryError('unknownSchema', `Schema ${id} not found.`)
+    const [found] = this.readableIds(id)
+    if (found !== undefined) return this.schemaOf({ id: found })
+    if (this.#idsOf(id).length === 0) throw new RegistryError('unknownSchema', `Schema ${id} not found.`)
     const needed = 'needs DESCRIBE on the topic of a subject that has it'
     throw new RegistryError('denied', `For schema ${id}, ${this.context.principal} ${needed}.`)
   }
@@ -146,10 +183,12 @@ export class RegistryView {
     const { type, text, references } = schema
     const wanted = type === 'PROTOBUF' && format.toLowerCase() === 'serialized'
     const isAsWanted = wanted === isSerialized(schema)
+    const form = { isSerialized: wanted, hasEntriesLast: schema.hash.endsWith(entriesLastMark) }
     return {
+      guid: guidOf(schema),
       ...(type !== 'AVRO' && { schemaType: type }),
       ...(references.length > 0 && { references: references.map(({ id: _, ...reference }) => reference) }),
-      schema: isAsWanted ? text : await this.work('convert', { source: this.sourceOf(schema), isSerialized: wanted }),
+      schema: isAsWanted ? text : await this.work('convert', { source: this.sourceOf(schema), ...form }),
     }
   }
 
@@ -164,7 +203,7 @@ export class RegistryView {
 
   #requireTime(): void {
     const { deps, deadlineMs } = this.context
-    if (deps.clock.monotonicMs() < deadlineMs) return
+    if (this.isStreaming || deps.clock.monotonicMs() < deadlineMs) return
     throw new RegistryError('unavailable', 'The registry is too busy to finish the request in time; try again.')
   }
 }

@@ -1,13 +1,18 @@
-/** Proves that a reader's JSON Schema accepts every value that a writer's allows. What it cannot prove is a conflict. */
+/**
+ * Proves that a reader's JSON Schema accepts every value that a writer's allows. What it cannot prove is a conflict.
+ * A property with a default counts as present, because the libraries that generate such schemas fill it in.
+ */
 import { conflictsMax } from '../limits.ts'
 import { type Case, casesOf, isRuledOut, isWithin, itemRule, propertyRules, requires } from './cases.ts'
-import { anything, isSame, opaqueKeywords, type Rule } from './rules.ts'
+import { anything, hasDefault, isSame, opaqueKeywords, Rule } from './rules.ts'
 
 /** Each is the rest of a path, a colon and the rule. */
 type Conflicts = readonly string[]
 
 /** How many levels of properties are searched for one that tells the branches of a `oneOf` apart. */
 const discriminatorDepthMax = 3
+
+const anyName = Object.assign(new Rule(), { kinds: ['string'] })
 
 const openWriter =
   ': the reader restricts this property, but the writer allows additional properties, so its records may have any value ' +
@@ -69,11 +74,15 @@ class Comparison {
   #union(reader: Rule, keyword: 'anyOf' | 'oneOf', written: Case): Conflicts {
     const branches = reader[keyword]?.filter(branch => !isDisjoint(branch, written, 0))
     if (branches === undefined) return []
-    const index = branches.findIndex(branch => this.#accept(branch, written).length === 0)
-    const isExcluded = (branch: Rule) => this.#isExcluded(branch, written)
-    if (index >= 0 && (keyword === 'anyOf' || branches.toSpliced(index, 1).every(isExcluded))) return []
+    const accepts = (branch: Rule) => this.#accept(branch, written).length === 0
+    const isOnly = (branch: Rule) =>
+      keyword === 'anyOf' ||
+      branches.every((other, index) => index === branches.indexOf(branch) || this.#isExcluded(other, written))
+    // A branch that requires what the writer never has is disjoint, and may still accept the case with a default.
+    const possible = [...new Set([...branches, ...reader[keyword]!])]
+    if (possible.some(branch => accepts(branch) && isOnly(branch))) return []
     if (written.rules.some(rule => isSame(reader[keyword], rule[keyword]))) return []
-    if (index >= 0) {
+    if (branches.some(accepts)) {
       return [
         `: the writer's ${describe(written)} may match several branches of the reader's "oneOf". Use "anyOf", or a required property with a "const" in each branch`,
       ]
@@ -100,7 +109,7 @@ class Comparison {
 
   #properties(reader: Rule, written: Case): Conflicts {
     const found = [...(reader.required ?? [])]
-      .filter(name => !requires(written, name))
+      .filter(name => !requires(written, name) && !hasDefault(reader.properties?.get(name)))
       .map(name => `.${name}: the reader requires this property, and the writer does not`)
     for (const name of new Set([reader, ...written.rules].flatMap(rule => [...(rule.properties?.keys() ?? [])]))) {
       const writer = writtenProperty(written, name)
@@ -108,6 +117,8 @@ class Comparison {
       const isOpen = writer.every(rule => rule === anything) && !written.rules.some(rule => rule.properties?.has(name))
       found.push(...under(`.${name}`, isOpen && conflicts.length > 0 ? [openWriter] : conflicts))
     }
+    const names = [anyName, ...written.rules.flatMap(rule => rule.propertyNames ?? [])]
+    found.push(...under('.(names)', this.compare(reader.propertyNames ?? anything, names)))
     // What is left are the names that neither lists. It is enough that one rule of the writer restricts them.
     const unlisted = (read: Rule, possible: (rule: Rule) => Rule[]) =>
       [...written.rules.toReversed(), anything]
@@ -170,8 +181,10 @@ function isDisjoint(rule: Rule, written: Case, depth: number): boolean {
   )
     return true
   if (written.kind !== 'object' || depth === discriminatorDepthMax) return false
+  const defaults = written.rules.flatMap(each => [...(each.properties ?? [])].filter(([, part]) => hasDefault(part)))
   return [rule, ...written.rules]
     .flatMap(each => [...(each.required ?? [])])
+    .concat(defaults.map(([name]) => name))
     .some(name => {
       const read = propertyRules(rule, name, 'certainly')
       return casesOf(writtenProperty(written, name)).every(each => read.some(part => isDisjoint(part, each, depth + 1)))

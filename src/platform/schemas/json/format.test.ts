@@ -135,3 +135,36 @@ describe('JSON Schema compatibility', () => {
     assert.match(conflicts(chain(integer), chain(number)), /^\$(\.a){40}: /)
   })
 })
+
+describe('a generated JSON Schema', () => {
+  it('may require a property that has a default, as zod writes it', () => {
+    const [old, note] = [closed({ a: string }, 'a'), { ...string, default: '' }]
+    const added = (b: object) => closed({ a: string, b }, 'a', 'b')
+    assert.equal(conflicts(added(note), old), '')
+    assert.equal(conflicts({ ...added({ $ref: '#/$defs/note' }), $defs: { note } }, old), '')
+    for (const union of ['anyOf', 'oneOf'])
+      assert.equal(conflicts({ [union]: [added(note), string] }, { [union]: [old, string] }), '')
+    assert.match(conflicts(added(string), old), /requires this property/)
+    assert.match(conflicts(added(note), closed({ a: string, b: integer }, 'a')), /^\$\.b: .*integer/)
+  })
+
+  it('may add a variant whose tag has a default, as pydantic writes it', () => {
+    const pets = (...tags: string[]) => ({
+      oneOf: tags.map(tag => open({ kind: { const: tag, default: tag }, [tag]: integer })),
+    })
+    assert.equal(conflicts(pets('cat', 'dog', 'eel'), pets('cat', 'dog')), '')
+    assert.notEqual(conflicts(pets('cat', 'eel'), pets('cat', 'dog')), '')
+  })
+
+  it('may widen a tuple without naming its draft, and the keys of an object', () => {
+    const tuple = (...prefixItems: object[]) => ({ type: 'array', prefixItems, minItems: 2, maxItems: 2 })
+    const keys = (...names: string[]) => ({ type: 'object', propertyNames: { enum: names } })
+    for (const [wide, narrow] of [
+      [tuple(number, string), tuple(integer, string)],
+      [keys('a', 'b'), keys('a')],
+    ]) {
+      assert.equal(conflicts(wide, narrow), '')
+      assert.match(conflicts(narrow, wide), /type number|enum lacks/)
+    }
+  })
+})

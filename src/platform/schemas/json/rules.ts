@@ -1,5 +1,5 @@
 /** A JSON Schema as a graph of rules, in the same terms for every draft, and without what does not validate. */
-import { isObject, type JsonObject, sortedJson } from '../json-text.ts'
+import { isObject, type JsonObject, member, sortedJson } from '../json-text.ts'
 import { checkNesting } from '../limits.ts'
 import { type Documents, schemaKeywords, tableKeywords } from './documents.ts'
 
@@ -24,6 +24,7 @@ export class Rule {
   properties?: ReadonlyMap<string, Rule>
   patternProperties?: ReadonlyMap<string, Rule>
   additionalProperties?: Rule
+  propertyNames?: Rule
   prefixItems?: readonly Rule[]
   items?: Rule
   /** It includes the target of `$ref`. */
@@ -37,6 +38,11 @@ export class Rule {
 export const anything = new Rule()
 const nothing = Object.assign(new Rule(), { kinds: [] })
 
+/** Not a field of a rule, because rules that differ only in a default are the same. */
+const withDefault = new WeakSet<Rule>()
+export const hasDefault = (rule: Rule | undefined): boolean =>
+  rule !== undefined && (withDefault.has(rule) || rule.allOf?.some(hasDefault) === true)
+
 const numbers: readonly Kind[] = ['integer', 'number']
 
 /** Keywords that are only compared for equality: the kinds that each restricts, and the keywords that belong to it. */
@@ -46,10 +52,9 @@ export const opaqueKeywords: Readonly<Record<string, readonly [readonly Kind[], 
   multipleOf: [numbers],
   uniqueItems: [['array']],
   contains: [['array'], 'minContains', 'maxContains'],
-  // Before draft 2020, validators disagree on it.
+  // Only where the schema names a draft before 2020. Validators disagree on it there.
   prefixItems: [['array'], 'items', 'additionalItems'],
   unevaluatedItems: [['array']],
-  propertyNames: [['object']],
   dependencies: [['object']],
   dependentRequired: [['object']],
   dependentSchemas: [['object']],
@@ -101,11 +106,22 @@ export function rulesOf(root: unknown, documents: Documents, wholeText: string):
     if ('const' in schema)
       rule.values = new Set([sortedJson(schema['const'])].filter(value => rule.values?.has(value) ?? true))
     if (Array.isArray(required)) rule.required = new Set(required)
+    if ('default' in schema) withDefault.add(rule)
     rule.bounds = boundsOf(schema)
-    for (const keyword of ['properties', 'patternProperties', 'additionalProperties', 'allOf', 'anyOf', 'oneOf']) {
+    for (const keyword of [
+      'properties',
+      'patternProperties',
+      'additionalProperties',
+      'propertyNames',
+      'allOf',
+      'anyOf',
+      'oneOf',
+    ]) {
       Object.assign(rule, { [keyword]: part(keyword) })
     }
-    if (documents.draftAt(schema) === 2020) rest.delete('prefixItems')
+    // pydantic writes draft 2020 without saying so.
+    const isUnnamed = member(root, '$schema') === undefined && !Array.isArray(items)
+    if (isUnnamed || documents.draftAt(schema) === 2020) rest.delete('prefixItems')
     if (!rest.has('prefixItems')) {
       const [first, others] = Array.isArray(items) ? ['items', 'additionalItems'] : ['prefixItems', 'items']
       Object.assign(rule, { prefixItems: part(first), items: part(others) })

@@ -46,7 +46,7 @@ function schemaOf(choices: readonly number[], is2020: boolean): object {
       () => ({ properties: { [pick('a', 'b')]: part(true), a: part(true) } }),
       () => ({ type: 'object', properties: { [pick('a', 'b')]: part(true) }, additionalProperties: part(true) }),
       () => ({ patternProperties: { [pick('^a', 'b', '^(?!a)')]: part(true) }, additionalProperties: part(true) }),
-      () => ({ items: part(true) }),
+      () => ({ [pick('items', 'propertyNames')]: part(true) }),
       () => ({ [is2020 ? 'prefixItems' : 'items']: [part(true)], [is2020 ? 'items' : 'additionalItems']: part(true) }),
       () => ({ [pick('anyOf', 'allOf')]: [part(), part()] }),
       () => ({ oneOf: [part(), part()] }),

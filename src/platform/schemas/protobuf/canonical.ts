@@ -1,11 +1,27 @@
 /** The canonical form of a Protobuf file: a sorted line for each element. Order counts only where it affects records. */
 import { type File, oneofOf, type Range, type Reserving, type Symbols } from './descriptor.ts'
+import { isPlaceholder, withoutEntries } from './indexes.ts'
 import { type Declaration, declarationsOf } from './names.ts'
 import { printOptions } from './options.ts'
 import { headerLines } from './print.ts'
 
-export function canonicalFile(file: File, symbols: Symbols): string {
-  const lines = declarationsOf(file).flatMap(each => {
+export const canonicalFile = (file: File, symbols: Symbols): string => linesOf(declarationsOf(file), symbols)
+
+/** The same without what clients change as they print a file: the positions of map entries, and optional punctuation. */
+export function contentOf(file: File, symbols: Symbols): string {
+  const declarations = declarationsOf(file).flatMap(each => {
+    const written = each.element.written?.map(tokens => tokens.filter(token => !/^[,;:]$/.test(token)))
+    if (each.kind !== 'Message') return { ...each, element: { ...each.element, written } } as Declaration
+    const messages = withoutEntries(symbols, each.path, each.element.messages).filter(one => !isPlaceholder(one))
+    return isPlaceholder(each.element)
+      ? []
+      : ({ ...each, element: { ...each.element, written, messages } } as Declaration)
+  })
+  return linesOf(declarations, symbols)
+}
+
+function linesOf(declarations: readonly Declaration[], symbols: Symbols): string {
+  const lines = declarations.flatMap(each => {
     const options = printOptions(symbols, each.kind, each.element)
     // A field names its oneof. Compilers differ in the names of those that they generate.
     if (each.kind === 'Oneof' && options.length === 0) return []

@@ -1,6 +1,7 @@
 /** Compares two Protobuf files: messages by name, and their fields by number. */
 import { conflictsMax } from '../limits.ts'
 import { type Field, type LinkedFile, type LinkedMessage, oneofOf } from './descriptor.ts'
+import { isPlaceholder } from './indexes.ts'
 import { isMapEntry, printOptions } from './options.ts'
 import { isMessage, isPackable } from './wire.ts'
 
@@ -21,8 +22,8 @@ export function protobufConflicts(reader: LinkedFile, writer: LinkedFile): strin
   const report = (path: string, rule: string) => found.push(`${path.slice(1)}: ${rule}`)
   // Fields add the imported messages that they use, since a reference may have changed.
   const names = new Set<string>()
-  for (const [name, { file }] of writer.symbols.messages)
-    if (file === writer.file && !isMapEntry(writer.symbols, name)) names.add(name)
+  for (const [name, { file, message }] of writer.symbols.messages)
+    if (file === writer.file && !isMapEntry(writer.symbols, name) && !isPlaceholder(message)) names.add(name)
 
   function compareFields(path: string, read: LinkedMessage, written: LinkedMessage): void {
     for (const field of read.message.field) {
@@ -46,18 +47,21 @@ export function protobufConflicts(reader: LinkedFile, writer: LinkedFile): strin
         report(at, `the writer repeats field ${field.number}, and the reader expects a single number`)
       }
     }
-    for (const field of written.message.field.filter(each => !read.fields.has(each.number))) {
-      const oneof = oneofOf(written.message, field)?.name
-      if (isRequired(writer, field))
-        report(`${path}.${field.name}`, `the writer requires field ${field.number}, and the reader lacks it`)
-      else if (read.message.oneofDecl.some(each => each.name === oneof)) {
-        report(
-          `${path}.${field.name}`,
-          `the reader's oneof ${oneof} lacks field ${field.number}, and would appear to be unset`,
-        )
-      }
-    }
     const shared = written.message.field.filter(each => read.fields.has(each.number))
+    for (const field of written.message.field.filter(each => !read.fields.has(each.number))) {
+      const at = `${path}.${field.name}`
+      if (isRequired(writer, field)) report(at, `the writer requires field ${field.number}, and the reader lacks it`)
+      const oneof = oneofOf(written.message, field)
+      if (oneof === undefined) continue
+      // Records do not have the name of a oneof, so it lives on wherever one of its fields does.
+      const kept = shared.find(each => oneofOf(written.message, each) === oneof)
+      const own =
+        read.message.oneofDecl.find(each => each.name === oneof.name) ??
+        (kept && oneofOf(read.message, read.fields.get(kept.number)!))
+      if (own) report(at, `the reader's oneof ${own.name} lacks field ${field.number}, and would appear to be unset`)
+      else if (kept)
+        report(at, `the reader keeps a part of the oneof ${oneof.name}, and lacks its field ${field.number}`)
+    }
     for (const [oneof, fields] of Map.groupBy(shared, each => oneofOf(read.message, read.fields.get(each.number)!))) {
       if (oneof === undefined || new Set(fields.map(each => oneofOf(written.message, each) ?? each)).size < 2) continue
       report(

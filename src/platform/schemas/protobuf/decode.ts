@@ -1,11 +1,12 @@
 /** A Protobuf record as JSON. */
 import protobufjs from 'protobufjs'
 import { bytesJson, decimalJson, doubleJson, isoTime, scaled, shortFloat, stringJson } from '../json-values.ts'
-import { checkRecordNesting } from '../limits.ts'
+import { checkRecordNesting, nestingMax } from '../limits.ts'
 import { type Field, type LinkedFile, packageOf, type Scope, type Symbols } from './descriptor.ts'
+import { isPlaceholder, withoutEntries } from './indexes.ts'
 import type { Value } from './literals.ts'
 import { isMapEntry } from './options.ts'
-import { enumNameOf, isMessage, readFields, zeroOf } from './wire.ts'
+import { enumNameOf, isMessage, isUnknown, readFields, zeroOf } from './wire.ts'
 
 /** The tag of field 1. A smaller first byte can only be a count of message indexes. */
 const tagMin = 8
@@ -16,10 +17,12 @@ const wrappers = /^\.google\.protobuf\.(?:(?:Double|Float|U?Int32|U?Int64|Bool|S
 export function decodeProtobuf(schema: LinkedFile, bytes: Buffer): string {
   try {
     const reader = protobufjs.Reader.create(bytes)
-    const named = bytes.length > 0 ? messageAt(schema, indexesIn(reader)) : undefined
-    if (named) return messageJson(schema.symbols, named, bytes.subarray(reader.pos), 0)
+    const indexes = bytes.length > 0 ? indexesIn(reader) : [-1]
+    const named = new Set([true, false].flatMap(countsEntries => messageAt(schema, indexes, countsEntries) ?? []))
+    const body = bytes.subarray(reader.pos)
+    if (named.size > 0) return messageJson(schema.symbols, meantOf(schema.symbols, [...named], body), body, 0)
     // kafkajs's client writes no indexes.
-    const first = (bytes[0] ?? tagMin) >= tagMin && messageAt(schema, [0])
+    const first = (bytes[0] ?? tagMin) >= tagMin && messageAt(schema, [0], true)
     if (first) return messageJson(schema.symbols, first, bytes, 0)
     throw new Error("the record's message indexes name no message of the schema")
   } catch (error) {
@@ -29,26 +32,49 @@ export function decodeProtobuf(schema: LinkedFile, bytes: Buffer): string {
   }
 }
 
-function* indexesIn(reader: protobufjs.Reader): Generator<number> {
-  const count = reader.sint32()
-  // No indexes stand for the first message.
-  if (count <= 0) yield count
-  for (let left = count; left > 0; left--) yield reader.pos < reader.len ? reader.sint32() : -1
+/** Bytes that are no indexes give -1. */
+function indexesIn(reader: protobufjs.Reader): number[] {
+  try {
+    const count = reader.sint32()
+    // No indexes stand for the first message.
+    if (count <= 0) return [count]
+    return count > nestingMax ? [-1] : Array.from({ length: count }, () => reader.sint32())
+  } catch {
+    return [-1]
+  }
 }
 
-function messageAt({ file, symbols }: LinkedFile, indexes: Iterable<number>): string | undefined {
-  let scope: Scope = file
-  let path = packageOf(file)
-  const isEntry = ({ name }: Scope) => isMapEntry(symbols, `${path}.${name}`)
+function messageAt(
+  { file, symbols, wrapped = file }: LinkedFile,
+  indexes: readonly number[],
+  countsEntries: boolean,
+): string | undefined {
+  let scope: Scope = wrapped
+  let path = packageOf(wrapped)
   for (const index of indexes) {
-    let message = scope.messages[index]
-    // No record is a map entry. Confluent's JavaScript client does not count them.
-    if (message && isEntry(message)) message = scope.messages.filter(each => !isEntry(each))[index]
-    if (message === undefined) return undefined
+    const message = (
+      countsEntries || scope === wrapped ? scope.messages : withoutEntries(symbols, path, scope.messages)
+    )[index]
+    if (message === undefined || isPlaceholder(message)) return undefined
     scope = message
     path += `.${message.name}`
   }
-  return path
+  return isMapEntry(symbols, path) ? undefined : path
+}
+
+/** Where the schema does not tell how its producers count, only the record's fields can. */
+function meantOf(symbols: Symbols, names: readonly string[], bytes: Buffer): string {
+  const fits = (name: string) => {
+    try {
+      return ![...readFields(symbols, name, bytes).keys()].some(isUnknown)
+    } catch {
+      return false
+    }
+  }
+  const fitting = names.length > 1 ? names.filter(fits) : names
+  if (fitting.length === 1) return fitting[0]!
+  const choice = names.map(name => name.slice(1)).join(' or ')
+  throw new Error(`the record is a ${choice}, depending on whether its producer counts map fields as messages`)
 }
 
 function messageJson(symbols: Symbols, typeName: string, bytes: Buffer, depth: number): string {

@@ -52,6 +52,8 @@ export interface Message extends Scope, Reserving {
   field: Field[]
   oneofDecl: Element[]
   extensionRange: Range[]
+  /** The entry of a `map<…>` field of a text, which does not declare it as a message. */
+  isImplied?: true
 }
 
 export interface Method extends Element {
@@ -139,4 +141,6 @@ export const encodeFile = (file: File): string =>
 export interface LinkedFile {
   readonly file: File
   readonly symbols: Symbols
+  /** The file that has the messages of records, if this one is only a public import of it. */
+  readonly wrapped?: File | undefined
 }

@@ -82,6 +82,8 @@ describe('Protobuf compatibility', () => {
       ['enum E { X = 0; } E a = 1; bytes b = 2;', 'int32 a = 1; repeated string b = 2;'],
       ['optional int32 a = 1; optional int32 b = 2;', 'int32 a = 1; int32 b = 2; optional int32 c = 3;'],
       ['oneof o { int32 a = 1; int32 b = 2; }', 'int32 a = 1;'],
+      ['oneof p { int32 a = 1; int32 b = 2; }', 'oneof o { int32 a = 1; int32 b = 2; }'],
+      ['', 'oneof o { int32 a = 1; int32 b = 2; }'],
       ['map<string, int64> renamed = 1;', 'map<string, int32> m = 1;'],
     ] as const
     for (const [reader, writer] of pairs) assert.equal(conflicts(message(reader), message(writer)), '')
@@ -96,6 +98,8 @@ describe('Protobuf compatibility', () => {
       ['map<string, string> m = 1;', 'map<string, int32> m = 1;', /^A\.m\.value: /],
       ['oneof o { int32 a = 1; int32 b = 2; }', 'int32 a = 1; int32 b = 2;', /^A\.o: .* several of a, b/],
       ['oneof o { int32 a = 1; }', 'oneof o { int32 a = 1; int32 b = 2; }', /^A\.b: the reader's oneof o lacks/],
+      ['oneof p { int32 a = 1; }', 'oneof o { int32 a = 1; int32 b = 2; }', /^A\.b: the reader's oneof p lacks/],
+      ['int32 a = 1;', 'oneof o { int32 a = 1; int32 b = 2; }', /^A\.b: the reader keeps a part of the oneof o/],
     ] as const
     for (const [reader, writer, rule] of cases) assert.match(conflicts(message(reader), message(writer)), rule)
     assert.match(conflicts('package a;', 'package b;'), /^package: /)
@@ -118,6 +122,11 @@ describe('a Protobuf record', () => {
     for (const indexes of ['040202', '040200']) assert.equal(decode(text, `${indexes} 0807`), '{"c":7}')
     assert.equal(decode(text, '0202 0a020805'), '{"m":{"5":{"a":0}}}')
     assert.throws(() => decode(text, '0204'), /name no message/)
+  })
+
+  it('names a message of the imported file, if its schema is only a public import', () => {
+    const schema = read(proto3('import public "a";'), { a: message('int32 a = 1;') })
+    assert.equal(protobuf.decode(schema, Buffer.from('000807', 'hex')), '{"a":7}')
   })
 
   it('has exact numbers, lists, groups, extensions and unknown fields', () => {

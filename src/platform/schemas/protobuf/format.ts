@@ -1,11 +1,13 @@
 /** Protobuf schemas, as `.proto` text or as a file descriptor in base64. */
+import type { SchemaSource } from '../../../io/schemas.ts'
 import type { Format } from '../format.ts'
 import { builtInFile } from './built-in.ts'
-import { canonicalFile } from './canonical.ts'
+import { canonicalFile, contentOf } from './canonical.ts'
 import { protobufConflicts } from './conflicts.ts'
 import { decodeProtobuf } from './decode.ts'
 import { decodeFile, encodeFile, type File, type LinkedFile, type Symbols } from './descriptor.ts'
 import { parseText } from './from-text.ts'
+import { earlyEntries, indexesOf, moveEntriesLast } from './indexes.ts'
 import { checkEnums, link } from './link.ts'
 import { printFile } from './print.ts'
 
@@ -29,30 +31,56 @@ export const protobuf: Format<ProtobufSchema> = {
     }
     const symbols = symbolsAfter(descriptorSymbols)
     const references = new Map(imports.map(each => [each.name, each.text]))
-    const loaded = new Set([descriptorPath])
+    const loaded = new Map<string, File | undefined>([[descriptorPath, undefined]])
     function load(file: File): File {
       for (const path of [...file.dependency, ...file.optionDependency]) {
         if (loaded.has(path)) continue
-        loaded.add(path)
         const imported = references.has(path) ? read(references.get(path)!) : builtInFile(path)
         if (imported === undefined) throw new Error(`the schema imports "${path}", but has no reference of that name`)
+        loaded.set(path, imported)
         load(imported)
       }
       link(file, symbols)
       return file
     }
+    const file = load(read(text))
+    const isWrapper = file.messages.length === 0 && file.dependency.length === 1 && file.publicDependency.length === 1
     return {
-      file: load(read(text)),
+      file,
+      wrapped: isWrapper ? loaded.get(file.dependency[0]!) : undefined,
       symbols,
       text: isBase64(text) || generatedParts.test(text) ? undefined : cleaned(text),
     }
   },
   checkNew: ({ file }) => checkEnums(file),
   canonical: ({ file, symbols }) => canonicalFile(file, symbols),
+  likeness: schema => ({ content: contentOf(schema.file, schema.symbols), indexes: indexesOf(schema), extras: '' }),
   conflicts: protobufConflicts,
   text: ({ text, file, symbols }) => text ?? printFile(file, symbols),
   serialized: ({ file }) => encodeFile(file),
   decode: decodeProtobuf,
+}
+
+/**
+ * The schema in its own form, with message indexes that every client reads as its sender counts them. Undefined if no
+ * entry that the sender has declared is in the way.
+ */
+export function withAgreedIndexes(
+  source: SchemaSource,
+  parsed: ProtobufSchema,
+  skipsEntries: boolean,
+): string | undefined {
+  if (earlyEntries(parsed).every(entry => entry.isImplied)) return undefined
+  const copy = protobuf.parse(source)
+  moveEntriesLast(copy, entry => !skipsEntries && !entry.isImplied)
+  return isBase64(source.text) ? encodeFile(copy.file) : printFile(copy.file, copy.symbols)
+}
+
+/** A descriptor in which the messages have the indexes that Java reads from the text. */
+export function serializedWithEntriesLast(source: SchemaSource): string {
+  const copy = protobuf.parse(source)
+  moveEntriesLast(copy, () => false)
+  return encodeFile(copy.file)
 }
 
 const symbolsAfter = (known: Symbols | undefined): Symbols => ({

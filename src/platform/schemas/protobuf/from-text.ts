@@ -69,6 +69,7 @@ export function fileOf(top: protobufjs.NamespaceBase, { header, options, positio
   function entryOf(map: protobufjs.Field & { keyType?: string }): Message {
     return {
       ...messageOf(new protobufjs.Type(entryNameOf(map.name)), ''),
+      isImplied: true,
       written: [['map_entry', '=', 'true']],
       field: [
         { name: 'key', number: 1, label: 'optional', type: map.keyType! },

@@ -11,7 +11,7 @@ const access = {
 }
 
 const ask = async (seen: CallerView, key: 'summaries' | 'detail', given: object) =>
-  (await (await import('./registry.ts')).resultOf(seen.gateway(), key, given)) as never
+  (await (await import('./registry.ts')).resultOf(seen.gateway(), key, given, {}, 'subjects')) as never
 
 export const subjectRoutes: Routes = {
   'GET /api/v1/subjects': read({
@@ -20,9 +20,7 @@ export const subjectRoutes: Routes = {
     query: { prefix: string('Only subjects that begin with this.') },
     response: object({ subjects: array(subjectSummary) }),
     ...access,
-    run: async (seen, { query }) => ({
-      subjects: await ask(seen, 'summaries', { subjectPrefix: parametersIn(query, ['prefix']).prefix }),
-    }),
+    run: (seen, { query }) => ask(seen, 'summaries', { subjectPrefix: parametersIn(query, ['prefix']).prefix }),
   }),
   'GET /api/v1/subjects/:name': read({
     id: 'describeSubject',

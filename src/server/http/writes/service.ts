@@ -143,6 +143,7 @@ export class HttpWriteService implements Writes {
             gateway,
             name: params.name,
             url: request.url,
+            headers: request.headers,
             params,
             caller,
             sessions: callers.sessions(),

@@ -1,7 +1,7 @@
 /** The schemas that one scan of records has met. A user gets only those that the registry would show to that user. */
 
 import type { Done } from '../../../engine/api/refusals.ts'
-import type { SchemaSource, SchemasById } from '../../../io/schemas.ts'
+import type { KnownSchema, SchemaKey, SchemasById } from '../../../io/schemas.ts'
 import type { Gateway } from '../gateway.ts'
 
 /** Every step of the scan copies the schemas to another process. */
@@ -9,7 +9,7 @@ const charsMax = 8 << 20
 
 export class ScanSchemas {
   readonly #gateway: Gateway
-  readonly #known = new Map<number, SchemaSource | string>()
+  readonly #known = new Map<SchemaKey, KnownSchema | string>()
   #chars = 0
   /** Whether this node has caught up with the metadata during the scan. Null until it had to. */
   #isCurrent: boolean | null = null
@@ -23,14 +23,14 @@ export class ScanSchemas {
   }
 
   /** Looks up ids that the scan did not know. `isChanged` means that it must scan those records again. */
-  add(ids: readonly number[]): Promise<Done<{ readonly isChanged: boolean }>> {
+  add(ids: readonly SchemaKey[]): Promise<Done<{ readonly isChanged: boolean }>> {
     return this.#gateway.withContext('schemas', async context => {
       const { RegistryView } = await import('../../registry/view.ts')
       const view = new RegistryView(context)
       if (!ids.every(id => view.isReadable(id))) this.#isCurrent ??= await context.deps.storage.catchUp()
       const found = ids.filter(id => view.isReadable(id))
       for (const id of found) {
-        const source = view.sourceOf(view.schemaOf({ id }))
+        const source = view.known(id)
         this.#chars += source.imports.reduce((sum, { text }) => sum + text.length, source.text.length)
         this.#known.set(
           id,

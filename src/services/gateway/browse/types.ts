@@ -21,11 +21,14 @@ import { type BytesPreview, type RecordPreview, searchFields } from '../../../io
 import { schemaTypes } from '../../../io/schemas.ts'
 
 const size = { bytes: integer('The whole length.'), cut: boolean('Only the beginning is here.') }
-const id = integer('The schema id with which the bytes begin.')
+const id = integer('The id of the schema. 0 if its GUID is unknown.')
+const byGuid = { guid: string('If a header names the schema by its GUID.') }
 const readable = { id, type: oneOf(schemaTypes), json: string('64-bit numbers have all their digits.') }
 const unfit = { id, problem: string('Why the bytes could not be decoded.') }
-export const decoded = named('Decoded', either(object(readable), object(unfit)))
-const withSchema = { decoded: either(object({ ...readable, cut: size.cut }), object({ ...unfit, cut: size.cut })) }
+export const decoded = named('Decoded', either(object(readable, byGuid), object(unfit, byGuid)))
+const withSchema = {
+  decoded: either(object({ ...readable, cut: size.cut }, byGuid), object({ ...unfit, cut: size.cut }, byGuid)),
+}
 const preview: Schema<BytesPreview | null> = nullable(
   named(
     'BytesPreview',

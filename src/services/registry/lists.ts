@@ -1,0 +1,65 @@
+/** The registry's lists are made while they are sent, so that a request holds only a small part of one. */
+import { withinBudget } from '../../base/memory-budget.ts'
+import { RegistryError } from './errors.ts'
+import { type Fields, numberIn } from './request.ts'
+
+export type List = AsyncIterable<unknown>
+
+export const chunkChars = 32 * 1024
+
+export const isList = (result: unknown): result is List =>
+  typeof result === 'object' && result !== null && Symbol.asyncIterator in result
+
+/** Applies `offset` and `limit`, and describes what is left. A negative limit means none. */
+export function paged<T>(
+  all: Iterable<T>,
+  { offset = 0, limit = -1 }: Fields,
+  describe = (one: T): unknown => one,
+): List {
+  const [from, count] = [numberIn(offset, 'offset', 0), numberIn(limit, 'limit', -1)]
+  const page = Iterator.from(all)
+    .drop(from)
+    .take(count < 0 ? Infinity : count)
+  return (async function* () {
+    for (const one of page) yield describe(one)
+  })()
+}
+
+/** The list as JSON. Only the last chunk is shorter than `chunkChars`. */
+export async function* chunksOf(list: List, before = '', after = ''): AsyncGenerator<string, void> {
+  let [chunk, separator] = [`${before}[`, '']
+  for await (const one of list) {
+    chunk += separator
+    separator = ','
+    for (const piece of piecesOf(one)) {
+      chunk += piece
+      if (chunk.length < chunkChars) continue
+      yield chunk
+      chunk = ''
+    }
+  }
+  yield `${chunk}]${after}\n`
+}
+
+/** A schema's text can be many chunks long. */
+function* piecesOf(item: unknown): Generator<string> {
+  const { schema } = item as Fields
+  if (typeof schema !== 'string') return yield JSON.stringify(item)
+  yield `${JSON.stringify({ ...(item as Fields), schema: undefined }).slice(0, -1)},"schema":"`
+  for (let at = 0; at < schema.length; at += chunkChars)
+    yield JSON.stringify(schema.slice(at, at + chunkChars)).slice(1, -1)
+  yield '"}'
+}
+
+/** For the Kafka port, whose responses are whole. */
+export async function collected(list: List): Promise<unknown[]> {
+  const all = []
+  let charsLeft = withinBudget('gateway', 16 << 20)
+  for await (const one of list) {
+    charsLeft -= JSON.stringify(one).length
+    if (charsLeft < 0)
+      throw new RegistryError('invalidRequest', 'The list is too large. Read it in parts, with offset and limit.')
+    all.push(one)
+  }
+  return all
+}
