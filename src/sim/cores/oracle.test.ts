@@ -275,3 +275,9 @@ test('a retry that is confirmed without an offset must not be stored again', () 
   story.ok(a, 0).ok(a, -1)
   assert.ok(kinds(story.drained(log(0, [a], [a]))).includes('duplicate'))
 })
+
+test('a batch that is acknowledged in an unknown leader epoch must be in the log', () => {
+  const story = new Story()
+  story.note({ type: 'acknowledged', request: story.send(story.batch()), base: 0, leaderEpoch: null })
+  assert.ok(kinds(story.drained(log(0))).includes('lost write'))
+})

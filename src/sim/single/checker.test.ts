@@ -108,6 +108,7 @@ function at(base: number, { bytes }: Batch): StoredBatch {
   return stored
 }
 
+const kindsOf = (story: Story) => check(story.events).map(({ kind }) => kind)
 const upTo = (highWatermark: number, logStartOffset = 0): Marks => ({ highWatermark, logStartOffset })
 const producer = (sequence: number, epoch = 0): Producer => ({ id: 9, epoch, sequence })
 
@@ -136,7 +137,7 @@ test('a retry may be confirmed without an offset only if its batch is stored, an
       bases.map(base => at(base, a)),
       upTo(bases.length),
     )
-    return check(story.events).map(({ kind }) => kind)
+    return kindsOf(story)
   }
   assert.deepEqual(kinds(0, [0]), [])
   assert.ok(kinds(-1, []).includes('lost write'))
@@ -171,6 +172,44 @@ test('damage that is reported is no loss, damage that is not is one', () => {
   story.ok(a, 0).ok(b, 2).note({ type: 'rot' })
   story.read(0, [], upTo(3), { error: 'CORRUPT_MESSAGE' }).drained([at(2, b)], upTo(3), [[0, 2]])
   assert.deepEqual(check(story.events), [])
+})
+
+test('a kill excuses a loss only after pages were dropped, and only in a relaxed topic', () => {
+  const isLoss = (relaxed: boolean, drops: boolean) => {
+    const story = new Story({ relaxed })
+    story.ok(story.batch(), 0)
+    if (drops) story.note({ type: 'pages dropped' })
+    story.note({ type: 'down', how: 'kill' }).note({ type: 'up' })
+    return kindsOf(story.marks(0, 0).drained([], upTo(0))).includes('lost write')
+  }
+  assert.deepEqual([isLoss(true, true), isLoss(true, false), isLoss(false, true)], [false, true, true])
+})
+
+test('corruption may take the end of a log only if the node reports it', () => {
+  for (const isReported of [true, false]) {
+    const story = new Story()
+    story.ok(story.batch(), 0).note({ type: 'rot' })
+    if (isReported) story.note({ type: 'damage reported' })
+    assert.equal(kindsOf(story.marks(0, 0).drained([], upTo(0))).includes('lost write'), !isReported)
+  }
+})
+
+test('only a relaxed topic may forget sequences in a power loss', () => {
+  for (const relaxed of [true, false]) {
+    const story = new Story({ relaxed })
+    story.ok(story.batch(1, producer(0)), 0).powerLoss()
+    story.refused(story.batch(1, producer(1)), 'OUT_OF_ORDER_SEQUENCE_NUMBER', true)
+    assert.deepEqual(kindsOf(story), relaxed ? [] : ['unjustified refusal'])
+  }
+})
+
+test('a missing object excuses no other offset, and none once it is back', () => {
+  for (const records of [[1, 2], null] as const) {
+    const story = new Story()
+    story.ok(story.batch(), 0).ok(story.batch(), 1)
+    story.note({ type: 'missing', partition: 'p', records: [0, 1] }).note({ type: 'missing', partition: 'p', records })
+    assert.deepEqual(kindsOf(story.read(0, [], upTo(2), { error: 'CORRUPT_MESSAGE' })), ['false corruption'])
+  }
 })
 
 test('what a missing object had may be unreadable', () => {

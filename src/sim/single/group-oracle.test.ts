@@ -110,6 +110,12 @@ test('a fetch may overtake a deletion, but the outcome of the deletion still hol
   assertFinds('lost commit', overtaken('NON_EMPTY_GROUP').fetch(null))
 })
 
+test('a deletion with an unknown outcome excuses no later commit', () => {
+  const undecided = () => new Story().commit(1).remove('NOT_COORDINATOR')
+  assert.deepEqual(check(undecided().fetch(null).events), [])
+  assertFinds('lost commit', undecided().commit(2).fetch(null))
+})
+
 test('commit went back', () => assertFinds('commit went back', new Story().commit(1).commit(2).restart().fetch(1)))
 
 test('deleted offset is back', () => {
