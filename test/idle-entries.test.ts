@@ -1,6 +1,7 @@
 /** Idle transactional ids and empty groups: their bound, their packed form, and their end. */
 import assert from 'node:assert/strict'
 import { describe, it } from 'node:test'
+import { setImmediate } from 'node:timers/promises'
 import { assembleBroker } from '../src/assembly/broker.ts'
 import { Prng } from '../src/base/prng.ts'
 import { answerTo } from '../src/broker/testing/group-client.ts'
@@ -155,5 +156,39 @@ it('a short transactional.id.expiration.ms makes room within twice that time', a
   assert.deepEqual([await node.use(0), await node.use(1)], ['NONE', 'POLICY_VIOLATION'])
   await clock.run(4 * minuteMs)
   assert.equal(await node.use(1), 'NONE')
+  await node.close()
+})
+
+it('a request for all groups or ids is served a part at a time, and other work goes on meanwhile', async () => {
+  const { start } = await scene('simple')
+  const node = start(1 << 20)
+  const ids = Array.from({ length: 1_100 }, (_, n) => groupIdOf(n))
+  const groups = ids.map(groupId => ({ groupId, topics: null }))
+  const { ask } = node.host
+  for (let n = 0; n < ids.length; n += 100) {
+    const commits = Array.from({ length: 100 }, (_, i) => idleEntries.simple({ call: ask }, n + i))
+    await answerTo(node.host, Promise.all(commits), 5_000)
+  }
+  for (const request of [
+    async () => (await ask(apis.findCoordinator, 4, { keyType: 0, coordinatorKeys: ids })).coordinators,
+    async () => (await ask(apis.describeGroups, 5, { groups: ids })).groups,
+    async () => (await ask(apis.consumerGroupDescribe, 0, { groupIds: ids })).groups,
+    async () => (await ask(apis.shareGroupDescribe, 1, { groupIds: ids })).groups,
+    async () => (await ask(apis.streamsGroupDescribe, 0, { groupIds: ids })).groups,
+    async () => (await ask(apis.offsetFetch, 9, { groups })).groups,
+    async () => (await ask(apis.describeShareGroupOffsets, 0, { groups })).groups,
+    async () => (await ask(apis.describeTransactions, 0, { transactionalIds: ids })).transactionStates,
+    async () => (await ask(apis.deleteGroups, 2, { groupsNames: ids })).results,
+  ]) {
+    const asked: Promise<readonly { key?: string; groupId?: string; transactionalId?: string }[]> = request()
+    assert.ok(await Promise.race([asked.then(() => false), setImmediate(true)]), `${request} yields`)
+    assert.ok(node.usage().bytes < 3 << 20, 'few groups are unpacked')
+    const answers = await answerTo(node.host, asked, 5_000)
+    assert.deepEqual(
+      answers.map(one => one.key ?? one.groupId ?? one.transactionalId),
+      ids,
+    )
+  }
+  assert.equal(node.usage().entries, 0)
   await node.close()
 })

@@ -10,16 +10,17 @@ import { accessRules } from '../access/api-permissions.ts'
 import { logChange } from '../request/audit.ts'
 import type { RequestContext } from '../request/context.ts'
 import { handler } from '../request/handler.ts'
+import { mapPaced } from '../request/paced.ts'
 
 export const deleteGroups = handler({
   api: apis.deleteGroups,
 
   async handle(request: DeleteGroupsRequest, context): Promise<DeleteGroupsResponse> {
-    const results = [...new Set(request.groupsNames)].map(async groupId => ({
+    const results = await mapPaced(context, new Set(request.groupsNames), async groupId => ({
       groupId,
       errorCode: kafkaErrors[await deleteGroup(groupId, context)],
     }))
-    return { results: await Promise.all(results) }
+    return { results }
   },
 
   failed: (request: DeleteGroupsRequest, error): DeleteGroupsResponse => ({

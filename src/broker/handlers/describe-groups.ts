@@ -12,6 +12,7 @@ import { operationsNotAsked } from '../../wire/messages/metadata.ts'
 import { accessRules, authorizedOperations } from '../access/api-permissions.ts'
 import type { RequestContext } from '../request/context.ts'
 import { handler } from '../request/handler.ts'
+import { mapPaced } from '../request/paced.ts'
 
 type GroupAnswer = DescribeGroupsResponse['groups'][number]
 
@@ -19,7 +20,7 @@ export const describeGroups = handler({
   api: apis.describeGroups,
 
   handle: async (request: DescribeGroupsRequest, context): Promise<DescribeGroupsResponse> => ({
-    groups: await Promise.all([...new Set(request.groups)].map(groupId => describe(groupId, request, context))),
+    groups: await mapPaced(context, new Set(request.groups), groupId => describe(groupId, request, context)),
   }),
 
   failed: (request: DescribeGroupsRequest, error): DescribeGroupsResponse => ({

@@ -17,6 +17,7 @@ import type {
 import { accessRules, topicRules } from '../access/api-permissions.ts'
 import type { BrokerDeps, RequestContext } from '../request/context.ts'
 import { handler } from '../request/handler.ts'
+import { mapPaced } from '../request/paced.ts'
 
 type AskedGroup = DescribeShareGroupOffsetsRequest['groups'][number]
 type AskedTopic = NonNullable<AskedGroup['topics']>[number]
@@ -34,7 +35,7 @@ export const describeShareGroupOffsets = handler({
   async handle(request, context): Promise<DescribeShareGroupOffsetsResponse> {
     // Describe each group only once, because its description can be far larger than its id.
     const groups = new Map(request.groups.map(group => [group.groupId, group]))
-    return { groups: await Promise.all(Array.from(groups.values(), group => describe(group, context))) }
+    return { groups: await mapPaced(context, groups.values(), group => describe(group, context)) }
   },
 
   failed: ({ groups }, error) => ({ groups: groups.map(({ groupId }) => refused(groupId, error)) }),

@@ -14,6 +14,7 @@ import type {
 import { accessRules } from '../access/api-permissions.ts'
 import type { RequestContext } from '../request/context.ts'
 import { handler } from '../request/handler.ts'
+import { mapPaced } from '../request/paced.ts'
 
 type Answered = DescribeTransactionsResponse['transactionStates'][number]
 
@@ -21,8 +22,8 @@ export const describeTransactions = handler({
   api: transactionApis.describeTransactions,
 
   async handle(request: DescribeTransactionsRequest, context): Promise<DescribeTransactionsResponse> {
-    const ids = [...new Set(request.transactionalIds)]
-    return { transactionStates: await Promise.all(ids.map(id => describe(id, context))) }
+    const ids = new Set(request.transactionalIds)
+    return { transactionStates: await mapPaced(context, ids, id => describe(id, context)) }
   },
 
   failed: ({ transactionalIds }: DescribeTransactionsRequest, error): DescribeTransactionsResponse => ({

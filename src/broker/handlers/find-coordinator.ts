@@ -16,6 +16,7 @@ import { type AccessRule, accessRules } from '../access/api-permissions.ts'
 import type { BrokerDeps, RequestContext } from '../request/context.ts'
 import { handler } from '../request/handler.ts'
 import { nodeSeenBy } from '../request/nodes.ts'
+import { mapPaced } from '../request/paced.ts'
 
 interface Found {
   readonly nodeId: number
@@ -31,7 +32,7 @@ export const findCoordinator = handler({
   async handle(request: FindCoordinatorRequest, context): Promise<FindCoordinatorResponse> {
     if (context.version < 4) return find(request.key, request.keyType, context)
     const keys = request.coordinatorKeys
-    const found = await Promise.all(keys.map(key => find(key, request.keyType, context)))
+    const found = await mapPaced(context, keys, key => find(key, request.keyType, context))
     return { coordinators: found.map((answer, i) => ({ key: keys[i] as string, ...answer })) }
   },
 

@@ -15,6 +15,7 @@ import { accessRules, topicRules } from '../access/api-permissions.ts'
 import type { RequestContext } from '../request/context.ts'
 import { findTopic } from '../request/find-partition.ts'
 import { type Handler, handler } from '../request/handler.ts'
+import { mapPaced } from '../request/paced.ts'
 
 type AskedGroup = Omit<OffsetFetchRequest['groups'][number], 'topics'> & {
   readonly requireStable: boolean
@@ -68,7 +69,7 @@ async function fetchGroups(
   if (context.version >= 8) {
     const { requireStable } = request
     const groups = withoutRepeats(request.groups).map(group => ({ ...group, requireStable }))
-    return { groups: await Promise.all(groups.map(group => fetchGroup(group, context, isConfirmed))) }
+    return { groups: await mapPaced(context, groups, group => fetchGroup(group, context, isConfirmed)) }
   }
   const group = await fetchGroup(onlyGroup(request), context, isConfirmed)
   return { topics: group.topics, errorCode: group.errorCode }

@@ -12,6 +12,7 @@ import type { ShareGroupDescribeResponse } from '../../wire/messages/share-group
 import { accessRules, authorizedOperations, topicRules } from '../access/api-permissions.ts'
 import type { RequestContext } from '../request/context.ts'
 import { handler } from '../request/handler.ts'
+import { mapPaced } from '../request/paced.ts'
 
 type DescribedGroup = ShareGroupDescribeResponse['groups'][number]
 
@@ -19,8 +20,10 @@ export const shareGroupDescribe = handler({
   api: apis.shareGroupDescribe,
 
   async handle({ groupIds, includeAuthorizedOperations }, context): Promise<ShareGroupDescribeResponse> {
-    const groups = [...new Set(groupIds)].map(groupId => describe(groupId, includeAuthorizedOperations, context))
-    return { groups: await Promise.all(groups) }
+    const groups = await mapPaced(context, new Set(groupIds), groupId =>
+      describe(groupId, includeAuthorizedOperations, context),
+    )
+    return { groups }
   },
 
   failed: ({ groupIds }, error) => ({ groups: groupIds.map(groupId => refused(groupId, refusal(error))) }),

@@ -15,12 +15,13 @@ import type {
 import { accessRules, authorizedOperations, topicRules } from '../access/api-permissions.ts'
 import type { RequestContext } from '../request/context.ts'
 import { handler } from '../request/handler.ts'
+import { mapPaced } from '../request/paced.ts'
 
 export const streamsGroupDescribe = handler({
   api: apis.streamsGroupDescribe,
 
   handle: async (request: StreamsGroupDescribeRequest, context): Promise<StreamsGroupDescribeResponse> => ({
-    groups: await Promise.all([...new Set(request.groupIds)].map(groupId => describeOne(groupId, request, context))),
+    groups: await mapPaced(context, new Set(request.groupIds), groupId => describeOne(groupId, request, context)),
   }),
 
   failed: (request: StreamsGroupDescribeRequest, error): StreamsGroupDescribeResponse => ({

@@ -1,0 +1,26 @@
+/**
+ * Tools name all groups or transactional ids in one request. Serving tens of thousands at once would take more memory
+ * than a small node has, and block the event loop until the node's lease ends.
+ */
+import { forEachConcurrently } from '../../base/concurrently.ts'
+import { sleep } from '../../io/clock.ts'
+import type { RequestContext } from './context.ts'
+
+const itemsAtOnce = 500
+
+/** Like `Promise.all` over `serve`, with a bounded number of items in progress. The first ones start synchronously. */
+export async function mapPaced<T, R>(
+  { deps }: RequestContext,
+  items: Iterable<T>,
+  serve: (item: T) => Promise<R> | R,
+): Promise<R[]> {
+  const all = [...items]
+  const results = new Array<R>(all.length)
+  let pause: Promise<void> | null = null
+  await forEachConcurrently(Math.min(itemsAtOnce, all.length), all.entries(), async ([at, item]) => {
+    if (at > 0 && at % itemsAtOnce === 0) pause = sleep(deps.clock, 0)
+    if (pause !== null) await pause
+    results[at] = await serve(item)
+  })
+  return results
+}
