@@ -35,7 +35,7 @@ function shell(cwd: string, addresses: Readonly<Record<string, string>>, brokers
   const commands: Command[] = []
   const start = ({ command }: Typed) => {
     const line = command
-      .replace(/^tidelog/, program)
+      .replaceAll(/(?<=^|\| )tidelog/g, program)
       .replaceAll(/\w+:9092/g, name => addresses[name] ?? assert.fail(name))
     const env = { ...process.env, TIDELOG_BROKERS: brokers, TIDELOG_CLIENT_CONFIG: '' }
     commands.push(new Command(spawn('bash', ['-c', `exec ${line}`], { cwd, env })))
@@ -78,7 +78,7 @@ async function batchesAt(port: number, topic: string, partition: number): Promis
 const { language, folders } = await loadLanguage('kafka-tools')
 
 it('Move from Kafka', { skip: reasonAgainst(language) ?? false }, async test => {
-  const [copy, list, promote, ...more] = linesOf('Move from Kafka') as [Typed, Typed, Typed]
+  const [copy, list, verify, promote, ...more] = linesOf('Move from Kafka') as [Typed, Typed, Typed, Typed]
   assert.deepEqual(more, [])
   assert.equal(await prepare(language, folders, 180_000), null)
   await using cleanups = new AsyncDisposableStack()
@@ -159,6 +159,7 @@ it('Move from Kafka', { skip: reasonAgainst(language) ?? false }, async test => 
   const reader = cleanups.use(shell(dir.path, { 'kafka1:9092': old }, `localhost:${port}`))
   const copier = await reader.keep(copy)
   assert.equal(shapeOf(await reader.type(list)), shapeOf(list.output ?? ''))
+  assert.equal(await reader.type(verify), verify.output)
   assert.match((await cli.run(['produce', 'orders'], 'too early\n')).stderr, /only after its promotion/)
   const page = (await (await fetch(`http://localhost:${http}/api/v1/summaries/topics/orders`)).json()) as {
     link: object
@@ -200,6 +201,18 @@ it('Move from Kafka', { skip: reasonAgainst(language) ?? false }, async test => 
   await produce(here, 'lz4')
   consumed.push(...(await consume(here, written.length - consumed.length)))
   assert.deepEqual(consumed.toSorted(), written.toSorted())
+  assert.match(await reader.type(verify), /^orders {2}3 partitions {2}306 records equal$/m)
+
+  const [goBack] = linesOf('Go back to Kafka') as [Typed]
+  const end = await client.latest('orders', 0)
+  await reader.type({ ...goBack, command: goBack.command.replace('104', String(end)) })
+  const whole = ['consume', 'orders', '-p', '0', '--isolation', 'committed', '-f', '%k %s\\n']
+  assert.equal(await cli.text([...whole, '-b', old]), await cli.text(whole))
+  const stale = await reader.start(verify).ended()
+  assert.deepEqual(
+    [stale.code, stale.stdout.split('\n')[0]],
+    [1, `differs: orders-0: offset ${end} is only in the source`],
+  )
 })
 
 it('A standby region, 150 ms away, and the loss of the first', async () => {

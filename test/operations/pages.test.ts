@@ -68,6 +68,8 @@ const typedElsewhere: Readonly<Record<string, string>> = {
   'Back up a stateless cluster': 'test/operations/pages.test.ts',
   'A data directory is refused': 'test/clients/refused-disks.test.ts',
   'Move from Kafka': 'test/operations/links.test.ts',
+  'Go back to Kafka': 'test/operations/links.test.ts',
+  'Copy ACLs': 'test/operations/link-security.test.ts',
   'A standby region': 'test/operations/links.test.ts',
   'Add a tenant': 'test/clients/tenants.test.ts',
   'Import another registry': 'test/clients/cli-schemas.test.ts',

@@ -14,9 +14,12 @@ import { CliError, everyError } from '../terminal/failure.ts'
 import type { BrokerFlags } from '../terminal/options.ts'
 import { renewedTls } from './renewed-tls.ts'
 
-export interface LinkFlags extends BrokerFlags {
+export interface SourceFlags extends BrokerFlags {
   readonly from?: string
   readonly fromConfig?: string
+}
+
+export interface LinkFlags extends SourceFlags {
   readonly topics: string
   readonly exclude?: readonly string[]
   readonly groups: string
@@ -38,7 +41,7 @@ export function targetOf({ brokers }: BrokerFlags): RemoteCluster {
   return clusterAt('the target', parseBrokers(brokers), kafkaSecurity(), '--client-config', givenFile()?.path)
 }
 
-export function sourceOf({ from, fromConfig }: LinkFlags): RemoteCluster {
+export function sourceOf({ from, fromConfig }: SourceFlags): RemoteCluster {
   const file = fromConfig === undefined ? null : readClientFile(fromConfig)
   const brokers = from ?? file?.brokers
   if (!brokers)

@@ -1,0 +1,32 @@
+import assert from 'node:assert/strict'
+import { it } from 'node:test'
+import { world } from '../../link/testing/world.ts'
+import { operations, permissions } from '../../security/acl.ts'
+import { aclsOf } from '../../security/acl-spec.ts'
+import { createAcls, planAcls } from './acl-plan.ts'
+
+const secured = {
+  'authorizer.class.name': 'org.apache.kafka.metadata.authorizer.StandardAuthorizer',
+  'super.users': 'User:ANONYMOUS',
+}
+const many = Array.from({ length: 1200 }, (_, i) =>
+  aclsOf({ user: 'a', operations: [operations.READ], topic: `t${i}` }),
+).flat()
+
+it('no allow is copied unless all denies are', async () => {
+  await using w = await world(secured)
+  const count = async () => (await planAcls(w.target, w.target, () => true)).present
+  const refused = many.slice(0, 1).map(acl => ({ ...acl, permission: permissions.DENY, resourceName: '' }))
+  await assert.rejects(createAcls(w.target, [...many, ...refused]), /refuses an ACL of User:a/)
+  assert.equal(await count(), 0)
+  await createAcls(w.target, many)
+  assert.equal(await count(), many.length)
+})
+
+it('a cluster without an authorizer does not pass for one without ACLs', async () => {
+  await using w = await world()
+  await assert.rejects(
+    planAcls(w.target, w.target, () => true),
+    /SECURITY_DISABLED/,
+  )
+})

@@ -1,0 +1,120 @@
+/** One of the two clusters of a verification. It only reads. */
+import { noTopicId, type TopicId } from '../../base/ids.ts'
+import { apis } from '../../wire/api-keys.ts'
+import { kafkaErrors } from '../../wire/kafka-errors.ts'
+import { listOffsetsTimes } from '../../wire/messages/list-offsets.ts'
+import { type ClusterMetadata, errorText, LinkError, messageOf, type RemoteCluster } from '../remote-cluster.ts'
+
+export interface Place {
+  readonly topic: string
+  readonly partition: number
+}
+
+export interface Bounds {
+  readonly start: number
+  /** The last stable offset: all transactions below it have ended. */
+  readonly stable: number
+  readonly end: number
+}
+
+export interface Finding {
+  /** `unknown` could not be compared. A `note` does not fail the verification. */
+  readonly kind: 'different' | 'unknown' | 'note'
+  readonly text: string
+}
+
+/** A failure that a retry would not change. */
+export class Unreadable extends Error {}
+
+export const nameOf = ({ topic, partition }: Place): string => `${topic}-${partition}`
+
+const fetchWaitMs = 500
+
+export class Side {
+  readonly cluster: RemoteCluster
+  topics: ReadonlyMap<string, ClusterMetadata['topics'][number]> = new Map()
+  /** From the first metadata, so that a topic which is created again meanwhile is not read in its place. */
+  #ids: ReadonlyMap<string, TopicId> | null = null
+
+  constructor(cluster: RemoteCluster) {
+    this.cluster = cluster
+  }
+
+  async refresh(): Promise<void> {
+    if (this.#ids !== null) this.cluster.rotate()
+    const { topics } = await this.cluster.metadata(null)
+    this.topics = new Map(topics.map(one => [one.name ?? '', one]))
+    this.#ids ??= new Map(topics.map(one => [one.name ?? '', one.topicId]))
+  }
+
+  /** For each place its bounds, or why they are unknown. */
+  async bounds(places: readonly Place[]): Promise<(Bounds | string)[]> {
+    // In this order, they ascend even while the logs grow.
+    const starts = await this.#offsets(places, listOffsetsTimes.earliest, 0)
+    const stables = await this.#offsets(places, listOffsetsTimes.latest, 1)
+    const ends = await this.#offsets(places, listOffsetsTimes.latest, 0)
+    return places.map(place => {
+      const all = [starts, stables, ends].map(found => found.get(nameOf(place)) ?? 'it has no leader')
+      const [start, stable, end] = all as [number, number, number]
+      const problem = all.find(one => typeof one === 'string')
+      return problem === undefined
+        ? { start, stable, end }
+        : `${this.cluster.name} does not return its offsets: ${problem}`
+    })
+  }
+
+  /** Returns null if the offset is out of range. */
+  async fetch(place: Place, fetchOffset: number, isCommitted: boolean, maxBytes: number) {
+    const { topic, partition } = place
+    const { leaderId, leaderEpoch: currentLeaderEpoch } = this.#leaderOf(place)
+    const topicId = this.#ids?.get(topic) ?? noTopicId
+    const topics = [
+      { topic, topicId, partitions: [{ partition, currentLeaderEpoch, fetchOffset, partitionMaxBytes: maxBytes }] },
+    ]
+    const request = { maxWaitMs: fetchWaitMs, minBytes: 1, maxBytes, isolationLevel: Number(isCommitted), topics }
+    const response = await this.cluster.ask(leaderId, apis.fetch, request, topicId === noTopicId ? 12 : 13)
+    const result = response.responses[0]?.partitions[0]
+    if (result?.errorCode === 0) return result
+    if (result?.errorCode === kafkaErrors.OFFSET_OUT_OF_RANGE) return null
+    const why = `${this.cluster.name} refuses a fetch: ${errorText(result ?? response)}`
+    throw result?.errorCode === kafkaErrors.TOPIC_AUTHORIZATION_FAILED ? new Unreadable(why) : new LinkError(why)
+  }
+
+  async #offsets(places: readonly Place[], timestamp: number, isolationLevel: number) {
+    const found = new Map<string, number | string>()
+    const askLeader = async ([leader, led]: [number, Place[]]) => {
+      if (leader < 0) return
+      const topics = [...Map.groupBy(led, ({ topic }) => topic)].map(([name, some]) => ({
+        name,
+        partitions: some.map(one => ({
+          partitionIndex: one.partition,
+          currentLeaderEpoch: this.#leaderOf(one).leaderEpoch,
+          timestamp,
+        })),
+      }))
+      const response = await this.cluster
+        .ask(leader, apis.listOffsets, { replicaId: -1, isolationLevel, topics }, 7)
+        .catch(messageOf)
+      if (typeof response === 'string') for (const one of led) found.set(nameOf(one), response)
+      else {
+        for (const { name, partitions } of response.topics)
+          for (const one of partitions)
+            found.set(
+              `${name}-${one.partitionIndex}`,
+              one.errorCode === 0 && one.offset >= 0 ? one.offset : errorText(one),
+            )
+      }
+    }
+    await Promise.all([...Map.groupBy(places, one => this.#leaderOf(one).leaderId)].map(askLeader))
+    return found
+  }
+
+  #leaderOf({ topic, partition }: Place) {
+    return (
+      this.topics.get(topic)?.partitions.find(one => one.partitionIndex === partition) ?? {
+        leaderId: -1,
+        leaderEpoch: -1,
+      }
+    )
+  }
+}
