@@ -107,6 +107,11 @@ describe('a lookup finds', () => {
     default: [avro('double', { default: '0.5' }), avro('double', { default: 0.5 })],
     order: [avro('int', { order: 'ASCENDING', aliases: ['b', 'b'] }), avro('int', { aliases: ['b'] })],
     map: [order('message L {} map<string, L> m = 1;'), order('map<string, L> m = 1; message L {}')],
+    // The descriptor of a DynamicMessage names its entries unlike protoc.
+    entry: [
+      order('map<string, bool> m = 1;'),
+      order('repeated mEntry m = 1; message mEntry { option map_entry = true; string key = 1; bool value = 2; }'),
+    ],
     option: [order('option (unknown) = { a: 1 b { c: 2 } };'), order('option (unknown) = { a: 1, b: { c: 2 } };')],
   } as const
   for (const [name, [written, printed]] of Object.entries(printedByJava)) {

@@ -61,7 +61,8 @@ it('each id keeps its schema, and only a producer whose indexes it does not fit 
   assert.deepEqual(await register(2, schemasOf('mixed').slice(5)), await register(1, schemasOf('mixed').slice(5)))
   await at(2).ok('PUT /mode/imported', { mode: 'IMPORT' })
   const imported = { ...avroOf('i'), id: 999, guid: '0123abcd-0000-1111-2222-333344445555' }
-  assert.match(await at(2).refuses(503, 'POST /subjects/imported/versions', imported), /earlier release/)
+  for (const schema of [imported, { ...payments('imported').ofJava, id: 998 }])
+    assert.match(await at(2).refuses(503, 'POST /subjects/imported/versions', schema), /earlier release/)
 
   for (const node of [1, 3]) await upgrade(node)
   for (const elsewhere of [false, true])

@@ -9,7 +9,7 @@ import type { RegistryView } from './view.ts'
 const conflictsMax = 20
 
 /** A node of release 0.4.0 would not find a schema whose map entries were moved, and would add it again. */
-const movedEntries = { level: schemaGuids, name: 'Agreed message indexes' }
+const movedEntries = { level: schemaGuids, name: 'Imports of schemas with a map field before a nested message' }
 
 /** Undefined for a schema that does not parse. */
 const likenesses = new WeakMap<StoredSchema, Likeness | undefined>()
@@ -44,6 +44,13 @@ export class Candidate {
     const [identity, former] = [await this.#identify(), await this.#former()]
     const { hash, text } = former && (this.#isUpgrading || this.#view.stored.hasHash(former.hash)) ? former : identity
     return { hash, text, problem: identity.problem, type: this.#source.type, references: this.#references }
+  }
+
+  /** An imported id cannot be replaced after the upgrade, as that of a producer is. */
+  async requireAgreedIndexes(): Promise<void> {
+    const { former } = await this.#identify()
+    const refusal = former && this.#view.context.deps.storage.features.whyOutdated(movedEntries)
+    if (refusal) throw new RegistryError('unavailable', refusal.message)
   }
 
   async #identify(): Promise<Identity> {

@@ -61,6 +61,7 @@ export async function importVersion(view: RegistryView, subject: string, given: 
   const result = { id, version: 0, isNew: false, lacksGuid: false, problem: null as string | null }
   await change(view, subject, async () => {
     const candidate = new Candidate(view, given, true)
+    await candidate.requireAgreedIndexes()
     const { problem, ...own } = await candidate.identified()
     const isKnown = (await candidate.findExactly([{ id }])) !== undefined
     if (!isKnown && (await candidate.findRenumbered([{ id }]))) {

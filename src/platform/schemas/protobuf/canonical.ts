@@ -2,12 +2,13 @@
 import { type File, oneofOf, type Range, type Reserving, type Symbols } from './descriptor.ts'
 import { isPlaceholder, withoutEntries } from './indexes.ts'
 import { type Declaration, declarationsOf } from './names.ts'
-import { printOptions } from './options.ts'
+import { isMapEntry, printOptions } from './options.ts'
 import { headerLines } from './print.ts'
 
-export const canonicalFile = (file: File, symbols: Symbols): string => linesOf(declarationsOf(file), symbols)
+export const canonicalFile = (file: File, symbols: Symbols): string =>
+  linesOf(declarationsOf(file), symbols).sort().join('\n')
 
-/** The same without what clients change as they print a file: the positions of map entries, and optional punctuation. */
+/** The same without what clients change as they print a file: the positions and spelling of map entries, and optional punctuation. */
 export function contentOf(file: File, symbols: Symbols): string {
   const declarations = declarationsOf(file).flatMap(each => {
     const written = each.element.written?.map(tokens => tokens.filter(token => !/^[,;:]$/.test(token)))
@@ -17,17 +18,21 @@ export function contentOf(file: File, symbols: Symbols): string {
       ? []
       : ({ ...each, element: { ...each.element, written, messages } } as Declaration)
   })
+  const spelled = (name: string) =>
+    isMapEntry(symbols, name) ? name.replace(/\w+$/, last => last.toLowerCase()) : name
   return linesOf(declarations, symbols)
+    .map(line => line.replace(/(?<=")\.[\w.]+Entry\b/g, spelled))
+    .sort()
+    .join('\n')
 }
 
-function linesOf(declarations: readonly Declaration[], symbols: Symbols): string {
-  const lines = declarations.flatMap(each => {
+function linesOf(declarations: readonly Declaration[], symbols: Symbols): string[] {
+  return declarations.flatMap(each => {
     const options = printOptions(symbols, each.kind, each.element)
     // A field names its oneof. Compilers differ in the names of those that they generate.
     if (each.kind === 'Oneof' && options.length === 0) return []
     return JSON.stringify([each.path, each.kind, options, ...detailsOf(each, symbols)])
   })
-  return lines.sort().join('\n')
 }
 
 function detailsOf({ kind, element, scope }: Declaration, symbols: Symbols): unknown[] {
