@@ -19,7 +19,12 @@ const count = Number(parseArgs({ options: { schemas: { type: 'string', default: 
 const loaded = new Set<string>()
 registerHooks({
   load(url, context, next) {
-    if (/avsc|protobufjs|ajv|platform\/schemas|broker\/registry|compute\/schema-/.test(url)) loaded.add(url)
+    if (
+      /avsc|protobufjs|ajv|platform\/schemas|services\/registry\/(?!handler|messages|summary)|compute\/schema-/.test(
+        url,
+      )
+    )
+      loaded.add(url)
     return next(url, context)
   },
 })

@@ -229,7 +229,11 @@ describe('the schema registry', () => {
         await user.refuses(40301, key.replace(':subject', 'wages-value').replace(':version', '1'), body)
       }
     }
-    await ada.refuses(40301, 'PUT /config/orders-value', { compatibility: 'NONE' })
+    const { guid } = await admin.ok(`GET /schemas/ids/${hidden}`)
+    await acme.refuses(40301, `GET /schemas/guids/${guid}`)
+    assert.deepEqual(await acme.ok(`GET /schemas/guids/${guid}/ids`), [])
+    for (const body of [{ compatibility: 'NONE' }, { normalize: true }])
+      await ada.refuses(40301, 'PUT /config/orders-value', body)
     await ada.refuses(40301, 'DELETE /subjects/orders-value')
     await acme.ok('DELETE /subjects/acme.orders-key')
 
