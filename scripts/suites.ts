@@ -8,11 +8,11 @@ export const root = join(import.meta.dirname, '..')
 export const suites: Readonly<Record<string, readonly string[]>> = {
   // Simulator runs, planted bugs and long random walks. They need CPU time, and wait for nothing.
   simulated: [
-    'src/sim/full/{forwarding,health-deadline,losses,metadata-log,nodes,zones}.test.ts',
+    'src/sim/full/{forwarding,losses,metadata-log,nodes,zones}.test.ts',
     'src/sim/full/{diskless,links,scenarios}/*.test.ts',
     'src/sim/cores/{mutants,scenarios}/*.test.ts',
     'src/sim/single/{determinism,mutants,store-hours}.test.ts',
-    'src/sim/{large,search}/*.test.ts',
+    'src/sim/search/*-model.test.ts',
     'src/**/{walk,random-walk,soundness}.test.ts',
     'src/{raft/core,log/recovery}.test.ts',
   ],
@@ -20,8 +20,10 @@ export const suites: Readonly<Record<string, readonly string[]>> = {
   integration: [
     'src/**/cluster.test.ts',
     'src/broker/{broker,elastic,admin/broker-config-changes,relay/relay,relay/retries,request/nearest-replica}.test.ts',
-    'src/{config/min-insync,coordinator/groups/staged-offsets,link/link,services/text/takes}.test.ts',
-    'src/engine/{reassignments,replaced-disks,shrinking,stale-leader,unknown-producers}.test.ts',
+    'src/{config/min-insync,coordinator/groups/staged-offsets,link/differences,link/link}.test.ts',
+    'src/services/{activity/activity,dedup/deduplicator,schedules/schedules,text/takes}.test.ts',
+    'test/idle-entries.test.ts',
+    'src/engine/{reassignments,remote-reads,replaced-disks,shrinking,stale-leader,unknown-producers}.test.ts',
     'src/engine/{health/clock-skew,health/survival,integrity/integrity,partition/transactions}.test.ts',
     'src/engine/compaction/{compaction,lag,tenant-pressure}.test.ts',
     'src/engine/tiering/{cleaner,local-retention,scrub,uploader}.test.ts',
@@ -32,8 +34,8 @@ export const suites: Readonly<Record<string, readonly string[]>> = {
     'test/{cli,downgrade,must-end,oauth-tokens,produce-order,registry*,released*,repeated-options}.test.ts',
     'src/server/data-dir/{last-writes,lock,take-data-dir}.test.ts',
     'src/platform/native/*.test.ts',
-    'src/server/{net/file-responses,peers/network}.test.ts',
-    'src/platform/disk/slow-removal.test.ts',
+    'src/server/{net/file-responses,net/unsent-bytes,peers/network,peers/tls-transport}.test.ts',
+    'src/{cli/cluster/processes,platform/compute/compute,platform/disk/slow-removal,security/users}.test.ts',
   ],
   test: ['src/**/*.test.ts', 'test/*.test.ts'],
   store: ['test/store/*.test.ts'],
