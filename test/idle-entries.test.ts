@@ -9,8 +9,6 @@ import { clientOf, noCompute } from '../src/broker/testing/test-broker.ts'
 import { TestStorage } from '../src/broker/testing/test-storage.ts'
 import { TransactionClient } from '../src/broker/testing/transaction-client.ts'
 import { brokerConfigs } from '../src/config/configs.ts'
-import { topologyBytes } from '../src/coordinator/groups/streams/records.ts'
-import { wordCount } from '../src/coordinator/groups/streams/testing/topologies.ts'
 import { ManualClock } from '../src/sim/testing/clock.ts'
 import { apis } from '../src/wire/api-keys.ts'
 import { kafkaErrorName } from '../src/wire/kafka-errors.ts'
@@ -67,8 +65,9 @@ for (const kind of Object.keys(idleEntries) as IdleKind[]) {
       let count = 0
       for (; count < 100 && (await node.use(count)) === 'NONE'; count++) codes.add(notes()[0]?.code)
       assert.deepEqual([...codes], [undefined, 'COORDINATOR_FILLING', 'COORDINATOR_FULL'])
-      const ofTopology = kind === 'streams' ? topologyBytes(wordCount('app', topic)) : 0
+      const ofTopology = kind === 'streams' ? 400 : 0
       assert.ok(count >= 5_000 / (kind === 'id' ? 200 : 600 + ofTopology), `only ${count} fit`)
+      assert.ok(node.usage().bytes > count * ofTopology, 'a packed topology counts')
       const { errorCode, errorMessage = config } = await (idleEntries[kind] as typeof idleEntries.simple)(node, count)
       assert.equal(kafkaErrorName(errorCode), 'POLICY_VIOLATION')
       assert.equal(logged.length, 1)
