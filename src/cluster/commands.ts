@@ -124,6 +124,8 @@ export const links = 13
 export const schemaRegistry = 13
 /** The feature level for merging the segments of tiered topics, and those that compaction has emptied. */
 export const merges = 14
+/** The feature level for copied batches with timestamps beyond 2^53. Earlier releases could not seal their segments. */
+export const hugeTimestamps = 14
 /** The feature level for the GUIDs of imported schemas, which earlier releases would drop. */
 export const schemaGuids = 14
 /** The config that a topic has if it is or was linked (`config/topic-link.ts`). */

@@ -7,6 +7,7 @@
  */
 import type { Offset } from '../../base/ids.ts'
 import { peekRope } from '../../base/rope.ts'
+import { hugeTimestamps } from '../../cluster/commands.ts'
 import type { LinkState } from '../../config/topic-link.ts'
 import { within } from '../../engine/api/deadline.ts'
 import type { PartitionStore, Storage } from '../../engine/api/storage.ts'
@@ -34,7 +35,7 @@ const fillersReadMax = 1024
 const pollMs = 10
 const problemCharsMax = 500
 
-const hugeTimes = { level: 14, name: 'Copies of timestamps beyond 2^53' }
+const hugeTimes = { level: hugeTimestamps, name: 'Copies of timestamps beyond 2^53' }
 const notLeader = failure('NOT_LEADER_OR_FOLLOWER', 'this node does not lead the partition')
 const timedOut = failure('REQUEST_TIMED_OUT', 'the partition did not commit its batches in time')
 const notLinked = failure('POLICY_VIOLATION', 'the topic is not linked, or has been promoted')
