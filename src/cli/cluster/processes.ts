@@ -78,7 +78,8 @@ export function runProcesses(options: ProcessesOptions, onStop: (ask: () => void
           later(effect.ms, { type: 'rested', node: effect.node })
           return
         case 'limit the stop':
-          later(effect.ms, { type: 'stop now' })
+          // Running nodes keep this process alive. After the last one, nothing waits for the limit.
+          later(effect.ms, { type: 'stop now' }).unref()
           return
         case 'say':
           options.say(effect.text)
