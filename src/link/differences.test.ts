@@ -4,6 +4,7 @@ import { describe, it } from 'node:test'
 import { ropeOf } from '../base/rope.ts'
 import { readCommitted } from '../broker/testing/committed-reader.ts'
 import { decompress } from '../platform/compute/decompress.ts'
+import { messageCodecs } from '../platform/compute/message-codecs.ts'
 import { copyOffsetsApi } from '../services/links/messages.ts'
 import { type SourceLog, withoutEpoch } from '../sim/full/links/source.ts'
 import { apis } from '../wire/api-keys.ts'
@@ -13,6 +14,7 @@ import { readRecords } from '../wire/records.ts'
 import { catchUp } from './promotion.ts'
 import { oldMessages } from './testing/old-messages.ts'
 import { inTransaction, world } from './testing/world.ts'
+import { Verification } from './verify/verify.ts'
 
 type World = Awaited<ReturnType<typeof world>>
 
@@ -210,6 +212,13 @@ describe('a compacted source', () => {
     const wanted = oldMessages.flatMap(([, ...texts]) => texts.map(text => text.replace(/\d{19}/, `${2 ** 53 - 1}`)))
     assert.deepEqual(records, [...wanted, '85 7 new=new'])
     assert.equal(batches[5]?.readBigInt64BE(35), 1_700_000_000_123_456_789n)
+    const verification = new Verification({
+      ...{ ...w.waiting, source: w.copier().source, target: w.target, codecs: messageCodecs, ignoredConfigs: [] },
+      ...{ hasTopic: () => true, hasGroup: () => true, onBytes() {} },
+      onFinding: ({ text }) => assert.fail(text),
+    })
+    await verification.run()
+    assert.equal(verification.counts.get('t')?.equal, records.length)
   })
 })
 
