@@ -16,7 +16,7 @@ import {
   groupMetadataValue,
   keyKinds,
   offsetCommitKey,
-  offsetCommitValue,
+  storedOffsetValue,
   writtenVersions,
 } from '../src/coordinator/groups/model/offsets-format.ts'
 import { transactionLogKey, transactionLogValue } from '../src/coordinator/transactions/transactions-format.ts'
@@ -234,7 +234,7 @@ describe('docs/formats/consumer-offsets.md', () => {
 
   it('has the fields of keys and values', () => {
     assert.deepEqual(fieldsUnder('Key of an offset'), fieldsOf(offsetCommitKey))
-    assert.deepEqual(fieldsUnder('Value of an offset'), fieldsOf(offsetCommitValue))
+    assert.deepEqual(fieldsUnder('Value of an offset'), fieldsOf(storedOffsetValue))
     assert.deepEqual(fieldsUnder('Key of a group'), fieldsOf(groupMetadataKey))
     assert.deepEqual(fieldsUnder('Value of a group'), fieldsOf(groupMetadataValue))
   })

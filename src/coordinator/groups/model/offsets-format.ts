@@ -62,7 +62,7 @@ const offsetValueTable = {
 } as const
 export const offsetCommitValue = message(offsetValueTable)
 /** With tidelog's own tag, far from those of Kafka, whose readers skip it. */
-const storedOffsetValue = message({
+export const storedOffsetValue = message({
   ...offsetValueTable,
   body: { ...offsetValueTable.body, isCopied: tagged(10_000, 4, bool, false) },
 })
