@@ -52,7 +52,7 @@ export class DeadLetterSweeper {
 
   async #sweep(): Promise<void> {
     const { coordinated, leaders } = this.#deps
-    const pending = (await coordinated.needingLeader()).values()
+    const pending = coordinated.needingLeader().values()
     const describeNext = async () => {
       for (const { partition, ...queue } of pending)
         if (!this.#isClosed) await leaders.describe({ ...queue, partitions: [{ partition, isStored: true }] })

@@ -423,6 +423,12 @@ export class GroupCoordinator implements AsyncDisposable {
     return { error, groups }
   }
 
+  /** The queues of the groups that `list` has. */
+  *watchedQueues(): ReturnType<GroupShard['watchedQueues']> {
+    for (const shard of this.#topicManager.all())
+      if (shard.isLoaded) for (const one of shard.watchedQueues()) if (!one[0].startsWith(retryGroupPrefix)) yield one
+  }
+
   async deleteGroup(groupId: string): Promise<DeleteResponse> {
     const shard = this.#topicManager.current(await this.#shard(groupId, false))
     if (typeof shard === 'string') return { error: shard }

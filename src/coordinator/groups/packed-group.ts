@@ -25,13 +25,19 @@ import { nextExpiryMs } from './classic/expiry.ts'
 import type { Group, Offsets } from './classic/state.ts'
 import { decodeRecord } from './kinds.ts'
 import type { GroupRecord } from './model/group-record.ts'
+import type { WatchedQueue } from './model/membership.ts'
 import { encodeGroupRecord } from './model/offsets-format.ts'
 import type { GroupType } from './model/requests.ts'
 
 const part = <const T extends Table>(name: string, body: T) =>
   message({ name, apiKey: 0, versions: [0, 0], flexibleSince: 0, body })
 
-const summaryPart = part('PackedGroupSummary', { type: string, protocolType: string, expiryMs: float64 })
+const summaryPart = part('PackedGroupSummary', {
+  type: string,
+  protocolType: string,
+  expiryMs: float64,
+  queues: array(struct({ topicId: uuid, partition: int32, idleThrough: float64 })),
+})
 const value = struct({
   offset: float64,
   leaderEpoch: int32,
@@ -68,6 +74,7 @@ export function packGroup(group: Group): string {
     type: membership?.type ?? 'classic',
     protocolType: (membership ?? group).protocolType ?? '',
     expiryMs: nextExpiryMs(group) ?? Number.POSITIVE_INFINITY,
+    queues: membership?.watchedQueues?.() ?? [],
   })
   const topics = Array.from(group.offsets, ([topic, values]) => ({
     topic,
@@ -84,7 +91,12 @@ export function packGroup(group: Group): string {
   return flattenRope(to.finish()).toString('latin1')
 }
 
-export function summaryOf(packed: string): { type: GroupType; protocolType: string; expiryMs: number } {
+export function summaryOf(packed: string): {
+  type: GroupType
+  protocolType: string
+  expiryMs: number
+  queues: readonly WatchedQueue[]
+} {
   return readBody(summaryPart, 0, readerOf(packed)) as ReturnType<typeof summaryOf>
 }
 

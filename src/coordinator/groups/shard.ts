@@ -28,7 +28,7 @@ import { listed } from './classic/queries.ts'
 import { exists, type Group, type GroupSettings, keptBytes, newGroup, type Offsets } from './classic/state.ts'
 import { kindOfRecord } from './kinds.ts'
 import type { GroupRecord } from './model/group-record.ts'
-import type { GroupKind, KindDeps, Membership } from './model/membership.ts'
+import type { GroupKind, KindDeps, Membership, WatchedQueue } from './model/membership.ts'
 import type { ListedGroup } from './model/requests.ts'
 import { isPackable, mayUseTopic, packGroup, summaryOf, unpackOffsets, unpackRecords } from './packed-group.ts'
 
@@ -221,6 +221,11 @@ export class GroupShard {
       const { type, protocolType } = summaryOf(packed)
       yield { groupId, type: shared(type), protocolType: shared(protocolType), state: 'Empty' }
     }
+  }
+
+  *watchedQueues(): Generator<readonly [groupId: string, readonly WatchedQueue[]]> {
+    for (const [groupId, { group }] of this.#kept) yield [groupId, group.membership?.watchedQueues?.() ?? []]
+    for (const [groupId, packed] of this.#packed.entries()) yield [groupId, summaryOf(packed).queues]
   }
 
   /** Delivers an event to a group. Responses arrive through the `answer` callback, now or later. */

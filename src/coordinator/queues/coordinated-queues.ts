@@ -5,7 +5,6 @@
 
 import { newGroups } from '../../engine/api/features.ts'
 import type { Storage } from '../../engine/api/storage.ts'
-import { type Clock, sleep } from '../../io/clock.ts'
 import type { GroupCoordinator } from '../groups/coordinator.ts'
 import { isInternalGroup } from '../groups/model/internal-groups.ts'
 import { isRefused, type Refused, refusal } from '../groups/model/membership.ts'
@@ -15,24 +14,18 @@ import type { Fenced, Outcomes, Portion, Reset } from '../groups/share/stored-qu
 
 export interface ShareQueueCoordinatorDeps {
   readonly storage: Storage
-  readonly clock: Clock
   readonly groups: GroupCoordinator
 }
 
 /** The longest group id that a record key can hold. */
 const groupIdBytesMax = 32_767
-/** Reading an idle group unpacks it, so a search of all groups pauses, and leaves most of the time to clients. */
-const groupsPerPause = 100
-const pauseMs = 100
 
 export class ShareQueueCoordinator {
   readonly #storage: Storage
-  readonly #clock: Clock
   readonly #groups: GroupCoordinator
 
-  constructor({ storage, clock, groups }: ShareQueueCoordinatorDeps) {
+  constructor({ storage, groups }: ShareQueueCoordinatorDeps) {
     this.#storage = storage
-    this.#clock = clock
     this.#groups = groups
   }
 
@@ -97,17 +90,12 @@ export class ShareQueueCoordinator {
    * Returns the queues, in the share groups that this node coordinates, that have dead records not yet written to the
    * dead-letter topic, or unfinished records that retention has deleted.
    */
-  async needingLeader(): Promise<(QueueId & { readonly groupId: string })[]> {
+  needingLeader(): (QueueId & { readonly groupId: string })[] {
     const pending = []
-    let count = 0
-    for (const { groupId, type } of (await this.#groups.list()).groups) {
-      if (type !== shareKind.type) continue
-      if (++count % groupsPerPause === 0) await sleep(this.#clock, pauseMs)
-      const found = await this.#groups.read(shareKind, groupId, ({ queues }) => [...queues.states()])
-      if (isRefused(found) && found.error === 'COORDINATOR_NOT_AVAILABLE') break
-      for (const { topicId, partition, state, start } of isRefused(found) ? [] : found) {
-        const logStart = this.#storage.topicById(topicId)?.partitions[partition]?.logStartOffset ?? 0
-        if (state.details.deadCount > 0 || start < logStart) pending.push({ groupId, topicId, partition })
+    for (const [groupId, queues] of this.#groups.watchedQueues()) {
+      for (const { topicId, partition, idleThrough } of queues) {
+        const logStart = this.#storage.topicById(topicId)?.partitions[partition]?.logStartOffset ?? -1
+        if (idleThrough < logStart) pending.push({ groupId, topicId, partition })
       }
     }
     return pending

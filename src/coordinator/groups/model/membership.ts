@@ -93,6 +93,8 @@ export interface Membership extends OffsetRules {
    * keep only its `records`, and load them again when the group is used.
    */
   readonly isPackable?: boolean
+  /** The group's queues. A packed group has these in its summary, so that a sweep need not unpack it. */
+  watchedQueues?(): WatchedQueue[]
   /** The memory that the members use. Read after every step, so it must be cheap. */
   readonly keptBytes: number
   /**
@@ -219,4 +221,11 @@ export interface KindRequest<M extends Membership, R> {
   /** The approximate memory that the request adds, checked against the node's limit for members. Defaults to 0. */
   readonly bytes?: number
   run(membership: M, step: Step, request: Pending<R>): void
+}
+
+export interface WatchedQueue {
+  readonly topicId: TopicId
+  readonly partition: number
+  /** The queue needs its leader once the log start offset is above this. -1 if it has dead letters to write. */
+  readonly idleThrough: number
 }

@@ -8,7 +8,7 @@ import type { KafkaErrorName } from '../../../wire/kafka-errors.ts'
 import { partitionFor } from '../../state/topic-manager.ts'
 import { HeartbeatGroup } from '../heartbeat/group.ts'
 import type { KindRecord } from '../model/group-record.ts'
-import type { GroupKind, KindDeps, Membership, Step } from '../model/membership.ts'
+import type { GroupKind, KindDeps, Membership, Step, WatchedQueue } from '../model/membership.ts'
 import type { GroupState } from '../model/requests.ts'
 import { type ShareDetails, shareTables } from './member-records.ts'
 import { ShareProtocol } from './members.ts'
@@ -59,6 +59,14 @@ export class ShareGroup implements Membership {
 
   get isPackable(): boolean {
     return this.queues.isPackable
+  }
+
+  watchedQueues(): WatchedQueue[] {
+    return Array.from(this.queues.states(), ({ topicId, partition, state, start }) => ({
+      topicId,
+      partition,
+      idleThrough: state.details.deadCount > 0 ? -1 : start,
+    }))
   }
 
   get keptBytes(): number {
