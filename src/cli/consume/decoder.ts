@@ -3,15 +3,8 @@
  * broker, and load only when a record needs them. What cannot be decoded stays as it is, with the reason.
  */
 import { exitCodes } from '../../base/errors.ts'
-import {
-  type Decoded,
-  type Framed,
-  framedIn,
-  type KnownSchema,
-  namesOf,
-  type SchemaKey,
-  unknownSchema,
-} from '../../io/schemas.ts'
+import { type Framed, framedIn } from '../../io/schema-framing.ts'
+import { type Decoded, type KnownSchema, namesOf, type SchemaKey, unknownSchema } from '../../io/schemas.ts'
 import { nodeClock } from '../../platform/clock.ts'
 import { SchemaProcess } from '../../platform/compute/schema-process.ts'
 import type { Address } from '../../platform/sockets/address.ts'

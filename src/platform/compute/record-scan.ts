@@ -17,15 +17,8 @@ import type {
   TransactionState,
   UnreadableBatch,
 } from '../../io/record-scan.ts'
-import {
-  type Decoded,
-  type DecodedFields,
-  type Framed,
-  framedIn,
-  namesOf,
-  type SchemaKey,
-  unknownSchema,
-} from '../../io/schemas.ts'
+import { type Framed, framedIn } from '../../io/schema-framing.ts'
+import { type Decoded, type DecodedFields, namesOf, type SchemaKey, unknownSchema } from '../../io/schemas.ts'
 import { ProtocolError } from '../../wire/protocol-error.ts'
 import { WireReader } from '../../wire/reader.ts'
 import {

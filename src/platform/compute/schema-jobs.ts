@@ -1,10 +1,10 @@
 /** Parses, compares and converts schemas, and decodes records. Only `schema-worker.ts` loads this. */
 import { createHash } from 'node:crypto'
 import { asError, TidelogError } from '../../base/errors.ts'
+import type { Framed } from '../../io/schema-framing.ts'
 import {
   type Decoded,
   entriesLastMark,
-  type Framed,
   type Identity,
   isSerialized,
   type KnownSchema,
