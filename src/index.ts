@@ -21,12 +21,11 @@ export type {
   Timing,
 } from './client/transport.ts'
 export type { ErrorListener, Handler, Worker, WorkOptions } from './client/worker.ts'
+export type { Appended } from './embed/append.ts'
 export {
-  type Appended,
   type EmbeddedBroker,
   type LagOptions,
   type ProduceOptions,
-  type Snapshot,
   startBroker,
   type TopicOptions,
 } from './embed/broker.ts'
@@ -45,5 +44,6 @@ export {
 export type { BrokerStartOptions } from './embed/options.ts'
 export type { ReadOptions } from './embed/reading.ts'
 export type { Bytes, ConsumedRecord, ProducerRecord } from './embed/records.ts'
+export type { Snapshot } from './embed/snapshot.ts'
 export type { ClientTls, TlsOptions } from './embed/tls.ts'
 export type { Rule } from './embed/users.ts'

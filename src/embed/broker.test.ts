@@ -8,8 +8,9 @@ import { eventually } from '../../test/support/waiting.ts'
 import { apis } from '../wire/api-keys.ts'
 import { buildBatch } from '../wire/build-batch.ts'
 import { kafkaErrorName } from '../wire/kafka-errors.ts'
-import { type EmbeddedBroker, Snapshot, startBroker } from './broker.ts'
+import { type EmbeddedBroker, startBroker } from './broker.ts'
 import { MemoryDisk } from './memory-disk.ts'
+import { Snapshot } from './snapshot.ts'
 
 const portOf = ({ bootstrap }: EmbeddedBroker) => Number(bootstrap.split(':')[1])
 const connect = (broker: EmbeddedBroker) => KafkaClient.connect(portOf(broker))

@@ -5,42 +5,34 @@
 
 import type { AssembledBroker } from '../assembly/broker.ts'
 import { TidelogError } from '../base/errors.ts'
-import type { TopicId } from '../base/ids.ts'
 import { OpenQueues } from '../client/open-queues.ts'
 import { type OpenQueue, queueOpener } from '../client/queue.ts'
-import { loadIdentity } from '../cluster/identity.ts'
-import { proposeAtLevel } from '../engine/api/propose-at-level.ts'
 import type { Engine } from '../engine/engine.ts'
-import { type Clock, sleep } from '../io/clock.ts'
-import type { Disk } from '../io/disk.ts'
+import { sleep } from '../io/clock.ts'
 import { nodeClock } from '../platform/clock.ts'
-import { nodeRandom } from '../platform/random.ts'
 import { addressText } from '../platform/sockets/address.ts'
-import { type EnterCluster, enterCluster } from '../server/cluster.ts'
-import { makeDataDir } from '../server/data-dir/data-dir.ts'
-import { openLog as openServerLog } from '../server/logging/log.ts'
-import { Server } from '../server/server.ts'
-import type { Reopening } from '../server/stateless.ts'
-import { batchesOf } from '../services/gateway/add-records.ts'
+import type { Server } from '../server/server.ts'
 import type { Gateway } from '../services/gateway/gateway.ts'
-import type { NewRecord } from '../services/gateway/new-records.ts'
-import { type Call, RequestRecorder } from './calls.ts'
+import { type Appended, append } from './append.ts'
+import type { Call, RequestRecorder } from './calls.ts'
 import { orThrow, shown, wrongUse } from './failure.ts'
 import { withWorkingSockets } from './fake-ticks.ts'
-import { FatalErrorState } from './fatal-error.ts'
-import { Faults } from './faults.ts'
-import { PausableRequestGate } from './gate.ts'
+import type { FatalErrorState } from './fatal-error.ts'
+import type { Faults } from './faults.ts'
+import type { PausableRequestGate } from './gate.ts'
 import { ProcessKeepAlive } from './keep-alive.ts'
 import { lagOf } from './lag.ts'
 import { type BrokerStartOptions, type CheckedOptions, checkNames, checkOptions, wholeOption } from './options.ts'
+import { type BrokerParts, type Member, openParts } from './parts.ts'
 import { embeddedTransport, lastJobs } from './queue-transport.ts'
 import { type ReadOptions, type ReadSource, readingEnded, readTopic } from './reading.ts'
 import { type ConsumedRecord, newRecord, type ProducerRecord } from './records.ts'
-import { directoryStorage, type EmbeddedStorage, memoryStorage, type StorageSnapshot } from './storage.ts'
+import { Resets } from './resets.ts'
+import type { Snapshot } from './snapshot.ts'
+import type { EmbeddedStorage } from './storage.ts'
 import { withStore } from './store.ts'
 import { type ClientTls, clientTls, type EmbeddedTls } from './tls.ts'
-import { changeAcl, createMissingUsers, type GivenUsers, putUser, type Rule, removeUser } from './users.ts'
-import { ByteLimitedTaskQueue } from './window.ts'
+import { changeAcl, createMissingUsers, putUser, type Rule, removeUser } from './users.ts'
 
 /** Options of `createTopic`. */
 export interface TopicOptions {
@@ -58,45 +50,11 @@ export interface ProduceOptions {
   readonly partition?: number
 }
 
-/** The position of an appended record. */
-export interface Appended {
-  readonly partition: number
-  readonly offset: number
-}
-
 export interface LagOptions {
   /** Counts only these topics. Defaults to all topics for which the group has committed offsets. */
   readonly topics?: readonly string[]
   /** How long to wait before throwing `TIMED_OUT`. Defaults to 10 s. */
   readonly timeoutMs?: number
-}
-
-/** A saved broker state. It is valid only for the broker that created it, and is deleted when that broker closes. */
-export class Snapshot {
-  readonly #kept: StorageSnapshot
-
-  /** Use the broker's `snapshot()` to create one. */
-  constructor(kept: StorageSnapshot) {
-    this.#kept = kept
-  }
-
-  /** @internal */
-  get kept(): StorageSnapshot {
-    return this.#kept
-  }
-}
-
-/**
- * The dependencies that make a broker a node of an in-process cluster (`cluster.ts`).
- * @internal
- */
-export interface Member {
-  readonly disk: Disk
-  readonly clock: Clock
-  readonly enterCluster: EnterCluster
-  /** Aborts the broker's start before it has begun to serve. */
-  readonly signal: AbortSignal
-  readonly reopening: Reopening
 }
 
 /** The principal of the embedding program's own calls. */
@@ -107,8 +65,6 @@ const lagPollMs = 10
 const topicOptionNames: ReadonlySet<string> = new Set(['partitions', 'configs'] satisfies (keyof TopicOptions)[])
 const produceOptionNames: ReadonlySet<string> = new Set(['partition'] satisfies (keyof ProduceOptions)[])
 const lagOptionNames: ReadonlySet<string> = new Set(['topics', 'timeoutMs'] satisfies (keyof LagOptions)[])
-/** The maximum bytes that one `produce` call has in flight; a fraction of the log cache. */
-const appendBytesMax = 4 << 20
 
 /**
  * Starts a broker in this process and resolves when it serves Kafka clients. One process can run many brokers. The
@@ -157,42 +113,37 @@ export class EmbeddedBroker implements AsyncDisposable {
   readonly #recorder: RequestRecorder
   readonly #faults: Faults
   readonly #fate: FatalErrorState
-  readonly #isMember: boolean
-  readonly #isStateless: boolean
+  readonly #resets: Resets
   readonly #removeStore: () => Promise<void>
-  readonly #users: GivenUsers
   readonly #tls: EmbeddedTls | null
   /**
    * The cached in-process API (produce, fetch, admin) of the current broker instance. A reset replaces that instance.
    */
   #gateway: { readonly of: AssembledBroker; readonly gateway: Gateway } | null = null
-  readonly #snapshots = new WeakSet<Snapshot>()
-  /** Serializes the operations that replace the broker: snapshot, reset and wipe. */
-  #exchanging: Promise<unknown> = Promise.resolve()
   #closing: Promise<void> | null = null
 
-  private constructor(deps: {
-    server: Server
-    place: EmbeddedStorage
-    gate: PausableRequestGate
-    recorder: RequestRecorder
-    faults: Faults
-    fate: FatalErrorState
-    isMember: boolean
-    options: CheckedOptions
-    removeStore: () => Promise<void>
-  }) {
-    this.#isStateless = deps.options.settings.isStateless === true
-    this.#removeStore = deps.removeStore
-    this.#server = deps.server
-    this.#place = deps.place
-    this.#gate = deps.gate
-    this.#recorder = deps.recorder
-    this.#faults = deps.faults
-    this.#fate = deps.fate
-    this.#isMember = deps.isMember
-    this.#users = deps.options.users
-    this.#tls = deps.options.tls
+  private constructor(
+    parts: BrokerParts,
+    options: CheckedOptions,
+    isMember: boolean,
+    removeStore: () => Promise<void>,
+  ) {
+    this.#removeStore = removeStore
+    this.#server = parts.server
+    this.#place = parts.place
+    this.#gate = parts.gate
+    this.#recorder = parts.recorder
+    this.#faults = parts.faults
+    this.#fate = parts.fate
+    this.#tls = options.tls
+    this.#resets = new Resets({
+      ...parts,
+      users: options.users,
+      isMember,
+      isStateless: options.settings.isStateless === true,
+      gateway: () => this.#currentGateway(),
+      assertOpen: () => this.#assertOpen(),
+    })
   }
 
   /** @internal */
@@ -202,68 +153,15 @@ export class EmbeddedBroker implements AsyncDisposable {
     member?: Member,
     removeStore = async () => {},
   ): Promise<EmbeddedBroker> {
-    const { dir, memoryBytesMax, callsMax, logLevel, settings, sizes } = options
-    // The directory must exist before its disk is inspected.
-    if (dir !== null) await makeDataDir(dir)
-    const place = dir === null ? memoryStorage(memoryBytesMax, nodeRandom) : directoryStorage(dir, nodeRandom)
-    const recorder = new RequestRecorder(callsMax, nodeClock.nowMs)
-    const opened: { server: Server | null; gate: PausableRequestGate | null; broker: EmbeddedBroker | null } = {
-      server: null,
-      gate: null,
-      broker: null,
-    }
-    const faults = new Faults(nodeClock, () => opened.server?.dropConnections())
-    const failed = new AbortController()
-    const fate = new FatalErrorState(error => {
-      // Rejects a start that is still waiting for other brokers.
-      failed.abort(error)
+    let broker: EmbeddedBroker | undefined
+    const stop = (error: Error) => {
       onFatal?.(error)
       // Close the broker, so that no client gets a normal response after the failure.
-      opened.broker?.close().catch(() => {})
-    })
-    const server = await Server.open({
-      settings,
-      log: await openServerLog(logLevel, false),
-      onFatal: error => fate.met(error),
-      host: {
-        disk: member?.disk ?? (dir === null ? place.disk : null),
-        clock: member?.clock ?? nodeClock,
-        enterCluster: member?.enterCluster ?? enterCluster,
-        peersUseSockets: false,
-        // No native add-ons: an embedded broker may be closed while clients read, and must not run a C compiler to
-        // build them.
-        usesAddOns: false,
-        sizes,
-        service: broker => {
-          opened.gate = new PausableRequestGate(nodeClock, broker)
-          return opened.gate
-        },
-        pass: work => (opened.gate as PausableRequestGate).pass(work),
-      },
-      signal: member === undefined ? failed.signal : AbortSignal.any([failed.signal, member.signal]),
-      reopening: member?.reopening ?? {
-        discard: null,
-        onDiscard: () =>
-          fate.met(new TidelogError('CONFIG', 'Another process has taken over the store of this broker.')),
-      },
-      intercept: call => {
-        recorder.note(call)
-        return faults.meet(call)
-      },
-    })
-    opened.server = server
-    opened.broker = new EmbeddedBroker({
-      server,
-      place,
-      gate: opened.gate as PausableRequestGate,
-      recorder,
-      faults,
-      fate,
-      isMember: member !== undefined,
-      removeStore,
-      options,
-    })
-    const { broker } = opened
+      broker?.close().catch(() => {})
+    }
+    const parts = await openParts(options, stop, member)
+    const { server, fate } = parts
+    broker = new EmbeddedBroker(parts, options, member !== undefined, removeStore)
     try {
       // Create the initial SASL users, unless this broker is part of an embedded cluster. The cluster creates them once
       // all its brokers run.
@@ -425,21 +323,8 @@ export class EmbeddedBroker implements AsyncDisposable {
    * Saves the current state: topics, records and committed offsets. With in-memory storage this is cheap, because file
    * contents are shared rather than copied. With a data directory, requests wait while the directory is copied.
    */
-  async snapshot(): Promise<Snapshot> {
-    this.#assertOrdinary('snapshot')
-    const { isLive, disk } = this.#place
-    const kept = await this.#exchange(!isLive, async () => {
-      if (isLive) return this.#place.snapshot()
-      const keeping = Promise.withResolvers<StorageSnapshot>()
-      await this.#swap(async () => {
-        keeping.resolve(await this.#place.snapshot())
-        return disk
-      })
-      return keeping.promise
-    })
-    const snapshot = new Snapshot(kept)
-    this.#snapshots.add(snapshot)
-    return snapshot
+  snapshot(): Promise<Snapshot> {
+    return this.#resets.snapshot()
   }
 
   /**
@@ -450,42 +335,16 @@ export class EmbeddedBroker implements AsyncDisposable {
    * rejoin, and resume from the committed offsets. A consumer without a group keeps its position; if that is beyond the
    * log end, it gets an error and applies its `auto.offset.reset`.
    */
-  async reset(snapshot?: Snapshot): Promise<void> {
-    this.#assertOrdinary('reset')
-    if (snapshot !== undefined && !this.#snapshots.has(snapshot)) {
-      throw wrongUse('reset() needs a snapshot of this same broker.')
-    }
-    await this.#exchange(true, async () => {
-      const { engine } = this.#server
-      const clusterId = (await loadIdentity(this.#place.disk))?.clusterId as TopicId
-      // Clients keep producer ids and schema ids across the reset, so new ids must start above all that were given out.
-      const { nextId } = engine.node.metadata.registry
-      const { first: producerIdsEnd } = await engine.allocateProducerIds(1)
-      await this.#swap(() =>
-        snapshot === undefined ? this.#place.clear(clusterId) : this.#place.restore(snapshot.kept),
-      )
-      this.#server.engine.forgetProducers()
-      orThrow(await this.#currentGateway().dismissMembers())
-      if (snapshot === undefined) await createMissingUsers(this.engine.security, this.#users)
-      const { first } = await this.#server.engine.allocateProducerIds(1)
-      if (first < producerIdsEnd) await this.#server.engine.allocateProducerIds(producerIdsEnd - first)
-      const { node } = this.#server.engine
-      if (node.metadata.registry.nextId < nextId) await proposeAtLevel(node, node.metadata.registry.reservation(nextId))
-      this.#faults.clear()
-      this.#recorder.clear()
-    })
+  reset(snapshot?: Snapshot): Promise<void> {
+    return this.#resets.reset(snapshot)
   }
 
   /**
    * For a broker with `stateless: true`: empties its disk and restarts it from the object store. Nothing that was
    * acknowledged is lost. The port and connections stay open, as with `reset`.
    */
-  async wipe(): Promise<void> {
-    if (!this.#isStateless) throw wrongUse('wipe() needs a broker that was started with stateless: true.')
-    await this.#exchange(true, async () => {
-      await this.#emptyGate()
-      await this.#server.wipe(this.#place.disk)
-    })
+  wipe(): Promise<void> {
+    return this.#resets.wipe()
   }
 
   /**
@@ -528,7 +387,7 @@ export class EmbeddedBroker implements AsyncDisposable {
 
   async #close(): Promise<void> {
     if (this.#fate.error !== null) return this.#abandon()
-    await this.#exchanging.catch(() => {})
+    await this.#resets.finished()
     this.#faults.clear()
     try {
       await this.#server.close()
@@ -543,45 +402,6 @@ export class EmbeddedBroker implements AsyncDisposable {
     this.#server.dropConnections()
     await Promise.race([this.#server.close().catch(() => {}), sleep(nodeClock, abandonMs)])
     await this.#place.close()
-  }
-
-  /**
-   * Runs `work`, an operation that replaces the broker's data (snapshot, reset or wipe), after all earlier ones. With
-   * `isShut`, new client requests wait until `work` has finished.
-   */
-  #exchange<T>(isShut: boolean, work: () => Promise<T>): Promise<T> {
-    this.#assertOpen()
-    if (this.#isMember)
-      throw new TidelogError('REFUSED', 'The data of a single broker of a cluster cannot be replaced.')
-    if (isShut) this.#gate.shut()
-    const done = this.#exchanging
-      .catch(() => {})
-      .then(() => {
-        this.#assertOpen()
-        return work()
-      })
-      .finally(() => {
-        if (isShut) this.#gate.open()
-      })
-    this.#exchanging = done
-    return done
-  }
-
-  async #swap(change: Parameters<Server['swap']>[0]): Promise<void> {
-    await this.#emptyGate()
-    await this.#server.swap(change)
-  }
-
-  async #emptyGate(): Promise<void> {
-    await this.#gate.emptied(() => {
-      this.#faults.release()
-      return this.#server.broker.close()
-    })
-  }
-
-  #assertOrdinary(method: string): void {
-    if (this.#isStateless)
-      throw new TidelogError('REFUSED', `A stateless broker has no ${method}(): its state is in its store.`)
   }
 
   /** Runs a call of the embedding program. Like a client request, it waits for a reset in progress. */
@@ -618,37 +438,6 @@ export class EmbeddedBroker implements AsyncDisposable {
     if (this.#fate.error !== null) throw this.#fate.error
     if (this.#closing !== null) throw new TidelogError('CLOSED', 'The broker is closed.')
   }
-}
-
-/**
- * Appends the records in batches by partition, keeping their order. At most `appendBytesMax` are in flight. After a
- * batch fails, no further batch is started.
- */
-async function append(
-  gateway: Gateway,
-  topic: string,
-  records: readonly NewRecord[],
-  partition: number | undefined,
-): Promise<Appended[]> {
-  const found = orThrow(await gateway.find(topic)).topic
-  const unkeyed = records.some(({ key }) => key == null) ? (partition ?? gateway.partitionFor(found, null)) : 0
-  const places: Appended[] = []
-  const indexes = Map.groupBy(records.keys(), index => {
-    const key = records[index]?.key ?? null
-    return partition ?? (key === null ? unkeyed : gateway.partitionFor(found, key))
-  })
-  const window = new ByteLimitedTaskQueue(appendBytesMax)
-  for (const [index, members] of indexes) {
-    for (const { members: batch, bytes } of batchesOf(members, records, found)) {
-      await window.add(bytes, async () => {
-        const drafts = batch.map(member => records[member] as NewRecord)
-        const { baseOffset } = orThrow(await gateway.produce(topic, index, drafts))
-        for (const [i, member] of batch.entries()) places[member] = { partition: index, offset: baseOffset + i }
-      })
-    }
-  }
-  await window.emptied()
-  return places
 }
 
 /** Ignores the error of a coordinator that is still loading, so that the caller polls again. */

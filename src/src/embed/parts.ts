@@ -1,0 +1,87 @@
+/** Opens the server of an embedded broker, and connects it to the features for tests. */
+import { TidelogError } from '../base/errors.ts'
+import type { Clock } from '../io/clock.ts'
+import type { Disk } from '../io/disk.ts'
+import { nodeClock } from '../platform/clock.ts'
+import { nodeRandom } from '../platform/random.ts'
+import { type EnterCluster, enterCluster } from '../server/cluster.ts'
+import { makeDataDir } from '../server/data-dir/data-dir.ts'
+import { openLog as openServerLog } from '../server/logging/log.ts'
+import { Server } from '../server/server.ts'
+import type { Reopening } from '../server/stateless.ts'
+import { RequestRecorder } from './calls.ts'
+import { FatalErrorState } from './fatal-error.ts'
+import { Faults } from './faults.ts'
+import { PausableRequestGate } from './gate.ts'
+import type { CheckedOptions } from './options.ts'
+import { directoryStorage, type EmbeddedStorage, memoryStorage } from './storage.ts'
+
+/** The dependencies that make a broker a node of an in-process cluster (`cluster.ts`). */
+export interface Member {
+  readonly disk: Disk
+  readonly clock: Clock
+  readonly enterCluster: EnterCluster
+  /** Aborts the broker's start before it has begun to serve. */
+  readonly signal: AbortSignal
+  readonly reopening: Reopening
+}
+
+export interface BrokerParts {
+  readonly server: Server
+  readonly place: EmbeddedStorage
+  readonly gate: PausableRequestGate
+  readonly recorder: RequestRecorder
+  readonly faults: Faults
+  readonly fate: FatalErrorState
+}
+
+export async function openParts(
+  options: CheckedOptions,
+  onFatal: (error: Error) => void,
+  member?: Member,
+): Promise<BrokerParts> {
+  const { dir, memoryBytesMax, callsMax, logLevel, settings, sizes } = options
+  // The directory must exist before its disk is inspected.
+  if (dir !== null) await makeDataDir(dir)
+  const place = dir === null ? memoryStorage(memoryBytesMax, nodeRandom) : directoryStorage(dir, nodeRandom)
+  const recorder = new RequestRecorder(callsMax, nodeClock.nowMs)
+  const opened: { server: Server | null; gate: PausableRequestGate | null } = { server: null, gate: null }
+  const faults = new Faults(nodeClock, () => opened.server?.dropConnections())
+  const failed = new AbortController()
+  const fate = new FatalErrorState(error => {
+    // Rejects a start that is still waiting for other brokers.
+    failed.abort(error)
+    onFatal(error)
+  })
+  const server = await Server.open({
+    settings,
+    log: await openServerLog(logLevel, false),
+    onFatal: error => fate.met(error),
+    host: {
+      disk: member?.disk ?? (dir === null ? place.disk : null),
+      clock: member?.clock ?? nodeClock,
+      enterCluster: member?.enterCluster ?? enterCluster,
+      peersUseSockets: false,
+      // No native add-ons: an embedded broker may be closed while clients read, and must not run a C compiler to
+      // build them.
+      usesAddOns: false,
+      sizes,
+      service: broker => {
+        opened.gate = new PausableRequestGate(nodeClock, broker)
+        return opened.gate
+      },
+      pass: work => (opened.gate as PausableRequestGate).pass(work),
+    },
+    signal: member === undefined ? failed.signal : AbortSignal.any([failed.signal, member.signal]),
+    reopening: member?.reopening ?? {
+      discard: null,
+      onDiscard: () => fate.met(new TidelogError('CONFIG', 'Another process has taken over the store of this broker.')),
+    },
+    intercept: call => {
+      recorder.note(call)
+      return faults.meet(call)
+    },
+  })
+  opened.server = server
+  return { server, place, gate: opened.gate as PausableRequestGate, recorder, faults, fate }
+}
