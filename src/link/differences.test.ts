@@ -50,18 +50,40 @@ describe('a source that was trimmed beyond the copy', () => {
     )
   })
 
-  it('trims the copy too, if the gap has no offset for each abort marker', async () => {
-    await using w = await world()
-    const [log] = w.source.create('t') as [SourceLog]
+  /** The gap has one offset, and two transactions need an abort marker. */
+  async function smallGap(w: World, name: string) {
+    const [log] = w.source.create(name) as [SourceLog]
+    log.write(['only in the copy'])
     for (const id of [1, 2]) log.write(['early'], inTransaction(id))
-    await w.copy(log)
+    await w.copy(log, name)
     log.endTransaction(2, false)
     log.start = log.end
     for (const id of [1, 2]) log.write([`late ${id}`], inTransaction(id, 1))
     for (const id of [1, 2]) log.endTransaction(id, true)
-    await w.copy(log)
-    const read = await readCommitted(w.member(), 't', w.node.partition(1).logStartOffset)
-    assert.deepEqual(read, { values: ['late 1', 'late 2'], end: log.end })
+    return async function follow() {
+      await w.copy(log, name)
+      const read = await readCommitted(w.member(), name, w.node.partition(1, name).logStartOffset)
+      assert.deepEqual(read, { values: ['late 1', 'late 2'], end: log.end })
+    }
+  }
+
+  it('trims the copy of a repartition topic too, if the gap is too small for the abort markers', async () => {
+    await using w = await world()
+    await (await smallGap(w, 'app-counts-repartition'))()
+  })
+
+  it('keeps the records of another copy before such a gap, until an operator trims it', async () => {
+    await using w = await world()
+    const follow = await smallGap(w, 't')
+    const copier = w.copier()
+    void copier.run()
+    await w.until('a report', () => w.reports.length > 0)
+    copier.close()
+    assert.match(w.reports.join(), /has stopped: .*only this copy has .* before offset 3/)
+    assert.deepEqual((await readCommitted(w.member(), 't')).values, ['only in the copy'])
+    const topics = [{ name: 't', partitions: [{ partitionIndex: 0, offset: 3 }] }]
+    await w.member().ask(apis.deleteRecords, 2, { topics, timeoutMs: 5000 })
+    await follow()
   })
 })
 

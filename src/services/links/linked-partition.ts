@@ -39,6 +39,8 @@ const hugeTimes = { level: hugeTimestamps, name: 'Copies of timestamps beyond 2^
 const notLeader = failure('NOT_LEADER_OR_FOLLOWER', 'this node does not lead the partition')
 const timedOut = failure('REQUEST_TIMED_OUT', 'the partition did not commit its batches in time')
 const notLinked = failure('POLICY_VIOLATION', 'the topic is not linked, or has been promoted')
+const undecided = (count: number, end: number) =>
+  `the source may have deleted the outcome of ${count} open transactions, and only this copy has the records before offset ${end}`
 
 export class LinkedPartition {
   readonly #store: PartitionStore
@@ -133,7 +135,12 @@ export class LinkedPartition {
     const aborts = open.slice(0, deleted)
     const isTrimmed = aborts.length < open.length
     // Without an offset for each marker, the undecided records must go before anything follows them.
-    if (isTrimmed && (await store.deleteRecords(end)).logStartOffset < end) return timedOut
+    if (isTrimmed && store.logStartOffset < end) {
+      // Kafka Streams trims only what it has processed. Any other copy may be the last one of records that matter.
+      if (!this.#storage.topicById(store.topicId)?.name.endsWith('-repartition'))
+        return failure('INVALID_RECORD', undecided(open.length, end))
+      if ((await store.deleteRecords(end)).logStartOffset < end) return timedOut
+    }
     const rest = aborts.length === 0 ? found : batchesOf(request, end + aborts.length)
     const [batches, problem] = [[...aborts, ...rest.batches], rest.problem]
     // Offsets before the first record ever copied are not part of the log.
