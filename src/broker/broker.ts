@@ -99,6 +99,10 @@ export class Broker implements AsyncDisposable {
     return this.#handlerDeps.groups
   }
 
+  get fetchSessions(): BrokerDeps['fetchSessions'] {
+    return this.#handlerDeps.fetchSessions
+  }
+
   /** The stored state of queues, for tests and simulated clients. */
   get queueStore(): RoutedQueueStore {
     return this.#handlerDeps.queueStore

@@ -11,6 +11,7 @@ import type { Engine } from '../engine/engine.ts'
 import { sleep } from '../io/clock.ts'
 import { nodeClock } from '../platform/clock.ts'
 import { addressText } from '../platform/sockets/address.ts'
+import type { QueueCall } from '../server/queue-call.ts'
 import type { Server } from '../server/server.ts'
 import type { Gateway } from '../services/gateway/gateway.ts'
 import { type Appended, append } from './append.ts'
@@ -23,7 +24,7 @@ import type { PausableRequestGate } from './gate.ts'
 import { ProcessKeepAlive } from './keep-alive.ts'
 import { lagOf } from './lag.ts'
 import { type BrokerStartOptions, type CheckedOptions, checkNames, checkOptions, wholeOption } from './options.ts'
-import { type BrokerParts, type Member, openParts } from './parts.ts'
+import { type BrokerParts, type Member, openParts, principal } from './parts.ts'
 import { embeddedTransport, lastJobs } from './queue-transport.ts'
 import { type ReadOptions, type ReadSource, readingEnded, readTopic } from './reading.ts'
 import { type ConsumedRecord, newRecord, type ProducerRecord } from './records.ts'
@@ -57,8 +58,6 @@ export interface LagOptions {
   readonly timeoutMs?: number
 }
 
-/** The principal of the embedding program's own calls. */
-const principal = 'embedded'
 const abandonMs = 1000
 const lagTimeoutMsDefault = 10_000
 const lagPollMs = 10
@@ -104,7 +103,7 @@ export class EmbeddedBroker implements AsyncDisposable {
    *     await using worker = mail.work(job => send(job.value))
    */
   readonly queue: OpenQueue = queueOpener({
-    transport: () => embeddedTransport(work => this.withGateway(work)),
+    transport: () => embeddedTransport(async (work, call) => this.#pass(() => work(this.#currentGateway()), call)),
     open: this.#queues,
   })
   readonly #server: Server
@@ -114,6 +113,7 @@ export class EmbeddedBroker implements AsyncDisposable {
   readonly #faults: Faults
   readonly #fate: FatalErrorState
   readonly #resets: Resets
+  readonly #keptQueues: BrokerParts['keptQueues']
   readonly #removeStore: () => Promise<void>
   readonly #tls: EmbeddedTls | null
   /**
@@ -135,6 +135,7 @@ export class EmbeddedBroker implements AsyncDisposable {
     this.#recorder = parts.recorder
     this.#faults = parts.faults
     this.#fate = parts.fate
+    this.#keptQueues = parts.keptQueues
     this.#tls = options.tls
     this.#resets = new Resets({
       ...parts,
@@ -226,7 +227,7 @@ export class EmbeddedBroker implements AsyncDisposable {
     if (partitions !== undefined) wholeOption('partitions', partitions, 1, 10_000)
     const texts = Object.fromEntries(Object.entries(configs).map(([name, value]) => [name, String(value)]))
     const spec = { ...(partitions === undefined ? {} : { partitions }), configs: texts }
-    orThrow(await this.#pass(() => this.#currentGateway().createTopic(textOf(name, 'A topic'), spec)))
+    await this.#pass(() => this.#resets.createTopic(textOf(name, 'A topic'), spec))
   }
 
   /** Deletes a topic with all its records and its committed offsets. Throws `NOT_FOUND`. */
@@ -331,9 +332,10 @@ export class EmbeddedBroker implements AsyncDisposable {
    * Restores a snapshot, or empties the broker if none is given, for example between two tests. Also clears injected
    * faults and recorded calls. The users given to `startBroker` exist again.
    *
-   * The port and connections stay open. Requests in progress finish first, and new ones wait. Group members must
-   * rejoin, and resume from the committed offsets. A consumer without a group keeps its position; if that is beyond the
-   * log end, it gets an error and applies its `auto.offset.reset`.
+   * The port and connections stay open. Requests in progress finish first, and new ones wait. Running group
+   * consumers and queue workers get each later record once. Their topics stay, and the offsets of a consumer's topics
+   * go on where they were. A consumer without a group keeps its position; if that is beyond the log end, it gets an
+   * error and applies its `auto.offset.reset`.
    */
   reset(snapshot?: Snapshot): Promise<void> {
     return this.#resets.reset(snapshot)
@@ -405,9 +407,9 @@ export class EmbeddedBroker implements AsyncDisposable {
   }
 
   /** Runs a call of the embedding program. Like a client request, it waits for a reset in progress. */
-  #pass<T>(work: () => Promise<T>): Promise<T> {
+  #pass<T>(work: () => Promise<T>, call?: QueueCall<T>): Promise<T> {
     this.#assertOpen()
-    return this.#fate.unlessMet(() => this.#gate.pass(work))
+    return this.#fate.unlessMet(() => (call === undefined ? this.#gate.pass(work) : this.#keptQueues.pass(work, call)))
   }
 
   #currentGateway(): Gateway {

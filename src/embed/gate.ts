@@ -15,6 +15,11 @@ import type { ResponseSize } from '../server/net/connection-limits.ts'
 /** How long requests in progress may take to finish after the gate is shut. */
 const emptyMsMax = 5000
 
+const origins = new WeakMap<ConnectionContext, ConnectionContext>()
+
+/** For a connection as the broker sees it: a signal that aborts only when the client's socket closes. */
+export const closingOf = (visit: ConnectionContext): AbortSignal => (origins.get(visit) ?? visit).signal
+
 export class PausableRequestGate implements Service {
   readonly #clock: Clock
   readonly #service: ReturnType<typeof kafkaService>
@@ -99,6 +104,7 @@ export class PausableRequestGate implements Service {
     if (known !== undefined) return known
     const visit = visitOf(connection, this.#passing.signal)
     this.#visits.set(connection, visit)
+    origins.set(visit, connection)
     return visit
   }
 }

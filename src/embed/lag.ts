@@ -1,4 +1,5 @@
 /** Computes a group's lag: the distance from its committed offsets to the ends of the partitions. */
+import type { Offset } from '../base/ids.ts'
 import type { Gateway } from '../services/gateway/gateway.ts'
 import { lagIn } from '../services/gateway/lag.ts'
 import { orThrow } from './failure.ts'
@@ -23,8 +24,19 @@ export async function lagOf(
     const { topic } = orThrow(gateway.topic(name))
     for (const partition of topic.partitions) {
       const marks = orThrow(await gateway.marks(topic, partition))
-      lag = (lag ?? 0) + lagIn(marks, offsets[partition.index] ?? marks.logStartOffset, 'withDeleted')
+      const from = offsets[partition.index] ?? marks.logStartOffset
+      const next = from < marks.highWatermark ? await afterGap(gateway, name, partition.index, from) : from
+      lag = (lag ?? 0) + lagIn(marks, next, 'withDeleted')
     }
   }
   return lag
+}
+
+/** Skips the offsets without records at `from`. A reset leaves such gaps, and a consumer commits nothing for them. */
+async function afterGap(gateway: Gateway, topic: string, partition: number, from: Offset): Promise<Offset> {
+  for (let next = from; ; ) {
+    const read = await gateway.read({ topic, partition, from: next, bytesMax: 1, recordsMax: 1 })
+    if (read.error !== 'NONE' || read.records.length > 0 || read.next <= next) return next
+    next = read.next
+  }
 }

@@ -13,6 +13,8 @@ import { RequestRecorder } from './calls.ts'
 import { FatalErrorState } from './fatal-error.ts'
 import { Faults } from './faults.ts'
 import { PausableRequestGate } from './gate.ts'
+import { KeptGroups } from './kept-groups.ts'
+import { KeptQueues } from './kept-queues.ts'
 import type { CheckedOptions } from './options.ts'
 import { directoryStorage, type EmbeddedStorage, memoryStorage } from './storage.ts'
 
@@ -33,7 +35,12 @@ export interface BrokerParts {
   readonly recorder: RequestRecorder
   readonly faults: Faults
   readonly fate: FatalErrorState
+  readonly keptGroups: KeptGroups
+  readonly keptQueues: KeptQueues
 }
+
+/** The principal of the embedding program's own calls. */
+export const principal = 'embedded'
 
 export async function openParts(
   options: CheckedOptions,
@@ -46,7 +53,17 @@ export async function openParts(
   const place = dir === null ? memoryStorage(memoryBytesMax, nodeRandom) : directoryStorage(dir, nodeRandom)
   const recorder = new RequestRecorder(callsMax, nodeClock.nowMs)
   const opened: { server: Server | null; gate: PausableRequestGate | null } = { server: null, gate: null }
-  const faults = new Faults(nodeClock, () => opened.server?.dropConnections())
+  const gate = () => opened.gate as PausableRequestGate
+  const keptGroups = new KeptGroups()
+  const keptQueues: KeptQueues = new KeptQueues({
+    gate,
+    storage: () => server.engine,
+    gateway: () => server.broker.ownGateway(principal),
+  })
+  const faults = new Faults(nodeClock, () => {
+    keptGroups.forgetConnections()
+    opened.server?.dropConnections()
+  })
   const failed = new AbortController()
   const fate = new FatalErrorState(error => {
     // Rejects a start that is still waiting for other brokers.
@@ -70,7 +87,10 @@ export async function openParts(
         opened.gate = new PausableRequestGate(nodeClock, broker)
         return opened.gate
       },
-      pass: work => (opened.gate as PausableRequestGate).pass(work),
+      pass: (work, describe) => {
+        const call = opened.server === null ? null : describe?.()
+        return call == null ? gate().pass(work) : keptQueues.pass(work, call)
+      },
     },
     signal: member === undefined ? failed.signal : AbortSignal.any([failed.signal, member.signal]),
     reopening: member?.reopening ?? {
@@ -79,9 +99,13 @@ export async function openParts(
     },
     intercept: call => {
       recorder.note(call)
-      return faults.meet(call)
+      keptGroups.note(call)
+      const verdict = faults.meet(call)
+      if (verdict !== null)
+        void Promise.resolve(verdict).then(met => met?.do === 'drop' && keptGroups.forgetConnections())
+      return verdict
     },
   })
   opened.server = server
-  return { server, place, gate: opened.gate as PausableRequestGate, recorder, faults, fate }
+  return { server, place, gate: gate(), recorder, faults, fate, keptGroups, keptQueues }
 }

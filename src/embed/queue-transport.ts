@@ -10,14 +10,15 @@ import {
   type Transport,
 } from '../client/transport.ts'
 import type { Done, Refused } from '../engine/api/refusals.ts'
+import type { QueueCall } from '../server/queue-call.ts'
 import { addHeader } from '../services/dedup/marks.ts'
-import type { AddedRecord } from '../services/gateway/add-records.ts'
+import type { AddedRecord, AddedRecords } from '../services/gateway/add-records.ts'
 import type { Gateway } from '../services/gateway/gateway.ts'
 import { kindOfRefusal, type RefusalKind } from '../services/gateway/refusal-kinds.ts'
 import { queuesOf } from '../services/queues/service.ts'
 
 /** Runs `work` with the in-process API (`Gateway`) of a broker that is currently serving. */
-export type WithGateway = <T>(work: (gateway: Gateway) => Promise<T>) => Promise<T>
+export type WithGateway = <T>(work: (gateway: Gateway) => Promise<T>, call: QueueCall<T>) => Promise<T>
 
 /** Closing a broker or cluster waits only briefly for handlers: one may hang, or itself wait for the close. */
 export const lastJobs = { timeoutMs: 2_000 }
@@ -38,46 +39,61 @@ const controlsOf: (gateway: Gateway) => {
 } = queuesOf
 
 export function embeddedTransport(withGateway: WithGateway): Transport {
-  const ask = async <T>(work: (gateway: Gateway) => Promise<Done<T>>) => {
-    const done = await withGateway(work)
+  const ask = async <T>(call: QueueCall<object>, work: (gateway: Gateway) => Promise<Done<T>>) => {
+    const done = await withGateway<Done<T>>(work, call)
     if (done.error !== 'NONE') throw errorOf(done as Refused)
     return done as { readonly error: 'NONE' } & T
   }
   return {
     async control(group, name, body) {
-      const { error: _, ...result } = await ask<object>(gateway => controlsOf(gateway)[name](group, body))
+      const { error: _, ...result } = await ask<object>(callOf(name, group, body), gateway =>
+        controlsOf(gateway)[name](group, body),
+      )
       return result as never
     },
     async add(topic, records, once) {
-      const { places, refusal, basis } = await withGateway(gateway =>
-        gateway.addRecords(topic, records.map(recordOf), once),
+      const { places, refusal, basis } = await withGateway<AddedRecords>(
+        gateway => gateway.addRecords(topic, records.map(recordOf), once),
+        callOf('records', null, { topic }),
       )
       if (refusal?.error !== 'STALE_MEMBER_EPOCH') return { places, basis, error: refusal && errorOf(refusal) }
       return { places, basis, error: new TidelogError('OVERLOADED', refusal.message), isStale: true }
     },
     async take({ topic, group }, recordsMax, waitMs, signal) {
-      const taken = await ask(gateway => queuesOf(gateway).take({ groupId: group, topic, recordsMax, waitMs, signal }))
+      const request = { groupId: group, topic, recordsMax, waitMs, signal }
+      const taken = await ask(callOf('take', group, request), gateway => queuesOf(gateway).take(request))
       return taken.records.map(deliveryOf)
     },
     async acknowledge({ topic, group }, acknowledgements) {
-      const { results } = await ask(gateway => queuesOf(gateway).acknowledge(group, topic, acknowledgements))
+      const { results } = await ask(callOf('acknowledge', group, { topic }), gateway =>
+        queuesOf(gateway).acknowledge(group, topic, acknowledgements),
+      )
       return results.map(result => (result.error === 'NONE' ? result.lockMs : errorOf(result)))
     },
     async giveBack({ topic, group }, receipts) {
       const acknowledgements = receipts.map(receipt => ({ receipt, type: 'giveBack' as const }))
-      await ask(gateway => queuesOf(gateway).acknowledge(group, topic, acknowledgements))
+      await ask(callOf('acknowledge', group, { topic }), gateway =>
+        queuesOf(gateway).acknowledge(group, topic, acknowledgements),
+      )
     },
     async schedule(topic, name, timing, job) {
-      const { nextMs } = await ask(({ schedules }) => schedules.set(topic, name, timing, contentOf(job)))
+      const { nextMs } = await ask(callOf('schedule', null, { topic }), ({ schedules }) =>
+        schedules.set(topic, name, timing, contentOf(job)),
+      )
       return { nextMs }
     },
     async schedules(topic) {
-      return [...(await ask(({ schedules }) => schedules.list(topic))).schedules]
+      return [...(await ask(callOf('schedules', null, { topic }), ({ schedules }) => schedules.list(topic))).schedules]
     },
     async unschedule(topic, name) {
-      return (await ask(({ schedules }) => schedules.remove(topic, name))).removed
+      return (await ask(callOf('unschedule', null, { topic }), ({ schedules }) => schedules.remove(topic, name)))
+        .removed
     },
   }
+}
+
+function callOf<T extends object>(action: string, group: string | null, body: object): QueueCall<T> {
+  return { action, group, body, resultOf: done => ('error' in done && done.error !== 'NONE' ? null : done) }
 }
 
 function errorOf({ error, message }: Refused): TidelogError {

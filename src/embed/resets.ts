@@ -5,7 +5,10 @@ import { loadIdentity } from '../cluster/identity.ts'
 import { proposeAtLevel } from '../engine/api/propose-at-level.ts'
 import type { Server } from '../server/server.ts'
 import type { Gateway } from '../services/gateway/gateway.ts'
+import type { NewTopic } from '../services/gateway/topics.ts'
 import { orThrow, wrongUse } from './failure.ts'
+import type { KeptGroup } from './kept-groups.ts'
+import { describeTopics, type KeptTopic, redefineTopic, restoreTopic } from './kept-topics.ts'
 import type { BrokerParts } from './parts.ts'
 import { Snapshot } from './snapshot.ts'
 import type { StorageSnapshot } from './storage.ts'
@@ -23,6 +26,8 @@ interface Deps extends BrokerParts {
 export class Resets {
   readonly #deps: Deps
   readonly #snapshots = new WeakSet<Snapshot>()
+  /** The topics that exist only because the last reset has kept them. */
+  #keptTopics = new Set<TopicId>()
   /** Serializes the operations that replace the broker: snapshot, reset and wipe. */
   #exchanging: Promise<unknown> = Promise.resolve()
 
@@ -36,6 +41,7 @@ export class Resets {
     const kept = await this.#exchange(!isLive, async () => {
       if (isLive) return this.#deps.place.snapshot()
       const keeping = Promise.withResolvers<StorageSnapshot>()
+      await this.#emptyGate()
       await this.#swap(async () => {
         keeping.resolve(await this.#deps.place.snapshot())
         return disk
@@ -52,25 +58,23 @@ export class Resets {
     if (snapshot !== undefined && !this.#snapshots.has(snapshot)) {
       throw wrongUse('reset() needs a snapshot of this same broker.')
     }
-    await this.#exchange(true, async () => {
-      const { engine } = this.#deps.server
-      const clusterId = (await loadIdentity(this.#deps.place.disk))?.clusterId as TopicId
-      // Clients keep producer ids and schema ids across the reset, so new ids must start above all that were given out.
-      const { nextId } = engine.node.metadata.registry
-      const { first: producerIdsEnd } = await engine.allocateProducerIds(1)
-      await this.#swap(() =>
-        snapshot === undefined ? this.#deps.place.clear(clusterId) : this.#deps.place.restore(snapshot.kept),
-      )
-      this.#deps.server.engine.forgetProducers()
-      orThrow(await this.#deps.gateway().dismissMembers())
-      if (snapshot === undefined) await createMissingUsers(this.#deps.server.engine.security, this.#deps.users)
-      const { first } = await this.#deps.server.engine.allocateProducerIds(1)
-      if (first < producerIdsEnd) await this.#deps.server.engine.allocateProducerIds(producerIdsEnd - first)
-      const { node } = this.#deps.server.engine
-      if (node.metadata.registry.nextId < nextId) await proposeAtLevel(node, node.metadata.registry.reservation(nextId))
-      this.#deps.faults.clear()
-      this.#deps.recorder.clear()
+    const { server, gate, faults, keptGroups } = this.#deps
+    const { mayBeStarting } = keptGroups
+    await this.#exchange(!mayBeStarting, async () => {
+      faults.clear()
+      if (mayBeStarting) await keptGroups.started(server.broker.groups)
+      gate.shut()
+      await this.#reset(snapshot).finally(() => gate.open())
     })
+  }
+
+  /** A test may create its topics after each reset, whether or not the reset has kept them for a running client. */
+  async createTopic(name: string, wanted: NewTopic): Promise<void> {
+    const { server, gateway } = this.#deps
+    const id = server.engine.topicByName(name)?.id
+    if (id === undefined || !this.#keptTopics.has(id)) return void orThrow(await gateway().createTopic(name, wanted))
+    await redefineTopic(server.engine, gateway(), name, wanted)
+    this.#keptTopics.delete(id)
   }
 
   async wipe(): Promise<void> {
@@ -108,9 +112,45 @@ export class Resets {
     return done
   }
 
-  async #swap(change: Parameters<Server['swap']>[0]): Promise<void> {
+  async #reset(snapshot: Snapshot | undefined): Promise<void> {
+    const { server, place, gateway, users, keptGroups, recorder } = this.#deps
+    const clusterId = (await loadIdentity(place.disk))?.clusterId as TopicId
+    // Clients keep producer ids and schema ids across the reset, so new ids must start above all that were given out.
+    const { nextId } = server.engine.node.metadata.registry
+    const { first: producerIdsEnd } = await server.engine.allocateProducerIds(1)
+    const groups = await keptGroups.save(server.broker.groups)
     await this.#emptyGate()
-    await this.#deps.server.swap(change)
+    const topics = describeTopics(server.engine)
+    await this.#swap(() => (snapshot === undefined ? place.clear(clusterId) : place.restore(snapshot.kept)))
+    const { engine } = server
+    engine.forgetProducers()
+    orThrow(await gateway().dismissMembers())
+    if (snapshot === undefined) await createMissingUsers(engine.security, users)
+    const { first } = await engine.allocateProducerIds(1)
+    if (first < producerIdsEnd) await engine.allocateProducerIds(producerIdsEnd - first)
+    const { node } = engine
+    if (node.metadata.registry.nextId < nextId) await proposeAtLevel(node, node.metadata.registry.reservation(nextId))
+    await this.#keepClients(groups, topics)
+    recorder.clear()
+  }
+
+  async #keepClients(groups: readonly KeptGroup[], topics: ReadonlyMap<string, KeptTopic>): Promise<void> {
+    const { server, gateway, keptGroups, keptQueues } = this.#deps
+    const topicIds = () => new Set(server.engine.topics().flatMap(({ id, internal }) => (internal ? [] : id)))
+    const restored = topicIds()
+    const consumed = new Set(groups.flatMap(group => group.topics))
+    for (const topic of topics.values()) if (consumed.has(topic.name)) await restoreTopic(server.engine, topic)
+    for (const group of groups) await keptGroups.restore(server.broker.groups, gateway(), group)
+    await keptQueues.restore(topics)
+    this.#keptTopics = new Set([...topicIds()].filter(id => !restored.has(id)))
+  }
+
+  /** The gate must be empty. */
+  async #swap(change: Parameters<Server['swap']>[0]): Promise<void> {
+    const { server } = this.#deps
+    const { fetchSessions } = server.broker
+    await server.swap(change)
+    server.broker.fetchSessions.inherit(fetchSessions)
   }
 
   async #emptyGate(): Promise<void> {

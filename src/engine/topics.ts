@@ -38,7 +38,7 @@ export class TopicAdmin {
 
   async createTopic(spec: TopicSpec): Promise<CreateOutcome> {
     if (this.#deps.isClosing()) return { error: 'KAFKA_STORAGE_ERROR', message: 'the broker is stopping' }
-    const topicId = randomId(this.#deps.random)
+    const topicId = spec.id ?? randomId(this.#deps.random)
     const { partitions, assignments = [] } = spec
     const replication = this.#replication(spec.replicationFactor, spec)
     const unfit = replication.flush === 'store' ? await this.#deps.whyNotStored() : null

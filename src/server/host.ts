@@ -11,6 +11,7 @@ import { openFilesLimit } from '../platform/open-files.ts'
 import { type EnterCluster, enterCluster } from './cluster.ts'
 import { kafkaService } from './kafka/dispatch.ts'
 import type { Service } from './net/connection.ts'
+import type { Pass } from './queue-call.ts'
 import type { Settings } from './settings/types.ts'
 
 export interface Host {
@@ -27,10 +28,10 @@ export interface Host {
    */
   readonly service: (broker: () => AssembledBroker) => Service
   /**
-   * Runs each command of the text protocol, so that an embedding program can intercept it, as `service` allows for
-   * Kafka requests.
+   * Runs each command of the text protocol and each HTTP write, so that an embedding program can intercept it, as
+   * `service` allows for Kafka requests.
    */
-  readonly pass: <T>(work: () => Promise<T>) => Promise<T>
+  readonly pass: Pass
   readonly enterCluster: EnterCluster
   /** False if the other nodes are in this process. */
   readonly peersUseSockets: boolean

@@ -126,6 +126,15 @@ export class FetchSessions {
     if (session !== undefined && session.principal === principal) this.#drop(session)
   }
 
+  /** Takes over the sessions of a broker that a reset has replaced. Some clients pause when they lose theirs. */
+  inherit(former: FetchSessions): void {
+    for (const session of former.#sessions.values()) {
+      former.#drop(session)
+      this.#sessions.set(session.id, session)
+      this.#partitions += session.partitions.size
+    }
+  }
+
   #makeRoom(partitions: number): boolean {
     for (const oldest of this.#sessions.values()) {
       if (this.#fits(partitions)) return true

@@ -20,6 +20,7 @@ import { PendingRequests } from '../state/pending-requests.ts'
 import { CoordinatorStateLog } from '../state/state-log.ts'
 import { rewriteBytesWithinBudget, StateMemory } from '../state/state-memory.ts'
 import { type Refusal, StateTopicManager } from '../state/topic-manager.ts'
+import { recordsOf } from './classic/durable.ts'
 import type { DeleteResponse, GroupEvent, GroupResponse } from './classic/events.ts'
 import { stepGroup } from './classic/group.ts'
 import { takeOver, whyNotOfKind } from './classic/other-kinds.ts'
@@ -27,6 +28,7 @@ import { describe, type FirstOffsets, fetchOffsets, firstOffsets, view } from '.
 import { type Group, type GroupSettings, groupDefaults, newGroup } from './classic/state.ts'
 import { startStep } from './classic/step-context.ts'
 import { decodeRecord } from './kinds.ts'
+import type { GroupRecord } from './model/group-record.ts'
 import { isInternalGroup, retryGroupPrefix } from './model/internal-groups.ts'
 import {
   type GroupKind,
@@ -321,6 +323,17 @@ export class GroupCoordinator implements AsyncDisposable {
         step.respond(request, null)
       },
     }))
+  }
+
+  /** A consumer group's stored members and assignments, for `adoptMembers` after the reset of an embedded broker. */
+  async memberRecords(groupId: string): Promise<GroupRecord[]> {
+    const shard = this.#topicManager.current(await this.#shard(groupId, false))
+    return typeof shard === 'string' ? [] : recordsOf(this.#peek(shard, groupId)).filter(({ of }) => of !== 'offset')
+  }
+
+  async adoptMembers(groupId: string, records: readonly GroupRecord[]): Promise<KafkaErrorName> {
+    const shard = this.#topicManager.current(await this.#shard(groupId, true)) ?? 'COORDINATOR_NOT_AVAILABLE'
+    return typeof shard === 'string' ? shard : shard.adoptMembers(groupId, records)
   }
 
   /** Resolves when the offsets are durable. */

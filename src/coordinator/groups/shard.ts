@@ -276,6 +276,24 @@ export class GroupShard {
     }
   }
 
+  /** Gives an empty group the members in `records`, as a load would. No request may reach the group meanwhile. */
+  async adoptMembers(groupId: string, records: readonly GroupRecord[]): Promise<KafkaErrorName> {
+    const former = this.peek(groupId).membership?.tombstones() ?? []
+    const all: GroupRecord[] = [...former, { of: 'group', groupId, value: null }, ...records]
+    const { promise, resolve } = Promise.withResolvers<KafkaErrorName>()
+    this.#log.write(all, error => {
+      resolve(error)
+      if (error !== 'NONE') return
+      const empty = this.#take(groupId)
+      this.#forget(empty)
+      const group = this.#unpack(groupId)
+      for (const record of [...recordsOf(empty).filter(({ of }) => of === 'offset'), ...records])
+        loadRecord(group, record, null, kind => kind.create(groupId, this.#deps.kindDeps))
+      this.#step(group, { do: 'loaded' })
+    })
+    return promise
+  }
+
   topicDeleted(topic: string, topicId: TopicId): void {
     const tell = (groupId: string) => this.tell(groupId, { do: 'topicDeleted', topic, topicId })
     const packed = this.#packed.names(mayUseTopic(topic, topicId))

@@ -241,6 +241,8 @@ export interface RemoteReplicas {
 export type ReplicaRead = Pick<ReadOutcome, 'records'>
 
 export interface TopicSpec {
+  /** Random by default. Only the reset of an embedded broker creates a topic again under its id. */
+  readonly id?: TopicId | undefined
   readonly name: string
   readonly partitions: number
   readonly replicationFactor: number

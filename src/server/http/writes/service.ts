@@ -16,6 +16,7 @@ import { connectionOf } from '../../auth/caller.ts'
 import { PerClientGatewayCache } from '../../auth/caller-gateways.ts'
 import type { SharedLimits } from '../../net/listener.ts'
 import type { LongPolls } from '../../net/long-polls.ts'
+import type { Pass, QueueCall } from '../../queue-call.ts'
 import { refuseRaw } from '../answer.ts'
 import type { HttpAuthenticator, HttpCaller } from '../authenticator.ts'
 import { HttpProblem, problem, problemStatus } from '../problem.ts'
@@ -31,8 +32,7 @@ export interface HttpWriteServiceDeps {
   readonly subject: NodeAccess
   /** The pending long polls, shared with the read routes. */
   readonly waits: LongPolls
-  /** Runs `work`, but not while the broker is being replaced. */
-  readonly pass: <T>(work: () => Promise<T>) => Promise<T>
+  readonly pass: Pass
   readonly callers: HttpAuthenticator
   readonly changes: HttpAuditLog
   readonly limits: SharedLimits
@@ -136,7 +136,9 @@ export class HttpWriteService implements Writes {
       if (!(await exchange.read())) return
       // Check the credentials again, because the body may have taken seconds to arrive.
       callers.confirm(caller)
-      const reply = await pass(() => {
+      let parsed: unknown
+      const body = () => (parsed ??= exchange.parse())
+      const run = () => {
         const gateway = this.#gateways.of(subject.broker(), caller)
         return gateway.timed(() =>
           route.run({
@@ -148,19 +150,21 @@ export class HttpWriteService implements Writes {
             caller,
             sessions: callers.sessions(),
             seen: () => callerViewOf(subject, caller),
-            body: exchange.parse(),
+            body: body(),
             bodyBytes: exchange.bytes,
             responseBytesMax: Math.min(limits.responses.roomBytes, responseBytesMax),
             signal: () => {
+              if (wait !== null) return wait.signal
               // Free the body before a long poll, because producers need the request memory.
               exchange.release()
-              wait ??= waits.begin(() => callers.isValid(caller))
+              wait = waits.begin(() => callers.isValid(caller))
               exchange.watch(wait)
               return wait.signal
             },
           }),
         )
-      })
+      }
+      const reply = await pass(run, () => queueCallOf(found.key, params.name, body))
       if (wait !== null) this.#confirmAfterWait(caller, reply)
       changes.note(change, reply)
       exchange.respond(reply)
@@ -203,6 +207,13 @@ export class HttpWriteService implements Writes {
     const hint = `try again in ${Math.ceil(owedMs / 1000)} seconds`
     throw new HttpProblem('TOO_MANY', `${caller.principal} has exceeded a quota`, hint)
   }
+}
+
+function queueCallOf(key: string, name: string, body: () => unknown): QueueCall<Reply> | null {
+  const [, subject, action] = /^POST \/api\/v1\/(groups|topics)\/:name\/([\w-]+)$/.exec(key) ?? []
+  if (action === undefined) return null
+  const about = subject === 'groups' ? { group: name, body: Object(body()) } : { group: null, body: { topic: name } }
+  return { action, ...about, resultOf: reply => (reply.status === 200 ? Object(reply.body) : null) }
 }
 
 function decoded(encoded: FoundRoute['params']): PathParams {

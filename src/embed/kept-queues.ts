@@ -1,0 +1,121 @@
+/**
+ * Lets open queues outlive a reset, in this process and over HTTP. A queue that the reset has removed is set up again as
+ * it was opened: at once if a worker is waiting, and otherwise at its next call, so that unused queues leave no trace.
+ */
+import type { Storage } from '../engine/api/storage.ts'
+import { nodeClock } from '../platform/clock.ts'
+import type { QueueCall } from '../server/queue-call.ts'
+import type { Gateway } from '../services/gateway/gateway.ts'
+import { queuesOf } from '../services/queues/service.ts'
+import { orThrow } from './failure.ts'
+import type { PausableRequestGate } from './gate.ts'
+import { type KeptTopic, restoreTopic } from './kept-topics.ts'
+
+interface KnownQueue {
+  readonly group: string
+  /** The settings of all its `setup` calls. */
+  readonly setup: { readonly topic: string }
+  /** Its topic before the reset that removed the queue. Null while the queue exists. */
+  removed: KeptTopic | null
+  restoring?: Promise<void> | undefined
+}
+
+interface Deps {
+  gate(): PausableRequestGate
+  storage(): Storage
+  gateway(): Gateway
+}
+
+const queuesMax = 10_000
+const keyOf = (group: string | null, topic: unknown) => `${typeof topic === 'string' ? topic : ''} ${group}`
+
+export class KeptQueues {
+  readonly #deps: Deps
+  /** In the order of their latest `setup`. */
+  readonly #known = new Map<string, KnownQueue>()
+  /** The calls that are in progress, or wait for a reset. */
+  readonly #calls = new Set<Pick<QueueCall<never>, 'group' | 'body'>>()
+
+  constructor(deps: Deps) {
+    this.#deps = deps
+  }
+
+  /** Runs a call when no reset is in progress. A waiting take goes on after a reset, so its worker notices nothing. */
+  async pass<T>(work: () => Promise<T>, call: QueueCall<T>): Promise<T> {
+    const gate = this.#deps.gate()
+    const { action, body } = call
+    const untilMs = nodeClock.monotonicMs() + (typeof body.waitMs === 'number' ? body.waitMs : 0)
+    let passing = gate.passing
+    const attempt = async () => {
+      passing = gate.passing
+      const removed = this.#removedFor(call)
+      if (removed !== undefined) await this.#restore(removed)
+      const outcome = await work()
+      if (action === 'setup' && call.resultOf(outcome) !== null) this.#remember(call)
+      return outcome
+    }
+    if (action !== 'setup') this.#calls.add(call)
+    try {
+      for (;;) {
+        const outcome = await gate.pass(attempt)
+        if (action !== 'take' || !passing.aborted || call.resultOf(outcome)?.records?.length) return outcome
+        body.waitMs = Math.max(Math.ceil(untilMs - nodeClock.monotonicMs()), 0)
+      }
+    } finally {
+      this.#calls.delete(call)
+    }
+  }
+
+  /** Call at the end of a reset, with the topics from before it. */
+  async restore(before: ReadonlyMap<string, KeptTopic>): Promise<void> {
+    const { storage, gateway } = this.#deps
+    for (const [key, queue] of this.#known) {
+      const { group, setup } = queue
+      const id = storage().topicByName(setup.topic)?.id
+      const former = queue.removed ?? before.get(setup.topic)
+      const { queues } = await gateway().queueDeps.store.summaries(group)
+      if (queues.some(({ topicId }) => topicId === id)) queue.removed = null
+      // The program has deleted the topic itself.
+      else if (former === undefined) this.#known.delete(key)
+      else queue.removed = former
+    }
+    for (const { group, body } of this.#calls) {
+      const queue = this.#known.get(keyOf(group, body.topic))
+      if (queue?.removed) await this.#restore(queue)
+    }
+  }
+
+  #removedFor({ action, group, body: { topic } }: Omit<QueueCall<never>, 'resultOf'>): KnownQueue | undefined {
+    if (action === 'setup') return undefined
+    const named = this.#known.get(keyOf(group, topic))
+    if (named !== undefined) return named.removed === null ? undefined : named
+    const isMissing = typeof topic === 'string' && this.#deps.storage().topicByName(topic) === undefined
+    const fits = (queue: KnownQueue) =>
+      group === null
+        ? queue.setup.topic === topic && (isMissing || queue.restoring !== undefined)
+        : topic === undefined && queue.group === group
+    const latest = [...this.#known.values()].findLast(fits)
+    return latest?.removed === null ? undefined : latest
+  }
+
+  #restore(queue: KnownQueue): Promise<void> {
+    const { storage, gateway } = this.#deps
+    const setUp = async () => {
+      if (queue.removed !== null && storage().topicByName(queue.setup.topic) === undefined)
+        await restoreTopic(storage(), { ...queue.removed, id: undefined, ends: [] })
+      orThrow(await queuesOf(gateway()).setup(queue.group, queue.setup))
+    }
+    queue.restoring ??= setUp().finally(() => Object.assign(queue, { removed: null, restoring: undefined }))
+    return queue.restoring
+  }
+
+  #remember({ group, body }: Pick<QueueCall<never>, 'group' | 'body'>): void {
+    const key = keyOf(group, body.topic)
+    const known = this.#known.get(key)
+    const given = Object.fromEntries(Object.entries(body).filter(([, value]) => value != null))
+    const setup = { ...(known?.removed === null && known.setup), ...given, topic: String(body.topic) }
+    this.#known.delete(key)
+    this.#known.set(key, { group: String(group), setup, removed: null })
+    if (this.#known.size > queuesMax) this.#known.delete(this.#known.keys().next().value as string)
+  }
+}

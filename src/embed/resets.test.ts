@@ -1,0 +1,198 @@
+/** Clients that are started once, with their default settings, and run through resets. */
+import assert from 'node:assert/strict'
+import { describe, it } from 'node:test'
+import { Consumer } from '@platformatic/kafka'
+import kafkajs from 'kafkajs'
+import { KafkaClient } from '../../test/support/kafka-client.ts'
+import { tempDir } from '../../test/support/temp-dir.ts'
+import { eventually } from '../../test/support/waiting.ts'
+import { connect } from '../client/connection.ts'
+import { encodeConsumerAssignment } from '../coordinator/groups/model/assignment.ts'
+import { apis } from '../wire/api-keys.ts'
+import { type EmbeddedBroker, startBroker } from './broker.ts'
+
+async function withKafkajs({ bootstrap }: EmbeddedBroker, fromBeginning = false, groupId = 'app') {
+  const got: string[] = []
+  const consumer = new kafkajs.Kafka({ brokers: [bootstrap], logLevel: kafkajs.logLevel.NOTHING }).consumer({ groupId })
+  await consumer.subscribe({ topic: 't', fromBeginning })
+  await consumer.run({ eachMessage: async ({ message }) => void got.push(String(message.value)) })
+  return { got, consumer, [Symbol.asyncDispose]: () => consumer.disconnect() }
+}
+
+async function withPlatformatic({ bootstrap }: EmbeddedBroker, options = {}) {
+  const got: string[] = []
+  const consumer = new Consumer({ clientId: 'app', groupId: 'app', bootstrapBrokers: [bootstrap], ...options })
+  const stream = await consumer.consume({ topics: ['t'] })
+  stream.on('data', ({ value }) => got.push(String(value)))
+  consumer.on('client:performWithRetry:retry' as never, () => got.push('a retry'))
+  return { got, [Symbol.asyncDispose]: () => consumer.close(true) }
+}
+
+const until = (got: readonly unknown[], count: number) =>
+  eventually(20_000, `${count} values`, () => got.length >= count)
+
+async function stored(broker: EmbeddedBroker, topic = 't'): Promise<string[]> {
+  const values = []
+  for await (const { value } of broker.read(topic)) values.push(String(value))
+  return values
+}
+
+describe('a running consumer', { concurrency: true }, () => {
+  const clients = {
+    kafkajs: withKafkajs,
+    '@platformatic/kafka': withPlatformatic,
+    'the protocol of KIP-848': (broker: EmbeddedBroker) => withPlatformatic(broker, { groupProtocol: 'consumer' }),
+  }
+  for (const [name, start] of Object.entries(clients)) {
+    for (const place of start === withPlatformatic ? ['memory', 'a directory'] : ['memory']) {
+      it(`gets each record after a reset once: ${name}, in ${place}`, async () => {
+        await using dir = await tempDir()
+        await using broker = await startBroker({ storage: place === 'memory' ? place : { dir: dir.path } })
+        const empty = await broker.snapshot()
+        await broker.createTopic('t', { partitions: 2 })
+        await broker.produce('t', { value: 'seed' })
+        const seeded = await broker.snapshot()
+        await using app = await start(broker)
+        await broker.reset(seeded)
+        const joined = await broker.snapshot()
+        const sent: string[] = []
+        for (const snapshot of [joined, joined, undefined, seeded, empty, undefined]) {
+          await broker.reset(snapshot)
+          assert.deepEqual(await stored(broker), snapshot === joined || snapshot === seeded ? ['seed'] : [])
+          for (const partition of [0, 1, 1]) {
+            const value = String(sent.length)
+            await broker.produce('t', { value }, { partition })
+            await until(app.got, sent.push(value))
+          }
+          await broker.waitForLag('app')
+          assert.ok(broker.calls.every(({ api }) => api !== 'JoinGroup'))
+        }
+        assert.deepEqual(app.got, sent)
+      })
+    }
+  }
+
+  it('gets the first record although it has only just joined', async () => {
+    await using broker = await startBroker()
+    await broker.createTopic('t')
+    broker.faults.once('OffsetFetch', { delayMs: 60_000 })
+    await using app = await withKafkajs(broker)
+    await eventually(20_000, 'the lookup', () => broker.calls.some(({ api }) => api === 'OffsetFetch'))
+    await broker.reset()
+    await broker.produce('t', { value: 'first' })
+    await until(app.got, 1)
+  })
+
+  it('skips what the reset has removed, as a new group does, also after a dropped connection', async () => {
+    await using broker = await startBroker()
+    await broker.createTopic('t', { partitions: 2 })
+    await using app = await withKafkajs(broker)
+    await broker.reset()
+    broker.faults.always('Fetch', { drop: true })
+    broker.faults.dropConnections()
+    for (const partition of [0, 0, 1]) await broker.produce('t', { value: 'removed' }, { partition })
+    await broker.reset()
+    await using late = await withKafkajs(broker, true, 'late')
+    assert.deepEqual(await broker.produce('t', { value: 'new' }, { partition: 0 }), [{ partition: 0, offset: 2 }])
+    for (const group of ['app', 'late']) await broker.waitForLag(group, 0, { timeoutMs: 60_000 })
+    assert.deepEqual([app.got, late.got], [['new'], ['new']])
+  })
+
+  it('lets a test create its topic once after each reset, and leaves nothing when it has stopped', async () => {
+    await using broker = await startBroker()
+    await broker.createTopic('t', { partitions: 2 })
+    await using app = await withKafkajs(broker)
+    await broker.reset()
+    await assert.rejects(broker.createTopic('t', { partitions: 1 }), { code: 'REFUSED', message: /keeps its 2/ })
+    await assert.rejects(broker.createTopic('t', { configs: { wrong: 1 } }), { code: 'REFUSED' })
+    await broker.createTopic('t', { partitions: 2, configs: { 'max.message.bytes': 200 } })
+    await assert.rejects(broker.createTopic('t'), { code: 'ALREADY_EXISTS' })
+    await assert.rejects(broker.produce('t', { value: 'x'.repeat(200) }), { code: 'TOO_LARGE' })
+    await broker.produce('t', { value: 'x' })
+    await until(app.got, 1)
+    await app.consumer.disconnect()
+    await broker.reset()
+    assert.deepEqual(broker.engine.topics(), [])
+  })
+
+  it('is forgotten if it has ended without leaving its group', async () => {
+    await using broker = await startBroker()
+    await broker.createTopic('t')
+    {
+      await using client = await KafkaClient.connect(Number(broker.bootstrap.split(':')[1]))
+      const protocols = [{ name: 'range', metadata: Buffer.alloc(0) }]
+      const join = { groupId: 'app', sessionTimeoutMs: 600_000, memberId: '', protocolType: 'consumer', protocols }
+      const { memberId, generationId } = await client.call(apis.joinGroup, 2, { ...join, rebalanceTimeoutMs: 600_000 })
+      const assignments = [{ memberId, assignment: encodeConsumerAssignment([{ topic: 't', partitions: [0] }]) }]
+      await client.call(apis.syncGroup, 1, { groupId: 'app', memberId, generationId, assignments })
+    }
+    await broker.reset()
+    assert.deepEqual(broker.engine.topics(), [])
+  })
+})
+
+for (const way of ['in the process', 'over frames', 'over plain HTTP']) {
+  describe(`an open queue, ${way}`, () => {
+    async function start() {
+      const broker = await startBroker({ http: true })
+      const host =
+        way === 'in the process' ? broker : connect(broker.http as string, { upgrade: way === 'over frames' })
+      return { broker, queue: host.queue, [Symbol.asyncDispose]: () => host.close().then(() => broker.close()) }
+    }
+
+    it('keeps its worker and its settings, and forgets its ids and its pause', async () => {
+      await using site = await start()
+      const { broker } = site
+      const empty = await broker.snapshot()
+      const got: unknown[] = []
+      const queue = await site.queue('t', { partitions: 2, attempts: 1, deadLetters: 'dlq.t' })
+      const opened = await broker.snapshot()
+      queue.work(job => Promise.reject(new Error(`job ${job.value}`)), {
+        onError: error => void got.push(String(error)),
+      })
+      const resets = [undefined, opened, empty]
+      for (const [value, snapshot] of resets.entries()) {
+        await queue.pause()
+        await broker.reset(snapshot)
+        await broker.reset(snapshot)
+        assert.equal(broker.engine.topicByName('t')?.partitions.length, 2)
+        await queue.add({ value, id: 'same' })
+        await eventually(20_000, 'the dead letter', async () => (await queue.info()).dead === 1)
+        assert.deepEqual(await stored(broker, 'dlq.t'), [String(value)])
+      }
+      assert.deepEqual(
+        got,
+        resets.map((_, value) => `Error: job ${value}`),
+      )
+    })
+
+    it('without a worker comes back only when it is used', async () => {
+      await using site = await start()
+      const queue = await site.queue('t', { partitions: 3 })
+      const other = await site.queue('t', { group: 'other' })
+      await site.broker.reset()
+      await site.broker.reset()
+      assert.deepEqual(site.broker.engine.topics(), [])
+      await Promise.all([queue.add({ value: 1 }), other.add({ value: 2 })])
+      assert.deepEqual([(await queue.info()).ready, (await other.info()).ready], [2, 2])
+      await site.broker.reset()
+      await site.queue('t', { partitions: 1 })
+      assert.equal(site.broker.engine.topicByName('t')?.partitions.length, 1)
+      await site.broker.deleteTopic('t')
+      await assert.rejects(queue.add({ value: 1 }), { code: 'NOT_FOUND' })
+    })
+
+    it('does not let a job from before a reset finish the job in its place', async () => {
+      await using site = await start()
+      const queue = await site.queue('t', { partitions: 1 })
+      const take = async () => {
+        await site.broker.reset()
+        await queue.add({ value: 1 })
+        return (await queue.take({ waitMs: 20_000 }))[0]!
+      }
+      const [old, current] = [await take(), await take()]
+      await assert.rejects(old.accept(), { code: 'LOCK_LOST' })
+      await current.accept()
+    })
+  })
+}

@@ -1,0 +1,15 @@
+/** What an embedded broker learns about a call of a queue client, whether it comes over HTTP or from the same process. */
+
+export interface QueueCall<T> {
+  /** The last word of the HTTP route, such as `records`, `take` or `setup`. */
+  readonly action: string
+  /** Null for a call on a topic. */
+  readonly group: string | null
+  /** Not validated yet. A take reads `waitMs` each time that it runs. A call on a topic has only `topic`. */
+  readonly body: { readonly topic?: unknown; waitMs?: unknown }
+  /** Null if the call was refused. */
+  resultOf(outcome: T): { readonly records?: readonly unknown[] } | null
+}
+
+/** Runs `work`, but not while the broker is being replaced. `describe` returns null unless it is a queue's call. */
+export type Pass = <T>(work: () => Promise<T>, describe?: () => QueueCall<T> | null) => Promise<T>
