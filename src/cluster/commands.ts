@@ -128,6 +128,8 @@ export const merges = 14
 export const hugeTimestamps = 14
 /** The feature level for the GUIDs of imported schemas, which earlier releases would drop. */
 export const schemaGuids = 14
+/** The feature level for the options of single jobs, such as priorities, which earlier releases would ignore. */
+export const jobOptions = 14
 /** The config that a topic has if it is or was linked (`config/topic-link.ts`). */
 export const linkStateConfig = 'tidelog.link.state'
 export const offsetsTopicName = '__consumer_offsets'
@@ -602,6 +604,7 @@ const namesByType = new Map<number, CommandName>(
  */
 export function levelOf(command: Command): number {
   if (command.do === 'registerSchema' && command.guid) return schemaGuids
+  if (enablesPriorities(command)) return jobOptions
   if (holdsRetention(command)) return jobs
   if (hasLink(command)) return links
   if ('replication' in command && command.replication?.flush === 'store') return diskless
@@ -625,6 +628,10 @@ function isTieredTable(command: Command): boolean {
 const holdsRetention = (command: Command) =>
   (command.do === 'createTopic' || command.do === 'configureTopic') &&
   command.configs?.some(({ name, value }) => name === 'tidelog.retention.share.groups' && value !== '') === true
+
+const enablesPriorities = (command: Command) =>
+  (command.do === 'createTopic' || command.do === 'configureTopic') &&
+  command.configs?.some(({ name, value }) => name === 'tidelog.share.priority.enable' && /true/i.test(value)) === true
 
 const hasLink = (command: Command) =>
   (command.do === 'createTopic' || command.do === 'configureTopic') &&

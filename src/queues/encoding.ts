@@ -16,6 +16,7 @@ import { countOf, QueueState, uncovered } from './state.ts'
 import type {
   Assignment,
   Change,
+  Granted,
   Handover,
   JobError,
   PassedLock,
@@ -27,7 +28,17 @@ import type {
 } from './types.ts'
 
 const version = 1
-const kinds = { change: 0, head: 1, page: 2, handover: 3, error: 4, revived: 5, retried: 6 } as const
+const kinds = {
+  change: 0,
+  head: 1,
+  page: 2,
+  handover: 3,
+  error: 4,
+  revived: 5,
+  retried: 6,
+  skipped: 7,
+  permits: 8,
+} as const
 const forms = { runs: 0, array: 1, bitmap: 2 } as const
 const bitmapBytes = pageSize / 8
 
@@ -79,6 +90,8 @@ export function encodeHandover({ atMs, locks, errors }: Handover): Buffer {
       writer.varlong(offset)
       writer.string(text, false)
     }
+    for (const [index, { rules }] of locks.entries())
+      if (rules) for (const number of [index, rules.deliveryLimit ?? -1, rules.backoffMs ?? -1]) writer.varlong(number)
   })
 }
 
@@ -96,6 +109,12 @@ export function decodeHandover(bytes: Buffer): Handover {
     }
     const errors: Handover['errors'][number][] = []
     for (let left = next(); left > 0; left--) errors.push({ offset: next(), text: readText(reader) })
+    while (reader.remaining > 0) {
+      const [index, deliveryLimit, backoffMs] = [next(), reader.varlong(), reader.varlong()]
+      check(index < locks.length, 'retry rules have no lock')
+      const rules = { ...(deliveryLimit > 0 && { deliveryLimit }), ...(backoffMs >= 0 && { backoffMs }) }
+      locks[index] = { ...(locks[index] as PassedLock), rules }
+    }
     return { atMs, locks, errors }
   })
 }
@@ -167,6 +186,26 @@ export function decodeRetried(bytes: Buffer): Requeued[] {
       }
     }
     return ranges
+  })
+}
+
+export const encodeSkipped = (count: number): Buffer => seal('skipped', writer => writer.varlong(count))
+
+export const decodeSkipped = (bytes: Buffer): number => open('skipped', bytes, readNumber)
+
+export function encodePermits(permits: readonly Granted[]): Buffer {
+  return seal('permits', writer => {
+    writer.varlong(permits.length)
+    for (const { atMs, count } of permits) for (const number of [Math.ceil(atMs), count]) writer.varlong(number)
+  })
+}
+
+export function decodePermits(bytes: Buffer): Granted[] {
+  return open('permits', bytes, reader => {
+    const permits: Granted[] = []
+    for (let left = readNumber(reader); left > 0; left--)
+      permits.push({ atMs: readNumber(reader), count: readNumber(reader) })
+    return permits
   })
 }
 

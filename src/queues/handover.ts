@@ -24,7 +24,8 @@ export function passedLocks(
   for (const { from, to, grant, deliveryCount, timeMs } of locks.ascending()) {
     const leftMs = Math.ceil(timeMs - monotonicMs)
     if (grant.member !== receiptHolder || leftMs <= 0) continue
-    const lock = { ownerEpoch: grant.formerOwner ?? ownEpoch, lockId: grant.lockId, deliveryCount, leftMs }
+    const { formerOwner: ownerEpoch = ownEpoch, lockId, rules } = grant
+    const lock = { ownerEpoch, lockId, deliveryCount, leftMs, ...(rules && { rules }) }
     if (keys === null) passed.push({ ...lock, from, to, key: null })
     else for (let at = from; at < to; at++) passed.push({ ...lock, from: at, to: at + 1, key: keys.keyOfFirst(at) })
   }

@@ -1,18 +1,52 @@
-/** Lists the locked and the delayed records of a queue, in offset order. */
+/** Describes, lists and counts the records of a queue. Nothing here changes it. */
 import type { Clock } from '../io/clock.ts'
 import { assignmentOf } from './details.ts'
-import type { AcquisitionLocks } from './locks.ts'
-import { pageOf } from './offset-set.ts'
-import type { QueueState } from './state.ts'
-import type { Held } from './types.ts'
+import type { Lock } from './locks.ts'
+import { none, pageOf, pageSize } from './offset-set.ts'
+import type { UnfinishedRecords } from './records.ts'
+import { type QueueState, uncovered } from './state.ts'
+import type { Held, JobStatus, ListedState, Summary } from './types.ts'
 
-export function* lockedFrom(locks: AcquisitionLocks, start: number, clock: Clock): Generator<Held> {
-  const wallAheadMs = clock.nowMs() - clock.monotonicMs()
-  for (const { from, to, deliveryCount, timeMs } of locks.ascending(start))
-    yield { from: Math.max(from, start), to, deliveryCount, untilMs: Math.round(timeMs + wallAheadMs) }
+export function statusOf(records: UnfinishedRecords, offset: number, deliveryLimit: number, clock: Clock): JobStatus {
+  const { frontier, unfinished, details } = records.state
+  const lock = records.locks.at(offset)
+  if (lock !== undefined) {
+    const isLastAttempt = lock.deliveryCount >= (lock.grant.rules?.deliveryLimit ?? deliveryLimit)
+    return { state: 'locked', deliveries: lock.deliveryCount, untilMs: endOf(lock, clock), isLastAttempt }
+  }
+  const { deliveryCount: deliveries, dueMs: untilMs, dead } = details.runAt(offset, offset + 1)
+  const as = (state: JobStatus['state']) => ({ state, deliveries, untilMs, isLastAttempt: false })
+  if (!unfinished.has(offset)) return as(offset >= frontier ? 'unread' : 'finished')
+  if (dead !== null) return as('dead')
+  if (untilMs > 0) return as('delayed')
+  return as(records.keys === null || records.ready.all.has(offset) ? 'ready' : 'blocked')
 }
 
-export function* delayedFrom(state: QueueState, start: number): Generator<Held> {
+const endOf = ({ timeMs }: Lock, clock: Clock) => Math.round(clock.nowMs() + Math.max(timeMs - clock.monotonicMs(), 0))
+
+/** The records in one state from the offset `start` on, in offset order. */
+export function* listed(records: UnfinishedRecords, state: ListedState, start: number, clock: Clock): Generator<Held> {
+  if (state === 'delayed') return yield* delayedFrom(records.state, start)
+  if (state === 'locked') {
+    for (const lock of records.locks.ascending(start)) {
+      const { from, to, deliveryCount } = lock
+      yield { from: Math.max(from, start), to, deliveryCount, untilMs: endOf(lock, clock) }
+    }
+    return
+  }
+  if (state === 'blocked' && records.keys === null) return
+  const ready = records.ready.all
+  const set = state === 'ready' ? ready : records.state.unfinished
+  for (let at = set.next(start); at !== none; ) {
+    const range = { from: at, to: set.nextAbsent(at, at + pageSize) }
+    for (const part of state === 'ready' ? [range] : uncovered(range, [...ready.ranges(at, range.to)]))
+      for (const { from, to, deliveryCount, dueMs, dead } of records.unlockedRuns(part))
+        if (dueMs === 0 && dead === null) yield { from, to, deliveryCount, untilMs: 0 }
+    at = set.next(range.to)
+  }
+}
+
+function* delayedFrom(state: QueueState, start: number): Generator<Held> {
   for (const number of state.pageNumbers()) {
     if (number < pageOf(start)) continue
     const delayed: Held[] = []
@@ -22,5 +56,30 @@ export function* delayedFrom(state: QueueState, start: number): Generator<Held> 
       delayed.push({ from: Math.max(from, start), to, deliveryCount, untilMs: dueMs })
     })
     yield* delayed
+  }
+}
+
+export function summaryOf(records: UnfinishedRecords, endOffset: number): Summary {
+  const { frontier, unfinished, details, totals } = records.state
+  const unseen = Math.max(endOffset - frontier, 0)
+  const locked = records.locks.offsets.size
+  const idle = unfinished.size - locked - details.timedCount - details.deadCount
+  const ready = records.keys === null ? idle : records.ready.all.size
+  const oldest = Math.min(
+    records.ready.all.next(records.logStart),
+    records.locks.offsets.next(records.logStart),
+    unseen > 0 ? frontier : none,
+  )
+  return {
+    ready: ready + unseen,
+    locked,
+    delayed: details.timedCount,
+    blocked: idle - ready,
+    deadLettersPending: details.deadCount,
+    ...totals,
+    lag: unfinished.size + unseen,
+    startOffset: Math.min(unfinished.next(records.logStart), frontier),
+    frontier,
+    oldestOffset: oldest === none ? null : oldest,
   }
 }

@@ -4,7 +4,7 @@
  */
 import { none, OffsetSet } from './offset-set.ts'
 import { type Timed, TimeHeap } from './time-heap.ts'
-import type { Holder, Range } from './types.ts'
+import type { Holder, Range, RetryRules } from './types.ts'
 
 /** The fields shared by all locks that a member acquires in one `take` call. */
 export interface Grant {
@@ -13,6 +13,10 @@ export interface Grant {
   readonly lockMs: number | undefined
   /** The owner epoch under which an inherited lock was granted. */
   readonly formerOwner?: number
+  /** A record with rules of its own has its own copy of the grant. */
+  readonly rules?: RetryRules | undefined
+  /** Whether the stored delivery count includes this delivery. */
+  readonly isCounted?: boolean
 }
 
 /** `timeMs` is the lock's expiry time on the monotonic clock. */

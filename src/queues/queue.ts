@@ -13,19 +13,21 @@
 import { unreachable } from '../base/invariant.ts'
 import type { Prng } from '../base/prng.ts'
 import type { Clock } from '../io/clock.ts'
-import { dueMsMax, plain } from './details.ts'
+import { dueMsMax } from './details.ts'
 import { inheritedLocks, passedLocks, receiptHolder } from './handover.ts'
 import { blockedMax, PerKeyOrdering } from './key-order.ts'
-import { delayedFrom, lockedFrom } from './listing.ts'
-import { AcquisitionLocks, abandonedMs, type Lock } from './locks.ts'
+import { listed, statusOf, summaryOf } from './listing.ts'
+import { abandonedMs, type Lock } from './locks.ts'
 import { none, OffsetSet, pageSize } from './offset-set.ts'
+import { stepRanges, UnfinishedRecords } from './records.ts'
 import { areValid, choose } from './requests.ts'
-import { backoffMs } from './retries.ts'
-import { RevivedRecords } from './revived.ts'
+import { backoffMs, withRules } from './retries.ts'
+import type { RevivedRecords } from './revived.ts'
 import { type QueueState, uncovered } from './state.ts'
 import type {
   Acknowledged,
   Acknowledgement,
+  Acquired,
   Change,
   DeadCause,
   DeadLetter,
@@ -35,6 +37,8 @@ import type {
   Held,
   Holder,
   JobState,
+  JobStatus,
+  ListedState,
   PassedLock,
   QueueConfig,
   Range,
@@ -44,10 +48,8 @@ import type {
   Take,
   Taken,
 } from './types.ts'
-import { UnwrittenQueueChanges } from './unwritten.ts'
 
-/** Limits on each kind of background work in one `tick`: this many offset ranges, or `stepPages` pages of due times. */
-const stepRanges = 2048
+/** The most pages of due times in one `tick`. */
 const stepPages = 2
 /**
  * The most offsets by which one read advances the frontier (the first unread offset). A batch header may claim two
@@ -59,22 +61,10 @@ const dueWaitMsMax = 10_000
 
 export class SharePartitionQueue {
   readonly revived: RevivedRecords
-  readonly #state: QueueState
+  readonly #records: UnfinishedRecords
   readonly #clock: Clock
   readonly #prng: Prng
   #config: QueueConfig
-  readonly #unwritten: UnwrittenQueueChanges
-  readonly #locks = new AcquisitionLocks()
-  /**
-   * Unfinished offsets that can be delivered: they have no lock, due time or dead-letter mark, and wait for no earlier
-   * record with the same key.
-   */
-  readonly #ready = new OffsetSet()
-  /** Offsets that are ready to be written to the dead-letter topic, because their dead-letter mark is durable. */
-  readonly #letters = new OffsetSet()
-  /** Offsets whose last failed delivery may have ended without an acknowledgement. */
-  readonly #unanswered = new OffsetSet()
-  #keys: PerKeyOrdering | null = null
   /** The queue reads and delivers nothing until this version of its state is durable. */
   #requiredVersion = 0
   /**
@@ -83,12 +73,6 @@ export class SharePartitionQueue {
    */
   #lastLockId: number
   #isMemoryFull = false
-  #logStart = 0
-  /**
-   * Below this offset, the unfinished records that retention deleted have been processed. It catches up with
-   * `#logStart` in steps.
-   */
-  #expiredTo = 0
   /**
    * Unfinished offsets not yet checked for whether they are deliverable, because they were just loaded or key ordering
    * was turned off.
@@ -104,94 +88,109 @@ export class SharePartitionQueue {
     handover: Handover | null = null,
     revived: readonly Revived[] = [],
   ) {
-    this.revived = new RevivedRecords(revived.filter(({ offset }) => state.unfinished.has(offset)))
-    this.#state = state
+    this.#records = new UnfinishedRecords(state, revived)
+    this.revived = this.#records.revived
     this.#config = config
     this.#clock = clock
     this.#prng = prng
     this.#lastLockId = Math.floor(clock.nowMs()) % 1e9
-    this.#unwritten = new UnwrittenQueueChanges(state)
     this.#unsorted.addAll(state.unfinished)
-    for (const { from, to } of state.details.deadRanges()) this.#letters.add(from, to)
+    this.#records.ready.usePriorities(config.priorities === true, state.unfinished)
     if (config.order === 'key') this.#orderByKey()
     for (const lock of handover === null ? [] : [...inheritedLocks(handover, state, clock.nowMs())]) this.#inherit(lock)
-    this.#listRevived()
+    this.#records.listRevived()
     this.tick()
   }
 
-  #inherit({ from, to, ownerEpoch, lockId, deliveryCount, leftMs, key }: PassedLock): void {
-    const grant = { lockId, member: receiptHolder, lockMs: undefined, formerOwner: ownerEpoch }
-    this.#locks.add({ from, to }, grant, deliveryCount, this.#clock.monotonicMs() + leftMs)
+  #inherit({ from, to, ownerEpoch, lockId, deliveryCount, leftMs, key, rules }: PassedLock): void {
+    const grant = { lockId, member: receiptHolder, lockMs: undefined, formerOwner: ownerEpoch, rules }
+    this.#records.locks.add({ from, to }, grant, deliveryCount, this.#clock.monotonicMs() + leftMs)
     // The stored due time has passed for the former owner, whatever this node's clock says.
-    this.#state.details.set(from, to, { deliveryCount: deliveryCount - 1, dueMs: 0, dead: null })
+    this.#records.state.details.set(from, to, { deliveryCount: deliveryCount - 1, dueMs: 0, dead: null })
     if (key === null) return
     // The record stays the first of its key, even if a retried record has a lower offset or retention has deleted it.
-    this.#keys?.unread.delete(from, to)
-    this.#keys?.append(from, key)
+    this.#records.keys?.unread.delete(from, to)
+    this.#records.keys?.append(from, key)
   }
 
   /** The locks to pass to the next owner. */
   passedLocks(ownerEpoch: number): PassedLock[] {
-    return passedLocks(this.#locks, this.#keys, ownerEpoch, this.#clock.monotonicMs())
+    return passedLocks(this.#records.locks, this.#records.keys, ownerEpoch, this.#clock.monotonicMs())
   }
 
   /** Causes a write even if nothing has changed. It stores the frontier, beyond which no lock can be inherited. */
   touch(): void {
-    this.#passEmpty(this.#state.frontier)
+    this.#records.passEmpty(this.#records.state.frontier)
   }
 
   isUnfinished(offset: number): boolean {
-    return this.#state.unfinished.has(offset)
+    return this.#records.state.unfinished.has(offset)
   }
 
   stateOf(offset: number): JobState {
-    const { frontier, unfinished, details } = this.#state
+    const { frontier, unfinished, details } = this.#records.state
     if (offset >= frontier) return 'unread'
-    if (this.#locks.offsets.has(offset)) return 'locked'
+    if (this.#records.locks.offsets.has(offset)) return 'locked'
     return unfinished.has(offset) && details.runAt(offset, offset + 1).dead === null ? 'waiting' : 'finished'
   }
 
   /** Finishes a record if it is waiting. */
   cancel(offset: number): void {
-    if (this.stateOf(offset) === 'waiting') this.#finish({ from: offset, to: offset + 1 })
+    if (this.stateOf(offset) === 'waiting') this.#records.finish({ from: offset, to: offset + 1 }, 'skipped')
   }
 
-  held(state: 'locked' | 'delayed', from: number): Iterable<Held> {
-    return state === 'locked' ? lockedFrom(this.#locks, from, this.#clock) : delayedFrom(this.#state, from)
+  /** Cancels waiting records from the start of a range, up to the frontier at most. `next` is where to go on. */
+  cancelWaiting(range: Range, keepsDelayed: boolean): { readonly next: number; readonly count: number } {
+    const before = this.skipped
+    return { next: this.#records.cancelWaiting(range, keepsDelayed), count: this.skipped - before }
+  }
+
+  /** Removes the due time of a waiting record. It still waits for earlier records with its key. */
+  promote(offset: number): void {
+    const run = this.#records.state.details.runAt(offset, offset + 1)
+    if (run.dueMs === 0) return
+    this.#records.assign(run, { ...run, dueMs: 0 })
+    this.#records.offerIfFree(run)
+  }
+
+  jobAt(offset: number): JobStatus {
+    return statusOf(this.#records, offset, this.#config.deliveryLimit, this.#clock)
+  }
+
+  /** The first offset at or after `from` that is unfinished or unread. */
+  nextUnfinished(from: number): number {
+    const { unfinished, frontier } = this.#records.state
+    return Math.min(unfinished.next(from), Math.max(frontier, from))
+  }
+
+  held(state: ListedState, from: number): Iterable<Held> {
+    return listed(this.#records, state, from, this.#clock)
   }
 
   /** Applies a new config. Existing locks and due times are unchanged, and pending dead letters stay pending. */
   configure(config: QueueConfig): void {
     this.#config = config
-    if (config.order === 'key' && this.#keys === null) {
+    this.#records.ready.usePriorities(config.priorities === true, this.#records.state.unfinished)
+    if (config.order === 'key' && this.#records.keys === null) {
       this.#orderByKey()
-      this.#listRevived()
+      this.#records.listRevived()
     }
-    if (config.order === 'none' && this.#keys !== null) {
-      this.#unsorted.addAll(this.#keys.unread)
-      this.#unsorted.addAll(this.#keys.blocked)
-      this.#keys = null
+    if (config.order === 'none' && this.#records.keys !== null) {
+      this.#unsorted.addAll(this.#records.keys.unread)
+      this.#unsorted.addAll(this.#records.keys.blocked)
+      this.#records.keys = null
       this.#sort()
     }
   }
 
   #orderByKey(): void {
-    this.#keys = new PerKeyOrdering()
-    this.#keys.unread.addAll(this.#state.unfinished)
-    this.#ready.delete(0, none)
+    this.#records.keys = new PerKeyOrdering()
+    this.#records.keys.unread.addAll(this.#records.state.unfinished)
+    this.#records.ready.delete(0, none)
     this.#unsorted.delete(0, none)
     // Wait until earlier changes are durable. Key ordering does not track a record whose completion is not durable yet,
     // so later records with its key could overtake it.
     this.#requiredVersion = this.version
-  }
-
-  /** The keys of revived records cannot be read from the partition. */
-  #listRevived(records = this.revived.all()): void {
-    for (const { offset, key } of records) {
-      this.#keys?.unread.delete(offset, offset + 1)
-      if (key !== null && this.#keys?.listed.has(offset) === false) this.#keys.append(offset, key)
-      this.#offerIfFree({ from: offset, to: offset + 1 })
-    }
   }
 
   /**
@@ -203,13 +202,15 @@ export class SharePartitionQueue {
   }
 
   get memoryBytes(): number {
-    const sets = this.#ready.memoryBytes + this.#letters.memoryBytes + this.#unsorted.memoryBytes
-    const parts = this.#state.memoryBytes + this.#locks.memoryBytes + this.#unwritten.memoryBytes
-    return sets + parts + this.#unanswered.memoryBytes + this.revived.memoryBytes + (this.#keys?.memoryBytes ?? 0)
+    return this.#records.memoryBytes + this.#unsorted.memoryBytes
   }
 
   get opensBatches(): boolean {
-    return this.#config.delays || this.#keys !== null
+    return this.#config.delays || this.#records.keys !== null || this.hasPriorities
+  }
+
+  get hasPriorities(): boolean {
+    return this.#records.ready.hasPriorities
   }
 
   /**
@@ -221,36 +222,28 @@ export class SharePartitionQueue {
   }
 
   /**
-   * The next offset that the queue needs to read from the log: a record whose key is unknown, or else the first unread
-   * offset. Null while reading is paused.
+   * The next offset that the queue needs to read from the log: a record whose key or priority is unknown, or else the
+   * first unread offset. Null while reading is paused.
    */
   scanFrom(): number | null {
     if (this.durableVersion < this.#requiredVersion || this.#unsorted.size > 0) return null
-    if (this.#keys !== null && this.#keys.blocked.size >= blockedMax) return null
+    const { keys, ready, logStart } = this.#records
+    if (keys !== null && keys.blocked.size >= blockedMax) return null
     // Read unknown keys even when memory is full. Otherwise the records that fill the memory could never be delivered
     // and finished.
-    const unread = this.#keys?.unread.next(this.#logStart) ?? none
+    const unread = Math.min(keys?.unread.next(logStart) ?? none, ready.unranked.next(logStart))
     if (unread !== none) return unread
-    return this.#isMemoryFull ? null : this.#state.frontier
+    return this.#isMemoryFull ? null : this.#records.state.frontier
   }
 
   firstReady(from = 0): number | null {
-    const offset = this.#ready.next(from)
+    const offset = this.#records.ready.all.next(from)
     return offset === none ? null : offset
   }
 
-  /**
-   * Returns the first `countMax` deliverable offsets as ranges, so that the driver can choose which batches to read.
-   */
+  /** The next `countMax` offsets in the order of delivery, so that the driver can choose which batches to read. */
   readyRanges(countMax: number): Range[] {
-    const ranges: Range[] = []
-    for (let left = countMax, from = this.#ready.next(0); left > 0 && from !== none; ) {
-      const to = this.#ready.nextAbsent(from, from + left)
-      ranges.push({ from, to })
-      left -= to - from
-      from = this.#ready.next(to)
-    }
-    return ranges
+    return this.#records.ready.first(countMax)
   }
 
   /**
@@ -258,69 +251,64 @@ export class SharePartitionQueue {
    * and adds new records to the queue.
    */
   read(read: Read): void {
-    for (const gap of uncovered({ from: read.from, to: Math.min(read.to, this.#state.frontier) }, read.found))
-      for (const part of this.revived.outside(gap)) this.#finishEmpty(part)
+    for (const gap of uncovered({ from: read.from, to: Math.min(read.to, this.#records.state.frontier) }, read.found))
+      for (const part of this.revived.outside(gap)) this.#records.finishEmpty(part)
     if (this.opensBatches && !read.opened) return
-    const frontierBefore = this.#state.frontier
+    const frontierBefore = this.#records.state.frontier
     let admitted = 0
     let at = this.scanFrom()
     for (const found of read.found) {
       const to = Math.min(found.to, read.to)
       while (at !== null && at >= read.from && at < to && admitted < admittedMax) {
-        if (at < this.#state.frontier) this.#learnKey(at, found)
-        else if (at < found.from) this.#passEmpty(Math.min(found.from, to))
+        if (at < this.#records.state.frontier) this.#learn(at, found)
+        else if (at < found.from) this.#records.passEmpty(Math.min(found.from, to))
         else this.#admit({ from: at, to: Math.min(to, at + admittedMax) }, found)
-        if (at >= frontierBefore && at >= found.from) admitted += this.#state.frontier - at
+        if (at >= frontierBefore && at >= found.from) admitted += this.#records.state.frontier - at
         at = this.scanFrom()
       }
     }
-    if (at === this.#state.frontier && at >= read.from && at < read.to && admitted < admittedMax)
-      this.#passEmpty(read.to)
-  }
-
-  /**
-   * Marks offsets without a record as finished, as after compaction. Skips locked offsets and pending dead letters,
-   * which finish through an acknowledgement or the dead-letter write.
-   */
-  #finishEmpty(gap: Range): void {
-    this.#keys?.unread.delete(gap.from, gap.to)
-    for (const range of this.#state.unfinished.ranges(gap.from, gap.to))
-      for (const run of this.#unlockedRuns(range)) if (run.dead === null) this.#finish(run)
-  }
-
-  #passEmpty(to: number): void {
-    this.#unwritten.note(this.#state.frontier, to)
-    this.#state.frontier = to
+    if (at === this.#records.state.frontier && at >= read.from && at < read.to && admitted < admittedMax)
+      this.#records.passEmpty(read.to)
   }
 
   #admit({ from, to }: Range, found: Found): void {
     const dueMs = this.#config.delays ? Math.min(Math.ceil(found.dueMs ?? 0), dueMsMax) : 0
     const isDelayed = dueMs > Math.max(this.#dueNowMs(), 0)
-    this.#state.frontier = to
-    this.#state.unfinished.add(from, to)
-    if (this.#keys !== null && typeof found.key === 'number')
-      for (let offset = from; offset < to; offset++) this.#keys.append(offset, found.key)
-    if (isDelayed) this.#assign({ from, to }, { deliveryCount: 0, dueMs, dead: null })
-    else this.#offer(from, to)
+    this.#records.state.frontier = to
+    this.#records.state.unfinished.add(from, to)
+    this.#records.ready.enter(from, to, found.priority ?? 0)
+    if (this.#records.keys !== null && typeof found.key === 'number')
+      for (let offset = from; offset < to; offset++) this.#records.keys.append(offset, found.key)
+    if (isDelayed) this.#records.assign({ from, to }, { deliveryCount: 0, dueMs, dead: null })
+    else this.#records.offer(from, to)
   }
 
-  #learnKey(offset: number, found: Found): void {
-    const keys = this.#keys as PerKeyOrdering
+  #learn(offset: number, found: Found): void {
+    const { keys, ready } = this.#records
+    ready.rank(offset, found.priority ?? 0)
+    if (keys?.unread.has(offset) !== true) return
     keys.unread.delete(offset, offset + 1)
     if (typeof found.key === 'number') keys.append(offset, found.key)
-    this.#suspect(this.#state.details.runAt(offset, offset + 1))
-    this.#offerIfFree({ from: offset, to: offset + 1 })
+    this.#suspect(this.#records.state.details.runAt(offset, offset + 1))
+    this.#records.offerIfFree({ from: offset, to: offset + 1 })
   }
 
-  /** Acquires and locks ready records within the given batches. This needs no durable write. */
+  /** Acquires and locks ready records within the given batches. Only `countsAhead` needs a durable write. */
   take(take: Take): Taken | null {
-    const grant = { lockId: this.#lastLockId + 1, member: take.member, lockMs: take.lockMs }
+    const grant = {
+      lockId: this.#lastLockId + 1,
+      member: take.member,
+      lockMs: take.lockMs,
+      isCounted: take.countsAhead === true,
+    }
     const { acquired, count, alone } = this.choose(take)
     if (count === 0) return null
     const endMs = this.#clock.monotonicMs() + (take.lockMs ?? this.#config.lockMs)
     for (const range of acquired) {
-      this.#ready.delete(range.from, range.to)
-      this.#locks.add(range, grant, range.deliveryCount, endMs)
+      this.#records.ready.delete(range.from, range.to)
+      const { rules, deliveryCount } = range
+      this.#records.locks.add(range, rules === undefined ? grant : { ...grant, rules }, deliveryCount, endMs)
+      if (grant.isCounted) this.#records.assign(range, { deliveryCount, dueMs: 0, dead: null })
     }
     return { lockId: ++this.#lastLockId, acquired, count, alone }
   }
@@ -328,17 +316,47 @@ export class SharePartitionQueue {
   /** What `take` would lock. */
   choose(take: Take): Omit<Taken, 'lockId'> {
     const { deliveryLimit } = this.#config
-    return choose(take, { ready: this.#ready, details: this.#state.details, room: this.#lockRoom(), deliveryLimit })
+    const { ready, state } = this.#records
+    return choose(take, { ready, details: state.details, room: this.#lockRoom(), deliveryLimit })
+  }
+
+  /** Gives up on a record from `choose` if deliveries that were counted ahead have used all its attempts. */
+  giveUpIfSpent({ from, to, deliveryCount, rules }: Acquired): boolean {
+    if (deliveryCount <= (rules?.deliveryLimit ?? this.#config.deliveryLimit)) return false
+    this.#records.ready.delete(from, to)
+    this.#giveUp({ from, to, deliveryCount: deliveryCount - 1 }, 'deliveryLimit')
+    return true
+  }
+
+  /** Takes back the counts that were stored ahead, because this owner ends without a crash. */
+  uncountLocks(): void {
+    for (const lock of this.#records.locks.ascending()) this.#uncount(lock)
+  }
+
+  #uncount(lock: Lock): void {
+    if (lock.grant.isCounted)
+      this.#records.assign(lock, { deliveryCount: lock.deliveryCount - 1, dueMs: 0, dead: null })
+  }
+
+  get hasCountedLocks(): boolean {
+    for (const { grant } of this.#records.locks.ascending()) if (grant.isCounted) return true
+    return false
   }
 
   /** Whether this delivery is of a record that may have crashed its earlier consumers, and so should run alone. */
-  isSuspect(offset: number, deliveryCount: number): boolean {
-    return deliveryCount > Math.min(2, this.#config.deliveryLimit - 1) && this.#unanswered.has(offset)
+  isSuspect(offset: number, deliveryCount: number, limit = this.#config.deliveryLimit): boolean {
+    const { unanswered, failedBefore, locks } = this.#records
+    if (deliveryCount >= limit && (failedBefore.has(offset) || locks.at(offset)?.grant.isCounted)) return true
+    return deliveryCount > Math.min(2, limit - 1) && unanswered.has(offset)
+  }
+
+  #suspect({ from, to, deliveryCount }: Range & Details): void {
+    if (deliveryCount > 0) this.#records.failedBefore.add(from, to)
   }
 
   #lockRoom(): number {
     if (this.#config.isPaused === true || this.durableVersion < this.#requiredVersion) return 0
-    return this.#config.locksMax - this.#locks.offsets.size
+    return this.#config.locksMax - this.#records.locks.offsets.size
   }
 
   /**
@@ -347,8 +365,8 @@ export class SharePartitionQueue {
    */
   undoTake({ lockId, acquired }: Pick<Taken, 'lockId' | 'acquired'>): void {
     for (const { from, to } of acquired)
-      for (let at = this.#locks.offsets.next(from); at < to; at = this.#locks.offsets.next(at)) {
-        const end = Math.min((this.#locks.at(at) as Lock).to, to)
+      for (let at = this.#records.locks.offsets.next(from); at < to; at = this.#records.locks.offsets.next(at)) {
+        const end = Math.min((this.#records.locks.at(at) as Lock).to, to)
         this.acknowledge({ lockId }, [{ from: at, to: end, type: 'giveBack' }])
         at = end
       }
@@ -357,12 +375,12 @@ export class SharePartitionQueue {
   /** Applies all acknowledgements or none. They must ascend without overlap. */
   acknowledge(holder: Holder, acknowledgements: readonly Acknowledgement[]): Acknowledged {
     if (!areValid(acknowledgements)) return { outcome: 'invalid' }
-    if (!acknowledgements.every(range => this.#locks.areHeld(holder, range))) return { outcome: 'notLocked' }
+    if (!acknowledgements.every(range => this.#records.locks.areHeld(holder, range))) return { outcome: 'notLocked' }
     let mustWait = false
     for (const acknowledgement of acknowledgements) {
       mustWait ||= acknowledgement.type !== 'renew' && acknowledgement.type !== 'giveBack'
       for (let at = acknowledgement.from; at < acknowledgement.to; ) {
-        const lock = this.#locks.cut(at, acknowledgement.to)
+        const lock = this.#records.locks.cut(at, acknowledgement.to)
         at = lock.to
         this.#acknowledge(lock, acknowledgement)
       }
@@ -372,21 +390,32 @@ export class SharePartitionQueue {
 
   #acknowledge(lock: Lock, { type, delayMs }: Acknowledgement): void {
     if (type === 'renew') {
-      this.#locks.renew(lock, this.#clock.monotonicMs() + (lock.grant.lockMs ?? this.#config.lockMs))
+      this.#records.locks.renew(lock, this.#clock.monotonicMs() + (lock.grant.lockMs ?? this.#config.lockMs))
       return
     }
-    this.#locks.delete(lock)
-    if (type === 'release') this.#unanswered.delete(lock.from, lock.to)
-    if (type === 'accept' || type === 'gap') this.#finish(lock)
-    else if (type === 'release') this.#fail(lock, delayMs ?? backoffMs(lock.deliveryCount, this.#config, this.#prng))
+    this.#records.locks.delete(lock)
+    if (type === 'accept') this.#records.finish(lock)
+    else if (type === 'gap') this.#records.finish(lock, 'skipped')
+    else if (type === 'release') this.#release(lock, delayMs)
     else if (type === 'reject') this.#giveUp(lock, 'rejected')
     else if (type === 'giveBack') this.#giveBack(lock)
     else unreachable(type)
   }
 
+  #release(lock: Lock, delayMs: number | undefined): void {
+    this.#records.unanswered.delete(lock.from, lock.to)
+    this.#records.failedBefore.delete(lock.from, lock.to)
+    this.#fail(lock, delayMs ?? this.#backoffMs(lock))
+  }
+
+  #backoffMs({ deliveryCount, grant }: Lock): number {
+    return backoffMs(deliveryCount, withRules(this.#config, grant.rules), this.#prng)
+  }
+
   #giveBack(lock: Lock): void {
-    this.#offer(lock.from, lock.to)
-    this.#expirePart(lock)
+    this.#uncount(lock)
+    this.#records.offer(lock.from, lock.to)
+    this.#records.expirePart(lock)
   }
 
   /**
@@ -394,39 +423,44 @@ export class SharePartitionQueue {
    * the member.
    */
   releaseMember(member: string): void {
-    this.#locks.abandon(member)
+    this.#records.locks.abandon(member)
     this.#endLocks()
   }
 
   #fail(lock: Lock, waitMs: number): void {
     const { deliveryCount } = lock
-    if (deliveryCount >= this.#config.deliveryLimit) {
+    if (deliveryCount >= withRules(this.#config, lock.grant.rules).deliveryLimit) {
       this.#giveUp(lock, 'deliveryLimit')
       return
     }
     const dueMs = waitMs > 0 ? Math.min(Math.ceil(this.#clock.nowMs() + waitMs), dueMsMax) : 0
-    this.#assign(lock, { deliveryCount, dueMs, dead: null })
-    if (dueMs === 0) this.#offer(lock.from, lock.to)
-    this.#expirePart(lock)
+    this.#records.assign(lock, { deliveryCount, dueMs, dead: null })
+    if (dueMs === 0) this.#records.offer(lock.from, lock.to)
+    this.#records.expirePart(lock)
   }
 
-  #giveUp(lock: Lock, dead: DeadCause): void {
-    if (this.#config.deadLetters) this.#assign(lock, { deliveryCount: lock.deliveryCount, dueMs: 0, dead })
-    else this.#finish(lock, 'dead')
+  #giveUp(lock: Acquired, dead: DeadCause): void {
+    if (this.#config.deadLetters) this.#records.assign(lock, { deliveryCount: lock.deliveryCount, dueMs: 0, dead })
+    else this.#records.finish(lock, 'dead')
   }
 
   /** The dead letters to append. Each is returned again until its offset is passed to `deadLettersWritten`. */
   deadLetters(countMax: number): DeadLetter[] {
     const letters: DeadLetter[] = []
-    for (let at = this.#letters.next(0); at !== none && letters.length < countMax; at = this.#letters.next(at + 1)) {
-      const { deliveryCount, dead } = this.#state.details.runAt(at, at + 1)
+    for (
+      let at = this.#records.letters.next(0);
+      at !== none && letters.length < countMax;
+      at = this.#records.letters.next(at + 1)
+    ) {
+      const { deliveryCount, dead } = this.#records.state.details.runAt(at, at + 1)
       letters.push({ offset: at, deliveryCount, cause: dead as DeadCause })
     }
     return letters
   }
 
   deadLettersWritten(offsets: Iterable<number>): void {
-    for (const offset of offsets) if (this.#letters.has(offset)) this.#finish({ from: offset, to: offset + 1 }, 'dead')
+    for (const offset of offsets)
+      if (this.#records.letters.has(offset)) this.#records.finish({ from: offset, to: offset + 1 }, 'dead')
   }
 
   /**
@@ -434,23 +468,7 @@ export class SharePartitionQueue {
    * the queued records with the same key. A deleted record is requeued only if `copies` has it.
    */
   retry(offsets: Iterable<number>, copies: readonly Revived[] = []): number {
-    const deleted = new Map(copies.filter(({ offset }) => offset < this.#logStart).map(copy => [copy.offset, copy]))
-    const { assigned: wanted } = this.#state.retryChange(offsets)
-    const assigned = wanted.filter(({ from }) => from >= this.#logStart || deleted.has(from))
-    for (const { from, to } of assigned) {
-      this.#state.unfinished.add(from, to)
-      this.#assign({ from, to }, plain)
-      if (this.#keys?.listed.has(from)) this.#keys.ended.delete(from, to)
-      else this.#keys?.unread.add(from, to)
-      const copy = deleted.get(from)
-      if (copy !== undefined) this.revived.add(copy)
-      if (copy !== undefined) this.#listRevived([copy])
-      else this.#offer(from, to)
-    }
-    // Keep the `dead` counter from going negative. It does not include a retried dead letter that predates an offset
-    // reset or is a duplicate.
-    this.#count('dead', -Math.min(assigned.length, this.#state.totals.dead))
-    return assigned.length
+    return this.#records.retry(offsets, copies)
   }
 
   /**
@@ -458,42 +476,35 @@ export class SharePartitionQueue {
    * pending dead letters are kept.
    */
   expireBelow(logStart: number): void {
-    if (logStart <= this.#logStart) return
-    this.#logStart = logStart
-    for (const { from, to } of this.revived.outside({ from: 0, to: logStart })) this.#ready.delete(from, to)
-    if (this.#state.frontier < logStart) {
-      this.#count('expired', logStart - this.#state.frontier)
-      this.#passEmpty(logStart)
-    }
-    this.#expire()
+    this.#records.expireBelow(logStart)
   }
 
   /** Saves retried records from expiry. Call it before `expireBelow` passes them. */
   revive(copies: readonly Revived[]): void {
-    const saved = copies.filter(({ offset }) => offset >= this.#logStart && this.isUnfinished(offset))
+    const saved = copies.filter(({ offset }) => offset >= this.#records.logStart && this.isUnfinished(offset))
     for (const copy of saved) this.revived.add(copy)
-    this.#listRevived(saved)
+    this.#records.listRevived(saved)
     if (saved.length > 0) this.touch()
   }
 
   /** Expires a waiting revived record, because its dead letter is deleted too. */
   letterLost(offset: number): void {
     if (this.revived.offsets.has(offset) && this.stateOf(offset) === 'waiting')
-      this.#finish({ from: offset, to: offset + 1 }, 'expired')
+      this.#records.finish({ from: offset, to: offset + 1 }, 'expired')
   }
 
   /** Does a bounded amount of the background work that is due. */
   tick(): void {
     this.#sort()
-    this.#expire()
+    this.#records.expire()
     this.#endLocks()
-    this.#freeKeys()
-    const { details } = this.#state
+    this.#records.freeKeys()
+    const { details } = this.#records.state
     const nowMs = this.#dueNowMs()
     // Make delayed records deliverable once due. This needs no write: their stored due times are in the past, and delay
     // nothing after a reload.
     for (let pages = 0; pages < stepPages && details.earliestDueMs <= nowMs; pages++)
-      for (const { from, to } of details.takeDue(nowMs)) this.#offer(from, to)
+      for (const { from, to } of details.takeDue(nowMs)) this.#records.offer(from, to)
   }
 
   /**
@@ -501,9 +512,9 @@ export class SharePartitionQueue {
    * work run first.
    */
   nextTickInMs(): number | null {
-    if (this.#unsorted.size > 0 || this.#expiredTo < this.#logStart || (this.#keys?.ended.size ?? 0) > 0) return 0
-    const lockEndMs = this.#locks.first?.timeMs ?? none
-    const dueMs = this.#state.details.earliestDueMs
+    if (this.#unsorted.size > 0 || this.#records.isBehind) return 0
+    const lockEndMs = this.#records.locks.first?.timeMs ?? none
+    const dueMs = this.#records.state.details.earliestDueMs
     const waitMs = Math.min(
       lockEndMs - this.#clock.monotonicMs(),
       dueMs === none ? none : Math.min(dueMs - this.#dueNowMs(), dueWaitMsMax),
@@ -519,30 +530,10 @@ export class SharePartitionQueue {
   #sort(): void {
     for (let left = stepRanges; left > 0 && this.#unsorted.size > 0; left--) {
       const from = this.#unsorted.next(0)
-      const run = this.#state.details.runAt(from, this.#unsorted.nextAbsent(from, from + pageSize))
+      const run = this.#records.state.details.runAt(from, this.#unsorted.nextAbsent(from, from + pageSize))
       this.#unsorted.delete(from, run.to)
       this.#suspect(run)
-      this.#offerIfFree(run)
-      left -= (run.to - from) >>> 6
-    }
-  }
-
-  /** The stored state does not say why deliveries failed, so a loaded record's last attempt counts as a suspect. */
-  #suspect({ from, to, deliveryCount }: Range & Details): void {
-    if (deliveryCount >= Math.max(this.#config.deliveryLimit - 1, 1)) this.#unanswered.add(from, to)
-  }
-
-  #expire(): void {
-    const { unfinished, details } = this.#state
-    for (let left = stepRanges; left > 0 && this.#expiredTo < this.#logStart; left--) {
-      const from = unfinished.next(this.#expiredTo)
-      if (from >= this.#logStart) {
-        this.#expiredTo = this.#logStart
-        return
-      }
-      const run = details.runAt(from, unfinished.nextAbsent(from, Math.min(from + pageSize, this.#logStart)))
-      if (run.dead === null) for (const part of this.#unlockedRuns(run)) this.#expirePart(part)
-      this.#expiredTo = run.to
+      this.#records.offerIfFree(run)
       left -= (run.to - from) >>> 6
     }
   }
@@ -550,9 +541,9 @@ export class SharePartitionQueue {
   #endLocks(): void {
     const nowMs = this.#clock.monotonicMs()
     for (let left = stepRanges; left > 0; left--) {
-      const lock = this.#locks.first
+      const lock = this.#records.locks.first
       if (lock === undefined || lock.timeMs > nowMs) return
-      this.#locks.delete(lock)
+      this.#records.locks.delete(lock)
       // The change of owner may have kept an inherited lock from reaching its worker, so that delivery does not count.
       if (lock.grant.formerOwner !== undefined) this.#giveBack(lock)
       else this.#failUnanswered(lock)
@@ -561,29 +552,21 @@ export class SharePartitionQueue {
   }
 
   #failUnanswered(lock: Lock): void {
-    this.#unanswered.add(lock.from, lock.to)
-    this.#fail(lock, lock.timeMs === abandonedMs ? 0 : backoffMs(lock.deliveryCount, this.#config, this.#prng))
-  }
-
-  #freeKeys(): void {
-    const keys = this.#keys
-    for (let left = stepRanges; keys !== null && left > 0 && keys.ended.size > 0; left--) {
-      const next = keys.remove(keys.ended.next(0))
-      if (next !== null) this.#offerIfFree({ from: next, to: next + 1 })
-    }
+    this.#records.unanswered.add(lock.from, lock.to)
+    this.#fail(lock, lock.timeMs === abandonedMs ? 0 : this.#backoffMs(lock))
   }
 
   get hasChange(): boolean {
-    return this.#unwritten.hasChange
+    return this.#records.unwritten.hasChange
   }
 
   /** All changes so far are durable once `durableVersion` has reached this value. */
   get version(): number {
-    return this.#unwritten.version
+    return this.#records.unwritten.version
   }
 
   get durableVersion(): number {
-    return this.#unwritten.durableVersion
+    return this.#records.unwritten.durableVersion
   }
 
   /**
@@ -591,108 +574,34 @@ export class SharePartitionQueue {
    * `writeFailed` is called.
    */
   nextChange(): Change | null {
-    return this.#unwritten.next()
+    return this.#records.unwritten.next()
   }
 
   written(): void {
-    const { finished, assigned } = this.#unwritten.written()
-    for (const { from, to, dead } of assigned) {
-      if (dead === null) continue
-      for (const run of this.#state.details.runs(from, to)) if (run.dead !== null) this.#letters.add(run.from, run.to)
-    }
-    const keys = this.#keys
-    if (keys === null) return
-    for (const range of finished) {
-      // `retry` may have made an offset unfinished again while the change that finished it was being written.
-      for (const { from, to } of uncovered(range, [...this.#state.unfinished.ranges(range.from, range.to)])) {
-        keys.unread.delete(from, to)
-        for (const listed of keys.listed.ranges(from, to)) keys.ended.add(listed.from, listed.to)
-      }
-    }
-    this.#freeKeys()
+    this.#records.written()
   }
 
   /** Reports that writing the change failed. Nothing is undone, and `nextChange` returns the same change again. */
   writeFailed(): void {
-    this.#unwritten.failed()
+    this.#records.unwritten.failed()
   }
 
   summary(endOffset: number): Summary {
-    const { frontier, unfinished, details, totals } = this.#state
-    const unseen = Math.max(endOffset - frontier, 0)
-    const locked = this.#locks.offsets.size
-    const idle = unfinished.size - locked - details.timedCount - details.deadCount
-    const ready = this.#keys === null ? idle : this.#ready.size
-    const oldest = Math.min(
-      this.#ready.next(this.#logStart),
-      this.#locks.offsets.next(this.#logStart),
-      unseen > 0 ? frontier : none,
-    )
-    return {
-      ready: ready + unseen,
-      locked,
-      delayed: details.timedCount,
-      blocked: idle - ready,
-      deadLettersPending: details.deadCount,
-      ...totals,
-      lag: unfinished.size + unseen,
-      startOffset: Math.min(unfinished.next(this.#logStart), frontier),
-      frontier,
-      oldestOffset: oldest === none ? null : oldest,
-    }
+    return summaryOf(this.#records, endOffset)
+  }
+
+  /** How many offsets this owner has cancelled, or found without a record. */
+  get skipped(): number {
+    return this.#records.skipped
   }
 
   /**
-   * Makes offsets deliverable, except those that key ordering holds back. The offsets must be unfinished and have no
-   * lock, due time or dead-letter mark.
+   * The records accepted since the queue was created or reset, given the offsets that former owners have skipped. They
+   * are what no other count has, so accepting a record stores no counter.
    */
-  #offer(from: number, to: number): void {
-    this.#ready.add(Math.max(from, this.#logStart), to)
-    if (from < this.#logStart)
-      for (const range of this.revived.offsets.ranges(from, to)) this.#ready.add(range.from, range.to)
-    if (this.#keys === null) return
-    for (const held of [this.#keys.unread, this.#keys.blocked])
-      for (const range of held.ranges(from, to)) this.#ready.delete(range.from, range.to)
-  }
-
-  #offerIfFree({ from, to }: Range): void {
-    for (const range of this.#state.unfinished.ranges(from, to))
-      for (const run of this.#unlockedRuns(range))
-        if (run.dueMs === 0 && run.dead === null) this.#offer(run.from, run.to)
-  }
-
-  *#unlockedRuns(range: Range): Generator<Range & Details> {
-    for (const { from, to } of uncovered(range, [...this.#locks.offsets.ranges(range.from, range.to)]))
-      yield* this.#state.details.runs(from, to)
-  }
-
-  /** Expires the part of an unlocked range that retention has deleted. */
-  #expirePart({ from, to }: Range): void {
-    if (from >= this.#logStart) return
-    for (const part of this.revived.outside({ from, to: Math.min(to, this.#logStart) })) this.#finish(part, 'expired')
-  }
-
-  #assign({ from, to }: Range, details: Details): void {
-    this.#state.details.set(from, to, details)
-    this.#unwritten.note(from, to)
-  }
-
-  /**
-   * Marks offsets as finished. They block later records with the same key until this is durable, so their keys must
-   * still be read if unknown.
-   */
-  #finish({ from, to }: Range, total?: 'dead' | 'expired'): void {
-    this.#state.finish(from, to)
-    this.#ready.delete(from, to)
-    this.#letters.delete(from, to)
-    this.#unanswered.delete(from, to)
-    this.revived.delete(from, to)
-    this.#unwritten.note(from, to)
-    if (total !== undefined) this.#count(total, to - from)
-  }
-
-  #count(total: 'dead' | 'expired', count: number): void {
-    const { totals } = this.#state
-    this.#state.totals = { ...totals, [total]: totals[total] + count }
+  completed(skippedBefore: number): number {
+    const { frontier, restarts, unfinished, totals } = this.#records.state
+    const finished = frontier - (restarts.at(-1)?.start ?? 0) - unfinished.size
+    return finished - totals.dead - totals.expired - skippedBefore - this.skipped
   }
 }

@@ -1,28 +1,37 @@
 /** The rules for a consumer's requests to a queue: which records a take gets, and which acknowledgements are valid. */
 import { type DeliveryStateTable, deliveryCountMax } from './details.ts'
-import { none, type OffsetSet } from './offset-set.ts'
+import { none } from './offset-set.ts'
+import type { ReadyOffsets } from './ready.ts'
 import { takeLimit } from './retries.ts'
 import type { Acknowledgement, Acquired, Take, Taken } from './types.ts'
 
 interface Supply {
-  readonly ready: OffsetSet
+  readonly ready: ReadyOffsets
   readonly details: DeliveryStateTable
   /** How many more records may be locked. */
   readonly room: number
   readonly deliveryLimit: number
 }
 
-export function choose(take: Take, { ready, details, room, deliveryLimit }: Supply): Omit<Taken, 'lockId'> {
-  const { batches, countMax, wholeBatches } = take
+export function choose(take: Take, supply: Supply): Omit<Taken, 'lockId'> {
+  const { batches, countMax, wholeBatches, rulesOf } = take
+  const { details, room } = supply
+  const { all: ready, hasPriorities } = supply.ready
   const acquired: Acquired[] = []
   let count = 0
   let limit = Math.min(room, take.permitted ?? none, wholeBatches ? none : countMax)
   let at = 0
   for (const batch of batches) {
     if (count >= countMax) break
+    if (hasPriorities) at = 0
     for (at = ready.next(Math.max(at, batch.from)); at < batch.to && count < limit; at = ready.next(at)) {
-      const run = details.runAt(at, ready.nextAbsent(at, Math.min(batch.to, at + limit - count)))
-      const allowed = takeLimit(run.deliveryCount, deliveryLimit, countMax)
+      const end = rulesOf === undefined ? Math.min(batch.to, at + limit - count) : at + 1
+      const run = details.runAt(at, ready.nextAbsent(at, end))
+      const rules = rulesOf?.(at, batch)
+      const deliveryLimit = rules?.deliveryLimit ?? supply.deliveryLimit
+      // Counted ahead, an only attempt would be lost to another record's crash.
+      const allowed =
+        take.countsAhead && deliveryLimit === 1 ? 0 : takeLimit(run.deliveryCount, deliveryLimit, countMax)
       // This record has failed often, so it may only be delivered with few others. Leave it to start a later, smaller
       // `take`.
       if (allowed !== none && count >= Math.max(allowed, 1)) return { acquired, count, alone: false }
@@ -30,7 +39,9 @@ export function choose(take: Take, { ready, details, room, deliveryLimit }: Supp
       const to = Math.min(run.to, at + limit - count)
       const deliveryCount = Math.min(run.deliveryCount + 1, deliveryCountMax)
       const last = acquired.at(-1)
-      if (last?.to === at && last.deliveryCount === deliveryCount) acquired[acquired.length - 1] = { ...last, to }
+      if (rules !== undefined) acquired.push({ from: at, to, deliveryCount, rules })
+      else if (last?.to === at && last.deliveryCount === deliveryCount && last.rules === undefined)
+        acquired[acquired.length - 1] = { ...last, to }
       else acquired.push({ from: at, to, deliveryCount })
       count += to - at
       at = to

@@ -1,6 +1,13 @@
 /** Computes the redelivery backoff of failed records, and how many records may be delivered together with them. */
 import type { Prng } from '../base/prng.ts'
-import type { QueueConfig } from './types.ts'
+import type { QueueConfig, RetryRules } from './types.ts'
+
+/** The config for a record with rules of its own. The queue's maximum never shortens that record's first backoff. */
+export function withRules(config: QueueConfig, rules: RetryRules | undefined): QueueConfig {
+  if (rules === undefined) return config
+  const { deliveryLimit = config.deliveryLimit, backoffMs = config.backoffMs } = rules
+  return { ...config, deliveryLimit, backoffMs, backoffMsMax: Math.max(config.backoffMsMax, rules.backoffMs ?? 0) }
+}
 
 /** The wait after failed delivery number `deliveryCount`. Jitter adds up to a fifth, and the maximum includes it. */
 export function backoffMs(deliveryCount: number, config: QueueConfig, prng: Prng): number {

@@ -71,6 +71,14 @@ export interface QueueConfig {
   readonly deadLetters: boolean
   /** If true, nothing is delivered. */
   readonly isPaused?: boolean
+  /** Whether records with a higher priority are delivered first. */
+  readonly priorities?: boolean
+}
+
+/** What a record's headers set in place of the queue's config. */
+export interface RetryRules {
+  readonly deliveryLimit?: number | undefined
+  readonly backoffMs?: number | undefined
 }
 
 /** Records that a read found: a whole batch if its records were not decoded, or else a single record. */
@@ -79,6 +87,7 @@ export interface Found extends Range {
   readonly dueMs?: number
   /** The hash of the record's key (`keyHash`). Absent or null for a record without a key. */
   readonly key?: number | null
+  readonly priority?: number
 }
 
 /**
@@ -99,7 +108,10 @@ export interface Take {
   /** A share group's member ID, or any name under which `releaseMember` can free the locks. */
   readonly member: string
   readonly countMax: number
-  /** The batches that the driver can send, ascending. Only offsets within them are locked. */
+  /**
+   * The batches that the driver can send, ascending. Only offsets within them are locked. With priorities, they are
+   * parts of `readyRanges`, in that order.
+   */
   readonly batches: readonly Range[]
   /**
    * If true, the batch in which `countMax` is reached is acquired to its end. False corresponds to Kafka's
@@ -110,11 +122,16 @@ export interface Take {
   readonly lockMs?: number
   /** How many records a rate limit allows. Unlike `countMax`, this also holds within a batch. */
   readonly permitted?: number
+  /** Gets an offset with its item of `batches`. Left out if no record has rules of its own. */
+  readonly rulesOf?: ((offset: number, batch: Range) => RetryRules | undefined) | undefined
+  /** Stores the deliveries as failed until they have an outcome, because they may crash the queue's own process. */
+  readonly countsAhead?: boolean
 }
 
 export interface Acquired extends Range {
   /** 1 for the first delivery. */
   readonly deliveryCount: number
+  readonly rules?: RetryRules
 }
 
 export interface Taken {
@@ -123,7 +140,7 @@ export interface Taken {
    * within one `Queue` object, so a receipt also includes the owner epoch.
    */
   readonly lockId: number
-  /** Ascending, without overlap. */
+  /** In the order of the take's batches, without overlap. */
   readonly acquired: readonly Acquired[]
   readonly count: number
   /**
@@ -202,11 +219,29 @@ export interface Requeued extends Range {
 /** `waiting` is ready, delayed or blocked. A record whose dead letter is pending is `finished`. */
 export type JobState = 'unread' | 'waiting' | 'locked' | 'finished'
 
-/** Records that are locked or delayed. */
+export type ListedState = 'ready' | 'blocked' | 'delayed' | 'locked'
+
+export interface JobStatus {
+  /** A record is `dead` only while its dead letter is pending. */
+  readonly state: ListedState | 'unread' | 'dead' | 'finished'
+  readonly deliveries: number
+  /** As in `Held`. */
+  readonly untilMs: number
+  /** The record is locked, and the queue gives up on it if this delivery fails. */
+  readonly isLastAttempt: boolean
+}
+
+/** Deliveries that a rate limit has allowed, none of them after `atMs`. */
+export interface Granted {
+  readonly atMs: number
+  readonly count: number
+}
+
+/** Records in a list. */
 export interface Held extends Range {
   /** The deliveries so far, including the one that holds the lock. */
   readonly deliveryCount: number
-  /** The end of the lock or the due time, in ms since 1970. */
+  /** The end of the lock or the due time, in ms since 1970. 0 if there is neither. */
   readonly untilMs: number
 }
 

@@ -11,12 +11,12 @@ const firstSeed = Number(process.env['TEST_SEED'] ?? 1)
 const seeds = Number(process.env['QUEUE_WALKS'] ?? 15)
 const steps = 500
 
-type Edit = readonly [file: 'queue.ts' | 'unwritten.ts' | 'locks.ts', from: string, to: string]
+type Edit = readonly [file: `${string}.ts`, from: string, to: string]
 
 /** Bounds so small that every version takes several changes, and background work several ticks. */
 const smallBounds: readonly Edit[] = [
   ['unwritten.ts', 'rangesMax = 4096', 'rangesMax = 2'],
-  ['queue.ts', 'stepRanges = 2048', 'stepRanges = 1'],
+  ['records.ts', 'stepRanges = 2048', 'stepRanges = 1'],
   ['queue.ts', 'admittedMax = 64 * pageSize', 'admittedMax = 3'],
 ]
 
@@ -26,7 +26,7 @@ const plantedBugs: Readonly<Record<string, readonly [RegExp, ...Edit[]]>> = {
     ['unwritten.ts', 'this.#unconfirmed ??= ', 'this.#unconfirmed = '],
   ],
   'a version counts as durable after its first change': [
-    /behind|stored|comes again/,
+    /behind|stored|comes again|count of locks/,
     ...smallBounds,
     ['unwritten.ts', 'this.#remaining.size === 0 && this.#sentFrontier === this.#frontier', 'true'],
   ],
@@ -37,9 +37,9 @@ const plantedBugs: Readonly<Record<string, readonly [RegExp, ...Edit[]]>> = {
   'a key is free before the end of its record is durable': [
     /not durable/,
     [
-      'queue.ts',
-      'this.#letters.delete(from, to)',
-      '$&; if (this.#keys?.listed.has(from)) this.#keys.ended.add(from, from + 1)',
+      'records.ts',
+      'this.letters.delete(from, to)',
+      '$&; if (this.keys?.listed.has(from)) this.keys.ended.add(from, from + 1)',
     ],
   ],
   'a new leader does not read the keys again': [
@@ -48,7 +48,7 @@ const plantedBugs: Readonly<Record<string, readonly [RegExp, ...Edit[]]>> = {
   ],
   'a letter is written before its mark is durable': [
     /before its mark/,
-    ['queue.ts', 'this.#state.details.set(from, to, details)', '$&; if (details.dead) this.#letters.add(from, to)'],
+    ['records.ts', 'this.state.details.set(from, to, details)', '$&; if (details.dead) this.letters.add(from, to)'],
   ],
   'a read finishes offsets that it did not cover': [
     /vanished/,
@@ -64,7 +64,7 @@ const plantedBugs: Readonly<Record<string, readonly [RegExp, ...Edit[]]>> = {
   ],
   'a handover does not store the frontier': [
     /count of locks/,
-    ['queue.ts', 'this.#passEmpty(this.#state.frontier)', ''],
+    ['queue.ts', 'this.#records.passEmpty(this.#records.state.frontier)', ''],
   ],
   'a cancellation finishes a locked record': [
     /vanished|behind|wrong/,
@@ -72,16 +72,26 @@ const plantedBugs: Readonly<Record<string, readonly [RegExp, ...Edit[]]>> = {
   ],
   'a new owner expires the jobs that are delivered from their letters': [
     /vanished|behind/,
-    ['queue.ts', 'revived.filter(({ offset }) => state.unfinished.has(offset))', '[]'],
+    ['records.ts', 'revived.filter(({ offset }) => state.unfinished.has(offset))', '[]'],
   ],
   'a job that is delivered from its letter does not hold its key': [
     /two locks/,
-    ['queue.ts', 'this.#keys.append(offset, key)', '{}'],
+    ['records.ts', 'this.keys.append(offset, key)', '{}'],
   ],
+  'a new leader does not read the priorities again': [
+    /order of delivery/,
+    ['ready.ts', 'this.unranked.addAll(unfinished)', ''],
+  ],
+  'a retried record loses its priority': [
+    /order of delivery/,
+    ['records.ts', 'enter(from, to, null)', 'enter(from, to, 0)'],
+  ],
+  "an inherited lock loses its record's attempts": [/wrong|early/, ['queue.ts', 'ownerEpoch, rules }', 'ownerEpoch }']],
+  'a delivery that was given back stays counted': [/wrong/, ['queue.ts', 'void {\n    this.#uncount(lock)', 'void {']],
   'a paused queue delivers': [/paused/, ['queue.ts', 'this.#config.isPaused === true || ', '']],
   'an inherited lock does not hold its key': [
     /two locks|not durable/,
-    ['queue.ts', 'this.#keys?.append(from, key)', ''],
+    ['queue.ts', 'this.#records.keys?.append(from, key)', ''],
   ],
 }
 
@@ -91,7 +101,7 @@ after(() => rmSync(folder, { recursive: true }))
 /** Loads edited copies of the files. All other imports lead back to the sources. */
 async function editedQueue(edits: readonly Edit[]): Promise<typeof SharePartitionQueue> {
   const copy = mkdtempSync(join(folder, 'copy-'))
-  const edited = new Set(['queue.ts', ...edits.map(([file]) => file)])
+  const edited = new Set(['queue.ts', 'records.ts', ...edits.map(([file]) => file)])
   for (const name of edited) {
     let text = readFileSync(new URL(name, import.meta.url), 'utf8')
     for (const [, from, to] of edits.filter(([file]) => file === name)) {
@@ -113,6 +123,7 @@ describe('a random walk of a queue', () => {
     for (let seed = firstSeed; seed < firstSeed + seeds; seed++) for (const what of walk(seed, steps)) seen.add(what)
     const expected = [
       'cancelled',
+      'cleared',
       'crash',
       'dead letter',
       'delivered after a wait',
@@ -120,8 +131,11 @@ describe('a random walk of a queue', () => {
       'locks handed over',
       'notLocked',
       'ok',
+      'overtaken',
+      'promoted',
       'retry',
       'revived',
+      'spent by crashes',
     ]
     assert.deepEqual([...seen].sort(), expected)
   })

@@ -3,7 +3,7 @@
  */
 import type { Offset } from '../../base/ids.ts'
 import { flattenRope, ropeOf } from '../../base/rope.ts'
-import { jobs } from '../../cluster/commands.ts'
+import { jobOptions as jobOptionsLevel, jobs } from '../../cluster/commands.ts'
 import type { Feature } from '../../engine/api/features.ts'
 import { nodeApi } from '../../engine/api/peer-api.ts'
 import { outcome } from '../../engine/api/refusals.ts'
@@ -255,6 +255,8 @@ export const handOverApi = nodeApi(
  * and so does not prevent a downgrade.
  */
 export const jobControls: Feature = { level: jobs, name: 'These functions of queues' }
+/** What the queues of release 0.4.0 lack. */
+export const jobOptions: Feature = { level: jobOptionsLevel, name: 'These functions of queues' }
 
 type SentLock = Body<(typeof lockApi)['response']>
 

@@ -18,7 +18,19 @@ import { receiptHolder } from '../handover.ts'
 import { pageSize } from '../offset-set.ts'
 import { SharePartitionQueue } from '../queue.ts'
 import { QueueState } from '../state.ts'
-import type { Acknowledgement, Change, Found, Handover, Holder, QueueConfig, Range, Read, Revived } from '../types.ts'
+import type {
+  Acknowledgement,
+  Change,
+  Found,
+  Handover,
+  Holder,
+  QueueConfig,
+  Range,
+  Read,
+  RetryRules,
+  Revived,
+  Take,
+} from '../types.ts'
 import { TestClock } from './harness.ts'
 import { mergeChanges } from './merge-changes.ts'
 
@@ -26,6 +38,9 @@ interface Entry {
   readonly offset: number
   readonly key: number | null
   readonly headerDueMs: number
+  readonly priority: number
+  readonly rules: RetryRules | undefined
+  wasPromoted?: boolean
   /** False for a marker, and after compaction. */
   exists: boolean
   status: 'open' | 'letterPending' | 'finished'
@@ -38,7 +53,7 @@ interface Entry {
   isRevived: boolean
   /** Retention deleted it after its retry. */
   isSavedLate?: boolean
-  lock: { member: string; lockId: number; endMs: number; formerOwner?: number } | null
+  lock: { member: string; lockId: number; endMs: number; formerOwner?: number; isCounted: boolean } | null
   failures: number
   notBeforeMs: number
 }
@@ -77,6 +92,7 @@ class Walk {
   /** Locks from before order per key was turned on. */
   readonly #unordered = new WeakSet<object>()
   #ownerEpoch = 0
+  #completed = 0
   #logStart: number
   #config: QueueConfig
   #queue: SharePartitionQueue
@@ -113,6 +129,7 @@ class Walk {
       delays,
       deadLetters: prng.chance(0.6),
       isPaused: prng.chance(0.1),
+      priorities: prng.chance(0.5),
     }
   }
 
@@ -128,11 +145,12 @@ class Walk {
       this.#storedRevived,
     )
     queue.expireBelow(this.#logStart)
+    this.#completed = queue.completed(0)
     return queue
   }
 
   step(): void {
-    const draw = this.#prng.between(0, 200)
+    const draw = this.#prng.between(0, 204)
     if (draw < 14) this.#produce()
     else if (draw < 65) this.#take()
     else if (draw < 69) this.#cancel()
@@ -148,6 +166,8 @@ class Walk {
     else if (draw < 194) this.#retain()
     else if (draw < 196) this.#configure(this.#drawConfig(this.#config.delays))
     else if (draw < 197) this.#queue.setMemoryFull(this.#prng.chance(0.3))
+    else if (draw < 200) this.#promote()
+    else if (draw < 201) this.#clear()
     else if (this.#staleRead !== null) this.#queue.read(this.#staleRead)
     this.#checkSummary()
   }
@@ -197,6 +217,10 @@ class Walk {
         offset: this.#end,
         key: prng.chance(0.8) ? prng.between(0, 5) : null,
         headerDueMs: this.#config.delays && prng.chance(0.3) ? this.#clock.wallMs + prng.between(-50, 400) : 0,
+        priority: prng.pick([0, 0, 0, -1, 3, 10]),
+        rules: prng.chance(0.5)
+          ? undefined
+          : prng.pick([{ deliveryLimit: prng.between(1, 9) }, { backoffMs: prng.pick([0, 150]) }]),
         exists,
         status: 'open',
         isDurablyFinished: false,
@@ -210,39 +234,94 @@ class Walk {
     this.#batches.push({ from, to: this.#end })
   }
 
-  #take(): void {
+  /** Reads a few batches from an offset on, and returns them. */
+  #read(at: number): Range[] {
     const prng = this.#prng
     const queue = this.#queue
-    const at = queue.nextRead()
-    if (at === null || at >= this.#end) return
     assert.ok(at >= this.#logStart || queue.revived.offsets.has(at), 'the queue wants a deleted record')
     const batches = this.#batches.filter(({ to }) => to > at).slice(0, prng.between(1, 4))
     const range = { from: batches[0]?.from ?? 0, to: batches.at(-1)?.to ?? 0 }
     const opened = queue.opensBatches
     const found: Found[] = []
-    for (const { offset, key, headerDueMs, exists } of this.#entriesOf(range)) {
+    for (const { offset, key, headerDueMs, priority, exists } of this.#entriesOf(range)) {
       if (!exists) continue
       const from = !opened && found.at(-1)?.to === offset ? (found.pop() as Found).from : offset
-      found.push({ from, to: offset + 1, ...(opened ? { key, dueMs: headerDueMs } : {}) })
+      found.push({ from, to: offset + 1, ...(opened ? { key, priority, dueMs: headerDueMs } : {}) })
     }
     const read = { ...range, found, opened }
     queue.read(read)
     if (prng.chance(0.1)) this.#staleRead = read
-    const take = { member: prng.pick(members), countMax: prng.between(1, 9), batches, wholeBatches: prng.chance(0.5) }
-    const permitted = prng.pick([1, 3, 1000, 1000])
+    return batches
+  }
+
+  /** Reads some way ahead, and returns what a queue with priorities would deliver next. */
+  #mostUrgent(countMax: number): Range[] {
+    const queue = this.#queue
+    for (let left = this.#prng.pick([1, 100]); left > 0 && (queue.scanFrom() ?? this.#end) < this.#end; left--)
+      this.#read(queue.scanFrom() as number)
+    const inLog = (entries: Entry[]) => entries.filter(({ exists, offset }) => exists && offset >= this.#logStart)
+    const order = queue.readyRanges(this.#entries.length).flatMap(range => this.#entriesOf(range))
+    if (queue.scanFrom() === this.#end) {
+      const ready = inLog(this.#entries).filter(({ offset }) => queue.jobAt(offset).state === 'ready')
+      const expected = ready.toSorted((a, b) => b.priority - a.priority)
+      assert.deepEqual(inLog(order), expected, 'the order of delivery is wrong')
+      if (expected[0] !== ready[0]) this.seen.add('overtaken')
+    }
+    const ranges = queue.readyRanges(countMax)
+    for (const { offset, exists } of order.slice(0, countMax)) if (!exists) this.#read(offset)
+    return ranges
+  }
+
+  #limitOf({ rules }: Entry): number {
+    return rules?.deliveryLimit ?? this.#config.deliveryLimit
+  }
+
+  #giveUpIfSpent(take: Take): boolean {
+    const [first] = this.#queue.choose(take).acquired
+    if (first === undefined) return false
+    const entry = this.#entries[first.from - this.#start] as Entry
+    const isSpent = entry.failures >= this.#limitOf(entry)
+    assert.equal(this.#queue.giveUpIfSpent(first), isSpent, 'the attempts that are left are wrong')
+    if (!isSpent) return false
+    entry.failures--
+    this.#giveUp(entry, this.#queue.version)
+    this.seen.add('spent by crashes')
+    return true
+  }
+
+  #take(): void {
+    const prng = this.#prng
+    const queue = this.#queue
+    const at = queue.nextRead()
+    if (at === null || at >= this.#end) return
+    const countMax = prng.between(1, 9)
+    const batches = queue.hasPriorities ? this.#mostUrgent(countMax) : this.#read(at)
+    const offered = batches.flatMap(batch => this.#entriesOf(batch))
+    const rulesOf = offered.some(({ rules }) => rules)
+      ? (offset: number) => this.#entries[offset - this.#start]?.rules
+      : undefined
+    const [permitted, countsAhead] = [prng.pick([1, 3, 1000, 1000]), prng.chance(0.3)]
+    const take = { member: prng.pick(members), countMax, batches, wholeBatches: prng.chance(0.5), rulesOf, countsAhead }
+    if (countsAhead && this.#giveUpIfSpent(take)) return
     const taken = queue.take({ ...take, permitted })
     if (taken === null) return
     let count = 0
-    let reached = range.from
+    let reached = -1
     for (const acquired of taken.acquired) {
-      assert.ok(reached <= acquired.from && acquired.from < acquired.to && acquired.to <= range.to, 'ranges rise')
-      reached = acquired.to
+      assert.ok(acquired.from < acquired.to)
       for (const entry of this.#entriesOf(acquired)) {
+        assert.ok(offered.indexOf(entry) > reached, 'a take leaves the order of its batches')
+        reached = offered.indexOf(entry)
         this.#checkDelivery(entry)
         assert.equal(acquired.deliveryCount, entry.failures + 1, 'the delivery count is wrong')
-        if (entry.failures > 0 && entry.failures + 1 >= this.#config.deliveryLimit)
+        if ((entry.failures > 0 || countsAhead) && entry.failures + 1 >= this.#limitOf(entry))
           assert.ok(taken.alone && taken.count === 1, 'a last attempt is not alone')
-        entry.lock = { member: take.member, lockId: taken.lockId, endMs: this.#clock.elapsedMs + lockMs }
+        entry.lock = {
+          member: take.member,
+          lockId: taken.lockId,
+          endMs: this.#clock.elapsedMs + lockMs,
+          isCounted: countsAhead,
+        }
         count++
       }
     }
@@ -258,7 +337,7 @@ class Walk {
     assert.equal(entry.status, 'open', 'a record that has ended comes again')
     assert.equal(entry.lock, null, 'a record has two locks')
     assert.ok(!this.#config.isPaused, 'a paused queue delivers')
-    const dueMs = Math.max(entry.notBeforeMs, entry.wasRetried ? 0 : entry.headerDueMs)
+    const dueMs = Math.max(entry.notBeforeMs, entry.wasRetried || entry.wasPromoted ? 0 : entry.headerDueMs)
     assert.ok(this.#clock.wallMs >= dueMs, 'a record is early')
     if (dueMs > 0) this.seen.add('delivered after a wait')
     if (this.#config.order === 'none' || entry.key === null) return
@@ -310,6 +389,7 @@ class Walk {
     if (result.outcome !== 'ok') return
     for (const { type, delayMs, ...range } of acknowledgements)
       for (const entry of this.#entriesOf(range)) {
+        if (type === 'accept') this.#completed++
         if (type === 'renew') (entry.lock as { endMs: number }).endMs = this.#clock.elapsedMs + lockMs
         else if (type === 'giveBack') entry.lock = null
         else if (type === 'release') this.#fail(entry, delayMs)
@@ -319,11 +399,12 @@ class Walk {
   }
 
   #fail(entry: Entry, delayMs?: number): void {
-    if (entry.failures + 1 >= this.#config.deliveryLimit) {
+    if (entry.failures + 1 >= this.#limitOf(entry)) {
       this.#giveUp(entry, this.#queue.version)
       return
     }
-    const waitMs = delayMs ?? Math.min(this.#config.backoffMs * 2 ** entry.failures, 100)
+    const { backoffMs = this.#config.backoffMs } = entry.rules ?? {}
+    const waitMs = delayMs ?? Math.min(backoffMs * 2 ** entry.failures, Math.max(backoffMs, 100))
     entry.lock = null
     entry.failures++
     entry.notBeforeMs = waitMs > 0 ? this.#clock.wallMs + waitMs : 0
@@ -389,6 +470,8 @@ class Walk {
     const { offset } = entry
     const isDeleted = offset < this.#logStart && entry.status === 'finished' && !this.#queue.isUnfinished(offset)
     if (!this.#isReadable(entry) && !isDeleted) return
+    // The walk also retries records that were not dead.
+    if (entry.status === 'finished' && this.#queue.summary(0).dead === 0) this.#completed--
     assert.equal(this.#queue.retry([offset, offset], [copyOf(entry)]), entry.status === 'finished' ? 1 : 0)
     if (entry.status !== 'finished') return
     entry.isRevived = isDeleted
@@ -413,6 +496,35 @@ class Walk {
     if (state !== 'waiting') return
     this.#finish(entry, this.#queue.version)
     this.seen.add('cancelled')
+  }
+
+  #promote(): void {
+    const entry = this.#entries.findLast(({ offset }) => this.#queue.jobAt(offset).state === 'delayed')
+    if (entry === undefined) return
+    this.#queue.promote(entry.offset)
+    assert.match(this.#queue.jobAt(entry.offset).state, /ready|blocked/)
+    Object.assign(entry, { wasPromoted: true, notBeforeMs: 0 })
+    this.seen.add('promoted')
+  }
+
+  #clear(): void {
+    const queue = this.#queue
+    const keepsDelayed = this.#prng.chance(0.5)
+    const range = { from: this.#start, to: this.#start + this.#prng.between(0, this.#entries.length + 1) }
+    const waiting: Entry[] = []
+    this.#pass(0)
+    for (const state of keepsDelayed ? (['ready', 'blocked'] as const) : (['ready', 'blocked', 'delayed'] as const)) {
+      const listed = [...queue.held(state, 0)].flatMap(held => this.#entriesOf(held))
+      assert.deepEqual(
+        listed,
+        this.#entries.filter(({ offset }) => queue.jobAt(offset).state === state),
+        'a list is wrong',
+      )
+      waiting.push(...listed.filter(({ offset }) => offset < range.to))
+    }
+    assert.equal(queue.cancelWaiting(range, keepsDelayed).count, waiting.length, 'the cancelled count is wrong')
+    for (const entry of waiting) this.#finish(entry, queue.version)
+    if (waiting.length > 0) this.seen.add('cleared')
   }
 
   #compact(): void {
@@ -466,8 +578,13 @@ class Walk {
       if (!this.#isReadable(entry)) continue
       assert.equal(this.#isFinishedInStore(entry), entry.status === 'finished', 'the stored state is behind')
       if (entry.status === 'finished') continue
-      assert.equal(deliveryCount, entry.failures, 'the stored delivery count is wrong')
-      if (entry.status === 'open') assert.ok(Math.max(dueMs, this.#clock.wallMs) >= entry.notBeforeMs)
+      assert.equal(
+        deliveryCount,
+        entry.failures + (entry.lock?.isCounted ? 1 : 0),
+        'the stored delivery count is wrong',
+      )
+      if (entry.status === 'open')
+        assert.ok(Math.max(dueMs, this.#clock.wallMs) >= entry.notBeforeMs, 'the stored due time is wrong')
     }
   }
 
@@ -492,6 +609,8 @@ class Walk {
 
   /** A planned change of leader. The locks that receipts identify go on, and all others end. */
   #handOver(): void {
+    this.#queue.uncountLocks()
+    for (const { lock } of this.#entries) if (lock) lock.isCounted = false
     this.#queue.touch()
     while (this.#queue.hasChange || this.#inFlight !== null) this.#write()
     const locks = this.#queue.passedLocks(this.#ownerEpoch)
@@ -507,9 +626,14 @@ class Walk {
   #checkSummary(): void {
     const { ready, locked, delayed, blocked, deadLettersPending, lag } = this.#queue.summary(this.#end)
     assert.equal(locked, this.#entries.filter(entry => entry.lock !== null).length, 'the count of locks is wrong')
-    assert.equal(deadLettersPending, this.#entries.filter(entry => entry.status === 'letterPending').length)
+    assert.equal(
+      deadLettersPending,
+      this.#entries.filter(entry => entry.status === 'letterPending').length,
+      'the count of letters is wrong',
+    )
     assert.ok(Math.min(ready, delayed, blocked) >= 0 && ready + locked + delayed + blocked + deadLettersPending === lag)
     const open = this.#entries.filter(entry => this.#isReadable(entry) && entry.status !== 'finished')
     assert.ok(lag >= open.length, 'an unfinished record has vanished')
+    assert.equal(this.#queue.completed(0), this.#completed, 'the count of completed records is wrong')
   }
 }

@@ -1,5 +1,5 @@
 /** Planted bugs in queues and in consumer groups that use the heartbeat protocol (KIP-848). */
-const core = 'src/queues/queue.ts'
+const core = 'src/queues/records.ts'
 const stored = 'src/coordinator/groups/share/stored-queues.ts'
 const cameAgain = ['finished job came again', 'failed delivery forgotten', 'retry too early']
 const twoLocks = ['two locks on a record', 'two locks on a key']
@@ -60,8 +60,8 @@ export const queueMutants = [
       ['key out of order'],
       [
         core,
-        'this.#state.finish(from, to)',
-        'this.#state.finish(from, to)\nfor (const one of this.#keys?.listed.ranges(from, to) ?? []) this.#keys.ended.add(one.from, one.to)',
+        'this.state.finish(from, to)',
+        'this.state.finish(from, to)\nfor (const one of this.keys?.listed.ranges(from, to) ?? []) this.keys.ended.add(one.from, one.to)',
       ],
     ),
     seedsMax: 60,
@@ -70,7 +70,7 @@ export const queueMutants = [
     'the records of a key do not wait for each other',
     'queues-faults',
     ['two locks on a key'],
-    [core, 'for (const held of [this.#keys.unread, this.#keys.blocked])', 'for (const held of [this.#keys.unread])'],
+    [core, 'for (const held of [this.keys.unread, this.keys.blocked])', 'for (const held of [this.keys.unread])'],
   ),
   planted(
     'a renewal does not extend the lock',
@@ -94,7 +94,7 @@ export const queueMutants = [
     'a new owner forgets pending dead letters',
     'queues-dead-letters',
     ['stuck queue'],
-    [core, 'for (const { from, to } of state.details.deadRanges()) this.#letters.add(from, to)', ''],
+    [core, 'for (const { from, to } of state.details.deadRanges()) this.letters.add(from, to)', ''],
   ),
   planted('a queue keeps its frontier when the tail is lost', 'queues-lost-tail', vanished, [
     stored,

@@ -1,0 +1,225 @@
+/**
+ * The unfinished records of a queue: their stored state, the indexes on it that the leader keeps in memory, and the
+ * transitions that keep all of them in step. `queue.ts` decides which transition a record takes.
+ */
+import { plain } from './details.ts'
+import type { PerKeyOrdering } from './key-order.ts'
+import { AcquisitionLocks } from './locks.ts'
+import { OffsetSet, pageSize } from './offset-set.ts'
+import { ReadyOffsets } from './ready.ts'
+import { RevivedRecords } from './revived.ts'
+import { type QueueState, uncovered } from './state.ts'
+import type { Details, Range, Revived } from './types.ts'
+import { UnwrittenQueueChanges } from './unwritten.ts'
+
+/** The most offset ranges for each kind of background work in one step. */
+export const stepRanges = 2048
+
+/** How a record can end other than by being accepted. */
+type Total = 'dead' | 'expired' | 'skipped'
+
+export class UnfinishedRecords {
+  readonly revived: RevivedRecords
+  readonly state: QueueState
+  readonly unwritten: UnwrittenQueueChanges
+  readonly locks = new AcquisitionLocks()
+  /**
+   * Unfinished offsets that can be delivered: they have no lock, due time or dead-letter mark, and wait for no earlier
+   * record with the same key.
+   */
+  readonly ready = new ReadyOffsets()
+  /** Offsets that are ready to be written to the dead-letter topic, because their dead-letter mark is durable. */
+  readonly letters = new OffsetSet()
+  /** Offsets whose last failed delivery may have ended without an acknowledgement. */
+  readonly unanswered = new OffsetSet()
+  keys: PerKeyOrdering | null = null
+  logStart = 0
+  /**
+   * Below this offset, the unfinished records that retention deleted have been processed. It catches up with
+   * `logStart` in steps.
+   */
+  #expiredTo = 0
+  /** Offsets that failed under a former owner. The stored state does not say how. */
+  readonly failedBefore = new OffsetSet()
+  /** How many offsets this owner has cancelled, or found without a record. */
+  skipped = 0
+
+  constructor(state: QueueState, revived: readonly Revived[]) {
+    this.revived = new RevivedRecords(revived.filter(({ offset }) => state.unfinished.has(offset)))
+    this.state = state
+    this.unwritten = new UnwrittenQueueChanges(state)
+    for (const { from, to } of state.details.deadRanges()) this.letters.add(from, to)
+  }
+
+  get memoryBytes(): number {
+    const sets = this.letters.memoryBytes + this.unanswered.memoryBytes + this.failedBefore.memoryBytes
+    const parts = this.state.memoryBytes + this.locks.memoryBytes + this.unwritten.memoryBytes
+    return sets + parts + this.ready.memoryBytes + this.revived.memoryBytes + (this.keys?.memoryBytes ?? 0)
+  }
+
+  /** Whether `expire` or `freeKeys` has work left. */
+  get isBehind(): boolean {
+    return this.#expiredTo < this.logStart || (this.keys?.ended.size ?? 0) > 0
+  }
+
+  /**
+   * Makes offsets deliverable, except those that key ordering holds back. The offsets must be unfinished and have no
+   * lock, due time or dead-letter mark.
+   */
+  offer(from: number, to: number): void {
+    this.ready.add(Math.max(from, this.logStart), to)
+    if (from < this.logStart)
+      for (const range of this.revived.offsets.ranges(from, to)) this.ready.add(range.from, range.to)
+    if (this.keys === null) return
+    for (const held of [this.keys.unread, this.keys.blocked])
+      for (const range of held.ranges(from, to)) this.ready.delete(range.from, range.to)
+  }
+
+  offerIfFree({ from, to }: Range): void {
+    for (const range of this.state.unfinished.ranges(from, to))
+      for (const run of this.unlockedRuns(range)) if (run.dueMs === 0 && run.dead === null) this.offer(run.from, run.to)
+  }
+
+  *unlockedRuns(range: Range): Generator<Range & Details> {
+    for (const { from, to } of uncovered(range, [...this.locks.offsets.ranges(range.from, range.to)]))
+      yield* this.state.details.runs(from, to)
+  }
+
+  /** Expires the part of an unlocked range that retention has deleted. */
+  expirePart({ from, to }: Range): void {
+    if (from >= this.logStart) return
+    for (const part of this.revived.outside({ from, to: Math.min(to, this.logStart) })) this.finish(part, 'expired')
+  }
+
+  assign({ from, to }: Range, details: Details): void {
+    this.state.details.set(from, to, details)
+    this.unwritten.note(from, to)
+  }
+
+  /**
+   * Marks offsets as finished. They block later records with the same key until this is durable, so their keys must
+   * still be read if unknown.
+   */
+  finish({ from, to }: Range, total?: Total): void {
+    this.state.finish(from, to)
+    this.ready.finish(from, to)
+    this.failedBefore.delete(from, to)
+    this.letters.delete(from, to)
+    this.unanswered.delete(from, to)
+    this.revived.delete(from, to)
+    this.unwritten.note(from, to)
+    if (total !== undefined) this.count(total, to - from)
+  }
+
+  /**
+   * Marks offsets without a record as finished, as after compaction. Skips locked offsets and pending dead letters,
+   * which finish through an acknowledgement or the dead-letter write.
+   */
+  finishEmpty(gap: Range): void {
+    this.keys?.unread.delete(gap.from, gap.to)
+    this.ready.unranked.delete(gap.from, gap.to)
+    for (const range of this.state.unfinished.ranges(gap.from, gap.to))
+      for (const run of this.unlockedRuns(range)) if (run.dead === null) this.finish(run, 'skipped')
+  }
+
+  passEmpty(to: number, total: Total = 'skipped'): void {
+    this.count(total, to - this.state.frontier)
+    this.unwritten.note(this.state.frontier, to)
+    this.state.frontier = to
+  }
+
+  count(total: Total, count: number): void {
+    const { totals } = this.state
+    if (total === 'skipped') this.skipped += count
+    else this.state.totals = { ...totals, [total]: totals[total] + count }
+  }
+
+  /** The keys of revived records cannot be read from the partition. */
+  listRevived(records = this.revived.all()): void {
+    for (const { offset, key } of records) {
+      this.keys?.unread.delete(offset, offset + 1)
+      if (key !== null && this.keys?.listed.has(offset) === false) this.keys.append(offset, key)
+      this.offerIfFree({ from: offset, to: offset + 1 })
+    }
+  }
+
+  expire(): void {
+    const { unfinished, details } = this.state
+    for (let left = stepRanges; left > 0 && this.#expiredTo < this.logStart; left--) {
+      const from = unfinished.next(this.#expiredTo)
+      if (from >= this.logStart) {
+        this.#expiredTo = this.logStart
+        return
+      }
+      const run = details.runAt(from, unfinished.nextAbsent(from, Math.min(from + pageSize, this.logStart)))
+      if (run.dead === null) for (const part of this.unlockedRuns(run)) this.expirePart(part)
+      this.#expiredTo = run.to
+      left -= (run.to - from) >>> 6
+    }
+  }
+
+  freeKeys(): void {
+    const keys = this.keys
+    for (let left = stepRanges; keys !== null && left > 0 && keys.ended.size > 0; left--) {
+      const next = keys.remove(keys.ended.next(0))
+      if (next !== null) this.offerIfFree({ from: next, to: next + 1 })
+    }
+  }
+
+  retry(offsets: Iterable<number>, copies: readonly Revived[] = []): number {
+    const deleted = new Map(copies.filter(({ offset }) => offset < this.logStart).map(copy => [copy.offset, copy]))
+    const { assigned: wanted } = this.state.retryChange(offsets)
+    const assigned = wanted.filter(({ from }) => from >= this.logStart || deleted.has(from))
+    for (const { from, to } of assigned) {
+      this.state.unfinished.add(from, to)
+      this.ready.enter(from, to, null)
+      this.assign({ from, to }, plain)
+      if (this.keys?.listed.has(from)) this.keys.ended.delete(from, to)
+      else this.keys?.unread.add(from, to)
+      const copy = deleted.get(from)
+      if (copy !== undefined) this.revived.add(copy)
+      if (copy !== undefined) this.listRevived([copy])
+      else this.offer(from, to)
+    }
+    // Keep the `dead` counter from going negative. It does not include a retried dead letter that predates an offset
+    // reset or is a duplicate.
+    this.count('dead', -Math.min(assigned.length, this.state.totals.dead))
+    return assigned.length
+  }
+
+  expireBelow(logStart: number): void {
+    if (logStart <= this.logStart) return
+    this.logStart = logStart
+    for (const { from, to } of this.revived.outside({ from: 0, to: logStart })) this.ready.delete(from, to)
+    if (this.state.frontier < logStart) this.passEmpty(logStart, 'expired')
+    this.expire()
+  }
+
+  written(): void {
+    const { finished, assigned } = this.unwritten.written()
+    for (const { from, to, dead } of assigned) {
+      if (dead === null) continue
+      for (const run of this.state.details.runs(from, to)) if (run.dead !== null) this.letters.add(run.from, run.to)
+    }
+    const keys = this.keys
+    if (keys === null) return
+    for (const range of finished) {
+      // `retry` may have made an offset unfinished again while the change that finished it was being written.
+      for (const { from, to } of uncovered(range, [...this.state.unfinished.ranges(range.from, range.to)])) {
+        keys.unread.delete(from, to)
+        for (const listed of keys.listed.ranges(from, to)) keys.ended.add(listed.from, listed.to)
+      }
+    }
+    this.freeKeys()
+  }
+
+  /** Cancels the waiting records of a range, in one bounded step. Returns the offset at which to go on. */
+  cancelWaiting({ from, to }: Range, keepsDelayed: boolean): number {
+    const start = Math.min(this.state.unfinished.next(from), Math.max(this.state.frontier, from))
+    const end = Math.max(Math.min(start + pageSize, to, this.state.frontier), from)
+    for (const range of this.state.unfinished.ranges(start, end))
+      for (const run of this.unlockedRuns(range))
+        if (run.dead === null && !(keepsDelayed && run.dueMs > 0)) this.finish(run, 'skipped')
+    return end
+  }
+}
