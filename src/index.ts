@@ -8,6 +8,7 @@ import './embed/check-node.ts'
 
 export { type ErrorCode, TidelogError } from './base/errors.ts'
 export type { Codec } from './client/codec.ts'
+export type { IdleOptions } from './client/idle.ts'
 export type { Job, RawRecord, ReleaseOptions } from './client/job.ts'
 export type { AddOptions, JobContent, NewJob, Queue, QueueOptions, TakeOptions } from './client/queue.ts'
 export type {
@@ -30,6 +31,7 @@ export {
   type TopicOptions,
 } from './embed/broker.ts'
 export type { Call } from './embed/calls.ts'
+export type { TestClock } from './embed/clock.ts'
 export type { Fault, FaultRule, Faults } from './embed/faults.ts'
 export {
   type Cursor,

@@ -9,6 +9,7 @@ export { type ErrorCode, TidelogError } from './base/errors.ts'
 export type { Codec } from './client/codec.ts'
 export { type Connection, connect } from './client/connection.ts'
 export type { ConnectOptions } from './client/http-client.ts'
+export type { IdleOptions } from './client/idle.ts'
 export type { Job, RawRecord, ReleaseOptions } from './client/job.ts'
 export type { AddOptions, JobContent, NewJob, Queue, QueueOptions, TakeOptions } from './client/queue.ts'
 export type {

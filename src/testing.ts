@@ -5,5 +5,6 @@ import './embed/check-node.ts'
 
 export { type ErrorCode, TidelogError } from './base/errors.ts'
 export type { TopicOptions } from './embed/broker.ts'
+export type { TestClock } from './embed/clock.ts'
 export { type ClusterBroker, startCluster, type TestCluster } from './embed/cluster.ts'
 export type { AddBrokerOptions, ClusterStartOptions } from './embed/cluster-options.ts'

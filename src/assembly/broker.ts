@@ -40,7 +40,7 @@ import type { Storage } from '../engine/api/storage.ts'
 import { readOldClock } from '../engine/health/clock-skew.ts'
 import { PeerReplicas } from '../engine/partition/peer-replicas.ts'
 import { ProducerIdAllocator } from '../engine/producer-ids.ts'
-import type { Clock } from '../io/clock.ts'
+import { type Clock, machineClock } from '../io/clock.ts'
 import type { Compute } from '../io/compute.ts'
 import type { Calls } from '../io/network.ts'
 import type { Random } from '../io/random.ts'
@@ -144,7 +144,13 @@ export function assembleBroker(given: BrokerOptions): AssembledBroker {
   if (storage.clusterClock !== null) storage.clusterClock.askOldRelease = nodeId => readOldClock(forwarder, nodeId)
   const queueStore = new RoutedQueueStore({ storage, clock, groups, forwarder })
   const markers = new MarkerWriter({ storage, groups })
-  const transactions = new TransactionCoordinator({ ...options, producerIds, markers, forwarder })
+  const transactions = new TransactionCoordinator({
+    ...options,
+    clock: machineClock(clock),
+    producerIds,
+    markers,
+    forwarder,
+  })
   const ending = { storage, clock, markers, transactions, forwarder, onEvent, fail: onFatal }
   const leftOpen = new DanglingTransactions(ending)
   const hanging = new HangingTransactions({ ...ending, timeoutMsMax: configs.settings.transactionTimeoutMsMax })
@@ -246,11 +252,12 @@ export function assembleBroker(given: BrokerOptions): AssembledBroker {
   }
   const activity: ClusterMetricsCollector = new ClusterMetricsCollector({
     ...deps,
+    clock: machineClock(clock),
     onFault: error => deps.onFault(error, 'activity'),
   })
   const sessions = new ConsoleSessions({
     storage,
-    clock,
+    clock: machineClock(clock),
     random,
     connected: () => activity.peers(),
     askNode: (nodeId, api, body, waitMs) => forwarder.askNode(nodeId, api, body, waitMs),

@@ -63,6 +63,7 @@ export class HttpTransport implements Transport {
   #listBytesMax = 999_999
   /** Until this monotonic time, requests have no name, because a node of an earlier release has refused one. */
   #unnamedUntilMs = 0
+  #hasTestClock = false
 
   constructor(client: HttpClient, timeoutMs: number) {
     this.#client = client
@@ -75,7 +76,10 @@ export class HttpTransport implements Transport {
 
   async add(topic: string, records: readonly OutgoingRecord[], once: Once): Promise<AddOutcome> {
     const isNamed = nodeClock.monotonicMs() >= this.#unnamedUntilMs
-    const sent = { records: records.map(record => recordToJson(record, isNamed)), once: isNamed ? once : undefined }
+    const sent = {
+      records: records.map(record => recordToJson(record, isNamed, this.#hasTestClock)),
+      once: isNamed ? once : undefined,
+    }
     const response = await this.#postList(topicPath(topic, 'records'), sent, records.length)
     if (response === null) return this.#addInHalves(topic, records, once)
     const body = response.body as Partial<Problem> & { records?: readonly (Added | null)[]; basis?: Basis }
@@ -83,6 +87,7 @@ export class HttpTransport implements Transport {
       this.#unnamedUntilMs = nodeClock.monotonicMs() + unnamedMs
       return this.add(topic, records, once)
     }
+    if (body.basis !== undefined) this.#hasTestClock = body.basis.hasTestClock === true
     const places = body.records?.length === records.length ? body.records : []
     const error = response.status === 200 && places.length > 0 ? null : errorOf(response)
     return { places, error, basis: body.basis, isStale: body.code === 'STALE_BASIS' }
@@ -213,10 +218,19 @@ function contentToJson({ key, value, headers }: RecordContent) {
   }
 }
 
-function recordToJson(record: OutgoingRecord, isNamed: boolean) {
+function recordToJson(record: OutgoingRecord, isNamed: boolean, hasTestClock: boolean) {
   const { key, value, headers } = contentToJson(record)
   const { delayMs, id, index } = record
-  return { key, value, headers, delayMs: delayMs === 0 ? undefined : delayMs, id, index: isNamed ? index : undefined }
+  const atMs = hasTestClock ? record.atMs : undefined
+  return {
+    key,
+    value,
+    headers,
+    atMs,
+    delayMs: delayMs === 0 ? undefined : delayMs,
+    id,
+    index: isNamed ? index : undefined,
+  }
 }
 
 function bytesToJson(bytes: Bytes | null): JsonBytes {

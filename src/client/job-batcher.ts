@@ -77,6 +77,10 @@ export class JobBatcher {
     })
   }
 
+  get isBusy(): boolean {
+    return this.#sending !== null
+  }
+
   /** Resolves when every call has succeeded or failed. */
   async drained(): Promise<void> {
     await this.#sending

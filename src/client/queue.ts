@@ -3,9 +3,11 @@ import { isDate } from 'node:util/types'
 import { TidelogError } from '../base/errors.ts'
 import type { Clock } from '../io/clock.ts'
 import { nodeClock } from '../platform/clock.ts'
+import { fakedNowMs } from '../platform/real-time.ts'
 import { checkOptions, jobId, nameOf, placeIn, usageError, wholeNumber } from './arguments.ts'
 import { type Codec, checkedBytes, codecOf, type ValueCodec } from './codec.ts'
 import { errorText } from './error-text.ts'
+import { type IdleOptions, idleTimeoutMsDefault, untilIdle } from './idle.ts'
 import { decodeValue, type Job, LockedJob } from './job.ts'
 import { JobBatcher } from './job-batcher.ts'
 import { JobFetcher, takeMax } from './job-fetcher.ts'
@@ -109,6 +111,11 @@ export interface Queue<T> extends AsyncDisposable {
   /** Locks jobs without a worker. The caller acknowledges each, and renews its lock if necessary. */
   take(options?: TakeOptions): Promise<Job<T>[]>
   info(): Promise<QueueInfo>
+  /**
+   * Resolves when no job of the group is ready or running, in any program. Jobs that wait for a delay or a backoff do
+   * not count. Throws `TIMED_OUT`, and says what is left.
+   */
+  idle(options?: IdleOptions): Promise<void>
   /** Puts the jobs in the group's dead-letter topic back into their queues, each with its full number of attempts. */
   retryDead(): Promise<RetriedJobs>
   /** Puts one dead job back. Both counts are 0 if there is no such dead job. */
@@ -249,6 +256,13 @@ class OpenedQueue<T> implements Queue<T> {
     return { ...olderInfo, ...(await this.#control('info', { topic: this.topic })) }
   }
 
+  async idle(options: IdleOptions = {}): Promise<void> {
+    checkOptions(options, ['timeoutMs'], 'idle()')
+    const timeoutMs = wholeNumber('timeoutMs', options.timeoutMs ?? idleTimeoutMsDefault, 0)
+    const isBusy = () => this.#adds.isBusy || [...this.#workers].some(worker => worker.isBusy)
+    await untilIdle(this.#deps, { info: () => this.info(), isBusy }, timeoutMs)
+  }
+
   async retryDead(...given: readonly Added[]): Promise<RetriedJobs> {
     // A job that is undefined by mistake must not retry all the others.
     return this.#control('retry', given.length === 0 ? {} : { job: this.#addressOf(given[0]) })
@@ -331,8 +345,10 @@ class OpenedQueue<T> implements Queue<T> {
     checkJob(job, jobNames, 'A job')
     const { id = options.id } = job
     const { key, value, headers } = this.#contentOf(job, withTraceHeaders(job.headers))
-    const delayMs = this.#delayOf(job.delayMs === undefined && job.at === undefined ? options : job)
-    return { key, value, headers, id: id === undefined ? undefined : jobId(id), delayMs }
+    const when = job.delayMs === undefined && job.at === undefined ? options : job
+    const delayMs = this.#delayOf(when)
+    const atMs = when.at !== undefined && fakedNowMs() === null ? Math.max(when.at.getTime(), 0) : undefined
+    return { key, value, headers, id: id === undefined ? undefined : jobId(id), delayMs, atMs }
   }
 
   #contentOf({ key = null, value }: JobContent<T>, headers: JobContent<T>['headers']): RecordContent {
@@ -349,7 +365,7 @@ class OpenedQueue<T> implements Queue<T> {
     if (at === undefined) return wholeNumber('delayMs', delayMs ?? 0, 0)
     if (delayMs !== undefined) throw usageError('Give either delayMs or at.')
     if (!isDate(at) || Number.isNaN(at.getTime())) throw usageError('at must be a valid Date.')
-    return Math.max(at.getTime() - this.#deps.clock.nowMs(), 0)
+    return Math.max(Math.ceil(at.getTime() - (fakedNowMs() ?? this.#deps.clock.nowMs())), 0)
   }
 
   /**

@@ -92,6 +92,8 @@ export interface RecordContent {
 export interface OutgoingRecord extends RecordContent {
   /** 0 for no delay. */
   readonly delayMs: number
+  /** Replaces `delayMs` at a broker whose clock a test has moved. */
+  readonly atMs?: number | undefined
   readonly id?: string | undefined
   /** The record's position in the first attempt of its request, if this attempt leaves records out. */
   readonly index?: number | undefined
@@ -112,6 +114,8 @@ export interface Once {
 export interface Basis {
   readonly nowMs: number
   readonly partitions: number
+  /** The broker accepts `atMs`. */
+  readonly hasTestClock?: boolean
 }
 
 /** Where a job is stored. */

@@ -94,6 +94,10 @@ export class RunningWorker<T> implements Worker {
     this.done = onError === undefined ? running.then() : running
   }
 
+  get isBusy(): boolean {
+    return this.#isBusy()
+  }
+
   async stop(options: { readonly timeoutMs?: number } = {}): Promise<void> {
     checkOptions(options, ['timeoutMs'], 'stop()')
     const { timeoutMs } = options

@@ -16,6 +16,7 @@ import type { Server } from '../server/server.ts'
 import type { Gateway } from '../services/gateway/gateway.ts'
 import { type Appended, append } from './append.ts'
 import type { Call, RequestRecorder } from './calls.ts'
+import { type TestClock, testClock } from './clock.ts'
 import { orThrow, shown, wrongUse } from './failure.ts'
 import { withWorkingSockets } from './fake-ticks.ts'
 import type { FatalErrorState } from './fatal-error.ts'
@@ -25,7 +26,7 @@ import { ProcessKeepAlive } from './keep-alive.ts'
 import { lagOf } from './lag.ts'
 import { type BrokerStartOptions, type CheckedOptions, checkNames, checkOptions, wholeOption } from './options.ts'
 import { type BrokerParts, type Member, openParts, principal } from './parts.ts'
-import { embeddedTransport, lastJobs } from './queue-transport.ts'
+import { embeddedTransport, lastJobs, throwIfFaulty } from './queue-transport.ts'
 import { type ReadOptions, type ReadSource, readingEnded, readTopic } from './reading.ts'
 import { type ConsumedRecord, newRecord, type ProducerRecord } from './records.ts'
 import { Resets } from './resets.ts'
@@ -103,9 +104,13 @@ export class EmbeddedBroker implements AsyncDisposable {
    *     await using worker = mail.work(job => send(job.value))
    */
   readonly queue: OpenQueue = queueOpener({
-    transport: () => embeddedTransport(async (work, call) => this.#pass(() => work(this.#currentGateway()), call)),
+    transport: () => embeddedTransport((work, call) => this.queueCall(work, call)),
     open: this.#queues,
   })
+  /** The broker's calendar time, which a test can move. In a cluster, this is the cluster's clock. */
+  readonly clock: TestClock
+  /** @internal */
+  readonly parts: BrokerParts
   readonly #server: Server
   readonly #place: EmbeddedStorage
   readonly #gate: PausableRequestGate
@@ -125,9 +130,15 @@ export class EmbeddedBroker implements AsyncDisposable {
   private constructor(
     parts: BrokerParts,
     options: CheckedOptions,
-    isMember: boolean,
+    member: Member | undefined,
     removeStore: () => Promise<void>,
   ) {
+    const serving = () => {
+      this.#assertOpen()
+      return [parts]
+    }
+    this.clock = member?.testClock ?? testClock(parts.time, serving)
+    this.parts = parts
     this.#removeStore = removeStore
     this.#server = parts.server
     this.#place = parts.place
@@ -140,7 +151,7 @@ export class EmbeddedBroker implements AsyncDisposable {
     this.#resets = new Resets({
       ...parts,
       users: options.users,
-      isMember,
+      isMember: member !== undefined,
       isStateless: options.settings.isStateless === true,
       gateway: () => this.#currentGateway(),
       assertOpen: () => this.#assertOpen(),
@@ -162,7 +173,7 @@ export class EmbeddedBroker implements AsyncDisposable {
     }
     const parts = await openParts(options, stop, member)
     const { server, fate } = parts
-    broker = new EmbeddedBroker(parts, options, member !== undefined, removeStore)
+    broker = new EmbeddedBroker(parts, options, member, removeStore)
     try {
       // Create the initial SASL users, unless this broker is part of an embedded cluster. The cluster creates them once
       // all its brokers run.
@@ -380,6 +391,13 @@ export class EmbeddedBroker implements AsyncDisposable {
   /** @internal */
   async withGateway<T>(work: (gateway: Gateway) => Promise<T>): Promise<T> {
     return this.#pass(() => work(this.#currentGateway()))
+  }
+
+  /** @internal */
+  async queueCall<T>(work: (gateway: Gateway) => Promise<T>, call: QueueCall<T>): Promise<T> {
+    const verdict = this.#faults.meetQueueCall(call.action, call.signal)
+    if (verdict !== null) throwIfFaulty(await verdict)
+    return this.#pass(() => work(this.#currentGateway()), call)
   }
 
   /** @internal */

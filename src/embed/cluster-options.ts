@@ -21,6 +21,7 @@ import {
 export interface ClusterStartOptions
   extends Pick<
     BrokerStartOptions,
+    | 'now'
     | 'configs'
     | 'memoryBytesMax'
     | 'callsMax'
@@ -55,6 +56,7 @@ const optionNames: ReadonlySet<string> = new Set([
   'brokers',
   'stateless',
   'journalStore',
+  'now',
   'racks',
   'configs',
   'memoryBytesMax',

@@ -23,9 +23,11 @@ import { nodeRandom } from '../platform/random.ts'
 import { setImmediate } from '../platform/real-time.ts'
 import { addressText } from '../platform/sockets/address.ts'
 import { TcpBalancer } from '../platform/sockets/tcp-balancer.ts'
+import type { QueueCall } from '../server/queue-call.ts'
 import type { Gateway } from '../services/gateway/gateway.ts'
 import { anyNode } from '../wire/peer-join.ts'
 import type { EmbeddedBroker, TopicOptions } from './broker.ts'
+import { type TestClock, testClock } from './clock.ts'
 import {
   type AddBrokerOptions,
   brokersMax,
@@ -87,9 +89,11 @@ export class TestCluster implements AsyncDisposable {
   readonly #queues = new OpenQueues()
   /** Like a broker's `queue`, but through any available broker, so the workers keep running when brokers are killed. */
   readonly queue: OpenQueue = queueOpener({
-    transport: () => embeddedTransport(work => this.#withGateway(work)),
+    transport: () => embeddedTransport((work, call) => this.#withGateway(work, call)),
     open: this.#queues,
   })
+  /** The calendar time of all brokers. Advancing it needs a majority of them. */
+  readonly clock: TestClock
   readonly #members: Map<number, ClusterMember>
   readonly #options: CheckedClusterOptions
   /** The options as the program passed them. */
@@ -117,6 +121,11 @@ export class TestCluster implements AsyncDisposable {
     this.#removeStore = removeStore
     this.#voters = options.nodeIds
     this.#balancer = balancer
+    this.clock = testClock(options.time, () => {
+      this.#assertOpen()
+      if (this.#serving.length === 0) throw noMajority()
+      return this.#serving.map(({ parts }) => parts)
+    })
     if (balancer !== null) balancer.targets = () => this.#balanced.map(({ kafka }) => kafka)
   }
 
@@ -132,15 +141,18 @@ export class TestCluster implements AsyncDisposable {
     const links = new InProcessLinks(nodeIds, (_from, _to, arrive) => void setImmediate(arrive))
     const clusterId = randomId(nodeRandom)
     const members = new Map<number, ClusterMember>()
+    const cluster = new TestCluster(members, links, checked, given, balancer)
     for (const nodeId of nodeIds) {
       const disk = new MemoryDisk(memoryBytesMax)
       // The first broker founds the cluster, and the others join it.
       const isGuest = nodeId !== nodeIds[0]
       if (options.settings.isStateless !== true)
         await saveIdentity(disk, { ...newIdentity(nodeRandom, nodeId), clusterId, isGuest })
-      members.set(nodeId, new ClusterMember({ nodeId, disk, links, options, nodeIds, onFatal }))
+      members.set(
+        nodeId,
+        new ClusterMember({ nodeId, disk, links, options, nodeIds, testClock: cluster.clock, onFatal }),
+      )
     }
-    const cluster = new TestCluster(members, links, checked, given, balancer)
     try {
       await cluster.#awake.during(async () => {
         await Promise.all([...members.values()].map(member => member.start()))
@@ -247,7 +259,7 @@ export class TestCluster implements AsyncDisposable {
     // stay the cluster's.
     const own = { ...this.#options, settings: { ...this.#options.settings, broker: settings.broker }, racks }
     const deps = { nodeId, disk, links: this.#links, options: own, nodeIds: [nodeId], onFatal: this.#given.onFatal }
-    const member = new ClusterMember(deps)
+    const member = new ClusterMember({ ...deps, testClock: this.clock })
     this.#members.set(nodeId, member)
     await withWorkingSockets(() => this.#awake.during(() => this.#begin([member])))
     await this.#until(`all brokers know broker ${nodeId}`, () => {
@@ -393,12 +405,12 @@ export class TestCluster implements AsyncDisposable {
     return this.close()
   }
 
-  async #withGateway<T>(work: (gateway: Gateway) => Promise<T>): Promise<T> {
+  async #withGateway<T>(work: (gateway: Gateway) => Promise<T>, call: QueueCall<T>): Promise<T> {
     this.#assertOpen()
     const [broker] = this.#serving
     if (broker === undefined) throw noMajority()
     try {
-      return await this.#awake.during(() => broker.withGateway(work))
+      return await this.#awake.during(() => broker.queueCall(work, call))
     } catch (error) {
       this.#assertOpen()
       const isGone = error instanceof TidelogError && error.code === 'CLOSED'

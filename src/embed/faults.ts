@@ -6,9 +6,9 @@
  */
 
 import type { ConnectionContext } from '../broker/request/context.ts'
-import type { Call, Intercept, Verdict } from '../broker/request/intercept.ts'
+import type { Intercept, Verdict } from '../broker/request/intercept.ts'
 import { nearestName } from '../config/nearest-name.ts'
-import type { Clock, Timer } from '../io/clock.ts'
+import type { Clock } from '../io/clock.ts'
 import { apiList } from '../wire/api-keys.ts'
 import { type KafkaErrorName, kafkaErrors } from '../wire/kafka-errors.ts'
 import { shown, wrongUse } from './failure.ts'
@@ -46,6 +46,13 @@ interface Rule {
   met: number
 }
 
+/** The Kafka API that does the same as a queue's call. Its other calls meet only the faults for all APIs. */
+const apiOfAction: Readonly<Record<string, string>> = {
+  records: 'Produce',
+  take: 'ShareFetch',
+  acknowledge: 'ShareAcknowledge',
+}
+
 const everyApi = '*'
 const delayMsMax = 3_600_000
 
@@ -55,7 +62,7 @@ export class Faults {
   #rules: readonly Rule[] = []
   /** For each connection with a delayed request, a promise that resolves when the delay ends. */
   #held = new WeakMap<ConnectionContext, Promise<void>>()
-  readonly #delays = new Map<Timer, () => void>()
+  readonly #delays = new Set<() => void>()
 
   /** Created by `startBroker`. */
   constructor(clock: Clock, dropConnections: () => void) {
@@ -65,7 +72,9 @@ export class Faults {
 
   /**
    * Applies a fault to the next request of an API (`'Produce'`, `'Fetch'`, … as in Kafka's documentation; `'*'` for
-   * any). Throws `USAGE` for an unsupported API or an invalid fault.
+   * any). A queue's calls count as `'Produce'`, `'ShareFetch'` and `'ShareAcknowledge'`.
+   *
+   * Throws `USAGE` for an unsupported API or an invalid fault.
    */
   once(api: string, fault: Fault): FaultRule {
     return this.#add(api, fault, true)
@@ -89,23 +98,17 @@ export class Faults {
 
   /** @internal Releases the delayed requests. */
   release(): void {
-    for (const [timer, resolve] of [...this.#delays]) {
-      timer.cancel()
-      resolve()
-    }
-    this.#delays.clear()
+    for (const end of this.#delays) end()
     this.#held = new WeakMap()
   }
 
   /** @internal */
   readonly meet: Intercept = call => {
-    const rule = this.#rules.find(({ api, fault }) => fits(call, api, fault))
+    const rule = this.#use(call.api.name, call.clientId)
     if (rule === undefined) {
       // Wait behind a delayed request of the same connection, because a slow network does not reorder requests.
       return this.#held.get(call.connection)?.then(() => null) ?? null
     }
-    rule.met++
-    if (rule.isOnce) this.#rules = this.#rules.filter(each => each !== rule)
     const verdict = verdictOf(rule.fault)
     const before = this.#held.get(call.connection)
     const { delayMs } = rule.fault
@@ -118,13 +121,32 @@ export class Faults {
     })
   }
 
-  #wait(delayMs: number): Promise<void> {
+  /** @internal Null if no fault applies. */
+  meetQueueCall(action: string, signal?: AbortSignal): Promise<Verdict | null> | null {
+    const fault = this.#use(apiOfAction[action], null)?.fault
+    return fault === undefined ? null : this.#wait(fault.delayMs ?? 0, signal).then(() => verdictOf(fault))
+  }
+
+  #use(name: string | undefined, clientId: string | null): Rule | undefined {
+    const rule = this.#rules.find(
+      ({ api, fault }) => (api === everyApi || api === name) && (fault.clientId ?? clientId) === clientId,
+    )
+    if (rule !== undefined) rule.met++
+    if (rule?.isOnce) this.#rules = this.#rules.filter(each => each !== rule)
+    return rule
+  }
+
+  #wait(delayMs: number, signal?: AbortSignal): Promise<void> {
     return new Promise(resolve => {
-      const timer = this.#clock.setTimer(delayMs, () => {
-        this.#delays.delete(timer)
+      const end = () => {
+        timer.cancel()
+        this.#delays.delete(end)
+        signal?.removeEventListener('abort', end)
         resolve()
-      })
-      this.#delays.set(timer, resolve)
+      }
+      const timer = this.#clock.setTimer(delayMs, end)
+      this.#delays.add(end)
+      signal?.addEventListener('abort', end)
     })
   }
 
@@ -143,10 +165,6 @@ export class Faults {
       remove,
     }
   }
-}
-
-function fits({ api, clientId }: Call, wanted: string, fault: Fault): boolean {
-  return (wanted === everyApi || wanted === api.name) && (fault.clientId ?? clientId) === clientId
 }
 
 function verdictOf({ error, drop }: Fault): Verdict | null {

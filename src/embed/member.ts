@@ -11,6 +11,7 @@ import { nodeClock } from '../platform/clock.ts'
 import { type Address, addressText } from '../platform/sockets/address.ts'
 import type { EnterCluster } from '../server/cluster.ts'
 import { EmbeddedBroker } from './broker.ts'
+import type { TestClock } from './clock.ts'
 import {
   type CheckedClusterOptions,
   clusterNodeSettings,
@@ -26,6 +27,7 @@ export interface MemberDeps {
   readonly nodeIds: readonly NodeId[]
   /** The disk already holds a node identity, unless the broker is stateless. */
   readonly disk: Disk
+  readonly testClock: TestClock
   readonly links: InProcessLinks
   readonly options: CheckedClusterOptions
   readonly onFatal: ((error: Error) => void) | undefined
@@ -138,7 +140,7 @@ export class ClusterMember {
     signal: AbortSignal,
     discard: Discard | null,
   ): Promise<EmbeddedBroker> {
-    const { nodeId, nodeIds, options, links, onFatal } = this.#deps
+    const { nodeId, nodeIds, options, links, testClock, onFatal } = this.#deps
     await this.#ended
     const disk = incarnation.diskOf(this.#disk)
     const settings = settingsOf(inRack(options, nodeId), nodeId, nodeIds, this.#ports)
@@ -154,7 +156,14 @@ export class ClusterMember {
       // Restart the broker. If that fails, the `trouble` getter reports the error.
       this.start(why).catch(() => {})
     }
-    const member = { disk, clock: incarnation.clock, signal, enterCluster, reopening: { discard, onDiscard } }
+    const member = {
+      disk,
+      clock: incarnation.clock,
+      testClock,
+      signal,
+      enterCluster,
+      reopening: { discard, onDiscard },
+    }
     const broker = await EmbeddedBroker.start({ ...options, settings }, onFatal, member)
     const [kafka, text, http] = [broker.bootstrap, broker.text, broker.http].map(portOf)
     this.#ports = { kafka: kafka ?? 0, text: text ?? null, http: http ?? null }

@@ -1,4 +1,5 @@
 /** Validates the options of an embedded broker and converts them to the settings of a small node. */
+import { isDate } from 'node:util/types'
 import { TidelogError } from '../base/errors.ts'
 import { parseBrokerConfigs } from '../config/configs.ts'
 import { nearestName } from '../config/nearest-name.ts'
@@ -14,7 +15,8 @@ import {
   type LogLevel,
   type Settings,
 } from '../server/settings/types.ts'
-import { shown, wrongOption } from './failure.ts'
+import { shown, wrongOption, wrongUse } from './failure.ts'
+import { MovableTime, timeMsMax } from './movable-time.ts'
 import { type EmbeddedTls, embeddedTls, type TlsOptions } from './tls.ts'
 import { checkUsers, type GivenUsers } from './users.ts'
 
@@ -35,6 +37,8 @@ export interface BrokerStartOptions {
    * object store has them. It is kept after `close()`.
    */
   readonly journalStore?: string
+  /** The time at which the broker's `clock` starts, by default the real time. Not with a data directory. */
+  readonly now?: Date | number
   /** The Kafka port on 127.0.0.1; 0, the default, takes a free one. */
   readonly port?: number
   /** The text protocol's port. Disabled if omitted or false; true or 0 picks a free port. */
@@ -73,6 +77,8 @@ export interface BrokerStartOptions {
 
 export interface CheckedOptions {
   readonly dir: string | null
+  /** Null with a data directory. */
+  readonly time: MovableTime | null
   readonly memoryBytesMax: number
   readonly callsMax: number
   readonly logLevel: 'silent' | LogLevel
@@ -100,6 +106,8 @@ const embeddedConfigs: Readonly<Record<string, string>> = {
  * folder and requests to it cost nothing.
  */
 const statelessConfigs = { 'tidelog.flush': 'store', 'tidelog.store.ack.ms': '5' }
+/** Clients stamp records by their own clocks, which may be years ahead of `now`. */
+const movedConfigs = { 'log.message.timestamp.after.max.ms': '9223372036854775807' }
 const journalFileBytes = 4 * mib
 const memoryBytesDefault = 1024 * mib
 const callsDefault = 1000
@@ -113,6 +121,7 @@ const optionNames: ReadonlySet<string> = new Set([
   'storage',
   'stateless',
   'journalStore',
+  'now',
   'port',
   'text',
   'http',
@@ -146,7 +155,14 @@ export function checkOptions(options: BrokerStartOptions): CheckedOptions {
   const { journalStore } = options
   if (journalStore !== undefined && (typeof journalStore !== 'string' || journalStore === '' || !isStateless))
     throw wrongOption('journalStore must be the path of a folder, and needs stateless: true.')
-  const broker = checkConfigs(options.configs ?? {}, { ...embeddedConfigs, ...(isStateless && statelessConfigs) })
+  const startMs = options.now === undefined ? null : timeOf(options.now)
+  if (startMs !== null && dir !== null)
+    throw wrongOption('A broker with a data directory keeps real time, to protect its records: leave out now.')
+  const broker = checkConfigs(options.configs ?? {}, {
+    ...embeddedConfigs,
+    ...(isStateless && statelessConfigs),
+    ...(startMs !== null && movedConfigs),
+  })
   if (isStateless && broker.given.get('tidelog.flush') !== 'store')
     throw wrongOption('stateless allows only diskless topics: leave out tidelog.flush.')
   const users = checkUsers(options.users)
@@ -154,6 +170,7 @@ export function checkOptions(options: BrokerStartOptions): CheckedOptions {
   const tls = embeddedTls(options.tls, nodeClock.nowMs())
   return {
     dir,
+    time: dir === null ? new MovableTime(startMs) : null,
     memoryBytesMax: wholeOption('memoryBytesMax', memoryBytesMax, 16 * mib),
     callsMax: wholeOption('callsMax', callsMax, 0, 1_000_000),
     logLevel,
@@ -226,6 +243,12 @@ export function sizesFor({ settings }: Settings['broker']): LogStoreSettings {
   })
   const fileBytes = Math.min(sizes.journal.fileBytes, journalFileBytes)
   return { ...sizes, journal: { ...sizes.journal, fileBytes, firstFileBytes: fileBytes } }
+}
+
+function timeOf(now: Date | number): number {
+  const ms = isDate(now) ? now.getTime() : now
+  if (typeof ms === 'number' && ms >= 0 && ms < timeMsMax) return Math.floor(ms)
+  throw wrongUse(`now must be a Date or milliseconds, from the year 1970 to 2999, not ${shown(ms)}.`)
 }
 
 function directoryOf(storage: NonNullable<BrokerStartOptions['storage']>): string | null {

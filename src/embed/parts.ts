@@ -1,5 +1,6 @@
 /** Opens the server of an embedded broker, and connects it to the features for tests. */
 import { TidelogError } from '../base/errors.ts'
+import type { CalendarFollower } from '../io/calendar.ts'
 import type { Clock } from '../io/clock.ts'
 import type { Disk } from '../io/disk.ts'
 import { nodeClock } from '../platform/clock.ts'
@@ -10,11 +11,13 @@ import { openLog as openServerLog } from '../server/logging/log.ts'
 import { Server } from '../server/server.ts'
 import type { Reopening } from '../server/stateless.ts'
 import { RequestRecorder } from './calls.ts'
+import type { TestClock } from './clock.ts'
 import { FatalErrorState } from './fatal-error.ts'
 import { Faults } from './faults.ts'
 import { PausableRequestGate } from './gate.ts'
 import { KeptGroups } from './kept-groups.ts'
 import { KeptQueues } from './kept-queues.ts'
+import type { MovableTime } from './movable-time.ts'
 import type { CheckedOptions } from './options.ts'
 import { directoryStorage, type EmbeddedStorage, memoryStorage } from './storage.ts'
 
@@ -22,6 +25,7 @@ import { directoryStorage, type EmbeddedStorage, memoryStorage } from './storage
 export interface Member {
   readonly disk: Disk
   readonly clock: Clock
+  readonly testClock: TestClock
   readonly enterCluster: EnterCluster
   /** Aborts the broker's start before it has begun to serve. */
   readonly signal: AbortSignal
@@ -37,6 +41,8 @@ export interface BrokerParts {
   readonly fate: FatalErrorState
   readonly keptGroups: KeptGroups
   readonly keptQueues: KeptQueues
+  readonly time: MovableTime | null
+  readonly followers: ReadonlySet<CalendarFollower>
 }
 
 /** The principal of the embedding program's own calls. */
@@ -47,7 +53,7 @@ export async function openParts(
   onFatal: (error: Error) => void,
   member?: Member,
 ): Promise<BrokerParts> {
-  const { dir, memoryBytesMax, callsMax, logLevel, settings, sizes } = options
+  const { dir, time, memoryBytesMax, callsMax, logLevel, settings, sizes } = options
   // The directory must exist before its disk is inspected.
   if (dir !== null) await makeDataDir(dir)
   const place = dir === null ? memoryStorage(memoryBytesMax, nodeRandom) : directoryStorage(dir, nodeRandom)
@@ -70,19 +76,22 @@ export async function openParts(
     failed.abort(error)
     onFatal(error)
   })
+  const machine = member?.clock ?? nodeClock
+  const followers = new Set<CalendarFollower>()
   const server = await Server.open({
     settings,
     log: await openServerLog(logLevel, false),
     onFatal: error => fate.met(error),
     host: {
       disk: member?.disk ?? (dir === null ? place.disk : null),
-      clock: member?.clock ?? nodeClock,
+      clock: time?.clockOf(machine, followers) ?? machine,
       enterCluster: member?.enterCluster ?? enterCluster,
       peersUseSockets: false,
       // No native add-ons: an embedded broker may be closed while clients read, and must not run a C compiler to
       // build them.
       usesAddOns: false,
       sizes,
+      interceptQueueCall: action => faults.meetQueueCall(action),
       service: broker => {
         opened.gate = new PausableRequestGate(nodeClock, broker)
         return opened.gate
@@ -107,5 +116,5 @@ export async function openParts(
     },
   })
   opened.server = server
-  return { server, place, gate: gate(), recorder, faults, fate, keptGroups, keptQueues }
+  return { server, place, gate: gate(), recorder, faults, fate, keptGroups, keptQueues, time, followers }
 }

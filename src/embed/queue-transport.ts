@@ -1,6 +1,7 @@
 /** A queue transport that calls a broker in this process directly. */
 import { type ErrorCode, TidelogError } from '../base/errors.ts'
 import type { TakenRecord } from '../broker/queues/api.ts'
+import { injected, type Verdict } from '../broker/request/intercept.ts'
 import type { Controls } from '../client/transport.ts'
 import {
   bufferOf,
@@ -61,7 +62,7 @@ export function embeddedTransport(withGateway: WithGateway): Transport {
     },
     async take({ topic, group }, recordsMax, waitMs, signal) {
       const request = { groupId: group, topic, recordsMax, waitMs, signal }
-      const taken = await ask(callOf('take', group, request), gateway => queuesOf(gateway).take(request))
+      const taken = await ask({ ...callOf('take', group, request), signal }, gateway => queuesOf(gateway).take(request))
       return taken.records.map(deliveryOf)
     },
     async acknowledge({ topic, group }, acknowledgements) {
@@ -96,6 +97,10 @@ function callOf<T extends object>(action: string, group: string | null, body: ob
   return { action, group, body, resultOf: done => ('error' in done && done.error !== 'NONE' ? null : done) }
 }
 
+export function throwIfFaulty(verdict: Verdict | null): void {
+  if (verdict !== null) throw errorOf(injected(verdict.do === 'drop' ? 'NETWORK_EXCEPTION' : verdict.error))
+}
+
 function errorOf({ error, message }: Refused): TidelogError {
   return new TidelogError(codes[kindOfRefusal(error)], `${message} (${error})`)
 }
@@ -110,8 +115,8 @@ function contentOf({ key, value, headers }: RecordContent) {
 
 function recordOf(record: OutgoingRecord): AddedRecord {
   const { key, value, headers } = contentOf(record)
-  const { delayMs, id, index } = record
-  return { key, value, headers, delayMs: delayMs === 0 ? undefined : delayMs, id, index }
+  const { delayMs, atMs, id, index } = record
+  return { key, value, headers, delayMs: delayMs === 0 ? undefined : delayMs, atMs, id, index }
 }
 
 function deliveryOf(record: TakenRecord): Delivery {

@@ -9,6 +9,7 @@ import type { NewTopic } from '../services/gateway/topics.ts'
 import { orThrow, wrongUse } from './failure.ts'
 import type { KeptGroup } from './kept-groups.ts'
 import { describeTopics, type KeptTopic, redefineTopic, restoreTopic } from './kept-topics.ts'
+import type { SavedTime } from './movable-time.ts'
 import type { BrokerParts } from './parts.ts'
 import { Snapshot } from './snapshot.ts'
 import type { StorageSnapshot } from './storage.ts'
@@ -25,7 +26,7 @@ interface Deps extends BrokerParts {
 
 export class Resets {
   readonly #deps: Deps
-  readonly #snapshots = new WeakSet<Snapshot>()
+  readonly #snapshots = new WeakMap<Snapshot, SavedTime | undefined>()
   /** The topics that exist only because the last reset has kept them. */
   #keptTopics = new Set<TopicId>()
   /** Serializes the operations that replace the broker: snapshot, reset and wipe. */
@@ -49,7 +50,7 @@ export class Resets {
       return keeping.promise
     })
     const snapshot = new Snapshot(kept)
-    this.#snapshots.add(snapshot)
+    this.#snapshots.set(snapshot, this.#deps.time?.save())
     return snapshot
   }
 
@@ -121,7 +122,10 @@ export class Resets {
     const groups = await keptGroups.save(server.broker.groups)
     await this.#emptyGate()
     const topics = describeTopics(server.engine)
-    await this.#swap(() => (snapshot === undefined ? place.clear(clusterId) : place.restore(snapshot.kept)))
+    await this.#swap(() => {
+      this.#deps.time?.restore(snapshot && this.#snapshots.get(snapshot))
+      return snapshot === undefined ? place.clear(clusterId) : place.restore(snapshot.kept)
+    })
     const { engine } = server
     engine.forgetProducers()
     orThrow(await gateway().dismissMembers())

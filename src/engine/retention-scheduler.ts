@@ -23,6 +23,7 @@ export interface RetentionSchedulerDeps {
 export class RetentionScheduler {
   readonly #deps: RetentionSchedulerDeps
   readonly #openedAt: Moment
+  readonly #unfollow: (() => void) | undefined
   #timer: Timer | null = null
   #ticking: Promise<void> | null = null
   #isStopped = false
@@ -30,23 +31,29 @@ export class RetentionScheduler {
   constructor(deps: RetentionSchedulerDeps) {
     this.#deps = deps
     this.#openedAt = momentOf(deps.clock)
+    this.#unfollow = deps.clock.calendar?.follow({ catchUp: () => this.#check().then(() => null) })
   }
 
   start(): void {
-    const { clock, settings, fail } = this.#deps
-    this.#timer = clock.setTimer(settings.retentionCheckMs, () => {
-      this.#ticking = this.#tick()
-        .catch(fail)
-        .finally(() => {
-          this.#ticking = null
-          if (!this.#isStopped) this.start()
-        })
-    })
+    const { clock, settings } = this.#deps
+    this.#timer = clock.setTimer(settings.retentionCheckMs, () => void this.#check())
+  }
+
+  #check(): Promise<void> {
+    this.#timer?.cancel()
+    this.#ticking ??= this.#tick()
+      .catch(this.#deps.fail)
+      .finally(() => {
+        this.#ticking = null
+        if (!this.#isStopped) this.start()
+      })
+    return this.#ticking
   }
 
   /** Stops the checks after the partition that is currently being checked. */
   stop(): void {
     this.#isStopped = true
+    this.#unfollow?.()
     this.#timer?.cancel()
   }
 
@@ -79,6 +86,8 @@ export class RetentionScheduler {
 
   #producersExpireBeforeMs(): number {
     const { clock, settings } = this.#deps
+    // A producer that a test has moved into the past may be about to retry a batch.
+    if (clock.calendar?.isMoved() === true) return Number.NEGATIVE_INFINITY
     const nowMs = deletionTimeMs(clock)
     const runsForMs = clock.monotonicMs() - this.#openedAt.monotonicMs
     // Crash recovery sets the producers' last-seen times before the node has compared its clock with other nodes. If

@@ -1,4 +1,6 @@
 /** The injectable clock: the machine's time in production, virtual time in the simulator. */
+import type { Calendar } from './calendar.ts'
+
 export interface Clock {
   /** Wall time in ms since 1970. May jump either way; only for timestamps and retention. */
   nowMs(): number
@@ -8,6 +10,8 @@ export interface Clock {
   setTimer(delayMs: number, task: () => void): Timer
   /** Only the clock of a cluster member has this. A standalone node has no other clock to compare with, and relies on its own. */
   trust?(): ClockTrust
+  /** Only the clock of an embedded broker in memory has this. */
+  readonly calendar?: Calendar | undefined
 }
 
 /**
@@ -28,6 +32,16 @@ export const mayDeleteByAge = (clock: Clock): boolean => (clock.trust?.() ?? 'fu
 export function deletionTimeMs(clock: Clock): number {
   const nowMs = clock.nowMs()
   return mayDeleteByAge(clock) ? nowMs : Number.NEGATIVE_INFINITY
+}
+
+/** The same clock with a wall time that no test moves, for the sessions of clients and the ages of files. */
+export function machineClock(clock: Clock): Clock {
+  if (clock.calendar === undefined) return clock
+  return {
+    nowMs: clock.calendar.machineMs,
+    monotonicMs: () => clock.monotonicMs(),
+    setTimer: (delayMs, task) => clock.setTimer(delayMs, task),
+  }
 }
 
 export interface Timer {

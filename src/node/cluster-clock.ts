@@ -6,7 +6,7 @@
  */
 import type { NodeId } from '../base/ids.ts'
 import { agree, type ClockReading, type ClusterTime, clusterTime } from '../cluster/clock-agreement.ts'
-import type { Clock, ClockTrust, Timer } from '../io/clock.ts'
+import { type Clock, type ClockTrust, machineClock, type Timer } from '../io/clock.ts'
 import type { Network } from '../io/network.ts'
 import type { PeerMessage } from './peer-messages.ts'
 
@@ -62,6 +62,7 @@ export class ClusterClock implements Clock {
    * respond.
    */
   askOldRelease: (nodeId: NodeId) => Promise<number | null> = async () => null
+  readonly calendar: Clock['calendar']
   readonly #deps: ClusterClockDeps
   readonly #clock: Clock
   readonly #connected = new Map<NodeId, Connected>()
@@ -77,12 +78,18 @@ export class ClusterClock implements Clock {
 
   constructor(deps: ClusterClockDeps) {
     this.#deps = deps
-    this.#clock = deps.clock
-    this.#ownWallMs = deps.clock.nowMs() - deps.clock.monotonicMs()
+    this.calendar = deps.clock.calendar
+    this.#clock = machineClock(deps.clock)
+    this.#ownWallMs = this.#clock.nowMs() - deps.clock.monotonicMs()
     this.#time = { clusterMs: this.#ownWallMs, by: 'guess' }
   }
 
   nowMs(): number {
+    // The nodes of an embedded cluster share the time that a test has moved.
+    return this.calendar?.isMoved() === true ? this.#deps.clock.nowMs() : this.#agreedMs()
+  }
+
+  #agreedMs(): number {
     const wallMs = this.#readWall()
     const correctionMs = this.#time.clusterMs - this.#ownWallMs
     return Math.abs(correctionMs) <= noiseMs ? wallMs : wallMs + Math.round(correctionMs)
@@ -133,7 +140,7 @@ export class ClusterClock implements Clock {
       this.#note(from, sentAtMs, message.wallMs, message.clusterMs < 0 ? null : message.clusterMs)
       return
     }
-    const clusterMs = this.#time.by === 'guess' ? -1 : this.nowMs()
+    const clusterMs = this.#time.by === 'guess' ? -1 : this.#agreedMs()
     this.#deps.network.send(from, 'control', { type: 'time', sentAtMs, wallMs, clusterMs })
   }
 

@@ -19,9 +19,13 @@ const hasIntervals = !isFake(setInterval, 'setInterval') && !isFake(clearInterva
 /** Node treats any longer delay as 1 ms. */
 export const timeoutMsMax = 2 ** 31 - 1
 
+const isDateFake = () => isFake(Date, 'Date') || !/now\(\) \{\s*\[native code/.test(String(Date.now))
+
 /** The real `Date.now`. If a test runner has faked `Date`, it is taken from a new VM context. */
-export const nowMs: () => number =
-  isFake(Date, 'Date') || '_isMockFunction' in Date.now ? runInNewContext('Date.now') : Date.now
+export const nowMs: () => number = isDateFake() ? runInNewContext('Date.now') : Date.now
+
+/** The date that a test runner shows to the program. Null if the program sees the real date. */
+export const fakedNowMs = (): number | null => (isDateFake() ? Date.now() : null)
 
 /**
  * The real `performance.now`. Fake timers shadow it with a property on the object, so the prototype's method is

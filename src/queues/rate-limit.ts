@@ -13,7 +13,7 @@ export interface Permit {
   readonly waitMs: number
 }
 
-/** Permits expire in this many steps of a window, which bounds the memory and lengthens the window by one step. */
+/** Permits expire in this many steps of a window, which bounds the memory and lengthens the window by up to one step. */
 const steps = 100
 /** A leader asks again at least this often, so that it notices a changed limit. */
 const waitMsMax = 1_000
@@ -24,10 +24,12 @@ const placeKeptMs = 250
 
 export class RateLimit {
   /** Oldest first. */
-  readonly #granted: { readonly atMs: number; count: number }[] = []
+  readonly #granted: { readonly firstMs: number; atMs: number; count: number }[] = []
   readonly #line = new Map<number, { readonly wanted: number; readonly untilMs: number }>()
   /** From this time on, the object holds nothing that matters. */
   idleAtMs = 0
+  /** When the window that caused the last refusal has room again. */
+  opensAtMs = 0
 
   ask(partition: number, wanted: number, { max, windowMs }: Rate, nowMs: number): Permit {
     const granted = this.#granted
@@ -39,13 +41,16 @@ export class RateLimit {
     const count = Math.min(wanted, free - this.#wantedAhead(partition, nowMs))
     if (count <= 0) {
       const waitMs = Math.ceil(Math.min(endOf() - nowMs, free > 0 ? behindMs : waitMsMax))
+      this.opensAtMs = endOf()
       this.#line.set(partition, { wanted, untilMs: nowMs + waitMs + placeKeptMs })
       return { count: 0, waitMs }
     }
     this.#line.delete(partition)
     const last = granted.at(-1)
-    if (last !== undefined && last.atMs >= nowMs) last.count += count
-    else granted.push({ atMs: nowMs + stepMs, count })
+    if (last !== undefined && last.firstMs + stepMs >= nowMs) {
+      last.count += count
+      last.atMs = nowMs
+    } else granted.push({ firstMs: nowMs, atMs: nowMs, count })
     return { count, waitMs: 0 }
   }
 

@@ -4,6 +4,7 @@
  */
 import { resolve } from 'node:path'
 import type { Engine } from '../engine/engine.ts'
+import { machineClock } from '../io/clock.ts'
 import type { Disk } from '../io/disk.ts'
 import type { ObjectStore } from '../io/object-store.ts'
 import { nodeClock } from '../platform/clock.ts'
@@ -79,7 +80,7 @@ export async function openBackend(startup: Startup, deps: EngineDeps): Promise<O
   const { storeUrl, passed: storeTried } = storeCheck
   let { disk } = deps
   const ioNow = async () => {
-    const volume = await volumeOf(settings.journalStore, host.clock)
+    const volume = await volumeOf(settings.journalStore, machineClock(host.clock))
     return { disk, clock: host.clock, random: nodeRandom, compute, store, storeUrl, volume, storeTried }
   }
   const facts = () =>

@@ -257,6 +257,7 @@ function serveRoutes(
     subject,
     waits,
     pass: host.pass,
+    intercept: host.interceptQueueCall,
     callers,
     limits: kafka.sharedLimits,
     onAdmitted: socket => http?.admit(socket),

@@ -7,6 +7,8 @@ export interface QueueCall<T> {
   readonly group: string | null
   /** Not validated yet. A take reads `waitMs` each time that it runs. A call on a topic has only `topic`. */
   readonly body: { readonly topic?: unknown; waitMs?: unknown }
+  /** Ends the wait of a take from the same process. */
+  readonly signal?: AbortSignal
   /** Null if the call was refused. */
   resultOf(outcome: T): { readonly records?: readonly unknown[] } | null
 }

@@ -80,6 +80,7 @@ const examples = [
   ['exactly-once', 'test'],
   ['avro', 'test'],
   ['mail', 'test'],
+  ['reminders', 'test'],
   ['log', 'start'],
 ] as const
 const everyCodec = ['gzip', 'snappy', 'lz4', 'zstd']

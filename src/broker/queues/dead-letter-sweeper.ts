@@ -39,7 +39,7 @@ export class DeadLetterSweeper {
     const { storage, clock, fail } = this.#deps
     if (this.#timer !== null || this.#isClosed || !storage.features.has(newGroups)) return
     this.#timer = clock.setTimer(sweepMs, async () => {
-      await this.#sweep().catch(fail)
+      await this.sweep().catch(fail)
       this.#timer = null
       this.arm()
     })
@@ -50,9 +50,9 @@ export class DeadLetterSweeper {
     this.#timer?.cancel()
   }
 
-  async #sweep(): Promise<void> {
-    const { coordinated, leaders } = this.#deps
-    const pending = coordinated.needingLeader().values()
+  async sweep(queues = this.#deps.coordinated.needingLeader()): Promise<void> {
+    const { leaders } = this.#deps
+    const pending = queues.values()
     const describeNext = async () => {
       for (const { partition, ...queue } of pending)
         if (!this.#isClosed) await leaders.describe({ ...queue, partitions: [{ partition, isStored: true }] })

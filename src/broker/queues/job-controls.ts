@@ -1,6 +1,7 @@
 /** The partition leader's side of cancelling and listing jobs, of rate limits, and of reading a dead letter. */
 
 import { coded, failure, ok } from '../../engine/api/refusals.ts'
+import type { Stop } from '../../io/calendar.ts'
 import { type Clock, sleep } from '../../io/clock.ts'
 import { RateLimit } from '../../queues/rate-limit.ts'
 import type { Body } from '../../wire/messages/schema.ts'
@@ -115,13 +116,17 @@ export class JobControls {
     return { ...ok, batch: letter && batchOfLetter(letter, groupId, jobOffset) }
   }
 
+  rateStops(): Stop[] {
+    return Array.from(this.#limits.values(), limit => [limit, limit.opensAtMs])
+  }
+
   permit({ groupId, topicId, partition, wanted }: Request<typeof permitApi>): Response<typeof permitApi> {
     const first = this.#queues.led({ topicId, partition: 0 })
     if ('error' in first) return { ...coded(first), count: 0, waitMs: 0 }
     const { rate } = this.#queues.configOf(groupId)
     // The asking leader has seen a limit, so one of the two nodes lags behind the metadata.
     if (rate === null) return { ...ok, count: 0, waitMs: lateAgainMs }
-    const nowMs = this.#clock.monotonicMs()
+    const nowMs = this.#clock.calendar === undefined ? this.#clock.monotonicMs() : this.#clock.nowMs()
     if (this.#limits.size >= this.#sweepAtSize) {
       for (const [key, { idleAtMs }] of this.#limits) if (idleAtMs <= nowMs) this.#limits.delete(key)
       this.#sweepAtSize = Math.max(limitsKept, 2 * this.#limits.size)

@@ -127,6 +127,10 @@ export class LoadedQueues {
     return this.#host.memory.bytes
   }
 
+  get isLoading(): boolean {
+    return this.#loading.size > 0
+  }
+
   get isStopping(): boolean {
     return this.#isStopping
   }
@@ -142,7 +146,7 @@ export class LoadedQueues {
   }
 
   trouble(): QueueTrouble {
-    const stuck = this.#all().filter(({ letters }) => letters.problem !== null)
+    const stuck = this.all().filter(({ letters }) => letters.problem !== null)
     return {
       isMemoryFull: this.memoryBytes > this.memoryBytesMax,
       hasRefusedIds: this.#deps.hasRefusedIds?.() ?? false,
@@ -242,7 +246,7 @@ export class LoadedQueues {
   /** Stops delivering records, and stores locks and pending acknowledgements. New acknowledgements are still accepted. */
   async handOver(): Promise<void> {
     // Store the locks now too, because no coordinator may be left when the partitions move.
-    if (!this.#isStopping) for (const queue of this.#all()) queue.handOver()
+    if (!this.#isStopping) for (const queue of this.all()) queue.handOver()
     this.#isStopping = true
     if (this.#host.rounds.isBusy) await within(this.#deps.clock, flushMsMax, this.#host.rounds.flushed())
   }
@@ -287,7 +291,7 @@ export class LoadedQueues {
     this.#isClosed = true
     for (const unsubscribe of this.#unsubscribers) unsubscribe()
     this.#timer?.cancel()
-    for (const queue of this.#all()) queue.retire()
+    for (const queue of this.all()) queue.retire()
     await this.handOver()
     this.#host.rounds.close()
   }
@@ -366,7 +370,7 @@ export class LoadedQueues {
   }
 
   #retireMoved(): void {
-    for (const queue of this.#all()) if (!this.#isStillLed(queue)) queue.retire()
+    for (const queue of this.all()) if (!this.#isStillLed(queue)) queue.retire()
   }
 
   #fence(groupId: string, fenced: readonly FencedQueue[]): void {
@@ -405,7 +409,7 @@ export class LoadedQueues {
     if (group?.queues.size === 0) this.#groups.delete(groupId)
   }
 
-  #all(): QueueDriver[] {
+  all(): QueueDriver[] {
     return [...this.#groups.values()].flatMap(({ queues }) => [...queues.values()])
   }
 
@@ -448,7 +452,7 @@ export class LoadedQueues {
     cache.trim()
     if (memory.bytes > memory.bytesMax && nowMs >= this.#reportFullAtMs) {
       this.#reportFullAtMs = nowMs + reportFullMs
-      const { groupId, partition, core } = this.#all().reduce((a, b) =>
+      const { groupId, partition, core } = this.all().reduce((a, b) =>
         a.core.memoryBytes < b.core.memoryBytes ? b : a,
       )
       const largest = `group ${groupId} on ${this.#deps.storage.topicById(partition.topicId)?.name}-${partition.index}`
@@ -458,7 +462,7 @@ export class LoadedQueues {
     }
     const isFull = memory.bytes > memory.bytesMax || this.#count >= queuesMax
     const unusedSinceMs = nowMs - (isFull ? idleWhenFullMs : idleMs)
-    for (const queue of this.#all()) if (queue.usedAtMs <= unusedSinceMs && queue.isIdle) queue.retire()
+    for (const queue of this.all()) if (queue.usedAtMs <= unusedSinceMs && queue.isIdle) queue.retire()
     for (const [groupId, group] of this.#groups)
       if (group.checkAtMs <= nowMs) this.#checkOwnership(groupId, group).catch(this.#deps.fail)
   }

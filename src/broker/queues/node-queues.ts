@@ -14,6 +14,7 @@ import { ShareSessions } from '../records/share-sessions.ts'
 import type { Handler, Subsystem } from '../request/handler.ts'
 import { internalHandler } from '../request/handler.ts'
 import type { TakenRecord } from './api.ts'
+import { QueueCalendarFollower } from './calendar-follower.ts'
 import { DeadLetterSweeper } from './dead-letter-sweeper.ts'
 import { DeletedQueues } from './deleted-queues.ts'
 import { JobControls } from './job-controls.ts'
@@ -68,6 +69,7 @@ export class QueueSubsystem implements Subsystem {
   readonly #pools = new Map<string, QueueLongPolls>()
   readonly #letterSweep: DeadLetterSweeper
   readonly #unsubscribe: () => void
+  readonly #unfollow: (() => void) | undefined
   #sweepAtSize = poolsKept
   #waiting = 0
   #isClosed = false
@@ -136,6 +138,15 @@ export class QueueSubsystem implements Subsystem {
     const fail = (error: unknown) => this.#report(error)
     const deleted = new DeletedQueues({ ...deps, fail })
     this.#letterSweep = new DeadLetterSweeper({ ...this.service, coordinated: store.local, deleted, fail })
+    this.#unfollow = clock.calendar?.follow(
+      new QueueCalendarFollower({
+        clock,
+        queues: () => this.loaded.all(),
+        isLoading: () => this.loaded.isLoading,
+        rateStops: () => this.controls.rateStops(),
+        loadAll: () => this.#letterSweep.sweep(store.local.all()),
+      }),
+    )
     this.#unsubscribe = storage.onChange(() => {
       this.#letterSweep.arm()
       for (const pool of this.#pools.values()) pool.schedule()
@@ -151,6 +162,7 @@ export class QueueSubsystem implements Subsystem {
   async close(): Promise<void> {
     this.#isClosed = true
     this.#unsubscribe()
+    this.#unfollow?.()
     this.#letterSweep.close()
     for (const pool of this.#pools.values()) pool.endAll(stopping)
     await this.loaded.close()

@@ -98,6 +98,8 @@ export class QueueDriver implements ChangeSource {
   readonly revived: RevivedJobs
   readonly retried: RetriedRecords
   readonly activity: QueueCounters
+  /** When the first delay or backoff ends. */
+  readonly earliestDueMs: () => number
   /**
    * Callbacks of WatchQueues long polls, which lock no records. They are notified in turn, because otherwise the nearest
    * node would get every record.
@@ -152,6 +154,7 @@ export class QueueDriver implements ChangeSource {
     this.#settings = topic.settings
     const { state, handover, lastError, revived } = loaded
     this.#expired = state.totals.expired
+    this.earliestDueMs = () => state.details.earliestDueMs
     this.core = new SharePartitionQueue(
       state,
       coreConfig(this.#config, this.#settings),
@@ -189,9 +192,14 @@ export class QueueDriver implements ChangeSource {
     return this.#isPaused ? (this.#pause?.error ?? 'NONE') : 'NONE'
   }
 
+  /** Whether a consumer is asking for records, or waiting for some. */
+  get isAsked(): boolean {
+    return this.#inLine + this.watchers.size + this.consumers.size > 0
+  }
+
   /** Whether the queue can be unloaded without losing state or disturbing a consumer. */
   get isIdle(): boolean {
-    if (this.#inLine + this.watchers.size + this.consumers.size + this.#waiting.length > 0) return false
+    if (this.isAsked || this.#waiting.length > 0) return false
     const { locked, deadLettersPending } = this.core.summary(this.reader.end)
     return locked + deadLettersPending === 0 && this.core.durableVersion >= this.core.version
   }
@@ -237,8 +245,10 @@ export class QueueDriver implements ChangeSource {
     const record = await this.reader.record(offset)
     if (typeof record === 'string') return 'KAFKA_STORAGE_ERROR'
     if (record === null) return 'POLICY_VIOLATION'
+    const arrivalMs = letterTopicId === undefined ? clock.calendar?.arrivalMs(this.partition, offset) : null
+    const sinceMs = arrivalMs ?? record.timestampMs
     // A record without a timestamp ages from the end of its segment.
-    const ageMs = record.timestampMs < 0 ? 0 : Math.max(clock.nowMs() - record.timestampMs, 0)
+    const ageMs = sinceMs < 0 ? 0 : Math.max(clock.nowMs() - sinceMs, 0)
     return outlasts(settings, isKept, ageMs, delayMs) ? null : 'POLICY_VIOLATION'
   }
 
@@ -289,6 +299,11 @@ export class QueueDriver implements ChangeSource {
     // The timer may be late. Tick now, so that an expired lock can neither be acknowledged nor keep its record from
     // being delivered.
     if (this.tickAtMs <= this.usedAtMs) this.tick()
+  }
+
+  /** Lets the next request ask the rate limit again. */
+  endPause(): void {
+    this.#pause = null
   }
 
   tick(): void {

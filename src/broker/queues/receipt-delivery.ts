@@ -4,6 +4,7 @@
  * already authorized the client.
  */
 import type { Offset } from '../../base/ids.ts'
+import { within } from '../../engine/api/deadline.ts'
 import { canWait } from '../../engine/api/faults.ts'
 import type { Refused } from '../../engine/api/refusals.ts'
 import { coded, failure, ok } from '../../engine/api/refusals.ts'
@@ -274,6 +275,9 @@ export class GatewayQueueDelivery {
 
   async #describe(queue: QueueDriver, lookups: LookupBudget): Promise<Described> {
     await queue.readAhead()
+    // A finished job blocks its key until that is durable. Meanwhile the counts would look like those of an idle queue.
+    const { ready, locked, blocked } = queue.core.summary(0)
+    if (blocked > 0 && ready + locked === 0) await within(this.#clock, searchMsMax / 8, queue.durable())
     queue.tick()
     const endOffset = queue.reader.end
     const summary = queue.core.summary(endOffset)
@@ -324,7 +328,8 @@ export class GatewayQueueDelivery {
     if (offset === null) return 0
     const timeMs = await this.#times.of(partition, offset as Offset, partition, lookups)
     if (timeMs === noNextRecord) return withoutRecord
-    return timeMs === null || Number.isNaN(timeMs) ? -1 : Math.max(Math.floor(this.#clock.nowMs() - timeMs), 0)
+    if (timeMs === null || Number.isNaN(timeMs)) return -1
+    return Math.max(Math.floor(this.#clock.nowMs() - (this.#clock.calendar?.arrivalMs(partition, offset) ?? timeMs)), 0)
   }
 }
 

@@ -1,4 +1,6 @@
 /** A hook that inspects each request before its handler, and can inject a fault instead of the normal response. */
+
+import { failure } from '../../engine/api/refusals.ts'
 import type { Api } from '../../wire/api-keys.ts'
 import type { KafkaErrorName } from '../../wire/kafka-errors.ts'
 import type { ConnectionContext } from './context.ts'
@@ -22,3 +24,6 @@ export type Verdict =
  * the connection proceed unless they are delayed too.
  */
 export type Intercept = (call: Call) => Verdict | null | Promise<Verdict | null>
+
+/** An injected error for a client that does not use the Kafka protocol. */
+export const injected = (error: KafkaErrorName) => failure(error, 'The test has injected a fault.')

@@ -12,6 +12,7 @@ import { invariant, unreachable } from '../../base/invariant.ts'
 import { momentOf } from '../../engine/api/deadline.ts'
 import type { GroupNews } from '../../engine/api/events.ts'
 import type { TransactionMarker } from '../../engine/api/storage.ts'
+import type { Pending } from '../../io/calendar.ts'
 import { type Clock, deletionTimeMs, mayDeleteByAge } from '../../io/clock.ts'
 import type { KafkaErrorName } from '../../wire/kafka-errors.ts'
 import { DeadlineTimers, type Timed } from '../state/deadlines.ts'
@@ -309,6 +310,13 @@ export class GroupShard {
     const due = this.#packed.names(packed => summaryOf(packed).expiryMs <= nowMs)
     for (const { group } of this.#kept.values()) if (isDue(group, nowMs)) due.push(group.groupId)
     this.#expire(due)
+  }
+
+  async catchUp(): Promise<Pending> {
+    this.expire()
+    // A write without records ends with the writes before it.
+    await new Promise(resolve => this.#log.write([], resolve))
+    return this.#sweeps.isBusy ? 'the expiry of offsets' : null
   }
 
   #expire(groupIds: readonly string[]): void {

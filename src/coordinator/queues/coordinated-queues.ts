@@ -101,6 +101,13 @@ export class ShareQueueCoordinator {
     return pending
   }
 
+  /** Returns all queues of the share groups that this node coordinates. */
+  all(): (QueueId & { readonly groupId: string })[] {
+    return [...this.#groups.watchedQueues()].flatMap(([groupId, queues]) =>
+      queues.map(({ topicId, partition }) => ({ groupId, topicId, partition })),
+    )
+  }
+
   /** Resets queues. The group must have no members; `resetsOf` is called after that check. */
   async reset(
     groupId: string,

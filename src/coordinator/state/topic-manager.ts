@@ -11,6 +11,7 @@ import { minInsyncConfig } from '../../config/min-insync.ts'
 import { within } from '../../engine/api/deadline.ts'
 import { isUndecided } from '../../engine/api/faults.ts'
 import type { Storage, Topic } from '../../engine/api/storage.ts'
+import type { Pending, Stop } from '../../io/calendar.ts'
 import { type Clock, mayDeleteByAge, type Timer } from '../../io/clock.ts'
 import type { KafkaErrorName } from '../../wire/kafka-errors.ts'
 import { CoordinatorTopicPartitions, type StateShard } from './state-topic.ts'
@@ -20,6 +21,9 @@ export interface LoadableShard extends StateShard {
   readonly isClosed: boolean
   /** Deletes state that has been unused for longer than its retention. */
   expire?(): void
+  /** See `CalendarFollower`. */
+  catchUp?(): Pending | Promise<Pending>
+  stops?(): Iterable<Stop>
 }
 
 export interface StateTopicManagerDeps<P extends LoadableShard> {
@@ -47,6 +51,7 @@ export type Refusal = Exclude<KafkaErrorName, 'NONE'>
 export class StateTopicManager<P extends LoadableShard> {
   readonly #deps: StateTopicManagerDeps<P>
   readonly #unsubscribe: () => void
+  readonly #unfollow: (() => void) | undefined
   #topic: CoordinatorTopicPartitions<P> | null = null
   #making: Promise<CoordinatorTopicPartitions<P> | null> | null = null
   #waiting = 0
@@ -60,6 +65,11 @@ export class StateTopicManager<P extends LoadableShard> {
     this.#deps = deps
     deps.storage.health.expectReplicas(deps.topicName, deps.replicationFactor)
     this.#unsubscribe = deps.storage.onChange(() => this.follow())
+    this.#unfollow = deps.clock.calendar?.follow({
+      prepare: () => this.untilLoaded(),
+      catchUp: () => this.#catchUp(),
+      stops: () => this.all().flatMap(shard => [...(shard.stops?.() ?? [])]),
+    })
     this.follow()
   }
 
@@ -142,6 +152,7 @@ export class StateTopicManager<P extends LoadableShard> {
   async close(): Promise<void> {
     this.#isClosed = true
     this.#unsubscribe()
+    this.#unfollow?.()
     this.#expiryTimer?.cancel()
     await this.#topic?.close()
   }
@@ -292,6 +303,12 @@ export class StateTopicManager<P extends LoadableShard> {
     this.#topic = new CoordinatorTopicPartitions(topic, { storage, newShard, fail })
     this.#scheduleExpiry()
     return this.#topic
+  }
+
+  async #catchUp(): Promise<Pending> {
+    const loading = `the coordinator of ${this.#deps.topicName}`
+    const all = await Promise.all(this.all().map(shard => (shard.isLoaded ? shard.catchUp?.() : loading)))
+    return all.find(pending => pending != null) ?? null
   }
 
   #scheduleExpiry(): void {

@@ -27,6 +27,7 @@ import {
 import { type Command, type CommandOf, diskless } from '../../cluster/commands.ts'
 import type { Outcome } from '../../cluster/outcome.ts'
 import { type CompactionSettings, compactionSettings } from '../../config/compaction-settings.ts'
+import type { Pending } from '../../io/calendar.ts'
 import type { Timer } from '../../io/clock.ts'
 import { sleep } from '../../io/clock.ts'
 import type { LastOfProducer } from '../../io/compaction.ts'
@@ -133,6 +134,9 @@ export class Compactor {
   readonly #obstacles = new WeakMap<PartitionStore, string>()
   /** The delay until some partition may be due for compaction, as computed by the last scan. */
   #againMs = 0
+  /** A topic whose round, at the last scan, waited only for a roll or the flusher. */
+  #imminent: string | null = null
+  readonly #unfollow: (() => void) | undefined
   #timer: Timer | null = null
   /** The `log.cleaner.backoff.ms` with which the current idle period began; null while compaction is working. */
   #restsForMs: number | null = null
@@ -151,6 +155,7 @@ export class Compactor {
     this.#pressure = new TenantPressure(deps.store.io.clock)
     this.#merges = deps.rewriting === undefined ? null : new ReplicatedMerges(deps.rewriting)
     this.received = new CompactedReplicaReceiver(deps, this.#settings.silentMsMax)
+    this.#unfollow = deps.store.io.clock.calendar?.follow({ catchUp: () => this.#catchUp() })
   }
 
   /** Call once this incarnation is registered with the cluster. */
@@ -161,6 +166,7 @@ export class Compactor {
   /** Resolves when compaction no longer touches the disk. */
   async close(): Promise<void> {
     this.#isClosed = true
+    this.#unfollow?.()
     this.#timer?.cancel()
     this.#wake?.()
     await this.#working
@@ -173,6 +179,16 @@ export class Compactor {
     this.#postponed = new WeakMap()
     this.#timer = this.#deps.store.io.clock.setTimer(0, () => this.#checkForWork())
     this.#restsForMs = null
+  }
+
+  async #catchUp(): Promise<Pending> {
+    if (this.#restsForMs !== null) {
+      this.#timer?.cancel()
+      this.#postponed = new WeakMap()
+      this.#checkForWork()
+    }
+    await this.#working
+    return this.#imminent && `the compaction of ${this.#imminent}`
   }
 
   #checkForWork(): void {
@@ -192,6 +208,7 @@ export class Compactor {
   /** Compacts and merges in turns, until nothing is due. */
   async #work(): Promise<void> {
     this.#againMs = Number.POSITIVE_INFINITY
+    this.#imminent = null
     await this.#tidyUp()
     for (;;) {
       const next = this.#settings.isOn ? await this.#dirtiest() : null
@@ -304,6 +321,7 @@ export class Compactor {
     const pressure = this.#pressure.on(topic, partition)
     const { plan, obstacle: why, againMs } = await prospectOf(this.#planning, topic.settings, partition, id, pressure)
     if (plan === null) this.#againMs = Math.min(this.#againMs, pressure === 'none' ? againMs : 0)
+    if (plan === null && why === null && againMs === 0) this.#imminent = topic.name
     if (why === null) this.#obstacles.delete(partition)
     else if (this.#obstacles.get(partition) !== why) {
       this.#obstacles.set(partition, why)

@@ -85,7 +85,11 @@ export async function prospectOf(
   // there.
   const segments = record.chain.filter(segment => segment.state === 'sealed' && !isGivenUp(segment) && !isHole(segment))
   const sealed: SealedSegment[] = []
-  for (const segment of segments) sealed.push(await factsOf(deps, segment, placeOf(segment, settings)))
+  for (const segment of segments) {
+    const facts = await factsOf(deps, segment, placeOf(segment, settings))
+    const arrivalMs = clock.calendar?.arrivalMs(id, facts.end - 1)
+    sealed.push(arrivalMs == null ? facts : { ...facts, maxTimestamp: arrivalMs })
+  }
   // A segment that belongs in the object store is compacted only after its upload.
   const awaited = segments.find((one, i) => sealed[i]?.place !== 'disk' && !(isUploaded(one) && deps.isStoreOpen))
   const usableEnd = Math.min(lastStableOffset, awaited?.base ?? never) as Offset
@@ -97,6 +101,9 @@ export async function prospectOf(
   })
   const plan = planOf(segmentsUnder(pressure, sealed), usableEnd, rules, nowMs)
   if (plan?.isDue !== true) {
+    // A test's clock waits for the upload that a round needs.
+    const isWaitedFor = awaited !== undefined && deps.isStoreOpen && clock.calendar?.isMoved() === true
+    if (isWaitedFor && planOf(sealed, lastStableOffset, rules, nowMs)?.isDue) return { ...nothing, againMs: 0 }
     const dirty = sealed.find(({ cleanedTo, end }) => cleanedTo < end)
     const overdueMs = dirty === undefined ? never : dirty.createdAtMs + maxLagMs - nowMs
     return { ...nothing, againMs: overdueMs < 0 ? rollMs : Math.min(rollMs, overdueMs + 1) }

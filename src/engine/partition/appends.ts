@@ -156,6 +156,7 @@ export class PartitionAppends {
       return
     }
     this.#rolls.appendedAtMs = clock.nowMs()
+    clock.calendar?.noteArrival(this.#state.id, this.#state.logEndOffset)
     const { header, appendTimeMs } = this.#timed(batch)
     const { recordCount, lastOffsetDelta, crc, maxTimestamp, baseSequence } = header
     const bytes = batch.bytes.length

@@ -83,7 +83,8 @@ export class PartitionRetention {
       // assume the latest possible timestamp: the segment's seal time.
       const isCertain = hasChecksum(segment) || here.has(id)
       const maxTimestamp = isCertain ? this.#times.maxTimestampOf(segment) : sealedAtMs
-      return [{ base, end, bytes, maxTimestamp, sealedAtMs }]
+      const arrivalMs = this.#state.deps.clock.calendar?.arrivalMs(this.#state.id, end - 1)
+      return [{ base, end, bytes, maxTimestamp: arrivalMs ?? maxTimestamp, sealedAtMs }]
     })
   }
 

@@ -96,8 +96,12 @@ export class SegmentRoller {
    */
   rollIfOld(open: SegmentReplica, retentionMs: number, nowMs: number): Promise<void> | null {
     if (open.isEmpty || open.progress.suspect) return null
-    const newestMs = open.maxTimestamp >= 0 ? open.maxTimestamp : this.appendedAtMs
+    const { calendar } = this.#state.deps.clock
+    const stampedMs = open.maxTimestamp >= 0 ? open.maxTimestamp : this.appendedAtMs
+    const newestMs = calendar?.arrivalMs(this.#state.id, open.nextOffset - 1) ?? stampedMs
     if (retentionMs >= 0 && nowMs - newestMs > retentionMs) return this.#rolled(open, 'age', rollAgainMs)
+    // A test's clock waits for this roll too, because it may make compaction due.
+    if (calendar?.isMoved() === true && this.#isAged(open)) return this.#rolled(open, 'age', rollAgainMs)
     if (this.#isAged(open)) this.#roll(open, 'age')
     else this.rollIfFull()
     return null

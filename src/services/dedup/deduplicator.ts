@@ -92,7 +92,8 @@ export class Deduplicator implements Deduplicating {
     // A topic has fewer partitions than a retry says only if it was created again, and then it has no earlier copy.
     const plan = planOf(once, Math.min(once.partitions, partitions) || partitions)
     const added = isStale ? { places: [], refusal: stale } : await this.#add(current, records, plan)
-    return { places: added.places, refusal: added.refusal, basis: { nowMs: Math.floor(clock.nowMs()), partitions } }
+    const basis = { nowMs: Math.floor(clock.nowMs()), partitions, ...(clock.calendar && { hasTestClock: true }) }
+    return { places: added.places, refusal: added.refusal, basis }
   }
 
   get #isSupported(): boolean {

@@ -16,6 +16,8 @@ export interface AddedRecord extends NewRecord {
   readonly partition?: number | undefined
   /** Queues deliver the record only after this time. */
   readonly delayMs?: number | undefined
+  /** Replaces `delayMs` if a test has moved the clock, because the client has computed that from another time. */
+  readonly atMs?: number | undefined
   /** The record is not stored if the topic has one with this id within its window. */
   readonly id?: string | undefined
   /** In a retry that leaves records out: the record's position in the first attempt. */
@@ -53,6 +55,7 @@ export interface Once {
 export interface Basis {
   readonly nowMs: number
   readonly partitions: number
+  readonly hasTestClock?: boolean
 }
 
 /** Adds records so that none is stored twice (`services/dedup/`). The caller has checked the ACLs. */
@@ -199,6 +202,11 @@ function refusalOf(record: AddedRecord, topic: Topic): Refused | null {
 }
 
 const invalid = (message: string): Refused => ({ error: 'INVALID_RECORD', message })
+
+export function delayedUntilAt(record: AddedRecord, nowMs: number): AddedRecord {
+  const { atMs } = record
+  return atMs === undefined ? record : { ...record, delayMs: atMs > nowMs ? atMs - nowMs : undefined }
+}
 
 function withDelay(record: AddedRecord, nowMs: number): NewRecord {
   if (record.delayMs === undefined) return record

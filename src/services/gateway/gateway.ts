@@ -39,6 +39,7 @@ import {
   type AddedRecords,
   addRecords,
   type Deduplicating,
+  delayedUntilAt,
   type Once,
   plainWriter,
 } from './add-records.ts'
@@ -284,7 +285,7 @@ export class Gateway {
    * Appends records that may belong to several partitions and may have delivery delays; see `add-records.ts`. With
    * `once` or with ids, none is stored twice.
    */
-  async addRecords(topic: string, records: readonly AddedRecord[], once?: Once): Promise<AddedRecords> {
+  async addRecords(topic: string, given: readonly AddedRecord[], once?: Once): Promise<AddedRecords> {
     const { deduplicator, clock } = this.#deps
     // Check the same permission for known and unknown topics, so that a refusal does not reveal whether a topic exists.
     const find = () => this.#topic(accessRules.produce, topic)
@@ -292,6 +293,7 @@ export class Gateway {
       ? find()
       : await this.#attempt('produce', async () => (await this.#refuseUnsure(topic)) ?? find())
     if (found.error !== 'NONE') return { places: [], refusal: found }
+    const records = clock.calendar?.isMoved() ? given.map(record => delayedUntilAt(record, clock.nowMs())) : given
     if (!deduplicator.isFor(records, once))
       return addRecords(plainWriter(this, found.topic), found.topic, records, clock.nowMs())
     return deduplicator

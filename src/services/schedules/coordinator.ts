@@ -11,6 +11,7 @@ import { within } from '../../engine/api/deadline.ts'
 import type { Refused } from '../../engine/api/refusals.ts'
 import { coded, failure, ok } from '../../engine/api/refusals.ts'
 import type { PartitionStore, Topic } from '../../engine/api/storage.ts'
+import type { Pending, Stop } from '../../io/calendar.ts'
 import type { ChangeRequest, ChangeResponse, ListResponse } from './messages.ts'
 import { decodeScheduleRecord, encodeScheduleRecord } from './records.ts'
 import { StoredSchedules } from './stored-schedules.ts'
@@ -140,6 +141,14 @@ class ScheduleShard implements LoadableShard {
         }),
     )
     this.ticker = new Ticker(deps, this.stored)
+  }
+
+  catchUp(): Pending {
+    return this.ticker.catchUp()
+  }
+
+  stops(): Stop[] {
+    return Array.from(this.stored.all(), schedule => [schedule, schedule.progress.nextMs])
   }
 
   async load(): Promise<void> {

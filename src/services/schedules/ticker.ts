@@ -13,6 +13,7 @@ import { partitionOfKey } from '../../base/murmur2.ts'
 import type { Refused } from '../../engine/api/refusals.ts'
 import { failure, failureIn } from '../../engine/api/refusals.ts'
 import type { Storage, Topic } from '../../engine/api/storage.ts'
+import type { Pending } from '../../io/calendar.ts'
 import type { Clock, Timer } from '../../io/clock.ts'
 import type { TickRequest, TickResponse } from './messages.ts'
 import { type Claim, type Definition, type Progress, timingOf } from './records.ts'
@@ -86,6 +87,14 @@ export class Ticker {
   /** Call after the schedules are loaded, and after one was set. */
   wake(): void {
     this.#checkIn(0)
+  }
+
+  /** Starts the ticks that are due now, and names one that has yet to add its job. */
+  catchUp(): Pending {
+    if (this.#nowMs() === null) return "the nodes' clocks to agree"
+    this.#check()
+    for (const [{ name }, { problem }] of this.#works) return `the schedule ${name}${problem ? ` (${problem})` : ''}`
+    return null
   }
 
   close(): void {

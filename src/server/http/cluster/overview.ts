@@ -11,6 +11,7 @@ import { type ClusterProblem, metadataBehind, statusOf } from '../../../engine/a
 import type { Topic, Traffic } from '../../../engine/api/storage.ts'
 import type { Engine } from '../../../engine/engine.ts'
 import { viewCluster, viewCurrentCluster } from '../../../engine/health/cluster-view.ts'
+import { machineClock } from '../../../io/clock.ts'
 import { addressText } from '../../../platform/sockets/address.ts'
 import { packageFolder } from '../../../platform/version.ts'
 import { clusterHistory } from '../../../services/activity/history.ts'
@@ -83,7 +84,7 @@ export async function describeHistory(seen: CallerView, { query }: ReadCall): Pr
     topic === undefined && maySeeCluster(seen) && topics.length === engine.topics().filter(one => !one.internal).length
   const { fromMs, points, missing, current } = await clusterHistory(seen.broker().activity, {
     nodes: engine.nodes(),
-    nowMs: (engine.clusterClock ?? seen.clock).nowMs(),
+    nowMs: machineClock(engine.clusterClock ?? seen.clock).nowMs(),
     topicIds: seesAll ? null : topics.map(({ id }) => id),
     maySeeGroup: groupId => gateway.refusal(accessRules.describeGroups, groupId) === null,
   })

@@ -66,7 +66,7 @@ const once = object({
   partitions: integer(),
   isRetry: boolean(),
 })
-const basis = object({ nowMs: integer(), partitions: integer() })
+const basis = object({ nowMs: integer(), partitions: integer() }, { hasTestClock: boolean() })
 
 const operations: Record<Key, Operation> = {
   'POST /api/v1/topics/:name/records': {
@@ -84,6 +84,7 @@ const operations: Record<Key, Operation> = {
               partition: optionalCount,
               timestampMs: optionalCount,
               delayMs: optionalCount,
+              atMs: nullable(integer('Replaces `delayMs` if a test has moved the clock of an embedded broker.')),
               id: nullable(string('The record is not stored if the topic has one with this id within its window.')),
               index: nullable(integer('In a retry with `once`: the position of the record in the first attempt.')),
             },

@@ -47,7 +47,7 @@ const recordsMax = 10_000
  * checked again.
  */
 const waitMsMax = 30_000
-const recordFields = ['key', 'value', 'headers', 'partition', 'timestampMs', 'delayMs', 'id', 'index'] as const
+const recordFields = ['key', 'value', 'headers', 'partition', 'timestampMs', 'delayMs', 'atMs', 'id', 'index'] as const
 const acknowledgementFields = ['receipt', 'type', 'delayMs', 'error'] as const
 const confirmed = { code: 'OK' }
 
@@ -85,7 +85,7 @@ function onceIn(given: unknown): Once {
 
 function recordIn(given: unknown, position: number): AddedRecord {
   const at = `records[${position}]`
-  const { key, value, headers, partition, timestampMs, delayMs, id, index } = objectIn(given, at, recordFields)
+  const { key, value, headers, partition, timestampMs, delayMs, atMs, id, index } = objectIn(given, at, recordFields)
   if (value === undefined) throw wrongField(at, 'needs a value; null is a tombstone')
   const time = numberIn(timestampMs, `${at}.timestampMs`, 0)
   return {
@@ -94,6 +94,7 @@ function recordIn(given: unknown, position: number): AddedRecord {
     headers: headers == null ? [] : headersIn(headers, `${at}.headers`),
     partition: numberIn(partition, `${at}.partition`, 0),
     delayMs: numberIn(delayMs, `${at}.delayMs`, 0),
+    atMs: numberIn(atMs, `${at}.atMs`, 0),
     id: id == null ? undefined : textIn(id, `${at}.id`),
     index: index == null ? undefined : numberIn(index, `${at}.index`, 0),
     ...(time !== undefined && { timestampMs: time }),

@@ -8,12 +8,14 @@
 import type { IncomingMessage, ServerResponse } from 'node:http'
 import type { Socket } from 'node:net'
 import type { OpenConnection } from '../../../broker/access/tenant-traffic.ts'
+import { injected } from '../../../broker/request/intercept.ts'
 import { within } from '../../../engine/api/deadline.ts'
 import { type Clock, sleep } from '../../../io/clock.ts'
 import { plainHost } from '../../../platform/sockets/address.ts'
 import type { Caller } from '../../auth/caller.ts'
 import { connectionOf } from '../../auth/caller.ts'
 import { PerClientGatewayCache } from '../../auth/caller-gateways.ts'
+import type { Host } from '../../host.ts'
 import type { SharedLimits } from '../../net/listener.ts'
 import type { LongPolls } from '../../net/long-polls.ts'
 import type { Pass, QueueCall } from '../../queue-call.ts'
@@ -27,12 +29,14 @@ import type { FrameGate } from '../upgrades.ts'
 import type { HttpAuditLog } from './audit-log.ts'
 import { type Exchange, HttpExchange } from './exchange.ts'
 import { switchToFrames } from './frame-upgrade.ts'
+import { refusedReply } from './refusals.ts'
 
 export interface HttpWriteServiceDeps {
   readonly subject: NodeAccess
   /** The pending long polls, shared with the read routes. */
   readonly waits: LongPolls
   readonly pass: Pass
+  readonly intercept?: Host['interceptQueueCall']
   readonly callers: HttpAuthenticator
   readonly changes: HttpAuditLog
   readonly limits: SharedLimits
@@ -42,6 +46,7 @@ export interface HttpWriteServiceDeps {
   readonly onFault: (error: unknown, path: string) => void
 }
 
+const queueRoute = /^POST \/api\/v1\/(groups|topics)\/:name\/([\w-]+)$/
 const quotaWaitMsMax = 5_000
 const responseBytesMax = 1 << 20
 const closeOthers = 'close other connections, or try again in a moment'
@@ -134,6 +139,10 @@ export class HttpWriteService implements Writes {
     const change = { request, caller, route, params }
     try {
       if (!(await exchange.read())) return
+      const fault = this.#faultOf(found)
+      const verdict = fault && (await fault)
+      if (verdict?.do === 'drop') return void request.socket.destroy()
+      if (verdict?.do === 'answer') return exchange.respond(refusedReply(injected(verdict.error)))
       // Check the credentials again, because the body may have taken seconds to arrive.
       callers.confirm(caller)
       let parsed: unknown
@@ -189,6 +198,12 @@ export class HttpWriteService implements Writes {
     }
   }
 
+  #faultOf({ key }: FoundRoute) {
+    const { intercept } = this.#deps
+    const action = intercept && queueRoute.exec(key)?.[2]
+    return action === undefined ? null : intercept?.(action)
+  }
+
   #admit(socket: Socket): OpenConnection {
     const { limits, onAdmitted } = this.#deps
     const address = plainHost(socket.remoteAddress ?? '')
@@ -210,7 +225,7 @@ export class HttpWriteService implements Writes {
 }
 
 function queueCallOf(key: string, name: string, body: () => unknown): QueueCall<Reply> | null {
-  const [, subject, action] = /^POST \/api\/v1\/(groups|topics)\/:name\/([\w-]+)$/.exec(key) ?? []
+  const [, subject, action] = queueRoute.exec(key) ?? []
   if (action === undefined) return null
   const about = subject === 'groups' ? { group: name, body: Object(body()) } : { group: null, body: { topic: name } }
   return { action, ...about, resultOf: reply => (reply.status === 200 ? Object(reply.body) : null) }

@@ -1,0 +1,96 @@
+/**
+ * Makes a node's queues follow a test's clock (decision 105). The clock waits for workers at each stop. Otherwise
+ * retention would delete jobs that a worker had days to run, and a job's second backoff would begin too late.
+ *
+ * A test may have no worker, or hold a job on purpose, so each wait has a limit. The limits count rounds of about a
+ * millisecond, and so grow on a busy machine.
+ */
+import type { CalendarFollower, Pending, Stop } from '../../io/calendar.ts'
+import type { Clock } from '../../io/clock.ts'
+import type { QueueDriver } from './queue-driver.ts'
+
+export interface QueueCalendarFollowerDeps {
+  readonly clock: Clock
+  readonly queues: () => readonly QueueDriver[]
+  readonly isLoading: () => boolean
+  readonly rateStops: () => Iterable<Stop>
+  /** Has the leaders load the queues of the groups that this node coordinates. */
+  readonly loadAll: () => Promise<void>
+}
+
+/** For the first request of a worker that was just started. */
+const firstRequestRounds = 25
+/** For a running job, or the next request of a known worker. */
+const workerRounds = 1_000
+/** Jobs that add jobs may never end. */
+const stopMsMax = 10_000
+
+/** What one call of `advance` has seen of a queue. */
+interface Seen {
+  progress: number
+  hasWorker: boolean
+  /** The rounds spent waiting since the last progress. */
+  rounds: number
+  /** The number of locked jobs that the clock has given up on. */
+  held: number
+  isEndless: boolean
+}
+
+export class QueueCalendarFollower implements CalendarFollower {
+  readonly #deps: QueueCalendarFollowerDeps
+  #seen = new WeakMap<QueueDriver, Seen>()
+  #stop: { readonly atMs: number; readonly untilMs: number } | null = null
+
+  constructor(deps: QueueCalendarFollowerDeps) {
+    this.#deps = deps
+  }
+
+  /** Only a loaded queue knows its due times, and has taken over the locks of a former leader. */
+  prepare(): Promise<void> {
+    this.#seen = new WeakMap()
+    this.#stop = null
+    return this.#deps.loadAll()
+  }
+
+  async catchUp(): Promise<Pending> {
+    const { clock, queues } = this.#deps
+    if (this.#stop?.atMs !== clock.nowMs()) {
+      this.#stop = { atMs: clock.nowMs(), untilMs: clock.monotonicMs() + stopMsMax }
+      for (const queue of queues()) queue.endPause()
+    }
+    const isLate = clock.monotonicMs() > this.#stop.untilMs
+    let pending: Pending = null
+    for (const queue of queues()) {
+      await queue.readAhead()
+      queue.tick()
+      if (this.#isWorking(queue, isLate)) pending = `the jobs of group ${queue.groupId}`
+    }
+    return this.#deps.isLoading() ? 'a queue to load' : pending
+  }
+
+  *stops(): Iterable<Stop> {
+    yield* this.#deps.rateStops()
+    // A queue that still has ready jobs has no free worker, and so needs no stop.
+    for (const queue of this.#deps.queues()) if (!queue.hasRecords) yield [queue, queue.earliestDueMs()]
+  }
+
+  #isWorking(queue: QueueDriver, isLate: boolean): boolean {
+    const { core, activity } = queue
+    const { accept, release, reject } = activity.acknowledgements
+    const progress = activity.deliveries + accept + release + reject
+    const seen = this.#seen.get(queue) ?? { progress, hasWorker: false, rounds: 0, held: 0, isEndless: false }
+    this.#seen.set(queue, seen)
+    seen.hasWorker ||= progress !== seen.progress || queue.isAsked
+    if (progress !== seen.progress) Object.assign(seen, { progress, rounds: 0, isEndless: seen.isEndless || isLate })
+    if (core.nextTickInMs() === 0) return true
+    if (seen.isEndless) return false
+    if (core.durableVersion < core.version) return true
+    const { locked, deadLettersPending } = core.summary(0)
+    seen.held = Math.min(seen.held, locked)
+    const isRunning = locked > seen.held || deadLettersPending > 0
+    if (!isRunning && !queue.hasRecords) return false
+    if (seen.rounds++ < (isRunning || seen.hasWorker ? workerRounds : firstRequestRounds)) return true
+    seen.held = locked
+    return false
+  }
+}
