@@ -113,6 +113,8 @@ export class QueueDriver implements ChangeSource {
   /** Time of the last use, in monotonic time. */
   usedAtMs: number
   tickAtMs = never
+  /** For an index that is kept beside the queue. */
+  observer: { requeued(offsets: readonly number[]): void; written(): void; retired(): void } | null = null
   readonly #host: QueueHost
   readonly #unsubscribe: () => void
   #config: ShareGroupConfig
@@ -266,6 +268,7 @@ export class QueueDriver implements ChangeSource {
     // A coordinator of an earlier release would drop the write that removes an entry.
     if (this.#host.storage.features.isSupported(jobControls))
       for (const offset of dead) if (core.isUnfinished(offset)) retried.add(offset)
+    this.observer?.requeued(dead.filter(offset => core.isUnfinished(offset)))
     return count
   }
 
@@ -372,6 +375,7 @@ export class QueueDriver implements ChangeSource {
     this.#unsubscribe()
     this.#host.memory.bytes -= this.#bytes
     this.errors.retire()
+    this.observer?.retired()
     this.handOver()
     this.#host.forget(this, this.durable())
     for (const listener of [...this.watchers, ...this.consumers]) listener()
@@ -403,6 +407,7 @@ export class QueueDriver implements ChangeSource {
 
   written(): void {
     this.core.written()
+    this.observer?.written()
     const { durableVersion } = this.core
     this.#respond('NONE', ({ version }) => version <= durableVersion)
     this.settle()
