@@ -7,9 +7,11 @@ import { within } from '../engine/api/deadline.ts'
 import type { CalendarFollower, Pending } from '../io/calendar.ts'
 import { nodeClock } from '../platform/clock.ts'
 import { nextIteration, pause } from '../platform/real-time.ts'
+import type { Server } from '../server/server.ts'
 import { shown, wrongUse } from './failure.ts'
-import { type MovableTime, timeMsMax } from './movable-time.ts'
-import type { BrokerParts } from './parts.ts'
+import type { FatalErrorState } from './fatal-error.ts'
+import type { PausableRequestGate } from './gate.ts'
+import { type MovableTime, timeMsMax } from './time/movable-time.ts'
 
 /** The calendar time of a broker or cluster. Between calls of `advance`, it runs as fast as real time. */
 export interface TestClock {
@@ -25,7 +27,12 @@ export interface TestClock {
   advance(ms: number): Promise<void>
 }
 
-type Broker = Pick<BrokerParts, 'server' | 'gate' | 'fate' | 'followers'>
+interface Broker {
+  readonly server: Server
+  readonly gate: PausableRequestGate
+  readonly fate: FatalErrorState
+  readonly followers: ReadonlySet<CalendarFollower>
+}
 
 /** For one schedule or queue in one call. */
 const stopsMax = 1_000

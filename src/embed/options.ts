@@ -16,7 +16,7 @@ import {
   type Settings,
 } from '../server/settings/types.ts'
 import { shown, wrongOption, wrongUse } from './failure.ts'
-import { MovableTime, timeMsMax } from './movable-time.ts'
+import { MovableTime, timeMsMax } from './time/movable-time.ts'
 import { type EmbeddedTls, embeddedTls, type TlsOptions } from './tls.ts'
 import { checkUsers, type GivenUsers } from './users.ts'
 

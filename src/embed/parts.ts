@@ -17,9 +17,9 @@ import { Faults } from './faults.ts'
 import { PausableRequestGate } from './gate.ts'
 import { KeptGroups } from './kept-groups.ts'
 import { KeptQueues } from './kept-queues.ts'
-import type { MovableTime } from './movable-time.ts'
 import type { CheckedOptions } from './options.ts'
 import { directoryStorage, type EmbeddedStorage, memoryStorage } from './storage.ts'
+import type { MovableTime } from './time/movable-time.ts'
 
 /** The dependencies that make a broker a node of an in-process cluster (`cluster.ts`). */
 export interface Member {

@@ -9,10 +9,10 @@ import type { NewTopic } from '../services/gateway/topics.ts'
 import { orThrow, wrongUse } from './failure.ts'
 import type { KeptGroup } from './kept-groups.ts'
 import { describeTopics, type KeptTopic, redefineTopic, restoreTopic } from './kept-topics.ts'
-import type { SavedTime } from './movable-time.ts'
 import type { BrokerParts } from './parts.ts'
 import { Snapshot } from './snapshot.ts'
 import type { StorageSnapshot } from './storage.ts'
+import type { SavedTime } from './time/movable-time.ts'
 import { createMissingUsers, type GivenUsers } from './users.ts'
 
 interface Deps extends BrokerParts {

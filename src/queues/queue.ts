@@ -12,7 +12,7 @@
  */
 import { unreachable } from '../base/invariant.ts'
 import type { Prng } from '../base/prng.ts'
-import type { Clock } from '../io/clock.ts'
+import { type Clock, machineClock } from '../io/clock.ts'
 import { dueMsMax } from './details.ts'
 import { inheritedLocks, passedLocks, receiptHolder } from './handover.ts'
 import { blockedMax, PerKeyOrdering } from './key-order.ts'
@@ -93,7 +93,7 @@ export class SharePartitionQueue {
     this.#config = config
     this.#clock = clock
     this.#prng = prng
-    this.#lastLockId = Math.floor(clock.nowMs()) % 1e9
+    this.#lastLockId = Math.floor(machineClock(clock).nowMs()) % 1e9
     this.#unsorted.addAll(state.unfinished)
     this.#records.ready.usePriorities(config.priorities === true, state.unfinished)
     if (config.order === 'key') this.#orderByKey()

@@ -1,7 +1,7 @@
 /** The differences between a broker in its own process and one embedded in a program (`embed/`). */
 
 import type { AssembledBroker } from '../assembly/broker.ts'
-import type { Verdict } from '../broker/request/intercept.ts'
+import type { InterceptQueueCall } from '../broker/request/intercept.ts'
 import { nodeLogSettings } from '../engine/settings.ts'
 import type { Clock } from '../io/clock.ts'
 import type { Disk } from '../io/disk.ts'
@@ -33,8 +33,7 @@ export interface Host {
    * `service` allows for Kafka requests.
    */
   readonly pass: Pass
-  /** Injects a fault into a queue's call over HTTP. Returns null if there is none. */
-  readonly interceptQueueCall?: (action: string) => Promise<Verdict | null> | null
+  readonly interceptQueueCall?: InterceptQueueCall
   readonly enterCluster: EnterCluster
   /** False if the other nodes are in this process. */
   readonly peersUseSockets: boolean

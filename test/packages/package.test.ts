@@ -68,7 +68,7 @@ const runtimes = {
 }
 const consumers = join(import.meta.dirname, 'consumers')
 /** The number of visits in `consumers/tour.cjs`. */
-const tourLength = 6
+const tourLength = 7
 /** Where nothing else is said Jest and Vitest give a test five seconds, and a machine that has much to do may need more. */
 const patience = '--testTimeout=60000'
 const examples = [

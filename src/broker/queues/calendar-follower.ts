@@ -36,9 +36,11 @@ interface Seen {
   isEndless: boolean
 }
 
+const unseen = { hasWorker: false, rounds: 0, held: 0, isEndless: false }
+
 export class QueueCalendarFollower implements CalendarFollower {
   readonly #deps: QueueCalendarFollowerDeps
-  #seen = new WeakMap<QueueDriver, Seen>()
+  readonly #seen = new WeakMap<QueueDriver, Seen>()
   #stop: { readonly atMs: number; readonly untilMs: number } | null = null
 
   constructor(deps: QueueCalendarFollowerDeps) {
@@ -47,7 +49,11 @@ export class QueueCalendarFollower implements CalendarFollower {
 
   /** Only a loaded queue knows its due times, and has taken over the locks of a former leader. */
   prepare(): Promise<void> {
-    this.#seen = new WeakMap()
+    for (const queue of this.#deps.queues()) {
+      const [seen, progress] = [this.#seen.get(queue), progressOf(queue)]
+      // A job that the test still holds is not waited for again.
+      this.#seen.set(queue, { ...unseen, progress, held: seen?.progress === progress ? seen.held : 0 })
+    }
     this.#stop = null
     return this.#deps.loadAll()
   }
@@ -75,10 +81,9 @@ export class QueueCalendarFollower implements CalendarFollower {
   }
 
   #isWorking(queue: QueueDriver, isLate: boolean): boolean {
-    const { core, activity } = queue
-    const { accept, release, reject } = activity.acknowledgements
-    const progress = activity.deliveries + accept + release + reject
-    const seen = this.#seen.get(queue) ?? { progress, hasWorker: false, rounds: 0, held: 0, isEndless: false }
+    const { core } = queue
+    const progress = progressOf(queue)
+    const seen = this.#seen.get(queue) ?? { ...unseen, progress }
     this.#seen.set(queue, seen)
     seen.hasWorker ||= progress !== seen.progress || queue.isAsked
     if (progress !== seen.progress) Object.assign(seen, { progress, rounds: 0, isEndless: seen.isEndless || isLate })
@@ -93,4 +98,8 @@ export class QueueCalendarFollower implements CalendarFollower {
     seen.held = locked
     return false
   }
+}
+
+function progressOf({ activity: { deliveries, acknowledgements } }: QueueDriver): number {
+  return deliveries + acknowledgements.accept + acknowledgements.release + acknowledgements.reject
 }

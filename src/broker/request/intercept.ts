@@ -25,5 +25,8 @@ export type Verdict =
  */
 export type Intercept = (call: Call) => Verdict | null | Promise<Verdict | null>
 
+/** The same for a queue's call over HTTP. Returns null at once if no fault applies. */
+export type InterceptQueueCall = (action: string) => Promise<Verdict | null> | null
+
 /** An injected error for a client that does not use the Kafka protocol. */
 export const injected = (error: KafkaErrorName) => failure(error, 'The test has injected a fault.')

@@ -181,6 +181,21 @@ module.exports = {
     await cluster.close()
   },
 
+  async 'a job for tomorrow, and a nightly one'({ startBroker }, whenRunning) {
+    const broker = await startBroker({ now: Date.now() })
+    whenRunning()
+    const queue = await broker.queue('mail')
+    const values = []
+    queue.work(job => values.push(job.value))
+    await queue.add({ value: 'tomorrow' }, { at: new Date(Date.now() + 86_400_000) })
+    await queue.idle()
+    assert.equal(values.length, 0)
+    await queue.schedule('digest', { cron: '0 3 * * *' }, { value: 'night' })
+    await broker.clock.advance(2 * 86_400_000)
+    assert.deepEqual([...new Set(values)].sort(), ['night', 'tomorrow'])
+    await broker.close()
+  },
+
   'a log': ({ openLog }, whenRunning) =>
     inFolder(async dir => {
       const log = await openLog(dir)

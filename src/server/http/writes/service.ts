@@ -8,14 +8,13 @@
 import type { IncomingMessage, ServerResponse } from 'node:http'
 import type { Socket } from 'node:net'
 import type { OpenConnection } from '../../../broker/access/tenant-traffic.ts'
-import { injected } from '../../../broker/request/intercept.ts'
+import { type InterceptQueueCall, injected } from '../../../broker/request/intercept.ts'
 import { within } from '../../../engine/api/deadline.ts'
 import { type Clock, sleep } from '../../../io/clock.ts'
 import { plainHost } from '../../../platform/sockets/address.ts'
 import type { Caller } from '../../auth/caller.ts'
 import { connectionOf } from '../../auth/caller.ts'
 import { PerClientGatewayCache } from '../../auth/caller-gateways.ts'
-import type { Host } from '../../host.ts'
 import type { SharedLimits } from '../../net/listener.ts'
 import type { LongPolls } from '../../net/long-polls.ts'
 import type { Pass, QueueCall } from '../../queue-call.ts'
@@ -36,7 +35,7 @@ export interface HttpWriteServiceDeps {
   /** The pending long polls, shared with the read routes. */
   readonly waits: LongPolls
   readonly pass: Pass
-  readonly intercept?: Host['interceptQueueCall']
+  readonly intercept?: InterceptQueueCall | undefined
   readonly callers: HttpAuthenticator
   readonly changes: HttpAuditLog
   readonly limits: SharedLimits

@@ -2,7 +2,7 @@
  * When the records of each partition arrived. Clients stamp records by clocks that do not move with the broker's, and a
  * test may check those timestamps, so the records stay as they are. An answer may be too late, but never too early.
  */
-import type { PartitionKey } from '../io/calendar.ts'
+import type { PartitionKey } from '../../io/calendar.ts'
 
 /** The records from `offset` up to the next entry's had arrived by `atMs`. */
 interface Entry {

@@ -1,7 +1,7 @@
-/** The wall time of a broker in memory. All brokers of a cluster share one. `clock.ts` moves it. */
-import type { CalendarFollower } from '../io/calendar.ts'
-import type { Clock } from '../io/clock.ts'
-import { nodeClock } from '../platform/clock.ts'
+/** The wall time of a broker in memory. All brokers of a cluster share one. `embed/clock.ts` moves it. */
+import type { CalendarFollower } from '../../io/calendar.ts'
+import type { Clock } from '../../io/clock.ts'
+import { nodeClock } from '../../platform/clock.ts'
 import { Arrivals } from './arrivals.ts'
 
 /** The cron library finds no tick from this year on. */
