@@ -8,12 +8,16 @@ import type { Acknowledgement, AcknowledgeResult } from './transport.ts'
 
 interface Pending {
   readonly acknowledgement: Acknowledgement
+  readonly lockMs: number
   readonly sinceMs: number
   readonly resolve: (lockMs: number) => void
   readonly reject: (error: unknown) => void
 }
 
 const batchMax = 5_000
+/** The fraction of a lock after which a silent node is left. A renewal then has time for two more nodes. */
+const failOverAfter = 1 / 6
+const failOverMsMin = 250
 
 export class AcknowledgementBatcher {
   readonly #deps: QueueDeps
@@ -21,6 +25,8 @@ export class AcknowledgementBatcher {
   #pending: Pending[] = []
   #inFlight: readonly Pending[] = []
   #sending: Promise<void> | null = null
+  /** How long the last request took. The next gets twice as long, so that a cluster which is only slow can respond. */
+  #lastMs = 0
 
   constructor(deps: QueueDeps) {
     this.#deps = deps
@@ -30,9 +36,9 @@ export class AcknowledgementBatcher {
   /**
    * Resolves when the acknowledgement is durable. For the renewal of a job's lock, resolves with the lock's duration.
    */
-  send(acknowledgement: Acknowledgement): Promise<number> {
+  send(acknowledgement: Acknowledgement, lockMs: number): Promise<number> {
     return new Promise((resolve, reject) => {
-      this.#pending.push({ acknowledgement, sinceMs: this.#retries.stopwatch.elapsedMs, resolve, reject })
+      this.#pending.push({ acknowledgement, lockMs, sinceMs: this.#retries.stopwatch.elapsedMs, resolve, reject })
       this.#sending ??= this.#sendAll()
     })
   }
@@ -70,9 +76,12 @@ export class AcknowledgementBatcher {
   async #send(batch: readonly Pending[]): Promise<Pending[]> {
     const { transport, name } = this.#deps
     const acknowledgements = batch.map(({ acknowledgement }) => acknowledgement)
+    const lockMs = batch.reduce((least, one) => Math.min(least, one.lockMs), Number.POSITIVE_INFINITY)
+    const beganMs = this.#retries.stopwatch.elapsedMs
     const results = await transport
-      .acknowledge(name, acknowledgements)
+      .acknowledge(name, acknowledgements, Math.max(lockMs * failOverAfter, failOverMsMin, 2 * this.#lastMs))
       .catch((error): AcknowledgeResult[] => batch.map(() => error))
+    this.#lastMs = this.#retries.stopwatch.elapsedMs - beganMs
     return batch.filter(({ sinceMs, resolve, reject }, index) => {
       const result = results[index]
       if (typeof result === 'number') return void resolve(result)

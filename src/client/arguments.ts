@@ -17,6 +17,12 @@ export function wholeNumber(name: string, value: number, min: number, max = Numb
   throw usageError(`${name} must be a whole number ${range}, not ${typeof value === 'number' ? value : typeof value}.`)
 }
 
+/** Programs compute times, with jitter or from a deadline. So a fraction is rounded up, and a time below zero is 0. */
+export function durationMs(name: string, value: number, min = 0): number {
+  if (Number.isFinite(value)) return wholeNumber(name, Math.max(Math.ceil(value), 0), min)
+  throw usageError(`${name} must be a number of milliseconds, not ${typeof value === 'number' ? value : typeof value}.`)
+}
+
 export function nameOf(what: string, name: unknown): string {
   if (typeof name === 'string' && name !== '' && name.isWellFormed()) return name
   throw usageError(`The name of a ${what} must be a string that is not empty.`)

@@ -18,12 +18,15 @@ export interface Connection extends AsyncDisposable {
  *     await using tidelog = connect('https://a.example:8080', { user: 'mailer', password })
  *     const mail = await tidelog.queue<Mail>('mail')
  */
-export function connect(urls: string | URL | readonly (string | URL)[], options: ConnectOptions = {}): Connection {
+export function connect(
+  urls: string | URL | null | readonly (string | URL | null)[],
+  options: ConnectOptions = {},
+): Connection {
   const client = new HttpClient(Array.isArray(urls) ? urls : [urls], options)
   const open = new OpenQueues()
-  const transport = (timeoutMs: number) => {
+  const transport = (timeoutMs: number, report: (error: unknown) => void) => {
     if (closing !== null) throw new TidelogError('CLOSED', 'The connection is closed.')
-    return new HttpTransport(client, timeoutMs)
+    return new HttpTransport(client, timeoutMs, report)
   }
   let closing: Promise<void> | null = null
   const closeQueues = () => {

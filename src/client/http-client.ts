@@ -12,6 +12,7 @@ import { checkOptions } from './arguments.ts'
 import { idleMsMax, type JsonRequest, type JsonResponse, lastResponseMsMax } from './json-request.ts'
 import { setWaitTimer } from './stopwatch.ts'
 import { type Post, Upgrader } from './upgrader.ts'
+import { UrlFaults } from './url-faults.ts'
 
 export interface ConnectOptions {
   readonly user?: string
@@ -45,6 +46,8 @@ interface Node {
 
 /** Error codes that are not retried, because a wrong certificate or URL scheme will not fix itself. */
 const permanentFault = /CERT|_SSL_|_TLS_|^EPROTO$|^HPE_|UNABLE_TO_|^ERR_INVALID_/
+/** The refusals of tidelog that concern the URL, and not the request. */
+const urlRefusals = ['UNKNOWN_PATH', 'METHOD_NOT_ALLOWED', 'FOREIGN_HOST', 'WRITES_DISABLED']
 const unknownAuthority = /SELF_SIGNED|UNABLE_TO_(GET_ISSUER|VERIFY_LEAF)|CERT_SIGNATURE_FAILURE/
 const caAdvice = "Set tls.ca to the certificate of the broker's CA: the contents of the PEM file, not its path."
 const resetAdvice = 'If it always does, check that this is the HTTP port, and whether it needs https://.'
@@ -53,6 +56,7 @@ const plaintextAdvice = 'That port does not use TLS: check the port, or use http
 export class HttpClient {
   readonly #nodes: readonly Node[]
   readonly #authorization: () => string | undefined | Promise<string>
+  readonly #faults: UrlFaults
   #current: number
   #isClosed = false
 
@@ -61,16 +65,21 @@ export class HttpClient {
     if (typeof (options.upgrade ?? true) !== 'boolean') throw wrongOption('upgrade must be true or false.')
     if (urls.length === 0) throw wrongOption('connect() needs the URL of at least one node.')
     this.#nodes = urls.map(url => nodeAt(urlOf(url, options), options))
+    this.#faults = new UrlFaults(this.#nodes.map(({ url }) => url))
     this.#authorization = authorizationOf(options)
     // Start at a random node, to spread clients over the cluster.
     this.#current = Math.floor(Math.random() * urls.length)
   }
 
+  get canFailOver(): boolean {
+    return this.#nodes.length > 1
+  }
+
   /**
    * Resolves only with a response of tidelog. Rejects with `OVERLOADED` or `TIMED_OUT` if the node gives none. The next
-   * request then goes to another node, over a new connection.
+   * request then goes to another node, over a new connection. `report` hears of a URL that is wrong or silent.
    */
-  async send(request: JsonRequest): Promise<JsonResponse> {
+  async send(request: JsonRequest, report: (error: unknown) => void): Promise<JsonResponse> {
     const given = this.#authorization()
     const authorization = typeof given === 'object' ? await tokenInTime(given, request) : given
     const index = this.#current
@@ -84,19 +93,36 @@ export class HttpClient {
       retireConnections(node)
       if (this.#current === index) this.#current = (index + 1) % this.#nodes.length
     }
+    let response: JsonResponse
     try {
-      const response = await (frames?.send(request) ?? exchange(node, request, authorization))
-      if (response.status >= 500) leave()
-      else if (response.status === 401) {
-        node.upgrader?.retire()
-        // The connection's credentials may be those that a proxy added to the upgrade, and has renewed since.
-        if (frames) return this.send(request)
-      } else if (!frames && response.status === 200) node.upgrader?.served(authorization)
-      return response
+      response = await (frames?.send(request) ?? exchange(node, request, authorization))
     } catch (error) {
-      if (!(error instanceof RequestTooLarge)) leave()
-      throw error
+      if (error instanceof RequestTooLarge || request.signal?.aborted === true) throw error
+      leave()
+      throw error instanceof TidelogError ? this.#faults.failed(index, request.path, error) : error
     }
+    if (response.status === 200) {
+      if (!frames) node.upgrader?.served(authorization)
+      this.#faults.served(index, request.path, report)
+    } else if (response.status === 401) {
+      node.upgrader?.retire()
+      // The connection's credentials may be those that a proxy added to the upgrade, and has renewed since.
+      if (frames) return this.send(request, report)
+    } else if (response.status >= 500 || this.#refusesUrl(response)) {
+      leave()
+      if (response.status < 500) this.#tryOthers(index, request, response.body as Problem)
+    }
+    return response
+  }
+
+  #refusesUrl({ body }: JsonResponse): boolean {
+    return this.canFailOver && urlRefusals.includes((body as Problem).code)
+  }
+
+  /** Throws an error that is retried, unless all URLs have refused. */
+  #tryOthers(index: number, { path }: JsonRequest, { code, message }: Problem): void {
+    const error = this.#faults.failed(index, path, new TidelogError('REFUSED', `${message} (${code})`))
+    if (error.code === 'OVERLOADED') throw error
   }
 
   close(): void {

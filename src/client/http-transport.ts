@@ -57,6 +57,7 @@ const unknownRouteAdvice = `either the URL of connect() leads to another port or
 
 export class HttpTransport implements Transport {
   readonly #client: HttpClient
+  readonly #report: (error: unknown) => void
   /** The timeout of one request: half of the queue's timeout, which leaves time to try another node if one hangs. */
   readonly #timeoutMs: number
   /** The limit for a request with several items. It starts below nginx's default, and falls when a proxy refuses less. */
@@ -65,8 +66,9 @@ export class HttpTransport implements Transport {
   #unnamedUntilMs = 0
   #hasTestClock = false
 
-  constructor(client: HttpClient, timeoutMs: number) {
+  constructor(client: HttpClient, timeoutMs: number, report: (error: unknown) => void) {
     this.#client = client
+    this.#report = report
     this.#timeoutMs = timeoutMs / 2
   }
 
@@ -112,13 +114,18 @@ export class HttpTransport implements Transport {
     }))
   }
 
-  async acknowledge(queue: QueueName, acknowledgements: readonly Acknowledgement[]): Promise<AcknowledgeResult[]> {
+  async acknowledge(
+    queue: QueueName,
+    acknowledgements: readonly Acknowledgement[],
+    failOverMs: number,
+  ): Promise<AcknowledgeResult[]> {
     const { length } = acknowledgements
     const body = { topic: queue.topic, acknowledgements }
-    const response = await this.#postList(groupPath(queue.group, 'acknowledge'), body, length)
+    const timeoutMs = this.#client.canFailOver ? Math.min(failOverMs, this.#timeoutMs) : this.#timeoutMs
+    const response = await this.#postList(groupPath(queue.group, 'acknowledge'), body, length, { timeoutMs })
     if (response === null) {
       const send = (half: readonly Acknowledgement[]) =>
-        this.acknowledge(queue, half).catch(error => half.map(() => error))
+        this.acknowledge(queue, half, failOverMs).catch(error => half.map(() => error))
       return (await Promise.all(halvesOf(acknowledgements).map(send))).flat()
     }
     const { results } = response.body as { results?: readonly (Problem & { lockMs?: number })[] }
@@ -128,7 +135,7 @@ export class HttpTransport implements Transport {
     // A node of an earlier release refuses the whole request if it does not know a part of it, and changes nothing.
     const older = acknowledgements.map(inOlderForm)
     if (response.status !== 400 || older.every((one, at) => one === acknowledgements[at])) throw errorOf(response)
-    return this.acknowledge(queue, older)
+    return this.acknowledge(queue, older, failOverMs)
   }
 
   async giveBack({ topic, group }: QueueName, receipts: readonly string[]): Promise<void> {
@@ -153,13 +160,18 @@ export class HttpTransport implements Transport {
   }
 
   /** Posts a body that lists `count` items. Returns null if it is too large, and the caller must split the list. */
-  async #postList(path: string, value: object, count: number): Promise<JsonResponse | null> {
+  async #postList(
+    path: string,
+    value: object,
+    count: number,
+    more?: Partial<JsonRequest>,
+  ): Promise<JsonResponse | null> {
     const body = JSON.stringify(value)
-    if (count === 1) return this.#send(path, body)
+    if (count === 1) return this.#send(path, body, more)
     const bytes = Buffer.byteLength(body)
     if (bytes > this.#listBytesMax) return null
     try {
-      return await this.#send(path, body)
+      return await this.#send(path, body, more)
     } catch (error) {
       if (!(error instanceof RequestTooLarge)) throw error
       this.#listBytesMax = Math.min(this.#listBytesMax, Math.max(bytes / 2, listBytesMin))
@@ -173,7 +185,7 @@ export class HttpTransport implements Transport {
     if (body.length > bodyBytesMax / 3 && Buffer.byteLength(body) > bodyBytesMax) {
       throw new TidelogError('TOO_LARGE', `The job does not fit into a request of ${bodyBytesMax} bytes.`)
     }
-    return this.#client.send({ path, body, timeoutMs: this.#timeoutMs, ...more })
+    return this.#client.send({ path, body, timeoutMs: this.#timeoutMs, ...more }, this.#report)
   }
 }
 

@@ -5,6 +5,7 @@
  * waiting, so no job stays locked unnoticed.
  */
 import { setImmediate } from '../platform/real-time.ts'
+import type { JobLock, JobLockTracker } from './locks.ts'
 import { type QueueDeps, RetryBackoff } from './retries.ts'
 import { setWaitTimer } from './stopwatch.ts'
 import type { Delivery } from './transport.ts'
@@ -19,7 +20,7 @@ interface Taker {
   readonly untilMs: number
   /** The taker's signal is aborted, or its call has timed out. */
   isEnding: boolean
-  readonly resolve: (deliveries: readonly Delivery[]) => void
+  readonly resolve: (locks: readonly JobLock[]) => void
   readonly reject: (error: unknown) => void
   /** When the taker's requests started to fail. Null after a successful request. */
   failingSinceMs: number | null
@@ -33,13 +34,15 @@ export const takeMax = 10_000
 
 export class JobFetcher {
   readonly #deps: QueueDeps
+  readonly #locks: JobLockTracker
   readonly #retries: RetryBackoff
   #waiting: Taker[] = []
   #takers = 0
   #isScheduled = false
   #isPollingForWorkers = false
 
-  constructor(deps: QueueDeps) {
+  constructor(deps: QueueDeps, locks: JobLockTracker) {
+    this.#locks = locks
     this.#deps = deps
     this.#retries = new RetryBackoff(deps)
   }
@@ -48,10 +51,10 @@ export class JobFetcher {
    * Resolves with at least one job, or with none once `waitMs` has passed or `signal` is aborted. Rejects if the broker
    * has not responded within the queue's timeout after that wait.
    */
-  async take(max: () => number, waitMs: number, signal: AbortSignal): Promise<readonly Delivery[]> {
+  async take(max: () => number, waitMs: number, signal: AbortSignal): Promise<readonly JobLock[]> {
     if (signal.aborted) return []
     const { clock, timeoutMs } = this.#deps
-    const { promise, resolve, reject } = Promise.withResolvers<readonly Delivery[]>()
+    const { promise, resolve, reject } = Promise.withResolvers<readonly JobLock[]>()
     const untilMs = clock.monotonicMs() + waitMs
     const taker: Taker = { max, untilMs, isEnding: false, resolve, reject, failingSinceMs: null, request: null }
     const end = () => {
@@ -66,9 +69,9 @@ export class JobFetcher {
     this.#waiting.push(taker)
     this.#schedule()
     try {
-      const deliveries = await promise
-      if (deliveries.length === 0 && taker.isEnding && !signal.aborted) throw this.#retries.timeoutError()
-      return deliveries
+      const locks = await promise
+      if (locks.length === 0 && taker.isEnding && !signal.aborted) throw this.#retries.timeoutError()
+      return locks
     } finally {
       if (--this.#takers === 0) this.#retries.stopwatch.stop()
       timer?.cancel()
@@ -106,7 +109,8 @@ export class JobFetcher {
   /** Sends one request for the takers' jobs and distributes the result. Returns the takers that must keep waiting. */
   async #request(takers: readonly Taker[], signal: AbortSignal): Promise<readonly Taker[]> {
     const { transport, name, clock } = this.#deps
-    const beganMs = clock.monotonicMs()
+    const asked = this.#locks.now()
+    const beganMs = asked.monotonicMs
     const sinceMs = this.#retries.stopwatch.elapsedMs
     const counts = takers.map(({ max }) => max())
     const total = counts.reduce((sum, count) => sum + count, 0)
@@ -132,7 +136,7 @@ export class JobFetcher {
       given += share.length
       // A response has jobs of only one partition, so only an empty response proves that no more jobs are ready.
       if (share.length === 0 && (deliveries.length > 0 || nowMs < taker.untilMs)) return true
-      return void taker.resolve(share)
+      return void taker.resolve(share.map(delivery => this.#locks.hold(delivery, isWorker(taker), asked)))
     })
   }
 

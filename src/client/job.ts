@@ -1,6 +1,6 @@
 /** One delivery of a record to this program. */
 import { asError, TidelogError } from '../base/errors.ts'
-import { checkOptions, usageError, wholeNumber } from './arguments.ts'
+import { checkOptions, durationMs, usageError } from './arguments.ts'
 import type { ValueCodec } from './codec.ts'
 import { errorText } from './error-text.ts'
 import type { JobLock, JobLockTracker } from './locks.ts'
@@ -114,7 +114,7 @@ export class LockedJob<T> implements Job<T> {
 
   release(options: ReleaseOptions = {}): Promise<void> {
     checkOptions(options, ['delayMs', 'error'], 'release()')
-    const delayMs = options.delayMs === undefined ? undefined : wholeNumber('delayMs', options.delayMs, 0)
+    const delayMs = options.delayMs === undefined ? undefined : durationMs('delayMs', options.delayMs)
     return this.#choose('release', failureOf(options.error), delayMs)
   }
 

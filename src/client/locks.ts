@@ -6,6 +6,12 @@ import { AcknowledgementBatcher } from './acknowledgements.ts'
 import type { QueueDeps } from './retries.ts'
 import type { Acknowledgement, Delivery } from './transport.ts'
 
+/** A time by both clocks. The monotonic one stands still while the machine is suspended. */
+export interface Moment {
+  readonly monotonicMs: number
+  readonly wallMs: number
+}
+
 /** The lock that the broker grants on a delivered job, so that no other worker of the group gets the job. */
 export class JobLock {
   readonly delivery: Delivery
@@ -16,6 +22,11 @@ export class JobLock {
   readonly isRenewed: boolean
   lockMs: number
   sinceMs: number
+  /**
+   * When the client asked for the lock, or for its last renewal. Only this proves how old the lock is at most, because
+   * a response can wait in the network or in a frozen process for any time.
+   */
+  asked: Moment
   /** The automatic renewal that is in flight, or that the broker has refused. */
   renewal: Promise<void> | null = null
   /** Why the last renewal failed. */
@@ -23,11 +34,12 @@ export class JobLock {
   #controller: AbortController | null = null
   #abort: { readonly reason: unknown } | null = null
 
-  constructor(delivery: Delivery, isRenewed: boolean, nowMs: number) {
+  constructor(delivery: Delivery, isRenewed: boolean, nowMs: number, asked: Moment) {
     this.delivery = delivery
     this.isRenewed = isRenewed
     this.lockMs = delivery.lockMs
     this.sinceMs = nowMs
+    this.asked = asked
   }
 
   /**
@@ -56,6 +68,8 @@ const checkMsMax = 1_000
 const renewAfter = 1 / 3
 /** The same before a handler that may block the event loop, and so may need nearly all of the lock. */
 const renewEarlyAfter = 1 / 10
+/** A lock that may be older than this is renewed before its job starts. With the default lock, no long poll is. */
+const doubtAfter = 1 / 2
 
 /** How long closing waits for the broker to take jobs back, and how many jobs share a request. */
 const giveBackMsMax = 1_000
@@ -79,10 +93,28 @@ export class JobLockTracker {
     this.#renewals = new AcknowledgementBatcher(deps)
   }
 
-  hold(delivery: Delivery, isRenewed: boolean): JobLock {
-    const lock = new JobLock(delivery, isRenewed, this.#deps.clock.monotonicMs())
+  now(): Moment {
+    const { clock } = this.#deps
+    return { monotonicMs: clock.monotonicMs(), wallMs: clock.nowMs() }
+  }
+
+  hold(delivery: Delivery, isRenewed: boolean, asked: Moment): JobLock {
+    const lock = new JobLock(delivery, isRenewed, this.#deps.clock.monotonicMs(), asked)
     this.holdAgain(lock)
     return lock
+  }
+
+  /** Whether the lock cannot have run out. A job starts only then, because another worker may have finished it. */
+  isCertain(lock: JobLock): boolean {
+    return !lock.isAborted && usedAtMost(lock, this.now()) < 1
+  }
+
+  /** Renews those of the locks that may be about to end. Returns null if there are none. */
+  verify(locks: readonly JobLock[]): Promise<void> | null {
+    const now = this.now()
+    const doubtful = locks.filter(lock => usedAtMost(lock, now) >= doubtAfter)
+    if (doubtful[0] === undefined) return null
+    return this.#within(doubtful[0].lockMs / 2, Promise.all(doubtful.map(lock => this.#keep(lock))))
   }
 
   /** Undoes `finish`, for an acknowledgement that the broker has refused. */
@@ -97,16 +129,21 @@ export class JobLockTracker {
    */
   finish(lock: JobLock, acknowledgement: Acknowledgement): Promise<number> {
     this.#held.delete(lock)
-    return this.#acknowledgements.send(acknowledgement)
+    return this.#acknowledgements.send(acknowledgement, lock.lockMs)
+  }
+
+  giveBack(lock: JobLock): Promise<number> {
+    return this.finish(lock, { receipt: lock.delivery.receipt, type: 'giveBack' })
   }
 
   async renew(lock: JobLock): Promise<void> {
     // Read the clock before sending. The broker restarts the lock's timeout later than that, so the client never
     // assumes a longer lock than the broker grants.
-    const sinceMs = this.#deps.clock.monotonicMs()
+    const asked = this.now()
     try {
-      lock.lockMs = await this.#renewals.send({ receipt: lock.delivery.receipt, type: 'renew' })
-      lock.sinceMs = sinceMs
+      lock.lockMs = await this.#renewals.send({ receipt: lock.delivery.receipt, type: 'renew' }, lock.lockMs)
+      lock.sinceMs = asked.monotonicMs
+      lock.asked = asked
       this.#watch(lock)
     } catch (error) {
       if (error instanceof TidelogError && error.code === 'LOCK_LOST') this.#lose(lock, error)
@@ -119,8 +156,8 @@ export class JobLockTracker {
    * `waitMs`, so that an outage does not stop a worker.
    */
   async catchUp(waitMs: number): Promise<void> {
-    const nowMs = this.#deps.clock.monotonicMs()
-    const aged = [...this.#held].filter(lock => lock.isRenewed && nowMs - lock.sinceMs >= lock.lockMs * renewEarlyAfter)
+    const now = this.now()
+    const aged = [...this.#held].filter(lock => lock.isRenewed && usedAtMost(lock, now) >= renewEarlyAfter)
     const sent = Promise.all([this.#acknowledgements.drained(), ...aged.map(lock => this.#keep(lock))])
     await this.#within(waitMs, sent)
   }
@@ -166,16 +203,16 @@ export class JobLockTracker {
   /** After the event loop was blocked, the response to a renewal may have arrived unread. It gets one more check. */
   #check(wasBlocked: boolean): void {
     this.#timer = null
-    const nowMs = this.#deps.clock.monotonicMs()
+    const now = this.now()
     for (const lock of this.#held) {
-      const ageMs = nowMs - lock.sinceMs
+      const ageMs = now.monotonicMs - lock.sinceMs
       const mayBeRenewed = wasBlocked && lock.renewal !== null && ageMs < 2 * lock.lockMs
       if (ageMs >= lock.lockMs && !mayBeRenewed) {
         const message = `The lock ran out after ${lock.lockMs} ms; the job may be delivered again.`
         this.#lose(lock, new TidelogError('LOCK_LOST', message, lock.renewalError))
         continue
       }
-      if (lock.isRenewed && ageMs >= lock.lockMs * renewAfter) void this.#keep(lock)
+      if (lock.isRenewed && usedAtMost(lock, now) >= renewAfter) void this.#keep(lock)
       this.#watch(lock)
     }
   }
@@ -200,4 +237,9 @@ export class JobLockTracker {
   #lose(lock: JobLock, reason: TidelogError): void {
     if (this.#held.delete(lock)) lock.abort(reason)
   }
+}
+
+/** The fraction of the lock's duration that may have passed. */
+function usedAtMost({ asked, lockMs }: JobLock, now: Moment): number {
+  return Math.max(now.monotonicMs - asked.monotonicMs, now.wallMs - asked.wallMs) / lockMs
 }

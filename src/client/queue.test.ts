@@ -1,125 +1,10 @@
 import assert from 'node:assert/strict'
 import { afterEach, describe, it } from 'node:test'
 import { TidelogError } from '../base/errors.ts'
-import type { Clock } from '../io/clock.ts'
-import { nextIteration } from '../platform/real-time.ts'
-import { ManualClock } from '../sim/testing/clock.ts'
 import type { Job } from './job.ts'
-import { type QueueOptions, queueOpener } from './queue.ts'
-import type {
-  Acknowledgement,
-  AcknowledgeResult,
-  AddOutcome,
-  Delivery,
-  Once,
-  OutgoingRecord,
-  Transport,
-} from './transport.ts'
+import { delivery, down, heldJobs, lockMs, lost, place, scripted, stopWorkers, valuesOf } from './testing/scripted.ts'
 
-interface Asked<Request, Response> extends PromiseWithResolvers<Response> {
-  readonly request: Request
-}
-
-const down = new TidelogError('OVERLOADED', 'The node is down.')
-const lost = new TidelogError('LOCK_LOST', 'The lock is lost.')
-const lockMs = 3_000
-
-const cleanups: (() => Promise<unknown>)[] = []
-afterEach(() => Promise.all(cleanups.splice(0).map(cleanup => cleanup())))
-
-/** A queue whose requests the test answers one by one, on a clock that the test moves. */
-async function scripted(options: QueueOptions<unknown> = {}) {
-  const clock = new ManualClock()
-  // While the event loop is blocked, time passes and no timer fires.
-  let blockedMs = 0
-  const blockable: Clock = {
-    nowMs: () => clock.nowMs(),
-    monotonicMs: () => clock.monotonicMs() + blockedMs,
-    setTimer: (delayMs, task) => clock.setTimer(delayMs, task),
-  }
-  const block = (ms: number) => {
-    blockedMs += ms
-  }
-  const adds: Asked<readonly OutgoingRecord[], AddOutcome>[] = []
-  const names: Once[] = []
-  const takes: Asked<{ max: number; waitMs: number; signal: AbortSignal }, readonly Delivery[]>[] = []
-  const acknowledgements: Asked<readonly Acknowledgement[], readonly AcknowledgeResult[]>[] = []
-  const ask = <Request, Response>(list: Asked<Request, Response>[], request: Request) => {
-    const asked = { request, ...Promise.withResolvers<Response>() }
-    list.push(asked)
-    return asked.promise
-  }
-  const unused = () => Promise.reject(new Error('not asked in these tests'))
-  const transport: Transport = {
-    control: (_group, name) => (name === 'setup' ? Promise.resolve({} as never) : new Promise(() => {})),
-    add: (_topic, records, once) => {
-      names.push(once)
-      return ask(adds, records)
-    },
-    take: (_queue, max, waitMs, signal) => ask(takes, { max, waitMs, signal }),
-    acknowledge: (_queue, sent) => ask(acknowledgements, sent),
-    giveBack: async (queue, receipts) =>
-      void (await transport.acknowledge(
-        queue,
-        receipts.map(receipt => ({ receipt, type: 'giveBack' })),
-      )),
-    schedule: unused,
-    schedules: unused,
-    unschedule: unused,
-  }
-  const errors: unknown[] = []
-  const queue = await queueOpener({ transport: () => transport, clock: blockable })('t', {
-    onError: error => void errors.push(error),
-    ...options,
-  })
-  const pass = async (ms = 0) => {
-    for (let turn = 0; turn < 4; turn++) await nextIteration()
-    if (ms === 0) return
-    await clock.run(ms)
-    await pass()
-  }
-  const next = async <T>(list: T[]) => {
-    await pass()
-    assert.equal(list.length, 1, 'one request is in flight')
-    return list.shift() as T
-  }
-  const confirm = async () => {
-    const { request, resolve } = await next(acknowledgements)
-    resolve(request.map(({ type }) => (type === 'renew' ? lockMs : 0)))
-    return request.map(({ type, receipt }) => `${type} ${receipt}`)
-  }
-  /** Starts a worker that is stopped after the test. */
-  const work: typeof queue.work = (...given) => {
-    const worker = queue.work(...given)
-    cleanups.push(() => Promise.all([worker.stop({ timeoutMs: 0 }), pass(1_000)]))
-    return worker
-  }
-  return { queue, work, adds, names, takes, acknowledgements, errors, clock, block, pass, next, confirm }
-}
-
-function delivery(offset: number, value = String(offset)): Delivery {
-  return {
-    receipt: `r${offset}`,
-    partition: 0,
-    offset,
-    deliveryCount: 1,
-    lockMs,
-    timestampMs: 0,
-    key: null,
-    value,
-    headers: [],
-  }
-}
-
-const place = (offset: number) => ({ partition: 0, offset })
-const valuesOf = ({ request }: { request: readonly OutgoingRecord[] }) => request.map(({ value }) => value)
-
-/** A handler whose jobs end when the test says so. */
-function heldJobs() {
-  const running = new Map<number, { job: Job<unknown>; end: () => void }>()
-  const handler = (job: Job<unknown>) => new Promise<void>(end => void running.set(job.offset, { job, end }))
-  return { running, handler }
-}
+afterEach(stopWorkers)
 
 describe('add', () => {
   it('shares requests, and repeats only what is not written, ahead of later jobs', async () => {
@@ -228,7 +113,7 @@ describe('add', () => {
     for (const job of ['text', null, { value: undefined }, { value: 1, delay: 5 }, { value: 1, key: 7 }]) {
       await assert.rejects(queue.add(job as never), { code: 'USAGE' })
     }
-    await assert.rejects(queue.add({ value: 1 }, { delayMs: -1 }), /delayMs must be a whole number/)
+    await assert.rejects(queue.add({ value: 1 }, { delayMs: Number.NaN }), /delayMs must be a number/)
     assert.throws(() => queue.work(() => {}, { concurrency: 0 }), { code: 'USAGE' })
     await assert.rejects(scripted({ retries: 3 } as never), /queue\(\) has no option retries/)
   })

@@ -4,7 +4,7 @@ import { TidelogError } from '../base/errors.ts'
 import type { Clock } from '../io/clock.ts'
 import { nodeClock } from '../platform/clock.ts'
 import { fakedNowMs } from '../platform/real-time.ts'
-import { checkOptions, jobId, nameOf, placeIn, usageError, wholeNumber } from './arguments.ts'
+import { checkOptions, durationMs, jobId, nameOf, placeIn, usageError, wholeNumber } from './arguments.ts'
 import { type Codec, checkedBytes, codecOf, type ValueCodec } from './codec.ts'
 import { errorText } from './error-text.ts'
 import { type IdleOptions, idleTimeoutMsDefault, untilIdle } from './idle.ts'
@@ -163,7 +163,8 @@ const addNames = ['id', 'delayMs', 'at']
 const jobNames = [...contentNames, ...addNames]
 
 export interface QueueHost {
-  readonly transport: (timeoutMs: number) => Transport
+  /** `report` receives the faults that the transport works around. */
+  readonly transport: (timeoutMs: number, report: (error: unknown) => void) => Transport
   readonly clock?: Clock
   /** Each queue and worker is in it until it has closed or ended. */
   readonly open?: OpenQueues
@@ -174,8 +175,9 @@ export function queueOpener({ transport, clock = nodeClock, open = new OpenQueue
     checkOptions(options, optionNames, 'queue()')
     const { group = topic, codec, timeoutMs = timeoutMsDefault, onError, ...settings } = options
     const name = { topic: nameOf('topic', topic), group: nameOf('group', group) }
-    const deps = { name, transport: transport(wholeNumber('timeoutMs', timeoutMs, 1)), clock, timeoutMs }
-    const queue: Queue<T> = new OpenedQueue(deps, codecOf(codec), onError, open)
+    const report = (error: unknown) => queue.report(error)
+    const deps = { name, transport: transport(durationMs('timeoutMs', timeoutMs, 1), report), clock, timeoutMs }
+    const queue: OpenedQueue<T> = new OpenedQueue(deps, codecOf(codec), onError, open)
     await retrying(deps, () => deps.transport.control(name.group, 'setup', { topic: name.topic, ...settings }))
     open.queues.add(queue)
     return queue
@@ -209,8 +211,8 @@ class OpenedQueue<T> implements Queue<T> {
     this.#codec = codec
     this.#host = host
     this.#adds = new JobBatcher(deps)
-    this.#takes = new JobFetcher(deps)
     this.#locks = new JobLockTracker(deps)
+    this.#takes = new JobFetcher(deps, this.#locks)
     this.#source = {
       clock: deps.clock,
       onError,
@@ -244,7 +246,7 @@ class OpenedQueue<T> implements Queue<T> {
     if (this.#closing !== null) throw closed()
     checkOptions(options, ['max', 'waitMs', 'signal'], 'take()')
     const max = wholeNumber('max', options.max ?? 1, 1, takeMax)
-    const untilMs = this.#deps.clock.monotonicMs() + wholeNumber('waitMs', options.waitMs ?? 0, 0)
+    const untilMs = this.#deps.clock.monotonicMs() + durationMs('waitMs', options.waitMs ?? 0)
     const wait = new AbortController()
     const signal = options.signal === undefined ? wait.signal : AbortSignal.any([wait.signal, options.signal])
     const taking = this.#take(max, untilMs, signal)
@@ -258,7 +260,7 @@ class OpenedQueue<T> implements Queue<T> {
 
   async idle(options: IdleOptions = {}): Promise<void> {
     checkOptions(options, ['timeoutMs'], 'idle()')
-    const timeoutMs = wholeNumber('timeoutMs', options.timeoutMs ?? idleTimeoutMsDefault, 0)
+    const timeoutMs = durationMs('timeoutMs', options.timeoutMs ?? idleTimeoutMsDefault)
     const isBusy = () => this.#adds.isBusy || [...this.#workers].some(worker => worker.isBusy)
     await untilIdle(this.#deps, { info: () => this.info(), isBusy }, timeoutMs)
   }
@@ -307,6 +309,11 @@ class OpenedQueue<T> implements Queue<T> {
     return this.close()
   }
 
+  /** A program may have given its listener only to a worker. */
+  report(error: unknown): void {
+    reportError(this.#source.onError ?? [...this.#workers].find(worker => worker.onError)?.onError, error)
+  }
+
   async #close(): Promise<void> {
     for (const wait of this.#waits.keys()) wait.abort()
     await Promise.all([...this.#workers].map(worker => worker.stop()))
@@ -332,12 +339,16 @@ class OpenedQueue<T> implements Queue<T> {
     const { clock } = this.#deps
     const report = (error: unknown) => reportError(this.#source.onError, error)
     for (;;) {
-      const deliveries = await this.#takes.take(() => max, untilMs - clock.monotonicMs(), signal)
-      const locks = deliveries.map(delivery => this.#locks.hold(delivery, false))
+      const locks = await this.#takes.take(() => max, untilMs - clock.monotonicMs(), signal)
+      if (this.#closing === null) await this.#locks.verify(locks)
       // Closing gives these jobs back, so the caller must not start them.
       if (this.#closing !== null) return []
-      const jobs = locks.flatMap(lock => this.#open(lock, report) ?? [])
-      if (jobs.length > 0 || deliveries.length === 0 || clock.monotonicMs() >= untilMs) return jobs
+      const jobs = locks.flatMap(lock => {
+        if (this.#locks.isCertain(lock)) return this.#open(lock, report) ?? []
+        this.#locks.giveBack(lock).catch(report)
+        return []
+      })
+      if (jobs.length > 0 || locks.length === 0 || clock.monotonicMs() >= untilMs) return jobs
     }
   }
 
@@ -362,7 +373,7 @@ class OpenedQueue<T> implements Queue<T> {
   }
 
   #delayOf({ delayMs, at }: AddOptions): number {
-    if (at === undefined) return wholeNumber('delayMs', delayMs ?? 0, 0)
+    if (at === undefined) return durationMs('delayMs', delayMs ?? 0)
     if (delayMs !== undefined) throw usageError('Give either delayMs or at.')
     if (!isDate(at) || Number.isNaN(at.getTime())) throw usageError('at must be a valid Date.')
     return Math.max(Math.ceil(at.getTime() - (fakedNowMs() ?? this.#deps.clock.nowMs())), 0)

@@ -34,8 +34,20 @@ export function withTraceHeaders(headers: Headers | undefined): Headers | undefi
   return { ...carrier, ...headers }
 }
 
-export function runInTrace<J extends { readonly headers: Headers }>(job: J, handler: (job: J) => unknown): unknown {
+/** Runs `task` in the job's context, or without a job in an empty one. The active context is that of `work()`'s caller. */
+export function runInTrace<R>(job: { readonly headers: Headers } | undefined, task: () => R): R {
   const api = registered()
-  if (api?.context === undefined || api.propagation === undefined) return handler(job)
-  return api.context.with(api.propagation.extract(api.context.active(), job.headers, getter), () => handler(job))
+  if (api?.context === undefined) return task()
+  return api.context.with(api.propagation?.extract(emptyContext, job?.headers ?? {}, getter) ?? emptyContext, task)
 }
+
+/** The global object does not have `ROOT_CONTEXT`, so this implements the API's interface `Context`. */
+function contextOf(values: Readonly<Record<symbol, unknown>>): unknown {
+  return {
+    getValue: (key: symbol) => values[key],
+    setValue: (key: symbol, value: unknown) => contextOf({ ...values, [key]: value }),
+    deleteValue: (key: symbol) => contextOf({ ...values, [key]: undefined }),
+  }
+}
+
+const emptyContext = contextOf({})

@@ -24,7 +24,12 @@ export interface Transport {
    * still returned.
    */
   take(queue: QueueName, max: number, waitMs: number, signal: AbortSignal): Promise<readonly Delivery[]>
-  acknowledge(queue: QueueName, acknowledgements: readonly Acknowledgement[]): Promise<readonly AcknowledgeResult[]>
+  /** A transport that has another node to try waits no longer than `failOverMs`. */
+  acknowledge(
+    queue: QueueName,
+    acknowledgements: readonly Acknowledgement[],
+    failOverMs: number,
+  ): Promise<readonly AcknowledgeResult[]>
   /** Frees jobs at no cost of an attempt. A node that cannot do that leaves them locked. */
   giveBack(queue: QueueName, receipts: readonly string[]): Promise<void>
   schedule(topic: string, name: string, timing: Timing, job: RecordContent): Promise<Scheduled>

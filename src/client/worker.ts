@@ -6,12 +6,12 @@
 import { isClosed, TidelogError } from '../base/errors.ts'
 import type { Clock, Timer } from '../io/clock.ts'
 import { keepAlive, nextIteration, setImmediate } from '../platform/real-time.ts'
-import { checkOptions, usageError, wholeNumber } from './arguments.ts'
+import { checkOptions, durationMs, usageError, wholeNumber } from './arguments.ts'
 import type { Failure, Job, LockedJob } from './job.ts'
 import { takeMax } from './job-fetcher.ts'
 import type { JobLock, JobLockTracker } from './locks.ts'
 import { runInTrace } from './tracing.ts'
-import { type Delivery, isRetriable } from './transport.ts'
+import { isRetriable } from './transport.ts'
 
 /** Returning accepts the job, and throwing releases it for another attempt. */
 export type Handler<T> = (job: Job<T>) => unknown
@@ -31,6 +31,8 @@ export interface WorkOptions<T> {
 }
 
 export interface Worker extends AsyncDisposable {
+  /** Can be changed at any time. Running jobs above a lower value go on. */
+  concurrency: number
   /**
    * Resolves when the worker has stopped. Rejects if the broker refuses the worker's requests, for example because of
    * an ACL or a deleted topic.
@@ -49,7 +51,7 @@ export interface JobSource<T> {
   readonly clock: Clock
   readonly onError: ErrorListener<T> | undefined
   readonly locks: JobLockTracker
-  take(max: () => number, signal: AbortSignal): Promise<readonly Delivery[]>
+  take(max: () => number, signal: AbortSignal): Promise<readonly JobLock[]>
   /**
    * Turns a delivered record into a job. If the record cannot be decoded, reports the error, releases the record and
    * returns null.
@@ -68,9 +70,9 @@ export class RunningWorker<T> implements Worker {
   readonly ended: Promise<void>
   readonly #source: JobSource<T>
   readonly #handler: Handler<T>
-  readonly #concurrency: number
+  #concurrency = 1
   readonly #timeoutMs: number | null
-  readonly #onError: ErrorListener<T> | undefined
+  readonly onError: ErrorListener<T> | undefined
   readonly #stopping = new AbortController()
   readonly #cutOff = Promise.withResolvers<void>()
   readonly #running = new Set<LockedJob<T>>()
@@ -84,10 +86,12 @@ export class RunningWorker<T> implements Worker {
     const { concurrency = 1, timeoutMs, signal, onError = source.onError } = options
     this.#source = source
     this.#handler = handler
-    this.#concurrency = wholeNumber('concurrency', concurrency, 1, takeMax)
-    this.#timeoutMs = timeoutMs === undefined ? null : wholeNumber('timeoutMs', timeoutMs, 1)
-    this.#onError = onError
-    const running = Promise.race([this.#run(signal), this.#cutOff.promise]).finally(keepAlive())
+    this.concurrency = concurrency
+    this.#timeoutMs = timeoutMs === undefined ? null : durationMs('timeoutMs', timeoutMs, 1)
+    this.onError = onError
+    const running = Promise.race([runInTrace(undefined, () => this.#run(signal)), this.#cutOff.promise]).finally(
+      keepAlive(),
+    )
     this.ended = running.catch(() => {})
     // Without an `onError` listener, a fatal worker error becomes an unhandled rejection unless the program awaits
     // `done`.
@@ -98,10 +102,19 @@ export class RunningWorker<T> implements Worker {
     return this.#isBusy()
   }
 
+  get concurrency(): number {
+    return this.#concurrency
+  }
+
+  set concurrency(concurrency: number) {
+    this.#concurrency = wholeNumber('concurrency', concurrency, 1, takeMax)
+    this.#wake?.()
+  }
+
   async stop(options: { readonly timeoutMs?: number } = {}): Promise<void> {
     checkOptions(options, ['timeoutMs'], 'stop()')
     const { timeoutMs } = options
-    const timer = timeoutMs === undefined ? null : this.#limitStop(wholeNumber('timeoutMs', timeoutMs, 0))
+    const timer = timeoutMs === undefined ? null : this.#limitStop(durationMs('timeoutMs', timeoutMs))
     this.#stopping.abort()
     this.#wake?.()
     await this.ended
@@ -134,7 +147,7 @@ export class RunningWorker<T> implements Worker {
     } catch (error) {
       // The program has closed its broker or connection, so stop without an error.
       if (isClosed(error)) return this.#abort(error)
-      if (this.#onError !== undefined) this.#report(error)
+      if (this.onError !== undefined) this.#report(error)
       throw error
     } finally {
       while (this.#isBusy()) await this.#change()
@@ -162,16 +175,15 @@ export class RunningWorker<T> implements Worker {
   }
 
   async #takeSome(): Promise<void> {
-    let deliveries: readonly Delivery[] = []
+    let locks: readonly JobLock[] = []
     try {
       // Request at least one job. The slot that was free before this call still runs no job, even if unconfirmed
       // acknowledgements have piled up since.
-      deliveries = await this.#source.take(() => Math.max(this.#freeSlots(), 1), this.#stopping.signal)
+      locks = await this.#source.take(() => Math.max(this.#freeSlots(), 1), this.#stopping.signal)
     } catch (error) {
       if (!isRetriable(error)) throw error
       this.#report(error)
     }
-    const locks = deliveries.map(delivery => this.#source.locks.hold(delivery, true))
     const suspect = locks.find(({ delivery }) => delivery.isSuspect)
     if (suspect === undefined) return this.#startAll(locks)
     for (const lock of locks) if (lock !== suspect) this.#giveBack(lock)
@@ -193,6 +205,7 @@ export class RunningWorker<T> implements Worker {
    */
   async #startAll(locks: readonly JobLock[]): Promise<void> {
     const { clock } = this.#source
+    await this.#source.locks.verify(locks)
     for (let started = 0, rounds = 0; started < locks.length; rounds++) {
       const { lockMs } = locks[started] as JobLock
       if (rounds > 0) await this.#source.locks.catchUp(Math.min(lockMs / 4, 1_000))
@@ -201,7 +214,7 @@ export class RunningWorker<T> implements Worker {
         // The first job after a pause waits less readily, or other code that blocks could keep it from ever starting.
         const blockedMsMax = rounds > 0 && started === first ? lockMs / 2 : lockMs / 10
         const lock = locks[started] as JobLock
-        if (clock.monotonicMs() - beganMs >= blockedMsMax && this.#mayStart(lock)) return
+        if (clock.monotonicMs() - beganMs >= blockedMsMax && this.#isWanted(lock)) return
         started++
         this.#start(lock)
       }
@@ -210,12 +223,13 @@ export class RunningWorker<T> implements Worker {
     }
   }
 
-  #mayStart(lock: JobLock): boolean {
-    return this.#abortReason === null && !lock.isAborted
+  /** The concurrency may have been lowered since the job was asked for. */
+  #isWanted(lock: JobLock): boolean {
+    return this.#abortReason === null && !lock.isAborted && this.#running.size < this.#concurrency
   }
 
   #start(lock: JobLock): void {
-    if (!this.#mayStart(lock)) {
+    if (!this.#isWanted(lock) || !this.#source.locks.isCertain(lock)) {
       this.#giveBack(lock)
       return
     }
@@ -224,7 +238,7 @@ export class RunningWorker<T> implements Worker {
   }
 
   #giveBack(lock: JobLock): void {
-    void this.#confirm(this.#source.locks.finish(lock, { receipt: lock.delivery.receipt, type: 'giveBack' }))
+    void this.#confirm(this.#source.locks.giveBack(lock))
   }
 
   async #handle(job: LockedJob<T>): Promise<void> {
@@ -244,7 +258,7 @@ export class RunningWorker<T> implements Worker {
     let timer = this.#timeoutMs === null ? null : clock.setTimer(this.#timeoutMs, overrun)
     this.#running.add(job)
     try {
-      await runInTrace<Job<T>>(job, this.#handler)
+      await runInTrace(job, () => this.#handler.call(undefined, job))
     } catch (error) {
       fail(error)
     }
@@ -278,7 +292,7 @@ export class RunningWorker<T> implements Worker {
   }
 
   #report(error: unknown, job?: Job<T>): void {
-    reportError(this.#onError, error, job)
+    reportError(this.onError, error, job)
   }
 }
 
@@ -287,7 +301,7 @@ export function reportError<T>(listener: ErrorListener<T> | undefined, error: un
   const what = job === undefined ? 'queue' : `job ${job.topic}-${job.partition}@${job.offset}, attempt ${job.attempt}`
   const print = (error: unknown) => console.error(`tidelog ${what}:`, error)
   try {
-    Promise.resolve((listener ?? print)(error, job)).catch(print)
+    Promise.resolve(runInTrace(job, () => (listener ?? print)(error, job))).catch(print)
   } catch (fault) {
     print(fault)
   }

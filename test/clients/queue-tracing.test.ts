@@ -27,6 +27,24 @@ describe('a program that uses OpenTelemetry', () => {
     propagation.disable()
   })
 
+  it('gives a job nothing of the span in which its worker was started', async () => {
+    await using broker = await startBroker()
+    const queue = await broker.queue<string>('inherited', { attempts: 1 })
+    const headers = { traceparent: `00-${traceIdOf('c')}-${spanId}-01` }
+    await queue.add([{ value: 'untraced' }, { value: 'traced', headers }])
+    const seen: unknown[] = []
+    const note = () => {
+      const { traceId } = trace.getSpanContext(context.active()) ?? {}
+      if (seen.push([traceId, propagation.getActiveBaggage()]) === 4) void worker.stop()
+    }
+    const worker = inTrace('e', () => queue.work(() => Promise.reject(note()), { onError: note }))
+    await worker.done
+    assert.deepEqual(
+      seen,
+      [undefined, undefined, traceIdOf('c'), traceIdOf('c')].map(id => [id, undefined]),
+    )
+  })
+
   for (const way of ['in the program', 'over HTTP']) {
     it(`runs each handler in the trace of its add, ${way}`, async () => {
       await using broker = await startBroker({ http: true })

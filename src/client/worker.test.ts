@@ -1,0 +1,106 @@
+import assert from 'node:assert/strict'
+import { afterEach, describe, it } from 'node:test'
+import { errorText } from './error-text.ts'
+import { delivery, heldJobs, lockMs, lost, place, scripted, stopWorkers } from './testing/scripted.ts'
+
+afterEach(stopWorkers)
+
+describe('a lock that may have ended', () => {
+  for (const freeze of ['block', 'suspend'] as const) {
+    it(`starts its job only if the broker renews it, after a ${freeze}`, async () => {
+      const { work, takes, acknowledgements, next, pass, ...time } = await scripted()
+      const { running, handler } = heldJobs()
+      work(handler, { concurrency: 2 })
+      const poll = await next(takes)
+      time[freeze](lockMs)
+      poll.resolve([delivery(0), delivery(1)])
+      await pass()
+      assert.equal(running.size, 0)
+      ;(await next(acknowledgements)).resolve([lost, lockMs])
+      await pass()
+      assert.deepEqual([...running.keys()], [1])
+    })
+  }
+
+  it('starts no job while the broker is silent', async () => {
+    const { work, takes, block, next, pass } = await scripted()
+    const { running, handler } = heldJobs()
+    work(handler)
+    const poll = await next(takes)
+    block(lockMs)
+    poll.resolve([delivery(0)])
+    await pass(lockMs * 0.9)
+    assert.deepEqual([running.size, takes.length], [0, 1])
+  })
+
+  it('starts no suspect that was waiting for the other jobs', async () => {
+    const { work, takes, block, next, pass, confirm } = await scripted()
+    const { running, handler } = heldJobs()
+    work(handler, { concurrency: 2 })
+    ;(await next(takes)).resolve([delivery(0)])
+    ;(await next(takes)).resolve([{ ...delivery(1), isSuspect: true }])
+    await pass()
+    running.get(0)?.end()
+    block(lockMs)
+    await confirm()
+    await pass()
+    assert.deepEqual([...running.keys()], [0])
+  })
+
+  it('is not returned by take()', async () => {
+    const { queue, takes, acknowledgements, block, next, confirm } = await scripted()
+    const taking = queue.take({ max: 2, waitMs: 1_000 })
+    const poll = await next(takes)
+    block(lockMs)
+    poll.resolve([delivery(0), delivery(1)])
+    ;(await next(acknowledgements)).resolve([lost, lockMs])
+    assert.deepEqual([(await taking).map(job => job.offset), await confirm()], [[1], ['giveBack r0']])
+  })
+})
+
+it('a computed time is rounded up, and one below zero means now', async () => {
+  const { queue, work, adds, takes, acknowledgements, errors, next, pass } = await scripted()
+  const delays = [1_500.2, -3]
+  const delaysOf = (sent: readonly { delayMs?: number }[]) => sent.map(({ delayMs }) => delayMs)
+  const worker = work(job => job.release({ delayMs: delays[job.offset] as number }), { concurrency: 2 })
+  ;(await next(takes)).resolve([delivery(0), delivery(1)])
+  const released = await next(acknowledgements)
+  assert.deepEqual([delaysOf(released.request), errors], [[1_501, 0], []])
+  await Promise.all([worker.stop({ timeoutMs: -0.5 }), pass(1_000)])
+  void queue.add(delays.map(delayMs => ({ value: 0, delayMs })))
+  const added = await next(adds)
+  added.resolve({ places: [place(0), place(1)], error: null })
+  assert.deepEqual(delaysOf(added.request), [1_501, 0])
+  const taking = queue.take({ waitMs: -1.5 })
+  ;(await next(takes)).resolve([])
+  assert.deepEqual(await taking, [])
+})
+
+it("an error's text has the codes of its causes, and nothing else of them", () => {
+  const coded = (code: unknown, cause?: unknown) => Object.assign(new Error('secret', { cause }), { code })
+  const firstLine = (cause: unknown, message = 'fetch failed') =>
+    errorText(new TypeError(message, { cause })).split('\n')[0]
+  const attempts = new AggregateError(['ECONNREFUSED', 'ENETUNREACH', 'ECONNREFUSED'].map(code => coded(code)))
+  assert.equal(firstLine(coded(14, attempts)), 'TypeError: fetch failed (caused by 14, ECONNREFUSED, ENETUNREACH)')
+  const loop = coded('ELOOP')
+  loop.cause = loop
+  assert.match(firstLine(loop, 'x'.repeat(5_000)) ?? '', /x \(caused by ELOOP\)$/)
+  assert.equal(firstLine(coded('select secret from users')), 'TypeError: fetch failed')
+})
+
+it('a change of concurrency applies at once, also to the jobs that were asked for', async () => {
+  const { work, takes, next, pass, confirm } = await scripted()
+  const { running, handler } = heldJobs()
+  const worker = work(handler)
+  ;(await next(takes)).resolve([delivery(0)])
+  await pass()
+  worker.concurrency = 4
+  const poll = await next(takes)
+  assert.equal(poll.request.max, 3)
+  worker.concurrency = 2
+  poll.resolve([1, 2, 3].map(offset => delivery(offset)))
+  assert.deepEqual(await confirm(), ['giveBack r2', 'giveBack r3'])
+  assert.throws(() => (worker.concurrency = 0), { code: 'USAGE' })
+  await pass()
+  assert.deepEqual([[...running.keys()], worker.concurrency, takes.length], [[0, 1], 2, 0])
+})
