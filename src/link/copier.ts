@@ -166,13 +166,16 @@ export class Copier {
   /** The applications may have gone back to the source since an earlier move. */
   async #checkPromoted(): Promise<void> {
     const { source, target } = this.#options
+    let hasChecked = false
     for (const topic of this.topics.byName.values()) {
       if (topic.state !== 'promoted' || topic.partitions.length > 0 || this.#isStale.has(topic)) continue
       const promoted = (await describeLinks(target, [topic.name])).filter(({ state }) => state === 'promoted')
       const late = await lateRecordsIn(source, target, promoted)
       this.#isStale.set(topic, late.length > 0)
       if (late.length > 0) this.#report(staleText(topic.name, late))
+      hasChecked = true
     }
+    if (hasChecked) for (const remark of await this.groups.behind()) this.#report(remark)
   }
 
   async #copyGroups(): Promise<void> {

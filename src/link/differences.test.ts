@@ -297,3 +297,24 @@ it('a promoted copy is named as stale if its source was used or created again', 
   assert.equal(await w.copier().run(), 'stopped')
   assert.match(w.reports.at(-1) ?? '', /created another of that name/)
 })
+
+it('groups that a promotion would not bring along are named', async () => {
+  await using w = await world()
+  const [log] = w.source.create('t') as [SourceLog]
+  log.write(Array(10).fill('x'))
+  const offsets = [4]
+  w.source.groups.set('g', { state: 'Empty', offsets: { t: offsets } })
+  const remarks = async (hasGroup?: () => boolean) => {
+    const copier = w.copier(undefined, hasGroup)
+    return (await catchUp(copier, w.waiting).finally(() => copier.close())).remarks.join()
+  }
+  assert.match(await remarks(() => false), /^group g reads t at the source, but --groups leaves it out$/)
+  assert.equal(await remarks(), '')
+  await w.promote()
+  assert.equal(await remarks(), '')
+  offsets[0] = 10
+  const behind = /^group g is at offset 10 of t-0 at the source, and at 4 here.*group seek/
+  assert.match(await remarks(), behind)
+  await w.copier().run()
+  assert.match(w.reports.join(), behind)
+})

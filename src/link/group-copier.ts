@@ -39,6 +39,7 @@ interface Round {
   isComplete: boolean
 }
 
+const seekAdvice = "'tidelog group seek' can move the group"
 const groupConfigSource = 8
 /** The target's groups are read in every such round, and when the source has lost offsets. */
 const roundsPerComparison = 12
@@ -82,6 +83,37 @@ export class GroupCopier {
     return { ...round, remarks: [...round.remarks, ...this.#missing] }
   }
 
+  /** One remark for each group that reads a linked topic, and is not among those to copy. */
+  async leftOut(): Promise<string[]> {
+    const { source, topics, hasGroup } = this.#deps
+    const isLinked = (name: string) => topics.byName.get(name)?.state === 'copying'
+    const { groups } = await readGroups(source, id => !hasGroup(id), isLinked)
+    return groups.map(
+      one => `group ${one.groupId} reads ${one.offsets[0]?.topic} at the source, but --groups leaves it out`,
+    )
+  }
+
+  /** One remark for each group that has read more of a promoted topic at the source than here. */
+  async behind(): Promise<string[]> {
+    const { source, target, topics, hasGroup } = this.#deps
+    const isPromoted = (name: string) => topics.byName.get(name)?.state === 'promoted'
+    if (!topics.byName.keys().some(isPromoted)) return []
+    const there = await readGroups(source, hasGroup, isPromoted)
+    const here = await readGroups(target, hasGroup, isPromoted)
+    const [problem] = [...there.problems, ...here.problems]
+    if (problem !== undefined) return [`the groups of promoted topics are not compared: ${problem}`]
+    const own = new Map(here.groups.map(({ groupId, offsets }) => [groupId, offsets]))
+    return there.groups.flatMap(({ groupId, offsets }) => {
+      const at = new Map(own.get(groupId)?.map(one => [`${one.topic}-${one.partition}`, one.offset]))
+      for (const { topic, partition, offset } of offsets) {
+        const name = `${topic}-${partition}`
+        if (offset > (at.get(name) ?? -1))
+          return `group ${groupId} is at offset ${offset} of ${name} at the source, and at ${at.get(name) ?? 'none'} here, where the topic is already promoted; if the copy is not stale, ${seekAdvice}`
+      }
+      return []
+    })
+  }
+
   async #write(groups: readonly ClusterGroup[], higher: ReadonlyMap<string, number>, round: Round): Promise<void> {
     const { target, topics } = this.#deps
     const asked = groups.map(({ groupId, isShare, offsets }) => ({
@@ -113,7 +145,7 @@ export class GroupCopier {
       else if (result.errorCode !== 0)
         round.problems.push(`the target refuses the offsets of ${name}: ${errorText(result)}`)
       else if (result.isAhead && result.higher.length === 0)
-        round.remarks.push(`${name} keeps its offsets in this cluster, which are ahead of the source's`)
+        round.remarks.push(`${name} keeps its offsets in this cluster, which are ahead of the source's; ${seekAdvice}`)
     }
   }
 

@@ -51,7 +51,8 @@ export async function catchUp(copier: Copier, waiting: Waiting): Promise<CaughtU
   return retrying(waiting, async () => {
     try {
       const first = await checkSource(copier, ends)
-      if (first.ends.size === 0) return first
+      const others = [...(await copier.groups.leftOut()), ...(await copier.groups.behind())]
+      if (first.ends.size === 0) return { ...first, remarks: others }
       await sleep(waiting.clock, quietMs)
       const second = await checkSource(copier, ends)
       const moved = [...second.ends].find(([partition, end]) => first.ends.get(partition) !== end)
@@ -61,7 +62,7 @@ export async function catchUp(copier: Copier, waiting: Waiting): Promise<CaughtU
       const busy = second.groups[offsetsIn(second).findIndex(text => !before.has(text))]
       if (busy !== undefined)
         throw new StillUsed(`group ${busy.groupId} still commits at the source; stop its consumers`)
-      return second
+      return { ...second, remarks: [...second.remarks, ...others] }
     } catch (error) {
       if (error instanceof StillUsed) {
         const kind = error instanceof StillWritten ? 'producers' : error.message

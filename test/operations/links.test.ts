@@ -205,6 +205,7 @@ it('Move from Kafka', { skip: reasonAgainst(language) ?? false }, async test => 
 
   const [goBack] = linesOf('Go back to Kafka') as [Typed]
   const end = await client.latest('orders', 0)
+  assert.match(await cli.text(['topic', 'info', 'orders']), new RegExp(`^own records begin: orders-0 at ${end},`, 'm'))
   await reader.type({ ...goBack, command: goBack.command.replace('104', String(end)) })
   const whole = ['consume', 'orders', '-p', '0', '--isolation', 'committed', '-f', '%k %s\\n']
   assert.equal(await cli.text([...whole, '-b', old]), await cli.text(whole))

@@ -32,14 +32,19 @@ export async function listLinks(flags: BrokerFlags & OutputFlags): Promise<void>
   })
 }
 
+/** `promotedAt` has each copied partition's end at the promotion. */
+export type TopicLink = LinkSummary & { readonly promotedAt?: readonly (number | null)[] }
+
 /** Null if the topic was never linked. */
-export async function linkOf(cluster: ClusterConnection, name: string): Promise<LinkSummary | null> {
+export async function linkOf(cluster: ClusterConnection, name: string): Promise<TopicLink | null> {
   // Apache Kafka and earlier releases would close the connection on DescribeLinks, and do not return this config.
   const resources = [{ resourceType: topicResource, resourceName: name, configurationKeys: [linkStateConfig] }]
   const [described] = await cluster.admin.describeConfigs({ resources })
   if (described?.configs.some(config => config.name === linkStateConfig) !== true) return null
   const [topic] = await linksAt(cluster.addresses, [name])
-  return topic === undefined ? null : linkSummaryOf(topic)
+  if (topic === undefined) return null
+  const promotedAt = topic.partitions.map(({ end }) => known(end))
+  return { ...linkSummaryOf(topic), ...(topic.state === 'promoted' && { promotedAt }) }
 }
 
 async function linksAt(brokers: readonly Address[], names: readonly string[] | null): Promise<readonly LinkStatus[]> {
@@ -49,9 +54,10 @@ async function linksAt(brokers: readonly Address[], names: readonly string[] | n
   return response.topics
 }
 
-export function linkLines(name: string, link: LinkSummary): string {
+export function linkLines(name: string, link: TopicLink): string {
   const source = `cluster ${printable(link.sourceClusterId)}`
-  if (link.state === 'promoted') return `promoted, copied from ${source}\n`
+  const starts = link.promotedAt?.map((offset, partition) => `${name}-${partition} at ${offset ?? 'an unknown offset'}`)
+  if (starts !== undefined) return `promoted, copied from ${source}\nown records begin: ${starts.join(', ')}\n`
   if (link.state === 'promoting') return `being promoted, copied from ${source}\n`
   const lag = link.lag === null ? 'lag unknown' : `${counted(link.lag, 'record')} behind`
   return `linked to ${source}, ${lag}, last copy ${agoText(link.silentMs) ?? 'unknown'}\n${reasonLines(name, link)}`

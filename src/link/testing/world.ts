@@ -30,10 +30,10 @@ export async function world(set: Record<string, string> = {}) {
     connect: toTarget,
     clock,
   })
-  const copier = (fetchBytesMax = 1 << 20) => {
+  const copier = (fetchBytesMax = 1 << 20, hasGroup = () => true) => {
     const connect = async () => source.connect()
     const from = new RemoteCluster({ name: 'the source', bootstrap: [sourceAddress], connect, clock })
-    const names = { hasTopic: () => true, hasGroup: () => true, creation: { replicationFactor: -1, configs: [] } }
+    const names = { hasTopic: () => true, hasGroup, creation: { replicationFactor: -1, configs: [] } }
     const report = (text: string) => void reports.push(text)
     copiers.push(new Copier({ source: from, target, clock, codecs, ...names, report, intervalMs: 500, fetchBytesMax }))
     return copiers.at(-1) as Copier

@@ -217,7 +217,7 @@ function refusalOf(view: RegistryView, obstacle: Exclude<Obstacle, 'stale'>, com
     case 'id deleted':
       return new RegistryError(
         'notPermitted',
-        `Id ${id} belonged to another schema, which was deleted. If no record was written with that schema, use 'tidelog schema import --reuse-deleted-ids'.`,
+        `Id ${id} belonged to another schema, which was deleted. If no record was written with that schema, or if you deleted it to repair its message indexes, use 'tidelog schema import --reuse-deleted-ids'.`,
       )
     case 'referenced':
       return new RegistryError(
