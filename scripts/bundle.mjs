@@ -11,6 +11,7 @@ const entries = {
   index: 'index',
   testing: 'testing',
   queue: 'queue',
+  'check-node': 'embed/check-node',
   main: 'cli/main',
   'compile-cache': 'cli/compile-cache',
   'warm-up': 'cli/warm-up',
@@ -65,9 +66,27 @@ await bundle({ names: Object.keys(entries), format: 'esm', ending: 'js' })
 
 // For loaders that cannot require an ES module, Jest above all. jose exists only as one, so it is included, with its license. The
 // worker threads are loaded by Node itself, and stay the ones above.
-await bundle({ names: ['index', 'testing', 'queue'], format: 'cjs', ending: 'cjs', bundled: ['jose'] })
+await bundle({ names: ['index', 'testing', 'queue', 'check-node'], format: 'cjs', ending: 'cjs', bundled: ['jose'] })
 const jose = dirname(createRequire(import.meta.url).resolve('jose/package.json'))
 copyFileSync(join(jose, 'LICENSE.md'), join(root, 'dist', 'jose-LICENSE.md'))
+
+// webpack fails on the native codecs before any check can run. Its export condition gives it these files, which load the
+// installed package at run time.
+for (const [entry, name] of [
+  ['index', 'tidelog'],
+  ['testing', 'tidelog/testing'],
+]) {
+  const loader = `let load
+try {
+  load = process.getBuiltinModule('node:module').createRequire(__filename)
+  load.resolve('${name}')
+} catch {
+  throw new Error('The broker cannot run from a bundle: keep tidelog external, and install it where the bundle runs.')
+}
+module.exports = { ...load('${name}') }
+`
+  writeFileSync(join(root, 'dist', `${entry}.webpack.cjs`), loader)
+}
 
 mkdirSync(join(root, 'dist', 'console'), { recursive: true })
 for (const [name, content] of Object.entries(await consoleFiles())) {

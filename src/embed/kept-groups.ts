@@ -7,6 +7,7 @@ import type { DescribedGroup } from '../coordinator/groups/model/requests.ts'
 import { sleep } from '../io/clock.ts'
 import { nodeClock } from '../platform/clock.ts'
 import type { Gateway } from '../services/gateway/gateway.ts'
+import { queuesOf } from '../services/queues/service.ts'
 import { apis } from '../wire/api-keys.ts'
 import { orThrow } from './failure.ts'
 import { closingOf } from './gate.ts'
@@ -17,14 +18,20 @@ type Member = DescribedGroup['members'][number]
 export interface KeptGroup {
   readonly groupId: string
   readonly topics: readonly string[]
-  /** The stored members and assignments. */
-  readonly records: readonly GroupRecord[]
+  /** The stored members and assignments. Null for a share group, whose members have no position and can rejoin. */
+  readonly records: readonly GroupRecord[] | null
 }
 
 /** Well below the five seconds that test runners give a hook. */
 const startMsMax = 2000
 const pollMs = 5
 const entriesMax = 10_000
+const memberApis = new Set<Call['api']>([
+  apis.syncGroup,
+  apis.heartbeat,
+  apis.consumerGroupHeartbeat,
+  apis.shareGroupHeartbeat,
+])
 
 export class KeptGroups {
   /** By member id, the signal of the connection that the member used last. */
@@ -36,11 +43,12 @@ export class KeptGroups {
     if (api === apis.fetch) {
       const fetching = this.#starting.get(clientId ?? '')
       if (fetching !== undefined && fetching.size < entriesMax) fetching.add(closingOf(connection))
-    } else if (api === apis.syncGroup || api === apis.heartbeat || api === apis.consumerGroupHeartbeat) {
+    } else if (memberApis.has(api)) {
       const { memberId, memberEpoch } = body as { memberId: string; memberEpoch?: number }
       for (const table of [this.#connections, this.#starting]) if (table.size >= entriesMax) table.clear()
       this.#connections.set(memberId, closingOf(connection))
-      if (api === apis.syncGroup || memberEpoch === 0) this.#starting.set(clientId ?? '', new Set())
+      if (api === apis.syncGroup || (api === apis.consumerGroupHeartbeat && memberEpoch === 0))
+        this.#starting.set(clientId ?? '', new Set())
     }
   }
 
@@ -59,7 +67,7 @@ export class KeptGroups {
    */
   async started(groups: Groups): Promise<void> {
     for (const untilMs = nodeClock.monotonicMs() + startMsMax; nodeClock.monotonicMs() < untilMs; ) {
-      const members = (await this.#running(groups)).flatMap(({ members }) => members)
+      const members = (await this.#running(groups)).flatMap(({ type, members }) => (type === 'share' ? [] : members))
       const readers = members.filter(member => this.#isAlive(member) && topicsOf(member).length > 0)
       const byClient = Map.groupBy(readers, ({ clientId }) => clientId)
       if (this.#starting.entries().every(([id, { size }]) => size >= (byClient.get(id)?.length ?? 0))) break
@@ -69,18 +77,24 @@ export class KeptGroups {
   }
 
   async save(groups: Groups): Promise<KeptGroup[]> {
-    const saving = (await this.#running(groups)).map(async ({ groupId, members }) => ({
+    const saving = (await this.#running(groups)).map(async ({ groupId, type, members }) => ({
       groupId,
       topics: [...new Set(members.flatMap(topicsOf))],
-      records: await groups.memberRecords(groupId),
+      records: type === 'share' ? null : await groups.memberRecords(groupId),
     }))
     return Promise.all(saving)
   }
 
   /** Call when the group's topics are restored, and the members of the snapshot are dismissed. */
   async restore(groups: Groups, gateway: Gateway, { groupId, topics, records }: KeptGroup): Promise<void> {
+    const existing = gateway.topics().filter(({ name }) => topics.includes(name))
+    if (records === null) {
+      // The start offset is fixed now, and not when a member returns.
+      for (const { name } of existing) orThrow(await queuesOf(gateway).create(groupId, name))
+      return
+    }
     // With these offsets, a member also keeps its position through a later rebalance.
-    for (const { name, partitions } of gateway.topics().filter(({ name }) => topics.includes(name))) {
+    for (const { name, partitions } of existing) {
       const commits = partitions.map(({ index, highWatermark }) => gateway.commit(groupId, name, index, highWatermark))
       for (const outcome of await Promise.all(commits)) orThrow(outcome)
     }
@@ -93,7 +107,9 @@ export class KeptGroups {
 
   async #running(groups: Groups): Promise<DescribedGroup[]> {
     const { groups: listed } = await groups.list()
-    const joined = listed.filter(({ protocolType, state }) => protocolType === 'consumer' && state !== 'Empty')
+    const joined = listed.filter(
+      ({ protocolType, state }) => ['consumer', 'share'].includes(protocolType) && state !== 'Empty',
+    )
     const described = await Promise.all(joined.map(({ groupId }) => groups.view(groupId)))
     return described.filter(({ members }) => members.some(member => this.#isAlive(member)))
   }

@@ -35,6 +35,8 @@ export class KeptQueues {
   readonly #known = new Map<string, KnownQueue>()
   /** The calls that are in progress, or wait for a reset. */
   readonly #calls = new Set<Pick<QueueCall<never>, 'group' | 'body'>>()
+  /** The takes that were waiting for jobs when a reset began. */
+  readonly #interrupted = new WeakSet<object>()
 
   constructor(deps: Deps) {
     this.#deps = deps
@@ -59,6 +61,7 @@ export class KeptQueues {
       for (;;) {
         const outcome = await gate.pass(attempt)
         if (action !== 'take' || !passing.aborted || call.resultOf(outcome)?.records?.length) return outcome
+        if (call.resultOf(outcome) !== null) this.#interrupted.add(call)
         body.waitMs = Math.max(Math.ceil(untilMs - nodeClock.monotonicMs()), 0)
       }
     } finally {
@@ -69,6 +72,15 @@ export class KeptQueues {
   /** Call at the end of a reset, with the topics from before it. */
   async restore(before: ReadonlyMap<string, KeptTopic>): Promise<void> {
     const { storage, gateway } = this.#deps
+    // A worker that uses HTTP directly needs no `setup`.
+    for (const call of this.#calls) {
+      const {
+        group,
+        body: { topic },
+      } = call
+      if (this.#interrupted.has(call) && !this.#known.has(keyOf(group, topic)))
+        this.#remember({ group, body: { topic } })
+    }
     for (const [key, queue] of this.#known) {
       const { group, setup } = queue
       const id = storage().topicByName(setup.topic)?.id

@@ -8,6 +8,7 @@ import { tempDir } from '../../test/support/temp-dir.ts'
 import { eventually } from '../../test/support/waiting.ts'
 import { connect } from '../client/connection.ts'
 import { encodeConsumerAssignment } from '../coordinator/groups/model/assignment.ts'
+import { queuesOf } from '../services/queues/service.ts'
 import { apis } from '../wire/api-keys.ts'
 import { type EmbeddedBroker, startBroker } from './broker.ts'
 
@@ -129,6 +130,49 @@ describe('a running consumer', { concurrency: true }, () => {
     await broker.reset()
     assert.deepEqual(broker.engine.topics(), [])
   })
+})
+
+it('a share consumer gets a record that was produced before it rejoined', async () => {
+  await using broker = await startBroker()
+  await broker.createTopic('t')
+  const topicId = broker.engine.topicByName('t')!.id
+  await using client = await KafkaClient.connect(Number(broker.bootstrap.split(':')[1]))
+  const member = { groupId: 'app', memberId: 'AAAAAAAAAAAAAAAAAAAAAQ' }
+  const join = () =>
+    client.call(apis.shareGroupHeartbeat, 1, { ...member, memberEpoch: 0, subscribedTopicNames: ['t'] })
+  await join()
+  await broker.produce('t', { value: 'removed' })
+  await broker.reset()
+  await broker.produce('t', { value: 'new' })
+  await join()
+  const topics = [{ topicId, partitions: [{ partitionIndex: 0, acknowledgementBatches: [] }] }]
+  const limits = { maxWaitMs: 10_000, minBytes: 1, maxBytes: 1000, maxRecords: 10, batchSize: 10 }
+  const { responses } = await client.call(apis.shareFetch, 1, {
+    ...member,
+    ...limits,
+    shareSessionEpoch: 0,
+    topics,
+    forgottenTopicsData: [],
+  })
+  assert.equal(responses[0]?.partitions[0]?.acquiredRecords.at(-1)?.lastOffset, 1)
+})
+
+it('a take over HTTP goes on waiting, although its queue was never set up', async () => {
+  await using broker = await startBroker({ http: true })
+  await broker.createTopic('t')
+  const request = {
+    method: 'POST',
+    headers: { 'content-type': 'application/json' },
+    body: '{"topic":"t","waitMs":30000}',
+  }
+  const taking = fetch(`http://${broker.http}/api/v1/groups/app/take`, request)
+  await eventually(20_000, 'the take', async () => {
+    const info = await broker.withGateway(gateway => queuesOf(gateway).info('app', { topic: 't' }))
+    return info.error === 'NONE' && info.hasBegun
+  })
+  await broker.reset()
+  await broker.produce('t', { value: 'new' })
+  assert.match(await (await taking).text(), /"value":"new"/)
 })
 
 for (const way of ['in the process', 'over frames', 'over plain HTTP']) {

@@ -15,7 +15,7 @@ interface Modules {
 
 const loaded = new Map<keyof Modules, unknown>()
 
-/** Throws `REFUSED`, with advice for the operator, if the codec is not installed. */
+/** Throws `REFUSED`, with advice for the operator, if the codec is not installed or cannot load. */
 export function nativeCodec<Name extends keyof Modules>(codec: Name): Modules[Name] {
   if (!loaded.has(codec)) loaded.set(codec, load(codec))
   const found = loaded.get(codec)
@@ -32,8 +32,23 @@ function load(codec: keyof Modules): unknown {
   try {
     return require(packages[codec])
   } catch (error) {
-    const what = `records: ${codec} is not installed for ${process.platform} ${process.arch}`
-    const todo = `install the package ${packages[codec]} on this machine with its optional dependencies`
-    return new TidelogError('REFUSED', `${what}; ${todo}`, error)
+    const platform = `${process.platform} ${process.arch}`
+    const reason = whyUnloadable(error)
+    const what =
+      reason === null ? `is not installed for ${platform}` : `is installed but cannot load on ${platform} (${reason})`
+    const todo = `${reason === null ? 'install' : 'fix that, or reinstall'} the package ${packages[codec]} on this machine with its optional dependencies`
+    return new TidelogError('REFUSED', `records: ${codec} ${what}; ${todo}`, error)
   }
+}
+
+/**
+ * Null if files are only missing. The packages try several files, and chain the failures as causes. snappy keeps only
+ * their messages.
+ */
+function whyUnloadable(error: unknown): string | null {
+  for (let one = error as Error | undefined; one != null; one = one.cause as Error | undefined) {
+    const [line = ''] = String(one.message).split('\n')
+    if (!/^(?:Cannot find (?:module|package|native binding)|Unsupported (?:OS|architecture))/.test(line)) return line
+  }
+  return null
 }
