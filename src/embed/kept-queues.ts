@@ -61,7 +61,7 @@ export class KeptQueues {
       for (;;) {
         const outcome = await gate.pass(attempt)
         if (action !== 'take' || !passing.aborted || call.resultOf(outcome)?.records?.length) return outcome
-        if (call.resultOf(outcome) !== null) this.#interrupted.add(call)
+        this.#interrupted.add(call)
         body.waitMs = Math.max(Math.ceil(untilMs - nodeClock.monotonicMs()), 0)
       }
     } finally {

@@ -1,7 +1,7 @@
 /** Brokers inside a program, as its clients and its process see them. */
 import assert from 'node:assert/strict'
 import { spawnSync } from 'node:child_process'
-import { readFileSync } from 'node:fs'
+import { readFileSync, writeFileSync } from 'node:fs'
 import { connect } from 'node:net'
 import { join } from 'node:path'
 import { createInterface } from 'node:readline'
@@ -123,6 +123,22 @@ describe('the documentation', () => {
     assert.match(output, /^2 attempts$/m)
   })
 
+  it('docs/embedding.md: after hot reloads, the same broker gives jobs to the newest handler', async () => {
+    await using dir = await tempDir()
+    const recipe = blocksOf('docs/embedding.md').find(({ text }) => text.includes('globalThis'))?.text ?? ''
+    const file = join(dir.path, 'app.mts')
+    writeFileSync(file, recipe.replace("'tidelog'", `'${index}'`).replace("'sent'", 'import.meta.url.at(-1)'))
+    const output = run(`process.chdir(${JSON.stringify(dir.path)})
+      const load = version => import('${pathToFileURL(file)}?' + version)
+      await Promise.all([load(1), load(2)])
+      await load(3)
+      const mail = await (await globalThis.broker).queue('mail')
+      await mail.add([{ value: 'a' }, { value: 'a' }])
+      await mail.idle()
+      await (await globalThis.broker).close()`)
+    assert.equal(output.trim(), '3 a\n3 a')
+  })
+
   const outputs = {
     openLog: /^0 something happened\n$/,
     '.queue(': /^sent Welcome!\n$/,
@@ -133,6 +149,7 @@ describe('the documentation', () => {
     const blocks = [...readFileSync(join(root, page), 'utf8').matchAll(/```ts\n([\s\S]*?)```/g)]
     const programs = blocks.map(([, text = '']) => text).filter(text => /from 'tidelog(?:\/testing)?'/.test(text))
     for (const [i, program] of programs.entries()) {
+      if (program.includes('globalThis')) continue
       it(`${page}: program ${i + 1} runs as it stands`, async () => {
         await using dir = await tempDir()
         const source = program.replace("'tidelog'", `'${index}'`).replace("'tidelog/testing'", `'${testing}'`)
