@@ -40,13 +40,9 @@ async function install(): Promise<string | null> {
   await mustRun(library, 'bash', './configure', '--no-download', ...without.map(feature => `--disable-${feature}`))
   await mustRun(library, 'make', '-j2', '-C', 'src', 'librdkafka.a')
   await mustRun(library, 'make', '-j2', '-C', 'src-cpp', 'librdkafka++.a')
-  // As one file, so that Node's headers are compiled once.
-  writeFileSync(
-    join(cwd, 'all.cc'),
-    globSync('src/*.cc', { cwd })
-      .map(file => `#include "${file}"\n`)
-      .join(''),
-  )
+  // As one file, so that Node's headers are compiled once. common.cc specializes templates that the others use.
+  const sources = new Set(['src/common.cc', ...globSync('src/*.cc', { cwd })])
+  writeFileSync(join(cwd, 'all.cc'), [...sources].map(file => `#include "${file}"\n`).join(''))
   const [c, cpp] = ['deps/librdkafka/src', 'deps/librdkafka/src-cpp']
   const includes = ['.', c, cpp, '../../nan', join(process.execPath, '../../include/node')].map(path => `-I${path}`)
   const inputs = ['all.cc', `${cpp}/librdkafka++.a`, `${c}/librdkafka.a`]
