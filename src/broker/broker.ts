@@ -99,6 +99,10 @@ export class Broker implements AsyncDisposable {
     return this.#handlerDeps.groups
   }
 
+  get transactions(): BrokerDeps['transactions'] {
+    return this.#handlerDeps.transactions
+  }
+
   get fetchSessions(): BrokerDeps['fetchSessions'] {
     return this.#handlerDeps.fetchSessions
   }

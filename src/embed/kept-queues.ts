@@ -3,6 +3,7 @@
  * it was opened: at once if a worker is waiting, and otherwise at its next call, so that unused queues leave no trace.
  */
 import type { Storage } from '../engine/api/storage.ts'
+import { sleep } from '../io/clock.ts'
 import { nodeClock } from '../platform/clock.ts'
 import type { QueueCall } from '../server/queue-call.ts'
 import type { Gateway } from '../services/gateway/gateway.ts'
@@ -26,6 +27,8 @@ interface Deps {
   gateway(): Gateway
 }
 
+const pollMs = 5
+const pollsMax = 20
 const queuesMax = 10_000
 const keyOf = (group: string | null, topic: unknown) => `${typeof topic === 'string' ? topic : ''} ${group}`
 
@@ -37,6 +40,8 @@ export class KeptQueues {
   readonly #calls = new Set<Pick<QueueCall<never>, 'group' | 'body'>>()
   /** The takes that were waiting for jobs when a reset began. */
   readonly #interrupted = new WeakSet<object>()
+  /** About how many jobs are taken and not acknowledged. Renewals and expired locks make it inexact. */
+  #taken = 0
 
   constructor(deps: Deps) {
     this.#deps = deps
@@ -53,7 +58,10 @@ export class KeptQueues {
       const removed = this.#removedFor(call)
       if (removed !== undefined) await this.#restore(removed)
       const outcome = await work()
-      if (action === 'setup' && call.resultOf(outcome) !== null) this.#remember(call)
+      const result = call.resultOf(outcome)
+      if (action === 'setup' && result !== null) this.#remember(call)
+      if (action === 'take') this.#taken += result?.records?.length ?? 0
+      if (action === 'acknowledge') this.#taken = Math.max(this.#taken - (result?.results?.length ?? 1), 0)
       return outcome
     }
     if (action !== 'setup') this.#calls.add(call)
@@ -67,6 +75,18 @@ export class KeptQueues {
     } finally {
       this.#calls.delete(call)
     }
+  }
+
+  get hasTakenJobs(): boolean {
+    return this.#taken > 0
+  }
+
+  /** A test often ends within its handler. Without this wait, the next test would see that job's `LOCK_LOST`. */
+  async acknowledged(): Promise<void> {
+    for (let left = pollsMax; left > 0 && this.hasTakenJobs; left--) await sleep(nodeClock, pollMs)
+    this.#taken = 0
+    // Time for the worker to ask for its next job.
+    await sleep(nodeClock, pollMs)
   }
 
   /** Call at the end of a reset, with the topics from before it. */

@@ -132,6 +132,23 @@ describe('a running consumer', { concurrency: true }, () => {
   })
 })
 
+it('a transactional producer goes on', async () => {
+  await using broker = await startBroker({ configs: { 'transaction.state.log.num.partitions': 1 } })
+  const kafka = new kafkajs.Kafka({ brokers: [broker.bootstrap], logLevel: kafkajs.logLevel.NOTHING })
+  const producer = kafka.producer({ transactionalId: 'app' })
+  await using _ = { [Symbol.asyncDispose]: () => producer.disconnect() }
+  await producer.connect()
+  const connected = await broker.snapshot()
+  for (const snapshot of [undefined, undefined, connected]) {
+    await broker.reset(snapshot)
+    await broker.createTopic('t')
+    const transaction = await producer.transaction()
+    await transaction.send({ topic: 't', messages: [{ value: 'x' }] })
+    await transaction.commit()
+    assert.deepEqual(await stored(broker), ['x'])
+  }
+})
+
 it('a share consumer gets a record that was produced before it rejoined', async () => {
   await using broker = await startBroker()
   await broker.createTopic('t')
@@ -178,7 +195,7 @@ it('a take over HTTP goes on waiting, although its queue was never set up', asyn
 for (const way of ['in the process', 'over frames', 'over plain HTTP']) {
   describe(`an open queue, ${way}`, () => {
     async function start() {
-      const broker = await startBroker({ http: true })
+      const broker = await startBroker({ http: true, now: new Date('2030-01-01') })
       const host =
         way === 'in the process' ? broker : connect(broker.http as string, { upgrade: way === 'over frames' })
       return { broker, queue: host.queue, [Symbol.asyncDispose]: () => host.close().then(() => broker.close()) }
@@ -208,6 +225,21 @@ for (const way of ['in the process', 'over frames', 'over plain HTTP']) {
         got,
         resets.map((_, value) => `Error: job ${value}`),
       )
+    })
+
+    it('reports no error when a test ends within the handler', async () => {
+      await using site = await start()
+      const errors: unknown[] = []
+      let handled = Promise.withResolvers<unknown>()
+      const queue = await site.queue('t', { partitions: 1, onError: error => void errors.push(error) })
+      queue.work(job => handled.resolve(job.value))
+      for (const value of [1, 2, 3]) {
+        handled = Promise.withResolvers()
+        await site.broker.produce('t', { value: String(value) })
+        assert.equal(await handled.promise, value)
+        await site.broker.reset()
+      }
+      assert.deepEqual(errors, [])
     })
 
     it('without a worker comes back only when it is used', async () => {

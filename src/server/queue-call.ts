@@ -10,7 +10,7 @@ export interface QueueCall<T> {
   /** Ends the wait of a take from the same process. */
   readonly signal?: AbortSignal
   /** Null if the call was refused. */
-  resultOf(outcome: T): { readonly records?: readonly unknown[] } | null
+  resultOf(outcome: T): { readonly records?: readonly unknown[]; readonly results?: readonly unknown[] } | null
 }
 
 /** Runs `work`, but not while the broker is being replaced. `describe` returns null unless it is a queue's call. */

@@ -51,6 +51,7 @@ import { RestoredTransactionOutcomes } from './restored-outcomes.ts'
 import { TransactionShard, type UntimedTransactionEvent } from './shard.ts'
 import { type TransactionSettings, transactionDefaults } from './state.ts'
 import { wantsFreshId } from './transaction.ts'
+import type { StoredTransaction } from './transaction-record.ts'
 import { decodeTransactionRecord, encodeTransactionRecord } from './transactions-format.ts'
 
 export interface TransactionCoordinatorDeps {
@@ -209,6 +210,21 @@ export class TransactionCoordinator implements AsyncDisposable {
     const error = typeof shard === 'string' ? shard : 'TRANSACTIONAL_ID_NOT_FOUND'
     const transaction = shard === null || typeof shard === 'string' ? null : shard.peek(transactionalId)
     return describeTransaction(transactionalId, transaction, error)
+  }
+
+  /** An id's state, for `adopt` after the reset of an embedded broker. */
+  async stored(transactionalId: string): Promise<StoredTransaction | null> {
+    const shard = this.#topicManager.current(await this.#shard(transactionalId, false))
+    if (shard === null || typeof shard === 'string') return null
+    await shard.untilAtRest(transactionalId, this.#bounds.loadWaitMs)
+    return shard.peek(transactionalId).stored
+  }
+
+  async adopt(transactionalId: string, stored: StoredTransaction): Promise<KafkaErrorName> {
+    const shard = this.#topicManager.current(await this.#shard(transactionalId, true)) ?? 'COORDINATOR_NOT_AVAILABLE'
+    if (typeof shard === 'string') return shard
+    await shard.untilAtRest(transactionalId, this.#bounds.loadWaitMs)
+    return shard.adopt(transactionalId, stored)
   }
 
   /**

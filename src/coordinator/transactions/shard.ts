@@ -165,6 +165,22 @@ export class TransactionShard implements StateShard {
     timer.cancel()
   }
 
+  /**
+   * Gives an id the producer of `stored`, without its transaction. An id with an open transaction here stays as it is.
+   * No request may reach the id meanwhile.
+   */
+  async adopt(transactionalId: string, stored: StoredTransaction): Promise<KafkaErrorName> {
+    if (this.#kept.has(transactionalId)) return 'NONE'
+    const updatedMs = this.#deps.clock.nowMs()
+    const value: StoredTransaction = { ...stored, state: 'Empty', partitions: new Map(), startMs: -1, updatedMs }
+    return new Promise(resolve =>
+      this.#log.write([{ transactionalId, value }], error => {
+        if (error === 'NONE') this.#apply({ transactionalId, value })
+        resolve(error)
+      }),
+    )
+  }
+
   /** Deletes the transactional ids that have expired. */
   expire(): void {
     if (this.#sweeps.isBusy) return
