@@ -5,7 +5,7 @@
 import type { Storage } from '../engine/api/storage.ts'
 import { sleep } from '../io/clock.ts'
 import { nodeClock } from '../platform/clock.ts'
-import type { QueueCall } from '../server/queue-call.ts'
+import type { QueueCall } from '../server/net/queue-call.ts'
 import type { Gateway } from '../services/gateway/gateway.ts'
 import { queuesOf } from '../services/queues/service.ts'
 import { orThrow } from './failure.ts'
@@ -28,7 +28,7 @@ interface Deps {
 }
 
 const pollMs = 5
-const pollsMax = 20
+const pollsMax = 50
 const queuesMax = 10_000
 const keyOf = (group: string | null, topic: unknown) => `${typeof topic === 'string' ? topic : ''} ${group}`
 

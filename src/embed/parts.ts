@@ -16,6 +16,7 @@ import { FatalErrorState } from './fatal-error.ts'
 import { Faults } from './faults.ts'
 import { PausableRequestGate } from './gate.ts'
 import { KeptGroups } from './kept-groups.ts'
+import { KeptProducers } from './kept-producers.ts'
 import { KeptQueues } from './kept-queues.ts'
 import type { CheckedOptions } from './options.ts'
 import { directoryStorage, type EmbeddedStorage, memoryStorage } from './storage.ts'
@@ -40,6 +41,7 @@ export interface BrokerParts {
   readonly faults: Faults
   readonly fate: FatalErrorState
   readonly keptGroups: KeptGroups
+  readonly keptProducers: KeptProducers
   readonly keptQueues: KeptQueues
   readonly time: MovableTime | null
   readonly followers: ReadonlySet<CalendarFollower>
@@ -61,13 +63,18 @@ export async function openParts(
   const opened: { server: Server | null; gate: PausableRequestGate | null } = { server: null, gate: null }
   const gate = () => opened.gate as PausableRequestGate
   const keptGroups = new KeptGroups()
+  const keptProducers = new KeptProducers()
+  const forgetConnections = () => {
+    keptGroups.forgetConnections()
+    keptProducers.forgetConnections()
+  }
   const keptQueues: KeptQueues = new KeptQueues({
     gate,
     storage: () => server.engine,
     gateway: () => server.broker.ownGateway(principal),
   })
   const faults = new Faults(nodeClock, () => {
-    keptGroups.forgetConnections()
+    forgetConnections()
     opened.server?.dropConnections()
   })
   const failed = new AbortController()
@@ -109,12 +116,12 @@ export async function openParts(
     intercept: call => {
       recorder.note(call)
       keptGroups.note(call)
+      keptProducers.note(call)
       const verdict = faults.meet(call)
-      if (verdict !== null)
-        void Promise.resolve(verdict).then(met => met?.do === 'drop' && keptGroups.forgetConnections())
+      if (verdict !== null) void Promise.resolve(verdict).then(met => met?.do === 'drop' && forgetConnections())
       return verdict
     },
   })
   opened.server = server
-  return { server, place, gate: gate(), recorder, faults, fate, keptGroups, keptQueues, time, followers }
+  return { server, place, gate: gate(), recorder, faults, fate, keptGroups, keptProducers, keptQueues, time, followers }
 }

@@ -11,7 +11,7 @@ import {
   type Transport,
 } from '../client/transport.ts'
 import type { Done, Refused } from '../engine/api/refusals.ts'
-import type { QueueCall } from '../server/queue-call.ts'
+import type { QueueCall } from '../server/net/queue-call.ts'
 import { addHeader } from '../services/dedup/marks.ts'
 import type { AddedRecord, AddedRecords } from '../services/gateway/add-records.ts'
 import type { Gateway } from '../services/gateway/gateway.ts'

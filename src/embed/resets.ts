@@ -59,11 +59,11 @@ export class Resets {
     if (snapshot !== undefined && !this.#snapshots.has(snapshot)) {
       throw wrongUse('reset() needs a snapshot of this same broker.')
     }
-    const { server, gate, faults, keptGroups } = this.#deps
-    const { mayBeStarting } = keptGroups
-    await this.#exchange(!mayBeStarting, async () => {
+    const { server, gate, faults, keptGroups, keptQueues } = this.#deps
+    const waits = keptGroups.mayBeStarting || keptQueues.hasTakenJobs
+    await this.#exchange(!waits, async () => {
       faults.clear()
-      if (mayBeStarting) await keptGroups.started(server.broker.groups)
+      if (waits) await Promise.all([keptGroups.started(server.broker.groups), keptQueues.acknowledged()])
       gate.shut()
       await this.#reset(snapshot).finally(() => gate.open())
     })
@@ -114,11 +114,12 @@ export class Resets {
   }
 
   async #reset(snapshot: Snapshot | undefined): Promise<void> {
-    const { server, place, gateway, users, keptGroups, recorder } = this.#deps
+    const { server, place, gateway, users, keptGroups, keptProducers, recorder } = this.#deps
     const clusterId = (await loadIdentity(place.disk))?.clusterId as TopicId
     // Clients keep producer ids and schema ids across the reset, so new ids must start above all that were given out.
     const { nextId } = server.engine.node.metadata.registry
     const { first: producerIdsEnd } = await server.engine.allocateProducerIds(1)
+    const restoreProducers = await keptProducers.save(server.broker.transactions)
     const groups = await keptGroups.save(server.broker.groups)
     await this.#emptyGate()
     const topics = describeTopics(server.engine)
@@ -135,6 +136,7 @@ export class Resets {
     const { node } = engine
     if (node.metadata.registry.nextId < nextId) await proposeAtLevel(node, node.metadata.registry.reservation(nextId))
     await this.#keepClients(groups, topics)
+    await restoreProducers(server.broker.transactions)
     recorder.clear()
   }
 

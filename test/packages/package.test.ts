@@ -222,6 +222,50 @@ describe('the package', () => {
     await compiles(cwd, { module: 'nodenext', target: 'es2022', strict: true, skipLibCheck: false })
   })
 
+  it('works in a bundle, or says to keep it external; its queue client can be bundled', async t => {
+    const cwd = newProject('bundlers')
+    const why = await missing(cwd, tarball, 'esbuild@0.28.2', 'webpack@5.114.4')
+    if (why !== null) return t.skip(why)
+    cpSync(join(consumers, 'bundlers.mjs'), join(cwd, 'bundlers.mjs'))
+    await mustRun({ cwd }, process.execPath, 'bundlers.mjs', join(dir.path, 'deployed'))
+  })
+
+  it('gives a queue the type of its zod codec, and connects to an embedded broker under strict', async t => {
+    const cwd = newProject('zod')
+    const why = await missing(cwd, tarball, 'zod@4.6.7')
+    if (why !== null) return t.skip(why)
+    writeFileSync(
+      join(cwd, 'use.ts'),
+      `import { type Codec, type QueueOptions, startBroker } from 'tidelog'
+       import { connect } from 'tidelog/queue'
+       import { z } from 'zod'
+       const { queue } = connect((await startBroker({ http: true })).http)
+       const Mail = z.object({ to: z.string() })
+       type Mail = z.infer<typeof Mail>
+       const parse = (bytes: Buffer) => Mail.parse(JSON.parse(String(bytes)))
+       declare const typed: Codec<Mail>
+       declare const options: QueueOptions<Mail>
+       ${[
+         "queue('t', { codec: { encode: JSON.stringify, decode: parse } })",
+         "queue('t', { codec: { encode: mail => JSON.stringify(mail), decode: bytes => parse(bytes) } })",
+         "queue('t', { codec: { decode: bytes => parse(bytes), encode: mail => mail.to } })",
+         "queue('t', { codec: z.codec(z.custom<Buffer>(), Mail, { decode: parse, encode: ({ to }) => Buffer.from(to) }) })",
+         "queue<Mail>('t', { codec: { encode: mail => mail.to, decode: bytes => parse(bytes) } })",
+         "queue('t', { codec: typed })",
+         "queue('t', options)",
+       ]
+         .map(
+           open => `for (const job of await (await ${open}).take()) {
+             job.value.to.length
+             // @ts-expect-error: the value is not any.
+             job.value.from
+           }`,
+         )
+         .join('\n')}`,
+    )
+    await compiles(cwd, { module: 'nodenext', target: 'es2022', strict: true, skipLibCheck: true })
+  })
+
   it('runs under the oldest Node that it promises', { skip: noOldest }, async t => {
     const cwd = join(dir.path, 'oldest')
     const why = await missingOldest()
@@ -283,18 +327,18 @@ describe('the package', () => {
     })
   }
 
-  it('is loaded by Jest as NestJS sets it up, under this Node and the oldest', { skip: noOldest }, async t => {
+  it('runs the NestJS example, under this Node and the oldest', { skip: noOldest }, async t => {
     const node = join(dir.path, 'oldest', 'node_modules', 'oldest', 'bin', 'node')
     const why = (await missingRunners()) ?? (await missingOldest())
     if (why !== null) return t.skip(why)
     const cwd = join(project, 'nestjs')
     cpSync(join(root, 'examples', 'nestjs'), cwd, { recursive: true })
     const jest = ['../node_modules/jest/bin/jest.js', patience]
-    for (const program of [process.execPath, node]) assert.match(await mustRun({ cwd }, program, ...jest), /2 passed/)
+    for (const program of [process.execPath, node]) assert.match(await mustRun({ cwd }, program, ...jest), /5 passed/)
     // As NestJS 10 has it: TypeScript's old resolution, which reads no `exports`, and ts-jest checks the types.
-    const compilerOptions = { module: 'commonjs', target: 'ES2021', skipLibCheck: true }
+    const compilerOptions = { module: 'commonjs', target: 'ES2021', experimentalDecorators: true, skipLibCheck: true }
     writeFileSync(join(cwd, 'tsconfig.json'), JSON.stringify({ compilerOptions }))
-    assert.match(await mustRun({ cwd }, node, ...jest), /2 passed/)
+    assert.match(await mustRun({ cwd }, node, ...jest), /5 passed/)
   })
 
   for (const [name, { version, words }] of Object.entries(runtimes)) {
