@@ -4,8 +4,8 @@ import { isUint8Array } from 'node:util/types'
 import { usageError } from './arguments.ts'
 import { type Bytes, bufferOf, textOf } from './transport.ts'
 
-export interface Codec<T> {
-  encode(value: T): string | Uint8Array
+export interface Codec<T, Encoded = T> {
+  encode(value: Encoded): string | Uint8Array
   /** If this throws, the job's delivery counts as a failed attempt, as when a job handler throws. */
   decode(bytes: Buffer): T
 }

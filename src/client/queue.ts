@@ -40,11 +40,11 @@ import {
   type WorkOptions,
 } from './worker.ts'
 
-export interface QueueOptions<T> extends QueueSettings {
+export interface QueueOptions<T, Encoded = T> extends QueueSettings {
   /** The share group. Each job goes to one worker of each group. Defaults to the topic's name. */
   readonly group?: string
   /** How values are stored. `json` by default. */
-  readonly codec?: 'json' | 'string' | 'bytes' | Codec<T>
+  readonly codec?: 'json' | 'string' | 'bytes' | Codec<T, Encoded>
   /** How long a call is retried while no broker can serve it. 30 seconds by default. */
   readonly timeoutMs?: number
   /**
@@ -91,7 +91,8 @@ export interface TakeOptions {
 export interface OpenQueue {
   (topic: string, options: QueueOptions<string> & { readonly codec: 'string' }): Promise<Queue<string>>
   (topic: string, options: QueueOptions<Uint8Array> & { readonly codec: 'bytes' }): Promise<Queue<Uint8Array>>
-  <T = unknown>(topic: string, options?: QueueOptions<T>): Promise<Queue<T>>
+  // With one type parameter, an `encode` such as `JSON.stringify` would hide the type that `decode` returns.
+  <T = unknown, Encoded = T>(topic: string, options?: QueueOptions<T, Encoded>): Promise<Queue<T>>
 }
 
 export interface Queue<T> extends AsyncDisposable {
