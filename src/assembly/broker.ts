@@ -77,6 +77,8 @@ export interface BrokerOptions {
   readonly calls?: Calls | null
   /** Overrides the memory limit of queues, for tests. */
   readonly queueBytesMax?: number
+  /** Workers run in this process, and its last stop was not clean. */
+  readonly mayJobHaveCrashed?: boolean
   /** Overrides how much a leader remembers of recent adds, for the simulator. */
   readonly requestBytesMax?: number
   /** Overrides the coordinators' default limits, for the simulator. */
@@ -180,6 +182,7 @@ export function assembleBroker(given: BrokerOptions): AssembledBroker {
     forwarder,
     store: queueStore,
     memoryBytesMax: options.queueBytesMax,
+    mayJobHaveCrashed: options.mayJobHaveCrashed,
     hasRefusedIds: (): boolean => deduplicator.leader.hasRefusedIds,
     append: (topic, partition, records) => (cluster ?? local).append(topic, partition, records, clock.nowMs()),
     createTopic: (name, configs) => services.ownGateway(peerConnection.principal).createTopic(name, { configs }),

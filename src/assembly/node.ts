@@ -95,7 +95,17 @@ export class BrokerNode implements AsyncDisposable {
     const onFatal = (error: unknown) => options.onFatal(asError(error))
     const calls = cluster?.peers ?? null
     this.engine = engine
-    this.broker = assembleBroker({ ...io, ...options.broker, storage: engine, configs, calls, onEvent, onFatal })
+    const mayJobHaveCrashed = options.settings.hostsWorkers === true && !engine.identity.wasStopped
+    this.broker = assembleBroker({
+      ...io,
+      mayJobHaveCrashed,
+      ...options.broker,
+      storage: engine,
+      configs,
+      calls,
+      onEvent,
+      onFatal,
+    })
     this.#peers = calls
     this.#onFatal = onFatal
     this.#known = cluster?.attach?.(engine, onFatal) ?? null

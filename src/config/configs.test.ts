@@ -80,6 +80,7 @@ test("a topic without overrides has Kafka's defaults", () => {
     idWindowMs: 3_600_000,
     keptFor: [],
     allowsDelays: false,
+    allowsPriorities: false,
     acceptsDeadLetters: false,
   })
 })

@@ -276,6 +276,7 @@ export function topicSettings(broker: BrokerConfigs, overrides: ReadonlyMap<stri
     idWindowMs: number('tidelog.id.window.ms'),
     keptFor: listItems(text('tidelog.retention.share.groups')).filter(groupId => groupId !== ''),
     allowsDelays: text('tidelog.share.delay.enable').toLowerCase() === 'true',
+    allowsPriorities: text('tidelog.share.priority.enable').toLowerCase() === 'true',
     acceptsDeadLetters: text('errors.deadletterqueue.group.enable').toLowerCase() === 'true',
     ...(link !== null && { link }),
   }

@@ -391,7 +391,14 @@ export const topicConfigTable = [
     type: 'boolean',
     default: 'false',
     synonyms: [],
-    doc: 'Whether share groups receive a record only after the time in its header `tidelog-deliver-after` (milliseconds since 1970).',
+    doc: 'Whether share groups receive a record only after the time in its header `tidelog-deliver-after` (milliseconds since 1970). They then also honor `tidelog-attempts` and `tidelog-backoff-ms`.',
+  },
+  {
+    name: 'tidelog.share.priority.enable',
+    type: 'boolean',
+    default: 'false',
+    synonyms: [],
+    doc: 'Whether share groups first receive the records with the highest `tidelog-priority` header (-10 to 10, default 0). If the topic allows delays and does not set this config, the first job that is added with a `priority` sets it.',
   },
   {
     name: 'unclean.leader.election.enable',

@@ -60,6 +60,8 @@ export interface TopicSettings {
   readonly keptFor: readonly string[]
   /** `tidelog.share.delay.enable`: share groups honor the header `tidelog-deliver-after`. */
   readonly allowsDelays: boolean
+  /** `tidelog.share.priority.enable`: share groups honor the header `tidelog-priority`. */
+  readonly allowsPriorities: boolean
   /** `errors.deadletterqueue.group.enable`: share groups may write dead letters to the topic. */
   readonly acceptsDeadLetters: boolean
   /** Left out for a topic that was never linked. */

@@ -33,7 +33,7 @@ import { Node } from '../node/node.ts'
 import { DiskBackedNodeStore } from '../node/node-disk.ts'
 import { recoverReplicas } from '../node/replicas-on-disk.ts'
 import { BrokerConfigStore } from './api/broker-config-store.ts'
-import { Features } from './api/features.ts'
+import { Features, newGroups } from './api/features.ts'
 import { GroupConfigStore } from './api/group-config-store.ts'
 import { MetadataStore } from './api/metadata-store.ts'
 import { SecurityStore } from './api/security-store.ts'
@@ -418,7 +418,8 @@ export class Engine extends NodeStorage implements Storage, AsyncDisposable {
     const isRelaxed = this.topics().some(({ settings }) => settings.flush === 'relaxed')
     // A process that stops before it has registered must not hide that the previous process crashed.
     const isClean = !this.#failed && (this.node.isRegistered || this.identity.wasStopped)
-    if (isRelaxed && isClean) await this.#disk?.noteStop()
+    const hadWorkers = this.#settings.hostsWorkers === true && this.features.has(newGroups)
+    if ((isRelaxed || hadWorkers) && isClean) await this.#disk?.noteStop()
   }
 
   /** On a full disk, the journal keeps the entries. */

@@ -42,6 +42,8 @@ export interface EngineIo {
 
 export interface EngineSettings {
   readonly log: LogStoreSettings
+  /** Whether a queue's workers may run in this process. The next start must then know if this one has crashed. */
+  readonly hostsWorkers?: boolean | undefined
   /** The interval between checks for retention and time-based rolls. */
   readonly retentionCheckMs: number
   /** The capacity of the schema registry, for a note in the cluster's health. */

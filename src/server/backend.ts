@@ -30,6 +30,7 @@ export interface BackendOptions extends Pick<BrokerOptions, 'intercept'> {
   readonly place: string
   readonly configs: BrokerConfigs
   readonly sizes: LogStoreSettings
+  readonly hostsWorkers?: boolean | undefined
   readonly log: Logger
   /** Called when the node must stop: the disk failed, or an invariant is broken. Nothing is acknowledged after this. */
   readonly onFatal: (error: Error) => void
@@ -139,7 +140,7 @@ async function openNode(options: BackendOptions): Promise<OpenedNode> {
   const forNode: NodeOptions = {
     io,
     configs,
-    settings: engineSettings(options.configs, options.sizes),
+    settings: { ...engineSettings(options.configs, options.sizes), hostsWorkers: options.hostsWorkers },
     hooks: {
       report: event => {
         report(log, event)

@@ -49,6 +49,8 @@ const bodiesFor = ({ topic, queue, topicId = 'AAAAAAAAAAAAAAAAAAAAAQ', receipt =
   'POST /api/v1/groups/{name}/acknowledge': { topic: queue, acknowledgements: [{ receipt, type: 'accept' }] },
   'POST /api/v1/groups/{name}/retry': {},
   'POST /api/v1/groups/{name}/cancel': { topic: queue, partition: 0, offset: 0 },
+  'POST /api/v1/groups/{name}/jobs': { topic: queue, state: 'ready' },
+  'POST /api/v1/groups/{name}/clear': { topic: queue },
   'POST /api/v1/groups/{name}/pause': {},
   'POST /api/v1/groups/{name}/resume': {},
   'POST /api/v1/topics/{name}/schedule': { name: 'leap', cron: '0 0 29 2 *', job: { value: 'v' } },

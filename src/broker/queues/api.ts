@@ -17,7 +17,7 @@ export interface JobAddress extends JobPlace {
 export const cancelOutcomes = ['cancelled', 'locked', 'finished', 'unknown'] as const
 export type CancelOutcome = (typeof cancelOutcomes)[number]
 
-export const listedStates = ['locked', 'delayed'] as const
+export const listedStates = ['locked', 'delayed', 'ready', 'blocked'] as const
 
 export interface JobPage {
   readonly state: (typeof listedStates)[number]
@@ -40,13 +40,27 @@ export function placeIn(next: string): JobPlace | null {
 
 export interface ListedJob extends JobPlace {
   readonly deliveries: number
-  /** The end of the lock, or the due time. */
+  /** The end of the lock, or the due time. 0 if the job has neither. */
   readonly untilMs: number
   /** Null if the record is deleted or does not decode. */
   readonly timestampMs: number | null
   readonly error: string | null
   readonly key: Excerpt | null
   readonly value: Excerpt | null
+}
+
+export interface JobQuery {
+  readonly topic: string
+  readonly state: JobPage['state']
+  readonly limit?: number | undefined
+  /** The `next` of the previous page. */
+  readonly after?: string | undefined
+}
+
+export type WholeJob = Omit<ListedJob, 'key' | 'value'> & Pick<KafkaRecord, 'key' | 'value' | 'headers'>
+
+export interface WholeJobs extends Pick<JobList, 'next'> {
+  readonly jobs: readonly WholeJob[]
 }
 
 export interface Scrape {
@@ -84,6 +98,8 @@ export interface TakenRecord extends KafkaRecord {
   readonly deliveryCount: number
   /** True if earlier deliveries ended without an acknowledgement, so that the job may be crashing its workers. */
   readonly isSuspect: boolean
+  /** The job's delivery limit. 0 if the leader runs a release that does not tell it. */
+  readonly attempts: number
   readonly lockMs: number
   /**
    * Token for acknowledging this delivery, made of letters, digits and hyphens. Valid at any node and on any connection
@@ -146,6 +162,8 @@ export interface QueueCounts {
   readonly dead: number
   /** Records that retention deleted before the queue had finished processing them. */
   readonly expired: number
+  /** Records accepted since the queue was created or reset. Null if the leader runs a release that does not count them. */
+  readonly completed: number | null
   /** Age of the first record that is unfinished and not delayed; 0 if there is none, null if its time is unknown. */
   readonly oldestAgeMs: number | null
   /** Dead records that are not yet written to the dead-letter topic. */

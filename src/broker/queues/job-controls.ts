@@ -2,21 +2,24 @@
 
 import { coded, failure, ok } from '../../engine/api/refusals.ts'
 import type { Stop } from '../../io/calendar.ts'
-import { type Clock, sleep } from '../../io/clock.ts'
+import type { Clock } from '../../io/clock.ts'
 import { RateLimit } from '../../queues/rate-limit.ts'
 import type { Body } from '../../wire/messages/schema.ts'
 import { internalHandler } from '../request/handler.ts'
-import { excerptOf } from './excerpts.ts'
+import { cancelWaiting, listJobs } from './job-lists.ts'
 import type { LoadedQueues } from './loaded-queues.ts'
-import { cancelApi, jobStates, leaderFailed, listApi, permitApi, readLetterApi } from './messages.ts'
-import { QueueDriver, searchMsMax } from './queue-driver.ts'
+import { cancelApi, clearApi, jobStates, leaderFailed, listApi, permitApi, readLetterApi } from './messages.ts'
+import { QueueDriver } from './queue-driver.ts'
 import { readRecord } from './queue-reader.ts'
 import { batchOfLetter } from './revived-jobs.ts'
+import { storedWindowMsMin } from './stored-window.ts'
 
 type Request<A extends { readonly request: unknown }> = Body<A['request']>
 type Response<A extends { readonly response: unknown }> = Body<A['response']>
 
 const lateAgainMs = 10
+/** Half of the time that a leader waits for a permit. One that it no longer waits for would be lost. */
+const responseMsMax = 250
 /** Idle rate limits are dropped when there are this many, or twice as many as after the last sweep. */
 const limitsKept = 1_000
 
@@ -29,6 +32,7 @@ export const notReached = failure(
 export class JobControls {
   readonly handlers = [
     internalHandler(cancelApi, request => this.cancel(request), leaderFailed),
+    internalHandler(clearApi, request => this.clear(request), leaderFailed),
     internalHandler(readLetterApi, request => this.readLetter(request), leaderFailed),
     internalHandler(permitApi, request => this.permit(request), leaderFailed),
     internalHandler(
@@ -65,37 +69,19 @@ export class JobControls {
     return error === 'NONE' ? { ...ok, states } : { ...coded(failure(error, notStored)), states: [] }
   }
 
-  async list({ groupId, isLocked, from, limit, ...id }: Request<typeof listApi>): Promise<Response<typeof listApi>> {
-    const queue = await this.#queues.open(groupId, id, null)
-    if (!(queue instanceof QueueDriver)) return { ...coded(queue), next: -1, jobs: [] }
-    const found: { offset: number; deliveries: number; untilMs: number }[] = []
-    for (const { from: first, to, deliveryCount, untilMs } of queue.core.held(isLocked ? 'locked' : 'delayed', from)) {
-      for (let offset = first; offset < to && found.length <= limit; offset++)
-        found.push({ offset, deliveries: deliveryCount, untilMs })
-      if (found.length > limit) break
-    }
-    const jobs: Response<typeof listApi>['jobs'][number][] = []
-    const endMs = this.#clock.monotonicMs() + searchMsMax
-    for (const job of found.slice(0, limit)) {
-      let record = await queue.reader.record(job.offset)
-      for (; record === 'late' && this.#clock.monotonicMs() < endMs; record = await queue.reader.record(job.offset))
-        await sleep(this.#clock, lateAgainMs)
-      if (typeof record === 'string') {
-        if (jobs.length > 0) break
-        const message = `The job at offset ${job.offset} of partition ${id.partition} cannot be read: ${record}.`
-        return { ...coded(failure('KAFKA_STORAGE_ERROR', message)), next: -1, jobs }
-      }
-      const { timestampMs = -1, key = null, value = null } = record ?? {}
-      jobs.push({
-        ...job,
-        timestampMs,
-        error: queue.errors.of(job.offset),
-        key: excerptOf(key),
-        value: excerptOf(value),
-      })
-      if (this.#clock.monotonicMs() >= endMs) break
-    }
-    return { ...ok, jobs, next: found[jobs.length]?.offset ?? -1 }
+  async clear(request: Request<typeof clearApi>): Promise<Response<typeof clearApi>> {
+    const queue = await this.#queues.open(request.groupId, request, 'unused')
+    if (!(queue instanceof QueueDriver)) return { ...coded(queue), next: 0, to: 0, cancelled: 0 }
+    const step = await cancelWaiting(queue, request, this.#clock)
+    const error = await queue.durable()
+    return { ...(error === 'NONE' ? ok : coded(failure(error, notStored))), ...step }
+  }
+
+  async list(request: Request<typeof listApi>): Promise<Response<typeof listApi>> {
+    const queue = await this.#queues.open(request.groupId, request, request.state < 0 ? null : 'unused')
+    return queue instanceof QueueDriver
+      ? listJobs(queue, request, this.#clock)
+      : { ...coded(queue), next: -1, jobs: [] }
   }
 
   async readLetter({
@@ -117,15 +103,23 @@ export class JobControls {
   }
 
   rateStops(): Stop[] {
-    return Array.from(this.#limits.values(), limit => [limit, limit.opensAtMs])
+    const stored = this.#queues.all().map(({ window }) => window.limit)
+    return [...this.#limits.values(), ...stored].map(limit => [limit, limit.opensAtMs])
   }
 
-  permit({ groupId, topicId, partition, wanted }: Request<typeof permitApi>): Response<typeof permitApi> {
+  async permit(request: Request<typeof permitApi>): Promise<Response<typeof permitApi>> {
+    const { groupId, topicId, partition, wanted, isKafka } = request
+    const untilMs = this.#clock.monotonicMs() + responseMsMax
     const first = this.#queues.led({ topicId, partition: 0 })
     if ('error' in first) return { ...coded(first), count: 0, waitMs: 0 }
     const { rate } = this.#queues.configOf(groupId)
     // The asking leader has seen a limit, so one of the two nodes lags behind the metadata.
     if (rate === null) return { ...ok, count: 0, waitMs: lateAgainMs }
+    if (rate.windowMs >= storedWindowMsMin && this.#queues.storesWindows) {
+      const queue = await this.#queues.open(groupId, { topicId, partition: 0 }, isKafka ? 'latest' : 'earliest')
+      if (!(queue instanceof QueueDriver)) return { ...coded(queue), count: 0, waitMs: 0 }
+      return { ...ok, ...(await queue.window.ask(partition, wanted, rate, untilMs)) }
+    }
     const nowMs = this.#clock.calendar === undefined ? this.#clock.monotonicMs() : this.#clock.nowMs()
     if (this.#limits.size >= this.#sweepAtSize) {
       for (const [key, { idleAtMs }] of this.#limits) if (idleAtMs <= nowMs) this.#limits.delete(key)
@@ -134,6 +128,8 @@ export class JobControls {
     const key = `${topicId} ${groupId}`
     const limit = this.#limits.get(key) ?? new RateLimit()
     this.#limits.set(key, limit)
-    return { ...ok, ...limit.ask(partition, wanted, rate, nowMs) }
+    const permit = limit.offer(partition, wanted, rate, nowMs, this.#clock.monotonicMs())
+    if (permit.count > 0) limit.grant(partition, permit.count, rate, nowMs)
+    return { ...ok, ...permit }
   }
 }

@@ -24,8 +24,9 @@ import { sleep, type Timer } from '../../io/clock.ts'
 import type { Compute } from '../../io/compute.ts'
 import type { Random } from '../../io/random.ts'
 import { BatchCache } from './batch-cache.ts'
+import { CrashGuard } from './crash-guard.ts'
 import type { DeadLetterDeps } from './dead-letters.ts'
-import { handOverApi, jobControls } from './messages.ts'
+import { handOverApi, jobControls, jobOptions } from './messages.ts'
 import { QueueCounters, QueueDriver, type QueueHost, searchMsMax } from './queue-driver.ts'
 import { ExpiredJobs } from './retention.ts'
 import { QueueStateBatcher } from './rounds.ts'
@@ -39,6 +40,8 @@ export interface LoadedQueuesDeps extends DeadLetterDeps, Pick<QueueHost, 'permi
   readonly forwarder: RequestForwarder
   /** Overrides the memory limit, for tests. Above the limit, queues do not read new records. */
   readonly memoryBytesMax?: number | undefined
+  /** Workers run in this process, and its last stop was not clean. */
+  readonly mayJobHaveCrashed?: boolean | undefined
   /** For the health notes, which this node's queues report. */
   readonly hasRefusedIds?: () => boolean
 }
@@ -103,6 +106,7 @@ export class LoadedQueues {
       cache: new BatchCache(clock, compute),
       rounds: new QueueStateBatcher({ store, clock, fail }),
       memory: { bytes: 0, bytesMax: deps.memoryBytesMax ?? withinBudget('ceiling', memoryBytesMaxDefault) },
+      crashGuard: deps.mayJobHaveCrashed === true ? new CrashGuard(storage, clock) : null,
       errorMemory: { bytes: 0 },
       expired: new ExpiredJobs(),
       configOf: groupId => this.configOf(groupId),
@@ -168,6 +172,11 @@ export class LoadedQueues {
     // The internal group that retries dead letters has no delivery limit, so that a dead letter whose retry fails stays
     // available for the next retry.
     return groupId.startsWith(retryGroupPrefix) ? { ...share, deliveryCountLimit: Number.MAX_SAFE_INTEGER } : share
+  }
+
+  /** Whether every node runs a release that can store a rate limit's window. */
+  get storesWindows(): boolean {
+    return this.#deps.storage.features.isSupported(jobOptions)
   }
 
   settingsOf({ topicId }: PartitionStore): TopicSettings | undefined {

@@ -39,7 +39,7 @@ export const leaderFailed = (error: KafkaErrorName) => ({
   message: `The request failed at the partition's leader: ${error}.`,
 })
 
-/** The job counts of one queue partition. An `oldestAgeMs` of -1 means unknown. */
+/** The job counts of one queue partition. An `oldestAgeMs` or `completed` of -1 means unknown. */
 export const countFields = {
   ready: int64,
   locked: int64,
@@ -59,6 +59,7 @@ export const countFields = {
   ),
   isPaused: tagged(1, 0, bool, false),
   holdsLog: tagged(2, 0, bool, false),
+  completed: tagged(3, 0, int64, -1),
 }
 
 /**
@@ -99,6 +100,7 @@ export const lockApi = nodeApi(
             /** All headers of the record, encoded by `packHeaders`. Null if it has none. */
             headers: nullableBytes,
             isSuspect: tagged(0, 0, bool, false),
+            attempts: tagged(1, 0, int32, 0),
           }),
         ),
       }),
@@ -206,11 +208,21 @@ export const cancelApi = nodeApi(
   { ...outcome, states: array(int8) },
 )
 
-/** Lists the locked or the delayed jobs of a partition. `next` is -1 at the end, and so is an unknown `timestampMs`. */
+/** Lists a partition's jobs in one state. `next` is -1 at the end, and so is an unknown `timestampMs`. */
 export const listApi = nodeApi(
   20_081,
   'ListJobs',
-  { ...queues, partition: int32, isLocked: bool, from: int64, limit: int32 },
+  {
+    ...queues,
+    partition: int32,
+    isLocked: bool,
+    from: int64,
+    limit: int32,
+    /** An index into `listedStates`, which replaces `isLocked`. */
+    state: tagged(0, 0, int8, -1),
+    /** Asks for `whole` instead of excerpts. */
+    isWhole: tagged(1, 0, bool, false),
+  },
   {
     ...outcome,
     next: int64,
@@ -223,16 +235,36 @@ export const listApi = nodeApi(
         error: nullableString,
         key: excerpt,
         value: excerpt,
+        whole: tagged(
+          0,
+          0,
+          nullableSince(0, struct({ key: nullableBytes, value: nullableBytes, headers: nullableBytes })),
+          null,
+        ),
       }),
     ),
   },
+)
+
+/** Durably cancels the waiting jobs from `from` to `next`, on the way to `to`. A `to` of -1 asks for the present end. */
+export const clearApi = nodeApi(
+  20_151,
+  'ClearQueue',
+  { ...queues, partition: int32, from: int64, to: int64, keepsDelayed: bool },
+  { ...outcome, next: int64, to: int64, cancelled: int64 },
 )
 
 /** Asks the leader of a topic's partition 0, which keeps the group's rate limit, how many records may be delivered. */
 export const permitApi = nodeApi(
   20_087,
   'PermitDeliveries',
-  { ...queues, partition: int32, wanted: int32 },
+  {
+    ...queues,
+    partition: int32,
+    wanted: int32,
+    /** A share consumer has started the group, so a new queue of partition 0 begins at the end. */
+    isKafka: tagged(0, 0, bool, false),
+  },
   { ...outcome, count: int32, waitMs: int32 },
 )
 
@@ -283,7 +315,7 @@ export function unpackLock({ takes, ...rest }: SentLock): LockResult {
  * Packs headers into one buffer as length-prefixed keys and values, alternating. This is needed because a record may
  * have more headers, and longer keys, than a message's limits on elements and strings allow.
  */
-function packHeaders(headers: readonly RecordHeader[]): Buffer | null {
+export function packHeaders(headers: readonly RecordHeader[]): Buffer | null {
   if (headers.length === 0) return null
   const to = new WireWriter()
   for (const bytes of headers.flatMap(({ key, value }) => [Buffer.from(key), value])) {
@@ -293,7 +325,7 @@ function packHeaders(headers: readonly RecordHeader[]): Buffer | null {
   return flattenRope(to.finish())
 }
 
-function unpackHeaders(packed: Buffer | null): RecordHeader[] {
+export function unpackHeaders(packed: Buffer | null): RecordHeader[] {
   const headers: RecordHeader[] = []
   if (packed === null) return headers
   const from = new WireReader(ropeOf(packed))

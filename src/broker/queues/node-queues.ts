@@ -90,8 +90,14 @@ export class QueueSubsystem implements Subsystem {
           searchMsMax,
         )
       },
-      permit: async (groupId, { topicId, index }, wanted) => {
-        const response = await this.service.leaders.permit({ groupId, topicId, partition: index, wanted })
+      permit: async ({ groupId, starter, partition: { topicId, index } }, wanted) => {
+        const response = await this.service.leaders.permit({
+          groupId,
+          topicId,
+          partition: index,
+          wanted,
+          isKafka: starter === 'kafka',
+        })
         return response?.errorCode === 0 ? response : null
       },
     })

@@ -10,6 +10,7 @@ import { updateBatchCrc } from '../../wire/build-batch.ts'
 import { ProtocolError } from '../../wire/protocol-error.ts'
 import { type BatchHeader, batchHeaderBytes, batchPrefixBytes, codecOfBatch } from '../../wire/record-batch.ts'
 import { type KafkaRecord, readRecords } from '../../wire/records.ts'
+import { mayHaveRetryRules } from './job-headers.ts'
 
 interface Opened {
   /** The records, decompressed. */
@@ -28,6 +29,7 @@ export class IndexedRecordBatch {
   readonly first: Offset
   readonly end: Offset
   #opened: Opened | 'corrupt' | null = null
+  #mayHaveRules: boolean | undefined
 
   constructor(header: BatchHeader, bytes: Buffer) {
     this.header = header
@@ -67,6 +69,13 @@ export class IndexedRecordBatch {
       this.#opened = 'corrupt'
       return 0
     }
+  }
+
+  /** False if no record has its own attempts or backoff. The batch must be at hand. */
+  get mayHaveRules(): boolean {
+    const opened = this.#records()
+    if (opened !== null) this.#mayHaveRules ??= mayHaveRetryRules(opened.body)
+    return this.#mayHaveRules === true
   }
 
   /** The offsets that have a record; null if the batch does not decode. */

@@ -12,20 +12,32 @@ import { retryGroupPrefix } from '../../coordinator/groups/model/internal-groups
 import type { LoadedQueue, QueueWrite, Starter } from '../../coordinator/groups/share/queue-store.ts'
 import type { PartitionStore, Storage, Topic } from '../../engine/api/storage.ts'
 import { type Clock, sleep } from '../../io/clock.ts'
-import { encodeChange, encodeHandover, encodeJobError, encodeRetried, encodeRevived } from '../../queues/encoding.ts'
+import {
+  encodeChange,
+  encodeHandover,
+  encodeJobError,
+  encodePermits,
+  encodeRetried,
+  encodeRevived,
+  encodeSkipped,
+} from '../../queues/encoding.ts'
 import { SharePartitionQueue } from '../../queues/queue.ts'
 import type { Permit } from '../../queues/rate-limit.ts'
 import { RetriedRecords } from '../../queues/retried.ts'
 import type { Acknowledgement, Handover, Holder, QueueConfig, Take, Taken } from '../../queues/types.ts'
 import type { KafkaErrorName } from '../../wire/kafka-errors.ts'
 import type { BatchCache, ReadMiss } from './batch-cache.ts'
+import type { CrashGuard } from './crash-guard.ts'
 import { type DeadLetterDeps, DeadLetterWriter } from './dead-letters.ts'
 import { JobErrors } from './job-errors.ts'
-import { jobControls } from './messages.ts'
+import { retryRulesOf } from './job-headers.ts'
+import { jobControls, jobOptions } from './messages.ts'
+import { PriorityScan } from './priority-scan.ts'
 import { type Piece, QueueReader, type TakeLimits } from './queue-reader.ts'
 import { type ExpiredJobs, expiresByTime, keptDelayMsMax, outlasts } from './retention.ts'
 import { type NamedLetter, RevivedJobs, type RevivedJobsDeps } from './revived-jobs.ts'
 import type { ChangeSource, QueueStateBatcher } from './rounds.ts'
+import { StoredWindow } from './stored-window.ts'
 
 /** Resources shared by all queues of a node. */
 export interface QueueHost extends DeadLetterDeps, RevivedJobsDeps {
@@ -37,9 +49,11 @@ export interface QueueHost extends DeadLetterDeps, RevivedJobsDeps {
   readonly memory: { bytes: number; readonly bytesMax: number }
   readonly errorMemory: { bytes: number }
   readonly expired: ExpiredJobs
+  /** Null unless a job may have ended the previous process. */
+  readonly crashGuard: CrashGuard | null
   configOf(groupId: string): ShareGroupConfig
   /** Asks the group's rate limit for deliveries. Null if its node does not respond. */
-  permit(groupId: string, partition: PartitionStore, wanted: number): Promise<Permit | null>
+  permit(queue: QueueDriver, wanted: number): Promise<Permit | null>
   /** Schedules a call of `tick` no later than `atMs`, in monotonic time. */
   tickBy(atMs: number): void
   /**
@@ -79,6 +93,8 @@ const readAheadRecords = 10_000
 const lateAgainMs = 5
 /** How long the other nodes' watches wait for the node whose turn it is, which may have no waiting take any more. */
 const turnMs = 25
+/** Reading ahead of deliveries stops at this share of the memory for queues, so that it never stalls other queues. */
+const aheadMemoryShare = 0.75
 const pauseMsMin = 20
 const pauseMsMax = 1_000
 /** Estimated memory of an empty queue. */
@@ -97,6 +113,9 @@ export class QueueDriver implements ChangeSource {
   readonly errors: JobErrors
   readonly revived: RevivedJobs
   readonly retried: RetriedRecords
+  readonly priorities: PriorityScan
+  /** Used only for partition 0. */
+  readonly window: StoredWindow
   readonly activity: QueueCounters
   /** When the first delay or backoff ends. */
   readonly earliestDueMs: () => number
@@ -131,6 +150,9 @@ export class QueueDriver implements ChangeSource {
   #isHandingOver = false
   /** The total of expired records in the last change. */
   #expired: number
+  readonly #skippedBefore: number
+  #skippedWritten = 0
+  #unwrittenPermits: Buffer | null = null
   #bytes = 0
   #isRetired = false
   #isRefused = false
@@ -171,6 +193,13 @@ export class QueueDriver implements ChangeSource {
     const revivedBatch = (offset: number) => this.revived.batch(offset)
     this.reader = new QueueReader({ core: this.core, partition, cache, clock, activity, revivedBatch })
     this.letters = new DeadLetterWriter(host, this, topic.name)
+    this.#skippedBefore = loaded.skipped
+    this.priorities = new PriorityScan(this, clock, host.fail)
+    this.window = new StoredWindow(loaded.permits, clock, async permits => {
+      this.#unwrittenPermits = encodePermits(permits)
+      this.core.touch()
+      return (await this.durable()) === 'NONE'
+    })
     this.#unsubscribe = partition.onChange(() => this.wake())
     this.#refresh()
   }
@@ -204,6 +233,17 @@ export class QueueDriver implements ChangeSource {
     if (this.isAsked || this.#waiting.length > 0) return false
     const { locked, deadLettersPending } = this.core.summary(this.reader.end)
     return locked + deadLettersPending === 0 && this.core.durableVersion >= this.core.version
+  }
+
+  get completed(): number {
+    return Math.max(this.core.completed(this.#skippedBefore), 0)
+  }
+
+  /** Whether the queue has records below `end` to read, and the memory for them. */
+  canReadAhead(end: number): boolean {
+    const { bytes, bytesMax } = this.#host.memory
+    const from = this.#isRetired ? never : (this.core.scanFrom() ?? never)
+    return from < end && (bytes <= bytesMax * aheadMemoryShare || this.core.stateOf(from) !== 'unread')
   }
 
   /** Locks records for a member. Returns null if none are available now, or if a read failed (see `readError`). */
@@ -353,8 +393,8 @@ export class QueueDriver implements ChangeSource {
   /** Stores the locks and errors for the next owner, now and with every later change. */
   handOver(): void {
     this.#isHandingOver = !this.#isRefused && this.#host.storage.features.isSupported(jobControls)
-    if (this.#handover() === null) return
-    this.core.touch()
+    this.core.uncountLocks()
+    if (this.#handover() !== null) this.core.touch()
     this.settle()
   }
 
@@ -375,6 +415,7 @@ export class QueueDriver implements ChangeSource {
     this.#unsubscribe()
     this.#host.memory.bytes -= this.#bytes
     this.errors.retire()
+    this.#host.crashGuard?.forget(this)
     this.observer?.retired()
     this.handOver()
     this.#host.forget(this, this.durable())
@@ -388,12 +429,17 @@ export class QueueDriver implements ChangeSource {
     this.#noteExpired(change.totals.expired)
     const [handover, lastError, revived] = [this.#handover(), this.errors.unwritten(), this.core.revived.unwritten()]
     const retried = this.retried.after(change)
+    const { skipped } = this.core
     const notes = {
       handover: handover && encodeHandover(handover),
       lastError: lastError && encodeJobError(lastError),
       revived: revived && encodeRevived(revived),
       retried: retried && encodeRetried(retried),
+      skipped: skipped === this.#skippedWritten ? null : encodeSkipped(this.#skippedBefore + skipped),
+      permits: this.#unwrittenPermits,
     }
+    this.#skippedWritten = skipped
+    this.#unwrittenPermits = null
     return { topicId, partition, ownerEpoch: this.ownerEpoch, change: encodeChange(change), ...notes }
   }
 
@@ -444,18 +490,28 @@ export class QueueDriver implements ChangeSource {
     const { clock } = this.#host
     const untilMs = clock.monotonicMs() + searchMsMax
     for (this.use(); this.hasRecords && clock.monotonicMs() < untilMs; this.#refresh()) {
+      if (this.core.hasPriorities && !(await this.priorities.catchUp(untilMs))) return null
       const scanMiss = await this.reader.scan(wanted.recordsMax)
       const hadReady = this.core.firstReady() !== null
       const pieces = await this.reader.pieces(wanted)
       if (this.#isRetired) return null
       if (typeof pieces !== 'string' && pieces.length > 0) {
         const wholeBatches = wanted.as === 'batches'
-        const asked = { member, countMax: wanted.recordsMax, batches: pieces, wholeBatches }
-        const take = this.#config.rate === null ? asked : await this.#withPermit(asked)
-        if (take === null || this.#isRetired) return null
+        const asked = {
+          member,
+          countMax: wanted.recordsMax,
+          batches: pieces,
+          wholeBatches,
+          rulesOf: this.#rulesIn(pieces),
+        }
+        const guarded = this.#guarded(asked)
+        const take = guarded === null || this.#config.rate === null ? guarded : await this.#withPermit(guarded)
+        if (this.#isRetired) return null
+        if (take === null) continue
         const taken = this.core.take(take)
         this.#pause = null
-        if (taken !== null) return { taken, pieces }
+        if (taken !== null)
+          return !take.countsAhead || (await this.#storeCounts(take, taken)) ? { taken, pieces } : null
       }
       const miss = typeof pieces === 'string' ? pieces : scanMiss
       // Wait for a pending object store read only for gateway callers, which would mistake an empty result for an empty
@@ -469,11 +525,38 @@ export class QueueDriver implements ChangeSource {
     return null
   }
 
+  #rulesIn(pieces: readonly Piece[]): Take['rulesOf'] {
+    if (!this.reader.hasDelays || !pieces.some(({ batch }) => batch.mayHaveRules)) return undefined
+    // A dead letter has its job's headers, which do not limit the retries of letters.
+    if (this.groupId.startsWith(retryGroupPrefix) || !this.#host.storage.features.isSupported(jobOptions))
+      return undefined
+    return (offset, piece) => retryRulesOf((piece as Piece).batch.record(offset, true))
+  }
+
+  /** Returns null if the crash guard has paused the queue, or has given up on the take's first record. */
+  #guarded(take: Take): Take | null {
+    const { crashGuard, clock } = this.#host
+    const verdict =
+      crashGuard === null || this.groupId.startsWith(retryGroupPrefix) ? 'plain' : crashGuard.check(this, take)
+    if (verdict === 'wait') this.#pause = { untilMs: clock.monotonicMs() + pauseMsMin, lengthMs: 0, error: 'NONE' }
+    return verdict === 'plain' ? take : verdict === 'count' ? { ...take, countsAhead: true } : null
+  }
+
+  /** Waits until the take's delivery counts are durable, and restarts its locks. Undoes the take if that fails. */
+  async #storeCounts(take: Take, taken: Taken): Promise<boolean> {
+    this.#host.crashGuard?.counted(this, take, taken)
+    const renewals = taken.acquired.map(({ from, to }) => ({ from, to, type: 'renew' as const }))
+    const isStored = (await this.durable()) === 'NONE' && !this.#isRetired
+    if (isStored && renewals.every(one => this.core.acknowledge(taken, [one]).outcome === 'ok')) return true
+    this.core.undoTake(taken)
+    return false
+  }
+
   /** Returns null, and pauses the queue, if the rate limit allows no delivery now. */
   async #withPermit(take: Take): Promise<Take | null> {
     const { count: wanted } = this.core.choose(take)
     if (wanted === 0) return { ...take, permitted: 0 }
-    const permit = await this.#host.permit(this.groupId, this.partition, wanted)
+    const permit = await this.#host.permit(this, wanted)
     if (permit === null) this.#pauseAfter('late')
     else if (permit.count > 0) return { ...take, permitted: permit.count }
     else this.#pause = { untilMs: this.#host.clock.monotonicMs() + permit.waitMs, lengthMs: 0, error: 'NONE' }
@@ -521,5 +604,6 @@ function coreConfig(config: ShareGroupConfig, settings: TopicSettings): QueueCon
     delays: settings.allowsDelays,
     deadLetters: deadLetters !== null,
     isPaused: config.isPaused,
+    priorities: settings.allowsPriorities,
   }
 }

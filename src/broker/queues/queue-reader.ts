@@ -11,6 +11,7 @@ import type { SharePartitionQueue } from '../../queues/queue.ts'
 import type { Found, Range } from '../../queues/types.ts'
 import type { KafkaRecord } from '../../wire/records.ts'
 import { type BatchCache, type BatchRange, batchFrom, type ReadMiss } from './batch-cache.ts'
+import { optionOf } from './job-headers.ts'
 import type { IndexedRecordBatch } from './queue-batch.ts'
 
 /** The record header that delays delivery. Its value is a time in ms since 1970, in decimal digits. */
@@ -115,9 +116,11 @@ export class QueueReader {
     const { end } = this
     let bytesLeft = bytesMax
     let from = 0
+    // With priorities, the pieces are in the order of delivery, and a batch may have several.
+    const sent = this.#deps.core.hasPriorities ? new Set<number>() : null
     for (const ready of this.#deps.core.readyRanges(recordsMax)) {
       const to = Math.min(ready.to, end)
-      for (from = Math.max(from, ready.from); from < to; ) {
+      for (from = sent === null ? Math.max(from, ready.from) : ready.from; from < to; ) {
         const range = this.#deps.core.revived.offsets.has(from)
           ? await this.#revived(from)
           : (this.#cached(from) ?? (await this.#read(from, to - from)))
@@ -134,11 +137,14 @@ export class QueueReader {
           from = Math.min(batch?.first ?? range.to, range.to)
           continue
         }
-        const miss = as === 'records' && !batch.isAtHand ? await this.#decompress(range, batch) : null
+        const miss =
+          (as === 'records' || this.hasDelays) && !batch.isAtHand ? await this.#decompress(range, batch) : null
         if (miss !== null) return or(miss)
-        const piece =
-          as === 'records' ? { from, to: Math.min(to, batch.endWithin(from, bytesLeft)), batch } : wholly(batch, from)
-        bytesLeft -= as === 'records' ? batch.bytesIn(from, piece.to) : batch.bytes.length
+        const pieceEnd = as === 'records' ? batch.endWithin(from, bytesLeft) : batch.end
+        const piece = { from, to: as === 'records' || sent !== null ? Math.min(to, pieceEnd) : pieceEnd, batch }
+        if (as === 'records') bytesLeft -= batch.bytesIn(from, piece.to)
+        else if (sent?.has(batch.first) !== true) bytesLeft -= batch.bytes.length
+        sent?.add(batch.first)
         if (bytesLeft < 0 && (pieces.length > 0 || !minOne)) return pieces
         pieces.push(piece)
         if (bytesLeft <= 0) return pieces
@@ -167,7 +173,7 @@ export class QueueReader {
    */
   async #tell(range: BatchRange, from: number, recordsWanted: number): Promise<number | ReadMiss> {
     const { core } = this.#deps
-    const opened = core.opensBatches
+    const { opensBatches: opened, hasPriorities } = core
     const found: Found[] = []
     let to = from
     let count = 0
@@ -184,9 +190,9 @@ export class QueueReader {
       if (offsets === null) found.push({ from: batch.first, to: batch.end })
       else for (const offset of offsets) if (offset >= from) found.push(this.#found(offset, opened ? batch : null))
     }
-    // If delays or key order were enabled during a decompression, the result lacks due times and keys. Discard it; the
-    // caller reads again.
-    if (opened || !core.opensBatches) core.read({ from, to, found, opened })
+    // If delays, key order or priorities were enabled during a decompression, the result lacks what they need. Discard
+    // it; the caller reads again.
+    if ((opened || !core.opensBatches) && hasPriorities === core.hasPriorities) core.read({ from, to, found, opened })
     return Math.max(count, 1)
   }
 
@@ -198,6 +204,7 @@ export class QueueReader {
       to: offset + 1,
       dueMs: this.#dueMs(record),
       key: record.key === null ? null : keyHash(record.key),
+      priority: this.#deps.core.hasPriorities ? (optionOf(record, 'priority') ?? 0) : 0,
     }
   }
 
@@ -243,8 +250,6 @@ export async function readRecord(
   if (batch === undefined || batch.first > offset) return null
   return (batch.isAtHand ? null : await cache.decompress(range, batch).then(() => null, asMiss)) ?? batch.record(offset)
 }
-
-const wholly = (batch: IndexedRecordBatch, from: number): Piece => ({ from, to: batch.end, batch })
 
 function asMiss(error: unknown): ReadMiss {
   if (isWorthARetry(error)) return 'KAFKA_STORAGE_ERROR'

@@ -98,7 +98,8 @@ export class GatewayQueueDelivery {
       served.push(records)
     }
     const unread = queues.find(queue => queue.readError !== 'NONE')
-    const problem = failed ?? (unread === undefined ? null : readFailure(unread))
+    const behind = queues.some(({ priorities }) => priorities.isHolding) ? readingPriorities : null
+    const problem = failed ?? (unread === undefined ? behind : readFailure(unread))
     const isDrained = !queues.some(queue => queue.hasRecords || queue.isRetired)
     return { ...(problem === null ? ok : coded(problem)), isDrained, takes: served }
   }
@@ -288,6 +289,7 @@ export class GatewayQueueDelivery {
       ...ok,
       endOffset,
       oldestAgeMs: await this.#ageOf(queue.partition, summary.oldestOffset, lookups, ageWithoutRecord),
+      completed: queue.completed,
       deadLettersWaiting: summary.deadLettersPending,
       deadLetterProblem: queue.letters.problem,
       badDelayHeaders: queue.reader.badDelayHeaders,
@@ -333,6 +335,10 @@ export class GatewayQueueDelivery {
   }
 }
 
+const readingPriorities = failure(
+  'REQUEST_TIMED_OUT',
+  'The queue is still reading the priorities of its jobs; try again.',
+)
 const lettersInFlight = failure('REQUEST_TIMED_OUT', 'Some of the dead letters are still being written; try again.')
 
 const noCounts: Described = {
@@ -345,6 +351,7 @@ const noCounts: Described = {
   blocked: 0,
   dead: 0,
   expired: 0,
+  completed: 0,
   oldestAgeMs: 0,
   deadLettersWaiting: 0,
   deadLetterProblem: null,
@@ -367,7 +374,13 @@ async function lockOne(queue: QueueDriver, offset: number): Promise<LockResult> 
   const { ownerEpoch, partition, config } = queue
   const receipt = formatReceipt({ partition: partition.index, offset, ownerEpoch, lockId: taken.lockId })
   const { deliveryCount } = taken.acquired[0]!
-  const delivery = { partition: partition.index, deliveryCount, isSuspect: false, lockMs: config.lockDurationMs }
+  const delivery = {
+    partition: partition.index,
+    deliveryCount,
+    attempts: 0,
+    isSuspect: false,
+    lockMs: config.lockDurationMs,
+  }
   return { ...ok, isDrained: false, takes: [[{ ...record, ...delivery, receipt }]] }
 }
 
@@ -383,9 +396,12 @@ function decode(queue: QueueDriver, { taken, pieces }: Locked, records: TakenRec
   const failed: { from: number; to: number; type: 'release' }[] = []
   let bytes = 0
   let place = 0
-  for (const { from, to, deliveryCount } of taken.acquired) {
+  for (const { from, to, deliveryCount, rules } of taken.acquired) {
+    const limit = rules?.deliveryLimit ?? config.deliveryCountLimit
+    // The group that retries dead letters has a limit beyond what a message can hold.
+    const attempts = Math.min(limit, 2 ** 31 - 1)
     for (let at = from; at < to; at++) {
-      while (pieces[place]!.to <= at) place++
+      while (pieces[place]!.to <= at || pieces[place]!.from > at) place++
       const { batch } = pieces[place]!
       const record = batch.record(at)
       if (record === null) {
@@ -394,8 +410,20 @@ function decode(queue: QueueDriver, { taken, pieces }: Locked, records: TakenRec
       }
       const { offset, timestampMs, key, value, headers } = record
       const receipt = formatReceipt({ partition, offset, ownerEpoch, lockId })
-      const isSuspect = queue.core.isSuspect(offset, deliveryCount)
-      records.push({ partition, offset, timestampMs, key, value, headers, deliveryCount, isSuspect, lockMs, receipt })
+      const isSuspect = queue.core.isSuspect(offset, deliveryCount, limit)
+      records.push({
+        partition,
+        offset,
+        timestampMs,
+        key,
+        value,
+        headers,
+        deliveryCount,
+        attempts,
+        isSuspect,
+        lockMs,
+        receipt,
+      })
       bytes += batch.bytesIn(at, at + 1)
     }
   }

@@ -131,10 +131,13 @@ function undo(queue: QueueDriver, { taken }: Locked): void {
 }
 
 /** Builds the result, trimming each batch to the span of its acquired offsets. */
-function acquiredOf({ taken: { acquired }, pieces }: Locked): Acquired {
+function acquiredOf({ taken, pieces }: Locked): Acquired {
+  // The protocol needs offset order, and each batch once, whatever the priorities are.
+  const acquired = taken.acquired.toSorted((a, b) => a.from - b.from)
+  const distinct = new Map(pieces.map(({ batch }) => [batch.first, batch]))
   const batches: Buffer[] = []
   let first = 0
-  for (const { batch } of pieces) {
+  for (const batch of [...distinct.values()].sort((a, b) => a.first - b.first)) {
     while ((acquired[first]?.to ?? Number.POSITIVE_INFINITY) <= batch.first) first++
     let last = first - 1
     while ((acquired[last + 1]?.from ?? Number.POSITIVE_INFINITY) < batch.end) last++

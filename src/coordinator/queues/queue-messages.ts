@@ -24,6 +24,8 @@ const notes = {
   lastError: tagged(1, 0, nullableBytes, null),
   revived: tagged(2, 0, nullableBytes, null),
   retried: tagged(3, 0, nullableBytes, null),
+  skipped: tagged(4, 0, nullableBytes, null),
+  permits: tagged(5, 0, nullableBytes, null),
 } as const
 
 /**

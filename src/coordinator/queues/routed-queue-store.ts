@@ -11,8 +11,10 @@ import {
   decoded,
   decodeHandover,
   decodeJobError,
+  decodePermits,
   decodeRetried,
   decodeRevived,
+  decodeSkipped,
   decodeStateInSteps,
 } from '../../queues/encoding.ts'
 import type { QueueState } from '../../queues/state.ts'
@@ -72,12 +74,14 @@ export class RoutedQueueStore implements QueueStore {
     const parts: Buffer[] = []
     let portion = await this.#claim(groupId, request)
     if (isRefused(portion)) return portion
-    const { handover, lastError, revived, retried } = portion
+    const { handover, lastError, revived, retried, skipped, permits } = portion
     const notes = {
       handover: handover && decoded(() => decodeHandover(handover)),
       lastError: lastError && decoded(() => decodeJobError(lastError)),
       revived: (revived && decoded(() => decodeRevived(revived))) ?? [],
       retried: (retried && decoded(() => decodeRetried(retried))) ?? [],
+      skipped: (skipped && decoded(() => decodeSkipped(skipped))) ?? 0,
+      permits: (permits && decoded(() => decodePermits(permits))) ?? [],
     }
     while (!isRefused(portion)) {
       const { ownerEpoch, starter, nextPage }: Portion = portion

@@ -9,9 +9,10 @@ import { delayAdvice, outlasts } from '../../broker/queues/retention.ts'
 import type { Done, Refused } from '../../engine/api/refusals.ts'
 import type { Topic } from '../../engine/api/storage.ts'
 import { batchHeaderBytes } from '../../wire/record-batch.ts'
+import { type JobOptions, withJobOptions } from './job-options.ts'
 import type { NewRecord, Produced } from './new-records.ts'
 
-export interface AddedRecord extends NewRecord {
+export interface AddedRecord extends NewRecord, JobOptions {
   /** If omitted, the key determines the partition. All keyless records of a call go to the same partition. */
   readonly partition?: number | undefined
   /** Queues deliver the record only after this time. */
@@ -98,7 +99,7 @@ export async function addRecords(
     const refusal = refusalOf(record, topic)
     if (refusal !== null) return { places: [], refusal }
   }
-  const records = given.map(record => withDelay(record, nowMs))
+  const records = given.map(record => withDelay(withJobOptions(record), nowMs))
   let unkeyed: number | undefined
   const byPartition = new Map<number, number[]>()
   given.forEach(({ partition, key = null }, index) => {

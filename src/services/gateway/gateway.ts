@@ -44,6 +44,7 @@ import {
   plainWriter,
 } from './add-records.ts'
 import { describeGroup } from './group-view.ts'
+import { admitJobOptions } from './job-options.ts'
 import type { PartitionView } from './leader-offsets.ts'
 import type { NewRecord, Produced } from './new-records.ts'
 import { commitOffset, committedOffsets, marksOf, offsetAt } from './offsets.ts'
@@ -293,6 +294,9 @@ export class Gateway {
       ? find()
       : await this.#attempt('produce', async () => (await this.#refuseUnsure(topic)) ?? find())
     if (found.error !== 'NONE') return { places: [], refusal: found }
+    const admitting = admitJobOptions(this.#deps.storage, found.topic, given)
+    const unfit = admitting instanceof Promise ? await admitting.catch(error => this.#failed('add', error)) : admitting
+    if (unfit !== null) return { places: [], refusal: unfit }
     const records = clock.calendar?.isMoved() ? given.map(record => delayedUntilAt(record, clock.nowMs())) : given
     if (!deduplicator.isFor(records, once))
       return addRecords(plainWriter(this, found.topic), found.topic, records, clock.nowMs())

@@ -77,11 +77,15 @@ export const listQueueJobsApi = toolApi(
 type SentPartition = Body<typeof countQueuesApi.response>['groups'][number]['partitions'][number]
 
 export function packDescription({ counts, ...rest }: QueueDescription): SentPartition {
-  return { ...rest, counts: counts && { ...counts, oldestAgeMs: counts.oldestAgeMs ?? -1 } }
+  return {
+    ...rest,
+    counts: counts && { ...counts, oldestAgeMs: counts.oldestAgeMs ?? -1, completed: counts.completed ?? -1 },
+  }
 }
 
 export function unpackDescription({ counts, ...rest }: SentPartition): QueueDescription {
   if (counts === null) return { ...rest, counts }
   const oldestAgeMs = counts.oldestAgeMs < 0 ? null : counts.oldestAgeMs
-  return { ...rest, counts: { ...counts, startOffset: counts.startOffset as Offset, oldestAgeMs } }
+  const completed = counts.completed < 0 ? null : counts.completed
+  return { ...rest, counts: { ...counts, completed, startOffset: counts.startOffset as Offset, oldestAgeMs } }
 }

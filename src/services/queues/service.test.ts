@@ -25,6 +25,7 @@ test('a record goes to one taker, and what was accepted does not come again afte
       value: Buffer.from('a'),
       headers: [{ key: 'h', value: Buffer.from('v') }],
       deliveryCount: 1,
+      attempts: 5,
       isSuspect: false,
       lockMs: 30_000,
       receipt: '',

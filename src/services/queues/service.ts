@@ -13,14 +13,17 @@ import {
   type JobAddress,
   type JobPage,
   type JobPlace,
-  type ListedJob,
+  type JobQuery,
   lastErrorOf,
+  listedStates,
+  placeIn,
   type QueueDescription,
   type Retried,
   type Scrape,
   type Taken,
   type TakenRecord,
   type TakeRequest,
+  type WholeJobs,
 } from '../../broker/queues/api.ts'
 import type { QueueTotals } from '../../broker/queues/counts.ts'
 import { totalsOf } from '../../broker/queues/counts.ts'
@@ -31,11 +34,12 @@ import {
   cancelApi,
   itemsMax,
   jobControls,
+  jobOptions,
   jobStates,
   learnConfigsApi,
-  listApi,
   parseReceipt,
   receiptActions,
+  unpackHeaders,
 } from '../../broker/queues/messages.ts'
 import type { QueueServiceDeps } from '../../broker/queues/node-queues.ts'
 import { delayAdvice } from '../../broker/queues/retention.ts'
@@ -50,6 +54,7 @@ import type { DeadJobs } from '../gateway/admin/types.ts'
 import type { Gateway } from '../gateway/gateway.ts'
 import type { DeadPage } from './dead-jobs.ts'
 import { deadJobs, retryDeadJob } from './dead-jobs.ts'
+import { clearQueue, isOlderList, pageOfJobs } from './many-jobs.ts'
 import { checkQueueGroup, refuseWrongGroup } from './missing-queues.ts'
 import { retryDeadLetters } from './retry.ts'
 import type { QueueSettings } from './setup.ts'
@@ -58,6 +63,7 @@ import { setUpQueue, storePause } from './setup.ts'
 const bytesMaxDefault = 1 << 20
 const bytesMaxMax = 16 << 20
 const waitMsMax = 2 ** 31 - 1
+const jobsPerPageMax = 1_000
 const groupIdCharsMax = 1_000
 const partitionsPerRequestMax = 1_000
 
@@ -217,8 +223,47 @@ export class QueueService {
   }
 
   /** Lists jobs by partition and offset. Needs DESCRIBE on the group and READ on the topic. */
-  list(groupId: string, topic: string, page: JobPage): Promise<Done<JobList>> {
-    return this.#list(groupId, topic, page).catch(this.#deps.failed)
+  async list(groupId: string, topic: string, page: JobPage): Promise<Done<JobList>> {
+    const listed = await this.#list(groupId, topic, page, false).catch(this.#deps.failed)
+    if (listed.error !== 'NONE') return listed
+    const jobs = listed.jobs.map(({ whole: _, ...job }) => ({
+      ...job,
+      key: job.key as Excerpt | null,
+      value: job.value as Excerpt | null,
+    }))
+    return { ...listed, jobs }
+  }
+
+  /** Like `list` and `deadJobs`, with whole records. Charges `consumer_byte_rate`. */
+  async jobs(groupId: string, { topic, state, limit = 100, after }: JobQuery): Promise<Done<WholeJobs>> {
+    const resumeAt = placeIn(after ?? '0-0')
+    if (resumeAt === null) return failure('INVALID_REQUEST', 'after must be the `next` of the previous page.')
+    if (!(Number.isInteger(limit) && limit >= 1 && limit <= jobsPerPageMax))
+      return failure('INVALID_REQUEST', `limit must be a whole number from 1 to ${jobsPerPageMax}.`)
+    if (!listedStates.includes(state)) return failure('INVALID_REQUEST', `state must be ${listedStates.join(', ')}.`)
+    const listed = await this.#list(groupId, topic, { state, limit, resumeAt }, true).catch(this.#deps.failed)
+    if (listed.error !== 'NONE') return listed
+    const jobs = listed.jobs.map(({ whole, ...job }) => {
+      const { key = null, value = null, headers = null } = whole ?? {}
+      return { ...job, key, value, headers: unpackHeaders(headers) }
+    })
+    for (const job of jobs) this.#gateway.charge('consumer_byte_rate', bytesOf(job))
+    return { error: 'NONE', jobs, next: listed.next }
+  }
+
+  /** Cancels all jobs that no worker has locked, under the ACLs of `cancel`. Resolves when that is durable. */
+  clear(groupId: string, asked: { readonly topic: string; readonly keepDelayed?: boolean | undefined }) {
+    return this.#gateway.withContext<Done<{ readonly cancelled: number }>>('clearQueue', async ({ deps }) => {
+      const found = await this.#readable(groupId, asked.topic)
+      if (found.error !== 'NONE') return found
+      const { topic } = found
+      return (
+        (await refuseWrongGroup(this.#gateway, deps, groupId, topic.name)) ??
+        (await deps.storage.features.requireSupport(jobOptions)) ??
+        (await this.#refuseMissing(groupId, topic)) ??
+        clearQueue({ leaders: this.#deps.leaders, groupId, topic }, asked.keepDelayed === true)
+      )
+    })
   }
 
   /** When this resolves, the running leaders have applied the change. It waits two seconds at most for a node. */
@@ -267,30 +312,20 @@ export class QueueService {
     return failure('GROUP_ID_NOT_FOUND', `The group ${groupId} has no queue on ${name}. Check the name of the group.`)
   }
 
-  async #list(groupId: string, name: string, { state, limit, resumeAt }: JobPage): Promise<Done<JobList>> {
+  async #list(groupId: string, name: string, page: JobPage, isWhole: boolean) {
     const found =
       this.#refuseGroup(accessRules.describeGroups, groupId) ?? (await this.#gateway.authorized(topicRules.read, name))
     if (found.error !== 'NONE') return found
-    const described = (await this.#refuseOutdated()) ?? (await this.#describe(groupId, name))
+    const { topic } = found
+    const { leaders, storage } = this.#deps
+    // Reading ahead stores the queue of each partition, which must not create a group.
+    const refusal = isOlderList(page, isWhole)
+      ? await this.#refuseOutdated()
+      : ((await storage.features.requireSupport(jobOptions)) ?? (await this.#refuseMissing(groupId, topic)))
+    const described = refusal ?? (await this.#describe(groupId, name))
     if (described.error !== 'NONE') return described
-    const jobs: ListedJob[] = []
-    const page = (next: string | null) =>
-      ({ error: 'NONE', jobs, next, lastError: lastErrorOf(described.partitions) }) as const
-    for (const { partition, counts, problem } of described.partitions.slice(resumeAt?.partition ?? 0)) {
-      if (counts === null) return failure('LEADER_NOT_AVAILABLE', `${name}-${partition} has no counts: ${problem}`)
-      if (counts[state] === 0) continue
-      const from = partition === resumeAt?.partition ? resumeAt.offset : 0
-      if (jobs.length >= limit) return page(`${partition}-${from}`)
-      const wanted = { partition, isLocked: state === 'locked', from, limit: limit - jobs.length }
-      const response = await this.#deps.leaders.ask(listApi, { groupId, topicId: found.topic.id, ...wanted })
-      if (response === null || response.errorCode !== 0) return failureIn(response) as Refused
-      for (const { timestampMs, key, value, ...job } of response.jobs) {
-        const content = { key: key as Excerpt | null, value: value as Excerpt | null }
-        jobs.push({ partition, ...job, timestampMs: timestampMs < 0 ? null : timestampMs, ...content })
-      }
-      if (response.next >= 0) return page(`${partition}-${response.next}`)
-    }
-    return page(null)
+    const listed = await pageOfJobs({ leaders, groupId, topic }, described.partitions, page, isWhole)
+    return listed.error === 'NONE' ? { ...listed, lastError: lastErrorOf(described.partitions) } : listed
   }
 
   /** For requests that earlier releases do not know, but that store nothing new and so need no higher level. */
@@ -537,6 +572,7 @@ function countsOf(told: Told, mayRead: () => boolean): QueueDescription['counts'
     blocked,
     dead,
     expired,
+    completed: told.completed < 0 ? null : told.completed,
     oldestAgeMs: told.oldestAgeMs < 0 ? null : told.oldestAgeMs,
     deadLettersWaiting,
     deadLetterProblem,
@@ -547,7 +583,7 @@ function countsOf(told: Told, mayRead: () => boolean): QueueDescription['counts'
   }
 }
 
-function bytesOf({ key, value, headers }: TakenRecord): number {
+function bytesOf({ key, value, headers }: Pick<TakenRecord, 'key' | 'value' | 'headers'>): number {
   let bytes = (key?.length ?? 0) + (value?.length ?? 0)
   for (const header of headers) bytes += header.key.length + (header.value?.length ?? 0)
   return bytes

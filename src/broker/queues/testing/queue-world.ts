@@ -151,7 +151,14 @@ export class QueueWorld implements AsyncDisposable {
     await this.until(Promise.all([...this.#brokers.values()].map(broker => broker.close())))
   }
 
-  #start(id: number): void {
+  /** Ends the process of an embedded broker: its queues store nothing more. */
+  async crash(): Promise<void> {
+    for (const queue of this.broker().queues.loaded.all()) queue.refused()
+    await this.until(this.broker().close())
+    this.#start(1, true)
+  }
+
+  #start(id: number, mayJobHaveCrashed = false): void {
     const { nodes = 1, access, queueBytesMax } = this.#options
     const storage = this.cluster.node(id)
     storage.incarnation++
@@ -180,6 +187,7 @@ export class QueueWorld implements AsyncDisposable {
       random: new Prng(++this.#starts),
       compute: { ...inlineCompute, decompress },
       configs: this.#configs,
+      mayJobHaveCrashed,
       calls: nodes === 1 ? null : { call },
       ...(access === undefined ? {} : { access }),
       ...(queueBytesMax === undefined ? {} : { queueBytesMax }),

@@ -18,7 +18,17 @@ import { type QueueId, type Starter, starters } from './queue-store.ts'
 export const queueRecordType = 20_000
 
 const version = 0
-const entryTypes = ['snapshot', 'owner', 'change', 'handover', 'lastError', 'revived', 'retried'] as const
+const entryTypes = [
+  'snapshot',
+  'owner',
+  'change',
+  'handover',
+  'lastError',
+  'revived',
+  'retried',
+  'skipped',
+  'permits',
+] as const
 const queueIdBytes = 20
 
 export interface Entry {

@@ -6,7 +6,7 @@
  */
 import type { Offset, TopicId } from '../../../base/ids.ts'
 import type { QueueState } from '../../../queues/state.ts'
-import type { Handover, JobError, Requeued, Restart, Revived } from '../../../queues/types.ts'
+import type { Granted, Handover, JobError, Requeued, Restart, Revived } from '../../../queues/types.ts'
 import type { KafkaErrorName } from '../../../wire/kafka-errors.ts'
 
 export interface QueueStore {
@@ -76,6 +76,8 @@ export interface LoadedQueue {
   readonly lastError: JobError | null
   readonly revived: readonly Revived[]
   readonly retried: readonly Requeued[]
+  readonly skipped: number
+  readonly permits: readonly Granted[]
 }
 
 /**
@@ -100,9 +102,19 @@ export interface QueueNotes {
   readonly revived: Buffer | null
   /** From `encodeRetried`. It stays until the next one, or until a reset. Without it a job may repeat, but none is lost. */
   readonly retried: Buffer | null
+  /** From `encodeSkipped` and `encodePermits`. Each stays until the next one, or until a reset. No job depends on them. */
+  readonly skipped: Buffer | null
+  readonly permits: Buffer | null
 }
 
-export const noNotes: QueueNotes = { handover: null, lastError: null, revived: null, retried: null }
+export const noNotes: QueueNotes = {
+  handover: null,
+  lastError: null,
+  revived: null,
+  retried: null,
+  skipped: null,
+  permits: null,
+}
 
 export interface QueueWrite extends QueueId, Partial<QueueNotes> {
   readonly ownerEpoch: number

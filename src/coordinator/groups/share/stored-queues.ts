@@ -420,7 +420,7 @@ export class ShareQueueStates {
 
   #notes(slot: Slot, { ownerEpoch, round }: Pick<Entry, 'ownerEpoch' | 'round'>, notes: Partial<QueueNotes>) {
     const records: KindRecord[] = []
-    for (const type of ['revived', 'handover', 'lastError', 'retried'] as const) {
+    for (const type of ['revived', 'handover', 'lastError', 'retried', 'skipped', 'permits'] as const) {
       const payload = notes[type] ?? null
       if (payload !== null) append(records, this.#records(slot, { type, ownerEpoch, round, ...notStored, payload }))
     }
@@ -460,8 +460,9 @@ function applyEntry(slot: Slot, { type, ownerEpoch, leaderEpoch, round, payload 
   if (type === 'snapshot') {
     const content = decoded(() => EncodedQueueState.decode(splitParts(payload)))
     // The snapshot's own notes follow it, and may be missing at the end of the log. A reset has a new epoch.
-    const revived = durable?.ownerEpoch === ownerEpoch ? (durable.notes?.revived ?? null) : null
-    if (content !== null) slot.durable = { content, ownerEpoch, leaderEpoch, round, notes: { ...noNotes, revived } }
+    const { revived, skipped, permits } = (durable?.ownerEpoch === ownerEpoch && durable.notes) || noNotes
+    if (content !== null)
+      slot.durable = { content, ownerEpoch, leaderEpoch, round, notes: { ...noNotes, revived, skipped, permits } }
     return content !== null
   }
   if (durable === null) return false

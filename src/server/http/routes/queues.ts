@@ -17,7 +17,7 @@ import {
   string,
   tuple,
 } from '../../../base/json-schema.ts'
-import { cancelOutcomes } from '../../../broker/queues/api.ts'
+import { cancelOutcomes, listedStates } from '../../../broker/queues/api.ts'
 import { receiptActions } from '../../../broker/queues/messages.ts'
 import { lastError } from '../../../services/gateway/admin/types.ts'
 import type { JsonBytes } from '../../../wire/json-bytes.ts'
@@ -33,6 +33,7 @@ export const queueCounts = {
   blocked: unknownCount,
   dead: unknownCount,
   expired: unknownCount,
+  completed: unknownCount,
   oldestAgeMs: nullable(number()),
   deadLettersWaiting: unknownCount,
   deadLetterProblem: nullable(string()),
@@ -86,6 +87,9 @@ const operations: Record<Key, Operation> = {
               delayMs: optionalCount,
               atMs: nullable(integer('Replaces `delayMs` if a test has moved the clock of an embedded broker.')),
               id: nullable(string('The record is not stored if the topic has one with this id within its window.')),
+              priority: nullable(integer('From -10 to 10. Higher ones are delivered first. Default: 0.')),
+              attempts: nullable(integer("From 1 to 1,000, in place of the queue's setting.")),
+              backoffMs: nullable(integer("At most a day, in place of the queue's setting.")),
               index: nullable(integer('In a retry with `once`: the position of the record in the first attempt.')),
             },
           ),
@@ -118,7 +122,10 @@ const operations: Record<Key, Operation> = {
             value: bytes,
             headers: array(header),
           },
-          { isSuspect: boolean('The record may be what crashes its workers. Process it alone.') },
+          {
+            attempts: integer('The `deliveryCount` of the last attempt.'),
+            isSuspect: boolean('The record may be what crashes its workers. Process it alone.'),
+          },
         ),
       ),
     }),
@@ -183,6 +190,42 @@ const operations: Record<Key, Operation> = {
     description: needsRead,
     body: address,
     response: object({ outcome: oneOf(cancelOutcomes) }),
+  },
+  'POST /api/v1/groups/:name/jobs': {
+    id: 'readJobs',
+    summary: 'The jobs of a queue in one state, with their whole records',
+    description:
+      'Needs Describe on the group, and Read on the topic or, for dead jobs, on the dead-letter topic. A page may be short and still have a `next`.',
+    body: object(
+      { topic: string(), state: oneOf([...listedStates, 'dead']) },
+      {
+        limit: nullable(integer('At most 1,000. Default: 100.')),
+        after: nullable(string('The `next` of the previous page.')),
+      },
+    ),
+    response: object({
+      jobs: array(
+        object({
+          partition: integer(),
+          offset: integer(),
+          deliveries: integer(),
+          untilMs: integer('The end of the lock, the due time, or 0.'),
+          timestampMs: nullable(integer()),
+          error: nullable(string()),
+          key: bytes,
+          value: bytes,
+          headers: array(header),
+        }),
+      ),
+      next: nullable(string()),
+    }),
+  },
+  'POST /api/v1/groups/:name/clear': {
+    id: 'clearQueue',
+    summary: 'Cancel all jobs that no worker has locked',
+    description: needsRead,
+    body: object({ topic: string() }, { keepDelayed: boolean() }),
+    response: object({ cancelled: integer() }),
   },
   'POST /api/v1/groups/:name/pause': {
     id: 'pauseQueue',

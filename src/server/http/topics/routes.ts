@@ -244,7 +244,7 @@ export const topicRoutes: Routes = {
   }),
   'GET /api/v1/groups/:name/jobs': read({
     id: 'listJobs',
-    summary: 'The locked or the delayed jobs of a queue',
+    summary: 'The jobs of a queue in one state, with excerpts',
     description: 'Needs Describe on the group and Read on the topic. A page may be short and still have a `next`.',
     query: { topic: string(), state: oneOf(listedStates), ...jobPageQuery },
     requiredQuery: ['topic', 'state'],
@@ -290,7 +290,7 @@ function jobPageIn({ limit = '50', after }: { readonly limit?: string; readonly 
 function showJobs(seen: CallerView, call: ReadCall) {
   const query = parametersIn(call.query, ['topic', 'state', 'limit', 'after'])
   const state = listedStates.find(known => known === query.state)
-  if (state === undefined) throw wrongField('state', `must be ${listedStates.join(' or ')}`)
+  if (state === undefined) throw wrongField('state', `must be one of ${listedStates.join(', ')}`)
   const page = { state, ...jobPageIn(query) }
   return resultOf(seen.queues().list(call.params.name, textIn(query.topic, 'topic'), page))
 }

@@ -1,6 +1,7 @@
 /** The routes that produce records and work on queues. docs/http.md guarantees their formats. */
 
-import type { Acknowledgement, JobAddress, JobPlace, TakenRecord } from '../../../broker/queues/api.ts'
+import type { Acknowledgement, JobAddress, JobPlace, JobQuery, TakenRecord } from '../../../broker/queues/api.ts'
+import { jobHeaders } from '../../../broker/queues/job-headers.ts'
 import { receiptActions } from '../../../broker/queues/messages.ts'
 import type { Done } from '../../../engine/api/refusals.ts'
 import { addHeader } from '../../../services/dedup/marks.ts'
@@ -29,6 +30,8 @@ export const queueHandlers = {
     quotas: ['request_percentage'],
     run: cancel,
   },
+  'POST /api/v1/groups/:name/jobs': { action: null, quotas: ['request_percentage', 'consumer_byte_rate'], run: jobs },
+  'POST /api/v1/groups/:name/clear': { action: 'clear queue', quotas: ['request_percentage'], run: clear },
   'POST /api/v1/groups/:name/pause': {
     action: 'pause queue',
     quotas: ['request_percentage'],
@@ -47,7 +50,20 @@ const recordsMax = 10_000
  * checked again.
  */
 const waitMsMax = 30_000
-const recordFields = ['key', 'value', 'headers', 'partition', 'timestampMs', 'delayMs', 'atMs', 'id', 'index'] as const
+const recordFields = [
+  'key',
+  'value',
+  'headers',
+  'partition',
+  'timestampMs',
+  'delayMs',
+  'atMs',
+  'id',
+  'index',
+  'priority',
+  'attempts',
+  'backoffMs',
+] as const
 const acknowledgementFields = ['receipt', 'type', 'delayMs', 'error'] as const
 const confirmed = { code: 'OK' }
 
@@ -85,7 +101,8 @@ function onceIn(given: unknown): Once {
 
 function recordIn(given: unknown, position: number): AddedRecord {
   const at = `records[${position}]`
-  const { key, value, headers, partition, timestampMs, delayMs, atMs, id, index } = objectIn(given, at, recordFields)
+  const { key, value, headers, partition, timestampMs, delayMs, atMs, id, index, priority, attempts, backoffMs } =
+    objectIn(given, at, recordFields)
   if (value === undefined) throw wrongField(at, 'needs a value; null is a tombstone')
   const time = numberIn(timestampMs, `${at}.timestampMs`, 0)
   return {
@@ -97,6 +114,9 @@ function recordIn(given: unknown, position: number): AddedRecord {
     atMs: numberIn(atMs, `${at}.atMs`, 0),
     id: id == null ? undefined : textIn(id, `${at}.id`),
     index: index == null ? undefined : numberIn(index, `${at}.index`, 0),
+    priority: priority == null ? undefined : numberIn(priority, `${at}.priority`, jobHeaders.priority.min),
+    attempts: attempts == null ? undefined : numberIn(attempts, `${at}.attempts`, 1),
+    backoffMs: backoffMs == null ? undefined : numberIn(backoffMs, `${at}.backoffMs`, 0),
     ...(time !== undefined && { timestampMs: time }),
   }
 }
@@ -117,12 +137,38 @@ async function take({ gateway, name, body, responseBytesMax, signal }: WriteCall
 
 function takenToJson(record: TakenRecord) {
   const { receipt, partition, offset, deliveryCount, lockMs, timestampMs } = record
-  const headers = record.headers
-    .filter(({ key }) => key !== addHeader)
-    .map(({ key, value }) => [key, bytesToJson(value)])
+  const [attempts, headers] = [record.attempts || undefined, headersToJson(record)]
   const [key, value] = [bytesToJson(record.key), bytesToJson(record.value)]
-  const json = { receipt, partition, offset, deliveryCount, lockMs, timestampMs, key, value, headers }
+  const json = { receipt, partition, offset, deliveryCount, attempts, lockMs, timestampMs, key, value, headers }
   return record.isSuspect === true ? { ...json, isSuspect: true } : json
+}
+
+function headersToJson({ headers }: Pick<TakenRecord, 'headers'>) {
+  return headers.filter(({ key }) => key !== addHeader).map(({ key, value }) => [key, bytesToJson(value)])
+}
+
+async function jobs({ gateway, name, body }: WriteCall): Promise<Reply> {
+  const { topic, state, limit, after } = objectIn(body, 'the body', ['topic', 'state', 'limit', 'after'])
+  const listed = await queuesOf(gateway).jobs(name, {
+    topic: textIn(topic, 'topic'),
+    state: textIn(state, 'state') as JobQuery['state'],
+    limit: numberIn(limit, 'limit', 1),
+    after: after == null ? undefined : textIn(after, 'after'),
+  })
+  if (listed.error !== 'NONE') return refusedReply(listed)
+  const all = listed.jobs.map(job => ({
+    ...job,
+    key: bytesToJson(job.key),
+    value: bytesToJson(job.value),
+    headers: headersToJson(job),
+  }))
+  return ok({ jobs: all, next: listed.next })
+}
+
+async function clear({ gateway, name, body }: WriteCall): Promise<Reply> {
+  const { topic, keepDelayed = false } = objectIn(body, 'the body', ['topic', 'keepDelayed'])
+  if (typeof keepDelayed !== 'boolean') throw wrongField('keepDelayed', 'must be true or false')
+  return replyOf(await queuesOf(gateway).clear(name, { topic: textIn(topic, 'topic'), keepDelayed }))
 }
 
 async function acknowledge({ gateway, name, body }: WriteCall): Promise<Reply> {

@@ -1,0 +1,100 @@
+/** The partition leader's side of the requests that go through many jobs: listing them, and cancelling all that wait. */
+import { coded, failure, ok } from '../../engine/api/refusals.ts'
+import { type Clock, sleep } from '../../io/clock.ts'
+import type { ListedState } from '../../queues/types.ts'
+import type { Body } from '../../wire/messages/schema.ts'
+import { listedStates } from './api.ts'
+import { excerptOf } from './excerpts.ts'
+import { type clearApi, type listApi, packHeaders } from './messages.ts'
+import { type QueueDriver, searchMsMax } from './queue-driver.ts'
+
+type Listed = Body<typeof listApi.response>
+
+const lateAgainMs = 10
+/** A page of whole records ends with the one that reaches this size. */
+export const pageBytesMax = 1 << 20
+
+export async function listJobs(
+  queue: QueueDriver,
+  request: Body<typeof listApi.request>,
+  clock: Clock,
+): Promise<Listed> {
+  const { isLocked, isWhole, from, limit } = request
+  const state = listedStates[request.state] ?? (isLocked ? 'locked' : 'delayed')
+  const readsOn = state !== 'locked' && (state !== 'delayed' || isWhole)
+  const { found, unreadFrom, miss } = await find(queue, state, from, limit + 1, readsOn, clock)
+  const jobs: Listed['jobs'][number][] = []
+  const unreadable = (offset: number, why: string) => {
+    const message = `The job at offset ${offset} of partition ${request.partition} cannot be read: ${why}.`
+    return { ...coded(failure('KAFKA_STORAGE_ERROR', message)), next: -1, jobs }
+  }
+  if (found.length === 0 && miss !== null) return unreadable(unreadFrom, miss)
+  const endMs = clock.monotonicMs() + searchMsMax
+  let bytes = 0
+  for (const job of found.slice(0, limit)) {
+    let record = await queue.reader.record(job.offset)
+    for (; record === 'late' && clock.monotonicMs() < endMs; record = await queue.reader.record(job.offset))
+      await sleep(clock, lateAgainMs)
+    if (typeof record === 'string') {
+      if (jobs.length > 0) break
+      return unreadable(job.offset, record)
+    }
+    const { timestampMs = -1, key = null, value = null, headers = [] } = record ?? {}
+    const content = isWhole
+      ? { key: null, value: null, whole: { key, value, headers: packHeaders(headers) } }
+      : { key: excerptOf(key), value: excerptOf(value), whole: null }
+    jobs.push({ ...job, timestampMs, error: queue.errors.of(job.offset), ...content })
+    for (const part of Object.values(content.whole ?? {})) bytes += part?.length ?? 0
+    if (clock.monotonicMs() >= endMs || bytes >= pageBytesMax) break
+  }
+  return { ...ok, jobs, next: found[jobs.length]?.offset ?? unreadFrom }
+}
+
+/** With `readsOn`, it also reads new records for a short time. `unreadFrom` is -1 unless it had to stop doing that. */
+async function find(
+  queue: QueueDriver,
+  state: ListedState,
+  start: number,
+  countMax: number,
+  readsOn: boolean,
+  clock: Clock,
+) {
+  const { core, reader } = queue
+  const { end } = reader
+  const untilMs = clock.monotonicMs() + searchMsMax
+  const found: { offset: number; deliveries: number; untilMs: number }[] = []
+  for (let at = start; ; ) {
+    const isBehind = readsOn && queue.canReadAhead(end)
+    const knownTo = isBehind ? (core.scanFrom() as number) : Number.POSITIVE_INFINITY
+    for (const { from, to, deliveryCount: deliveries, untilMs } of core.held(state, at)) {
+      for (let offset = from; offset < Math.min(to, knownTo) && found.length < countMax; offset++)
+        found.push({ offset, deliveries, untilMs })
+      if (found.length === countMax || to >= knownTo) break
+    }
+    if (!isBehind || found.length === countMax) return { found, unreadFrom: -1, miss: null }
+    at = Math.max(at, knownTo)
+    const miss = await reader.scanTowards(end - 1)
+    queue.settle()
+    await sleep(clock, miss === null ? 0 : lateAgainMs)
+    if (clock.monotonicMs() >= untilMs || queue.isRetired) return { found, unreadFrom: at, miss }
+  }
+}
+
+/** Cancels waiting jobs for a short time. The caller makes that durable. */
+export async function cancelWaiting(queue: QueueDriver, request: Body<typeof clearApi.request>, clock: Clock) {
+  const { core, reader } = queue
+  const to = request.to < 0 ? reader.end : Math.min(request.to, reader.end)
+  const untilMs = clock.monotonicMs() + searchMsMax
+  let [next, cancelled] = [request.from, 0]
+  while (next < to && !queue.isRetired && clock.monotonicMs() < untilMs) {
+    queue.use()
+    const miss = core.stateOf(next) === 'unread' ? await reader.scanTowards(to - 1) : null
+    if (queue.isRetired) break
+    const step = core.cancelWaiting({ from: next, to }, request.keepsDelayed)
+    next = step.next
+    cancelled += step.count
+    queue.settle()
+    await sleep(clock, miss === null ? 0 : lateAgainMs)
+  }
+  return { next, to, cancelled }
+}

@@ -1,0 +1,60 @@
+/** Reads a queue with priorities to the end of its partition, because the most urgent record may be the last one. */
+import { type Clock, sleep } from '../../io/clock.ts'
+import type { QueueDriver } from './queue-driver.ts'
+
+/** How long a scan may hold up deliveries. After that, takes get the most urgent of the records read so far. */
+const holdMsMax = 10_000
+const againMs = 2
+
+export class PriorityScan {
+  readonly #queue: QueueDriver
+  readonly #clock: Clock
+  readonly #fail: (error: unknown) => void
+  /** Null while no scan runs in the background. */
+  #holdsUntilMs: number | null = null
+
+  constructor(queue: QueueDriver, clock: Clock, fail: (error: unknown) => void) {
+    this.#queue = queue
+    this.#clock = clock
+    this.#fail = fail
+  }
+
+  get isHolding(): boolean {
+    return this.#holdsUntilMs !== null && this.#clock.monotonicMs() < this.#holdsUntilMs
+  }
+
+  /** Waits until the records that exist now are read. Returns false if deliveries must still wait at `untilMs`. */
+  async catchUp(untilMs: number): Promise<boolean> {
+    const { reader } = this.#queue
+    const { end } = reader
+    if (this.#holdsUntilMs === null && this.#isBehind(end)) {
+      await reader.scanTowards(end - 1)
+      if (this.#isBehind(end)) this.#run().catch(this.#fail)
+    }
+    while (this.isHolding && this.#isBehind(end)) {
+      if (this.#clock.monotonicMs() >= untilMs) return false
+      await sleep(this.#clock, againMs)
+    }
+    return true
+  }
+
+  async #run(): Promise<void> {
+    const { reader } = this.#queue
+    this.#holdsUntilMs = this.#clock.monotonicMs() + holdMsMax
+    try {
+      while (this.#isBehind(reader.end)) {
+        const miss = await reader.scanTowards(reader.end - 1)
+        this.#queue.settle()
+        // A record that cannot be read must not stop those before it.
+        if (miss !== null && miss !== 'late') return
+        await sleep(this.#clock, miss === null ? 0 : againMs)
+      }
+    } finally {
+      this.#holdsUntilMs = null
+    }
+  }
+
+  #isBehind(end: number): boolean {
+    return this.#queue.core.hasPriorities && this.#queue.canReadAhead(end)
+  }
+}

@@ -1,0 +1,64 @@
+/** Validates the options of single jobs, and turns them into record headers. */
+import { type JobOption, jobHeaders } from '../../broker/queues/job-headers.ts'
+import { jobOptions } from '../../broker/queues/messages.ts'
+import { failure, type Refused } from '../../engine/api/refusals.ts'
+import type { Storage, Topic } from '../../engine/api/storage.ts'
+import type { NewRecord } from './new-records.ts'
+
+export type JobOptions = { readonly [Option in JobOption]?: number | undefined }
+
+const options = Object.keys(jobHeaders) as JobOption[]
+const priorityConfig = 'tidelog.share.priority.enable'
+const enableTriesMax = 3
+
+const isUrgentOrLow = ({ priority = 0 }: JobOptions) => priority !== 0
+const hasRules = ({ attempts, backoffMs }: JobOptions) => (attempts ?? backoffMs) !== undefined
+const hasOptions = (job: JobOptions) => isUrgentOrLow(job) || hasRules(job)
+const invalid = (message: string) => failure('INVALID_RECORD', message)
+
+/**
+ * Returns null if the topic's queues will honor the jobs' options. Only their first use returns a promise: it raises the
+ * feature level, and enables priorities on a queue's topic that does not disable them.
+ */
+export function admitJobOptions(
+  storage: Storage,
+  topic: Topic,
+  jobs: readonly JobOptions[],
+): Refused | null | Promise<Refused | null> {
+  if (!jobs.some(hasOptions)) return null
+  for (const option of options) {
+    const { min, max } = jobHeaders[option]
+    const wrong = jobs.find(({ [option]: value = min }) => !(Number.isInteger(value) && value >= min && value <= max))
+    if (wrong) return invalid(`${option} must be a whole number from ${min} to ${max}, not ${wrong[option]}.`)
+  }
+  if (!topic.settings.allowsDelays && jobs.some(hasRules))
+    return invalid(
+      `A job's own attempts and backoffMs need tidelog.share.delay.enable=true on the topic ${topic.name}.`,
+    )
+  if (!topic.settings.allowsPriorities && jobs.some(isUrgentOrLow)) return enablePriorities(storage, topic)
+  return storage.features.has(jobOptions) ? null : storage.features.requireLevel(jobOptions)
+}
+
+async function enablePriorities(storage: Storage, { id, name }: Topic): Promise<Refused | null> {
+  for (let tries = 0; ; tries++) {
+    const topic = storage.topicById(id)
+    if (topic === undefined) return failure('UNKNOWN_TOPIC_OR_PARTITION', `The topic ${name} was deleted.`)
+    if (topic.settings.allowsPriorities) return null
+    if (topic.configs.has(priorityConfig) || !topic.settings.allowsDelays)
+      return invalid(`The topic ${name} has no priorities; set ${priorityConfig}=true.`)
+    if (tries === enableTriesMax)
+      return failure('LEADER_NOT_AVAILABLE', `${priorityConfig} of ${name} was not stored; try again.`)
+    const refusal = await storage.features.requireLevel(jobOptions)
+    if (refusal !== null) return refusal
+    await storage.configureTopic(id, topic.version, new Map(topic.configs).set(priorityConfig, 'true'))
+  }
+}
+
+export function withJobOptions<T extends NewRecord & JobOptions>(job: T): T {
+  if (!hasOptions(job)) return job
+  const own = options
+    .filter(option => job[option] !== undefined)
+    .map(option => [jobHeaders[option].name, Buffer.from(String(job[option]))] as const)
+  const others = (job.headers ?? []).filter(([name]) => own.every(header => header[0] !== name))
+  return { ...job, headers: [...others, ...own] }
+}
