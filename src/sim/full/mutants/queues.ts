@@ -37,6 +37,18 @@ export const queueMutants = [
     ['kept job expired'],
     ['src/log/retention.ts', '!isHeld && ', ''],
   ),
+  planted(
+    'a queue with priorities does not read ahead',
+    'queues-priorities',
+    ['urgent job passed over'],
+    ['src/broker/queues/priority-scan.ts', 'this.#queue.canReadAhead(end)', 'false'],
+  ),
+  planted(
+    "a failure ignores the job's own attempts",
+    'queues-job-options',
+    ['delivery limit exceeded'],
+    ['src/queues/retries.ts', '...config, deliveryLimit,', '...config,'],
+  ),
   planted('a queue forgets which jobs it has requeued', 'queues-dead-letters', cameAgain, [
     'src/broker/queues/queue-driver.ts',
     'retried.add(offset)',

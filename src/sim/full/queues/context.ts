@@ -20,6 +20,8 @@ export interface QueuePlan extends QueueRules {
   readonly locksMax: number
   readonly backoffMs: number
   readonly hasTransactions: boolean
+  /** Whether some jobs have a priority, or their own attempts and backoff. */
+  readonly hasJobOptions?: boolean
 }
 
 export function drawQueuePlan(prng: Prng): QueuePlan {

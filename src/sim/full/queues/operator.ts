@@ -151,6 +151,7 @@ export async function refuseLetters(ground: QueueContext, prng: Prng): Promise<v
 export function createJobsTopic(ground: QueueContext): Promise<void> {
   const { partitions, replicas: replicationFactor, topicConfigs } = ground.plan
   const configs = new Map(Object.entries({ 'tidelog.share.delay.enable': 'true', ...topicConfigs }))
+  if (ground.plan.hasJobOptions) configs.set('tidelog.share.priority.enable', 'true')
   return retryUntilConfirmed(ground, async engine => {
     const { error } = await engine.createTopic({ name: jobsTopic, partitions, replicationFactor, configs })
     return error === 'NONE' || error === 'TOPIC_ALREADY_EXISTS'

@@ -2,8 +2,11 @@
  * Checks a queue against what its clients saw. All times are simulator times. Two deliveries of one partition are
  * ordered by owner epoch and lock id. Deliveries to a share consumer, which lack those, are ordered by time.
  */
+import type { JobOptions } from '../../../services/gateway/job-options.ts'
 
-export interface Job {
+export interface Job extends JobOptions {
+  /** When its producer got the confirmation, if it did. */
+  addedMs?: number
   readonly serial: number
   readonly key: string | null
   /** The time at which the job becomes due, or 0 if it has no delay. */
@@ -71,6 +74,8 @@ export interface QueueRules {
   readonly deliveryLimit: number
   /** True if leaders change only by plan, so that every lock with a receipt must outlast its owner. */
   readonly keepsLocks?: boolean
+  /** True if leaders can always read to the end of their partitions, and no response is lost. */
+  readonly keepsPriorities?: boolean
 }
 
 export interface Violation {
@@ -128,6 +133,20 @@ export class QueueOracle {
         yield violation('former owner delivers an accepted job', later, former)
     }
     if (this.#rules.isOrdered) yield* this.#checkKeys(log, diedMs)
+    if (this.#rules.keepsPriorities) yield* this.#checkPriorities()
+  }
+
+  /** Before its first delivery, a job without a delay or an ordered key is ready, so no lower one may precede it. */
+  *#checkPriorities(): Generator<Violation> {
+    for (const [urgent] of Map.groupBy(this.deliveries, nameOf).values() as Iterable<[Delivery]>) {
+      const { priority = 0, addedMs = Number.POSITIVE_INFINITY, dueMs, key } = urgent.job
+      if (urgent.count > 1 || dueMs > 0 || (key !== null && this.#rules.isOrdered)) continue
+      for (const other of this.deliveries) {
+        const isRival = other.partition === urgent.partition && other.ownerEpoch === urgent.ownerEpoch
+        if (isRival && (other.job.priority ?? 0) < priority && addedMs < other.askedMs && isAfter(urgent, other))
+          yield violation('urgent job passed over', other, urgent)
+      }
+    }
   }
 
   #cancellationsOf({ partition, offset }: Stored): Cancellation[] {
@@ -144,7 +163,7 @@ export class QueueOracle {
     const { job, lockedMs, count } = delivery
     if (lockedMs < job.visibleFromMs) yield violation('uncommitted job delivered', delivery)
     if (lockedMs + roundingMs < job.dueMs) yield violation('job delivered early', delivery)
-    if (count > this.#rules.deliveryLimit) yield violation('delivery limit exceeded', delivery)
+    if (count > (job.attempts ?? this.#rules.deliveryLimit)) yield violation('delivery limit exceeded', delivery)
   }
 
   *#checkKeys(log: readonly Stored[], diedMs: (record: Stored) => number): Generator<Violation> {
@@ -180,10 +199,14 @@ export class QueueOracle {
    * Whether this delivery may have finished its record by `byMs`. A reject or an exhausted delivery limit counts only
    * if the dead letter may have been lost. Otherwise the dead letter must prove it.
    */
-  #mayHaveEnded({ end, count, lockedMs }: Delivery, byMs: number): boolean {
+  #mayHaveEnded({ job, end, count, lockedMs }: Delivery, byMs: number): boolean {
     const type = end !== null && end.sentMs <= byMs ? end.type : null
     if (type === 'accept') return true
-    return byMs < this.lettersLostMs && lockedMs <= byMs && (type === 'reject' || count >= this.#rules.deliveryLimit)
+    return (
+      byMs < this.lettersLostMs &&
+      lockedMs <= byMs &&
+      (type === 'reject' || count >= (job.attempts ?? this.#rules.deliveryLimit))
+    )
   }
 
   /**

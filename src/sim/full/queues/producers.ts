@@ -2,20 +2,23 @@
 import { gzipSync } from 'node:zlib'
 import type { Prng } from '../../../base/prng.ts'
 import { delayHeader } from '../../../broker/queues/queue-reader.ts'
+import { type JobOptions, withJobOptions } from '../../../services/gateway/job-options.ts'
 import { buildBatch } from '../../../wire/build-batch.ts'
 import type { ProducerIdentity } from '../../transactions/env.ts'
 import { orNull } from '../kafka-client.ts'
 import { KafkaServer } from '../transactions.ts'
 import { jobsTopic, type QueueContext } from './context.ts'
+import type { Job } from './oracle.ts'
 
 const transactionTimeoutMs = 2_000
 const gzip = { codec: 'gzip', compress: (records: Buffer) => gzipSync(records) } as const
 
 export async function addJobs(ground: QueueContext, prng: Prng): Promise<void> {
   while (!ground.isDraining) {
-    const { records } = drawJobs(ground, prng, 0)
+    const { jobs, records } = drawJobs(ground, prng, 0)
     const partition = prng.between(0, ground.plan.partitions)
     const added = await ground.throughGateway('add', gateway => gateway.produce(jobsTopic, partition, records))
+    if (added?.error === 'NONE') for (const job of jobs) job.addedMs = ground.nowMs
     if (added?.error === 'NONE') ground.count('jobs added', records.length)
     await ground.run.sleep(300 * prng.float())
   }
@@ -60,13 +63,27 @@ function drawJobs(ground: QueueContext, prng: Prng, visibleFromMs: number) {
     const key = needsKeys || prng.chance(0.8) ? `key-${prng.between(0, 8)}` : null
     const dueWallMs = prng.chance(0.2) ? ground.run.scheduler.wallMs + prng.between(1, 2000) : null
     const dueMs = dueWallMs === null ? 0 : ground.fromWallMs(dueWallMs)
-    const job = { serial: ground.oracle.jobs.length, key, dueMs, visibleFromMs }
+    const options = ground.plan.hasJobOptions ? drawOptions(prng) : {}
+    const job: Job = { ...options, serial: ground.oracle.jobs.length, key, dueMs, visibleFromMs }
     ground.oracle.jobs.push(job)
     const headers = dueWallMs === null ? [] : [[delayHeader, Buffer.from(String(dueWallMs))] as const]
     return {
       job,
-      record: { key: key === null ? null : Buffer.from(key), value: Buffer.from(`${job.serial}`), headers },
+      record: withJobOptions({
+        ...options,
+        key: key === null ? null : Buffer.from(key),
+        value: Buffer.from(`${job.serial}`),
+        headers,
+      }),
     }
   })
   return { jobs: drawn.map(({ job }) => job), records: drawn.map(({ record }) => record) }
+}
+
+function drawOptions(prng: Prng): JobOptions {
+  return {
+    priority: prng.pick([-10, 0, 0, 1, 10]),
+    attempts: prng.chance(0.3) ? prng.between(1, 7) : undefined,
+    backoffMs: prng.chance(0.2) ? prng.pick([0, 400]) : undefined,
+  }
 }

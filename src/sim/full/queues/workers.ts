@@ -156,7 +156,12 @@ function deliver(ground: QueueContext, lock: Lock): Delivery {
   return delivery
 }
 
-function letGo(ground: QueueContext, delivery: Delivery, type: End['type'], delayMs = ground.plan.backoffMs): End {
+function letGo(
+  ground: QueueContext,
+  delivery: Delivery,
+  type: End['type'],
+  delayMs = delivery.job.backoffMs ?? ground.plan.backoffMs,
+): End {
   delivery.heldUntilMs = Math.min(delivery.heldUntilMs, ground.nowMs)
   delivery.end = { type, sentMs: ground.nowMs, delayMs, confirmedMs: null }
   return delivery.end

@@ -67,6 +67,25 @@ export const queueScenarios: readonly NodesScenario[] = [
   },
   {
     ...wishes,
+    name: 'queues-priorities',
+    title: 'jobs with priorities and their own attempts pile up, while leaders and coordinators move',
+    run: tell({
+      faults: [moveBehindBacklog],
+      plan: () => ({ hasJobOptions: true, keepsPriorities: true, hasTransactions: false }),
+    }),
+  },
+  {
+    ...wishes,
+    name: 'queues-job-options',
+    title: 'such jobs, while leaders fail, records are deleted, and an operator cancels, retries and resets',
+    run: tell({
+      faults: ordinary,
+      actions: [retryLetters, pauseAndCancel, deleteRecords, resetPartition],
+      plan: () => ({ hasJobOptions: true }),
+    }),
+  },
+  {
+    ...wishes,
     fiveShare: 0.3,
     name: 'queues-operator',
     title: 'the same, with retries of dead letters, resets, a deleted group or topic, and a drain or a replaced disk',
@@ -209,6 +228,14 @@ async function hitLeader(run: NodesRun, ground: QueueContext, how?: 'cut'): Prom
   ground.favorite = partitionOf(run, topic)?.partition.leader ?? null
   await hit(run, ground.favorite, how)
   ground.favorite = null
+}
+
+async function moveBehindBacklog(run: NodesRun, ground: QueueContext): Promise<void> {
+  ground.isResting = true
+  await run.pass(2000)
+  ground.isResting = false
+  await run.pass(100 * run.prng.float())
+  await moveLeader(run)
 }
 
 async function restartLeader(run: NodesRun): Promise<void> {
