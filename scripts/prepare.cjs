@@ -10,6 +10,10 @@ const { dirname, join } = require('node:path')
 
 const root = join(__dirname, '..')
 const isWindows = process.platform === 'win32'
+const bin = join(root, 'node_modules', '.bin')
+
+// `npm start` needs `exec`: Debian's sh would stay between npm and the broker, and pass on no signal. cmd.exe finds it here.
+if (isWindows && existsSync(bin)) writeFileSync(join(bin, 'exec.cmd'), '@node "%~dp0..\\..\\scripts\\exec.cjs" %*\r\n')
 
 const node = linkNode()
 const compiler = findCompiler()
@@ -34,7 +38,6 @@ if (compiler !== null) {
  * takes it away again together with the packages of other platforms, whose program has the same name. Gives the Node to work with.
  */
 function linkNode() {
-  const bin = join(root, 'node_modules', '.bin')
   const name = `node-${isWindows ? 'win' : process.platform}-${process.arch}`
   const program = join('..', name, 'bin', isWindows ? 'node.exe' : 'node')
   const link = join(bin, isWindows ? 'node.cmd' : 'node')

@@ -43,6 +43,7 @@ export const suites: Readonly<Record<string, readonly string[]>> = {
   console: ['test/console/*.test.ts'],
   operations: ['test/operations/*.test.ts'],
   packages: ['test/packages/*.test.ts'],
+  windows: ['test/windows/*.test.ts'],
   kills: ['test/kills/*.test.ts'],
   schemas: ['conformance/schemas/*.test.ts'],
   applications: ['conformance/applications/*.test.ts'],

@@ -558,7 +558,7 @@ const provokedElsewhere: Readonly<Record<string, readonly KafkaErrorName[]>> = {
 
 test('there is no other error in the sources', () => {
   const known = new Set(Object.keys(kafkaErrors))
-  const root = new URL('..', import.meta.url).pathname
+  const root = `${import.meta.dirname}/../`
   const files = [
     ...globSync('{broker,config,engine,coordinator}/**/*.ts', { cwd: root }).filter(
       file => !/test|gateway\.ts|text-service/.test(file),

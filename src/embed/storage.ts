@@ -11,6 +11,7 @@ import type { Disk } from '../io/disk.ts'
 import type { Random } from '../io/random.ts'
 import { nodeDisk } from '../platform/disk/disk.ts'
 import { syncFolder } from '../platform/disk/folder-sync.ts'
+import { copyFile, open, rm } from '../platform/disk/held-files.ts'
 import { type DiskImage, MemoryDisk } from './memory-disk.ts'
 
 export interface EmbeddedStorage {
@@ -81,7 +82,7 @@ export function directoryStorage(dir: string, random: Random): EmbeddedStorage {
       return disk
     },
     async close() {
-      for (const path of kept.splice(0)) await fs.rm(path, { recursive: true, force: true })
+      for (const path of kept.splice(0)) await rm(path, { recursive: true, force: true })
     },
   }
 }
@@ -94,7 +95,7 @@ async function namesIn(dir: string): Promise<string[]> {
 }
 
 async function removeOwn(dir: string): Promise<void> {
-  for (const name of await namesIn(dir)) await fs.rm(join(dir, name), { recursive: true, force: true })
+  for (const name of await namesIn(dir)) await rm(join(dir, name), { recursive: true, force: true })
 }
 
 /**
@@ -108,7 +109,7 @@ async function copyOwn(from: string, to: string): Promise<void> {
 
 async function copy(from: string, to: string): Promise<void> {
   if (!(await fs.stat(from)).isDirectory()) {
-    await fs.copyFile(from, to, fs.constants.COPYFILE_FICLONE)
+    await copyFile(from, to, fs.constants.COPYFILE_FICLONE)
     return syncFile(to)
   }
   await fs.mkdir(to, { recursive: true })
@@ -117,7 +118,7 @@ async function copy(from: string, to: string): Promise<void> {
 }
 
 async function syncFile(path: string): Promise<void> {
-  const file = await fs.open(path, 'r+')
+  const file = await open(path, 'r+')
   try {
     await file.sync()
   } finally {

@@ -39,6 +39,19 @@ describe('descriptors', () => {
     assert.deepEqual([byte, disk.openPaths, disk.violations], [0, [], []])
   })
 
+  it('are not kept while their file is being replaced', async () => {
+    const disk = await diskWith(2)
+    const descriptors = new FileDescriptorCache(disk, 10)
+    await readByte(descriptors, 'f0')
+    await descriptors.replace('f0', async () => {
+      assert.equal(await readByte(descriptors, 'f0'), 0)
+      await until(() => disk.openPaths.length === 0)
+      await disk.rename('f1', 'f0')
+    })
+    assert.equal(await readByte(descriptors, 'f0'), 1)
+    assert.deepEqual([disk.openPaths, disk.violations], [['f0'], []])
+  })
+
   it('beyond the limit are closed in the order of their last use', async () => {
     const disk = await diskWith(5)
     const descriptors = new FileDescriptorCache(disk, 3)

@@ -25,6 +25,7 @@ export class FileDescriptorCache {
   /** Least recently used first. */
   readonly #held = new Map<string, OpenDescriptor>()
   readonly #closing = new Set<Promise<void>>()
+  readonly #replacing = new Set<string>()
   #closed = false
 
   constructor(disk: Disk, limit: number) {
@@ -37,6 +38,7 @@ export class FileDescriptorCache {
     if (this.#closed) throw new TidelogError('CLOSED', 'the log is closed')
     const held = this.#hold(path, mode)
     held.users++
+    if (this.#replacing.has(path)) void this.#retire(path, held)
     try {
       return await task(await held.opening)
     } catch (error) {
@@ -87,12 +89,18 @@ export class FileDescriptorCache {
     await this.#close(held)
   }
 
-  /** Called when another file has replaced the one at `path`. Current users finish with the old file. */
-  reopen(path: string): void {
-    const held = this.#held.get(path)
-    if (held === undefined) return
-    this.#retire(path, held)
-    if (held.users === 0) held.onUnused?.()
+  /**
+   * Runs `task`, which replaces the file at `path`. Windows cannot replace an open file, so the file is closed first.
+   * Readers that come meanwhile do not wait, and close it again when they are done.
+   */
+  async replace(path: string, task: () => Promise<void>): Promise<void> {
+    this.#replacing.add(path)
+    try {
+      await this.forget(path)
+      await task()
+    } finally {
+      this.#replacing.delete(path)
+    }
   }
 
   /** Stops handing out this descriptor, and closes it when its last user is done. */

@@ -91,20 +91,22 @@ export async function rebuildReplica(
       await discard()
       return false
     }
-    refuseDuringBackup(log, replica)
     await descriptors.forget(temporary)
-    await io.disk.rename(temporary, replica.logPath)
+    await descriptors.replace(replica.logPath, () => {
+      refuseDuringBackup(log, replica)
+      return io.disk.rename(temporary, replica.logPath)
+    })
   } catch (error) {
     if (!(error instanceof TidelogError && error.code === 'DISK_FAILED')) await discard().catch(() => {})
     throw error
   }
-  descriptors.reopen(replica.logPath)
   // Make the rename durable first: the new seal file lists no lost offsets, so it must never describe the old, corrupt
   // file.
   await syncFolder(io.disk, log.folder)
   const summary = { ...draft.summary(), segmentId: replica.id, bytes: sum.bytes, checksum: sum.checksum }
-  await writeSealFile(io.disk, replica.sealPath, summary, draft.index.points)
-  descriptors.reopen(replica.sealPath)
+  await descriptors.replace(replica.sealPath, () =>
+    writeSealFile(io.disk, replica.sealPath, summary, draft.index.points),
+  )
   return true
 }
 

@@ -155,7 +155,7 @@ describe('a seal file', () => {
     const descriptors = new FileDescriptorCache(disk, 10)
     assert.equal((await (await SealFile.open(path, descriptors)).atOffset(150 as Offset)).position, 500)
     await written(points(3), disk)
-    descriptors.reopen(path)
+    await descriptors.forget(path)
     const seal = await SealFile.open(path, descriptors)
     disk.files.flip(path, 20, 1)
     for (let i = 0; i < 2; i++) await assert.rejects(seal.atOffset(150 as Offset), { code: 'CORRUPT' })

@@ -9,6 +9,7 @@ import { exitCodes } from '../../base/errors.ts'
 import { flattenRope } from '../../base/rope.ts'
 import { readBackupApi } from '../../broker/internal/messages.ts'
 import { pieceBytes } from '../../log/background-throttle.ts'
+import { open } from '../../platform/disk/held-files.ts'
 import type { BrokerConnection } from '../client/broker-connection.ts'
 import { CliError } from '../terminal/failure.ts'
 import type { StoredFile } from './folder.ts'
@@ -106,7 +107,7 @@ async function ask(files: readonly Fetched[], { broker, backup }: FetchDeps) {
 
 async function openTarget(path: string): Promise<fs.FileHandle> {
   await fs.mkdir(dirname(path), { recursive: true })
-  return await fs.open(path, fs.constants.O_RDWR | fs.constants.O_CREAT, 0o644)
+  return await open(path, fs.constants.O_RDWR | fs.constants.O_CREAT, 0o644)
 }
 
 /**

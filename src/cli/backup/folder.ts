@@ -7,6 +7,7 @@ import * as fs from 'node:fs/promises'
 import { dirname, join } from 'node:path'
 import { exitCodes, systemCode } from '../../base/errors.ts'
 import { syncFolder } from '../../platform/disk/folder-sync.ts'
+import { copyFile, open, rename, rm } from '../../platform/disk/held-files.ts'
 import { CliError } from '../terminal/failure.ts'
 
 export interface StoredFile {
@@ -137,18 +138,18 @@ export class BackupInProgress {
    * directory its final name.
    */
   async finish(manifest: Manifest): Promise<string> {
-    await fs.rm(join(this.path, progressName), { force: true })
+    await rm(join(this.path, progressName), { force: true })
     const wanted = new Set([manifestName, ...manifest.files.map(({ path }) => path)])
     const folders = new Set<string>([this.path])
     for (const entry of await fs.readdir(this.path, { recursive: true, withFileTypes: true })) {
       const path = join(entry.parentPath, entry.name)
       if (entry.isDirectory()) folders.add(path)
-      else if (!wanted.has(path.slice(this.path.length + 1).replaceAll('\\', '/'))) await fs.rm(path)
+      else if (!wanted.has(path.slice(this.path.length + 1).replaceAll('\\', '/'))) await rm(path)
     }
     await writeSynced(join(this.path, manifestName), `${JSON.stringify(manifest)}\n`)
     await syncFolders(folders)
     const name = await this.#freeName(manifest.takenAtMs)
-    await fs.rename(this.path, join(this.#folder, name))
+    await rename(this.path, join(this.#folder, name))
     await syncFolder(this.#folder)
     return join(this.#folder, name)
   }
@@ -176,8 +177,8 @@ export async function keepNewest(folder: string, count: number): Promise<string[
   const old = (await backupsIn(folder)).slice(0, -count)
   for (const name of old) {
     // Remove the manifest first, so that a partly deleted directory does not count as a backup.
-    await fs.rm(join(folder, name, manifestName), { force: true })
-    await fs.rm(join(folder, name), { recursive: true, force: true })
+    await rm(join(folder, name, manifestName), { force: true })
+    await rm(join(folder, name), { recursive: true, force: true })
   }
   return old
 }
@@ -185,19 +186,19 @@ export async function keepNewest(folder: string, count: number): Promise<string[
 /** Creates a hard link, or a copy if the file system does not support links. */
 export async function linkOrCopy(from: string, to: string): Promise<void> {
   await fs.mkdir(dirname(to), { recursive: true })
-  await fs.rm(to, { force: true })
+  await rm(to, { force: true })
   await fs.link(from, to).catch(() => copy(from, to))
 }
 
 /** Copies a file, as a reflink if the file system supports that. */
 export async function copy(from: string, to: string): Promise<void> {
   await fs.mkdir(dirname(to), { recursive: true })
-  await fs.rm(to, { force: true })
-  await fs.copyFile(from, to, fs.constants.COPYFILE_FICLONE)
+  await rm(to, { force: true })
+  await copyFile(from, to, fs.constants.COPYFILE_FICLONE)
 }
 
 export async function writeSynced(path: string, content: string | Uint8Array): Promise<void> {
-  const file = await fs.open(path, 'w')
+  const file = await open(path, 'w')
   try {
     await file.writeFile(content)
     await file.sync()

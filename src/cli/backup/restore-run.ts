@@ -7,7 +7,9 @@ import { dirname, join, resolve } from 'node:path'
 import { crc32c } from '../../base/crc32c.ts'
 import { exitCodes } from '../../base/errors.ts'
 import { loadIdentity, ofOlderState, saveIdentity } from '../../cluster/identity.ts'
+import { isDesktopFile } from '../../platform/disk/desktop-files.ts'
 import { nodeDisk } from '../../platform/disk/disk.ts'
+import { open, rm } from '../../platform/disk/held-files.ts'
 import { makeDataDir } from '../../server/data-dir/data-dir.ts'
 import { lockDataDir } from '../../server/data-dir/lock.ts'
 import { CliError } from '../terminal/failure.ts'
@@ -49,7 +51,7 @@ export async function restore(folder: string, flags: RestoreFlags): Promise<void
   await makeDataDir(target)
   const lock = await lockDataDir(target)
   try {
-    const found = (await fs.readdir(target)).filter(name => !ignoredNames.has(name))
+    const found = (await fs.readdir(target)).filter(name => !ignoredNames.has(name) && !isDesktopFile(name))
     if (found.length > 0)
       throw new CliError(
         exitCodes.runtime,
@@ -131,7 +133,7 @@ async function putBack(from: string, target: string, files: readonly StoredFile[
   } catch (error) {
     // Remove the restored files, so that a retry finds the directory empty again.
     for (const name of new Set(files.map(({ path }) => path.split('/')[0] as string)))
-      await fs.rm(join(target, name), { recursive: true, force: true })
+      await rm(join(target, name), { recursive: true, force: true })
     throw error
   }
 }
@@ -143,10 +145,10 @@ async function putBack(from: string, target: string, files: readonly StoredFile[
 async function copyChecked(from: string, to: string, { path, bytes, end, checksum }: StoredFile): Promise<void> {
   if (!isBackupPath(path)) throw new CliError(exitCodes.runtime, `the backup lists an invalid file: ${path}`)
   const damaged = () => new CliError(exitCodes.runtime, `${from} does not match its checksum; use another backup`)
-  const source = await fs.open(from, 'r').catch(() => {
+  const source = await open(from, 'r').catch(() => {
     throw damaged()
   })
-  const target = await fs.open(to, 'wx', 0o644)
+  const target = await open(to, 'wx', 0o644)
   const piece = Buffer.allocUnsafe(Math.max(Math.min(pieceBytes, bytes), 1))
   let sum = 0
   try {

@@ -9,6 +9,7 @@ import { setTimeout } from 'node:timers/promises'
 import { exitCodes, TidelogError } from '../../base/errors.ts'
 import { flattenRope } from '../../base/rope.ts'
 import { beginBackupApi, endBackupApi, listBackupApi, readBackupApi } from '../../broker/internal/messages.ts'
+import { open } from '../../platform/disk/held-files.ts'
 import { lowerPriority } from '../../platform/priority.ts'
 import { type Address, addressText } from '../../platform/sockets/address.ts'
 import { lockDataDir } from '../../server/data-dir/lock.ts'
@@ -295,7 +296,7 @@ async function sameSegments(
 }
 
 async function readFrom(path: string, position: number): Promise<Buffer> {
-  const file = await fs.open(path, 'r')
+  const file = await open(path, 'r')
   try {
     const { buffer, bytesRead } = await file.read(Buffer.alloc(sealEndBytes), 0, sealEndBytes, position)
     return buffer.subarray(0, bytesRead)

@@ -13,6 +13,7 @@ import { claimKey, parseMetadataKey } from '../../objects/keys.ts'
 import { copyPointInTime } from '../../objects/point-in-time.ts'
 import { needsOperator, retryingStore } from '../../objects/retry.ts'
 import { nodeClock, whileAlive } from '../../platform/clock.ts'
+import { open, rm } from '../../platform/disk/held-files.ts'
 import { openStore } from '../../platform/store/open.ts'
 import { CliError } from '../terminal/failure.ts'
 import { bytesText, counted } from '../terminal/output.ts'
@@ -104,8 +105,8 @@ async function download(store: ObjectStore, entry: ObjectEntry, path: string, to
   const { key, size, changedMs } = entry
   await fs.mkdir(dirname(to), { recursive: true })
   // Remove any existing file first, because it may be a hard link to a file of an earlier backup.
-  await fs.rm(to, { force: true })
-  await using file = await fs.open(to, 'wx', 0o644)
+  await rm(to, { force: true })
+  await using file = await open(to, 'wx', 0o644)
   let checksum = 0
   for (let from = 0; from < size; from += pieceBytes) {
     const length = Math.min(pieceBytes, size - from)

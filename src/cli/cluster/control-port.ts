@@ -9,6 +9,7 @@ import { readFileSync, rmSync, writeFileSync } from 'node:fs'
 import { type AddressInfo, connect, createServer, type Socket } from 'node:net'
 import { join } from 'node:path'
 import { exitCodes } from '../../base/errors.ts'
+import { whileHeldSync } from '../../platform/disk/held-files.ts'
 import { CliError } from '../terminal/failure.ts'
 import type { LocalNode } from './layout.ts'
 import type { NewNodeOptions } from './roster.ts'
@@ -56,7 +57,7 @@ export async function openControlPort(
     },
     [Symbol.dispose]() {
       server.close()
-      if (isPublished) rmSync(pathIn(dataDir), { force: true })
+      if (isPublished) whileHeldSync(() => rmSync(pathIn(dataDir), { force: true }))
     },
   }
 }

@@ -4,6 +4,7 @@ import { join } from 'node:path'
 import { setTimeout as sleep } from 'node:timers/promises'
 import { exitCodes } from '../../base/errors.ts'
 import { changeNodeApi } from '../../broker/internal/messages.ts'
+import { whileHeldSync } from '../../platform/disk/held-files.ts'
 import { makeDataDir } from '../../server/data-dir/data-dir.ts'
 import { kafkaErrorName } from '../../wire/kafka-errors.ts'
 import { CliError } from '../terminal/failure.ts'
@@ -130,7 +131,7 @@ export class LocalClusterMembers {
     const { dataDir } = this.#placeOf(nodeId)
     // If the node has an identity file, the cluster knows it, and a later `cluster start` must run it.
     if (existsSync(join(dataDir, 'identity'))) return null
-    rmSync(dataDir, { recursive: true, force: true })
+    whileHeldSync(() => rmSync(dataDir, { recursive: true, force: true }))
     this.#save({ ...this.#roster, added: added.filter(node => node.nodeId !== nodeId) })
     return 'it could not join the cluster'
   }

@@ -5,6 +5,7 @@
 import { type ChildProcess, spawn } from 'node:child_process'
 import { createInterface } from 'node:readline'
 import type { Readable } from 'node:stream'
+import { stopMessage } from '../terminal/stop-signal.ts'
 import { newSupervisor, type SupervisorEffect, type SupervisorEvent, step } from './supervisor.ts'
 
 /** A program and its arguments. */
@@ -69,7 +70,9 @@ export function runProcesses(options: ProcessesOptions, onStop: (ask: () => void
           return
         }
         case 'ask to stop':
-          children.get(effect.node)?.kill('SIGTERM')
+          // On Windows every signal kills. The message fails only if the node has ended.
+          if (process.platform === 'win32') children.get(effect.node)?.send(stopMessage, () => {})
+          else children.get(effect.node)?.kill('SIGTERM')
           return
         case 'kill':
           children.get(effect.node)?.kill('SIGKILL')

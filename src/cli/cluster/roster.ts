@@ -5,6 +5,7 @@
 import { readFileSync, renameSync, rmSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { exitCodes, systemCode } from '../../base/errors.ts'
+import { whileHeldSync } from '../../platform/disk/held-files.ts'
 import { CliError } from '../terminal/failure.ts'
 
 /** The maximum size of a local cluster. More nodes would only burden the Raft group and the machine. */
@@ -51,9 +52,9 @@ export function loadRoster(dataDir: string): Roster | null {
 export function saveRoster(dataDir: string, roster: Roster): void {
   const path = pathIn(dataDir)
   writeFileSync(`${path}.new`, `${JSON.stringify(roster, null, 2)}\n`, { flush: true })
-  renameSync(`${path}.new`, path)
+  whileHeldSync(() => renameSync(`${path}.new`, path))
 }
 
 export function deleteRoster(dataDir: string): void {
-  rmSync(pathIn(dataDir), { force: true })
+  whileHeldSync(() => rmSync(pathIn(dataDir), { force: true }))
 }

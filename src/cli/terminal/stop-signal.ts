@@ -7,6 +7,9 @@ import { constants } from 'node:os'
 const stopSignals = ['SIGTERM', 'SIGINT', 'SIGQUIT', 'SIGHUP', 'SIGBREAK'] as const
 export type StopSignal = (typeof stopSignals)[number]
 
+/** What a parent sends over the IPC channel where it cannot send SIGTERM. */
+export const stopMessage = 'stop'
+
 /**
  * SIGINTs this close together count as one Ctrl-C: npm forwards the signal to its scripts, which also get it from the
  * terminal.
@@ -33,6 +36,7 @@ export function stopSignal(environment: NodeJS.ProcessEnv = process.env): Promis
         isFirst = false
         resolve('SIGTERM')
       })
+      process.on('message', message => message === stopMessage && resolve('SIGTERM'))
       process.channel?.unref()
     }
   })

@@ -115,6 +115,7 @@ describe('one of three replicas of a sealed segment', () => {
     await world.until('all are repaired', () => world.told('repaired').length === kinds.length - 1)
     await settled(world)
     assert.deepEqual(world.told('corrupt'), Array(kinds.length - 1).fill(1))
+    assert.equal(world.cluster.node(1).disk.remarks.get('a rename replaces an open file'), undefined)
     for (const [i, path] of paths.entries()) assert.ok(world.filesOf(1).peek(`${path}.log`).equals(before[i]!))
     world.cluster.silent.add(2).add(3)
     assert.deepEqual(await world.read(1), world.written)

@@ -11,6 +11,7 @@ import { readDirect } from './direct-reads.ts'
 import { isAligned, openDirect, writeDirect } from './direct-writes.ts'
 import { chunksPerWriteMax, type FileCalls, lengthOf, threadCalls } from './file-calls.ts'
 import { syncFolder } from './folder-sync.ts'
+import { whileHeld } from './held-files.ts'
 import { EventLoopPacer } from './one-per-iteration.ts'
 import { nextWriteMs, RecentActivity } from './recent-activity.ts'
 import { cutBytes, type SendFile, type SendfileReservations } from './sendfile-leases.ts'
@@ -38,7 +39,7 @@ const writesSynced = process.platform === 'linux' && O_DSYNC !== undefined
 const openFlags: Readonly<Record<OpenMode, number>> = { read: O_RDONLY, write: O_RDWR, create: O_RDWR | O_CREAT }
 
 const alreadyGone: ReadonlySet<string | undefined> = new Set(['ENOENT'])
-const goneOrInUse: ReadonlySet<string | undefined> = new Set(['ENOENT', 'ENOTEMPTY', 'EEXIST'])
+const goneOrInUse: ReadonlySet<string | undefined> = new Set(['ENOENT', 'ENOTEMPTY', 'EEXIST', 'EBUSY'])
 
 export interface NodeDiskOptions {
   /** Called once, with the system's error message, if this file system cannot sync folders. */
@@ -75,14 +76,10 @@ export function nodeDisk(root: string, options: NodeDiskOptions = {}): Disk {
     return join(root, path)
   }
   return {
-    open: (path, mode) =>
-      new Promise((resolve, reject) => {
-        fs.open(at(path), openFlags[mode], 0o644, (error, fd) =>
-          error
-            ? reject(error)
-            : resolve(new FileSystemFile(at(path), fd, { calls, readers, waiters, lent, onCached })),
-        )
-      }),
+    async open(path, mode) {
+      const fd = await whileHeld(() => openDescriptor(at(path), mode))
+      return new FileSystemFile(at(path), fd, { calls, readers, waiters, lent, onCached })
+    },
 
     list: path =>
       new Promise((resolve, reject) => {
@@ -94,7 +91,7 @@ export function nodeDisk(root: string, options: NodeDiskOptions = {}): Disk {
       }),
 
     makeDirectory: path => settled(done => fs.mkdir(at(path), { recursive: true }, error => done(error))),
-    rename: (from, to) => settled(done => fs.rename(at(from), at(to), done)),
+    rename: (from, to) => whileHeld(() => settled(done => fs.rename(at(from), at(to), done))),
     remove: path => {
       // Removals outside the topics folder are urgent: the flusher waits for journal files and checkpoint tables to be
       // removed, and producers wait for the flusher.
@@ -106,9 +103,9 @@ export function nodeDisk(root: string, options: NodeDiskOptions = {}): Disk {
         cutBytes,
         untilBack: (inode: number) => lent?.untilBack(inode) ?? null,
       }
-      return settled(done => removeSlowly(at(path), removal, done), alreadyGone)
+      return whileHeld(() => settled(done => removeSlowly(at(path), removal, done), alreadyGone))
     },
-    removeDirectory: path => settled(done => fs.rmdir(at(path), done), goneOrInUse),
+    removeDirectory: path => whileHeld(() => settled(done => fs.rmdir(at(path), done), goneOrInUse)),
 
     async syncDirectory(path) {
       const why = await syncFolder(at(path))
@@ -323,6 +320,12 @@ class FileSystemFile implements DiskFile {
     invariant(!this.#closed, 'a closed file is not used')
     return this.#fd
   }
+}
+
+function openDescriptor(path: string, mode: OpenMode): Promise<number> {
+  return new Promise((resolve, reject) => {
+    fs.open(path, openFlags[mode], 0o644, (error, fd) => (error === null ? resolve(fd) : reject(error)))
+  })
 }
 
 function inodeOf(fd: number): Promise<number> {

@@ -12,6 +12,7 @@
 import { randomBytes } from 'node:crypto'
 import { closeSync, openSync } from 'node:fs'
 import { access, constants, rm } from 'node:fs/promises'
+import { toNamespacedPath } from 'node:path'
 import type { DatabaseSync } from 'node:sqlite'
 import { systemCode, TidelogError } from '../../base/errors.ts'
 import { monotonicMs, pause } from '../real-time.ts'
@@ -37,6 +38,8 @@ export interface LastingLock {
  */
 const gateByte = 0x4000_0000
 const retryMs = 10
+/** Windows needs a prefix for paths near 260 characters. Node's file functions add it, but SQLite does not. */
+const plainPathCharsMax = 240
 
 /** `taken` means that another process, or this one, holds the lock. */
 export type LockAttempt = FileLock | 'taken' | NoLock
@@ -93,7 +96,7 @@ function tryLock(path: string): LockAttempt {
   if (sqlite === undefined) return { why: 'this Node was built without SQLite' }
   let file: DatabaseSync | null = null
   try {
-    file = new sqlite.DatabaseSync(path)
+    file = new sqlite.DatabaseSync(path.length > plainPathCharsMax ? toNamespacedPath(path) : path)
     // With its journal in memory, SQLite creates no other file.
     file.exec('PRAGMA journal_mode = MEMORY; BEGIN IMMEDIATE')
   } catch (error) {

@@ -1,8 +1,11 @@
 /**
  * Binds one port on every address of a host. `localhost` is bound on both 127.0.0.1 and ::1, because clients may
  * resolve it to either. A failure throws `LISTEN`, with advice on how to fix it.
+ *
+ * macOS and Windows let one program bind a single address while another has bound all addresses, and give the
+ * connections to the single address. There, a port is also in use if it accepts a connection.
  */
-import type { AddressInfo, Server } from 'node:net'
+import { type AddressInfo, connect, createServer, type Server } from 'node:net'
 import { systemCode, TidelogError } from '../../base/errors.ts'
 import { type Address, addressText } from './address.ts'
 
@@ -14,6 +17,10 @@ const portAttemptsMax = 20
  * by a second.
  */
 const waitingMax = 4096
+
+/** A firewall may drop a connection to a free port instead of refusing it. */
+const probeMsMax = 1_000
+const loopbackOf: Readonly<Record<string, readonly string[]>> = { '0.0.0.0': ['127.0.0.1'], '::': ['127.0.0.1', '::1'] }
 
 export interface WantedPort {
   readonly host: string
@@ -31,10 +38,9 @@ export interface BindOptions<S extends Server> extends WantedPort {
 /** One server for each address of the host, all on the same port. */
 export async function bind<S extends Server>(options: BindOptions<S>): Promise<S[]> {
   const { host, port } = options
-  if (host.toLowerCase() !== 'localhost') return [await listen(options)]
   for (let attempt = 1; ; attempt++) {
     try {
-      return await bindLoopback(options)
+      return host.toLowerCase() === 'localhost' ? await bindLoopback(options) : [await listen(options)]
     } catch (error) {
       if (port !== 0 || !isAddressInUse(error) || attempt === portAttemptsMax) throw error
     }
@@ -43,8 +49,11 @@ export async function bind<S extends Server>(options: BindOptions<S>): Promise<S
 
 /** Whether binding failed because the port is already in use. */
 export function isAddressInUse(error: unknown): boolean {
-  return error instanceof TidelogError && systemCode(error.cause) === 'EADDRINUSE'
+  return error instanceof TidelogError && (systemCode(error.cause) === 'EADDRINUSE' || isReserved(error.cause))
 }
+
+/** Windows has no privileged ports. It refuses those that Hyper-V has reserved, or a program has bound exclusively. */
+const isReserved = (error: unknown) => process.platform === 'win32' && systemCode(error) === 'EACCES'
 
 /** Binds both loopback addresses. The machine may have only IPv4 or only IPv6. */
 async function bindLoopback<S extends Server>(options: BindOptions<S>): Promise<S[]> {
@@ -71,7 +80,34 @@ async function listenIfPresent<S extends Server>(options: BindOptions<S>): Promi
   }
 }
 
-function listen<S extends Server>({ host, port, portOption, server: make }: BindOptions<S>): Promise<S> {
+async function listen<S extends Server>(options: BindOptions<S>): Promise<S> {
+  if (process.platform === 'linux') return listenUnchecked(options)
+  // The trial chooses the port, and proves that the address which is probed belongs to this machine.
+  const trial = await listenUnchecked({ ...options, server: () => createServer(socket => socket.destroy()) })
+  const { address, port } = trial.address() as AddressInfo
+  await new Promise(closed => trial.close(closed))
+  for (const host of loopbackOf[address] ?? [address]) {
+    if (!(await accepts({ host, port }))) continue
+    const cause = Object.assign(new Error('another program accepts connections there'), { code: 'EADDRINUSE' })
+    throw cannotListen({ host, port }, options.portOption, cause)
+  }
+  return listenUnchecked({ ...options, port })
+}
+
+function accepts(address: Address): Promise<boolean> {
+  return new Promise(resolve => {
+    const socket = connect({ ...address, timeout: probeMsMax })
+    const end = (isAccepted: boolean) => {
+      socket.destroy()
+      resolve(isAccepted)
+    }
+    // A socket that is given the free port as its own connects to itself.
+    socket.on('connect', () => end(socket.localPort !== address.port))
+    socket.on('error', () => end(false)).on('timeout', () => end(false))
+  })
+}
+
+function listenUnchecked<S extends Server>({ host, port, portOption, server: make }: BindOptions<S>): Promise<S> {
   return new Promise((resolve, reject) => {
     const server = make()
     const onError = (error: Error) => reject(cannotListen({ host, port }, portOption, error))
@@ -86,6 +122,8 @@ function listen<S extends Server>({ host, port, portOption, server: make }: Bind
 function cannotListen(address: Address, portOption: string, error: Error): TidelogError {
   const where = addressText(address)
   const say = (what: string) => new TidelogError('LISTEN', `${where}: ${what}`, error)
+  if (isReserved(error))
+    return say(`the port is reserved by Windows or by another program; choose another --${portOption}`)
   switch (systemCode(error)) {
     case 'EADDRINUSE':
       return say(`the port is in use; stop the process that uses it, or choose another --${portOption}`)

@@ -3,7 +3,7 @@
  * re-read regularly, so an operator can rotate the keys without restarting the broker. Instead of keys, a profile may
  * name a program that prints them (`credential_process`). That is how the broker gets the keys of an EC2 instance role.
  */
-import { execFile } from 'node:child_process'
+import { exec } from 'node:child_process'
 import { TidelogError } from '../../base/errors.ts'
 import type { Clock } from '../../io/clock.ts'
 import { readText } from '../read-text.ts'
@@ -87,11 +87,10 @@ function keysOf(
  * profile are removed from its environment, because the AWS CLI would find `credential_process` there and run it again.
  */
 async function runProgram(command: string): Promise<LoadedCredentials> {
-  const [file, flag] = process.platform === 'win32' ? ['cmd.exe', '/c'] : ['/bin/sh', '-c']
   const printed = await new Promise<string>((resolve, reject) => {
     const env = { ...process.env, AWS_SHARED_CREDENTIALS_FILE: undefined, AWS_PROFILE: undefined }
     const limits = { timeout: programMsMax, maxBuffer: programBytesMax, windowsHide: true }
-    execFile(file, [flag, command], { ...limits, env }, (error, stdout) => {
+    exec(command, { ...limits, env }, (error, stdout) => {
       if (error === null) resolve(stdout)
       else reject(new Error(`credential_process ${error.killed ? 'took too long' : `ended with ${error.code}`}`))
     })

@@ -9,14 +9,16 @@
  * because it has no `.unfinished`.
  */
 import { randomUUID } from 'node:crypto'
-import { type FileHandle, link, mkdir, open, readdir, rename, rmdir, stat, unlink } from 'node:fs/promises'
+import { type FileHandle, mkdir, readdir, rmdir, stat } from 'node:fs/promises'
 import { dirname, join, relative, resolve, sep } from 'node:path'
 import { isDiskFull, systemCode, TidelogError } from '../../base/errors.ts'
 import { invariant } from '../../base/invariant.ts'
 import { crc32cOfRope, emptyRope, type Rope, ropeOf } from '../../base/rope.ts'
 import type { Clock } from '../../io/clock.ts'
 import type { ListStart, ObjectEntry, ObjectRange, ObjectStore, StoreErrorCode } from '../../io/object-store.ts'
+import { isDesktopFile } from '../disk/desktop-files.ts'
 import { syncFolder } from '../disk/folder-sync.ts'
+import { link, open, rename, unlink } from '../disk/held-files.ts'
 import { checkKey, listedMax, removedMax } from './keys.ts'
 import { type TimeLimits, withinTime } from './time-limit.ts'
 
@@ -155,7 +157,7 @@ export class FolderStore implements ObjectStore {
       throw error
     })
     const keys = children
-      .filter(child => parent !== '' || child.name !== unfinished)
+      .filter(child => (parent !== '' || child.name !== unfinished) && !isDesktopFile(child.name))
       .map(child => (child.isDirectory() ? `${parent}${child.name}/` : parent + child.name))
       .filter(key => mayHold(key, wanted))
       .sort(compareKeys)

@@ -3,12 +3,13 @@
  * volume's id is part of every path. A request to a volume that was unmounted or swapped therefore fails, instead of
  * finding an empty journal.
  */
-import { mkdir, readdir, rename, rm } from 'node:fs/promises'
+import { mkdir, readdir } from 'node:fs/promises'
 import { dirname, join, resolve } from 'node:path'
 import { systemCode, TidelogError } from '../../base/errors.ts'
 import type { Clock } from '../../io/clock.ts'
 import type { MountedVolume, Volume } from '../../io/volume.ts'
 import { syncFolder } from '../disk/folder-sync.ts'
+import { rename, rm } from '../disk/held-files.ts'
 import { FolderStore } from './folder.ts'
 import { defaultTimeLimits, withinTime } from './time-limit.ts'
 
@@ -69,7 +70,8 @@ export class FolderJournalVolume implements Volume {
       for (const folder of [join(draft, id), draft]) await syncFolder(folder)
       await rename(draft, join(this.path, journals))
     } catch (error) {
-      if (!['ENOTEMPTY', 'EEXIST'].includes(systemCode(error) ?? '')) throw error
+      // The error code does not tell whether another node was first: Windows says EPERM.
+      if ((await this.#readId()) === null) throw error
     } finally {
       await rm(draft, { recursive: true, force: true })
     }

@@ -16,6 +16,7 @@ import { decodeFileHeader, sectorBytes, unusedFileSeq } from '../../log/journal-
 import { topicsFolder } from '../../log/paths.ts'
 import { loadWhole } from '../../log/whole-file.ts'
 import { nodeDisk } from '../../platform/disk/disk.ts'
+import { open } from '../../platform/disk/held-files.ts'
 import { shardsWith } from '../settings/shards.ts'
 
 /**
@@ -217,7 +218,7 @@ async function startsInMetadata(disk: Disk, { nodeId }: NodeIdentity): Promise<n
 }
 
 async function readJournalHeader(path: string) {
-  const file = await fs.open(path, 'r')
+  const file = await open(path, 'r')
   try {
     const { buffer, bytesRead } = await file.read(Buffer.alloc(sectorBytes), 0, sectorBytes, 0)
     return decodeFileHeader(buffer.subarray(0, bytesRead))

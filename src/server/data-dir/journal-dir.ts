@@ -16,6 +16,7 @@ import { keptFolder } from '../../backup/snapshot-disk.ts'
 import { TidelogError } from '../../base/errors.ts'
 import { journalFolder } from '../../log/journal-files.ts'
 import { syncFolder } from '../../platform/disk/folder-sync.ts'
+import { copyFile, open, rename, rm } from '../../platform/disk/held-files.ts'
 import { namesIn } from './content.ts'
 import { makeDataDir } from './data-dir.ts'
 import { readLabel, writeLabel } from './labels.ts'
@@ -90,10 +91,10 @@ export async function takeJournalDir(
   }
   const bind = async () => {
     const id = known !== null && (await isOwn()) ? known.id : await claim(path, dataDir)
-    if (known === null) await fs.rm(join(dataDir, journalFolder), { recursive: true, force: true })
+    if (known === null) await rm(join(dataDir, journalFolder), { recursive: true, force: true })
     if (known?.id !== id || known.directory !== path)
       await writeLabel(join(dataDir, journalFolder), { id, directory: path })
-    await fs.rm(join(path, keptFolder), { recursive: true, force: true })
+    await rm(join(path, keptFolder), { recursive: true, force: true })
   }
   return { lock, bind, isLost: known !== null && !(await isOwn()) }
 }
@@ -109,17 +110,17 @@ export async function moveJournal(dataDir: string, to: string): Promise<void> {
   const entry = join(dataDir, journalFolder)
   if (to === dataDir) {
     await copyJournal(from, to)
-    await fs.rm(entry)
+    await rm(entry)
   } else {
     await mustBeUnused(to, dataDir)
     await makeDataDir(to)
     const lock = await lockDataDir(to)
     try {
       await mustBeUnused(to, dataDir)
-      await fs.rm(join(to, journalFolder), { recursive: true, force: true })
+      await rm(join(to, journalFolder), { recursive: true, force: true })
       await copyJournal(from, to)
       const id = await claim(to, dataDir)
-      if (from === dataDir) await fs.rename(entry, join(dataDir, leaving))
+      if (from === dataDir) await rename(entry, join(dataDir, leaving))
       await writeLabel(entry, { id, directory: to })
       await finishMove(to)
     } finally {
@@ -128,7 +129,7 @@ export async function moveJournal(dataDir: string, to: string): Promise<void> {
   }
   await finishMove(dataDir)
   if (from === dataDir) return
-  for (const name of [journalFolder, ownerFile]) await fs.rm(join(from, name), { recursive: true, force: true })
+  for (const name of [journalFolder, ownerFile]) await rm(join(from, name), { recursive: true, force: true })
 }
 
 /**
@@ -138,8 +139,8 @@ export async function moveJournal(dataDir: string, to: string): Promise<void> {
 async function finishMove(path: string): Promise<void> {
   const names = await namesIn(path)
   for (const name of [leaving, arriving].filter(one => names.includes(one))) {
-    if (names.includes(journalFolder)) await fs.rm(join(path, name), { recursive: true })
-    else await fs.rename(join(path, name), join(path, journalFolder))
+    if (names.includes(journalFolder)) await rm(join(path, name), { recursive: true })
+    else await rename(join(path, name), join(path, journalFolder))
     names.push(journalFolder)
     await syncFolder(path)
   }
@@ -147,11 +148,11 @@ async function finishMove(path: string): Promise<void> {
 
 async function copyJournal(from: string, to: string): Promise<void> {
   const folder = join(to, arriving)
-  await fs.rm(folder, { recursive: true, force: true })
+  await rm(folder, { recursive: true, force: true })
   await fs.mkdir(folder)
   for (const name of (await namesIn(join(from, journalFolder))).filter(one => one.endsWith('.journal'))) {
-    await fs.copyFile(join(from, journalFolder, name), join(folder, name))
-    await using file = await fs.open(join(folder, name), 'r+')
+    await copyFile(join(from, journalFolder, name), join(folder, name))
+    await using file = await open(join(folder, name), 'r+')
     await file.sync()
   }
   await syncFolder(folder)

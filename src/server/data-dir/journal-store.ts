@@ -56,6 +56,7 @@ const nearestExisting = (path: string) => ancestorsOf(path).find(existsSync) as 
 function realPath(given: string, links = 0): string {
   const path = resolve(given)
   if (existsSync(path)) return realpathSync(path)
+  if (dirname(path) === path) throw new TidelogError('CONFIG', `the drive ${path} does not exist`)
   const parent = realPath(dirname(path), links)
   const target = linkTarget(path)
   if (target === null) return join(parent, basename(path))

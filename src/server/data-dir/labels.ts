@@ -3,6 +3,7 @@ import * as fs from 'node:fs/promises'
 import { dirname } from 'node:path'
 import { systemCode, TidelogError } from '../../base/errors.ts'
 import { syncFolder } from '../../platform/disk/folder-sync.ts'
+import { rename } from '../../platform/disk/held-files.ts'
 
 const version = 1
 const absent: ReadonlySet<string | null> = new Set(['ENOENT', 'ENOTDIR', 'EISDIR'])
@@ -23,7 +24,7 @@ export async function readLabel<T extends object>(path: string, example: T): Pro
 /** Replaces the file atomically and durably. */
 export async function writeLabel(path: string, label: object): Promise<void> {
   await fs.writeFile(`${path}.tmp`, `${JSON.stringify({ version, ...label })}\n`, { flush: true })
-  await fs.rename(`${path}.tmp`, path)
+  await rename(`${path}.tmp`, path)
   await syncFolder(dirname(path))
 }
 

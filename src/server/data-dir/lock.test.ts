@@ -78,6 +78,20 @@ for (const platform of process.platform === 'linux' ? (['linux', 'darwin'] as co
       await (await lockDataDir(dataDir, platform)).release()
     })
 
+    it('works in directories whose paths are too long for a socket, and differ only at the end', async () => {
+      const [first = '', second = ''] = ['1', '2'].map(name => join(root, 'ü'.repeat(55), name))
+      for (const path of [first, second]) await mkdir(path, { recursive: true })
+      const holder = holdInAnotherProcess(first, platform)
+      try {
+        assert.equal(await firstLine(holder), 'locked')
+        await (await lockDataDir(second, platform)).release()
+        await assert.rejects(lockDataDir(first, platform), new RegExp(`process ${holder.pid} uses it`))
+      } finally {
+        await kill(holder)
+      }
+      await (await lockDataDir(first, platform)).release()
+    })
+
     it('keeps out another process while this one has it', async () => {
       const lock = await lockDataDir(dataDir, platform)
       const other = holdInAnotherProcess(dataDir, platform)

@@ -4,7 +4,8 @@
  *
  * - A lock on the file `.lock` in the directory. It applies to every process on the machine, in any container.
  * - A listening socket that reports the owner's PID. Earlier releases use only this socket as their lock. On Linux it
- *   has an abstract name, made of the directory's device and inode. On other systems it is a file in the directory.
+ *   has an abstract name, made of the directory's device and inode, and on Windows it is a pipe of that name. On other
+ *   systems it is a file in the directory, or in /tmp if that path would be too long.
  */
 import * as fs from 'node:fs/promises'
 import * as net from 'node:net'
@@ -25,9 +26,11 @@ const introductionMsMax = 500
 /**
  * How long startup waits for a lock whose holder does not respond. The holder may be a killed process whose last writes
  * are still in flight (`platform/native/io-ring.ts`). That cannot be distinguished from a running process in another
- * container.
+ * container. Windows, too, may release the locks of a killed process late.
  */
 const lastWritesMsMax = 5_000
+/** The longest path of a socket on macOS. Node 22 truncates a longer one, and so binds a file in another folder. */
+const socketPathBytesMax = 103
 
 export interface DataDirLock {
   /** A warning that says which processes the lock cannot keep out, and why. Null if it keeps out all of them. */
@@ -48,7 +51,7 @@ export interface DataDirLock {
 export async function lockDataDir(dataDir: string, platform = process.platform): Promise<DataDirLock> {
   const path = resolve(dataDir)
   const name = await socketName(path, platform)
-  const attempt = await lockFile(path, name, platform === 'linux' ? lastWritesMsMax : 0)
+  const attempt = await lockFile(path, name, platform === 'linux' || platform === 'win32' ? lastWritesMsMax : 0)
   const lock = isLock(attempt) ? attempt : null
   try {
     const socket = await takeSocket(path, name, lock)
@@ -99,9 +102,13 @@ function inUse(path: string, holder: string | null): TidelogError {
 const isKernelName = (name: string) => name.startsWith('\0') || name.startsWith('\\\\.\\')
 
 async function socketName(path: string, platform: NodeJS.Platform): Promise<string> {
-  if (platform !== 'linux' && platform !== 'win32') return join(path, 'lock')
   const { dev, ino } = await fs.stat(path, { bigint: true })
-  return `${platform === 'linux' ? '\0' : '\\\\.\\pipe\\'}tidelog-data-${dev}-${ino}`
+  const name = `tidelog-data-${dev}-${ino}`
+  if (platform === 'linux') return `\0${name}`
+  if (platform === 'win32') return `\\\\.\\pipe\\${name}`
+  const inside = join(path, 'lock')
+  // Not TMPDIR, which differs between processes and may be long itself.
+  return Buffer.byteLength(inside) <= socketPathBytesMax ? inside : `/tmp/${name}`
 }
 
 /**

@@ -2,13 +2,13 @@
  * Checks and locks the data directory for this process. The steps are ordered so that a rejected directory is left
  * unchanged.
  */
-import { rm } from 'node:fs/promises'
 import { join, resolve } from 'node:path'
 import { keptFolder } from '../../backup/snapshot-disk.ts'
 import { TidelogError } from '../../base/errors.ts'
 import { discardedEra, goesOn, loadIdentity, notStateless, saveIdentity } from '../../cluster/identity.ts'
 import { statelessIdentity } from '../../engine/stateless/directory.ts'
 import { nodeDisk } from '../../platform/disk/disk.ts'
+import { rm } from '../../platform/disk/held-files.ts'
 import { checkDataDirComplete, checkOwner, checkShards } from './content.ts'
 import { makeDataDir } from './data-dir.ts'
 import { checkDisk, type DiskLabel } from './disks.ts'

@@ -1,11 +1,12 @@
 /** Stores the certificates of a private CA as files in a folder: `NAME.pem` and `NAME.key`. */
 
 import { createPrivateKey, X509Certificate } from 'node:crypto'
-import { access, rename, writeFile } from 'node:fs/promises'
+import { access, writeFile } from 'node:fs/promises'
 import { join } from 'node:path'
 import { systemCode } from '../../base/errors.ts'
 import { nodeClock } from '../../platform/clock.ts'
 import { syncFolder } from '../../platform/disk/folder-sync.ts'
+import { rename } from '../../platform/disk/held-files.ts'
 import { readText } from '../../platform/read-text.ts'
 import { type Authority, type Issued, issueAuthority } from './certificate.ts'
 

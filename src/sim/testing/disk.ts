@@ -188,6 +188,8 @@ export class MemoryDisk implements Disk {
     return this.#run('rename', from, 0, 0, () =>
       this.#perhaps(() => {
         if (this.files.exists(to)) this.#watch.remark('a rename replaces a file')
+        // Windows refuses this until the file is closed.
+        if (this.openPaths.includes(to)) this.#watch.remark('a rename replaces an open file')
         this.files.rename(from, to)
       }),
     )
