@@ -33,6 +33,7 @@ const elsewhere: readonly (readonly [page: string, beginning: string, why: strin
   ['', 'journalctl ', 'takes a systemd; test/clients/failed-sync.test.ts has a disk that fails'],
   ['README.md', 'npm ', 'is how these tests are run'],
   ['README.md', 'echo ', 'test/packages/release.test.ts produces and consumes with the installed package'],
+  ['README.md', 'npx tidelog consume ', 'as the line before it'],
   ['docs/operations.md', 'npm install ', 'changes the machine; test/packages/ installs what is packed'],
   [
     'docs/security.md',

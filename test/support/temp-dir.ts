@@ -1,5 +1,5 @@
 /** Folders for the length of a test: gone when it ends, however it ends. */
-import { mkdtemp, rm } from 'node:fs/promises'
+import { mkdtemp, realpath, rm } from 'node:fs/promises'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 
@@ -8,7 +8,8 @@ export interface TempDir extends AsyncDisposable {
 }
 
 export async function tempDir(parent = tmpdir()): Promise<TempDir> {
-  const path = await mkdtemp(join(parent, 'tidelog-test-'))
+  // On macOS the temporary folder is behind a link, and programs report real paths.
+  const path = await mkdtemp(join(await realpath(parent), 'tidelog-test-'))
   return {
     path,
     [Symbol.asyncDispose]: () => rm(path, { recursive: true, force: true, maxRetries: 3 }),

@@ -11,7 +11,8 @@ test('a journal store shares no folder with a data directory or the store, also 
   for (const name of ['data', 'volume/inner', 'other/journal']) mkdirSync(at(name), { recursive: true })
   for (const name of ['other/identity', 'file']) writeFileSync(at(name), '')
   const links = { 'to-data': 'data', dangling: 'data/not/yet', 'to-volume': 'volume/inner', circle: 'circle' }
-  for (const [name, target] of Object.entries(links)) symlinkSync(target, at(name))
+  // On Windows, only a junction needs no administrator.
+  for (const [name, target] of Object.entries(links)) symlinkSync(target, at(name), 'junction')
   const check = (journalStore: string, dataDir = 'data') =>
     checkJournalStore({
       journalStore: at(journalStore),

@@ -75,7 +75,7 @@ export function whyNotPlanted({ file, find, replace }: Edit): string | null {
 export function copyMutated(folder: string, edits: readonly Edit[]): string {
   cpSync(join(root, 'src'), join(folder, 'src'), { recursive: true, filter: path => !path.endsWith('.test.ts') })
   cpSync(join(root, 'package.json'), join(folder, 'package.json'))
-  symlinkSync(join(root, 'node_modules'), join(folder, 'node_modules'))
+  symlinkSync(join(root, 'node_modules'), join(folder, 'node_modules'), 'junction')
   for (const edit of edits) {
     const why = whyNotPlanted(edit)
     invariant(why === null, why ?? '')
