@@ -53,6 +53,7 @@ import { StandaloneRouting } from '../services/gateway/local-routing.ts'
 import { nearOffsetHandler } from '../services/gateway/near-offsets.ts'
 import type { BrokerOverviewDeps } from '../services/gateway/overview.ts'
 import { BrokerOverview, viewGroupHandler } from '../services/gateway/overview.ts'
+import { HandleSubsystem, type HandleSubsystemDeps } from '../services/handles/node-handles.ts'
 import { linkHandlers } from '../services/links/handlers.ts'
 import { NodeLinks } from '../services/links/node-links.ts'
 import { queueToolHandlers } from '../services/queues/handlers.ts'
@@ -173,6 +174,8 @@ export function assembleBroker(given: BrokerOptions): AssembledBroker {
     ? null
     : new ClientRequestRelay({ storage, clock, random, forwarder, objects, readHere, serve })
   const forClients = handlers.map(one => relay?.withRelay(one) ?? one)
+  const append: HandleSubsystemDeps['append'] = (topic, partition, records) =>
+    (cluster ?? local).append(topic, partition, records, clock.nowMs())
   const queues: QueueSubsystem = new QueueSubsystem({
     storage,
     clock,
@@ -184,13 +187,15 @@ export function assembleBroker(given: BrokerOptions): AssembledBroker {
     memoryBytesMax: options.queueBytesMax,
     mayJobHaveCrashed: options.mayJobHaveCrashed,
     hasRefusedIds: (): boolean => deduplicator.leader.hasRefusedIds,
-    append: (topic, partition, records) => (cluster ?? local).append(topic, partition, records, clock.nowMs()),
+    append,
     createTopic: (name, configs) => services.ownGateway(peerConnection.principal).createTopic(name, { configs }),
     report: what => options.onReport?.(what),
     ...hooks,
   })
+  const handles = new HandleSubsystem({ storage, clock, compute, configs, queues, append, ...hooks })
   const deduplicator = new Deduplicator({
     ...options,
+    unfinished: handles,
     forwarder,
     ...hooks,
   })
@@ -200,6 +205,7 @@ export function assembleBroker(given: BrokerOptions): AssembledBroker {
     compute: options.compute,
     configs,
     forwarder,
+    askIfOver: (groupId, topicId, job) => handles.watch(groupId, topicId, job, 0),
     rewriteBytesMin: options.bounds?.rewriteBytesMin,
     report: what => options.onReport?.(what),
     ...hooks,
@@ -229,6 +235,7 @@ export function assembleBroker(given: BrokerOptions): AssembledBroker {
     nodeQueues: queues,
     schedules,
     deduplicator,
+    handles,
     verifier,
     transactionalAppends: new TransactionalAppends({
       verifier,
@@ -300,6 +307,7 @@ export function assembleBroker(given: BrokerOptions): AssembledBroker {
     { handlers: linkHandlers(links), stop: () => links.stop() },
     schedules,
     queues,
+    handles,
     deduplicator.leader,
     relay,
     cluster,

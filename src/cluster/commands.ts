@@ -605,6 +605,7 @@ const namesByType = new Map<number, CommandName>(
 export function levelOf(command: Command): number {
   if (command.do === 'registerSchema' && command.guid) return schemaGuids
   if (enablesPriorities(command)) return jobOptions
+  if (keepsResults(command)) return jobOptions
   if (holdsRetention(command)) return jobs
   if (hasLink(command)) return links
   if ('replication' in command && command.replication?.flush === 'store') return diskless
@@ -619,23 +620,26 @@ export function levelOf(command: Command): number {
  * compacted ones that they never upload.
  */
 function isTieredTable(command: Command): boolean {
-  if (command.do !== 'createTopic' && command.do !== 'configureTopic') return false
-  const configOf = (name: string) => command.configs?.find(one => one.name === name)?.value.toLowerCase() ?? ''
+  const configOf = (name: string) => topicConfigIn(command, name)?.toLowerCase() ?? ''
   return configOf('remote.storage.enable') === 'true' && configOf('cleanup.policy').includes('compact')
 }
 
 /** Older releases would ignore the config, and delete unfinished jobs. */
-const holdsRetention = (command: Command) =>
-  (command.do === 'createTopic' || command.do === 'configureTopic') &&
-  command.configs?.some(({ name, value }) => name === 'tidelog.retention.share.groups' && value !== '') === true
+const holdsRetention = (command: Command) => Boolean(topicConfigIn(command, 'tidelog.retention.share.groups'))
 
 const enablesPriorities = (command: Command) =>
   (command.do === 'createTopic' || command.do === 'configureTopic') &&
   command.configs?.some(({ name, value }) => name === 'tidelog.share.priority.enable' && /true/i.test(value)) === true
 
-const hasLink = (command: Command) =>
-  (command.do === 'createTopic' || command.do === 'configureTopic') &&
-  command.configs?.some(({ name }) => name === linkStateConfig) === true
+/** Older releases would ignore the config, and finish jobs without storing their ends. */
+const keepsResults = (command: Command) => Number(topicConfigIn(command, 'tidelog.results.ms')) > 0
+
+const hasLink = (command: Command) => topicConfigIn(command, linkStateConfig) !== undefined
+
+function topicConfigIn(command: Command, name: string): string | undefined {
+  if (command.do !== 'createTopic' && command.do !== 'configureTopic') return undefined
+  return command.configs?.find(one => one.name === name)?.value
+}
 
 const hasAssignments = (command: Command) => 'assignments' in command && (command.assignments?.length ?? 0) > 0
 

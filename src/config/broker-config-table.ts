@@ -373,7 +373,7 @@ const otherConfigs = [
     type: 'int',
     default: '1000000',
     min: 0,
-    doc: 'The number of job ids that a node remembers for the partitions that it leads, at up to 52 bytes each. Jobs with further ids are refused.',
+    doc: 'The number of job ids that a node remembers for the partitions that it leads, at up to 52 bytes each. Jobs with further ids are refused. The same limit applies to its unfinished jobs that were added with `ifUnfinished`, and to the results of one topic, at up to 32 bytes each.',
   },
   {
     name: 'tidelog.io.uring',

@@ -78,6 +78,8 @@ test("a topic without overrides has Kafka's defaults", () => {
     localRetentionMs: -2,
     localRetentionBytes: -2,
     idWindowMs: 3_600_000,
+    keepResultsMs: 0,
+    acceptsResults: false,
     keptFor: [],
     allowsDelays: false,
     allowsPriorities: false,

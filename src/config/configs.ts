@@ -273,6 +273,8 @@ export function topicSettings(broker: BrokerConfigs, overrides: ReadonlyMap<stri
     isCopyingOff: text('remote.log.copy.disable').toLowerCase() === 'true',
     localRetentionMs: number('local.retention.ms'),
     localRetentionBytes: number('local.retention.bytes'),
+    keepResultsMs: number('tidelog.results.ms'),
+    acceptsResults: text('tidelog.results.accept').toLowerCase() === 'true',
     idWindowMs: number('tidelog.id.window.ms'),
     keptFor: listItems(text('tidelog.retention.share.groups')).filter(groupId => groupId !== ''),
     allowsDelays: text('tidelog.share.delay.enable').toLowerCase() === 'true',

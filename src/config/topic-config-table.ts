@@ -364,6 +364,21 @@ export const topicConfigTable = [
     doc: 'How long after a job with an id was added to a queue another job with that id is not stored.',
   },
   {
+    name: 'tidelog.results.accept',
+    type: 'boolean',
+    default: 'false',
+    synonyms: [],
+    doc: 'For a topic named `NAME.results`: whether the broker may keep the results of the jobs of `NAME` in it.',
+  },
+  {
+    name: 'tidelog.results.ms',
+    type: 'long',
+    default: '0',
+    min: 0,
+    synonyms: [],
+    doc: 'How long the results of jobs with ids are kept; 0 keeps none. They are in the topic `NAME.results`, whose retention must be as long.',
+  },
+  {
     name: 'tidelog.retention.share.groups',
     type: 'list',
     default: '',

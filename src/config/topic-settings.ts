@@ -56,6 +56,10 @@ export interface TopicSettings {
   readonly localRetentionBytes: number
   /** `tidelog.id.window.ms`: how long a job's id keeps other jobs with that id out. */
   readonly idWindowMs: number
+  /** `tidelog.results.ms` */
+  readonly keepResultsMs: number
+  /** `tidelog.results.accept` */
+  readonly acceptsResults: boolean
   /** `tidelog.retention.share.groups`: retention by time waits until these groups have finished a record. */
   readonly keptFor: readonly string[]
   /** `tidelog.share.delay.enable`: share groups honor the header `tidelog-deliver-after`. */

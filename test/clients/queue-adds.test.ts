@@ -40,6 +40,7 @@ describe('an add over HTTP', () => {
     assert.deepEqual(await post(broker, produce, { records: [{ value: 'other', id: 'order-17' }] }), {
       status: 200,
       records: [{ partition: 0, offset: 1 }],
+      stored: [false],
     })
     const taken = await post(broker, 'groups/g/take', { topic: 'jobs', max: 10 })
     assert.deepEqual(

@@ -48,6 +48,8 @@ const bodiesFor = ({ topic, queue, topicId = 'AAAAAAAAAAAAAAAAAAAAAQ', receipt =
   'POST /api/v1/groups/{name}/take': { topic: queue, waitMs: 10_000 },
   'POST /api/v1/groups/{name}/acknowledge': { topic: queue, acknowledgements: [{ receipt, type: 'accept' }] },
   'POST /api/v1/groups/{name}/retry': {},
+  'POST /api/v1/groups/{name}/job': { topic: queue, id: 'a' },
+  'POST /api/v1/groups/{name}/promote': { topic: queue, id: 'a' },
   'POST /api/v1/groups/{name}/cancel': { topic: queue, partition: 0, offset: 0 },
   'POST /api/v1/groups/{name}/jobs': { topic: queue, state: 'ready' },
   'POST /api/v1/groups/{name}/clear': { topic: queue },

@@ -90,6 +90,8 @@ export interface Taken {
    * count as a failed delivery.
    */
   readonly giveBack: () => void
+  /** Set if the topic keeps the results of jobs with ids. */
+  readonly keepsResults?: true
 }
 
 export interface TakenRecord extends KafkaRecord {
@@ -126,11 +128,17 @@ export interface Acknowledgement {
   readonly delayMs?: number
   /** With `release` or `reject`: why the job failed. It is cut to 2,048 bytes. */
   readonly error?: string
+  /** With `accept`. */
+  readonly result?: string
+  /** With `renew`. */
+  readonly progress?: string
 }
 
 export interface Acknowledged {
   /** After `renew`: how long the lock lasts from now. Otherwise 0. */
   readonly lockMs: number
+  /** Why the result or the progress was not kept. The acknowledgement holds all the same. */
+  readonly notStored?: string
 }
 
 export interface DescribedQueue {

@@ -10,7 +10,7 @@ import type { Clock } from '../../io/clock.ts'
 import type { Compute } from '../../io/compute.ts'
 import { addedBatches } from './added-batches.ts'
 import type { IdTable } from './id-table.ts'
-import { idKeyIn, type Mark, markIn } from './marks.ts'
+import { idKeyIn, type Mark, markIn, ruleIn } from './marks.ts'
 
 export interface AddCacheDeps {
   readonly storage: Storage
@@ -94,14 +94,6 @@ export class AddCache {
     return this.#deps.storage.topicById(this.partition.topicId)?.settings.link
   }
 
-  /** A batch that a link has copied was added at the source, so its mark names the source's topic. */
-  #markIn(batch: IndexedRecordBatch): Mark | null {
-    const link = this.#link
-    const isCopy = link !== undefined && batch.first < (link.ends.get(this.partition.index)?.offset ?? 0)
-    const first = batch.record(batch.first, true)
-    return markIn(this.partition.topicId, first) ?? (isCopy ? markIn(link.topicId, first) : null)
-  }
-
   /** Returns the batches of a request, none of which has a timestamp below `sinceMs`. */
   batchesOf(token: string, sinceMs: number): readonly StoredBatch[] | Promise<readonly StoredBatch[]> {
     const known = this.#remembered(token, sinceMs)
@@ -158,7 +150,7 @@ export class AddCache {
     const unknownOutcomes = this.#unknownOutcomes
     const found: StoredBatch[] = []
     for await (const batch of addedBatches(this, sinceMs)) {
-      const mark = this.#markIn(batch)
+      const mark = markOf(this.partition, this.#link, batch)
       if (mark === null) continue
       const stored = { base: batch.first, count: batch.end - batch.first, indexes: mark.indexes }
       if (mark.token === token) found.push(stored)
@@ -178,10 +170,10 @@ export class AddCache {
       if (unknownOutcomes === this.#unknownOutcomes) this.#idsReadTo = Math.max(this.#idsReadTo, offset)
     }
     for await (const batch of addedBatches(this, this.clock.nowMs() - (this.#windowMs ?? 0), this.#idsReadTo)) {
-      // An id counts only in a batch that was added here. Compaction may have removed the record with the mark.
-      const isOurs = batch.isSparse || this.#markIn(batch) !== null
+      const isOurs = hasOwnIds(this.partition, this.#link, batch)
       for (const offset of (isOurs ? batch.offsets() : null) ?? []) {
-        const key = idKeyIn(topicId, batch.record(offset, true))
+        const record = batch.record(offset, true)
+        const key = ruleIn(record) === undefined ? idKeyIn(topicId, record) : null
         if (key === null) continue
         if (!this.#deps.mayLoadId()) throw noCapacity()
         this.noteId(key, offset, batch.header.maxTimestamp)
@@ -191,6 +183,22 @@ export class AddCache {
     readTo(highWatermark)
     this.#unknownOutcomesOfIds = unknownOutcomes
   }
+}
+
+/** An id counts only in a batch that was added here. Compaction may have removed the record with the mark. */
+export function hasOwnIds(partition: PartitionStore, link: TopicLink | undefined, batch: IndexedRecordBatch): boolean {
+  return batch.isSparse || markOf(partition, link, batch) !== null
+}
+
+/** A batch that a link has copied was added at the source, so its mark names the source's topic. */
+function markOf(
+  { topicId, index }: PartitionStore,
+  link: TopicLink | undefined,
+  batch: IndexedRecordBatch,
+): Mark | null {
+  const isCopy = link !== undefined && batch.first < (link.ends.get(index)?.offset ?? 0)
+  const first = batch.record(batch.first, true)
+  return markIn(topicId, first) ?? (isCopy ? markIn(link.topicId, first) : null)
 }
 
 const noCapacity = () =>

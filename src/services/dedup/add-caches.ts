@@ -25,7 +25,7 @@ const generationMs = 64_000
 const tickMs = 1_000
 const shards = 256
 /** A node that takes over partitions loads their ids even beyond its limit, up to this multiple of it. */
-const takeoverFactor = 4
+export const takeoverFactor = 4
 /** How long a refusal stays in the health notes. */
 const notedMs = 60_000
 
@@ -91,6 +91,10 @@ export class AddCaches {
 
   get hasRefusedIds(): boolean {
     return this.#deps.clock.monotonicMs() - this.#refusedMs < notedMs
+  }
+
+  noteRefusal(): void {
+    this.#refusedMs = this.#deps.clock.monotonicMs()
   }
 
   hasCapacityFor(ids: number): boolean {

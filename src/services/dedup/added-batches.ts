@@ -1,11 +1,13 @@
 /** Reads the batches of a partition that may have been added once, from a time on. */
+
 import { TidelogError } from '../../base/errors.ts'
 import type { Offset } from '../../base/ids.ts'
 import { IndexedRecordBatch } from '../../broker/queues/queue-batch.ts'
 import type { PartitionStore } from '../../engine/api/storage.ts'
 import { type Clock, sleep } from '../../io/clock.ts'
 import type { Compute } from '../../io/compute.ts'
-import { batchHeaderBytes, readBatchHeader } from '../../wire/record-batch.ts'
+import type { Range } from '../../queues/types.ts'
+import { type BatchHeader, batchHeaderBytes, readBatchHeader } from '../../wire/record-batch.ts'
 
 export interface BatchSearch {
   readonly partition: PartitionStore
@@ -29,20 +31,26 @@ export async function* addedBatches(
   sinceMs: number,
   from = 0,
 ): AsyncGenerator<IndexedRecordBatch> {
-  const { partition, clock, compute, isCurrent } = search
-  let movedMs = clock.monotonicMs()
-  const pause = async (stall: string | null) => {
-    if (stall === null) movedMs = clock.monotonicMs()
-    else if (clock.monotonicMs() - movedMs > stallMsMax) throw unreadable(stall)
-    await sleep(clock, stall === null ? 0 : againMs)
-    if (!isCurrent()) throw unreadable('the leader has changed')
-  }
+  const { partition } = search
+  const pause = pauseOf(search)
   const appended = partition.logEndOffset
   while (partition.highWatermark < Math.min(appended, partition.logEndOffset)) await pause('they are not committed')
   const end = partition.highWatermark
-  let next = Math.max(from, (await partition.offsetNearTime(Math.max(sinceMs, 0))) ?? end)
-  for (;;) {
-    next = Math.max(next, partition.logStartOffset)
+  const start = Math.max(from, (await partition.offsetNearTime(Math.max(sinceMs, 0))) ?? end)
+  yield* batchesIn(search, { from: start, to: end }, header => header.producerId < 0 && header.maxTimestamp >= sinceMs)
+}
+
+/** Yields the wanted batches of a committed range, and maybe later ones. Each read begins where `nextWanted` says. */
+export async function* batchesIn(
+  search: BatchSearch,
+  { from, to: end }: Range,
+  isWanted: (header: BatchHeader) => boolean,
+  nextWanted = (offset: number) => offset,
+): AsyncGenerator<IndexedRecordBatch> {
+  const { partition, compute } = search
+  const pause = pauseOf(search)
+  for (let next = from; ; ) {
+    next = nextWanted(Math.max(next, partition.logStartOffset))
     if (next >= end) return
     const before = next
     const { error, records, release } = await partition.read({
@@ -59,12 +67,23 @@ export async function* addedBatches(
       const batch = new IndexedRecordBatch(header, bytes.subarray(at, at + header.bytes))
       at += header.bytes
       next = Math.max(next, batch.end)
-      if (header.producerId >= 0 || header.maxTimestamp < sinceMs) continue
+      if (!isWanted(header)) continue
       if (!batch.isAtHand) await batch.decompress(compute)
       yield batch
     }
     if (next < end)
       await pause(next > before ? null : `offset ${next} gives ${error === 'NONE' ? 'no records' : error}`)
+  }
+}
+
+/** Returns a function that lets other work run. `stall` says why the search has not moved since the last call. */
+function pauseOf({ clock, isCurrent }: BatchSearch) {
+  let movedMs = clock.monotonicMs()
+  return async (stall: string | null) => {
+    if (stall === null) movedMs = clock.monotonicMs()
+    else if (clock.monotonicMs() - movedMs > stallMsMax) throw unreadable(stall)
+    await sleep(clock, stall === null ? 0 : againMs)
+    if (!isCurrent()) throw unreadable('the leader has changed')
   }
 }
 

@@ -3,8 +3,10 @@
  * record to the same partition, whose leader (`leader.ts`) recognizes the request. So this node keeps no state, and
  * may itself send a batch again.
  */
+
 import { partitionOfKey } from '../../base/murmur2.ts'
-import { jobs } from '../../cluster/commands.ts'
+import { idRules } from '../../broker/queues/found-job.ts'
+import { jobOptions, jobs } from '../../cluster/commands.ts'
 import type { Feature } from '../../engine/api/features.ts'
 import { hasErrorAmong } from '../../engine/api/forward.ts'
 import type { Refused } from '../../engine/api/refusals.ts'
@@ -22,7 +24,7 @@ import {
   type RecordPlace,
 } from '../gateway/add-records.ts'
 import { aheadMsMax, DeduplicatingLeader, type DeduplicatingLeaderDeps, placeIn, respondMs } from './leader.ts'
-import { addHeader, idHeader, indexesText, markBytes, markedBatch, tokenOf } from './marks.ts'
+import { addHeader, idHeader, idProblem, indexesText, markBytes, markedBatch, ruleHeader, tokenOf } from './marks.ts'
 import { type AppendOnceRequest, appendOnceApi, type PlacesResponse } from './messages.ts'
 
 /** What all batches of a request have in common. */
@@ -35,7 +37,8 @@ interface Plan {
 }
 
 const deduplication: Feature = { level: jobs, name: 'Job ids' }
-const idBytesMax = 256
+/** Earlier releases would keep such an id taken for the topic's window. */
+const addsByRule: Feature = { level: jobOptions, name: 'Adds with ifUnfinished' }
 /** The size of a batch allows for this many digits for each record. */
 const indexMax = 999_999
 /** A first attempt that is older than this would make the leader read its log, only because a clock is wrong. */
@@ -72,15 +75,20 @@ export class Deduplicator implements Deduplicating {
   }
 
   isFor(records: readonly AddedRecord[], once: Once | undefined): boolean {
-    return (once !== undefined && this.#isSupported) || records.some(({ id }) => id !== undefined)
+    return (once !== undefined && this.#isSupported) || records.some(one => (one.id ?? one.ifUnfinished) !== undefined)
   }
 
-  async add(topic: Topic, records: readonly AddedRecord[], once: Once | undefined): Promise<AddedRecords> {
+  async add(
+    topic: Topic,
+    records: readonly AddedRecord[],
+    once: Once | undefined,
+    groupId?: string,
+  ): Promise<AddedRecords> {
     const { storage, clock, random } = this.#deps
     if (once === undefined) {
       this.#client ??= random.bytes(16).toString('base64url')
       const name = { client: this.#client, sequence: this.#sequence++, sinceMs: Math.floor(clock.nowMs()) }
-      return this.#add(topic, records, planOf(name, topic.partitions.length))
+      return this.#add(topic, records, planOf(name, topic.partitions.length), groupId)
     }
     // Another node may have told the client of partitions that this one does not know yet.
     if (once.partitions > topic.partitions.length && !(await storage.catchUp()))
@@ -91,38 +99,47 @@ export class Deduplicator implements Deduplicating {
     const isStale = !once.isRetry && (once.partitions !== partitions || ageMs > behindMsMax || ageMs < -aheadMsMax)
     // A topic has fewer partitions than a retry says only if it was created again, and then it has no earlier copy.
     const plan = planOf(once, Math.min(once.partitions, partitions) || partitions)
-    const added = isStale ? { places: [], refusal: stale } : await this.#add(current, records, plan)
+    const added = isStale ? { places: [], refusal: stale } : await this.#add(current, records, plan, groupId)
     const basis = { nowMs: Math.floor(clock.nowMs()), partitions, ...(clock.calendar && { hasTestClock: true }) }
-    return { places: added.places, refusal: added.refusal, basis }
+    return { ...added, basis }
   }
 
   get #isSupported(): boolean {
     return this.#deps.forwarder.isStandalone || this.#deps.storage.features.isSupported(deduplication)
   }
 
-  async #add(topic: Topic, given: readonly AddedRecord[], plan: Plan): Promise<AddedRecords> {
+  async #add(topic: Topic, given: readonly AddedRecord[], plan: Plan, groupId?: string): Promise<AddedRecords> {
     const nowMs = this.#deps.clock.nowMs()
     const refusal =
-      problemIn(given) ?? (this.#isSupported ? null : oldNodes) ?? (plan.sinceMs > nowMs + aheadMsMax ? early : null)
+      problemIn(given, groupId) ??
+      (this.#isSupported ? null : oldNodes) ??
+      (plan.sinceMs > nowMs + aheadMsMax ? early : null)
     if (refusal !== null) return { places: [], refusal }
-    // Of the records that share an id, only the first is sent.
-    const firstWith = new Map<string, number>()
+    const { features } = this.#deps.storage
+    const hasRules = groupId !== undefined && given.some(({ ifUnfinished }) => ifUnfinished !== undefined)
+    const outdated = hasRules && !features.has(addsByRule) ? await features.requireLevel(addsByRule) : null
+    if (outdated !== null) return { places: [], refusal: outdated }
+    // Of the records that share an id, only one is sent: the last that replaces, or else the first.
+    const chosen = new Map<string, number>()
+    given.forEach((record, at) => {
+      if (record.id !== undefined && (record.ifUnfinished === 'replace' || !chosen.has(nameOf(record))))
+        chosen.set(nameOf(record), at)
+    })
     const records: AddedRecord[] = []
     const indexes: number[] = []
     const sentAs = given.map((record, at) => {
-      const first = record.id === undefined ? undefined : firstWith.get(record.id)
-      if (first !== undefined) return first
-      if (record.id !== undefined) firstWith.set(record.id, records.length)
+      if (record.id !== undefined && chosen.get(nameOf(record)) !== at) return -1
       indexes.push(record.index ?? at)
-      return records.push(withId(record)) - 1
+      return records.push(withId(record, plan)) - 1
     })
+    const stored = new Map<number, boolean | undefined>()
     const writer: BatchWriter = {
       reservedBytes: markBytes,
       partitionFor: key => (key === null ? plan.keylessSlot % plan.partitions : partitionOfKey(key, plan.partitions)),
       write: async (partition, batch, members) => {
         const { token, sinceMs } = plan
         const mark = { token, indexes: indexesText(members.map(at => indexes[at] as number)) }
-        const hasIds = firstWith.size > 0 && members.some(at => records[at]?.id !== undefined)
+        const hasIds = chosen.size > 0 && members.some(at => records[at]?.id !== undefined)
         // A leader searches its log from `sinceMs`, so the batch must not be older, even if this node's clock is behind.
         const bytes = markedBatch(topic.id, batch, mark, Math.max(Math.floor(nowMs), sinceMs))
         const response = await this.#send({
@@ -133,16 +150,21 @@ export class Deduplicator implements Deduplicating {
           sinceMs,
           hasIds,
           batch: bytes,
+          groupId: hasRules && members.some(at => records[at]?.ifUnfinished !== undefined) ? groupId : null,
         })
         if (response === null) return leaderless
         const error = kafkaErrorName(response.errorCode)
         if (error !== 'NONE') return { error, message: response.message }
+        if (chosen.size > 0) for (const [i, at] of members.entries()) stored.set(at, !hasIds || response.stored[i])
         return { error, places: members.map((_, at) => placeIn(response, at) as RecordPlace) }
       },
     }
     const added = await addRecords(writer, topic, records, nowMs)
-    if (added.places.length === 0 || records.length === given.length) return added
-    return { ...added, places: sentAs.map(at => added.places[at] ?? null) }
+    if (added.places.length === 0 || chosen.size === 0) return added
+    const places = given.map(
+      (record, at) => added.places[sentAs[record.id === undefined ? at : chosen.get(nameOf(record))!]!] ?? null,
+    )
+    return { ...added, places, stored: sentAs.map(at => (at < 0 ? false : (stored.get(at) ?? null))) }
   }
 
   #send(request: AppendOnceRequest): Promise<PlacesResponse | null> {
@@ -164,28 +186,39 @@ function planOf({ client, sequence, sinceMs }: Omit<Once, 'partitions' | 'isRetr
   return { token: tokenOf(`${client} ${sequence}`), sinceMs, partitions, keylessSlot }
 }
 
-function problemIn(records: readonly AddedRecord[]): Refused | null {
+/** The window and the queue decide independently whether an id is taken. */
+const nameOf = ({ id, ifUnfinished }: AddedRecord) => `${ifUnfinished === undefined ? 'w' : 'q'}${id}`
+
+function problemIn(records: readonly AddedRecord[], groupId: string | undefined): Refused | null {
   let last = -1
   for (let at = 0; at < records.length; at++) {
-    const { id, index = at, timestampMs } = records[at] as AddedRecord
+    const { id, index = at, timestampMs, ifUnfinished } = records[at] as AddedRecord
     if (index <= last || index > indexMax) return invalid(`The indexes of the records must ascend, up to ${indexMax}.`)
     last = index
     // The leader finds earlier copies by their timestamps.
     if (timestampMs !== undefined) return invalid('timestampMs cannot be given in a request with once or with an id.')
-    const bytes = id === undefined ? 1 : Buffer.byteLength(id)
-    if (bytes < 1 || bytes > idBytesMax)
-      return invalid(`An id must have 1 to ${idBytesMax} bytes, and this one has ${bytes}.`)
-    if (id?.isWellFormed() === false) return invalid('An id has half of a surrogate pair, which UTF-8 cannot store.')
+    const problem = id === undefined ? null : idProblem(id)
+    if (problem !== null) return invalid(problem)
+    if (ifUnfinished === undefined) continue
+    if (!idRules.includes(ifUnfinished)) return invalid(`ifUnfinished must be ${idRules.join(' or ')}.`)
+    if (id === undefined || groupId === undefined)
+      return invalid("ifUnfinished needs the job's id and the queue's group.")
   }
   return null
 }
 
 /** Drops the headers that a program has copied from another job, so that the new job does not inherit its id. */
-function withId(record: AddedRecord): AddedRecord {
-  const { id, headers = [] } = record
+function withId(record: AddedRecord, plan: Plan): AddedRecord {
+  const { id, ifUnfinished, headers = [] } = record
   if (id === undefined && !headers.some(isReserved)) return record
   const others = headers.filter(header => !isReserved(header))
-  return { ...record, headers: id === undefined ? others : [...others, [idHeader, Buffer.from(id)]] }
+  if (id === undefined) return { ...record, headers: others }
+  const bytes = Buffer.from(id)
+  if (ifUnfinished === undefined) return { ...record, headers: [...others, [idHeader, bytes]] }
+  // In one partition, offsets show which job of an id is the newest.
+  const partition = record.partition ?? partitionOfKey(record.key ?? bytes, plan.partitions)
+  return { ...record, partition, headers: [...others, [idHeader, bytes], [ruleHeader, Buffer.from(ifUnfinished)]] }
 }
 
-const isReserved = ([name]: readonly [string, unknown]) => name === idHeader || name === addHeader
+const isReserved = ([name]: readonly [string, unknown]) =>
+  name === idHeader || name === addHeader || name === ruleHeader

@@ -132,7 +132,7 @@ export class IdTable {
   }
 }
 
-const wordAt = (key: string, at: number) =>
+export const wordAt = (key: string, at: number) =>
   (key.charCodeAt(at) |
     (key.charCodeAt(at + 1) << 8) |
     (key.charCodeAt(at + 2) << 16) |

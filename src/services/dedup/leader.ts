@@ -6,10 +6,15 @@
  * A claim lasts until the append has ended, so a second attempt waits for the first, and learns only durable places.
  * Two leaders that want the same id have both claimed it before they ask, so at least one of them sees the other's
  * claim. The leader of the lower partition then waits, and the other yields and starts again.
+ *
+ * A record with `ifUnfinished` asks the group's queue instead of the window (decision 104). A replacement cancels only
+ * after its own append is durable, and only jobs that are certainly older, so no crash and no race loses the newest.
  */
+
 import { isClosed } from '../../base/errors.ts'
 import { withinBudget } from '../../base/memory-budget.ts'
 import { ropeOf } from '../../base/rope.ts'
+import type { IdRule } from '../../broker/queues/found-job.ts'
 import { appendBatch, rulesOf } from '../../broker/records/append.ts'
 import { type Handler, internalHandler } from '../../broker/request/handler.ts'
 import { within } from '../../engine/api/deadline.ts'
@@ -27,8 +32,7 @@ import { type KafkaRecord, readRecords } from '../../wire/records.ts'
 import type { RecordPlace } from '../gateway/add-records.ts'
 import type { AddCache } from './add-cache.ts'
 import { AddCaches, type AddCachesDeps } from './add-caches.ts'
-import { idKeyBytes } from './id-table.ts'
-import { idKeyIn, indexesIn, indexesText, markedBatch } from './marks.ts'
+import { idKeyIn, idKeysIn, indexesIn, indexesText, markedBatch, ruleIn } from './marks.ts'
 import {
   type AppendOnceRequest,
   appendOnceApi,
@@ -36,9 +40,11 @@ import {
   findAddedApi,
   type PlacesResponse,
 } from './messages.ts'
+import type { UnfinishedJobs } from './unfinished-jobs.ts'
 
 export interface DeduplicatingLeaderDeps extends AddCachesDeps, FaultHooks {
   readonly forwarder: RequestForwarder
+  readonly unfinished: UnfinishedJobs
 }
 
 interface Claim {
@@ -51,7 +57,10 @@ interface Attempt {
   readonly request: AppendOnceRequest
   readonly indexes: readonly number[]
   readonly idKeys: readonly (string | null)[]
+  readonly rules: readonly (IdRule | undefined)[]
   readonly places: (RecordPlace | null)[]
+  /** False where the place is that of another job with the id. */
+  readonly stored: boolean[]
 }
 
 /** How far a request's time may be ahead of the clock of the node that accepts it. */
@@ -75,6 +84,7 @@ export class DeduplicatingLeader {
   #pendingBytes = 0
   /** The ids of the appends in flight, which count towards the limit. */
   #pendingIds = 0
+  #pendingUnfinished = 0
 
   constructor(deps: DeduplicatingLeaderDeps) {
     this.#deps = deps
@@ -101,8 +111,17 @@ export class DeduplicatingLeader {
     return this.#bounded(request.batch, async () => {
       const { topicId, batch, hasIds } = request
       const indexes = indexesIn(request.indexes, readBatchHeader(batch).recordCount)
-      const idKeys = hasIds ? recordsOf(batch).map(record => idKeyIn(topicId, record)) : []
-      const attempt = { request, indexes, idKeys, places: indexes.map(() => null) }
+      const records = hasIds ? recordsOf(batch) : []
+      const idKeys = records.map(record => idKeyIn(topicId, record))
+      const rules = request.groupId === null ? [] : records.map(ruleIn)
+      const attempt = {
+        request,
+        indexes,
+        idKeys,
+        rules,
+        places: indexes.map(() => null),
+        stored: records.map(() => true),
+      }
       for (;;) {
         const response = await this.#claiming(attempt)
         if (response.errorCode !== mustYield.errorCode) return response
@@ -148,7 +167,7 @@ export class DeduplicatingLeader {
   }
 
   async #appendClaimed(attempt: Attempt, claim: Claim): Promise<PlacesResponse> {
-    const { request, indexes, idKeys, places } = attempt
+    const { request, indexes, idKeys, rules, places, stored } = attempt
     const { topicId, partition, token } = request
     const cache = this.#caches.of(topicId, partition)
     if (cache === null) return notLeader
@@ -165,14 +184,47 @@ export class DeduplicatingLeader {
       const keys = Buffer.from(idKeys.join(''), 'latin1')
       for (const response of await this.#findEverywhere(request, keys, claim)) {
         if (response.errorCode !== kafkaErrors.NONE) return response
-        for (const [i, at] of open.entries()) places[at] ??= placeIn(response, i)
+        for (const [i, at] of open.entries()) if (rules[at] === undefined) keepOut(attempt, at, placeIn(response, i))
       }
     }
+    if (request.groupId !== null) return this.#appendByRules(attempt, cache, request.groupId)
     const refusal = places.includes(null) ? await this.#appendMissing(attempt, cache) : null
-    return refusal ?? responseOf(places)
+    return refusal ?? responseOf(places, stored)
   }
 
-  async #appendMissing({ request, indexes, idKeys, places }: Attempt, cache: AddCache) {
+  /** If a record is missing, the search of all partitions has waited for rival claims and for appends in doubt. */
+  async #appendByRules(attempt: Attempt, cache: AddCache, groupId: string): Promise<PlacesResponse> {
+    const { unfinished } = this.#deps
+    const { request, idKeys, rules, places, stored } = attempt
+    const asked = [...rules.keys()].filter(at => rules[at] !== undefined)
+    const found = await unfinished.find(
+      groupId,
+      request.topicId,
+      asked.map(at => idKeys[at] as string),
+    )
+    if (found.error !== 'NONE') return refused(found.error, found.message)
+    const older: RecordPlace[] = []
+    for (const job of found.jobs) {
+      const at = asked[job.at] as number
+      const own = places[at] ?? null
+      if (rules[at] === 'skip') keepOut(attempt, at, job)
+      // If an earlier attempt has stored the record, only its own partition shows which jobs came before it.
+      else if (own === null || (job.partition === own.partition && job.offset < own.offset)) older.push(job)
+    }
+    const more = Math.max(asked.filter(at => places[at] === null).length - older.length, 0)
+    if (more > 0 && !unfinished.indexes.hasCapacityFor(this.#pendingUnfinished + more)) return this.#tooManyUnfinished()
+    this.#pendingUnfinished += more
+    try {
+      const refusal = places.includes(null) ? await this.#appendMissing(attempt, cache) : null
+      if (refusal !== null) return refusal
+    } finally {
+      this.#pendingUnfinished -= more
+    }
+    const uncancelled = await unfinished.cancel(groupId, request.topicId, older)
+    return uncancelled === null ? responseOf(places, stored) : refused(uncancelled.error, uncancelled.message)
+  }
+
+  async #appendMissing({ request, indexes, idKeys, rules: idRules, places }: Attempt, cache: AddCache) {
     const { storage, clock } = this.#deps
     const { topicId, token } = request
     const { partition } = cache
@@ -180,7 +232,8 @@ export class DeduplicatingLeader {
     // What the search found holds only while no other leader has written.
     if (topic === undefined || !cache.isCurrent()) return notLeader
     const missing = places.map((_, at) => at).filter(at => places[at] === null)
-    const newIds = idKeys.length === 0 ? 0 : missing.filter(at => idKeys[at] !== null).length
+    const newIds =
+      idKeys.length === 0 ? 0 : missing.filter(at => idKeys[at] !== null && idRules[at] === undefined).length
     if (newIds > 0 && !this.#caches.hasCapacityFor(this.#pendingIds + newIds)) return this.#tooManyIds(topic)
     const { maxTimestamp } = readBatchHeader(request.batch)
     const isWhole = missing.length === places.length
@@ -199,9 +252,11 @@ export class DeduplicatingLeader {
     for (let i = 0; i < missing.length; i++) {
       const at = missing[i] as number
       places[at] = { partition: partition.index, offset: base + i }
-      const key = newIds === 0 ? null : idKeys[at]
+      const key = newIds === 0 || idRules[at] !== undefined ? null : idKeys[at]
       if (key != null) cache.noteId(key, base + i, timestampMs)
     }
+    const keys = isWhole || idKeys.length === 0 ? idKeys : missing.map(at => idKeys[at] ?? null)
+    if (cache.isCurrent()) this.#deps.unfinished.indexes.noteAppend(partition, base, missing.length, keys)
     return null
   }
 
@@ -232,8 +287,7 @@ export class DeduplicatingLeader {
     const { topicId, idKeys, asker } = request
     const caches = request.partitions.map(index => this.#caches.of(topicId, index))
     if (!caches.every(cache => cache !== null)) return notLeader
-    const keyAt = (i: number) => idKeys.toString('latin1', i * idKeyBytes, (i + 1) * idKeyBytes)
-    const keys = Array.from({ length: idKeys.length / idKeyBytes }, (_, i) => keyAt(i))
+    const keys = idKeysIn(idKeys)
     for (const key of keys) {
       const rival = this.#claims.get(key)
       if (rival === undefined || rival === own) continue
@@ -262,6 +316,12 @@ export class DeduplicatingLeader {
     )
   }
 
+  #tooManyUnfinished(): PlacesResponse {
+    this.#caches.noteRefusal()
+    const limit = `Node ${this.#deps.storage.nodeId} has at most ${this.#caches.idsMax} unfinished jobs with ids (tidelog.ids.max)`
+    return refused('POLICY_VIOLATION', `${limit}. Wait until some finish, or raise that limit.`)
+  }
+
   /** An add is never stored twice, so the sender may retry more errors than usual, at the next leader if this one stops. */
   #failure(error: unknown): PlacesResponse {
     if (isClosed(error)) return notLeader
@@ -271,6 +331,13 @@ export class DeduplicatingLeader {
     const refusal = refusalFor(error, 'add', this.#deps)
     return refused(refusal.error, refusal.message)
   }
+}
+
+/** Gives a record that has no place yet that of another job with its id. */
+function keepOut({ places, stored }: Attempt, at: number, other: RecordPlace | null): void {
+  if (other === null || places[at] !== null) return
+  places[at] = other
+  stored[at] = false
 }
 
 const recordsOf = (batch: Buffer) => readRecords(readBatchHeader(batch), ropeOf(batch.subarray(batchHeaderBytes)))
@@ -283,11 +350,12 @@ function draftsAt(batch: Buffer, positions: readonly number[]) {
   })
 }
 
-const responseOf = (places: readonly (RecordPlace | null)[]): PlacesResponse => ({
+const responseOf = (places: readonly (RecordPlace | null)[], stored: readonly boolean[] = []): PlacesResponse => ({
   errorCode: kafkaErrors.NONE,
   message: '',
   partitions: places.map(place => place?.partition ?? -1),
   offsets: places.map(place => place?.offset ?? -1),
+  stored,
 })
 
 export function placeIn({ partitions, offsets }: PlacesResponse, at: number): RecordPlace | null {

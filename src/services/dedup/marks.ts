@@ -2,7 +2,9 @@
  * The record headers by which a leader recognizes, in its log, what was added before (docs/formats/added-records.md).
  * The first record of a batch names the request that the batch came from, and each record may have its user's id.
  */
+
 import type { TopicId } from '../../base/ids.ts'
+import { type IdRule, idRules } from '../../broker/queues/found-job.ts'
 import { digestOf } from '../../security/digest.ts'
 import { buildBatch } from '../../wire/build-batch.ts'
 import type { KafkaRecord } from '../../wire/records.ts'
@@ -11,6 +13,9 @@ import { idKeyBytes } from './id-table.ts'
 
 export const addHeader = 'tidelog-add'
 export const idHeader = 'tidelog-id'
+/** With this header, the id is taken while the job is unfinished, and not for the topic's window. */
+export const ruleHeader = 'tidelog-if-unfinished'
+const idBytesMax = 256
 /** An upper bound on the size of `addHeader`, apart from a few bytes for each record. */
 export const markBytes = 64
 
@@ -39,8 +44,32 @@ export function markIn(topicId: TopicId, first: KafkaRecord | null): Mark | null
 
 /** Returns the key in the `IdTable` of the record's id, or null if it has none. */
 export function idKeyIn(topicId: TopicId, record: KafkaRecord | null): string | null {
-  const id = record?.headers.findLast(({ key }) => key === idHeader)?.value
-  return id == null ? null : digestOf(`${topicId} ${id.toString('latin1')}`, 'binary', idKeyBytes)
+  const id = idIn(record)
+  return id === null ? null : idKeyOf(topicId, id)
+}
+
+export const idIn = (record: KafkaRecord | null): Buffer | null =>
+  record?.headers.findLast(({ key }) => key === idHeader)?.value ?? null
+
+export const idKeyOf = (topicId: TopicId, id: Buffer): string =>
+  digestOf(`${topicId} ${id.toString('latin1')}`, 'binary', idKeyBytes)
+
+/** Splits the keys that a request has one after another. */
+export function idKeysIn(bytes: Buffer): string[] {
+  return Array.from({ length: bytes.length / idKeyBytes }, (_, i) =>
+    bytes.toString('latin1', i * idKeyBytes, (i + 1) * idKeyBytes),
+  )
+}
+
+export function ruleIn(record: KafkaRecord | null): IdRule | undefined {
+  const text = record?.headers.findLast(({ key }) => key === ruleHeader)?.value?.toString()
+  return idRules.find(rule => rule === text)
+}
+
+export function idProblem(id: string): string | null {
+  const bytes = Buffer.byteLength(id)
+  if (bytes < 1 || bytes > idBytesMax) return `An id must have 1 to ${idBytesMax} bytes, and this one has ${bytes}.`
+  return id.isWellFormed() ? null : 'An id has half of a surrogate pair, which UTF-8 cannot store.'
 }
 
 export function indexesText(ascending: readonly number[]): string {

@@ -2,10 +2,27 @@
 
 import { nodeApi } from '../../engine/api/peer-api.ts'
 import { outcome } from '../../engine/api/refusals.ts'
-import { array, type Body, bool, bytes, int32, int64, string, uuid } from '../../wire/messages/schema.ts'
+import {
+  array,
+  type Body,
+  bool,
+  bytes,
+  int32,
+  int64,
+  nullableString,
+  string,
+  tagged,
+  uuid,
+} from '../../wire/messages/schema.ts'
 
 /** The partition and offset of each record or key that the request had. Both are -1 for one that is not stored. */
-const places = { ...outcome, partitions: array(int32), offsets: array(int64) }
+const places = {
+  ...outcome,
+  partitions: array(int32),
+  offsets: array(int64),
+  /** For a batch with ids, whether each place has the request's own record. Release 0.4.0 leaves it empty. */
+  stored: tagged(0, 0, array(bool), []),
+}
 
 /** Appends those records of a marked batch that are not in the log yet. */
 export const appendOnceApi = nodeApi(
@@ -20,6 +37,8 @@ export const appendOnceApi = nodeApi(
     indexes: string,
     hasIds: bool,
     batch: bytes,
+    /** Set if a record has `ifUnfinished`. */
+    groupId: tagged(0, 0, nullableString, null),
   },
   places,
 )

@@ -4,12 +4,13 @@
  * the rest preserves their order.
  */
 
+import type { IdRule } from '../../broker/queues/found-job.ts'
+import { type JobOptions, withJobOptions } from '../../broker/queues/job-options.ts'
 import { delayHeader } from '../../broker/queues/queue-reader.ts'
 import { delayAdvice, outlasts } from '../../broker/queues/retention.ts'
 import type { Done, Refused } from '../../engine/api/refusals.ts'
 import type { Topic } from '../../engine/api/storage.ts'
 import { batchHeaderBytes } from '../../wire/record-batch.ts'
-import { type JobOptions, withJobOptions } from './job-options.ts'
 import type { NewRecord, Produced } from './new-records.ts'
 
 export interface AddedRecord extends NewRecord, JobOptions {
@@ -21,6 +22,8 @@ export interface AddedRecord extends NewRecord, JobOptions {
   readonly atMs?: number | undefined
   /** The record is not stored if the topic has one with this id within its window. */
   readonly id?: string | undefined
+  /** With this, the group's unfinished jobs with the id count instead of the window. */
+  readonly ifUnfinished?: IdRule | undefined
   /** In a retry that leaves records out: the record's position in the first attempt. */
   readonly index?: number | undefined
 }
@@ -38,6 +41,8 @@ export interface AddedRecords {
   readonly places: readonly (RecordPlace | null)[]
   readonly refusal: Refused | null
   readonly basis?: Basis
+  /** If a record has an id: false where the place is that of another job with the id, and null if that is unknown. */
+  readonly stored?: readonly (boolean | null)[]
 }
 
 /** How a client names a request. Only `isRetry` differs between its attempts. */
@@ -63,7 +68,7 @@ export interface Basis {
 export interface Deduplicating {
   /** Whether the records go through `add`. While a node runs an earlier release, `once` is ignored. */
   isFor(records: readonly AddedRecord[], once: Once | undefined): boolean
-  add(topic: Topic, records: readonly AddedRecord[], once: Once | undefined): Promise<AddedRecords>
+  add(topic: Topic, records: readonly AddedRecord[], once: Once | undefined, groupId?: string): Promise<AddedRecords>
 }
 
 export interface BatchWriter {

@@ -6,6 +6,7 @@
  * Errors are returned, not thrown: each result has NONE, or a Kafka error name with a message. A rejected promise means
  * an invariant violation or a disk failure, and the process stops.
  */
+
 import type { NodeId, Offset, TopicId } from '../../base/ids.ts'
 import { partitionOfKey } from '../../base/murmur2.ts'
 import { outsideTenantHint } from '../../broker/access/acl-authorizer.ts'
@@ -16,6 +17,8 @@ import {
   clusterResource,
   topicRules,
 } from '../../broker/access/api-permissions.ts'
+import { refuseQueueGroup } from '../../broker/queues/group-ids.ts'
+import { admitJobOptions } from '../../broker/queues/job-options.ts'
 import type { QueueServiceDeps, QueueSubsystem } from '../../broker/queues/node-queues.ts'
 import { refuseTopic } from '../../broker/records/append.ts'
 import { decodeRecords } from '../../broker/records/decode-records.ts'
@@ -44,7 +47,7 @@ import {
   plainWriter,
 } from './add-records.ts'
 import { describeGroup } from './group-view.ts'
-import { admitJobOptions } from './job-options.ts'
+import type { JobHandles } from './job-handles.ts'
 import type { PartitionView } from './leader-offsets.ts'
 import type { NewRecord, Produced } from './new-records.ts'
 import { commitOffset, committedOffsets, marksOf, offsetAt } from './offsets.ts'
@@ -61,6 +64,7 @@ export interface GatewayDeps extends BrokerDeps, FaultHooks {
   readonly routing: Routing
   readonly nodeQueues: Pick<QueueSubsystem, 'service'>
   readonly deduplicator: Deduplicating
+  readonly handles: JobHandles
   readonly schedules: Pick<ScheduleSubsystem, 'serviceFor'>
 }
 
@@ -123,6 +127,11 @@ export class Gateway {
   /** For `queuesOf`, which checks this caller's ACLs. */
   get queueDeps(): QueueServiceDeps {
     return this.#deps.nodeQueues.service
+  }
+
+  /** For `queuesOf` too. */
+  get handles(): JobHandles {
+    return this.#deps.handles
   }
 
   /** The schedules of topics, subject to this caller's ACLs. */
@@ -284,9 +293,9 @@ export class Gateway {
 
   /**
    * Appends records that may belong to several partitions and may have delivery delays; see `add-records.ts`. With
-   * `once` or with ids, none is stored twice.
+   * `once` or with ids, none is stored twice. `groupId` is for the records with `ifUnfinished`.
    */
-  async addRecords(topic: string, given: readonly AddedRecord[], once?: Once): Promise<AddedRecords> {
+  async addRecords(topic: string, given: readonly AddedRecord[], once?: Once, groupId?: string): Promise<AddedRecords> {
     const { deduplicator, clock } = this.#deps
     // Check the same permission for known and unknown topics, so that a refusal does not reveal whether a topic exists.
     const find = () => this.#topic(accessRules.produce, topic)
@@ -294,6 +303,8 @@ export class Gateway {
       ? find()
       : await this.#attempt('produce', async () => (await this.#refuseUnsure(topic)) ?? find())
     if (found.error !== 'NONE') return { places: [], refusal: found }
+    const refusal = groupId === undefined ? null : this.#refuseRules(groupId, topic, given)
+    if (refusal !== null) return { places: [], refusal }
     const admitting = admitJobOptions(this.#deps.storage, found.topic, given)
     const unfit = admitting instanceof Promise ? await admitting.catch(error => this.#failed('add', error)) : admitting
     if (unfit !== null) return { places: [], refusal: unfit }
@@ -301,8 +312,15 @@ export class Gateway {
     if (!deduplicator.isFor(records, once))
       return addRecords(plainWriter(this, found.topic), found.topic, records, clock.nowMs())
     return deduplicator
-      .add(found.topic, records, once)
+      .add(found.topic, records, once, groupId)
       .catch(error => ({ places: [], refusal: this.#failed('add', error) }))
+  }
+
+  /** A skipped job reveals the state of the queue, and a replacement cancels jobs. */
+  #refuseRules(groupId: string, topic: string, records: readonly AddedRecord[]): Refused | null {
+    if (records.every(({ ifUnfinished }) => ifUnfinished !== 'replace'))
+      return refuseQueueGroup(this, accessRules.describeGroups, groupId)
+    return refuseQueueGroup(this, accessRules.offsetCommit, groupId) ?? this.refusal(topicRules.read, topic)
   }
 
   /** Reads records from an offset. If there are none yet, waits up to `waitMs` for some, and may return none. */

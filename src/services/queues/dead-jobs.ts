@@ -2,16 +2,19 @@
  * Lists a queue's dead jobs (those sent to the dead-letter topic) that a retry request would requeue. The list starts
  * where the last retry ended, oldest first.
  */
+
 import type { Offset } from '../../base/ids.ts'
 import { accessRules, topicRules } from '../../broker/access/api-permissions.ts'
 import { type JobAddress, type JobPlace, placeIn, type Retried } from '../../broker/queues/api.ts'
 import { addressOf, causeOf, type LetterAddress, outdatedAmong } from '../../broker/queues/dead-letters.ts'
 import { excerptOf } from '../../broker/queues/excerpts.ts'
+import type { JobHandle } from '../../broker/queues/found-job.ts'
 import type { RequestContext } from '../../broker/request/context.ts'
 import { retryGroupPrefix } from '../../coordinator/groups/model/internal-groups.ts'
 import { groupConfigOf } from '../../engine/api/group-configs.ts'
 import type { Done } from '../../engine/api/refusals.ts'
 import type { KafkaRecord } from '../../wire/records.ts'
+import { idIn } from '../dedup/marks.ts'
 import { locate } from '../gateway/admin/targets.ts'
 import type { DeadJob, DeadJobs } from '../gateway/admin/types.ts'
 import type { Gateway } from '../gateway/gateway.ts'
@@ -36,7 +39,7 @@ export interface DeadPage {
   /** Position of the first dead letter that the previous page did not scan. */
   readonly resumeAt: DeadJob['letter'] | null
   /** Lists only the letters of the jobs for which this holds. */
-  readonly only?: (job: LetterAddress) => boolean
+  readonly only?: (job: LetterAddress, letter: KafkaRecord) => boolean
 }
 
 /**
@@ -78,7 +81,7 @@ export async function deadJobs(
       if (retried !== null && retried.error !== 'NONE') return retried
       for (const letter of read.records) {
         const address = retried?.offsets.has(letter.offset) === true ? null : addressOf(letter)
-        if (address === null || !only(address) || !isDead(address)) continue
+        if (address === null || !only(address, letter) || !isDead(address)) continue
         if (refusalOf(context, topicRules.describe, address.topic) !== null) continue
         if (jobs.push(jobOf(letter, partition, address)) < limit) continue
         from = letter.offset + 1
@@ -148,24 +151,29 @@ function jobOf(letter: KafkaRecord, letterPartition: number, { topic, partition,
 /** How long the search for a job's dead letter may take. */
 const searchMsMax = 10_000
 
-/** Retries one dead job. Without `letter`, it searches the list of dead jobs for it. */
+/** Retries one dead job. Without `letter`, it searches the list of dead jobs for it, or for the last with the id to die. */
 export async function retryDeadJob(
   context: RequestContext,
   caller: Caller,
   groupId: string,
-  { job, letter }: { readonly job: JobAddress; readonly letter: JobPlace | undefined },
+  { job, letter }: { readonly job: JobAddress | JobHandle; readonly letter: JobPlace | undefined },
 ): Promise<Done<Retried>> {
   const refusal =
     refusalOf(context, accessRules.offsetCommit, groupId) ?? refusalOf(context, topicRules.read, job.topic)
   if (refusal !== null) return refusal
-  if (letter !== undefined) return caller.queues.retryOne(groupId, job, letter)
+  if (letter !== undefined && !('id' in job)) return caller.queues.retryOne(groupId, job, letter)
   const { clock } = context.deps
-  const only = (address: LetterAddress) => isLetterOf(job, address)
+  const only = (address: LetterAddress, record: KafkaRecord) =>
+    'id' in job ? address.topic === job.topic && idIn(record)?.toString() === job.id : isLetterOf(job, address)
+  const limit = 'id' in job ? recordsPerRead : 1
+  let found: DeadJob | undefined
   let resumeAt: JobPlace | null = null
   for (const untilMs = clock.monotonicMs() + searchMsMax; clock.monotonicMs() < untilMs; ) {
-    const page: Done<DeadJobs> = await deadJobs(context, caller, groupId, { limit: 1, resumeAt, only })
+    const page: Done<DeadJobs> = await deadJobs(context, caller, groupId, { limit, resumeAt, only })
     if (page.error !== 'NONE') return page
-    if (page.jobs[0] !== undefined) return caller.queues.retryOne(groupId, job, page.jobs[0].letter)
+    for (const one of page.jobs) if (found === undefined || one.diedAtMs >= found.diedAtMs) found = one
+    if (found !== undefined && (limit === 1 || page.next === null))
+      return caller.queues.retryOne(groupId, found, found.letter)
     if (page.next === null) return { ...done, retried: 0, skipped: 0 }
     resumeAt = placeIn(page.next)
   }

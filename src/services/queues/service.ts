@@ -28,6 +28,8 @@ import {
 import type { QueueTotals } from '../../broker/queues/counts.ts'
 import { totalsOf } from '../../broker/queues/counts.ts'
 import type { Excerpt } from '../../broker/queues/excerpts.ts'
+import type { JobHandle } from '../../broker/queues/found-job.ts'
+import { refuseQueueGroup } from '../../broker/queues/group-ids.ts'
 import { errorText } from '../../broker/queues/job-errors.ts'
 import { byLeader, type QueueLeaderRouter } from '../../broker/queues/leader-router.ts'
 import {
@@ -52,6 +54,9 @@ import { sleep } from '../../io/clock.ts'
 import { type KafkaErrorName, kafkaErrorName } from '../../wire/kafka-errors.ts'
 import type { DeadJobs } from '../gateway/admin/types.ts'
 import type { Gateway } from '../gateway/gateway.ts'
+import type { Found } from '../gateway/job-handles.ts'
+import { needsReport } from '../handles/node-handles.ts'
+import { changeJob, findJob, type Promoted, promoteJob, retryIfDead } from './by-id.ts'
 import type { DeadPage } from './dead-jobs.ts'
 import { deadJobs, retryDeadJob } from './dead-jobs.ts'
 import { clearQueue, isOlderList, pageOfJobs } from './many-jobs.ts'
@@ -64,7 +69,6 @@ const bytesMaxDefault = 1 << 20
 const bytesMaxMax = 16 << 20
 const waitMsMax = 2 ** 31 - 1
 const jobsPerPageMax = 1_000
-const groupIdCharsMax = 1_000
 const partitionsPerRequestMax = 1_000
 
 /** How long the creation of a queue waits for the leaders of a new topic. */
@@ -124,12 +128,31 @@ export class QueueService {
   }
 
   /** Like `cancelJob`, for a client that may have left out the group, and so names the wrong one. */
-  cancel(groupId: string, { topic, ...job }: JobAddress): Promise<Done<Cancelled>> {
+  cancel(groupId: string, job: JobAddress | JobHandle): Promise<Done<Cancelled>> {
     return this.#gateway.withContext(
       'cancelJob',
       async ({ deps }) =>
-        (await refuseWrongGroup(this.#gateway, deps, groupId, topic)) ?? this.#cancel(groupId, topic, job),
+        (await refuseWrongGroup(this.#gateway, deps, groupId, job.topic)) ??
+        changeJob(this.#gateway, groupId, job, place => this.#cancel(groupId, job.topic, place)),
     )
+  }
+
+  /** Ends a waiting job's delay or backoff. Resolves when that is durable. Needs READ on the group and on the topic. */
+  promote(groupId: string, job: JobAddress | JobHandle): Promise<Promoted> {
+    const promote = async (place: JobPlace) =>
+      isPlace(place) ? promoteJob(this.#gateway, groupId, job.topic, place) : noPlace
+    return changeJob(this.#gateway, groupId, job, promote).catch(this.#deps.failed)
+  }
+
+  /** Finds a job by its id, after waiting up to `waitMs` for its end. Needs DESCRIBE on the group and READ on the topic. */
+  async job(
+    groupId: string,
+    asked: JobHandle & { readonly waitMs?: number | undefined },
+    signal?: AbortSignal,
+  ): Promise<Found> {
+    const found = await findJob(this.#gateway, groupId, asked, asked.waitMs, signal).catch(this.#deps.failed)
+    this.#gateway.charge('consumer_byte_rate', JSON.stringify(found).length)
+    return found
   }
 
   pause(groupId: string): Promise<Done> {
@@ -193,13 +216,14 @@ export class QueueService {
    */
   retry(
     groupId: string,
-    { job, letter }: { readonly job?: JobAddress; readonly letter?: JobPlace | undefined } = {},
+    { job, letter }: { readonly job?: JobAddress | JobHandle; readonly letter?: JobPlace | undefined } = {},
   ): Promise<Done<Retried>> {
     if (job === undefined) return this.#retry(groupId, null).catch(this.#deps.failed)
     const gateway = this.#gateway
-    return gateway.withContext('retryDeadJob', context =>
-      retryDeadJob(context, { gateway, queues: this }, groupId, { job, letter }),
-    )
+    return gateway.withContext('retryDeadJob', context => {
+      const retry = () => retryDeadJob(context, { gateway, queues: this }, groupId, { job, letter })
+      return 'id' in job ? retryIfDead(gateway, groupId, job, retry) : retry()
+    })
   }
 
   /** Like `retry`, for the dead letter at `letter` if that refers to `job`. Both counts are 0 if it does not. */
@@ -390,6 +414,8 @@ export class QueueService {
       'consumer_byte_rate',
       records.reduce((sum, record) => sum + bytesOf(record), 0),
     )
+    if (this.#deps.storage.topicById(id)?.settings.keepResultsMs)
+      return { error: 'NONE', records, giveBack, keepsResults: true }
     return { error: 'NONE', records, giveBack }
   }
 
@@ -416,11 +442,19 @@ export class QueueService {
       }
     }
     const sending = byLeader(topic, asked, ({ partition }) => partition, itemsMax).map(async receipts => {
+      const givenAt = ({ place }: { readonly place: number }) => acknowledgements[place] as Acknowledgement
+      const reported = receipts.some(receipt => needsReport(topic, givenAt(receipt)))
+        ? await this.#gateway.handles.report(groupId, topic.id, receipts, receipts.map(givenAt))
+        : null
+      if (reported !== null && reported.error !== 'NONE') {
+        for (const { place } of receipts) results[place] = reported
+        return
+      }
       const response = await this.#deps.leaders.acknowledge({ groupId, topicId: topic.id, receipts })
       for (const [i, { place, action }] of receipts.entries()) {
         const error = kafkaErrorName(response?.errorCodes[i] ?? -1)
         const lockMs = receiptActions[action] === 'renew' ? (response?.lockMs ?? 0) : 0
-        results[place] = failureIn(response) ?? resultOf(error, lockMs)
+        results[place] = failureIn(response) ?? resultOf(error, lockMs, reported?.notStored[i] ?? null)
       }
     })
     await Promise.all(sending)
@@ -500,11 +534,7 @@ export class QueueService {
   }
 
   #refuseGroup(rule: AccessRule, groupId: string): Refused | null {
-    if (groupId === '' || groupId.length > groupIdCharsMax || groupId.startsWith(retryGroupPrefix)) {
-      const message = `A group id has 1 to ${groupIdCharsMax} characters, and does not start with ${retryGroupPrefix}`
-      return failure('INVALID_GROUP_ID', message)
-    }
-    return this.#gateway.refusal(rule, groupId)
+    return refuseQueueGroup(this.#gateway, rule, groupId)
   }
 
   /**
@@ -541,7 +571,8 @@ async function countRecords(gateway: Gateway, name: string): Promise<Done<QueueI
 
 const isPlace = ({ partition, offset }: JobPlace) => [partition, offset].every(n => Number.isSafeInteger(n) && n >= 0)
 
-function resultOf(error: KafkaErrorName, lockMs: number): Done<Acknowledged> {
+function resultOf(error: KafkaErrorName, lockMs: number, notStored: string | null): Done<Acknowledged> {
+  if (error === 'NONE' && notStored !== null) return { error, lockMs, notStored }
   if (error === 'NONE') return lockMs === 0 ? done : { error, lockMs }
   if (error === 'INVALID_RECORD_STATE') return lockLost
   if (error === 'INVALID_REQUEST')

@@ -24,11 +24,18 @@ import { denied } from '../gateway/outcomes.ts'
 import { kindOfRefusal } from '../gateway/refusal-kinds.ts'
 import { handleHere } from '../gateway/requests.ts'
 import { delayConfig } from '../gateway/topics.ts'
+import { acceptsResultsConfig, resultsTopicName } from '../handles/ends.ts'
+import { handles } from '../handles/messages.ts'
 import { checkQueueGroup, refuseMissingGroup, refuseWrongGroup } from './missing-queues.ts'
 
 /** Queue settings as supplied by a client, not yet validated. */
 export type QueueSettings = Readonly<
-  Partial<Record<keyof typeof configNames | 'partitions' | 'idWindowMs' | 'retentionMs' | 'keepUnfinished', unknown>>
+  Partial<
+    Record<
+      keyof typeof configNames | 'partitions' | 'idWindowMs' | 'keepResultsMs' | 'retentionMs' | 'keepUnfinished',
+      unknown
+    >
+  >
 >
 
 /** A null value removes the config. */
@@ -49,6 +56,7 @@ const configNames = {
   ratePerMs: 'tidelog.share.rate.window.ms',
 } as const
 const partitionsMax = 10_000
+const resultsSegmentMsMin = 3_600_000
 
 export async function setUpQueue(
   gateway: Gateway,
@@ -70,6 +78,8 @@ export async function setUpQueue(
   // Only for the message, which names the outdated nodes. Storing the config raises the level.
   const outdated = settings.keepUnfinished === true ? await features.requireSupport(keepingJobs) : null
   if (outdated !== null) return outdated
+  const withoutResults = settings.keepResultsMs ? await features.requireSupport(handles) : null
+  if (withoutResults !== null) return withoutResults
   const hadConfigs = groupConfigs.overrides(groupId).size > 0
   const changes = changesOfGroup(gateway, context, groupId, settings)
   const checked = await checkQueueGroup(gateway, groupId)
@@ -81,6 +91,7 @@ export async function setUpQueue(
   const refusal =
     (await setConfigs(context, resourceTypes.group, groupId, changes, true)) ??
     refuseCrossing(context, groupId, topic, changes) ??
+    (await setUpResults(gateway, context, topic, Number(settings.keepResultsMs ?? 0))) ??
     (await setUpTopic(gateway, context, topic, partitions, delayConfig, changesOfTopic(groupId, settings))) ??
     (await setConfigs(
       context,
@@ -135,6 +146,7 @@ function problemIn(settings: QueueSettings, topic: string, { deps }: RequestCont
   if (partitions != null && (partitions < 1 || partitions > partitionsMax)) {
     return `partitions must be from 1 to ${partitionsMax}.`
   }
+  if (Number(settings.keepResultsMs ?? 0) < 0) return 'keepResultsMs must be at least 0.'
   if (Number(settings.idWindowMs ?? 1) < 1) return 'idWindowMs must be at least 1.'
   const wrongName = newTopicNameProblem(topic) ?? (deadLetters == null ? null : newTopicNameProblem(deadLetters))
   if (wrongName !== null || deadLetters == null) return wrongName
@@ -156,7 +168,7 @@ function retentionProblemIn({ retentionMs, keepUnfinished }: QueueSettings, grou
 /** The changes that an existing topic needs, or without `topic` the configs of a new one. */
 function changesOfTopic(
   groupId: string,
-  { retentionMs, keepUnfinished, idWindowMs }: QueueSettings,
+  { retentionMs, keepUnfinished, idWindowMs, keepResultsMs }: QueueSettings,
   topic?: Topic,
 ): Configs {
   const changes: Configs[number][] = []
@@ -166,6 +178,8 @@ function changesOfTopic(
     changes.push([keptForConfig, groupId, keepUnfinished ? configOperations.append : configOperations.subtract])
   if (idWindowMs != null && idWindowMs !== topic?.settings.idWindowMs)
     changes.push(['tidelog.id.window.ms', String(idWindowMs)])
+  if (keepResultsMs != null && keepResultsMs !== (topic?.settings.keepResultsMs ?? 0))
+    changes.push(['tidelog.results.ms', String(keepResultsMs)])
   return changes
 }
 
@@ -187,6 +201,34 @@ function refuseCrossing({ deps }: RequestContext, groupId: string, topic: string
   if (changes.every(([config]) => config !== configNames.deadLetters)) return null
   const message = deps.storage.security.state.tenants.whyNoDeadLettersFrom(groupId, topic)
   return message === null ? null : { error: 'INVALID_CONFIG', message }
+}
+
+/** Sets up the results topic. A client needs no ACL for that topic if nothing changes. */
+async function setUpResults(
+  gateway: Gateway,
+  context: RequestContext,
+  topic: string,
+  keepMs: number,
+): Promise<Refused | null> {
+  if (keepMs === 0) return null
+  const name = resultsTopicName(topic)
+  const fits = (one?: Topic) => one?.settings.acceptsResults === true && one.settings.retentionMs === keepMs
+  if (fits(context.deps.storage.topicByName(name))) return null
+  const retention = { 'retention.ms': String(keepMs), 'segment.ms': String(Math.max(keepMs, resultsSegmentMsMin)) }
+  const found = await findOrCreate(gateway, name, 1, {
+    ...retention,
+    'cleanup.policy': 'delete',
+    [acceptsResultsConfig]: 'true',
+  })
+  if (found.error !== 'NONE') return found
+  if (fits(found.topic)) return null
+  if (found.topic.settings.acceptsResults)
+    return setConfigs(context, resourceTypes.topic, name, Object.entries(retention), false)
+  // The new retention would delete that topic's records.
+  return {
+    error: 'INVALID_CONFIG',
+    message: `keepResultsMs needs the topic ${name}, which exists for another purpose. Give the queue another topic.`,
+  }
 }
 
 /** Sets up the dead-letter topic. A client needs no ACL for that topic if the group is already configured to use it. */

@@ -2,6 +2,7 @@
  * The API of schedules for HTTP, the command line and embedding programs. It works at any node, under the caller's
  * ACLs. Errors are returned as values, and every call may be repeated.
  */
+import type { JobOptions } from '../../broker/queues/job-options.ts'
 import type { Done } from '../../engine/api/refusals.ts'
 
 export interface Schedules {
@@ -24,9 +25,11 @@ export interface Timing {
   readonly cron?: string | undefined
   readonly timeZone?: string | undefined
   readonly everyMs?: number | undefined
+  /** A tick adds no job while this group has not finished the last one. Needs DESCRIBE on the group. */
+  readonly skipWhileUnfinishedIn?: string | undefined
 }
 
-export interface ScheduledJob {
+export interface ScheduledJob extends JobOptions {
   readonly key?: Buffer | null
   readonly value: Buffer | null
   readonly headers?: readonly (readonly [key: string, value: Buffer | null])[]
@@ -38,6 +41,7 @@ export interface ScheduleDescription {
   readonly cron: string | null
   readonly timeZone: string | null
   readonly everyMs: number | null
+  readonly skipWhileUnfinishedIn?: string
   /** The next tick. It is in the past while its job cannot be written, and null if there is no further tick. */
   readonly nextMs: number | null
   /** The latest job. */

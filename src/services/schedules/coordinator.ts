@@ -86,10 +86,19 @@ export class ScheduleCoordinator {
     if (shard === null || 'error' in shard) return { ...(shard === null ? ok : coded(shard)), schedules: [] }
     const schedules = [...shard.stored.all()].flatMap(schedule => {
       const { name, definition, progress } = schedule
-      const { cron, timeZone, everyMs } = definition
+      const { cron, timeZone, everyMs, skipWhileUnfinishedIn } = definition
       const topic = this.#deps.storage.topicById(schedule.topicId)?.name
       if (topic === undefined || (wanted !== null && topic !== wanted)) return []
-      return { topic, name, cron, timeZone, everyMs, last: progress.last, ...shard.ticker.describe(schedule) }
+      return {
+        topic,
+        name,
+        cron,
+        timeZone,
+        everyMs,
+        skipWhileUnfinishedIn,
+        last: progress.last,
+        ...shard.ticker.describe(schedule),
+      }
     })
     return { ...ok, schedules }
   }

@@ -80,15 +80,21 @@ export type TickResponse = Body<typeof appendTickApi.response>
 type Listed = ListResponse['schedules'][number]
 
 export function packSchedule(schedule: ScheduleDescription): Listed {
-  return { ...schedule, everyMs: schedule.everyMs ?? 0, nextMs: schedule.nextMs ?? noTick }
+  return {
+    ...schedule,
+    everyMs: schedule.everyMs ?? 0,
+    nextMs: schedule.nextMs ?? noTick,
+    skipWhileUnfinishedIn: schedule.skipWhileUnfinishedIn ?? null,
+  }
 }
 
 export function unpackSchedule(listed: Listed): ScheduleDescription {
-  const { topic, name, nextMs, last, problem } = listed
+  const { topic, name, nextMs, last, problem, skipWhileUnfinishedIn } = listed
   return {
     topic,
     name,
     ...timingOf(listed),
+    ...(skipWhileUnfinishedIn !== null && { skipWhileUnfinishedIn }),
     nextMs: nextMs === noTick ? null : nextMs,
     last: last && { ...last },
     problem,

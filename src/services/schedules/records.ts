@@ -17,6 +17,7 @@ import {
   string,
   struct,
   type Table,
+  tagged,
   uuid,
 } from '../../wire/messages/schema.ts'
 import { decodeRecord, encodeRecord } from '../../wire/on-disk.ts'
@@ -29,7 +30,12 @@ export interface ScheduleId {
 }
 
 /** `everyMs` is 0 with a cron line. */
-export const timingFields = { cron: nullableString, timeZone: nullableString, everyMs: int64 }
+export const timingFields = {
+  cron: nullableString,
+  timeZone: nullableString,
+  everyMs: int64,
+  skipWhileUnfinishedIn: tagged(0, 0, nullableString, null),
+}
 export const jobField = struct({
   key: nullableBytes,
   value: nullableBytes,

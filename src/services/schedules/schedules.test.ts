@@ -4,13 +4,14 @@ import { describe, it } from 'node:test'
 import type { TopicId } from '../../base/ids.ts'
 import { ropeOf, sliceRope } from '../../base/rope.ts'
 import { allowAll } from '../../broker/access/api-permissions.ts'
-import { ok, QueueWorld, topic } from '../../broker/queues/testing/queue-world.ts'
+import { groupId, ok, QueueWorld, topic } from '../../broker/queues/testing/queue-world.ts'
 import { schedulesTopicName } from '../../cluster/commands.ts'
 import { newGroups } from '../../engine/api/features.ts'
 import { virtualEpochMs } from '../../sim/testing/clock.ts'
 import { buildBatch } from '../../wire/build-batch.ts'
 import { batchHeaderBytes, readBatchHeader } from '../../wire/record-batch.ts'
 import { readRecords } from '../../wire/records.ts'
+import { handles } from '../handles/messages.ts'
 import { type ScheduledJob, type Timing, tickHeader } from './api.ts'
 import { decodeScheduleRecord, encodeScheduleRecord } from './records.ts'
 import { schedulesMax } from './stored-schedules.ts'
@@ -294,6 +295,40 @@ describe('a schedule', () => {
     assert.equal(world.cluster.node(1).features.has(newGroups), false)
   })
 
+  it('skips the ticks at which its last job is unfinished, also after a restart', async () => {
+    await using world = await QueueWorld.start()
+    ok(await set(world, { ...eachSecond, skipWhileUnfinishedIn: groupId }))
+    await runTo(world, 2500)
+    const running = await world.take()
+    await world.restart()
+    await runTo(world, 4500)
+    assert.partialDeepStrictEqual(await list(world), [{ skipWhileUnfinishedIn: groupId, problem: null }])
+    await world.acknowledge(running)
+    await runTo(world, 6500)
+    assert.deepEqual(ticksIn(world), [1000, 5000])
+  })
+
+  it('takes a step from a single value, at a feature level that release 0.4.0 lacks', async () => {
+    await using world = await QueueWorld.start()
+    const hasLevel = () => world.cluster.node(1).features.has(handles)
+    const { nextMs } = ok(await set(world, { cron: '*/5 0-23/1 * * *' }))
+    assert.equal(hasLevel(), false)
+    assert.equal(ok(await set(world, { cron: '0/5 * * * *' })).nextMs, nextMs)
+    assert.equal(hasLevel(), true)
+    const timing = { cron: '7/20 * * * *', timeZone: 'UTC', everyMs: null }
+    assert.deepEqual(
+      [0, 7, 27, 47].map(minute => Number(tickAfter(timing, minute * minuteMs)) / minuteMs),
+      [7, 27, 47, 67],
+    )
+  })
+
+  it('gives its jobs their options, and checks them as an add does', async () => {
+    await using world = await QueueWorld.start({ topicConfigs: { 'tidelog.share.delay.enable': 'true' } })
+    assert.match(JSON.stringify(await set(world, eachSecond, { ...job, priority: 99 })), /priority/)
+    ok(await set(world, eachSecond, { ...job, attempts: 9 }))
+    assert.equal((await world.take({ waitMs: 2000 }))[0]?.attempts, 9)
+  })
+
   it('costs no write and one timer while it is not due, up to the limit of 20,000', async () => {
     await using world = await QueueWorld.start()
     ok(await set(world, { everyMs: dayMs }))
@@ -302,7 +337,13 @@ describe('a schedule', () => {
     const timers = world.clock.pendingTimers
     // Writing the records directly is faster than 20,000 requests.
     const { topicId } = world.partition()
-    const definition = { cron: '0 9 * * *', timeZone: 'UTC', everyMs: 0, job: { key: null, value: null, headers: [] } }
+    const definition = {
+      cron: '0 9 * * *',
+      timeZone: 'UTC',
+      everyMs: 0,
+      skipWhileUnfinishedIn: null,
+      job: { key: null, value: null, headers: [] },
+    }
     const progress = { afterMs: virtualEpochMs, nextMs: virtualEpochMs + 9 * hourMs, claim: null, last: null }
     for (let first = 0; first < schedulesMax; first += 2000) {
       const records = Array.from({ length: 2000 }, (_, i) => ({ topicId, name: `user-${first + i}` })).flatMap(id => [

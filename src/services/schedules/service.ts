@@ -2,7 +2,9 @@
 
 import type { AccessRule } from '../../broker/access/api-permissions.ts'
 import { accessRules, topicRules } from '../../broker/access/api-permissions.ts'
-import { jobs, schedulesTopicName } from '../../cluster/commands.ts'
+import { refuseQueueGroup } from '../../broker/queues/group-ids.ts'
+import { admitJobOptions, withJobOptions } from '../../broker/queues/job-options.ts'
+import { jobOptions, jobs, schedulesTopicName } from '../../cluster/commands.ts'
 import type { Feature } from '../../engine/api/features.ts'
 import type { Done, Refused } from '../../engine/api/refusals.ts'
 import { failure } from '../../engine/api/refusals.ts'
@@ -12,7 +14,7 @@ import { kafkaErrorName } from '../../wire/kafka-errors.ts'
 import { type ScheduledJob, type Schedules, scheduleHeader, type Timing, tickHeader } from './api.ts'
 import { noCoordinator } from './coordinator.ts'
 import { type ChangeRequest, type ChangeResponse, type ListResponse, unpackSchedule } from './messages.ts'
-import { parseTiming } from './timing.ts'
+import { hasOpenStep, parseTiming } from './timing.ts'
 
 export interface ScheduleServiceDeps {
   readonly storage: Storage
@@ -33,6 +35,7 @@ export interface ScheduleCaller {
 }
 
 const feature: Feature = { level: jobs, name: 'Schedules' }
+const newTimings: Feature = { level: jobOptions, name: 'Schedules that skip ticks, and cron steps without a range,' }
 const nameBytesMax = 256
 const jobBytesMax = 64 << 10
 /** Upper bounds on what a header, and a batch with the broker's two headers, add to their content. */
@@ -62,24 +65,38 @@ export class ScheduleService implements Schedules {
     return this.#list(topic).catch(this.#deps.failed)
   }
 
-  async #set(topicName: string, name: string, given: Timing, job: ScheduledJob): ReturnType<Schedules['set']> {
+  async #set(topicName: string, name: string, given: Timing, givenJob: ScheduledJob): ReturnType<Schedules['set']> {
     const { storage, clock } = this.#deps
     const found = await this.#caller.authorized(accessRules.produce, topicName)
     if (found.error !== 'NONE') return found
     const timing = parseTiming(given, clock.nowMs())
     if (typeof timing === 'string') return invalid(timing)
+    const { skipWhileUnfinishedIn = null } = given
+    const level = skipWhileUnfinishedIn !== null || hasOpenStep(timing.cron) ? newTimings : feature
+    const job = withJobOptions(givenJob)
     // The level comes last, so that a request that is refused anyway does not prevent a downgrade.
     const refusal =
-      refuseName(name) ?? refuseJob(job, name, found.topic) ?? (await storage.features.requireLevel(feature))
+      refuseName(name) ??
+      refuseJob(job, name, found.topic) ??
+      this.#refuseGroup(skipWhileUnfinishedIn) ??
+      (await admitJobOptions(storage, found.topic, [job])) ??
+      (await storage.features.requireLevel(level))
     if (refusal !== null) return refusal
     const { key = null, value, headers = [] } = job
     const definition = {
       ...timing,
       everyMs: timing.everyMs ?? 0,
+      skipWhileUnfinishedIn,
       job: { key, value, headers: headers.map(([key, value]) => ({ key, value })) },
     }
     const response = await this.#deps.change({ topicId: found.topic.id, name, definition })
     return response?.errorCode === 0 ? { error: 'NONE', nextMs: response.nextMs } : failureOf(response)
+  }
+
+  /** Skipped ticks reveal the state of the group's queue. */
+  #refuseGroup(groupId: unknown): Refused | null {
+    if (typeof groupId === 'string') return refuseQueueGroup(this.#caller, accessRules.describeGroups, groupId)
+    return groupId === null ? null : invalid('skipWhileUnfinishedIn must be the name of a group.')
   }
 
   async #remove(topicName: string, name: string): ReturnType<Schedules['remove']> {

@@ -8,9 +8,11 @@
  * No job is sent before its claim is durable. So every coordinator that works on a tick, be it a successor or one that
  * was replaced without knowing it, names the same stretch of the same log, and step 2 can be repeated at any time.
  */
+
 import type { TopicId } from '../../base/ids.ts'
 import { partitionOfKey } from '../../base/murmur2.ts'
-import type { Refused } from '../../engine/api/refusals.ts'
+import type { JobPlace } from '../../broker/queues/api.ts'
+import type { Done, Refused } from '../../engine/api/refusals.ts'
 import { failure, failureIn } from '../../engine/api/refusals.ts'
 import type { Storage, Topic } from '../../engine/api/storage.ts'
 import type { Pending } from '../../io/calendar.ts'
@@ -25,6 +27,8 @@ export interface TickerDeps {
   readonly clock: Clock
   /** Asks the partition's leader. Resolves with null if it does not respond. */
   appendTick(request: TickRequest): Promise<TickResponse | null>
+  /** Whether the group has durably finished the job. */
+  askIfOver(groupId: string, topicId: TopicId, job: JobPlace): Promise<Done<{ readonly isOver: boolean }>>
   report(what: string): void
   fail(error: unknown): void
 }
@@ -227,6 +231,10 @@ export class Ticker {
   }
 
   async #claim(schedule: Schedule, { id: topicId, partitions: { length } }: Topic): Promise<Refused | null> {
+    const [groupId, last] = [schedule.definition.skipWhileUnfinishedIn, schedule.progress.last]
+    const asked = groupId === null || last === null ? null : await this.#deps.askIfOver(groupId, topicId, last)
+    if (asked !== null && asked.error !== 'NONE') return asked
+    if (asked?.isOver === false) return this.#skip(schedule)
     const { key } = schedule.definition.job
     const partition = key === null ? this.#keyless++ % length : partitionOfKey(key, length)
     const response = await this.#deps.appendTick({ topicId, partition, tick: null })
@@ -238,6 +246,15 @@ export class Ticker {
       // The timing or the clock may have changed meanwhile.
       const position = this.#position(schedule, nowMs)
       return isDue(position, nowMs) ? { ...position, claim, last: schedule.progress.last } : null
+    })
+  }
+
+  #skip(schedule: Schedule): Promise<Refused | null> {
+    return this.#stored.advance(schedule, () => {
+      const nowMs = this.#nowMs()
+      if (nowMs === null) return clocksDisagree
+      const { definition, progress } = schedule
+      return isDue(this.#position(schedule, nowMs), nowMs) ? waitingAfter(definition, nowMs, progress.last) : null
     })
   }
 

@@ -54,13 +54,22 @@ export function tickAfter({ cron, timeZone, everyMs }: StoredTiming, afterMs: nu
   return tickMs
 }
 
+/** Whether the line has a step without a range, as in `0/5`. Release 0.4.0 cannot compute its ticks. */
+export const hasOpenStep = (cron: string | null): boolean =>
+  (cron ?? '').split(/[\s,]/).some(part => /^[^*?-]*\//.test(part))
+
 function cronTickAfter(cron: string, timezone: string, afterMs: number): number | string {
   library ??= createRequire(import.meta.url)('croner') as typeof import('croner')
   let pattern: InstanceType<typeof library.Cron>
   try {
     // Without a function to run, the library sets no timer. With this rule, `30 2,14 * * *` also ticks exactly once at
     // 2:30 on the days when daylight saving time skips or repeats that hour.
-    pattern = new library.Cron(cron, { timezone, mode: '5-or-6-parts', fixedTimeRule: 'no-wildcard' })
+    pattern = new library.Cron(cron, {
+      timezone,
+      mode: '5-or-6-parts',
+      fixedTimeRule: 'no-wildcard',
+      sloppyRanges: true,
+    })
   } catch (error) {
     const why = (error as Error).message.replace(/^CronPattern: |\.$/g, '')
     return `The cron line '${cron}' is invalid: ${why}.`

@@ -12,9 +12,18 @@ export const scheduleFields = {
   problem: nullable(string('Why the tick that is due has not added its job.')),
 }
 
+export const optionalScheduleFields = {
+  skipWhileUnfinishedIn: string('A tick adds no job while this group has not finished the last one.'),
+}
+
 export type ScheduleList = TypeOf<typeof scheduleList>
 export type Schedule = ScheduleList['schedules'][number]
 export const scheduleList = object({
-  schedules: array(object({ ...scheduleFields, mayRemove: boolean('Whether the client has Write on the topic.') })),
+  schedules: array(
+    object(
+      { ...scheduleFields, mayRemove: boolean('Whether the client has Write on the topic.') },
+      optionalScheduleFields,
+    ),
+  ),
   total: integer('How many entries match, on all pages.'),
 })

@@ -38,6 +38,7 @@ import { compactionInPlace } from '../../log/compaction/round-work.ts'
 import { Deduplicator } from '../../services/dedup/deduplicator.ts'
 import { Gateway, type GatewayDeps } from '../../services/gateway/gateway.ts'
 import { StandaloneRouting } from '../../services/gateway/local-routing.ts'
+import { HandleSubsystem, type HandleSubsystemDeps } from '../../services/handles/node-handles.ts'
 import { ScheduleSubsystem } from '../../services/schedules/node-schedules.ts'
 import { TextService } from '../../services/text/text-service.ts'
 import { timesOfRecords } from '../../wire/record-times.ts'
@@ -163,46 +164,35 @@ function textService(
   const routing = new StandaloneRouting({ storage: engine, clock, groups: deps.groups, fetchWaits })
   const queueStore = new RoutedQueueStore({ storage: engine, clock, groups: deps.groups, forwarder })
   const fail = (error: unknown) => onFailure(error as Error)
-  const nodeQueues = new QueueSubsystem({
+  const append: HandleSubsystemDeps['append'] = (topic, partition, records) =>
+    routing.append(topic, partition, records, clock.nowMs())
+  const shared = {
     storage: engine,
     clock,
     random,
     compute: inlineCompute,
     configs: defaults,
     forwarder,
-    store: queueStore,
-    append: (topic, partition, records) => routing.append(topic, partition, records, clock.nowMs()),
-    createTopic: (name, configs) => gateway.createTopic(name, { configs }),
+    append,
     report: () => {},
     onFault: fail,
     onFatal: fail,
+  }
+  const nodeQueues = new QueueSubsystem({
+    ...shared,
+    store: queueStore,
+    createTopic: (name, configs) => gateway.createTopic(name, { configs }),
   })
+  const handles = new HandleSubsystem({ ...shared, queues: nodeQueues })
   const gatewayDeps: GatewayDeps = {
     ...deps,
     queueStore,
     queues: nodeQueues.share,
     shareSessions: nodeQueues.shareSessions,
     nodeQueues,
-    schedules: new ScheduleSubsystem({
-      storage: engine,
-      clock,
-      compute: inlineCompute,
-      configs: defaults,
-      forwarder,
-      report: () => {},
-      onFault: fail,
-      onFatal: fail,
-    }),
-    deduplicator: new Deduplicator({
-      storage: engine,
-      clock,
-      random,
-      compute: inlineCompute,
-      configs: defaults,
-      forwarder,
-      onFault: fail,
-      onFatal: fail,
-    }),
+    handles,
+    schedules: new ScheduleSubsystem({ ...shared, askIfOver: (...job) => handles.watch(...job, 0) }),
+    deduplicator: new Deduplicator({ ...shared, unfinished: handles }),
     served: [],
     storage: engine,
     clock,

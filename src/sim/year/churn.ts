@@ -48,6 +48,7 @@ export class Churn {
       this.#client.produce('acme.table', { key: String(this.#round % 4), value: Buffer.alloc(tenantBytes / 128) }),
       this.#useQueue(`ci-${name}`),
       this.#work('workers', 'jobs', name),
+      this.#useIds('callers', 'calls', name),
       this.#useUser(`user-${name}`),
       this.#useSubject(`subject-${name}`),
     ])
@@ -100,6 +101,7 @@ export class Churn {
   /** A test run with a topic of its own. Every other one deletes only the topic. */
   async #useQueue(name: string): Promise<void> {
     await this.#work(name, name, name)
+    await this.#client.call('find', gateway => queuesOf(gateway).job(name, { topic: name, id: name }))
     await this.#client.call('schedule', ({ schedules }) =>
       schedules.set(name, name, { everyMs: 60_000 }, { value: null }),
     )
@@ -131,6 +133,33 @@ export class Churn {
       'INVALID_RECORD_STATE',
     )
     if (type === 'reject') await this.#client.call('retry', gateway => queuesOf(gateway).retry(groupId))
+  }
+
+  /** Replaces a job that has a priority, and waits for its result. */
+  async #useIds(groupId: string, topic: string, id: string): Promise<void> {
+    const client = this.#client
+    const settings = { topic, partitions: 1, keepResultsMs: 2 * 86_400_000 }
+    await client.call('open a queue', gateway => queuesOf(gateway).setup(groupId, settings))
+    for (const ifUnfinished of ['skip', 'replace'] as const) {
+      const job = { id, ifUnfinished, value: null, priority: this.#round % 10, attempts: 2 }
+      await client.call(ifUnfinished, gateway => gateway.addRecords(topic, [job], undefined, groupId))
+    }
+    const waiting = client.call('wait', async gateway => {
+      const found = await queuesOf(gateway).job(groupId, { topic, id, waitMs: 2000 })
+      if (found.error === 'NONE' && found.job?.result === id) this.#cluster.count('results')
+      return { error: found.error }
+    })
+    const taken = await client.call('take', gateway =>
+      queuesOf(gateway).take({ groupId, topic, recordsMax: 10, waitMs: 500 }),
+    )
+    for (const how of [
+      { type: 'renew', progress: id },
+      { type: 'accept', result: id },
+    ] as const) {
+      const all = taken.error === 'NONE' ? taken.records.map(({ receipt }) => ({ receipt, ...how })) : []
+      await client.call(how.type, gateway => queuesOf(gateway).acknowledge(groupId, topic, all), 'INVALID_RECORD_STATE')
+    }
+    await waiting
   }
 
   async #useUser(name: string): Promise<void> {

@@ -64,6 +64,11 @@ export const yearMutants: readonly NodesMutant[] = [
     'this.#configs.deletedQueues = this',
     '',
   ]),
+  bug('the indexes of unloaded queues stay', season, 'IdIndexes', [
+    'services/handles/id-index.ts',
+    'else indexes.delete(owner)',
+    '',
+  ]),
   bug('a coordinator misses a short-lived topic', cluster, 'StoredGroupConfigs', [
     'coordinator/groups/coordinator.ts',
     'this.#usedTopics.set(topicId, topic.name)',

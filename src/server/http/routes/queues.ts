@@ -2,6 +2,7 @@
  * The HTTP routes that produce records and work on queues. Their handlers are in `writes/queue-routes.ts`, which the
  * broker loads at startup. Their schemas are kept here, so that startup does not load them.
  */
+
 import {
   array,
   boolean,
@@ -18,6 +19,7 @@ import {
   tuple,
 } from '../../../base/json-schema.ts'
 import { cancelOutcomes, listedStates } from '../../../broker/queues/api.ts'
+import { type FoundJob, foundStates, idRules, promoteOutcomes } from '../../../broker/queues/found-job.ts'
 import { receiptActions } from '../../../broker/queues/messages.ts'
 import { lastError } from '../../../services/gateway/admin/types.ts'
 import type { JsonBytes } from '../../../wire/json-bytes.ts'
@@ -50,9 +52,40 @@ export const bytes: Schema<JsonBytes> = named(
 const optionalCount = nullable(integer())
 const header = tuple(string(), bytes)
 const place = object({ partition: integer(), offset: integer() })
-const address = object({ topic: string(), partition: integer(), offset: integer() })
+const address = object(
+  { topic: string() },
+  { partition: integer(), offset: integer(), id: string('Instead of `partition` and `offset`.') },
+)
+const stored = array(
+  nullable(boolean()),
+  'If a record has an id: false for each that another job with its id kept out, and null if that is unknown.',
+)
+
+export const foundJob: Schema<FoundJob> = named(
+  'FoundJob',
+  object({
+    partition: integer(),
+    offset: integer(),
+    timestampMs: integer(),
+    state: oneOf(foundStates),
+    deliveries: integer(),
+    untilMs: nullable(integer('The due time, or the end of the lock.')),
+    error: nullable(string('The last error. For a completed job, why its result was not kept.')),
+    progress: nullable(string()),
+    result: nullable(string()),
+    record: nullable(object({ key: bytes, value: bytes, headers: array(header) })),
+  }),
+)
 const results = array(
-  object({ code: string('`OK`, or an error code.') }, { lockMs: integer(), message: string(), hint: string() }),
+  object(
+    { code: string('`OK`, or an error code.') },
+    {
+      lockMs: integer(),
+      message: string(),
+      hint: string(),
+      notStored: string('Why the result or the progress was not kept.'),
+    },
+  ),
   'One for each acknowledgement.',
 )
 const needsRead = 'Needs Read on the group and on the topic.'
@@ -90,15 +123,20 @@ const operations: Record<Key, Operation> = {
               priority: nullable(integer('From -10 to 10. Higher ones are delivered first. Default: 0.')),
               attempts: nullable(integer("From 1 to 1,000, in place of the queue's setting.")),
               backoffMs: nullable(integer("At most a day, in place of the queue's setting.")),
+              ifUnfinished: nullable(oneOf(idRules)),
               index: nullable(integer('In a retry with `once`: the position of the record in the first attempt.')),
             },
           ),
         ),
       },
-      { once: nullable(once) },
+      { once: nullable(once), group: nullable(string('The queue in which `ifUnfinished` looks for the id.')) },
     ),
-    response: object({ records: array(place) }, { basis }),
-    refusalFields: { records: array(nullable(place), 'Null for each record that is not known to be written.'), basis },
+    response: object({ records: array(place) }, { stored, basis }),
+    refusalFields: {
+      records: array(nullable(place), 'Null for each record that is not known to be written.'),
+      stored,
+      basis,
+    },
   },
   'POST /api/v1/groups/:name/take': {
     id: 'take',
@@ -108,27 +146,30 @@ const operations: Record<Key, Operation> = {
       { topic: string() },
       { max: optionalCount, waitMs: nullable(integer('At most 30 seconds are waited.')) },
     ),
-    response: object({
-      records: array(
-        object(
-          {
-            receipt: string(),
-            partition: integer(),
-            offset: integer(),
-            deliveryCount: integer(),
-            lockMs: integer(),
-            timestampMs: integer(),
-            key: bytes,
-            value: bytes,
-            headers: array(header),
-          },
-          {
-            attempts: integer('The `deliveryCount` of the last attempt.'),
-            isSuspect: boolean('The record may be what crashes its workers. Process it alone.'),
-          },
+    response: object(
+      {
+        records: array(
+          object(
+            {
+              receipt: string(),
+              partition: integer(),
+              offset: integer(),
+              deliveryCount: integer(),
+              lockMs: integer(),
+              timestampMs: integer(),
+              key: bytes,
+              value: bytes,
+              headers: array(header),
+            },
+            {
+              attempts: integer('The `deliveryCount` of the last attempt.'),
+              isSuspect: boolean('The record may be what crashes its workers. Process it alone.'),
+            },
+          ),
         ),
-      ),
-    }),
+      },
+      { keepsResults: boolean('Whether the topic keeps the results of jobs with ids.') },
+    ),
   },
   'POST /api/v1/groups/:name/acknowledge': {
     id: 'acknowledge',
@@ -139,7 +180,12 @@ const operations: Record<Key, Operation> = {
       acknowledgements: array(
         object(
           { receipt: string(), type: oneOf(receiptActions) },
-          { delayMs: optionalCount, error: nullable(string('Why the job failed. It is cut to 2,048 bytes.')) },
+          {
+            delayMs: optionalCount,
+            error: nullable(string('Why the job failed. It is cut to 2,048 bytes.')),
+            result: nullable(string('With accept. At most 16,384 bytes.')),
+            progress: nullable(string('With renew. At most 1,024 bytes.')),
+          },
         ),
       ),
     }),
@@ -162,6 +208,7 @@ const operations: Record<Key, Operation> = {
         isolation: nullable(string()),
         deadLetters: nullable(string('The name of the dead-letter topic.')),
         idWindowMs: optionalCount,
+        keepResultsMs: nullable(integer('How long the results of jobs with ids are kept. 0 keeps none.')),
         rateMax: nullable(integer('The most deliveries within `ratePerMs`. 0 removes the limit.')),
         ratePerMs: optionalCount,
         retentionMs: nullable(integer("The topic's retention.ms. -1 for no limit.")),
@@ -226,6 +273,23 @@ const operations: Record<Key, Operation> = {
     description: needsRead,
     body: object({ topic: string() }, { keepDelayed: boolean() }),
     response: object({ cancelled: integer() }),
+  },
+  'POST /api/v1/groups/:name/job': {
+    id: 'findJob',
+    summary: 'Find a job by its id, or wait for its end',
+    description: 'Needs Describe on the group and Read on the topic.',
+    body: object(
+      { topic: string(), id: string() },
+      { waitMs: nullable(integer('How long to wait while the job is unfinished. At most 10 seconds are waited.')) },
+    ),
+    response: object({ job: nullable(foundJob) }),
+  },
+  'POST /api/v1/groups/:name/promote': {
+    id: 'promoteJob',
+    summary: "End a waiting job's delay or backoff",
+    description: needsRead,
+    body: address,
+    response: object({ outcome: oneOf(promoteOutcomes) }),
   },
   'POST /api/v1/groups/:name/pause': {
     id: 'pauseQueue',

@@ -13,12 +13,15 @@ import {
   tuple,
 } from '../../../base/json-schema.ts'
 import type { ScheduleDescription } from '../../../services/schedules/api.ts'
-import { scheduleFields } from '../../../services/schedules/types.ts'
+import { optionalScheduleFields, scheduleFields } from '../../../services/schedules/types.ts'
 import type { Operation, WriteRoute } from '../route.ts'
 import { scheduleHandlers } from '../writes/schedule-routes.ts'
 import { bytes } from './queues.ts'
 
-export const scheduleSchema: Schema<ScheduleDescription> = named('Schedule', object(scheduleFields))
+export const scheduleSchema: Schema<ScheduleDescription> = named(
+  'Schedule',
+  object(scheduleFields, optionalScheduleFields),
+)
 
 type Key = keyof typeof scheduleHandlers
 
@@ -32,13 +35,20 @@ const operations: Record<Key, Operation> = {
         name: string(),
         job: object(
           { value: bytes },
-          { key: bytes, headers: nullable(either(map(bytes), array(tuple(string(), bytes)))) },
+          {
+            key: bytes,
+            headers: nullable(either(map(bytes), array(tuple(string(), bytes)))),
+            priority: nullable(integer()),
+            attempts: nullable(integer()),
+            backoffMs: nullable(integer()),
+          },
         ),
       },
       {
         cron: nullable(string('Five fields, or six with the seconds first.')),
         timeZone: nullable(string('The zone of `cron`, such as `Europe/Berlin`. The default is UTC.')),
         everyMs: nullable(integer('At least 1000. The ticks are its multiples since 1970.')),
+        skipWhileUnfinishedIn: nullable(optionalScheduleFields.skipWhileUnfinishedIn),
       },
     ),
     response: object({ nextMs: integer('The time of the next tick.') }),

@@ -1,6 +1,4 @@
 /** Parses the fields of a JSON body. Each error names the field, as in `records[3].key`. */
-import { isUtf8 } from 'node:buffer'
-import type { JsonBytes } from '../../../wire/json-bytes.ts'
 import { HttpProblem } from '../problem.ts'
 
 export function wrongField(field: string, problem: string): HttpProblem {
@@ -63,11 +61,6 @@ export function headersIn(value: unknown, field: string): (readonly [string, Buf
     if (!Array.isArray(pair) || pair.length !== 2) throw wrongField(field, 'must have pairs of a name and a value')
     return [textIn(pair[0], `a name in ${field}`), bytesIn(pair[1], `a value in ${field}`)]
   })
-}
-
-export function bytesToJson(bytes: Buffer | null): JsonBytes {
-  if (bytes === null) return null
-  return isUtf8(bytes) ? bytes.toString() : { base64: bytes.toString('base64') }
 }
 
 const isObject = (value: unknown): value is object =>

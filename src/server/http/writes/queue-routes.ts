@@ -1,15 +1,17 @@
 /** The routes that produce records and work on queues. docs/http.md guarantees their formats. */
 
 import type { Acknowledgement, JobAddress, JobPlace, JobQuery, TakenRecord } from '../../../broker/queues/api.ts'
+import type { IdRule, JobHandle } from '../../../broker/queues/found-job.ts'
 import { jobHeaders } from '../../../broker/queues/job-headers.ts'
 import { receiptActions } from '../../../broker/queues/messages.ts'
 import type { Done } from '../../../engine/api/refusals.ts'
 import { addHeader } from '../../../services/dedup/marks.ts'
 import type { AddedRecord, Once } from '../../../services/gateway/add-records.ts'
+import { bytesToJson } from '../../../services/gateway/json-bytes.ts'
 import { queuesOf } from '../../../services/queues/service.ts'
 import { problem, problemStatus } from '../problem.ts'
 import type { Reply, WriteCall, WriteRoute } from '../route.ts'
-import { bytesIn, bytesToJson, headersIn, listIn, numberIn, objectIn, textIn, wrongField } from './fields.ts'
+import { bytesIn, headersIn, listIn, numberIn, objectIn, textIn, wrongField } from './fields.ts'
 import { problemOf, refusedReply } from './refusals.ts'
 
 export const queueHandlers = {
@@ -32,6 +34,13 @@ export const queueHandlers = {
   },
   'POST /api/v1/groups/:name/jobs': { action: null, quotas: ['request_percentage', 'consumer_byte_rate'], run: jobs },
   'POST /api/v1/groups/:name/clear': { action: 'clear queue', quotas: ['request_percentage'], run: clear },
+  'POST /api/v1/groups/:name/job': { action: null, quotas: ['request_percentage', 'consumer_byte_rate'], run: findJob },
+  'POST /api/v1/groups/:name/promote': {
+    action: 'promote job',
+    isRoutine: true,
+    quotas: ['request_percentage'],
+    run: promote,
+  },
   'POST /api/v1/groups/:name/pause': {
     action: 'pause queue',
     quotas: ['request_percentage'],
@@ -59,12 +68,13 @@ const recordFields = [
   'delayMs',
   'atMs',
   'id',
+  'ifUnfinished',
   'index',
   'priority',
   'attempts',
   'backoffMs',
 ] as const
-const acknowledgementFields = ['receipt', 'type', 'delayMs', 'error'] as const
+const acknowledgementFields = ['receipt', 'type', 'delayMs', 'error', 'result', 'progress'] as const
 const confirmed = { code: 'OK' }
 
 const ok = (body: object): Reply => ({ status: 200, body })
@@ -75,18 +85,23 @@ function replyOf(done: Done): Reply {
 }
 
 async function produce({ gateway, name, body, bodyBytes }: WriteCall): Promise<Reply> {
-  const fields = objectIn(body, 'the body', ['records', 'once'])
+  const fields = objectIn(body, 'the body', ['records', 'once', 'group'])
   const records = listIn(fields.records, 'records', recordsMax).map(recordIn)
   const once = fields.once == null ? undefined : onceIn(fields.once)
   gateway.charge('producer_byte_rate', bodyBytes)
-  const { places, refusal, basis } = await gateway.addRecords(name, records, once)
-  if (refusal === null) return { status: 200, body: { records: places, basis }, logged: { records: places.length } }
+  const group = fields.group == null ? undefined : textIn(fields.group, 'group')
+  const { places, refusal, basis, stored } = await gateway.addRecords(name, records, once, group)
+  if (refusal === null)
+    return { status: 200, body: { records: places, stored, basis }, logged: { records: places.length } }
   if (refusal.error === 'STALE_MEMBER_EPOCH') {
     const stale = problem('STALE_BASIS', refusal.message, 'send the records as a new request, with this basis')
     return { status: problemStatus.STALE_BASIS, body: { ...stale, basis } }
   }
   if (places.length === 0) return refusedReply(refusal, { basis })
-  return { ...refusedReply(refusal, { records: places, basis }), logged: { records: places.filter(Boolean).length } }
+  return {
+    ...refusedReply(refusal, { records: places, stored, basis }),
+    logged: { records: places.filter(Boolean).length },
+  }
 }
 
 function onceIn(given: unknown): Once {
@@ -101,8 +116,21 @@ function onceIn(given: unknown): Once {
 
 function recordIn(given: unknown, position: number): AddedRecord {
   const at = `records[${position}]`
-  const { key, value, headers, partition, timestampMs, delayMs, atMs, id, index, priority, attempts, backoffMs } =
-    objectIn(given, at, recordFields)
+  const {
+    key,
+    value,
+    headers,
+    partition,
+    timestampMs,
+    delayMs,
+    atMs,
+    id,
+    ifUnfinished,
+    index,
+    priority,
+    attempts,
+    backoffMs,
+  } = objectIn(given, at, recordFields)
   if (value === undefined) throw wrongField(at, 'needs a value; null is a tombstone')
   const time = numberIn(timestampMs, `${at}.timestampMs`, 0)
   return {
@@ -113,6 +141,7 @@ function recordIn(given: unknown, position: number): AddedRecord {
     delayMs: numberIn(delayMs, `${at}.delayMs`, 0),
     atMs: numberIn(atMs, `${at}.atMs`, 0),
     id: id == null ? undefined : textIn(id, `${at}.id`),
+    ifUnfinished: ifUnfinished == null ? undefined : (textIn(ifUnfinished, `${at}.ifUnfinished`) as IdRule),
     index: index == null ? undefined : numberIn(index, `${at}.index`, 0),
     priority: priority == null ? undefined : numberIn(priority, `${at}.priority`, jobHeaders.priority.min),
     attempts: attempts == null ? undefined : numberIn(attempts, `${at}.attempts`, 1),
@@ -132,7 +161,11 @@ async function take({ gateway, name, body, responseBytesMax, signal }: WriteCall
     signal: signal(),
   })
   if (taken.error !== 'NONE') return refusedReply(taken)
-  return { status: 200, body: { records: taken.records.map(takenToJson) }, onUnsent: taken.giveBack }
+  return {
+    status: 200,
+    body: { records: taken.records.map(takenToJson), keepsResults: taken.keepsResults },
+    onUnsent: taken.giveBack,
+  }
 }
 
 function takenToJson(record: TakenRecord) {
@@ -178,7 +211,8 @@ async function acknowledge({ gateway, name, body }: WriteCall): Promise<Reply> {
   if (done.error !== 'NONE') return refusedReply(done)
   const results = done.results.map(result => {
     if (result.error !== 'NONE') return problemOf(result)
-    return result.lockMs > 0 ? { ...confirmed, lockMs: result.lockMs } : confirmed
+    const entry = result.lockMs > 0 ? { ...confirmed, lockMs: result.lockMs } : confirmed
+    return result.notStored === undefined ? entry : { ...entry, notStored: result.notStored }
   })
   const failed = done.results.find(result => result.error !== 'NONE')
   return failed === undefined ? ok({ results }) : refusedReply(failed, { results })
@@ -191,8 +225,13 @@ function acknowledgementIn(given: unknown, index: number): Acknowledgement {
   if (type === undefined) throw wrongField(`${at}.type`, `must be one of ${receiptActions.join(', ')}`)
   const receipt = textIn(fields.receipt, `${at}.receipt`)
   const delayMs = numberIn(fields.delayMs, `${at}.delayMs`, 0)
-  const { error = null } = fields
-  if (delayMs === undefined && error === null) return { receipt, type }
+  const { error = null, result = null, progress = null } = fields
+  if (result !== null && type !== 'accept') throw wrongField(`${at}.result`, 'is only for the type accept')
+  if (progress !== null && type !== 'renew') throw wrongField(`${at}.progress`, 'is only for the type renew')
+  if (delayMs === undefined && error === null) {
+    if (result !== null) return { receipt, type, result: textIn(result, `${at}.result`) }
+    return progress === null ? { receipt, type } : { receipt, type, progress: textIn(progress, `${at}.progress`) }
+  }
   if (delayMs !== undefined && type !== 'release') throw wrongField(`${at}.delayMs`, 'is only for the type release')
   // Not `textIn`: a client may have cut the error within a character, which must not fail the acknowledgement.
   if (error !== null && (typeof error !== 'string' || (type !== 'release' && type !== 'reject')))
@@ -212,6 +251,7 @@ async function setUp({ gateway, name, body }: WriteCall): Promise<Reply> {
     'isolation',
     'deadLetters',
     'idWindowMs',
+    'keepResultsMs',
     'rateMax',
     'ratePerMs',
     'retentionMs',
@@ -238,14 +278,28 @@ async function cancel({ gateway, name, body }: WriteCall): Promise<Reply> {
   return replyOf(await queuesOf(gateway).cancel(name, addressIn(body, 'the body', '')))
 }
 
+async function promote({ gateway, name, body }: WriteCall): Promise<Reply> {
+  return replyOf(await queuesOf(gateway).promote(name, addressIn(body, 'the body', '')))
+}
+
+async function findJob({ gateway, name, body, signal }: WriteCall): Promise<Reply> {
+  const { topic, id, waitMs } = objectIn(body, 'the body', ['topic', 'id', 'waitMs'])
+  const asked = { topic: textIn(topic, 'topic'), id: textIn(id, 'id'), waitMs: numberIn(waitMs, 'waitMs', 0) }
+  return replyOf(await queuesOf(gateway).job(name, asked, signal()))
+}
+
 async function pause({ gateway, name, body }: WriteCall, change: 'pause' | 'resume'): Promise<Reply> {
   objectIn(body, 'the body', [])
   return replyOf(await queuesOf(gateway)[change](name))
 }
 
-function addressIn(given: unknown, field: string, prefix: string): JobAddress {
-  const fields = objectIn(given, field, ['topic', 'partition', 'offset'])
-  return { topic: textIn(fields.topic, `${prefix}topic`), ...placeIn(fields, prefix) }
+function addressIn(given: unknown, field: string, prefix: string): JobAddress | JobHandle {
+  const fields = objectIn(given, field, ['topic', 'partition', 'offset', 'id'])
+  const topic = textIn(fields.topic, `${prefix}topic`)
+  if (fields.id == null) return { topic, ...placeIn(fields, prefix) }
+  if ((fields.partition ?? fields.offset) != null)
+    throw wrongField(field, 'needs either an id, or a partition and an offset')
+  return { topic, id: textIn(fields.id, `${prefix}id`) }
 }
 
 function placeIn(fields: Partial<Record<keyof JobPlace, unknown>>, prefix: string): JobPlace {

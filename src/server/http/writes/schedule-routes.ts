@@ -15,13 +15,25 @@ export const scheduleHandlers = {
 } satisfies Readonly<Record<string, WriteRoute>>
 
 async function set({ gateway, name: topic, body, bodyBytes }: WriteCall): Promise<Reply> {
-  const { name: given, job, ...timing } = objectIn(body, 'the body', ['name', 'cron', 'timeZone', 'everyMs', 'job'])
+  const {
+    name: given,
+    job,
+    ...timing
+  } = objectIn(body, 'the body', ['name', 'cron', 'timeZone', 'everyMs', 'skipWhileUnfinishedIn', 'job'])
   const name = textIn(given, 'name')
-  const { key, value, headers } = objectIn(job, 'job', ['key', 'value', 'headers'])
+  const { key, value, headers, ...options } = objectIn(job, 'job', [
+    'key',
+    'value',
+    'headers',
+    'priority',
+    'attempts',
+    'backoffMs',
+  ])
   if (value === undefined) throw wrongField('job', 'needs a value; null is a tombstone')
   gateway.charge('producer_byte_rate', bodyBytes)
-  // The service validates the timing, its types included.
+  // The service validates the timing and the options, their types included.
   const done = await gateway.schedules.set(topic, name, timing as Timing, {
+    ...Object.fromEntries(Object.entries(options).filter(([, option]) => option !== null)),
     key: bytesIn(key, 'job.key'),
     value: bytesIn(value, 'job.value'),
     headers: headers == null ? [] : headersIn(headers, 'job.headers'),

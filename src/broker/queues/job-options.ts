@@ -1,9 +1,9 @@
 /** Validates the options of single jobs, and turns them into record headers. */
-import { type JobOption, jobHeaders } from '../../broker/queues/job-headers.ts'
-import { jobOptions } from '../../broker/queues/messages.ts'
+
 import { failure, type Refused } from '../../engine/api/refusals.ts'
 import type { Storage, Topic } from '../../engine/api/storage.ts'
-import type { NewRecord } from './new-records.ts'
+import { type JobOption, jobHeaders } from './job-headers.ts'
+import { jobOptions } from './messages.ts'
 
 export type JobOptions = { readonly [Option in JobOption]?: number | undefined }
 
@@ -54,7 +54,9 @@ async function enablePriorities(storage: Storage, { id, name }: Topic): Promise<
   }
 }
 
-export function withJobOptions<T extends NewRecord & JobOptions>(job: T): T {
+export function withJobOptions<
+  T extends JobOptions & { readonly headers?: readonly (readonly [string, Buffer | null])[] },
+>(job: T): T {
   if (!hasOptions(job)) return job
   const own = options
     .filter(option => job[option] !== undefined)

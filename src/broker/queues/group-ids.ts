@@ -1,0 +1,18 @@
+/** Checks the group that a client names as its queue. */
+import { retryGroupPrefix } from '../../coordinator/groups/model/internal-groups.ts'
+import { failure, type Refused } from '../../engine/api/refusals.ts'
+import type { AccessRule } from '../access/api-permissions.ts'
+
+const groupIdCharsMax = 1_000
+
+export function refuseQueueGroup(
+  caller: { refusal(rule: AccessRule, name: string): Refused | null },
+  rule: AccessRule,
+  groupId: string,
+): Refused | null {
+  if (groupId === '' || groupId.length > groupIdCharsMax || groupId.startsWith(retryGroupPrefix)) {
+    const message = `A group id has 1 to ${groupIdCharsMax} characters, and does not start with ${retryGroupPrefix}`
+    return failure('INVALID_GROUP_ID', message)
+  }
+  return caller.refusal(rule, groupId)
+}

@@ -1,0 +1,20 @@
+/** What an add with `ifUnfinished` needs of the group's queue. `services/handles/` supplies it. */
+import type { TopicId } from '../../base/ids.ts'
+import type { Done, Refused } from '../../engine/api/refusals.ts'
+import type { PartitionStore } from '../../engine/api/storage.ts'
+import type { RecordPlace } from '../gateway/add-records.ts'
+
+export interface UnfinishedJobs {
+  /** Searches all partitions. `at` is the position of a job's key in `idKeys`. A partition's newest job comes first. */
+  find(
+    groupId: string,
+    topicId: TopicId,
+    idKeys: readonly string[],
+  ): Promise<Done<{ readonly jobs: readonly (RecordPlace & { readonly at: number })[] }>>
+  /** Resolves when those of the jobs that wait are durably cancelled. */
+  cancel(groupId: string, topicId: TopicId, jobs: readonly RecordPlace[]): Promise<Refused | null>
+  readonly indexes: {
+    hasCapacityFor(ids: number): boolean
+    noteAppend(partition: PartitionStore, base: number, count: number, idKeys: readonly (string | null)[]): void
+  }
+}

@@ -1,0 +1,26 @@
+/** What the queue service needs of `services/handles/`. The caller has checked the ACLs. */
+import type { TopicId } from '../../base/ids.ts'
+import type { Acknowledgement, JobPlace } from '../../broker/queues/api.ts'
+import type { FoundJob } from '../../broker/queues/found-job.ts'
+import type { Receipt } from '../../broker/queues/messages.ts'
+import type { Done } from '../../engine/api/refusals.ts'
+
+export type Found = Done<{ readonly job: FoundJob | null }>
+export type ReportedReceipt = Receipt & { readonly action: number; readonly error: string | null }
+
+export interface JobHandles {
+  /** Finds the group's newest unfinished job with the id, or else the newest that has ended within `keepResultsMs`. */
+  job(groupId: string, topicId: TopicId, id: string): Promise<Found>
+  /** Resolves when the job's end is durable, or after `waitMs`. */
+  watch(groupId: string, topicId: TopicId, job: JobPlace, waitMs: number): Promise<Done<{ readonly isOver: boolean }>>
+  /**
+   * Must precede the acknowledgements of one leader's jobs, if one `needsReport`. Returns for each why its result or
+   * progress was not kept, which is no reason to hold the acknowledgement back.
+   */
+  report(
+    groupId: string,
+    topicId: TopicId,
+    receipts: readonly ReportedReceipt[],
+    given: readonly Acknowledgement[],
+  ): Promise<Done<{ readonly notStored: readonly (string | null)[] }>>
+}

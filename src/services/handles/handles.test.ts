@@ -1,0 +1,306 @@
+import assert from 'node:assert/strict'
+import { describe, it } from 'node:test'
+import { allowAll } from '../../broker/access/api-permissions.ts'
+import type { Acknowledgement } from '../../broker/queues/api.ts'
+import { progressBytesMax, resultBytesMax } from '../../broker/queues/found-job.ts'
+import {
+  groupId,
+  numbered,
+  ok,
+  QueueWorld,
+  topic,
+  valuesOf,
+  type WorldOptions,
+  watched,
+} from '../../broker/queues/testing/queue-world.ts'
+import type { AddedRecord, Once } from '../gateway/add-records.ts'
+import type { QueueSettings } from '../queues/setup.ts'
+import { handles } from './messages.ts'
+
+const hourMs = 3_600_000
+const skip = { ifUnfinished: 'skip' } as const
+const replace = { ifUnfinished: 'replace' } as const
+const keeping = { keepResultsMs: hourMs }
+const down = { error: 'NOT_ENOUGH_REPLICAS', message: 'a replica is down' } as const
+
+const job = (id: string, value = id, more: Partial<AddedRecord> = {}) => ({ id, value: Buffer.from(value), ...more })
+
+async function open(settings: QueueSettings = {}, options: WorldOptions = {}) {
+  const world = await QueueWorld.start(options)
+  ok(await world.until(world.queues().setup(groupId, { topic, ...settings })))
+  const node = options.nodes ?? 1
+  const send = (records: AddedRecord[], once?: Once, group = groupId) =>
+    world.broker(node).gateway('User:ada').addRecords(topic, records, once, group)
+  const find = async (id: string, waitMs = 0) => ok(await world.queues(node).job(groupId, { topic, id, waitMs })).job
+  const answer = async (taken: { receipt: string } | undefined, how: Omit<Acknowledgement, 'receipt'>) =>
+    ok(await world.until(world.queues(node).acknowledge(groupId, topic, [{ receipt: taken!.receipt, ...how }])))
+      .results[0]!
+  return Object.assign(world, {
+    send,
+    find,
+    answer,
+    /** Whether each was stored, or the refusal's message. */
+    put: (...records: AddedRecord[]) =>
+      world.until(send(records)).then(added => added.refusal?.message ?? added.stored),
+    get: (id: string) => world.until(find(id)),
+    run: async (how: Omit<Acknowledgement, 'receipt'>) =>
+      ok(await answer((await world.take({ recordsMax: 1 }))[0], how)),
+    cancel: async (id: string) => ok(await world.until(world.queues(node).cancel(groupId, { topic, id }))).outcome,
+    promote: async (id: string) => ok(await world.until(world.queues(node).promote(groupId, { topic, id }))).outcome,
+    retry: async (id: string) =>
+      ok(await world.until(world.queues(node).retry(groupId, { job: { topic, id } }))).retried,
+  })
+}
+
+describe("a job's id", () => {
+  it('finds, promotes and cancels it from any node, after the window and a change of leader', async () => {
+    await using q = await open({ idWindowMs: 1000, backoffMs: 60_000 }, { nodes: 3, partitions: 3 })
+    const later = { delayMs: 5 * hourMs, partition: 1 }
+    assert.deepEqual(await q.put(job('a', 'first', later), job('b', 'b', later), job('a')), [true, true, false])
+    assert.deepEqual(await q.put(job('a'), { value: null, ...later }), [false, true])
+    q.clock.jumpWall(2 * hourMs)
+    assert.partialDeepStrictEqual(await q.get('a'), { state: 'delayed', deliveries: 0, record: { value: 'first' } })
+    assert.deepEqual([await q.promote('a'), await q.cancel('b')], ['promoted', 'cancelled'])
+    q.cluster.lead(topic, 1, q.partition(1).leader === 1 ? 2 : 1)
+    const [taken] = await q.take()
+    assert.deepEqual([await q.promote('a'), await q.cancel('a')], ['locked', 'locked'])
+    await q.answer(taken, { type: 'release', error: 'no route' })
+    assert.partialDeepStrictEqual(await q.get('a'), { state: 'delayed', deliveries: 1, error: 'no route' })
+    assert.deepEqual([await q.get('b'), await q.cancel('b'), await q.promote('c')], [null, 'unknown', 'unknown'])
+    assert.equal(q.cluster.node(1).features.has(handles), false)
+  })
+
+  it('costs the read of one batch, also for jobs that were added after the first lookup', async t => {
+    await using q = await open()
+    const addMany = async (from: number) => {
+      for (let i = from; i < from + 1000; i += 50) await q.put(...numbered(50, i).map(id => job(id)))
+    }
+    await addMany(0)
+    assert.equal(await q.get('none'), null)
+    await addMany(1000)
+    const { mock } = t.mock.method(q.partition(), 'read')
+    for (const offset of [75, 1975]) assert.equal((await q.get(`job ${offset}`))?.offset, offset)
+    assert.equal(await q.get('none'), null)
+    assert.deepEqual(
+      mock.calls.map(({ arguments: [{ from, bytesMax }] }) => [from, bytesMax]),
+      [
+        [75, 1],
+        [1975, 1],
+      ],
+    )
+  })
+
+  it('retries the last job that died with it, unless it names an unfinished one', async () => {
+    await using q = await open({ deadLetters: 'dlq.jobs' })
+    for (const value of ['first', 'second']) {
+      assert.deepEqual(await q.put(job('a', value, skip)), [true])
+      await q.run({ type: 'reject' })
+    }
+    await q.restart()
+    assert.deepEqual([await q.retry('b'), await q.retry('a'), await q.retry('a')], [0, 1, 0])
+    assert.deepEqual(await q.put(job('a', 'third', skip)), [false])
+    assert.deepEqual(valuesOf(await q.take()), ['second'])
+  })
+
+  it('needs the ACLs of what it does, and a queue that exists', async () => {
+    let denied = ''
+    await using q = await open(
+      {},
+      { access: { ...allowAll, check: (_, { operation }, name) => `${operation} ${name}` !== denied } },
+    )
+    const named = { topic, id: 'a' }
+    const refusals = async () => {
+      const adds = [skip, replace].map(async rule => (await q.send([job('a', 'a', rule)])).refusal)
+      const calls = [
+        q.queues().job(groupId, named),
+        q.queues().promote(groupId, named),
+        q.queues().cancel(groupId, named),
+      ]
+      return (await q.until(Promise.all([...adds, ...calls]))).map(done => /AUTHORIZATION/.test(done?.error ?? ''))
+    }
+    denied = `READ ${groupId}`
+    assert.deepEqual(await refusals(), [false, true, false, true, true])
+    denied = `READ ${topic}`
+    assert.deepEqual(await refusals(), [false, true, true, true, true])
+    denied = `DESCRIBE ${groupId}`
+    assert.deepEqual(await refusals(), [true, false, true, true, true])
+    denied = ''
+    assert.match(
+      `${(await q.until(q.send([job('a', 'a', skip)], undefined, 'typo'))).refusal?.message}`,
+      /has no queue/,
+    )
+    assert.match(`${await q.put({ value: null, ...skip })}`, /needs the job's id/)
+    assert.match(`${await q.put(job('a', 'a', { ifUnfinished: 'keep' as never }))}`, /must be skip or replace/)
+    await assert.rejects(q.get('x'.repeat(257)), /1 to 256 bytes/)
+  })
+})
+
+describe('an add with ifUnfinished', () => {
+  it('skips exactly while the job waits, runs or backs off, in whichever partition', async () => {
+    await using q = await open({ attempts: 2, lockMs: 1000 }, { nodes: 2, partitions: 2 })
+    const addBoth = async () => {
+      const both = await q.until(Promise.all([0, 1].map(partition => q.send([job('a', 'a', { ...skip, partition })]))))
+      return both.filter(({ stored }) => stored![0]).length
+    }
+    assert.deepEqual([await addBoth(), await addBoth()], [1, 0])
+    await q.run({ type: 'release' })
+    assert.equal(await addBoth(), 0)
+    await q.take()
+    assert.equal(await addBoth(), 0)
+    // No worker reports this end.
+    await q.clock.run(1000)
+    assert.equal(await addBoth(), 1)
+    await q.run({ type: 'accept' })
+    assert.equal(await addBoth(), 1)
+    await q.cancel('a')
+    assert.equal(await addBoth(), 1)
+  })
+
+  it('does not take the id before the end of its last job is durable', async () => {
+    await using q = await open()
+    await q.put(job('a', 'old', skip))
+    const [taken] = await q.take()
+    q.stateLog.hold()
+    const accepting = q.queues().acknowledge(groupId, topic, [{ receipt: taken!.receipt, type: 'accept' }])
+    await q.clock.run(10)
+    const adding = q.send([job('a', 'new', skip)])
+    await q.clock.run(100)
+    assert.equal(q.partition().highWatermark, 1)
+    q.stateLog.release()
+    assert.deepEqual((await q.until(accepting.then(() => adding))).stored, [true])
+  })
+
+  it('replaces the waiting job, and stays behind a running one with its key, whose end does not free the id', async () => {
+    await using q = await open({ order: 'key' })
+    const version = (value: string) => job('a', value, { ...replace, key: Buffer.from('a') })
+    await q.put({ ...version('1'), delayMs: hourMs })
+    assert.deepEqual(await q.put(version('2'), version('3')), [false, true])
+    const running = await q.take()
+    for (const value of numbered(40)) await q.put(version(value))
+    assert.deepEqual([valuesOf(running), await q.take()], [['3'], []])
+    await q.acknowledge(running)
+    assert.deepEqual(await q.put(job('a', 'other', skip)), [false])
+    assert.deepEqual(valuesOf(await q.take()), ['job 39'])
+  })
+
+  it('keeps the old job if the new one is refused, and the newest if an earlier request comes again', async () => {
+    await using q = await open()
+    const once = { client: 'a client', sequence: 1, sinceMs: q.clock.nowMs(), partitions: 1, isRetry: true }
+    const first = async () => (await q.until(q.send([job('a', '1', replace)], once))).stored
+    await first()
+    await q.put(job('a', '2', replace))
+    q.partition().appendRefusal = down
+    assert.equal(await q.put(job('a', '3', replace)), down.message)
+    q.partition().appendRefusal = null
+    await q.restart()
+    assert.deepEqual(await first(), [true])
+    assert.deepEqual(valuesOf(await q.take()), ['2'])
+  })
+
+  it('is limited by the unfinished jobs, and not by the finished ones', async () => {
+    await using q = await open({}, { set: { 'tidelog.ids.max': '2' } })
+    await q.put(job('a', 'a', skip), job('b', 'b', skip))
+    assert.match(`${await q.put(job('c', 'c', skip))}`, /at most 2 unfinished jobs with ids \(tidelog.ids.max\)/)
+    assert.deepEqual(await q.put(job('a', 'a', skip), job('b', 'b', replace)), [false, true])
+    for (const id of numbered(30)) {
+      await q.run({ type: 'accept' })
+      assert.deepEqual(await q.put(job(id, id, skip)), [true])
+    }
+  })
+})
+
+describe("a job's end", () => {
+  it('reaches a caller that waits, also for a replacement, and later callers until its time is over', async () => {
+    await using q = await open(keeping, { nodes: 2 })
+    await q.put(job('a', 'old', replace))
+    const waiting = q.find('a', 10_000)
+    const state = watched(waiting)
+    await q.clock.run(10)
+    await q.put(job('a', 'new', replace))
+    q.clock.jumpWall(2 * hourMs)
+    await q.clock.run(10)
+    assert.equal(state.isOver, false)
+    await q.run({ type: 'accept', result: '42' })
+    const end = { state: 'completed', offset: 1, deliveries: 1, result: '42' }
+    assert.partialDeepStrictEqual(await q.until(waiting, 100), end)
+    for (const node of [1, 2]) await q.restart(node)
+    assert.partialDeepStrictEqual(await q.get('a'), end)
+    q.clock.jumpWall(hourMs)
+    assert.equal(await q.get('a'), null)
+  })
+
+  it('is that of the newest job, whether it is cancelled, dies or ends before an older one', async () => {
+    await using q = await open({ ...keeping, attempts: 1 })
+    await q.put(job('a', 'slow', replace))
+    const [slow] = await q.take()
+    await q.put(job('a', 'fast', replace))
+    await q.run({ type: 'accept', result: 'fast' })
+    await q.answer(slow, { type: 'accept', result: 'slow' })
+    assert.equal((await q.get('a'))?.result, 'fast')
+    await q.put(job('a', 'a', skip))
+    const waiting = q.find('a', 10_000)
+    await q.clock.run(10)
+    await q.cancel('a')
+    assert.partialDeepStrictEqual(await q.until(waiting, 100), { state: 'finished', result: null })
+    await q.restart()
+    assert.equal((await q.get('a'))?.state, 'finished')
+    await q.put(job('a', 'a', skip))
+    await q.run({ type: 'release', error: 'no route' })
+    assert.partialDeepStrictEqual(await q.get('a'), { state: 'dead', error: 'no route' })
+  })
+
+  it('holds although its result is too large, has no id, or finds the results topic down or deleted', async () => {
+    await using q = await open({ ...keeping, lockMs: 1000 })
+    await q.put(job('full'), job('large'), { value: null }, job('down'), job('deleted'))
+    const accept = async (result = '1') => `${(await q.run({ type: 'accept', result })).notStored}`
+    await accept('x'.repeat(resultBytesMax))
+    assert.equal((await q.get('full'))?.result?.length, resultBytesMax)
+    assert.match(await accept('é'.repeat(resultBytesMax)), /32768 bytes, and the limit is 16384/)
+    assert.match(`${(await q.get('large'))?.error}`, /the limit is 16384/)
+    assert.match(await accept(), /no id/)
+    const results = q.partition(0, 'jobs.results')
+    results.appendRefusal = down
+    assert.match(await accept(), /did not respond in time/)
+    await q.cluster.node(1).deleteTopic(results.topicId)
+    assert.match(await accept(), /no topic jobs.results/)
+    assert.deepEqual(await q.take({ waitMs: 2000 }), [])
+  })
+
+  it('is not written to a topic that has another purpose', async () => {
+    await using q = await open({}, { topicConfigs: { 'tidelog.results.ms': '1000' } })
+    await q.createTopic('jobs.results')
+    assert.equal((await q.until(q.queues().setup(groupId, { topic, ...keeping }))).error, 'INVALID_CONFIG')
+    await q.put(job('a'))
+    assert.match(`${(await q.run({ type: 'accept', result: '1' })).notStored}`, /tidelog.results.accept/)
+  })
+
+  it('and its progress come only from the worker that has the lock', async () => {
+    await using q = await open({ ...keeping, lockMs: 1000 })
+    await q.put(job('a'))
+    const [stale] = await q.take()
+    await q.answer(stale, { type: 'renew', progress: '50' })
+    const tooLarge = await q.answer(stale, { type: 'renew', progress: 'x'.repeat(progressBytesMax + 1) })
+    assert.match(`${ok(tooLarge).notStored}`, /the limit is 1024/)
+    assert.equal((await q.get('a'))?.progress, '50')
+    const [current] = await q.take({ waitMs: 2000 })
+    await q.answer(stale, { type: 'renew', progress: '60' })
+    assert.partialDeepStrictEqual(await q.get('a'), { state: 'locked', deliveries: 2, progress: null })
+    await q.answer(current, { type: 'accept', result: 'current' })
+    assert.equal((await q.answer(stale, { type: 'accept', result: 'stale' })).error, 'INVALID_RECORD_STATE')
+    assert.equal((await q.get('a'))?.result, 'current')
+  })
+})
+
+it('a queue that uses none of this sends no request for it, and has no index', async () => {
+  await using q = await open({}, { nodes: 2, partitions: 2 })
+  await q.put(job('a', 'a', { partition: 0 }), job('b', 'b', { partition: 1 }))
+  for (const type of ['accept', 'reject'] as const) await q.run({ type })
+  assert.deepEqual(
+    [...q.calls.keys()].filter(key => key >= 20_142 && key <= 20_147),
+    [],
+  )
+  assert.deepEqual(
+    [1, 2].flatMap(node => [...q.broker(node).queues.loaded.of(groupId)]).map(({ observer }) => observer),
+    [null, null],
+  )
+})

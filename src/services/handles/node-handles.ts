@@ -1,0 +1,210 @@
+/** Assembles a node's parts for calls by id, and sends their requests to the leaders. The caller has checked the ACLs. */
+
+import type { TopicId } from '../../base/ids.ts'
+import type { Acknowledgement, JobPlace } from '../../broker/queues/api.ts'
+import {
+  type FoundJob,
+  foundStates,
+  isUnfinished,
+  progressBytesMax,
+  resultBytesMax,
+} from '../../broker/queues/found-job.ts'
+import { byLeader } from '../../broker/queues/leader-router.ts'
+import { cancelApi, leaderFailed } from '../../broker/queues/messages.ts'
+import type { QueueServiceDeps, QueueSubsystem } from '../../broker/queues/node-queues.ts'
+import { IndexedRecordBatch } from '../../broker/queues/queue-batch.ts'
+import { type Handler, internalHandler, type Subsystem } from '../../broker/request/handler.ts'
+import { failureOf } from '../../engine/api/peer-api.ts'
+import { type Done, type FaultHooks, failureIn, type Refused, refusalFor } from '../../engine/api/refusals.ts'
+import type { Topic } from '../../engine/api/storage.ts'
+import type { Api } from '../../wire/api-keys.ts'
+import { readBatchHeader } from '../../wire/record-batch.ts'
+import type { UnfinishedJobs } from '../dedup/unfinished-jobs.ts'
+import type { Found, JobHandles, ReportedReceipt } from '../gateway/job-handles.ts'
+import { bytesToJson } from '../gateway/json-bytes.ts'
+import { decodeEnd, resultsTopicOf } from './ends.ts'
+import { type IdIndexDeps, IdIndexes, leaderChanged } from './id-index.ts'
+import { HandleLeader } from './leader.ts'
+import {
+  describeJobApi,
+  findUnfinishedApi,
+  handles,
+  promoteApi,
+  type Request,
+  type Response,
+  readEndApi,
+  reportJobsApi,
+  watchJobApi,
+} from './messages.ts'
+import { JobResults, type JobResultsDeps } from './results.ts'
+
+export interface HandleSubsystemDeps extends Omit<IdIndexDeps, 'fail'>, Pick<JobResultsDeps, 'append'>, FaultHooks {
+  readonly queues: QueueSubsystem
+}
+
+const partitionsPerRequestMax = 1_000
+
+export class HandleSubsystem implements Subsystem, UnfinishedJobs, JobHandles {
+  readonly handlers: readonly Handler[]
+  readonly indexes: IdIndexes
+  readonly #queues: QueueServiceDeps
+
+  constructor(deps: HandleSubsystemDeps) {
+    const { loaded, service } = deps.queues
+    this.#queues = service
+    this.indexes = new IdIndexes({ ...deps, fail: error => refusalFor(error, 'job ids', deps) })
+    const leader = new HandleLeader(loaded, service.store, this.indexes)
+    const results = new JobResults({ ...deps, queues: loaded, leader, indexes: this.indexes })
+    const serve = <A extends Api>(api: A, work: (request: Request<A>) => Promise<Response<A> | Refused>) =>
+      internalHandler<Api>(
+        api,
+        async request => {
+          const outcome = (await work(request as Request<A>).catch(service.failed)) as Refused
+          return ('error' in outcome ? failureOf(api, outcome.error, outcome.message) : outcome) as never
+        },
+        leaderFailed,
+      )
+    this.handlers = [
+      serve(findUnfinishedApi, request => leader.findUnfinished(request)),
+      serve(describeJobApi, request => leader.describe(request)),
+      serve(watchJobApi, request => leader.watch(request)),
+      serve(promoteApi, request => leader.promote(request)),
+      serve(reportJobsApi, request => results.report(request)),
+      serve(readEndApi, request => results.read(request)),
+    ]
+  }
+
+  close(): void {
+    this.indexes.close()
+  }
+
+  async find(groupId: string, topicId: TopicId, keys: readonly string[]): ReturnType<UnfinishedJobs['find']> {
+    const idKeys = Buffer.from(keys.join(''), 'latin1')
+    return this.#askAll(topicId, where => this.#queues.leaders.change(findUnfinishedApi, { groupId, idKeys, ...where }))
+  }
+
+  async cancel(groupId: string, topicId: TopicId, jobs: readonly JobPlace[]): Promise<Refused | null> {
+    const cancelling = Array.from(
+      Map.groupBy(jobs, job => job.partition),
+      async ([partition, some]) => {
+        const offsets = some.map(({ offset }) => offset)
+        return failureIn(
+          await this.#queues.leaders.change(cancelApi, { groupId, topicId, partition, offsets, cancels: true }),
+        )
+      },
+    )
+    return (await Promise.all(cancelling)).find(refusal => refusal !== null) ?? null
+  }
+
+  async job(groupId: string, topicId: TopicId, id: string): Promise<Found> {
+    const { storage, leaders, forwarder } = this.#queues
+    // The job may be in a partition that this node does not know yet.
+    if (!(await storage.catchUp())) return leaderChanged
+    const found = await this.#askAll(topicId, where => leaders.change(describeJobApi, { groupId, id, ...where }))
+    if (found.error !== 'NONE') return found
+    const jobs = found.jobs.map(jobOf).sort((a, b) => b.timestampMs - a.timestampMs)
+    const job = jobs.find(({ state }) => isUnfinished(state)) ?? jobs[0] ?? null
+    const results = resultsTopicOf(storage, topicId)
+    if (typeof results === 'string' || (job !== null && job.state !== 'finished')) return { error: 'NONE', job }
+    const request = { groupId, topicId, id, partition: job?.partition ?? -1, offset: job?.offset ?? -1 }
+    const response = await forwarder.askLeader(results.id, 0, readEndApi, request, {
+      direct: 'when leading',
+      waitMs: 20_000,
+    })
+    if (response?.errorCode !== 0) return failureIn(response) as Refused
+    const end = decodeEnd(response.end)
+    // The result of an earlier job with this id must not pass for that of the newest.
+    if (end === null || (job !== null && isEarlier(end, job))) return { error: 'NONE', job }
+    return { error: 'NONE', job: { ...end, untilMs: null, progress: null, record: null } }
+  }
+
+  async watch(
+    groupId: string,
+    topicId: TopicId,
+    { partition, offset }: JobPlace,
+    waitMs: number,
+  ): ReturnType<JobHandles['watch']> {
+    const response = await this.#queues.leaders.change(watchJobApi, { groupId, topicId, partition, offset, waitMs })
+    return failureIn(response) ?? { error: 'NONE', isOver: response?.isOver === true }
+  }
+
+  async report(
+    groupId: string,
+    topicId: TopicId,
+    receipts: readonly ReportedReceipt[],
+    given: readonly Acknowledgement[],
+  ): ReturnType<JobHandles['report']> {
+    const { storage, leaders } = this.#queues
+    const texts = given.map(textOf)
+    const outdated = storage.features.whyOutdated(handles)
+    if (outdated !== null)
+      return { error: 'NONE', notStored: texts.map(text => (text === null ? null : outdated.message)) }
+    const tooLarge = given.map(whyTooLarge)
+    const all = receipts.map((receipt, i) => ({
+      ...receipt,
+      error: tooLarge[i] ?? receipt.error,
+      text: tooLarge[i] === null ? (texts[i] ?? null) : null,
+    }))
+    const response = await leaders.change(reportJobsApi, {
+      groupId,
+      topicId,
+      partition: all[0]!.partition,
+      receipts: all,
+    })
+    const notStored = texts.map((text, i) => (text === null ? null : (tooLarge[i] ?? response?.notStored[i] ?? null)))
+    return failureIn(response) ?? { error: 'NONE', notStored }
+  }
+
+  async #askAll<T>(
+    topicId: TopicId,
+    ask: (where: {
+      topicId: TopicId
+      partition: number
+      partitions: number[]
+    }) => Promise<{ errorCode: number; message: string; jobs: readonly T[] } | null>,
+  ): Promise<Done<{ readonly jobs: readonly T[] }>> {
+    const topic = this.#queues.storage.topicById(topicId)
+    if (topic === undefined) return leaderChanged
+    const lists = byLeader(topic, [...topic.partitions.keys()], index => index, partitionsPerRequestMax)
+    const responses = await Promise.all(
+      lists.map(partitions => ask({ topicId, partition: partitions[0]!, partitions })),
+    )
+    const refusal = responses.map(failureIn).find(one => one !== null)
+    return refusal ?? { error: 'NONE', jobs: responses.flatMap(response => response?.jobs ?? []) }
+  }
+}
+
+export function needsReport({ settings }: Topic, given: Acknowledgement): boolean {
+  return textOf(given) !== null || (settings.keepResultsMs > 0 && given.type !== 'renew' && given.type !== 'giveBack')
+}
+
+const textOf = ({ type, result, progress }: Acknowledgement) =>
+  (type === 'accept' ? result : type === 'renew' ? progress : null) ?? null
+
+function whyTooLarge(given: Acknowledgement): string | null {
+  const [what, bytesMax] = given.type === 'accept' ? ['result', resultBytesMax] : ['progress', progressBytesMax]
+  const bytes = Buffer.byteLength(textOf(given) ?? '')
+  return bytes > bytesMax ? `The ${what} has ${bytes} bytes, and the limit is ${bytesMax}.` : null
+}
+
+/** Two jobs have the same place if the partition has lost its tail. */
+function isEarlier(a: JobPlace & { readonly timestampMs: number }, b: FoundJob): boolean {
+  if (a.partition !== b.partition) return a.timestampMs <= b.timestampMs
+  return a.offset < b.offset || a.timestampMs < b.timestampMs
+}
+
+function jobOf({ state, untilMs, batch, ...job }: Response<typeof describeJobApi>['jobs'][number]): FoundJob {
+  const found = batch && new IndexedRecordBatch(readBatchHeader(batch), batch).record(0, true)
+  const record = found && {
+    key: bytesToJson(found.key),
+    value: bytesToJson(found.value),
+    headers: found.headers.map(({ key, value }) => [key, bytesToJson(value)] as const),
+  }
+  return {
+    ...job,
+    state: foundStates[state] ?? 'finished',
+    untilMs: untilMs > 0 ? untilMs : null,
+    result: null,
+    record,
+  }
+}

@@ -1,0 +1,131 @@
+/**
+ * Maps the keys of ids to offsets of one partition, in typed arrays: 20 bytes a slot, and at most 1.6 slots for each
+ * entry that was wanted at the last rebuild. A key can have several offsets. Nothing is deleted: the owner says which
+ * offsets it still wants, so the end of a job costs no work here and cannot leave its id taken.
+ */
+import { wordAt } from '../dedup/id-table.ts'
+
+export interface WantedOffsets {
+  isWanted(offset: number): boolean
+  /** When a key has too many offsets, these are the last to go. */
+  isPreferred(offset: number): boolean
+}
+
+/** Each shard is rebuilt alone, so that growth never stops the event loop for long. */
+export const shardCount = 32
+/** The offsets of a key are neighbours, so without this bound one id that is used all the time would slow down all. */
+const offsetsPerKeyMax = 16
+const slotsPerEntry = 1.6
+const loadMax = 0.8
+const slotsMin = 8
+const free = -1
+
+class Shard {
+  readonly words: Uint32Array
+  readonly offsets: Float64Array
+  used = 0
+
+  constructor(entries: number) {
+    this.offsets = new Float64Array(Math.max(Math.ceil(entries * slotsPerEntry), slotsMin)).fill(free)
+    this.words = new Uint32Array(3 * this.offsets.length)
+  }
+
+  slotsOf(a: number, b: number, c: number): number[] {
+    const { words, offsets } = this
+    const slots: number[] = []
+    for (let slot = a % offsets.length; offsets[slot] !== free; slot = (slot + 1) % offsets.length)
+      if (words[3 * slot] === a && words[3 * slot + 1] === b && words[3 * slot + 2] === c) slots.push(slot)
+    return slots
+  }
+
+  put(a: number, b: number, c: number, offset: number): void {
+    const { words, offsets } = this
+    let slot = a % offsets.length
+    while (offsets[slot] !== free) slot = (slot + 1) % offsets.length
+    words[3 * slot] = a
+    words[3 * slot + 1] = b
+    words[3 * slot + 2] = c
+    offsets[slot] = offset
+    this.used++
+  }
+}
+
+export class OffsetTable {
+  readonly #shards = new Map<number, Shard>()
+  readonly #owner: WantedOffsets
+  readonly #node: { entries: number }
+  #size = 0
+
+  /** `node` counts the entries of all tables. */
+  constructor(owner: WantedOffsets, node: { entries: number }) {
+    this.#owner = owner
+    this.#node = node
+  }
+
+  /** Includes the entries that the next sweep will free. */
+  get size(): number {
+    return this.#size
+  }
+
+  /** The key's wanted offsets, highest first. */
+  get(key: string): number[] {
+    const shard = this.#shards.get(key.charCodeAt(0) % shardCount)
+    if (shard === undefined) return []
+    const offsets = shard.slotsOf(wordAt(key, 1), wordAt(key, 5), wordAt(key, 9)).map(slot => shard.offsets[slot]!)
+    return offsets.filter(offset => this.#owner.isWanted(offset)).sort((a, b) => b - a)
+  }
+
+  add(key: string, offset: number): void {
+    const index = key.charCodeAt(0) % shardCount
+    let shard = this.#shards.get(index) ?? new Shard(0)
+    if (shard.used + 1 > shard.offsets.length * loadMax) shard = this.#rebuilt(shard, this.#wantedIn(shard))
+    this.#shards.set(index, shard)
+    const { offsets } = shard
+    const [a, b, c] = [wordAt(key, 1), wordAt(key, 5), wordAt(key, 9)]
+    const slots = shard.slotsOf(a, b, c)
+    if (slots.some(slot => offsets[slot] === offset)) return
+    let reused = slots.find(slot => !this.#owner.isWanted(offsets[slot]!))
+    if (slots.length >= offsetsPerKeyMax) {
+      slots.sort((x, y) => offsets[x]! - offsets[y]!)
+      reused ??= slots.find(slot => !this.#owner.isPreferred(offsets[slot]!)) ?? slots[0]
+    }
+    if (reused !== undefined) offsets[reused] = offset
+    else {
+      shard.put(a, b, c, offset)
+      this.#count(1)
+    }
+  }
+
+  /** Frees the entries of one shard that are no longer wanted. */
+  sweep(index: number): void {
+    const shard = this.#shards.get(index)
+    if (shard === undefined) return
+    const wanted = this.#wantedIn(shard)
+    if (wanted.length < shard.used) this.#shards.set(index, this.#rebuilt(shard, wanted))
+    if (wanted.length === 0) this.#shards.delete(index)
+  }
+
+  clear(): void {
+    this.#shards.clear()
+    this.#count(-this.#size)
+  }
+
+  #wantedIn({ offsets }: Shard): number[] {
+    const slots: number[] = []
+    for (let slot = 0; slot < offsets.length; slot++)
+      if (offsets[slot] !== free && this.#owner.isWanted(offsets[slot]!)) slots.push(slot)
+    return slots
+  }
+
+  #rebuilt({ words, offsets, used }: Shard, slots: readonly number[]): Shard {
+    const shard = new Shard(slots.length)
+    for (const slot of slots) shard.put(words[3 * slot]!, words[3 * slot + 1]!, words[3 * slot + 2]!, offsets[slot]!)
+    this.#count(shard.used - used)
+    return shard
+  }
+
+  #count(entries: number): void {
+    this.#size += entries
+    this.#node.entries += entries
+  }
+}

@@ -1,0 +1,131 @@
+/** The queue service's calls that name a job by its id. */
+
+import { accessRules, topicRules } from '../../broker/access/api-permissions.ts'
+import type { JobAddress, JobPlace, Retried } from '../../broker/queues/api.ts'
+import { endWaitMsMax, isUnfinished, type JobHandle, type PromoteOutcome } from '../../broker/queues/found-job.ts'
+import { refuseQueueGroup } from '../../broker/queues/group-ids.ts'
+import { jobStates } from '../../broker/queues/messages.ts'
+import { type Done, failure, failureIn } from '../../engine/api/refusals.ts'
+import { sleep } from '../../io/clock.ts'
+import { idProblem } from '../dedup/marks.ts'
+import type { Gateway } from '../gateway/gateway.ts'
+import type { Found } from '../gateway/job-handles.ts'
+import { handles, promoteApi } from '../handles/messages.ts'
+
+export type Promoted = Done<{ readonly outcome: PromoteOutcome }>
+
+const lookupsMax = 5
+const letterMsMax = 2_000
+const letterAgainMs = 20
+const promoteOutcomeOf = { unread: 'unknown', waiting: 'promoted', locked: 'locked', finished: 'finished' } as const
+const letterPending = failure('REQUEST_TIMED_OUT', "The job's dead letter is still being written; try again.")
+const replacedOften = failure('REQUEST_TIMED_OUT', 'The job was replaced again and again meanwhile; try again.')
+
+/** Waits up to `waitMs` until the id has no unfinished job. The wait passes from a job to its replacement. */
+export async function findJob(
+  gateway: Gateway,
+  groupId: string,
+  { topic: name, id }: JobHandle,
+  waitMs = 0,
+  signal?: AbortSignal,
+): Promise<Found> {
+  const { clock } = gateway.queueDeps
+  const problem = waitMs >= 0 ? idProblem(id) : 'The wait must be a number of at least 0.'
+  if (problem !== null) return failure('INVALID_REQUEST', problem)
+  for (const untilMs = clock.monotonicMs() + Math.min(waitMs, endWaitMsMax); ; ) {
+    // An ACL may be removed during the wait.
+    const allowed = await authorized(gateway, groupId, name, 'describeGroups')
+    if (allowed.error !== 'NONE') return allowed
+    const { topic } = allowed
+    const found = await gateway.handles.job(groupId, topic.id, id)
+    const leftMs = Math.floor(untilMs - clock.monotonicMs())
+    if (found.error !== 'NONE' || found.job === null || !isUnfinished(found.job.state)) return found
+    if (leftMs <= 0 || signal?.aborted === true) return found
+    const watched = await unlessAborted(gateway.handles.watch(groupId, topic.id, found.job, leftMs), signal)
+    if (watched?.error !== 'NONE') return watched ?? found
+  }
+}
+
+/** Looks again if the job has ended before the change, because another may have replaced it. */
+export async function changeJob<Outcome extends string>(
+  gateway: Gateway,
+  groupId: string,
+  job: JobAddress | JobHandle,
+  change: (place: JobPlace) => Promise<Done<{ readonly outcome: Outcome }>>,
+): Promise<Done<{ readonly outcome: Outcome | 'finished' | 'unknown' }>> {
+  if (!('id' in job)) return change(job)
+  const allowed = await authorized(gateway, groupId, job.topic, 'offsetCommit')
+  if (allowed.error !== 'NONE') return allowed
+  for (let lookups = 0; lookups < lookupsMax; lookups++) {
+    const found = await findJob(gateway, groupId, job)
+    if (found.error !== 'NONE') return found
+    if (found.job === null && lookups === 0) return { error: 'NONE', outcome: 'unknown' }
+    if (found.job === null || !isUnfinished(found.job.state)) return { error: 'NONE', outcome: 'finished' }
+    const changed = await change(found.job)
+    if (changed.error !== 'NONE' || changed.outcome !== 'finished') return changed
+  }
+  return replacedOften
+}
+
+export async function promoteJob(
+  gateway: Gateway,
+  groupId: string,
+  name: string,
+  { partition, offset }: JobPlace,
+): Promise<Promoted> {
+  const allowed = await authorized(gateway, groupId, name, 'offsetCommit')
+  if (allowed.error !== 'NONE') return allowed
+  if (partition >= allowed.topic.partitions.length) return { error: 'NONE', outcome: 'unknown' }
+  const response = await gateway.queueDeps.leaders.change(promoteApi, {
+    groupId,
+    topicId: allowed.topic.id,
+    partition,
+    offset,
+  })
+  return (
+    failureIn(response) ?? { error: 'NONE', outcome: promoteOutcomeOf[jobStates[response?.state ?? 0] ?? 'unread'] }
+  )
+}
+
+/** Calls `retry` unless the id names a job that is known not to be dead. */
+export async function retryIfDead(
+  gateway: Gateway,
+  groupId: string,
+  job: JobHandle,
+  retry: () => Promise<Done<Retried>>,
+): Promise<Done<Retried>> {
+  const { clock } = gateway.queueDeps
+  const allowed = await authorized(gateway, groupId, job.topic, 'offsetCommit')
+  if (allowed.error !== 'NONE') return allowed
+  for (
+    const untilMs = clock.monotonicMs() + letterMsMax;
+    clock.monotonicMs() < untilMs;
+    await sleep(clock, letterAgainMs)
+  ) {
+    const found = await findJob(gateway, groupId, job)
+    if (found.error !== 'NONE') return found
+    const { state = 'finished', record = null } = found.job ?? {}
+    if (state !== 'dead' && state !== 'finished') return { error: 'NONE', retried: 0, skipped: 0 }
+    // A dead job has its record until its letter is written, and the search would miss it before.
+    if (record === null) return retry()
+  }
+  return letterPending
+}
+
+async function authorized(
+  gateway: Gateway,
+  groupId: string,
+  topic: string,
+  onGroup: 'describeGroups' | 'offsetCommit',
+) {
+  const found =
+    refuseQueueGroup(gateway, accessRules[onGroup], groupId) ?? (await gateway.authorized(topicRules.read, topic))
+  return found.error === 'NONE' ? ((await gateway.queueDeps.storage.features.requireSupport(handles)) ?? found) : found
+}
+
+function unlessAborted<T>(work: Promise<T>, signal: AbortSignal | undefined): Promise<T | null> {
+  const { promise: aborted, resolve } = Promise.withResolvers<null>()
+  const abort = () => resolve(null)
+  signal?.addEventListener('abort', abort)
+  return Promise.race([work, aborted]).finally(() => signal?.removeEventListener('abort', abort))
+}

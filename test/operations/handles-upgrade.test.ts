@@ -1,0 +1,68 @@
+/** Calls by id, results and the newer schedules over HTTP, in a cluster with a node of release 0.4.0 and after its upgrade. */
+import assert from 'node:assert/strict'
+import { it } from 'node:test'
+import { smallInternalTopics } from '../support/js-producers.ts'
+import { Machines } from '../support/machines.ts'
+import { isHistoryMissing, programOf } from '../support/released-program.ts'
+import { tempDir } from '../support/temp-dir.ts'
+import { program } from '../support/tidelog.ts'
+import { eventually } from '../support/waiting.ts'
+
+const commit = '198ae79'
+const topic = 'jobs'
+const named = { topic, id: 'a' }
+const tick = { name: 'tick', job: { value: 'tick' } }
+const newCalls: readonly (readonly [path: string, body: object])[] = [
+  ['groups/g/job', named],
+  ['groups/g/cancel', named],
+  ['groups/g/promote', named],
+  ['groups/g/retry', { job: named }],
+  ['groups/g/setup', { topic, keepResultsMs: 600_000 }],
+  ['topics/jobs/records', { group: 'g', records: [{ id: 'a', value: 'again', ifUnfinished: 'replace' }] }],
+  ['topics/other/schedule', { ...tick, cron: '0/5 * * * *' }],
+  ['topics/other/schedule', { ...tick, everyMs: 60_000, skipWhileUnfinishedIn: 'g' }],
+  ['topics/other/schedule', { ...tick, everyMs: 60_000, job: { value: 'tick', attempts: 2 } }],
+]
+
+it(`no node ignores an option while one runs ${commit}`, { skip: isHistoryMissing(commit) }, async () => {
+  await using source = await tempDir()
+  await using dir = await tempDir()
+  await using cluster = await Machines.layOut({ dir: dir.path, canBeCut: false, set: smallInternalTopics })
+  const old = cluster.node(1)
+  old.options = { ...old.options, program: programOf(commit, source.path), under: [process.execPath] }
+  await cluster.startAll()
+  await cluster.whole()
+  const post = async (node: number, path: string, body: object) => {
+    const request = { method: 'POST', headers: { 'content-type': 'application/json' }, body: JSON.stringify(body) }
+    let reply = ''
+    await eventually(60_000, path, async () => {
+      const response = await fetch(`http://127.0.0.1:${cluster.node(node).httpPort}/api/v1/${path}`, request)
+      reply = `${response.status} ${await response.text()}`
+      return response.status !== 503
+    })
+    return reply
+  }
+  const complete = async () => {
+    const [{ receipt }] = JSON.parse((await post(2, 'groups/g/take', { topic, waitMs: 30_000 })).slice(4)).records
+    return post(2, 'groups/g/acknowledge', { topic, acknowledgements: [{ receipt, type: 'accept', result: '42' }] })
+  }
+
+  for (const name of [topic, 'other'])
+    assert.match(await post(2, 'groups/g/setup', { topic: name, partitions: 3, deadLetters: 'dlq.jobs' }), /^200/)
+  const records = [0, 1, 2].map(partition => ({ partition, id: `later ${partition}`, value: 'v', delayMs: 600_000 }))
+  assert.match(await post(1, 'topics/jobs/records', { records: [...records, { id: 'a', value: 'v' }] }), /^200/)
+  assert.match(await post(2, 'topics/jobs/records', { records }), /"stored":\[((false|null),?){3}\]/)
+  for (const [path, body] of newCalls) {
+    assert.match(await post(1, path, body), /^40[045]/, path)
+    assert.match(await post(2, path, body), /^400 .*node 1 runs an earlier release/)
+  }
+  assert.match(await complete(), /^200 .*"notStored":.*node 1 runs an earlier release/)
+
+  await old.restart({ program, under: [] })
+  await cluster.whole()
+  for (const [path, body] of newCalls) assert.match(await post(1, path, body), /^200/)
+  for (const { id } of records) assert.match(await post(3, 'groups/g/job', { topic, id }), /"state":"delayed"/)
+  assert.doesNotMatch(await complete(), /notStored/)
+  assert.match(await post(3, 'groups/g/job', named), /"state":"completed".*"result":"42"/)
+  for (const { said } of cluster.nodes) assert.doesNotMatch(said, /"level":"error"/)
+})
