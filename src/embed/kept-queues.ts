@@ -121,11 +121,8 @@ export class KeptQueues {
     if (action === 'setup') return undefined
     const named = this.#known.get(keyOf(group, topic))
     if (named !== undefined) return named.removed === null ? undefined : named
-    const isMissing = typeof topic === 'string' && this.#deps.storage().topicByName(topic) === undefined
     const fits = (queue: KnownQueue) =>
-      group === null
-        ? queue.setup.topic === topic && (isMissing || queue.restoring !== undefined)
-        : topic === undefined && queue.group === group
+      group === null ? queue.setup.topic === topic : topic === undefined && queue.group === group
     const latest = [...this.#known.values()].findLast(fits)
     return latest?.removed === null ? undefined : latest
   }

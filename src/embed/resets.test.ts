@@ -149,6 +149,29 @@ it('a transactional producer goes on', async () => {
   }
 })
 
+it('an open queue gets its settings back on a topic of the snapshot', async () => {
+  await using broker = await startBroker()
+  await broker.createTopic('t')
+  const snapshot = await broker.snapshot()
+  const queue = await broker.queue('t')
+  await broker.reset(snapshot)
+  await queue.add({ value: 1, delayMs: 60_000 })
+  assert.deepEqual(await queue.take(), [])
+})
+
+it('a consumer goes on when the clock moves between resets', async () => {
+  await using broker = await startBroker()
+  await broker.createTopic('t')
+  await using app = await withKafkajs(broker)
+  for (const value of ['1', '2', '3']) {
+    await broker.reset()
+    await broker.clock.advance(30 * 86_400_000)
+    await broker.produce('t', { value })
+    await broker.waitForLag('app')
+  }
+  assert.deepEqual(app.got, ['1', '2', '3'])
+})
+
 it('a share consumer gets a record that was produced before it rejoined', async () => {
   await using broker = await startBroker()
   await broker.createTopic('t')
