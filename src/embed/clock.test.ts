@@ -175,6 +175,16 @@ describe('the clock', () => {
     assert.partialDeepStrictEqual(await queue.info(), { ready: 1, locked: 0 })
   })
 
+  it("counts a job's age from its arrival", async () => {
+    await using broker = await startBroker({ now })
+    const queue = await broker.queue('jobs')
+    await broker.produce('jobs', { value: '1', timestampMs: 1 })
+    await broker.clock.advance(day)
+    assert.ok(isNear((await queue.info()).oldestAgeMs ?? 0, day))
+    await (await queue.take())[0]?.release({ delayMs: day })
+    assert.equal((await queue.info()).delayed, 1)
+  })
+
   it('is real until it moves, and then ages earlier records from their arrival too', async () => {
     await using broker = await startBroker()
     await broker.createTopic('t')

@@ -140,6 +140,7 @@ describe('the documentation', () => {
   })
 
   const outputs = {
+    'clock.advance': /^How was it\?\n$/,
     openLog: /^0 something happened\n$/,
     '.queue(': /^sent Welcome!\n$/,
     startBroker: /^\d 0 ada \{"amount":3\}\n$/,
