@@ -5,6 +5,7 @@ import { join } from 'node:path'
 import { describe, it } from 'node:test'
 import kafkajs from 'kafkajs'
 import type { Offset } from '../base/ids.ts'
+import { StoredWindow } from '../broker/queues/stored-window.ts'
 import { connect } from '../client/connection.ts'
 import type { Queue } from '../client/queue.ts'
 import { nodeClock } from '../platform/clock.ts'
@@ -185,6 +186,17 @@ describe('the clock', () => {
     assert.equal((await queue.info()).delayed, 1)
   })
 
+  it('waits for a permit that is slow to store', async t => {
+    const ask = t.mock.method(StoredWindow.prototype, 'ask')
+    for (const call of [1, 2, 3]) ask.mock.mockImplementationOnce(async () => ({ count: 0, waitMs: 20 }), call)
+    await using broker = await startBroker({ now })
+    const queue = await broker.queue('jobs', { rateMax: 2, ratePerMs: hour })
+    await queue.add([1, 2, 3].map(value => ({ value })))
+    const runs = runsOf(queue)
+    await broker.clock.advance(0)
+    assert.equal(runs.length, 2)
+  })
+
   it('is real until it moves, and then ages earlier records from their arrival too', async () => {
     await using broker = await startBroker()
     await broker.createTopic('t')
@@ -303,7 +315,7 @@ for (const way of ['in the program', 'over HTTP']) {
       await queue.pause()
       const message = 'After 20 ms the queue jobs is not idle: 2 ready, 1 running, 0 delayed, 0 blocked; it is paused.'
       await assert.rejects(queue.idle({ timeoutMs: 20 }), { code: 'TIMED_OUT', message })
-      await assert.rejects(queue.idle({ timeoutMs: -1 }), { code: 'USAGE' })
+      await assert.rejects(queue.idle({ timeoutMs: Number.NaN }), { code: 'USAGE' })
       host.broker.faults.once('*', { delayMs: hour })
       await assert.rejects(queue.idle({ timeoutMs: 0 }), /does not respond/)
     })

@@ -22,6 +22,8 @@ export interface QueueCalendarFollowerDeps {
 const firstRequestRounds = 25
 /** For a running job, or the next request of a known worker. */
 const workerRounds = 1_000
+/** A rate limit that has room, but cannot give a permit yet, asks for a pause of at most this length. */
+const againMsMax = 20
 /** Jobs that add jobs may never end. */
 const stopMsMax = 10_000
 
@@ -93,10 +95,17 @@ export class QueueCalendarFollower implements CalendarFollower {
     const { locked, deadLettersPending } = core.summary(0)
     seen.held = Math.min(seen.held, locked)
     const isRunning = locked > seen.held || deadLettersPending > 0
-    if (!isRunning && !queue.hasRecords) return false
+    if (!isRunning && !queue.hasRecords && !this.#triesAgain(queue)) return false
     if (seen.rounds++ < (isRunning || seen.hasWorker ? workerRounds : firstRequestRounds)) return true
     seen.held = locked
     return false
+  }
+
+  /** Whether a paused queue goes on while the clock stands still. It does not if it waits for the end of a window. */
+  #triesAgain({ ratePauseMs }: QueueDriver): boolean {
+    const { clock, rateStops } = this.#deps
+    const isWindowEnd = ([, atMs]: Stop) => ratePauseMs > 0 && Math.ceil(atMs - clock.nowMs()) === ratePauseMs
+    return ratePauseMs <= againMsMax && ![...rateStops()].some(isWindowEnd)
   }
 }
 

@@ -144,7 +144,12 @@ export class QueueDriver implements ChangeSource {
   #line: Promise<unknown> = Promise.resolve()
   #inLine = 0
   /** The wait after a failed read or a refusal by the rate limit, or null. */
-  #pause: { untilMs: number; readonly lengthMs: number; readonly error: KafkaErrorName } | null = null
+  #pause: {
+    untilMs: number
+    readonly lengthMs: number
+    readonly waitMs?: number
+    readonly error: KafkaErrorName
+  } | null = null
   /** When the turn of the watch that was notified last ends, unless records are locked before. */
   #turnEndMs = never
   #isHandingOver = false
@@ -342,6 +347,11 @@ export class QueueDriver implements ChangeSource {
     // The timer may be late. Tick now, so that an expired lock can neither be acknowledged nor keep its record from
     // being delivered.
     if (this.tickAtMs <= this.usedAtMs) this.tick()
+  }
+
+  /** The whole length of the rate limit's pause, 0 in a pause after a failure, and Infinity outside a pause. */
+  get ratePauseMs(): number {
+    return this.#isPaused ? (this.#pause?.waitMs ?? 0) : never
   }
 
   /** Lets the next request ask the rate limit again. */
@@ -559,7 +569,13 @@ export class QueueDriver implements ChangeSource {
     const permit = await this.#host.permit(this, wanted)
     if (permit === null) this.#pauseAfter('late')
     else if (permit.count > 0) return { ...take, permitted: permit.count }
-    else this.#pause = { untilMs: this.#host.clock.monotonicMs() + permit.waitMs, lengthMs: 0, error: 'NONE' }
+    else
+      this.#pause = {
+        untilMs: this.#host.clock.monotonicMs() + permit.waitMs,
+        lengthMs: 0,
+        waitMs: permit.waitMs,
+        error: 'NONE',
+      }
     return null
   }
 
