@@ -97,6 +97,7 @@ export async function openParts(
       // No native add-ons: an embedded broker may be closed while clients read, and must not run a C compiler to
       // build them.
       usesAddOns: false,
+      hostsWorkers: member === undefined && dir !== null,
       sizes,
       interceptQueueCall: action => faults.meetQueueCall(action),
       service: broker => {

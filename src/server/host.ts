@@ -23,6 +23,8 @@ export interface Host {
   readonly sizes: LogStoreSettings
   /** Whether the add-ons in C may be compiled and loaded. */
   readonly usesAddOns: boolean
+  /** Whether a job can crash this process, and be delivered again after a restart. */
+  readonly hostsWorkers?: boolean
   /**
    * Creates the service between Kafka connections and the broker. It takes a getter, because `Server.swap` may replace
    * the broker.

@@ -94,6 +94,7 @@ export async function openBackend(startup: Startup, deps: EngineDeps): Promise<O
     place: host.disk === null ? `data directory ${settings.dataDir}` : 'memory',
     configs: { ...settings.broker, facts, isStateless: settings.isStateless === true },
     sizes: host.sizes,
+    hostsWorkers: host.hostsWorkers,
     log,
     onFatal,
     onDiskFull: why => health.diskFull(why),

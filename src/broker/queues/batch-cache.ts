@@ -107,11 +107,15 @@ export class BatchCache {
     const oldMs = this.#clock.monotonicMs() - keepMs
     for (const entry of this.#entries) {
       if (this.#bytes <= withinBudget('gateway', bytesMax) && entry.readAtMs > oldMs) return
-      if (entry === kept) continue
-      this.#entries.delete(entry)
-      this.#bytes -= entry.bytes
-      entry.siblings.splice(entry.siblings.indexOf(entry), 1)
+      if (entry !== kept) this.evict(entry)
     }
+  }
+
+  evict(range: BatchRange): void {
+    const entry = range as Entry
+    if (!this.#entries.delete(entry)) return
+    this.#bytes -= entry.bytes
+    entry.siblings.splice(entry.siblings.indexOf(entry), 1)
   }
 
   get isEmpty(): boolean {

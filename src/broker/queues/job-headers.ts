@@ -1,6 +1,7 @@
 /** The record headers that have the options of one job, each a whole number in decimal digits. */
+
+import type { RecordIterator } from '../../log/compaction/record-iterator.ts'
 import type { RetryRules } from '../../queues/types.ts'
-import type { KafkaRecord } from '../../wire/records.ts'
 
 export const jobHeaders = {
   priority: { name: 'tidelog-priority', min: -10, max: 10 },
@@ -11,13 +12,14 @@ export const jobHeaders = {
 export type JobOption = keyof typeof jobHeaders
 
 /** A header that is malformed or out of range counts as absent: any Kafka producer may have written it. */
-export function optionOf({ headers }: Pick<KafkaRecord, 'headers'>, option: JobOption): number | undefined {
+export function optionOf(record: RecordIterator, option: JobOption): number | undefined {
   const { name, min, max } = jobHeaders[option]
-  const text = headers.findLast(({ key }) => key === name)?.value?.toString('latin1', 0, 16)
-  return text !== undefined && /^-?\d{1,9}$/.test(text) && +text >= min && +text <= max ? +text : undefined
+  const text = record.headerText(name, 16)
+  const value = text !== undefined && /^-?\d{1,9}$/.test(text) ? Number(text) : Number.NaN
+  return value >= min && value <= max ? value : undefined
 }
 
-export function retryRulesOf(record: KafkaRecord | null): RetryRules | undefined {
+export function retryRulesOf(record: RecordIterator | null): RetryRules | undefined {
   if (record === null) return undefined
   const [deliveryLimit, backoffMs] = [optionOf(record, 'attempts'), optionOf(record, 'backoffMs')]
   return (deliveryLimit ?? backoffMs) === undefined ? undefined : { deliveryLimit, backoffMs }

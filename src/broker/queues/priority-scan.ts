@@ -3,7 +3,7 @@ import { type Clock, sleep } from '../../io/clock.ts'
 import type { QueueDriver } from './queue-driver.ts'
 
 /** How long a scan may hold up deliveries. After that, takes get the most urgent of the records read so far. */
-const holdMsMax = 10_000
+const holdMsMax = 30_000
 const againMs = 2
 
 export class PriorityScan {

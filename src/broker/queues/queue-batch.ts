@@ -101,6 +101,17 @@ export class IndexedRecordBatch {
     }
   }
 
+  /** Gives the key and single headers of the record at `offset`, at a fraction of the cost of decoding it. */
+  peek(offset: number): RecordIterator | null {
+    const opened = this.#records()
+    if (opened === null) return null
+    const place = this.#placeOf(opened, offset)
+    if (opened.offsetDeltas[place] !== offset - this.first) return null
+    const record = new RecordIterator(opened.body, opened.starts[place])
+    record.next()
+    return record
+  }
+
   /**
    * Returns the exclusive end offset of the records from `from` that fit in `bytesMax`. At least one record is
    * included.

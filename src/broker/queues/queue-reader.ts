@@ -1,11 +1,12 @@
 /**
  * Reads a partition for one queue. It tells the queue's state machine (the core) which records exist, and finds the
- * batches of the records that are deliverable. A record is read when a consumer requests records, and again for a
- * redelivery, but never while it merely waits in the queue.
+ * batches of the records that are deliverable. A record is read when the frontier passes it and for each delivery, but
+ * never while it merely waits in the queue.
  */
 import { isWorthARetry } from '../../engine/api/faults.ts'
 import type { PartitionStore } from '../../engine/api/storage.ts'
 import { type Clock, sleep } from '../../io/clock.ts'
+import type { RecordIterator } from '../../log/compaction/record-iterator.ts'
 import { keyHash } from '../../queues/key-order.ts'
 import type { SharePartitionQueue } from '../../queues/queue.ts'
 import type { Found, Range } from '../../queues/types.ts'
@@ -103,6 +104,9 @@ export class QueueReader {
     const count = Math.min(Math.max(offset + 1 - from, 1), recordsPerStep)
     const range = this.#cached(from) ?? (await this.#read(from, count))
     const told = typeof range === 'string' ? range : await this.#tell(range, from, count)
+    // A long scan would otherwise replace the batches that workers are using.
+    if (typeof range !== 'string' && range.to <= Math.min(this.#deps.core.scanFrom() ?? 0, offset - recordsPerStep))
+      this.#deps.cache.evict(range)
     return typeof told === 'string' ? told : null
   }
 
@@ -197,21 +201,21 @@ export class QueueReader {
   }
 
   #found(offset: number, batch: IndexedRecordBatch | null): Found {
-    const record = batch?.record(offset, true) ?? null
+    const record = batch?.peek(offset) ?? null
     if (record === null) return { from: offset, to: offset + 1 }
+    const key = record.key()
     return {
       from: offset,
       to: offset + 1,
-      dueMs: this.#dueMs(record),
-      key: record.key === null ? null : keyHash(record.key),
+      dueMs: this.#dueMs(offset, record),
+      key: key === null ? null : keyHash(key),
       priority: this.#deps.core.hasPriorities ? (optionOf(record, 'priority') ?? 0) : 0,
     }
   }
 
-  #dueMs({ offset, headers }: KafkaRecord): number {
-    const header = this.hasDelays ? headers.findLast(({ key }) => key === delayHeader) : undefined
-    if (header === undefined) return 0
-    const text = header.value?.toString('latin1', 0, 32).trim() ?? ''
+  #dueMs(offset: number, record: RecordIterator): number {
+    const text = this.hasDelays ? record.headerText(delayHeader, 32)?.trim() : undefined
+    if (text === undefined) return 0
     if (/^\d{1,15}$/.test(text)) return Number(text)
     if (offset >= this.#countedTo) {
       this.badDelayHeaders++

@@ -21,6 +21,7 @@ export class RecordIterator {
   /** The positions of the attributes, and of the first byte after the offset delta. */
   #attributesAt = 0
   #restAt = 0
+  #headersAt = 0
 
   /** Iterates over the records in `bytes[from, to)`. */
   constructor(bytes: Buffer, from = 0, to = bytes.length) {
@@ -55,9 +56,38 @@ export class RecordIterator {
     this.keyFrom = keyBytes < 0 ? -1 : this.#at
     this.keyTo = keyBytes < 0 ? -1 : this.#at + keyBytes
     if (keyBytes > 0) this.#at += keyBytes
-    this.hasValue = this.#varint() >= 0
+    const valueBytes = this.#varint()
+    this.hasValue = valueBytes >= 0
+    this.#headersAt = this.#at + Math.max(valueBytes, 0)
     if (!(this.#at <= this.end)) throw new ProtocolError('a record is longer than it states')
     this.#at = this.end
+  }
+
+  /** A view of the current record's key. */
+  key(): Buffer | null {
+    return this.keyFrom < 0 ? null : this.#bytes.subarray(this.keyFrom, this.keyTo)
+  }
+
+  /**
+   * The start of the current record's last header with this ASCII name, as Latin-1. A null value is empty. The search
+   * ends at a malformed header.
+   */
+  headerText(name: string, charsMax: number): string | undefined {
+    const bytes = this.#bytes
+    let text: string | undefined
+    this.#at = this.#headersAt
+    for (let left = this.#varint(); left > 0; left--) {
+      const nameBytes = this.#varint()
+      let isNamed = nameBytes === name.length
+      for (let i = 0; isNamed && i < nameBytes; i++) isNamed = bytes[this.#at + i] === name.charCodeAt(i)
+      this.#at += nameBytes
+      const valueBytes = Math.max(this.#varint(), 0)
+      if (!(nameBytes >= 0 && this.#at + valueBytes <= this.end)) break
+      if (isNamed) text = bytes.toString('latin1', this.#at, this.#at + Math.min(valueBytes, charsMax))
+      this.#at += valueBytes
+    }
+    this.#at = this.end
+    return text
   }
 
   /** Writes the current record for a batch whose base timestamp is lower by `shiftMs`. */
