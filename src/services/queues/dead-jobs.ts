@@ -35,6 +35,8 @@ interface Caller {
 }
 
 export interface DeadPage {
+  /** Gets each listed job with its dead letter. The page ends if it returns false. */
+  readonly onListed?: (job: DeadJob, letter: KafkaRecord) => boolean
   readonly limit: number
   /** Position of the first dead letter that the previous page did not scan. */
   readonly resumeAt: DeadJob['letter'] | null
@@ -52,7 +54,7 @@ export async function deadJobs(
   context: RequestContext,
   { gateway, queues }: Caller,
   groupId: string,
-  { limit, resumeAt, only = () => true }: DeadPage,
+  { limit, resumeAt, onListed, only = () => true }: DeadPage,
 ): Promise<Done<DeadJobs>> {
   const unretried = await unretriedRanges(context, groupId)
   if (unretried.error !== 'NONE') return unretried
@@ -83,7 +85,10 @@ export async function deadJobs(
         const address = retried?.offsets.has(letter.offset) === true ? null : addressOf(letter)
         if (address === null || !only(address, letter) || !isDead(address)) continue
         if (refusalOf(context, topicRules.describe, address.topic) !== null) continue
-        if (jobs.push(jobOf(letter, partition, address)) < limit) continue
+        const job = jobOf(letter, partition, address)
+        jobs.push(job)
+        if (onListed?.(job, letter) === false) return page(`${partition}-${letter.offset + 1}`)
+        if (jobs.length < limit) continue
         from = letter.offset + 1
         break
       }
