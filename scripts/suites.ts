@@ -34,6 +34,7 @@ export const suites: Readonly<Record<string, readonly string[]>> = {
     'test/{cli,downgrade,must-end,oauth-tokens,produce-order,registry*,released*,repeated-options}.test.ts',
     'src/server/data-dir/{last-writes,lock,take-data-dir}.test.ts',
     'src/platform/native/*.test.ts',
+    'src/embed/queue-crashes.test.ts',
     'src/server/{net/file-responses,net/unsent-bytes,peers/network,peers/tls-transport}.test.ts',
     'src/{cli/cluster/processes,platform/compute/compute,platform/disk/slow-removal,security/users}.test.ts',
   ],

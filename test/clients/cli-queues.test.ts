@@ -47,7 +47,16 @@ describe('the command line', () => {
       cli.run(['consume', 'mail', '-g', 'senders']),
     ])
     assert.deepEqual([consume.code, /senders belongs to a queue/.test(consume.stderr)], [1, true])
-    const counts = { ready: 0, locked: 1, delayed: 1, blocked: 2, dead: 1, expired: 0, deadLettersWaiting: 0 }
+    const counts = {
+      ready: 0,
+      locked: 1,
+      delayed: 1,
+      blocked: 2,
+      dead: 1,
+      expired: 0,
+      completed: 0,
+      deadLettersWaiting: 0,
+    }
     const { oldestAgeMs } = (list as [{ queues: [{ oldestAgeMs: number }] }])[0].queues[0]
     assert.ok(oldestAgeMs > 0)
     assert.deepEqual(list, [

@@ -51,7 +51,7 @@ export interface ListedJob extends JobPlace {
 
 export interface JobQuery {
   readonly topic: string
-  readonly state: JobPage['state']
+  readonly state: JobPage['state'] | 'dead'
   readonly limit?: number | undefined
   /** The `next` of the previous page. */
   readonly after?: string | undefined

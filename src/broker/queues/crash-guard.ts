@@ -5,8 +5,15 @@
  */
 import type { PartitionStore, Storage } from '../../engine/api/storage.ts'
 import type { Clock } from '../../io/clock.ts'
+import type { SharePartitionQueue } from '../../queues/queue.ts'
 import type { Take } from '../../queues/types.ts'
-import type { QueueDriver } from './queue-driver.ts'
+import type { JobErrors } from './job-errors.ts'
+
+interface GuardedQueue {
+  readonly core: SharePartitionQueue
+  readonly partition: PartitionStore
+  readonly errors: JobErrors
+}
 
 /** A job that was running is ready at once, and so among the first to be delivered. */
 const firstAttemptsMax = 1_000
@@ -21,11 +28,11 @@ export class CrashGuard {
   readonly #clock: Clock
   /** The partitions' end offsets at the start. */
   readonly #ends = new WeakMap<PartitionStore, number>()
-  readonly #deliveries = new WeakMap<QueueDriver, { count: number; takeMax: number }>()
+  readonly #deliveries = new WeakMap<GuardedQueue, { count: number; takeMax: number }>()
   /** The queues that may have locks which were counted ahead. */
-  readonly #running = new Set<QueueDriver>()
+  readonly #running = new Set<GuardedQueue>()
   /** A crash ends the jobs of all queues, so a last attempt runs apart from all other counted jobs of the node. */
-  #last: { readonly queue: QueueDriver; readonly sinceMs: number; readonly askedAtMs: number | null } | null = null
+  #last: { readonly queue: GuardedQueue; readonly sinceMs: number; readonly askedAtMs: number | null } | null = null
 
   constructor(storage: Storage, clock: Clock) {
     this.#clock = clock
@@ -34,7 +41,7 @@ export class CrashGuard {
   }
 
   /** Decides how a take goes on. `dead` means that its first job had no attempt left, and is now given up. */
-  check(queue: QueueDriver, take: Take): 'plain' | 'count' | 'wait' | 'dead' {
+  check(queue: GuardedQueue, take: Take): 'plain' | 'count' | 'wait' | 'dead' {
     const { core, partition } = queue
     const end = this.#ends.get(partition) ?? 0
     if ((core.firstReady() ?? end) >= end) return 'plain'
@@ -52,19 +59,19 @@ export class CrashGuard {
     return this.#mustWait(queue, alone) ? 'wait' : 'count'
   }
 
-  counted(queue: QueueDriver, take: Take, taken: { readonly count: number; readonly alone: boolean }): void {
+  counted(queue: GuardedQueue, take: Take, taken: { readonly count: number; readonly alone: boolean }): void {
     const { count = 0, takeMax = 0 } = this.#deliveries.get(queue) ?? {}
     this.#deliveries.set(queue, { count: count + taken.count, takeMax: Math.max(takeMax, take.countMax) })
     this.#running.add(queue)
     if (taken.alone) this.#last = { queue, sinceMs: this.#clock.monotonicMs(), askedAtMs: null }
   }
 
-  forget(queue: QueueDriver): void {
+  forget(queue: GuardedQueue): void {
     this.#running.delete(queue)
     if (this.#last?.queue === queue) this.#last = null
   }
 
-  #mustWait(queue: QueueDriver, isLast: boolean): boolean {
+  #mustWait(queue: GuardedQueue, isLast: boolean): boolean {
     const nowMs = this.#clock.monotonicMs()
     for (const one of this.#running) if (!one.core.hasCountedLocks) this.#running.delete(one)
     const last = this.#last

@@ -37,7 +37,7 @@ export class JobControls {
     internalHandler(permitApi, request => this.permit(request), leaderFailed),
     internalHandler(
       listApi,
-      request => this.list(request),
+      request => listJobs(this.#queues, request, this.#clock),
       error => ({ ...leaderFailed(error), next: -1 }),
     ),
   ]
@@ -75,13 +75,6 @@ export class JobControls {
     const step = await cancelWaiting(queue, request, this.#clock)
     const error = await queue.durable()
     return { ...(error === 'NONE' ? ok : coded(failure(error, notStored))), ...step }
-  }
-
-  async list(request: Request<typeof listApi>): Promise<Response<typeof listApi>> {
-    const queue = await this.#queues.open(request.groupId, request, request.state < 0 ? null : 'unused')
-    return queue instanceof QueueDriver
-      ? listJobs(queue, request, this.#clock)
-      : { ...coded(queue), next: -1, jobs: [] }
   }
 
   async readLetter({

@@ -5,8 +5,10 @@ import type { ListedState } from '../../queues/types.ts'
 import type { Body } from '../../wire/messages/schema.ts'
 import { listedStates } from './api.ts'
 import { excerptOf } from './excerpts.ts'
+import type { LoadedQueues } from './loaded-queues.ts'
 import { type clearApi, type listApi, packHeaders } from './messages.ts'
-import { type QueueDriver, searchMsMax } from './queue-driver.ts'
+import { QueueDriver, searchMsMax } from './queue-driver.ts'
+import { type QueueReader, readRecord } from './queue-reader.ts'
 
 type Listed = Body<typeof listApi.response>
 
@@ -15,14 +17,43 @@ const lateAgainMs = 10
 export const pageBytesMax = 1 << 20
 
 export async function listJobs(
-  queue: QueueDriver,
+  queues: LoadedQueues,
   request: Body<typeof listApi.request>,
   clock: Clock,
 ): Promise<Listed> {
-  const { isLocked, isWhole, from, limit } = request
+  const { groupId, isLocked, isWhole, from, limit } = request
   const state = listedStates[request.state] ?? (isLocked ? 'locked' : 'delayed')
-  const readsOn = state !== 'locked' && (state !== 'delayed' || isWhole)
-  const { found, unreadFrom, miss } = await find(queue, state, from, limit + 1, readsOn, clock)
+  const queue = await queues.open(groupId, request, null)
+  if (queue instanceof QueueDriver) {
+    const readsOn = state !== 'locked' && (state !== 'delayed' || isWhole)
+    return readPage(
+      await find(queue, state, from, limit + 1, readsOn, clock),
+      at => queue.reader.record(at),
+      request,
+      clock,
+    )
+  }
+  const partition = queue.error === 'OFFSET_NOT_AVAILABLE' ? queues.led(request) : queue
+  if ('error' in partition) return { ...coded(partition), next: -1, jobs: [] }
+  // A list must not decide where a queue begins. Until then, all records count as ready.
+  const start = Math.max(from, await queues.startOf(groupId, partition, 'earliest'))
+  const length = state === 'ready' ? Math.min(limit + 1, partition.highWatermark - start) : 0
+  const found = Array.from({ length }, (_, i) => ({ offset: start + i, deliveries: 0, untilMs: 0, error: null }))
+  return readPage(
+    { found, unreadFrom: -1, miss: null },
+    at => readRecord(queues.cache, partition, false, at),
+    request,
+    clock,
+  )
+}
+
+async function readPage(
+  { found, unreadFrom, miss }: Awaited<ReturnType<typeof find>>,
+  read: QueueReader['record'],
+  request: Body<typeof listApi.request>,
+  clock: Clock,
+): Promise<Listed> {
+  const { isWhole, limit } = request
   const jobs: Listed['jobs'][number][] = []
   const unreadable = (offset: number, why: string) => {
     const message = `The job at offset ${offset} of partition ${request.partition} cannot be read: ${why}.`
@@ -32,8 +63,8 @@ export async function listJobs(
   const endMs = clock.monotonicMs() + searchMsMax
   let bytes = 0
   for (const job of found.slice(0, limit)) {
-    let record = await queue.reader.record(job.offset)
-    for (; record === 'late' && clock.monotonicMs() < endMs; record = await queue.reader.record(job.offset))
+    let record = await read(job.offset)
+    for (; record === 'late' && clock.monotonicMs() < endMs; record = await read(job.offset))
       await sleep(clock, lateAgainMs)
     if (typeof record === 'string') {
       if (jobs.length > 0) break
@@ -43,7 +74,7 @@ export async function listJobs(
     const content = isWhole
       ? { key: null, value: null, whole: { key, value, headers: packHeaders(headers) } }
       : { key: excerptOf(key), value: excerptOf(value), whole: null }
-    jobs.push({ ...job, timestampMs, error: queue.errors.of(job.offset), ...content })
+    jobs.push({ ...job, timestampMs, ...content })
     for (const part of Object.values(content.whole ?? {})) bytes += part?.length ?? 0
     if (clock.monotonicMs() >= endMs || bytes >= pageBytesMax) break
   }
@@ -62,13 +93,13 @@ async function find(
   const { core, reader } = queue
   const { end } = reader
   const untilMs = clock.monotonicMs() + searchMsMax
-  const found: { offset: number; deliveries: number; untilMs: number }[] = []
+  const found: { offset: number; deliveries: number; untilMs: number; error: string | null }[] = []
   for (let at = start; ; ) {
     const isBehind = readsOn && queue.canReadAhead(end)
     const knownTo = isBehind ? (core.scanFrom() as number) : Number.POSITIVE_INFINITY
     for (const { from, to, deliveryCount: deliveries, untilMs } of core.held(state, at)) {
       for (let offset = from; offset < Math.min(to, knownTo) && found.length < countMax; offset++)
-        found.push({ offset, deliveries, untilMs })
+        found.push({ offset, deliveries, untilMs, error: queue.errors.of(offset) })
       if (found.length === countMax || to >= knownTo) break
     }
     if (!isBehind || found.length === countMax) return { found, unreadFrom: -1, miss: null }

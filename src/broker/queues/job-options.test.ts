@@ -62,6 +62,15 @@ test('priorities hold under a rate limit, never within a key, and malformed ones
   assert.deepEqual(order, ['high', 'plain', '11', '1e1', 'first', 'second'])
 })
 
+test('a take that cannot wait for the priorities to be read fails, instead of finding the queue empty', async () => {
+  await using world = await start()
+  await add(world, { plain: {}, high: { priority: 1 } })
+  Object.assign(world.partition(), { cold: true, lateReads: Number.POSITIVE_INFINITY })
+  assert.equal((await world.until(world.queues().take({ groupId, topic }))).error, 'REQUEST_TIMED_OUT')
+  world.partition().lateReads = 0
+  assert.deepEqual(valuesOf(await world.take()), ['high', 'plain'])
+})
+
 test("reading ahead for priorities leaves memory for the node's other queues", async () => {
   await using world = await start({ order: 'key' }, { queueBytesMax: 4 << 20 })
   await add(world, { high: { priority: 1 } })
@@ -113,7 +122,8 @@ test('jobs of every state are listed whole and cleared, and only accepted ones c
   assert.equal(ok(await world.until(world.queues().jobs(groupId, { topic, state: 'ready' }))).jobs.length, 7)
   for (let i = 0; i < 15; i++) await world.add(numbered(1000))
   await add(world, { delayed: { partition: 0, delayMs: 600_000, priority: 0 } })
-  for (const state of ['delayed', 'blocked', 'locked'] as const) assert.deepEqual(await listed(world, state), [state])
+  for (const state of ['delayed', 'blocked', 'locked', 'dead'] as const)
+    assert.deepEqual(await listed(world, state), [state])
   await add(world, { unread: { priority: 3 } })
   ok(await world.until(world.queues().pause(groupId)))
   const clear = async (keepDelayed: boolean) =>
@@ -129,6 +139,17 @@ test('jobs of every state are listed whole and cleared, and only accepted ones c
     (await world.until(world.queues().jobs('wrokers', { topic, state: 'ready' }))).error,
     'GROUP_ID_NOT_FOUND',
   )
+})
+
+test('listing the jobs of a partition that the group has not used stores no start for it', async () => {
+  await using world = await QueueWorld.start({ partitions: 2 })
+  const { queues, queueStore } = world.broker()
+  await world.until(
+    Promise.resolve(queues.loaded.open(groupId, { topicId: world.partition().topicId, partition: 0 }, 'latest')),
+  )
+  await world.add(numbered(3), 1)
+  assert.deepEqual([await listed(world, 'ready', 2), await listed(world, 'delayed')], [numbered(3), []])
+  assert.equal((await world.until(queueStore.summaries(groupId))).queues.length, 1)
 })
 
 test('after a crash, only older jobs cost a write, and a clean stop gives their attempts back', async () => {

@@ -1,19 +1,27 @@
 /** Reads a queue with priorities to the end of its partition, because the most urgent record may be the last one. */
 import { type Clock, sleep } from '../../io/clock.ts'
-import type { QueueDriver } from './queue-driver.ts'
+import type { SharePartitionQueue } from '../../queues/queue.ts'
+import type { QueueReader } from './queue-reader.ts'
+
+interface ScannedQueue {
+  readonly core: SharePartitionQueue
+  readonly reader: QueueReader
+  canReadAhead(end: number): boolean
+  settle(): void
+}
 
 /** How long a scan may hold up deliveries. After that, takes get the most urgent of the records read so far. */
 const holdMsMax = 30_000
 const againMs = 2
 
 export class PriorityScan {
-  readonly #queue: QueueDriver
+  readonly #queue: ScannedQueue
   readonly #clock: Clock
   readonly #fail: (error: unknown) => void
   /** Null while no scan runs in the background. */
   #holdsUntilMs: number | null = null
 
-  constructor(queue: QueueDriver, clock: Clock, fail: (error: unknown) => void) {
+  constructor(queue: ScannedQueue, clock: Clock, fail: (error: unknown) => void) {
     this.#queue = queue
     this.#clock = clock
     this.#fail = fail

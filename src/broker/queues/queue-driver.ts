@@ -540,7 +540,7 @@ export class QueueDriver implements ChangeSource {
     // A dead letter has its job's headers, which do not limit the retries of letters.
     if (this.groupId.startsWith(retryGroupPrefix) || !this.#host.storage.features.isSupported(jobOptions))
       return undefined
-    return (offset, piece) => retryRulesOf((piece as Piece).batch.record(offset, true))
+    return (offset, piece) => retryRulesOf((piece as Piece).batch.peek(offset))
   }
 
   /** Returns null if the crash guard has paused the queue, or has given up on the take's first record. */

@@ -23,14 +23,17 @@ import {
   type Taken,
   type TakenRecord,
   type TakeRequest,
+  type WholeJob,
   type WholeJobs,
 } from '../../broker/queues/api.ts'
 import type { QueueTotals } from '../../broker/queues/counts.ts'
 import { totalsOf } from '../../broker/queues/counts.ts'
+import { ownHeaders } from '../../broker/queues/dead-letters.ts'
 import type { Excerpt } from '../../broker/queues/excerpts.ts'
 import type { JobHandle } from '../../broker/queues/found-job.ts'
 import { refuseQueueGroup } from '../../broker/queues/group-ids.ts'
 import { errorText } from '../../broker/queues/job-errors.ts'
+import { pageBytesMax } from '../../broker/queues/job-lists.ts'
 import { byLeader, type QueueLeaderRouter } from '../../broker/queues/leader-router.ts'
 import {
   cancelApi,
@@ -264,7 +267,9 @@ export class QueueService {
     if (resumeAt === null) return failure('INVALID_REQUEST', 'after must be the `next` of the previous page.')
     if (!(Number.isInteger(limit) && limit >= 1 && limit <= jobsPerPageMax))
       return failure('INVALID_REQUEST', `limit must be a whole number from 1 to ${jobsPerPageMax}.`)
-    if (!listedStates.includes(state)) return failure('INVALID_REQUEST', `state must be ${listedStates.join(', ')}.`)
+    if (state === 'dead') return this.#wholeDead(groupId, topic, { limit, resumeAt })
+    if (!listedStates.includes(state))
+      return failure('INVALID_REQUEST', `state must be ${listedStates.join(', ')} or dead.`)
     const listed = await this.#list(groupId, topic, { state, limit, resumeAt }, true).catch(this.#deps.failed)
     if (listed.error !== 'NONE') return listed
     const jobs = listed.jobs.map(({ whole, ...job }) => {
@@ -273,6 +278,26 @@ export class QueueService {
     })
     for (const job of jobs) this.#gateway.charge('consumer_byte_rate', bytesOf(job))
     return { error: 'NONE', jobs, next: listed.next }
+  }
+
+  async #wholeDead(groupId: string, topic: string, page: DeadPage): Promise<Done<WholeJobs>> {
+    const jobs: WholeJob[] = []
+    let bytes = 0
+    const onListed: DeadPage['onListed'] = ({ partition, offset, deliveries, error }, letter) => {
+      jobs.push({
+        ...letter,
+        headers: ownHeaders(letter),
+        partition,
+        offset,
+        deliveries: deliveries ?? 0,
+        untilMs: 0,
+        error,
+      })
+      bytes += bytesOf(letter)
+      return bytes < pageBytesMax
+    }
+    const listed = await this.deadJobs(groupId, { ...page, only: job => job.topic === topic, onListed })
+    return listed.error === 'NONE' ? { error: 'NONE', jobs, next: listed.next } : listed
   }
 
   /** Cancels all jobs that no worker has locked, under the ACLs of `cancel`. Resolves when that is durable. */
@@ -342,7 +367,6 @@ export class QueueService {
     if (found.error !== 'NONE') return found
     const { topic } = found
     const { leaders, storage } = this.#deps
-    // Reading ahead stores the queue of each partition, which must not create a group.
     const refusal = isOlderList(page, isWhole)
       ? await this.#refuseOutdated()
       : ((await storage.features.requireSupport(jobOptions)) ?? (await this.#refuseMissing(groupId, topic)))
