@@ -1,12 +1,15 @@
 /** Scenarios for queues and KIP-848 consumer groups on whole nodes. They run without the main topic's clients. */
+
 import type { NodeId } from '../../../base/ids.ts'
 import { compactionSettings } from '../../../config/compaction-settings.ts'
 import { offsetsTopicName } from '../../../config/topic-names.ts'
 import { isUndecided } from '../../../engine/api/faults.ts'
+import { resultsTopicName } from '../../../services/handles/ends.ts'
 import { startLimitMs } from '../cluster.ts'
 import { anyFault, stop } from '../faults.ts'
 import { replaceDisks } from '../operator.ts'
 import { drawQueuePlan, groupId, jobsTopic, type QueueContext, type QueuePlan } from '../queues/context.ts'
+import { HandleUsers } from '../queues/handle-users.ts'
 import { Jobs } from '../queues/jobs.ts'
 import { Members, memberConfigs } from '../queues/members.ts'
 import {
@@ -103,6 +106,20 @@ export const queueScenarios: readonly NodesScenario[] = [
     name: 'queues-controls',
     title: 'an operator pauses a queue, limits its rate, and cancels and retries single jobs, while leaders fail',
     run: tell({ faults: ordinary, actions: [pauseAndCancel, pauseAndCancel, retryOneLetter] }),
+  },
+  {
+    ...wishes,
+    name: 'queues-handles',
+    title: 'clients skip, replace, find, cancel and promote jobs by id and wait for results, while leaders fail',
+    run: async run => {
+      const users = new HandleUsers(run)
+      await users.begin()
+      const topic = () => run.prng.pick([jobsTopic, jobsTopic, resultsTopicName(jobsTopic), offsetsTopicName])
+      const hitOne = () => hit(run, partitionOf(run, topic())?.partition.leader ?? null)
+      await disturb(run, [anyFault, hitOne, hitOne, () => move(run, topic())], 5)
+      heal(run)
+      if (!run.isBroken) await users.finish()
+    },
   },
   {
     ...wishes,
