@@ -1,8 +1,8 @@
 /** Clients that add jobs. A job's value is its serial number. */
 import { gzipSync } from 'node:zlib'
 import type { Prng } from '../../../base/prng.ts'
+import { type JobOptions, withJobOptions } from '../../../broker/queues/job-options.ts'
 import { delayHeader } from '../../../broker/queues/queue-reader.ts'
-import { type JobOptions, withJobOptions } from '../../../services/gateway/job-options.ts'
 import { buildBatch } from '../../../wire/build-batch.ts'
 import type { ProducerIdentity } from '../../transactions/env.ts'
 import { orNull } from '../kafka-client.ts'
