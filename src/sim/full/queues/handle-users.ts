@@ -112,7 +112,7 @@ export class HandleUsers implements Feature {
       id,
       value: Buffer.from(value),
       key: isParked || prng.chance(0.5) ? null : Buffer.from(`key-${prng.between(0, 8)}`),
-      delayMs: isParked ? hourMs : prng.pick([undefined, undefined, 300, 4000]),
+      delayMs: isParked ? hourMs : prng.pick([0, 0, 300, 4000]),
       priority: prng.between(0, 3),
       ifUnfinished: use === 'cancel' ? undefined : use === 'skip' ? use : 'replace',
     } as const
