@@ -13,10 +13,19 @@ if (major < needed.major || (major === needed.major && minor < needed.minor)) {
   throw new TidelogError('CONFIG', `tidelog needs Node ${needed.major}.${needed.minor} or newer, this is ${node}.`)
 }
 
-// This module is a file of its own in `dist/`. In a program's bundle, the broker would not find its threads and codecs.
-if (!import.meta.url?.includes('/check-node')) {
+if (isBundled()) {
   throw new TidelogError(
     'CONFIG',
     "The broker cannot run from a bundle: keep tidelog external, as with esbuild's --external:tidelog.",
   )
+}
+
+/** This module is a file of its own in `dist/`. In a program's bundle, the broker would not find its threads and codecs. */
+function isBundled(): boolean {
+  try {
+    return !import.meta.url.includes('/check-node')
+  } catch {
+    // A bundle of the other module format has no URL.
+    return true
+  }
 }
