@@ -1,4 +1,5 @@
 import assert from 'node:assert/strict'
+import { join } from 'node:path'
 import { it } from 'node:test'
 import { directoryProblem, type LayoutOptions, layOut, startArgs } from './layout.ts'
 
@@ -13,7 +14,14 @@ const options: LayoutOptions = {
 
 it('each kind of port goes up from node to node, a hundred above the one before', () => {
   const nodes = layOut(options)
-  assert.deepEqual(nodes[2], { nodeId: 3, kafka: 9094, text: 9194, http: 9294, peer: 9394, dataDir: 'data/node-3' })
+  assert.deepEqual(nodes[2], {
+    nodeId: 3,
+    kafka: 9094,
+    text: 9194,
+    http: 9294,
+    peer: 9394,
+    dataDir: join('data', 'node-3'),
+  })
   const [first] = layOut({ ...options, textPort: 'off', httpPort: 8080 })
   assert.deepEqual([first?.text, first?.http], [null, 8080])
 })
@@ -27,7 +35,7 @@ it('a node is started with the whole list of nodes, and with what all are given'
   const nodes = layOut({ ...options, nodes: 2 })
   assert.equal(
     startArgs(nodes[1]!, nodes, ['--set', 'num.partitions=6']).join(' '),
-    'start --node-id 2 --peers 1@localhost:9392,2@localhost:9393 --data-dir data/node-2 --host localhost --port 9093 ' +
+    `start --node-id 2 --peers 1@localhost:9392,2@localhost:9393 --data-dir ${join('data', 'node-2')} --host localhost --port 9093 ` +
       '--text-port 9193 --http-port 9293 --set num.partitions=6',
   )
 })

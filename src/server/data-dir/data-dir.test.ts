@@ -26,7 +26,10 @@ describe('the data directory', () => {
       code: 'CONFIG',
       message: /file: cannot be used \(EEXIST.*check the path/,
     })
-    await assert.rejects(makeDataDir(join(path, 'below')), { code: 'CONFIG', message: /ENOTDIR/ })
+    await assert.rejects(makeDataDir(join(path, 'below')), {
+      code: 'CONFIG',
+      message: process.platform === 'win32' ? /EEXIST/ : /ENOTDIR/,
+    })
   })
 
   it('is refused where nothing can be made', {

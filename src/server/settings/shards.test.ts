@@ -1,4 +1,5 @@
 import assert from 'node:assert/strict'
+import { join } from 'node:path'
 import { describe, it } from 'node:test'
 import { readSettings } from './settings.ts'
 import { environmentOfShard, portsProblem, settingsOfShard, shardPlaceIn } from './shards.ts'
@@ -24,7 +25,7 @@ describe('a machine of two shards', () => {
     ])
     assert.deepEqual(places, [
       [1, 'data', 9092, 19092],
-      [101, 'data/shard-2', 9192, 19192],
+      [101, join('data', 'shard-2'), 9192, 19192],
     ])
     assert.deepEqual(
       [second?.textPort, second?.httpPort],
