@@ -37,7 +37,9 @@ test('backups are restored beside a node that joined later: health names it, and
   const ports = [await steadyPort(), await steadyPort(), await steadyPort()]
   const peers = ports.map((port, i) => `${i + 1}@127.0.0.1:${port}`).join(',')
   const founder = (id: number) => at.spawn(`node-${id}`, '--node-id', `${id}`, '--peers', peers, ...secret)
-  const joining = ['--join', `127.0.0.1:${ports[0]}`, '--peer-port', `${await steadyPort()}`, ...secret]
+  // A node that had become a voter could win the election, and the cluster would continue from its newer metadata.
+  const own = ['--roles', 'broker', '--peer-port', `${await steadyPort()}`]
+  const joining = ['--join', `127.0.0.1:${ports[0]}`, ...own, ...secret]
 
   const founders = await ready(founder(1), founder(2), founder(3))
   await untilHealthy(founders[0])
