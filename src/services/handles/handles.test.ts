@@ -183,6 +183,19 @@ describe('an add with ifUnfinished', () => {
     assert.deepEqual(valuesOf(await q.take()), ['job 39'])
   })
 
+  it('lets a replaced job that fails run again, until the next replacement cancels both', async () => {
+    await using q = await open()
+    await q.put(job('a', '1', replace))
+    const running = await q.take()
+    await q.put(job('a', '2', replace))
+    await q.acknowledge(running, 'release')
+    const both = await q.take()
+    assert.deepEqual(valuesOf(both), ['1', '2'])
+    await q.acknowledge(both, 'release')
+    await q.put(job('a', '3', replace))
+    assert.deepEqual(valuesOf(await q.take()), ['3'])
+  })
+
   it('keeps the old job if the new one is refused, and the newest if an earlier request comes again', async () => {
     await using q = await open()
     const once = { client: 'a client', sequence: 1, sinceMs: q.clock.nowMs(), partitions: 1, isRetry: true }
@@ -272,6 +285,14 @@ describe("a job's end", () => {
     assert.equal((await q.until(q.queues().setup(groupId, { topic, ...keeping }))).error, 'INVALID_CONFIG')
     await q.put(job('a'))
     assert.match(`${(await q.run({ type: 'accept', result: '1' })).notStored}`, /tidelog.results.accept/)
+  })
+
+  it("is not written to another tenant's topic", async t => {
+    await using q = await open(keeping)
+    await q.put(job('a'))
+    const [taken] = await q.take()
+    t.mock.method(q.cluster.node(1).security.state.tenants, 'ofTopic', (name: string) => name)
+    assert.match(`${ok(await q.answer(taken, { type: 'accept', result: '1' })).notStored}`, /another tenant/)
   })
 
   it('and its progress come only from the worker that has the lock', async () => {

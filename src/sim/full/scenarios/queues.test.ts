@@ -11,3 +11,12 @@ test("a queue keeps its promises under faults and an operator's actions", async 
     6,
   )
 })
+
+test('ids, replacements and results keep their promises under faults', async () => {
+  const scenario = queueScenarios.find(({ name }) => name === 'queues-handles')!
+  await runUntil(
+    scenario,
+    ['skip, did not run', 'debounce, ran', 'found completed', 'calls repeated'].map(what => `handles: ${what}`),
+    4,
+  )
+})
