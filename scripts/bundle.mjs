@@ -27,6 +27,14 @@ const inLatin1 = {
   renderChunk: code => code.replace(/[\u0100-\uffff]/g, one => `\\u${one.charCodeAt(0).toString(16).padStart(4, '0')}`),
 }
 
+/** Indentation would add about 40 kB to the tarball. The sources indent with spaces, so no leading tab is part of a string. */
+const unindented = {
+  name: 'unindented',
+  generateBundle(_options, files) {
+    for (const file of Object.values(files)) file.code &&= file.code.replace(/^\t+/gm, '')
+  },
+}
+
 const root = fileURLToPath(new URL('..', import.meta.url))
 
 /** `bundled`: the packages that become part of the output. */
@@ -41,7 +49,8 @@ function bundle({ names, format, ending, bundled = [] }) {
     external: (name, _from, isResolved) =>
       !isResolved && /^[^./]/.test(name) && !name.startsWith('@oxc-project/runtime/') && !bundled.includes(name),
     logLevel: 'warn',
-    plugins: [inLatin1],
+    experimental: { attachDebugInfo: 'none' },
+    plugins: [inLatin1, unindented],
     output: {
       dir: 'dist',
       format,
@@ -53,8 +62,8 @@ function bundle({ names, format, ending, bundled = [] }) {
       // Only test runners load this second copy of the broker. Its functions keep their names for stack traces.
       ...(format === 'cjs' && {
         minify: {
-          mangle: { toplevel: false, keepNames: { function: true, class: true } },
-          compress: false,
+          mangle: { toplevel: true, keepNames: { function: true, class: true } },
+          compress: { keepNames: { function: true, class: true } },
           codegen: { removeWhitespace: false },
         },
       }),
