@@ -6,9 +6,15 @@ import { type EmbeddedBroker, startBroker } from '../../src/index.ts'
 interface Reply {
   readonly status: number
   readonly code?: string
+  readonly job?: { readonly result: string | null } | null
   readonly message?: string
   readonly basis?: { readonly nowMs: number; readonly partitions: number }
-  readonly records?: readonly { readonly offset: number; readonly value?: string; readonly headers?: unknown }[]
+  readonly records?: readonly {
+    readonly offset: number
+    readonly receipt?: string
+    readonly value?: string
+    readonly headers?: unknown
+  }[]
 }
 
 async function post({ http }: Pick<EmbeddedBroker, 'http'>, path: string, body: object): Promise<Reply> {
@@ -53,6 +59,20 @@ describe('an add over HTTP', () => {
     )
     const topic = (await (await fetch(`http://${broker.http}/api/v1/topics/jobs`)).json()) as { configs: object }
     assert.match(JSON.stringify(topic.configs), /tidelog\.id\.window\.ms\D+60000/)
+  })
+
+  it("has a result by its id, until the broker's reset", async () => {
+    await using broker = await startBroker({ http: true })
+    const call = (name: string, body = {}) => post(broker, `groups/g/${name}`, { topic: 'jobs', ...body })
+    for (const result of ['1', '2']) {
+      await call('setup', { partitions: 1, keepResultsMs: 600_000 })
+      assert.equal((await call('job', { id: 'a' })).job, null)
+      await post(broker, produce, { group: 'g', records: [{ value: 'v', id: 'a', ifUnfinished: 'skip' }] })
+      const receipt = (await call('take', { waitMs: 30_000 })).records?.[0]?.receipt
+      await call('acknowledge', { acknowledgements: [{ receipt, type: 'accept', result }] })
+      assert.equal((await call('job', { id: 'a' })).job?.result, result)
+      await broker.reset()
+    }
   })
 
   it('is refused with its cause if an id or its name is wrong', async () => {
