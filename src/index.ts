@@ -10,11 +10,17 @@ export { type ErrorCode, TidelogError } from './base/errors.ts'
 export type { Codec } from './client/codec.ts'
 export type { IdleOptions } from './client/idle.ts'
 export type { Job, RawRecord, ReleaseOptions } from './client/job.ts'
+export type { ResultOptions } from './client/job-lookups.ts'
+export type { JobPage, JobStatus, JobSummary, JobsOptions } from './client/job-status.ts'
 export type { AddOptions, JobContent, NewJob, Queue, QueueOptions, TakeOptions } from './client/queue.ts'
 export type {
   Added,
+  AddedJob,
   CancelOutcome,
   JobError,
+  JobOptions,
+  JobState,
+  PromoteOutcome,
   QueueInfo,
   RetriedJobs,
   Schedule,

@@ -11,11 +11,17 @@ export { type Connection, connect } from './client/connection.ts'
 export type { ConnectOptions } from './client/http-client.ts'
 export type { IdleOptions } from './client/idle.ts'
 export type { Job, RawRecord, ReleaseOptions } from './client/job.ts'
+export type { ResultOptions } from './client/job-lookups.ts'
+export type { JobPage, JobStatus, JobSummary, JobsOptions } from './client/job-status.ts'
 export type { AddOptions, JobContent, NewJob, Queue, QueueOptions, TakeOptions } from './client/queue.ts'
 export type {
   Added,
+  AddedJob,
   CancelOutcome,
   JobError,
+  JobOptions,
+  JobState,
+  PromoteOutcome,
   QueueInfo,
   RetriedJobs,
   Schedule,

@@ -53,6 +53,8 @@ const table = {
   TIMED_OUT: exitCodes.runtime,
   /** The client no longer holds the lock on a queue's job, so the job may be delivered again. */
   LOCK_LOST: exitCodes.runtime,
+  /** The job whose result a program waits for is dead. */
+  JOB_FAILED: exitCodes.runtime,
   /** The object store is not accepting requests now. The same request may be retried. */
   STORE_BUSY: exitCodes.runtime,
   /** The outcome of an object store request is unknown. Retry the same request with the same bytes. */

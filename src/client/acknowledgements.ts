@@ -4,13 +4,13 @@
  */
 import { nextIteration } from '../platform/real-time.ts'
 import { type QueueDeps, RetryBackoff } from './retries.ts'
-import type { Acknowledgement, AcknowledgeResult } from './transport.ts'
+import type { Acknowledgement, AcknowledgeResult, NotStored } from './transport.ts'
 
 interface Pending {
   readonly acknowledgement: Acknowledgement
   readonly lockMs: number
   readonly sinceMs: number
-  readonly resolve: (lockMs: number) => void
+  readonly resolve: (result: number | NotStored) => void
   readonly reject: (error: unknown) => void
 }
 
@@ -36,7 +36,7 @@ export class AcknowledgementBatcher {
   /**
    * Resolves when the acknowledgement is durable. For the renewal of a job's lock, resolves with the lock's duration.
    */
-  send(acknowledgement: Acknowledgement, lockMs: number): Promise<number> {
+  send(acknowledgement: Acknowledgement, lockMs: number): Promise<number | NotStored> {
     return new Promise((resolve, reject) => {
       this.#pending.push({ acknowledgement, lockMs, sinceMs: this.#retries.stopwatch.elapsedMs, resolve, reject })
       this.#sending ??= this.#sendAll()
@@ -83,8 +83,8 @@ export class AcknowledgementBatcher {
       .catch((error): AcknowledgeResult[] => batch.map(() => error))
     this.#lastMs = this.#retries.stopwatch.elapsedMs - beganMs
     return batch.filter(({ sinceMs, resolve, reject }, index) => {
-      const result = results[index]
-      if (typeof result === 'number') return void resolve(result)
+      const result = results[index] as AcknowledgeResult
+      if (typeof result === 'number' || 'notStored' in result) return void resolve(result)
       const final = this.#retries.finalError(result, sinceMs)
       return final === null || void reject(final)
     })

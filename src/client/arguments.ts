@@ -1,6 +1,6 @@
 /** Validates the arguments that a program passes to a queue. A misspelt option is an error, not a silent default. */
 import { TidelogError } from '../base/errors.ts'
-import type { Added } from './transport.ts'
+import type { Added, JobOptions } from './transport.ts'
 
 export const usageError = (message: string): TidelogError => new TidelogError('USAGE', message)
 
@@ -32,7 +32,7 @@ export function nameOf(what: string, name: unknown): string {
 export function placeIn(topic: string, job: unknown): Added {
   const { partition, offset, topic: its = topic } = (job ?? {}) as Partial<Added & { topic: string }>
   if (partition === undefined || offset === undefined) {
-    throw usageError('A job is named by its partition and offset, as add() returns them.')
+    throw usageError('A job is named by its id, or by its partition and offset as add() returns them.')
   }
   if (its !== topic) throw usageError(`The job is of the topic ${its}, and this queue is on ${topic}.`)
   return { partition: wholeNumber('partition', partition, 0, 2 ** 31 - 1), offset: wholeNumber('offset', offset, 0) }
@@ -43,4 +43,25 @@ const idBytesMax = 256
 export function jobId(id: unknown): string {
   if (typeof id === 'string' && id !== '' && id.isWellFormed() && Buffer.byteLength(id) <= idBytesMax) return id
   throw usageError(`The id of a job must be a string of 1 to ${idBytesMax} bytes.`)
+}
+
+export function flag(name: string, value: unknown = false): boolean {
+  if (typeof value === 'boolean') return value
+  throw usageError(`${name} must be true or false.`)
+}
+
+export function oneOf<T extends string>(name: string, value: T, known: readonly T[]): T {
+  if (known.includes(value)) return value
+  throw usageError(`${name} must be one of ${known.join(', ')}.`)
+}
+
+/** The broker checks these too, but JSON would turn NaN into null, which means the default. */
+export function jobOptionsIn(job: JobOptions, shared: JobOptions = job): JobOptions {
+  const { priority = shared.priority, attempts = shared.attempts, backoffMs = shared.backoffMs } = job
+  return {
+    priority: priority === undefined ? undefined : wholeNumber('priority', priority, -10, 10),
+    attempts: attempts === undefined ? undefined : wholeNumber('attempts', attempts, 1, 1_000),
+    backoffMs:
+      backoffMs === undefined ? undefined : wholeNumber('backoffMs', durationMs('backoffMs', backoffMs), 0, 86_400_000),
+  }
 }

@@ -12,22 +12,23 @@ import {
   type Basis,
   type Bytes,
   bufferOf,
+  contentFromJson,
   type Delivery,
+  type ListedJob,
+  type NotStored,
   type Once,
   type OutgoingRecord,
+  type PageRequest,
   type QueueName,
-  type RecordContent,
+  type ReadContent,
   type Schedule,
   type Scheduled,
-  type Timing,
+  type ScheduledRecord,
+  type SentTiming,
   type Transport,
 } from './transport.ts'
 
-interface JsonDelivery extends Omit<Delivery, 'key' | 'value' | 'headers'> {
-  readonly key: JsonBytes
-  readonly value: JsonBytes
-  readonly headers: readonly (readonly [string, JsonBytes])[]
-}
+type InJson<T> = Omit<T, keyof ReadContent> & ReadContent<JsonBytes>
 
 /**
  * Maps the HTTP API's error codes to the client's. Other codes become `REFUSED`, or `OVERLOADED` if the status is above
@@ -72,46 +73,55 @@ export class HttpTransport implements Transport {
     this.#timeoutMs = timeoutMs / 2
   }
 
-  async control<Result>(group: string, name: string, body: object): Promise<Result> {
-    return bodyOf(await this.#post(groupPath(group, name), body))
+  async control<Result>(group: string, name: string, body: object, signal?: AbortSignal): Promise<Result> {
+    return bodyOf(await this.#post(groupPath(group, name), body, signal && { signal }))
   }
 
-  async add(topic: string, records: readonly OutgoingRecord[], once: Once): Promise<AddOutcome> {
+  async add(queue: QueueName, records: readonly OutgoingRecord[], once: Once): Promise<AddOutcome> {
     const isNamed = nodeClock.monotonicMs() >= this.#unnamedUntilMs
+    const group = records.some(record => record.ifUnfinished !== undefined) ? queue.group : undefined
     const sent = {
       records: records.map(record => recordToJson(record, isNamed, this.#hasTestClock)),
       once: isNamed ? once : undefined,
+      group,
     }
-    const response = await this.#postList(topicPath(topic, 'records'), sent, records.length)
-    if (response === null) return this.#addInHalves(topic, records, once)
-    const body = response.body as Partial<Problem> & { records?: readonly (Added | null)[]; basis?: Basis }
+    const response = await this.#postList(topicPath(queue.topic, 'records'), sent, records.length)
+    if (response === null) return this.#addInHalves(queue, records, once)
+    const body = response.body as Partial<Problem> & {
+      records?: readonly (Added | null)[]
+      stored?: boolean[]
+      basis?: Basis
+    }
     if (isNamed && unknownFieldIn(response) === 'once') {
       this.#unnamedUntilMs = nodeClock.monotonicMs() + unnamedMs
-      return this.add(topic, records, once)
+      return this.add(queue, records, once)
     }
     if (body.basis !== undefined) this.#hasTestClock = body.basis.hasTestClock === true
     const places = body.records?.length === records.length ? body.records : []
     const error = response.status === 200 && places.length > 0 ? null : errorOf(response)
-    return { places, error, basis: body.basis, isStale: body.code === 'STALE_BASIS' }
+    return { places, stored: body.stored, error, basis: body.basis, isStale: body.code === 'STALE_BASIS' }
   }
 
-  async #addInHalves(topic: string, records: readonly OutgoingRecord[], once: Once): Promise<AddOutcome> {
+  async #addInHalves(queue: QueueName, records: readonly OutgoingRecord[], once: Once): Promise<AddOutcome> {
     const [first, second] = halvesOf(records.map((record, at) => ({ ...record, index: record.index ?? at })))
-    const before = await this.add(topic, first, once)
+    const before = await this.add(queue, first, once)
     if (before.error !== null) return before
-    const after = await this.add(topic, second, once).catch((error): AddOutcome => ({ places: [], error }))
-    return { ...after, places: [...before.places, ...after.places] }
+    const after = await this.add(queue, second, once).catch((error): AddOutcome => ({ places: [], error }))
+    const stored = [...(before.stored ?? first.map(() => null)), ...(after.stored ?? [])]
+    return { ...after, stored, places: [...before.places, ...after.places] }
   }
 
   async take({ topic, group }: QueueName, max: number, waitMs: number, signal: AbortSignal): Promise<Delivery[]> {
     const timeoutMs = this.#timeoutMs + waitMs
     const response = await this.#post(groupPath(group, 'take'), { topic, max, waitMs }, { timeoutMs, signal })
-    return bodyOf<{ records: readonly JsonDelivery[] }>(response).records.map(record => ({
-      ...record,
-      key: bytesFromJson(record.key),
-      value: bytesFromJson(record.value),
-      headers: record.headers.map(([name, value]) => [name, bytesFromJson(value)]),
-    }))
+    const { records, keepsResults } = bodyOf<{ records: readonly InJson<Delivery>[]; keepsResults?: true }>(response)
+    return records.map(record => contentFromJson(keepsResults ? { ...record, keepsResults } : record))
+  }
+
+  async jobs({ topic, group }: QueueName, page: PageRequest) {
+    const response = await this.#post(groupPath(group, 'jobs'), { topic, ...page })
+    const { jobs, next } = bodyOf<{ jobs: readonly InJson<ListedJob>[]; next: string | null }>(response)
+    return { jobs: jobs.map(contentFromJson), next }
   }
 
   async acknowledge(
@@ -128,14 +138,16 @@ export class HttpTransport implements Transport {
         this.acknowledge(queue, half, failOverMs).catch(error => half.map(() => error))
       return (await Promise.all(halvesOf(acknowledgements).map(send))).flat()
     }
-    const { results } = response.body as { results?: readonly (Problem & { lockMs?: number })[] }
-    if (results?.length === length) {
-      return results.map(result => (result.code === 'OK' ? (result.lockMs ?? 0) : errorOf({ status: 0, body: result })))
-    }
+    const { results } = response.body as { results?: readonly (Problem & Partial<NotStored>)[] }
+    if (results?.length === length) return results.map(resultOf)
     // A node of an earlier release refuses the whole request if it does not know a part of it, and changes nothing.
-    const older = acknowledgements.map(inOlderForm)
+    const older = acknowledgements.map(acknowledgements.some(hasExtra) ? withoutExtra : inOlderForm)
     if (response.status !== 400 || older.every((one, at) => one === acknowledgements[at])) throw errorOf(response)
-    return this.acknowledge(queue, older, failOverMs)
+    return (await this.acknowledge(queue, older, failOverMs)).map((result, at) =>
+      typeof result === 'number' && hasExtra(acknowledgements[at])
+        ? { lockMs: result, notStored: errorOf(response).message }
+        : result,
+    )
   }
 
   async giveBack({ topic, group }: QueueName, receipts: readonly string[]): Promise<void> {
@@ -143,7 +155,7 @@ export class HttpTransport implements Transport {
     bodyOf(await this.#post(groupPath(group, 'acknowledge'), { topic, acknowledgements }))
   }
 
-  async schedule(topic: string, name: string, timing: Timing, job: RecordContent): Promise<Scheduled> {
+  async schedule(topic: string, name: string, timing: SentTiming, job: ScheduledRecord): Promise<Scheduled> {
     return bodyOf(await this.#post(topicPath(topic, 'schedule'), { name, ...timing, job: contentToJson(job) }))
   }
 
@@ -196,6 +208,16 @@ function halvesOf<T>(items: readonly T[]): [T[], T[]] {
   return [items.slice(0, items.length >> 1), items.slice(items.length >> 1)]
 }
 
+function resultOf(result: Problem & Partial<NotStored>): AcknowledgeResult {
+  const { code, lockMs = 0, notStored } = result
+  if (code !== 'OK') return errorOf({ status: 0, body: result })
+  return notStored === undefined ? lockMs : { lockMs, notStored }
+}
+
+/** Release 0.4.0 knows no results and no progress. */
+const hasExtra = (one: Acknowledgement | undefined) => (one?.result ?? one?.progress) !== undefined
+const withoutExtra = ({ result: _, progress: __, ...known }: Acknowledgement): Acknowledgement => known
+
 /** The nearest acknowledgement that release 0.3.0 knows. */
 function inOlderForm(acknowledgement: Acknowledgement): Acknowledgement {
   const { error, ...known } = acknowledgement
@@ -222,8 +244,11 @@ function unknownFieldIn({ status, body }: JsonResponse): string | null {
   return status === 400 ? (/ has no field '(\w+)'/.exec((body as Problem).message)?.[1] ?? null) : null
 }
 
-function contentToJson({ key, value, headers }: RecordContent) {
+function contentToJson({ key, value, headers, priority, attempts, backoffMs }: ScheduledRecord) {
   return {
+    priority,
+    attempts,
+    backoffMs,
     key: key === null ? undefined : bytesToJson(key),
     value: bytesToJson(value),
     headers: headers.length === 0 ? undefined : headers.map(([name, bytes]) => [name, bytesToJson(bytes)]),
@@ -231,8 +256,8 @@ function contentToJson({ key, value, headers }: RecordContent) {
 }
 
 function recordToJson(record: OutgoingRecord, isNamed: boolean, hasTestClock: boolean) {
-  const { key, value, headers } = contentToJson(record)
-  const { delayMs, id, index } = record
+  const { key, value, headers, priority, attempts, backoffMs } = contentToJson(record)
+  const { delayMs, id, index, ifUnfinished } = record
   const atMs = hasTestClock ? record.atMs : undefined
   return {
     key,
@@ -242,13 +267,13 @@ function recordToJson(record: OutgoingRecord, isNamed: boolean, hasTestClock: bo
     delayMs: delayMs === 0 ? undefined : delayMs,
     id,
     index: isNamed ? index : undefined,
+    ifUnfinished,
+    priority,
+    attempts,
+    backoffMs,
   }
 }
 
 function bytesToJson(bytes: Bytes | null): JsonBytes {
   return bytes === null || typeof bytes === 'string' ? bytes : { base64: bufferOf(bytes).toString('base64') }
-}
-
-function bytesFromJson(bytes: JsonBytes): Bytes | null {
-  return bytes === null || typeof bytes === 'string' ? bytes : Buffer.from(bytes.base64, 'base64')
 }

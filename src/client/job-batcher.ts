@@ -8,14 +8,22 @@
 import { randomBytes } from 'node:crypto'
 import { nextIteration } from '../platform/real-time.ts'
 import { type QueueDeps, RetryBackoff } from './retries.ts'
-import { type Added, type AddOutcome, type Basis, isRetriable, type Once, type OutgoingRecord } from './transport.ts'
+import {
+  type Added,
+  type AddedJob,
+  type AddOutcome,
+  type Basis,
+  isRetriable,
+  type Once,
+  type OutgoingRecord,
+} from './transport.ts'
 
 /** One call of `add`. */
 interface Call {
   readonly records: readonly OutgoingRecord[]
-  readonly places: Added[]
+  readonly places: AddedJob[]
   readonly sinceMs: number
-  readonly resolve: (places: Added[]) => void
+  readonly resolve: (places: AddedJob[]) => void
   readonly reject: (error: unknown) => void
   /** The records before this index are written. */
   next: number
@@ -68,7 +76,7 @@ export class JobBatcher {
     this.#retries = new RetryBackoff(deps)
   }
 
-  add(records: readonly OutgoingRecord[]): Promise<Added[]> {
+  add(records: readonly OutgoingRecord[]): Promise<AddedJob[]> {
     if (records.length === 0) return Promise.resolve([])
     return new Promise((resolve, reject) => {
       const sinceMs = this.#retries.stopwatch.elapsedMs
@@ -134,13 +142,15 @@ export class JobBatcher {
       : members.map(index => ({ ...(batch.records[index] as OutgoingRecord), index }))
     const {
       places,
+      stored,
       error,
       basis,
       isStale = false,
-    } = await transport.add(name.topic, records, once).catch((error): AddOutcome => ({ places: [], error }))
+    } = await transport.add(name, records, once).catch((error): AddOutcome => ({ places: [], error }))
     for (const [at, place] of places.entries()) {
       const member = members[at] as number
-      if (place !== null) written(batch.calls[member] as Call, batch.indexes[member] as number, place)
+      const isStored = records[at]?.id === undefined || (stored?.[at] ?? null)
+      if (place !== null) written(batch.calls[member] as Call, batch.indexes[member] as number, place, isStored)
     }
     if (basis !== undefined)
       this.#basis = { nowMs: basis.nowMs, partitions: basis.partitions, arrivedMs: clock.monotonicMs() }
@@ -194,8 +204,8 @@ function unwrittenOf({ calls, indexes }: Batch): number[] {
   return members
 }
 
-function written(call: Call, index: number, place: Added): void {
-  call.places[index] = place
+function written(call: Call, index: number, { partition, offset }: Added, isStored: boolean | null): void {
+  call.places[index] = Object.defineProperty({ partition, offset }, 'isStored', { value: isStored }) as AddedJob
   while (call.places[call.next] !== undefined) call.next++
   if (call.next < call.records.length) return
   call.isDone = true

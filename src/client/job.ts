@@ -3,8 +3,17 @@ import { asError, TidelogError } from '../base/errors.ts'
 import { checkOptions, durationMs, usageError } from './arguments.ts'
 import type { ValueCodec } from './codec.ts'
 import { errorText } from './error-text.ts'
+import { progressText, resultText } from './job-reports.ts'
 import type { JobLock, JobLockTracker } from './locks.ts'
-import { type Acknowledgement, type Bytes, bufferOf, type Delivery, textOf } from './transport.ts'
+import {
+  type Acknowledgement,
+  type Bytes,
+  bufferOf,
+  type Delivery,
+  headersAsText,
+  type NotStored,
+  textOf,
+} from './transport.ts'
 
 export interface Job<T> {
   readonly value: T
@@ -24,6 +33,10 @@ export interface Job<T> {
   readonly timestampMs: number
   /** 1 for the first delivery. */
   readonly attempt: number
+  /** How many attempts the job has in all. Like `isLastAttempt`, this throws `REFUSED` with a node of release 0.4.0. */
+  readonly attempts: number
+  /** Whether the job is dead if this attempt fails. */
+  readonly isLastAttempt: boolean
   /**
    * Aborts when the job's lock is lost (another worker may then get the job), when this worker is aborted, or at the
    * handler's time limit.
@@ -31,9 +44,9 @@ export interface Job<T> {
   readonly signal: AbortSignal
   /**
    * Marks the job as done. Like `release`, `reject` and `renew`, this resolves when the broker has confirmed the call,
-   * and may throw `LOCK_LOST`.
+   * and may throw `LOCK_LOST`. If the `result` cannot be stored, the job is still done, and `onError` hears why.
    */
-  accept(): Promise<void>
+  accept(options?: { readonly result?: unknown }): Promise<void>
   /**
    * Counts a failed attempt. The job is delivered again after `delayMs`, or else after the queue's backoff. If the
    * topic cannot keep the job for that long, this throws `REFUSED` and the job stays locked.
@@ -43,6 +56,11 @@ export interface Job<T> {
   reject(error?: unknown): Promise<void>
   /** Restarts the lock's timeout. A worker does this automatically. */
   renew(): Promise<void>
+  /**
+   * Shows a value in `queue.get()` while this attempt runs, and renews the lock. Throws at once unless the value is JSON
+   * of at most 1,024 bytes. The promise need not be awaited: it never rejects, and `onError` hears of a failure.
+   */
+  progress(value: unknown): Promise<void>
 }
 
 export interface ReleaseOptions {
@@ -54,6 +72,13 @@ export interface ReleaseOptions {
 /** A handler may throw any value, even undefined. */
 export interface Failure {
   readonly error: unknown
+}
+
+/** An acknowledgement that the broker has confirmed. */
+export interface JobEnd {
+  readonly type: Acknowledgement['type']
+  readonly error: unknown
+  readonly result: unknown
 }
 
 export interface RawRecord {
@@ -76,8 +101,20 @@ export class LockedJob<T> implements Job<T> {
   /** The broker's refusal of a release with a delay. */
   #refusal: TidelogError | null = null
   #isAbandoned = false
+  readonly #report: (error: unknown, job: Job<T>) => void
+  #result: unknown
+  #sendsResult = false
+  #end: JobEnd | null = null
+  #sendingProgress: Promise<void> | null = null
+  #hasProgressFailed = false
 
-  constructor(topic: string, value: T, lock: JobLock, locks: JobLockTracker) {
+  constructor(
+    topic: string,
+    value: T,
+    lock: JobLock,
+    locks: JobLockTracker,
+    report: (error: unknown, job: Job<T>) => void,
+  ) {
     const { key, partition, offset, timestampMs, deliveryCount } = lock.delivery
     this.value = value
     this.key = key === null ? null : textOf(key)
@@ -88,6 +125,21 @@ export class LockedJob<T> implements Job<T> {
     this.attempt = deliveryCount
     this.#lock = lock
     this.#locks = locks
+    this.#report = report
+  }
+
+  get attempts(): number {
+    const { attempts = 0 } = this.#lock.delivery
+    if (attempts > 0) return attempts
+    throw new TidelogError('REFUSED', "A node runs an earlier release, which does not tell a job's last attempt.")
+  }
+
+  get isLastAttempt(): boolean {
+    return this.attempt >= this.attempts
+  }
+
+  get end(): JobEnd | null {
+    return this.#end
   }
 
   get id(): string | null {
@@ -95,8 +147,7 @@ export class LockedJob<T> implements Job<T> {
   }
 
   get headers(): Job<T>['headers'] {
-    const { headers } = this.#lock.delivery
-    return Object.fromEntries(headers.map(([name, value]) => [name, value === null ? null : textOf(value)]))
+    return headersAsText(this.#lock.delivery.headers)
   }
 
   get raw(): RawRecord {
@@ -108,7 +159,9 @@ export class LockedJob<T> implements Job<T> {
     return this.#lock.signal
   }
 
-  accept(): Promise<void> {
+  accept(options: { readonly result?: unknown } = {}): Promise<void> {
+    checkOptions(options, ['result'], 'accept()')
+    this.setResult(options.result, true)
     return this.#choose('accept', null)
   }
 
@@ -122,8 +175,22 @@ export class LockedJob<T> implements Job<T> {
     return this.#choose('reject', failureOf(error))
   }
 
-  renew(): Promise<void> {
-    return this.#locks.renew(this.#lock)
+  async renew(): Promise<void> {
+    await this.#locks.renew(this.#lock)
+  }
+
+  progress(value: unknown): Promise<void> {
+    this.#lock.progress = progressText(value)
+    if (this.#outcome !== null) return Promise.resolve()
+    this.#sendingProgress ??= this.#sendProgress()
+    return this.#sendingProgress
+  }
+
+  /** Handlers return all kinds of values by the way, so those are serialized only for a queue that keeps results. */
+  setResult(result: unknown, isSent = this.#lock.delivery.keepsResults === true && this.id !== null): void {
+    if (this.#outcome !== null) return
+    this.#result = result
+    this.#sendsResult = isSent && result !== undefined
   }
 
   /**
@@ -151,6 +218,22 @@ export class LockedJob<T> implements Job<T> {
     this.#lock.abort(reason)
   }
 
+  /** One request is in flight at a time, and the next has only the latest value. */
+  async #sendProgress(): Promise<void> {
+    try {
+      for (let sent: string | undefined; sent !== this.#lock.progress && this.#outcome === null; ) {
+        sent = this.#lock.progress
+        const why = await this.#locks.renew(this.#lock)
+        if (why !== null) throw new TidelogError('REFUSED', `The progress was not stored: ${why}`)
+      }
+    } catch (error) {
+      // The job's signal tells of a lost lock, and the job's own acknowledgement may have ended it.
+      if (!this.#hasProgressFailed && (error as TidelogError).code !== 'LOCK_LOST') this.#report(error, this)
+      this.#hasProgressFailed = true
+    }
+    this.#sendingProgress = null
+  }
+
   #choose(type: Acknowledgement['type'], failure: Failure | null, delayMs?: number): Promise<void> {
     if (this.#isAbandoned) {
       const tooLate = Promise.reject(new TidelogError('LOCK_LOST', 'The worker has released the job already.'))
@@ -166,8 +249,19 @@ export class LockedJob<T> implements Job<T> {
     let acknowledgement: Acknowledgement = { receipt: this.#lock.delivery.receipt, type }
     if (delayMs !== undefined) acknowledgement = { ...acknowledgement, delayMs }
     if (failure !== null) acknowledgement = { ...acknowledgement, error: errorText(failure.error) }
+    const result = type === 'accept' && this.#sendsResult ? resultText(this.#result) : null
+    if (result !== null) acknowledgement = { ...acknowledgement, result: result.text }
+    const onConfirmed = (response: number | NotStored) => {
+      this.#end = { type, error: failure?.error, result: this.#result }
+      if (result?.error) this.#report(result.error, this)
+      else if (typeof response !== 'number')
+        this.#report(
+          new TidelogError('REFUSED', `The job is done, but its result was not stored: ${response.notStored}`),
+          this,
+        )
+    }
     const onError = (delayMs ?? 0) > 0 ? (error: unknown) => this.#delayFailed(error) : null
-    const confirmed = this.#locks.finish(this.#lock, acknowledgement).then(nothing, onError)
+    const confirmed = this.#locks.finish(this.#lock, acknowledgement).then(onConfirmed, onError)
     // Avoid an unhandled rejection if the handler does not await this promise. The worker awaits it and reports a
     // failure.
     if (this.#lock.isRenewed) confirmed.catch(nothing)

@@ -4,7 +4,7 @@ import type { Timer } from '../io/clock.ts'
 import { keepAlive } from '../platform/real-time.ts'
 import { AcknowledgementBatcher } from './acknowledgements.ts'
 import type { QueueDeps } from './retries.ts'
-import type { Acknowledgement, Delivery } from './transport.ts'
+import type { Acknowledgement, Delivery, NotStored } from './transport.ts'
 
 /** A time by both clocks. The monotonic one stands still while the machine is suspended. */
 export interface Moment {
@@ -31,6 +31,8 @@ export class JobLock {
   renewal: Promise<void> | null = null
   /** Why the last renewal failed. */
   renewalError: unknown
+  /** The job's latest progress. Each renewal repeats it, because a new leader does not have it. */
+  progress: string | undefined
   #controller: AbortController | null = null
   #abort: { readonly reason: unknown } | null = null
 
@@ -127,24 +129,29 @@ export class JobLockTracker {
    * Accepts, releases or rejects a job. The acknowledgement is sent even if the lock seems to have expired, because
    * only the broker can decide that.
    */
-  finish(lock: JobLock, acknowledgement: Acknowledgement): Promise<number> {
+  finish(lock: JobLock, acknowledgement: Acknowledgement): Promise<number | NotStored> {
     this.#held.delete(lock)
     return this.#acknowledgements.send(acknowledgement, lock.lockMs)
   }
 
-  giveBack(lock: JobLock): Promise<number> {
+  giveBack(lock: JobLock): Promise<number | NotStored> {
     return this.finish(lock, { receipt: lock.delivery.receipt, type: 'giveBack' })
   }
 
-  async renew(lock: JobLock): Promise<void> {
+  /** Resolves with the reason if the job's progress was not stored. */
+  async renew(lock: JobLock): Promise<string | null> {
     // Read the clock before sending. The broker restarts the lock's timeout later than that, so the client never
     // assumes a longer lock than the broker grants.
     const asked = this.now()
     try {
-      lock.lockMs = await this.#renewals.send({ receipt: lock.delivery.receipt, type: 'renew' }, lock.lockMs)
+      const { progress, delivery } = lock
+      const renewal = { receipt: delivery.receipt, type: 'renew' as const, ...(progress !== undefined && { progress }) }
+      const result = await this.#renewals.send(renewal, lock.lockMs)
+      lock.lockMs = typeof result === 'number' ? result : result.lockMs
       lock.sinceMs = asked.monotonicMs
       lock.asked = asked
       this.#watch(lock)
+      return typeof result === 'number' ? null : result.notStored
     } catch (error) {
       if (error instanceof TidelogError && error.code === 'LOCK_LOST') this.#lose(lock, error)
       throw error

@@ -114,6 +114,10 @@ describe('add', () => {
       await assert.rejects(queue.add(job as never), { code: 'USAGE' })
     }
     await assert.rejects(queue.add({ value: 1 }, { delayMs: Number.NaN }), /delayMs must be a number/)
+    const priorities = [11, -11, 0.5, Number.NaN].map(priority => ({ priority }))
+    for (const options of [...priorities, { attempts: 0 }, { ifUnfinished: 'skip' }, { id: 'a', ifUnfinished: true }]) {
+      await assert.rejects(queue.add({ value: 1 }, options as never), { code: 'USAGE' })
+    }
     assert.throws(() => queue.work(() => {}, { concurrency: 0 }), { code: 'USAGE' })
     await assert.rejects(scripted({ retries: 3 } as never), /queue\(\) has no option retries/)
   })

@@ -4,23 +4,39 @@ import { TidelogError } from '../base/errors.ts'
 import type { Clock } from '../io/clock.ts'
 import { nodeClock } from '../platform/clock.ts'
 import { fakedNowMs } from '../platform/real-time.ts'
-import { checkOptions, durationMs, jobId, nameOf, placeIn, usageError, wholeNumber } from './arguments.ts'
+import {
+  checkOptions,
+  durationMs,
+  flag,
+  jobId,
+  jobOptionsIn,
+  nameOf,
+  oneOf,
+  placeIn,
+  usageError,
+  wholeNumber,
+} from './arguments.ts'
 import { type Codec, checkedBytes, codecOf, type ValueCodec } from './codec.ts'
 import { errorText } from './error-text.ts'
 import { type IdleOptions, idleTimeoutMsDefault, untilIdle } from './idle.ts'
 import { decodeValue, type Job, LockedJob } from './job.ts'
 import { JobBatcher } from './job-batcher.ts'
 import { JobFetcher, takeMax } from './job-fetcher.ts'
+import { JobLookups, type ResultOptions, unfinishedStates } from './job-lookups.ts'
+import { type JobPage, type JobStatus, type JobsOptions, statusOf, summaryOf } from './job-status.ts'
 import { type JobLock, JobLockTracker } from './locks.ts'
 import { OpenQueues } from './open-queues.ts'
 import { type QueueDeps, retrying } from './retries.ts'
 import { withTraceHeaders } from './tracing.ts'
 import type {
   Added,
+  AddedJob,
   Bytes,
   CancelOutcome,
   Controls,
+  JobOptions,
   OutgoingRecord,
+  PromoteOutcome,
   QueueInfo,
   QueueSettings,
   RecordContent,
@@ -63,12 +79,17 @@ export interface JobContent<T> {
   readonly headers?: Readonly<Record<string, Bytes | null>>
 }
 
-export interface AddOptions {
+export interface AddOptions extends JobOptions {
   /**
    * At most 256 bytes. If the topic has got a job with this id within its window, this job is not stored, and `add`
    * returns the place of that one.
    */
   readonly id?: string
+  /**
+   * In place of the id's window: what happens if the group has an unfinished job with this id. `skip` stores nothing.
+   * `replace` stores this job and cancels the other, unless that is running.
+   */
+  readonly ifUnfinished?: 'skip' | 'replace'
   /** No worker gets the job before this time has passed. */
   readonly delayMs?: number
   /** In place of `delayMs`: no worker gets the job before this time. A time in the past means now. */
@@ -104,14 +125,23 @@ export interface Queue<T> extends AsyncDisposable {
    * One call stores the job once, however often the client has to send it. After `TIMED_OUT`, it may or may not be
    * there; with an `id`, it is safe to add it again.
    */
-  add(job: NewJob<T>, options?: AddOptions): Promise<Added>
+  add(job: NewJob<T>, options?: AddOptions): Promise<AddedJob>
   /** Adds many jobs. This is not atomic: after an error, some of them may be in the queue. */
-  add(jobs: readonly NewJob<T>[], options?: AddOptions): Promise<Added[]>
+  add(jobs: readonly NewJob<T>[], options?: AddOptions): Promise<AddedJob[]>
   /** Starts a worker, which renews the locks of its jobs and survives restarts of the broker. */
   work(handler: Handler<T>, options?: WorkOptions<T>): Worker
   /** Locks jobs without a worker. The caller acknowledges each, and renews its lock if necessary. */
   take(options?: TakeOptions): Promise<Job<T>[]>
   info(): Promise<QueueInfo>
+  /** The group's newest job with this id. Null unless it is unfinished, or has ended within the queue's `keepResultsMs`. */
+  get(id: string): Promise<JobStatus<T> | null>
+  /**
+   * Waits for the job's end, and resolves with what its handler returned. The queue needs `keepResultsMs`. Throws
+   * `JOB_FAILED` if the job is dead, and `NOT_FOUND` if it is unknown or has ended in another way.
+   */
+  result<Result = unknown>(id: string, options?: ResultOptions): Promise<Result>
+  /** One page of the jobs in a state, by partition and offset. */
+  jobs(options: JobsOptions): Promise<JobPage<T>>
   /**
    * Resolves when no job of the group is ready or running, in any program. Jobs that wait for a delay or a backoff do
    * not count. Throws `TIMED_OUT`, and says what is left.
@@ -120,9 +150,16 @@ export interface Queue<T> extends AsyncDisposable {
   /** Puts the jobs in the group's dead-letter topic back into their queues, each with its full number of attempts. */
   retryDead(): Promise<RetriedJobs>
   /** Puts one dead job back. Both counts are 0 if there is no such dead job. */
-  retryDead(job: Added): Promise<RetriedJobs>
+  retryDead(job: string | Added): Promise<RetriedJobs>
   /** Finishes a waiting job without running it, for this group only. A running job goes on. */
-  cancel(job: Added): Promise<CancelOutcome>
+  cancel(job: string | Added): Promise<CancelOutcome>
+  /**
+   * Cancels all waiting jobs, and resolves with their number. The client does not retry this call, because that would
+   * also cancel newer jobs. After an error, some jobs may be cancelled.
+   */
+  cancelAll(options?: { readonly keepDelayed?: boolean }): Promise<number>
+  /** Ends the delay or backoff of a job. */
+  promote(job: string | Added): Promise<PromoteOutcome>
   /** Stops deliveries to all workers of the group until `resume()`. Running jobs go on, and jobs can still be added. */
   pause(): Promise<void>
   resume(): Promise<void>
@@ -130,7 +167,7 @@ export interface Queue<T> extends AsyncDisposable {
    * Creates or replaces a schedule of the topic. The cluster adds the job at each tick, also while no program runs. Any
    * number of programs may call this at each start.
    */
-  schedule(name: string, timing: Timing, job: JobContent<T>): Promise<Scheduled>
+  schedule(name: string, timing: Timing, job: JobContent<T> & JobOptions): Promise<Scheduled>
   /** The topic's schedules, by name. */
   schedules(): Promise<Schedule[]>
   /** Resolves with false if there is no such schedule. The jobs that it has added stay. */
@@ -157,10 +194,12 @@ const settingNames = [
   'keepUnfinished',
   'rateMax',
   'ratePerMs',
+  'keepResultsMs',
 ]
 const optionNames = ['group', 'codec', 'timeoutMs', 'onError', ...settingNames]
 const contentNames = ['value', 'key', 'headers']
-const addNames = ['id', 'delayMs', 'at']
+const jobOptionNames = ['priority', 'attempts', 'backoffMs']
+const addNames = ['id', 'ifUnfinished', 'delayMs', 'at', ...jobOptionNames]
 const jobNames = [...contentNames, ...addNames]
 
 export interface QueueHost {
@@ -194,6 +233,7 @@ class OpenedQueue<T> implements Queue<T> {
   readonly #adds: JobBatcher
   readonly #takes: JobFetcher
   readonly #locks: JobLockTracker
+  readonly #lookups: JobLookups
   readonly #source: JobSource<T>
   readonly #workers = new Set<RunningWorker<T>>()
   /** The `take()` calls that are waiting, each with the controller by which `close()` ends the wait. */
@@ -214,6 +254,7 @@ class OpenedQueue<T> implements Queue<T> {
     this.#adds = new JobBatcher(deps)
     this.#locks = new JobLockTracker(deps)
     this.#takes = new JobFetcher(deps, this.#locks)
+    this.#lookups = new JobLookups(deps)
     this.#source = {
       clock: deps.clock,
       onError,
@@ -223,14 +264,14 @@ class OpenedQueue<T> implements Queue<T> {
     }
   }
 
-  add(job: NewJob<T>, options?: AddOptions): Promise<Added>
-  add(jobs: readonly NewJob<T>[], options?: AddOptions): Promise<Added[]>
-  async add(jobs: NewJob<T> | readonly NewJob<T>[], options: AddOptions = {}): Promise<Added | Added[]> {
+  add(job: NewJob<T>, options?: AddOptions): Promise<AddedJob>
+  add(jobs: readonly NewJob<T>[], options?: AddOptions): Promise<AddedJob[]>
+  async add(jobs: NewJob<T> | readonly NewJob<T>[], options: AddOptions = {}): Promise<AddedJob | AddedJob[]> {
     if (this.#isClosed) throw closed()
     checkOptions(options, addNames, 'add()')
     if (Array.isArray(jobs) && options.id !== undefined) throw usageError('Give each job of a list its own id.')
     if (Array.isArray(jobs)) return this.#adds.add(jobs.map(job => this.#recordOf(job, options)))
-    return (await this.#adds.add([this.#recordOf(jobs as NewJob<T>, options)]))[0] as Added
+    return (await this.#adds.add([this.#recordOf(jobs as NewJob<T>, options)]))[0] as AddedJob
   }
 
   work(handler: Handler<T>, options: WorkOptions<T> = {}): Worker {
@@ -266,13 +307,50 @@ class OpenedQueue<T> implements Queue<T> {
     await untilIdle(this.#deps, { info: () => this.info(), isBusy }, timeoutMs)
   }
 
-  async retryDead(...given: readonly Added[]): Promise<RetriedJobs> {
+  async get(id: string): Promise<JobStatus<T> | null> {
+    if (this.#isClosed) throw closed()
+    const job = await this.#lookups.find(jobId(id))
+    return job && statusOf(this.#codec, id, job)
+  }
+
+  async result<Result>(id: string, options: ResultOptions = {}): Promise<Result> {
+    if (this.#isClosed) throw closed()
+    checkOptions(options, ['waitMs', 'signal'], 'result()')
+    const waitMs = options.waitMs === undefined ? Number.POSITIVE_INFINITY : durationMs('waitMs', options.waitMs)
+    return (await this.#lookups.result(jobId(id), waitMs, options.signal)) as Result
+  }
+
+  async jobs(options: JobsOptions): Promise<JobPage<T>> {
+    checkOptions(options, ['state', 'max', 'after'], 'jobs()')
+    const { state, max = 100, after } = options
+    const page = {
+      state: oneOf('state', state, [...unfinishedStates, 'dead'] as const),
+      limit: wholeNumber('max', max, 1, 1_000),
+      ...(after != null && { after }),
+    }
+    const { jobs, next } = await this.#call(transport => transport.jobs(this.#deps.name, page))
+    return { jobs: jobs.map(job => summaryOf(this.#codec, state, job)), next }
+  }
+
+  async retryDead(...given: readonly (string | Added)[]): Promise<RetriedJobs> {
     // A job that is undefined by mistake must not retry all the others.
     return this.#control('retry', given.length === 0 ? {} : { job: this.#addressOf(given[0]) })
   }
 
-  async cancel(job: Added): Promise<CancelOutcome> {
+  async cancel(job: string | Added): Promise<CancelOutcome> {
     return (await this.#control('cancel', this.#addressOf(job))).outcome
+  }
+
+  async cancelAll(options: { readonly keepDelayed?: boolean } = {}): Promise<number> {
+    checkOptions(options, ['keepDelayed'], 'cancelAll()')
+    const body = { topic: this.topic, keepDelayed: flag('keepDelayed', options.keepDelayed) }
+    // This call is retried, so the only attempt below goes to a node that serves.
+    await this.info()
+    return (await this.#deps.transport.control(this.group, 'clear', body)).cancelled
+  }
+
+  async promote(job: string | Added): Promise<PromoteOutcome> {
+    return (await this.#control('promote', this.#addressOf(job))).outcome
   }
 
   async pause(): Promise<void> {
@@ -283,13 +361,15 @@ class OpenedQueue<T> implements Queue<T> {
     await this.#control('resume', {})
   }
 
-  async schedule(name: string, timing: Timing, job: JobContent<T>): Promise<Scheduled> {
+  async schedule(name: string, timing: Timing, job: JobContent<T> & JobOptions): Promise<Scheduled> {
     nameOf('schedule', name)
-    checkOptions(timing, ['cron', 'timeZone', 'everyMs'], 'The timing of a schedule')
-    checkJob(job, contentNames, 'The job of a schedule')
+    checkOptions(timing, ['cron', 'timeZone', 'everyMs', 'skipIfUnfinished'], 'The timing of a schedule')
+    checkJob(job, [...contentNames, ...jobOptionNames], 'The job of a schedule')
     // Without the caller's trace, which every tick would continue.
-    const content = this.#contentOf(job, job.headers)
-    return this.#call(transport => transport.schedule(this.topic, name, timing, content))
+    const content = { ...this.#contentOf(job, job.headers), ...jobOptionsIn(job) }
+    const { skipIfUnfinished, ...ticks } = timing
+    const sent = flag('skipIfUnfinished', skipIfUnfinished) ? { ...ticks, skipWhileUnfinishedIn: this.group } : ticks
+    return this.#call(transport => transport.schedule(this.topic, name, sent, content))
   }
 
   schedules(): Promise<Schedule[]> {
@@ -319,12 +399,13 @@ class OpenedQueue<T> implements Queue<T> {
     for (const wait of this.#waits.keys()) wait.abort()
     await Promise.all([...this.#workers].map(worker => worker.stop()))
     this.#isClosed = true
+    this.#lookups.close(closed())
     await Promise.all([this.#adds.drained(), this.#locks.close(Promise.allSettled(this.#waits.values()))])
     this.#host.queues.delete(this)
   }
 
-  #addressOf(job: Added | undefined) {
-    return { topic: this.topic, ...placeIn(this.topic, job) }
+  #addressOf(job: string | Added | undefined) {
+    return { topic: this.topic, ...(typeof job === 'string' ? { id: jobId(job) } : placeIn(this.topic, job)) }
   }
 
   #control<Name extends keyof Controls>(name: Name, body: Controls[Name]['body']) {
@@ -338,7 +419,7 @@ class OpenedQueue<T> implements Queue<T> {
 
   async #take(max: number, untilMs: number, signal: AbortSignal): Promise<Job<T>[]> {
     const { clock } = this.#deps
-    const report = (error: unknown) => reportError(this.#source.onError, error)
+    const report = (error: unknown, job?: Job<T>) => reportError(this.#source.onError, error, job)
     for (;;) {
       const locks = await this.#takes.take(() => max, untilMs - clock.monotonicMs(), signal)
       if (this.#closing === null) await this.#locks.verify(locks)
@@ -355,12 +436,28 @@ class OpenedQueue<T> implements Queue<T> {
 
   #recordOf(job: NewJob<T>, options: AddOptions): OutgoingRecord {
     checkJob(job, jobNames, 'A job')
-    const { id = options.id } = job
+    const { id = options.id, ifUnfinished = options.ifUnfinished } = job
+    if (ifUnfinished !== undefined) {
+      oneOf('ifUnfinished', ifUnfinished, ['skip', 'replace'])
+      if (id === undefined) throw usageError('A job with ifUnfinished needs an id.')
+    }
+    const { priority, attempts, backoffMs } = jobOptionsIn(job, options)
     const { key, value, headers } = this.#contentOf(job, withTraceHeaders(job.headers))
     const when = job.delayMs === undefined && job.at === undefined ? options : job
     const delayMs = this.#delayOf(when)
     const atMs = when.at !== undefined && fakedNowMs() === null ? Math.max(when.at.getTime(), 0) : undefined
-    return { key, value, headers, id: id === undefined ? undefined : jobId(id), delayMs, atMs }
+    return {
+      key,
+      value,
+      headers,
+      id: id === undefined ? undefined : jobId(id),
+      delayMs,
+      atMs,
+      ifUnfinished,
+      priority,
+      attempts,
+      backoffMs,
+    }
   }
 
   #contentOf({ key = null, value }: JobContent<T>, headers: JobContent<T>['headers']): RecordContent {
@@ -384,10 +481,10 @@ class OpenedQueue<T> implements Queue<T> {
    * Turns a locked record into a job. A record that cannot be decoded is released as a failed attempt, so that it
    * eventually runs out of attempts.
    */
-  #open(lock: JobLock, report: (error: unknown) => void): LockedJob<T> | null {
+  #open(lock: JobLock, report: (error: unknown, job?: Job<T>) => void): LockedJob<T> | null {
     const { delivery } = lock
     try {
-      return new LockedJob(this.topic, decodeValue(this.#codec, this.topic, delivery), lock, this.#locks)
+      return new LockedJob(this.topic, decodeValue(this.#codec, this.topic, delivery), lock, this.#locks, report)
     } catch (error) {
       report(error)
       this.#locks.finish(lock, { receipt: delivery.receipt, type: 'release', error: errorText(error) }).catch(report)
@@ -403,7 +500,7 @@ function checkJob(job: unknown, names: readonly string[], owner: string): void {
   checkOptions(job, names, owner)
 }
 
-/** The fields that a node of release 0.3.0 leaves out. */
-const olderInfo: Partial<QueueInfo> = { lastError: null, isPaused: false, holdsLog: false }
+/** The fields that a node of an earlier release leaves out. */
+const olderInfo: Partial<QueueInfo> = { lastError: null, isPaused: false, holdsLog: false, completed: null }
 
 const closed = () => new TidelogError('CLOSED', 'The queue is closed.')

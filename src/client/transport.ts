@@ -4,6 +4,7 @@
  * effect.
  */
 import { TidelogError } from '../base/errors.ts'
+import type { JsonBytes } from '../wire/json-bytes.ts'
 
 /** A string stands for its UTF-8 bytes. */
 export type Bytes = string | Uint8Array
@@ -13,12 +14,13 @@ export interface Transport {
     group: string,
     name: Name,
     body: Controls[Name]['body'],
+    signal?: AbortSignal,
   ): Promise<Controls[Name]['result']>
   /**
    * Appends records. Returns an error in the outcome instead of rejecting, because some of the records may have been
    * written.
    */
-  add(topic: string, records: readonly OutgoingRecord[], once: Once): Promise<AddOutcome>
+  add(queue: QueueName, records: readonly OutgoingRecord[], once: Once): Promise<AddOutcome>
   /**
    * Fetches and locks up to `max` records. Aborting `signal` ends the wait, but records that are already locked are
    * still returned.
@@ -32,20 +34,32 @@ export interface Transport {
   ): Promise<readonly AcknowledgeResult[]>
   /** Frees jobs at no cost of an attempt. A node that cannot do that leaves them locked. */
   giveBack(queue: QueueName, receipts: readonly string[]): Promise<void>
-  schedule(topic: string, name: string, timing: Timing, job: RecordContent): Promise<Scheduled>
+  schedule(topic: string, name: string, timing: SentTiming, job: ScheduledRecord): Promise<Scheduled>
+  jobs(
+    queue: QueueName,
+    page: PageRequest,
+  ): Promise<{ readonly jobs: readonly ListedJob[]; readonly next: string | null }>
   schedules(topic: string): Promise<Schedule[]>
   unschedule(topic: string, name: string): Promise<boolean>
 }
 
 type OfTopic = { readonly topic: string }
+type JobName = OfTopic & (Added | { readonly id: string })
 
 /** The operations on a queue whose bodies are plain JSON. Each is an HTTP route, and a method of the queue service. */
 export interface Controls {
   readonly setup: { body: OfTopic & QueueSettings; result: unknown }
   readonly info: { body: OfTopic; result: QueueInfo }
   /** Retries one dead job, or all. */
-  readonly retry: { body: { readonly job?: OfTopic & Added }; result: RetriedJobs }
-  readonly cancel: { body: OfTopic & Added; result: { readonly outcome: CancelOutcome } }
+  readonly retry: { body: { readonly job?: JobName }; result: RetriedJobs }
+  readonly cancel: { body: JobName; result: { readonly outcome: CancelOutcome } }
+  readonly promote: { body: JobName; result: { readonly outcome: PromoteOutcome } }
+  readonly clear: { body: OfTopic & { readonly keepDelayed?: boolean }; result: { readonly cancelled: number } }
+  /** With `waitMs`, waits that long for the job's end. */
+  readonly job: {
+    body: OfTopic & { readonly id: string; readonly waitMs: number }
+    result: { readonly job: FoundJob | null }
+  }
   readonly pause: { body: object; result: unknown }
   readonly resume: { body: object; result: unknown }
 }
@@ -86,6 +100,17 @@ export interface QueueSettings {
   readonly rateMax?: number
   /** The window of `rateMax`. A second by default. */
   readonly ratePerMs?: number
+  /** How long the end and the result of each job with an id are kept. 0, the default, keeps none. */
+  readonly keepResultsMs?: number
+}
+
+export interface JobOptions {
+  /** From -10 to 10, and 0 by default. Higher ones are delivered first. */
+  readonly priority?: number | undefined
+  /** Replaces the queue's `attempts`. At most 1,000. */
+  readonly attempts?: number | undefined
+  /** Replaces the queue's `backoffMs`. At most a day. */
+  readonly backoffMs?: number | undefined
 }
 
 export interface RecordContent {
@@ -94,7 +119,10 @@ export interface RecordContent {
   readonly headers: readonly (readonly [name: string, value: Bytes | null])[]
 }
 
-export interface OutgoingRecord extends RecordContent {
+export interface ScheduledRecord extends RecordContent, JobOptions {}
+
+export interface OutgoingRecord extends ScheduledRecord {
+  readonly ifUnfinished?: 'skip' | 'replace' | undefined
   /** 0 for no delay. */
   readonly delayMs: number
   /** Replaces `delayMs` at a broker whose clock a test has moved. */
@@ -129,28 +157,70 @@ export interface Added {
   readonly offset: number
 }
 
+export interface AddedJob extends Added {
+  /**
+   * False if the id was taken, and the place is that of the other job. Null if a node of release 0.4.0 did not say. It
+   * is not enumerable, so that the results of two calls with one id stay equal.
+   */
+  readonly isStored: boolean | null
+}
+
 export interface AddOutcome {
   /**
    * Each record's partition and offset, or null for a record that is not known to be written. The list may end
    * early, and the remaining records are then not known to be written either.
    */
   readonly places: readonly (Added | null)[]
+  /** Whether each record was stored. Only a request with an id gets this. */
+  readonly stored?: readonly (boolean | null)[] | undefined
   readonly error: TidelogError | null
   readonly basis?: Basis | undefined
   /** The request's basis was outdated. Records without a place are not written, and need a new request. */
   readonly isStale?: boolean
 }
 
-export interface Delivery extends Added {
+export interface ReadContent<B = Bytes | null> {
+  readonly key: B
+  readonly value: B
+  readonly headers: readonly (readonly [name: string, value: B])[]
+}
+
+export interface Delivery extends Added, ReadContent {
   readonly receipt: string
   readonly deliveryCount: number
   /** The job's earlier attempts ended without an acknowledgement, so it may be what crashes its workers. */
   readonly isSuspect?: boolean | undefined
   readonly lockMs: number
   readonly timestampMs: number
-  readonly key: Bytes | null
-  readonly value: Bytes | null
-  readonly headers: readonly (readonly [name: string, value: Bytes | null])[]
+  /** The job's limit of deliveries. A node of release 0.4.0 leaves it out, or makes it 0. */
+  readonly attempts?: number | undefined
+  readonly keepsResults?: boolean | undefined
+}
+
+export type UnfinishedState = 'ready' | 'delayed' | 'blocked' | 'locked'
+/** `finished` is an end that no worker has reported: the job was cancelled or expired, or its last lock ran out. */
+export type JobState = UnfinishedState | 'completed' | 'dead' | 'finished'
+
+export interface PageRequest {
+  readonly state: UnfinishedState | 'dead'
+  readonly limit: number
+  readonly after?: string
+}
+
+export interface JobFacts extends Added {
+  readonly deliveries: number
+  readonly timestampMs: number | null
+  readonly untilMs: number | null
+  readonly error: string | null
+}
+
+export interface ListedJob extends JobFacts, ReadContent {}
+
+export interface FoundJob extends JobFacts {
+  readonly state: JobState
+  readonly progress: string | null
+  readonly result: string | null
+  readonly record: ReadContent<JsonBytes> | null
 }
 
 export interface Acknowledgement {
@@ -160,10 +230,20 @@ export interface Acknowledgement {
   readonly delayMs?: number
   /** Why a job is released or rejected. */
   readonly error?: string
+  /** JSON, with `accept`. */
+  readonly result?: string
+  /** JSON, with `renew`. */
+  readonly progress?: string
+}
+
+/** The acknowledgement was applied, but its result or progress was not stored. */
+export interface NotStored {
+  readonly lockMs: number
+  readonly notStored: string
 }
 
 /** The lock's duration after a renewal, 0 after any other successful acknowledgement, or the error. */
-export type AcknowledgeResult = number | TidelogError
+export type AcknowledgeResult = number | NotStored | TidelogError
 
 /** Counts of jobs, summed over the partitions of the topic. */
 export interface QueueInfo {
@@ -180,6 +260,8 @@ export interface QueueInfo {
   readonly blocked: number
   /** Jobs that were rejected or ran out of attempts, and have not been retried since. */
   readonly dead: number
+  /** Jobs that were accepted since the queue was created or reset. Null while a node runs release 0.4.0. */
+  readonly completed: number | null
   /** Jobs that retention deleted before they were finished. */
   readonly expired: number
   /** Age of the oldest unfinished job: 0 if there is none, null if it is unknown. */
@@ -203,8 +285,15 @@ export interface JobError extends Added {
   readonly atMs: number
 }
 
+export type Timing = Ticks & {
+  /** Skips a tick while this group has not finished the schedule's last job. */
+  readonly skipIfUnfinished?: boolean
+}
+
+export type SentTiming = Ticks & { readonly skipWhileUnfinishedIn?: string }
+
 /** A cron line, in UTC unless it has a zone, or an interval of at least a second. */
-export type Timing =
+type Ticks =
   | { readonly cron: string; readonly timeZone?: string; readonly everyMs?: never }
   | { readonly everyMs: number; readonly cron?: never; readonly timeZone?: never }
 
@@ -219,6 +308,8 @@ export interface Schedule {
   readonly cron: string | null
   readonly timeZone: string | null
   readonly everyMs: number | null
+  /** The group that has set `skipIfUnfinished`. */
+  readonly skipWhileUnfinishedIn?: string
   /** The next tick. It is in the past while its job cannot be written, and null if there is no further tick. */
   readonly nextMs: number | null
   /** The latest job. */
@@ -232,6 +323,9 @@ export interface Schedule {
  * was cancelled before, perhaps by an attempt of the same call whose response was lost. `unknown`: there is no such job.
  */
 export type CancelOutcome = 'cancelled' | 'locked' | 'finished' | 'unknown'
+
+/** `promoted`: the job waits, and no longer for a time. The others are as for `cancel`. */
+export type PromoteOutcome = 'promoted' | 'locked' | 'finished' | 'unknown'
 
 export interface RetriedJobs {
   /** Jobs that will be delivered again. */
@@ -253,4 +347,21 @@ export function bufferOf(bytes: Bytes): Buffer {
 
 export function textOf(bytes: Bytes): string {
   return typeof bytes === 'string' ? bytes : bufferOf(bytes).toString()
+}
+
+export function headersAsText(headers: ReadContent['headers']): Record<string, string | null> {
+  return Object.fromEntries(headers.map(([name, value]) => [name, value === null ? null : textOf(value)]))
+}
+
+export function contentFromJson<R extends ReadContent<JsonBytes>>(record: R): Omit<R, keyof ReadContent> & ReadContent {
+  return {
+    ...record,
+    key: bytesFromJson(record.key),
+    value: bytesFromJson(record.value),
+    headers: record.headers.map(([name, value]) => [name, bytesFromJson(value)]),
+  }
+}
+
+function bytesFromJson(bytes: JsonBytes): Bytes | null {
+  return bytes === null || typeof bytes === 'string' ? bytes : Buffer.from(bytes.base64, 'base64')
 }

@@ -104,3 +104,42 @@ it('a change of concurrency applies at once, also to the jobs that were asked fo
   await pass()
   assert.deepEqual([[...running.keys()], worker.concurrency, takes.length], [[0, 1], 2, 0])
 })
+
+it('hooks run only for confirmed ends, cannot fail a job, and are awaited by stop()', async () => {
+  const { work, takes, acknowledgements, errors, next, pass } = await scripted()
+  const events: string[] = []
+  const slow = Promise.withResolvers<void>()
+  const worker = work(job => (job.offset < 2 ? 1n : job.offset === 2 ? job.reject('bad') : Promise.reject('failed')), {
+    concurrency: 5,
+    onCompleted: ({ offset }, result) => events.push(`completed ${offset} ${result}`) && slow.promise,
+    onDead: ({ offset }, error) => events.push(`dead ${offset} ${error}`),
+  })
+  ;(await next(takes)).resolve([1, 1, 2, 2, 1].map((attempts, offset) => ({ ...delivery(offset), attempts })))
+  void worker.stop().then(() => events.push('stopped'))
+  const { request, resolve } = await next(acknowledgements)
+  assert.deepEqual([events.length, request[0]], [0, { receipt: 'r0', type: 'accept' }])
+  resolve([0, lost, 0, 0, 0])
+  await pass()
+  assert.deepEqual(events.sort(), ['completed 0 1', 'dead 2 bad', 'dead 4 failed'])
+  slow.reject('hook')
+  await pass()
+  assert.deepEqual([events[3], errors, acknowledgements], ['stopped', ['failed', 'failed', lost, 'hook'], []])
+})
+
+it('progress sends only its latest value, and each renewal repeats that', async () => {
+  const { work, takes, acknowledgements, next, pass } = await scripted()
+  const { running, handler } = heldJobs()
+  work(handler)
+  ;(await next(takes)).resolve([delivery(0)])
+  await pass()
+  const job = running.get(0)?.job
+  for (let done = 0; done <= 1_000; done++) void job?.progress(done)
+  assert.throws(() => job?.progress('ü'.repeat(512)), { code: 'TOO_LARGE', message: /1024 bytes as JSON, not 1026/ })
+  assert.throws(() => job?.progress(undefined), { code: 'USAGE' })
+  for (const progress of ['0', '1000', '1000']) {
+    const { request, resolve } = await next(acknowledgements)
+    assert.deepEqual(request, [{ receipt: 'r0', type: 'renew', progress }])
+    resolve([lockMs])
+    await pass(600)
+  }
+})

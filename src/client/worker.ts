@@ -7,13 +7,13 @@ import { isClosed, TidelogError } from '../base/errors.ts'
 import type { Clock, Timer } from '../io/clock.ts'
 import { keepAlive, nextIteration, setImmediate } from '../platform/real-time.ts'
 import { checkOptions, durationMs, usageError, wholeNumber } from './arguments.ts'
-import type { Failure, Job, LockedJob } from './job.ts'
+import type { Failure, Job, JobEnd, LockedJob } from './job.ts'
 import { takeMax } from './job-fetcher.ts'
 import type { JobLock, JobLockTracker } from './locks.ts'
 import { runInTrace } from './tracing.ts'
 import { isRetriable } from './transport.ts'
 
-/** Returning accepts the job, and throwing releases it for another attempt. */
+/** Returning accepts the job, with that result, and throwing releases it for another attempt. */
 export type Handler<T> = (job: Job<T>) => unknown
 
 /** `job` is undefined for an error that concerns no single job, or a record that could not be decoded. */
@@ -28,6 +28,10 @@ export interface WorkOptions<T> {
   readonly signal?: AbortSignal
   /** Replaces the queue's `onError`. */
   readonly onError?: ErrorListener<T>
+  /** Runs when the broker has confirmed that a job of this worker is accepted. `onError` gets what a hook throws. */
+  readonly onCompleted?: (job: Job<T>, result: unknown) => unknown
+  /** The same for a job that is rejected, or has failed its last attempt. A job whose last lock runs out has no hook. */
+  readonly onDead?: (job: Job<T>, error: unknown) => unknown
 }
 
 export interface Worker extends AsyncDisposable {
@@ -56,9 +60,10 @@ export interface JobSource<T> {
    * Turns a delivered record into a job. If the record cannot be decoded, reports the error, releases the record and
    * returns null.
    */
-  open(lock: JobLock, report: (error: unknown) => void): LockedJob<T> | null
+  open(lock: JobLock, report: (error: unknown, job?: Job<T>) => void): LockedJob<T> | null
 }
 
+const hookNames = ['onCompleted', 'onDead'] as const
 /** How long an aborted handler has to end before the worker releases its job. */
 const graceMs = 250
 /** How long a `stop` that has timed out then waits for the broker. */
@@ -73,6 +78,8 @@ export class RunningWorker<T> implements Worker {
   #concurrency = 1
   readonly #timeoutMs: number | null
   readonly onError: ErrorListener<T> | undefined
+  readonly #onCompleted: WorkOptions<T>['onCompleted']
+  readonly #onDead: WorkOptions<T>['onDead']
   readonly #stopping = new AbortController()
   readonly #cutOff = Promise.withResolvers<void>()
   readonly #running = new Set<LockedJob<T>>()
@@ -82,13 +89,18 @@ export class RunningWorker<T> implements Worker {
 
   constructor(source: JobSource<T>, handler: Handler<T>, options: WorkOptions<T>) {
     if (typeof handler !== 'function') throw usageError('work() needs a function that handles a job.')
-    checkOptions(options, ['concurrency', 'timeoutMs', 'signal', 'onError'], 'work()')
+    checkOptions(options, ['concurrency', 'timeoutMs', 'signal', 'onError', ...hookNames], 'work()')
+    for (const name of hookNames) {
+      if (typeof (options[name] ?? handler) !== 'function') throw usageError(`${name} must be a function.`)
+    }
     const { concurrency = 1, timeoutMs, signal, onError = source.onError } = options
     this.#source = source
     this.#handler = handler
     this.concurrency = concurrency
     this.#timeoutMs = timeoutMs === undefined ? null : durationMs('timeoutMs', timeoutMs, 1)
     this.onError = onError
+    this.#onCompleted = options.onCompleted
+    this.#onDead = options.onDead
     const running = Promise.race([runInTrace(undefined, () => this.#run(signal)), this.#cutOff.promise]).finally(
       keepAlive(),
     )
@@ -233,7 +245,7 @@ export class RunningWorker<T> implements Worker {
       this.#giveBack(lock)
       return
     }
-    const job = this.#source.open(lock, error => this.#report(error))
+    const job = this.#source.open(lock, (error, job) => this.#report(error, job))
     if (job !== null) void this.#handle(job)
   }
 
@@ -258,7 +270,7 @@ export class RunningWorker<T> implements Worker {
     let timer = this.#timeoutMs === null ? null : clock.setTimer(this.#timeoutMs, overrun)
     this.#running.add(job)
     try {
-      await runInTrace(job, () => this.#handler.call(undefined, job))
+      job.setResult(await runInTrace(job, () => this.#handler.call(undefined, job)))
     } catch (error) {
       fail(error)
     }
@@ -272,7 +284,7 @@ export class RunningWorker<T> implements Worker {
   }
 
   /** Waits for an acknowledgement, and reports its failure unless the handler has `thrown` that already. */
-  async #confirm(acknowledged: Promise<unknown>, job?: Job<T>, thrown?: unknown): Promise<void> {
+  async #confirm(acknowledged: Promise<unknown>, job?: LockedJob<T>, thrown?: unknown): Promise<void> {
     this.#unconfirmed++
     this.#wake?.()
     try {
@@ -280,8 +292,19 @@ export class RunningWorker<T> implements Worker {
     } catch (error) {
       if (error !== thrown && !(isLockLost(error) && isLockLost(thrown))) this.#report(error, job)
     }
+    // A hook counts as unconfirmed, so `stop` waits for it, and slow hooks cannot pile up.
+    if (job?.end && (this.#onCompleted ?? this.#onDead)) await this.#runHook(job, job.end)
     this.#unconfirmed--
     this.#wake?.()
+  }
+
+  async #runHook(job: Job<T>, { type, error, result }: JobEnd): Promise<void> {
+    const [hook, value] = type === 'accept' ? [this.#onCompleted, result] : [this.#onDead, error]
+    try {
+      if (hook && (type !== 'release' || job.isLastAttempt)) await runInTrace(job, () => hook(job, value))
+    } catch (fault) {
+      this.#report(fault, job)
+    }
   }
 
   #abort(reason: unknown): void {

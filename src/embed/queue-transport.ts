@@ -7,7 +7,7 @@ import {
   bufferOf,
   type Delivery,
   type OutgoingRecord,
-  type RecordContent,
+  type ScheduledRecord,
   type Transport,
 } from '../client/transport.ts'
 import type { Done, Refused } from '../engine/api/refusals.ts'
@@ -36,7 +36,11 @@ const codes: Readonly<Record<RefusalKind, ErrorCode>> = {
 
 /** Its type makes the compiler check that the service has each control, with the client's body and result. */
 const controlsOf: (gateway: Gateway) => {
-  [Name in keyof Controls]: (group: string, body: Controls[Name]['body']) => Promise<Done<Controls[Name]['result']>>
+  [Name in keyof Controls]: (
+    group: string,
+    body: Controls[Name]['body'],
+    signal?: AbortSignal,
+  ) => Promise<Done<Controls[Name]['result']>>
 } = queuesOf
 
 export function embeddedTransport(withGateway: WithGateway): Transport {
@@ -46,36 +50,46 @@ export function embeddedTransport(withGateway: WithGateway): Transport {
     return done as { readonly error: 'NONE' } & T
   }
   return {
-    async control(group, name, body) {
+    async control(group, name, body, signal) {
       const { error: _, ...result } = await ask<object>(callOf(name, group, body), gateway =>
-        controlsOf(gateway)[name](group, body),
+        controlsOf(gateway)[name](group, body, signal),
       )
       return result as never
     },
-    async add(topic, records, once) {
-      const { places, refusal, basis } = await withGateway<AddedRecords>(
-        gateway => gateway.addRecords(topic, records.map(recordOf), once),
+    async add({ topic, group }, records, once) {
+      const { places, stored, refusal, basis } = await withGateway<AddedRecords>(
+        gateway => gateway.addRecords(topic, records.map(recordOf), once, group),
         callOf('records', null, { topic }),
       )
-      if (refusal?.error !== 'STALE_MEMBER_EPOCH') return { places, basis, error: refusal && errorOf(refusal) }
+      if (refusal?.error !== 'STALE_MEMBER_EPOCH') return { places, stored, basis, error: refusal && errorOf(refusal) }
       return { places, basis, error: new TidelogError('OVERLOADED', refusal.message), isStale: true }
     },
     async take({ topic, group }, recordsMax, waitMs, signal) {
       const request = { groupId: group, topic, recordsMax, waitMs, signal }
       const taken = await ask({ ...callOf('take', group, request), signal }, gateway => queuesOf(gateway).take(request))
-      return taken.records.map(deliveryOf)
+      return taken.records.map(record => deliveryOf(record, taken.keepsResults))
     },
     async acknowledge({ topic, group }, acknowledgements) {
       const { results } = await ask(callOf('acknowledge', group, { topic }), gateway =>
         queuesOf(gateway).acknowledge(group, topic, acknowledgements),
       )
-      return results.map(result => (result.error === 'NONE' ? result.lockMs : errorOf(result)))
+      return results.map(result => {
+        if (result.error !== 'NONE') return errorOf(result)
+        const { lockMs, notStored } = result
+        return notStored === undefined ? lockMs : { lockMs, notStored }
+      })
     },
     async giveBack({ topic, group }, receipts) {
       const acknowledgements = receipts.map(receipt => ({ receipt, type: 'giveBack' as const }))
       await ask(callOf('acknowledge', group, { topic }), gateway =>
         queuesOf(gateway).acknowledge(group, topic, acknowledgements),
       )
+    },
+    async jobs({ topic, group }, page) {
+      const { jobs, next } = await ask(callOf('jobs', group, { topic }), gateway =>
+        queuesOf(gateway).jobs(group, { topic, ...page }),
+      )
+      return { jobs: jobs.map(job => ({ ...job, headers: headersOf(job) })), next }
     },
     async schedule(topic, name, timing, job) {
       const { nextMs } = await ask(callOf('schedule', null, { topic }), ({ schedules }) =>
@@ -105,8 +119,11 @@ function errorOf({ error, message }: Refused): TidelogError {
   return new TidelogError(codes[kindOfRefusal(error)], `${message} (${error})`)
 }
 
-function contentOf({ key, value, headers }: RecordContent) {
+function contentOf({ key, value, headers, priority, attempts, backoffMs }: ScheduledRecord) {
   return {
+    priority,
+    attempts,
+    backoffMs,
     key: key === null ? null : bufferOf(key),
     value: bufferOf(value),
     headers: headers.map(([name, bytes]) => [name, bytes === null ? null : bufferOf(bytes)] as const),
@@ -114,15 +131,42 @@ function contentOf({ key, value, headers }: RecordContent) {
 }
 
 function recordOf(record: OutgoingRecord): AddedRecord {
-  const { key, value, headers } = contentOf(record)
-  const { delayMs, atMs, id, index } = record
-  return { key, value, headers, delayMs: delayMs === 0 ? undefined : delayMs, atMs, id, index }
+  const { key, value, headers, priority, attempts, backoffMs } = contentOf(record)
+  const { delayMs, atMs, id, index, ifUnfinished } = record
+  return {
+    key,
+    value,
+    headers,
+    delayMs: delayMs === 0 ? undefined : delayMs,
+    atMs,
+    id,
+    index,
+    ifUnfinished,
+    priority,
+    attempts,
+    backoffMs,
+  }
 }
 
-function deliveryOf(record: TakenRecord): Delivery {
-  const { receipt, partition, offset, deliveryCount, lockMs, timestampMs, key, value, isSuspect } = record
-  const headers = record.headers
-    .filter(({ key }) => key !== addHeader)
-    .map(header => [header.key, header.value] as const)
-  return { receipt, partition, offset, deliveryCount, lockMs, timestampMs, key, value, headers, isSuspect }
+function deliveryOf(record: TakenRecord, keepsResults: boolean | undefined): Delivery {
+  const { receipt, partition, offset, deliveryCount, lockMs, timestampMs, key, value, isSuspect, attempts } = record
+  const headers = headersOf(record)
+  return {
+    receipt,
+    partition,
+    offset,
+    deliveryCount,
+    lockMs,
+    timestampMs,
+    key,
+    value,
+    headers,
+    isSuspect,
+    attempts,
+    keepsResults,
+  }
+}
+
+function headersOf({ headers }: Pick<TakenRecord, 'headers'>): Delivery['headers'] {
+  return headers.filter(({ key }) => key !== addHeader).map(({ key, value }) => [key, value])
 }

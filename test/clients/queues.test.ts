@@ -395,6 +395,7 @@ describe('tidelog/queue', () => {
     const page = readFileSync(join(root, 'docs/queues.md'), 'utf8')
     const [, code = '', printed] = /^# Queues\n\n```ts\n(.*?)```.*?prints `(.*?)`/s.exec(page) ?? []
     assert.ok(code.split('\n').filter(line => line !== '').length <= 10)
+    assert.ok(page.split(/\s+/).length <= 2_000, 'details belong in the reference')
     await using dir = await tempDir()
     const file = join(dir.path, 'mail.mts')
     writeFileSync(file, code.replace("'tidelog'", `'${pathToFileURL(join(root, 'src/index.ts'))}'`))
@@ -411,11 +412,11 @@ describe('tidelog/queue', () => {
       const { promise: sent, resolve: send } = Promise.withResolvers()
       const isAddress = () => true
       ${examples.join('')}
-      console.log((await sent).subject, (await mail.schedules()).length, await mail.cancel(reminder))`
+      console.log((await sent).subject, (await mail.schedules()).length, reminder.state, isStored, pdf.path)`
         .replace('tidelog/queue', pathToFileURL(join(root, 'src/queue.ts')).href)
         .replaceAll(/https:[^']+/g, `http://${broker.http}`)
     const { stdout } = await promisify(execFile)(process.execPath, ['--input-type=module-typescript', '-e', program])
-    assert.equal(stdout, 'Welcome 2 finished\n')
+    assert.equal(stdout, 'Welcome 2 delayed true invoice.pdf\n')
   })
 
   it('runs the examples of docs/http.md', async () => {

@@ -69,6 +69,7 @@ export async function scripted(options: QueueOptions<unknown> = {}) {
         receipts.map(receipt => ({ receipt, type: 'giveBack' })),
         lockMs,
       )),
+    jobs: unused,
     schedule: unused,
     schedules: unused,
     unschedule: unused,

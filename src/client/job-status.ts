@@ -1,0 +1,81 @@
+/** What `get()` and `jobs()` say about a job. */
+import type { ValueCodec } from './codec.ts'
+import {
+  type Added,
+  contentFromJson,
+  type FoundJob,
+  headersAsText,
+  type JobState,
+  type ListedJob,
+  textOf,
+  type UnfinishedState,
+} from './transport.ts'
+
+export interface JobSummary<T> extends Added {
+  readonly id: string | null
+  readonly state: JobState
+  /** How often the job has been delivered. */
+  readonly attempt: number
+  readonly lastError: string | null
+  /** When a delayed job is due, or when the lock of a locked one ends. */
+  readonly untilMs: number | null
+  readonly timestampMs: number | null
+  /** Undefined if the codec cannot decode it. `get()` has no value, key or headers of a job that has ended. */
+  readonly value: T | undefined
+  readonly key: string | null
+  readonly headers: Readonly<Record<string, string | null>>
+}
+
+export interface JobStatus<T> extends JobSummary<T> {
+  /** What the running attempt last gave to `job.progress()`. */
+  readonly progress: unknown
+  /** What the handler of a completed job returned, if that was stored. */
+  readonly result: unknown
+}
+
+export interface JobsOptions {
+  readonly state: UnfinishedState | 'dead'
+  /** The most jobs in the page: 100 by default, and at most 1,000. */
+  readonly max?: number
+  /** The `next` of the previous page. */
+  readonly after?: string | null
+}
+
+export interface JobPage<T> {
+  readonly jobs: JobSummary<T>[]
+  /** Null after the last page. A page may be short, or empty, and still have a next one. */
+  readonly next: string | null
+}
+
+export function summaryOf<T>(codec: ValueCodec<T>, state: JobState, job: ListedJob): JobSummary<T> {
+  const { partition, offset, timestampMs, key, value } = job
+  const headers = headersAsText(job.headers)
+  return {
+    id: headers['tidelog-id'] ?? null,
+    partition,
+    offset,
+    state,
+    attempt: job.deliveries,
+    lastError: job.error,
+    untilMs: job.untilMs || null,
+    timestampMs,
+    value: decoded(value, codec.decode),
+    key: key === null ? null : textOf(key),
+    headers,
+  }
+}
+
+export function statusOf<T>(codec: ValueCodec<T>, id: string, job: FoundJob): JobStatus<T> {
+  const content = contentFromJson(job.record ?? { key: null, value: null, headers: [] })
+  const [progress, result] = [decoded(job.progress, JSON.parse), decoded(job.result, JSON.parse)]
+  return { ...summaryOf(codec, job.state, { ...job, ...content }), id, progress, result }
+}
+
+/** A malformed job must not hide its page, or keep a program from finding and cancelling it. */
+function decoded<From, To>(encoded: From | null, decode: (encoded: From) => To): To | undefined {
+  try {
+    return encoded === null ? undefined : decode(encoded)
+  } catch {
+    return undefined
+  }
+}

@@ -1,0 +1,135 @@
+/** Results and progress at their edges, and the newer options against a broker of release 0.4.0. */
+import assert from 'node:assert/strict'
+import { after, before, describe, it } from 'node:test'
+import { startBroker } from '../../src/index.ts'
+import { type Connection, connect, type TidelogError } from '../../src/queue.ts'
+import { isHistoryMissing, programOf } from '../support/released-program.ts'
+import { tempDir } from '../support/temp-dir.ts'
+import { Tidelog } from '../support/tidelog.ts'
+
+const waitMs = 60_000
+const keepResultsMs = 3_600_000
+const codeOf = (error: unknown) => (error as TidelogError).code
+
+for (const way of ['in the program', 'over HTTP']) {
+  describe(`a result ${way}`, () => {
+    const owned = new AsyncDisposableStack()
+    let open: Connection['queue']
+    before(async () => {
+      const broker = owned.use(await startBroker({ http: true }))
+      open = (way === 'over HTTP' ? owned.use(connect(broker.http as string)) : broker).queue
+    })
+    after(() => owned.disposeAsync())
+
+    it('reaches each of many callers, however soon its job ends', async () => {
+      await using queue = await open<number>('many', { keepResultsMs, partitions: 2 })
+      queue.work(job => job.value, { concurrency: 20 })
+      const values = Array.from({ length: 500 }, (_, value) => value)
+      const results = values.map(value => queue.add({ id: `${value}`, value }).then(() => queue.result(`${value}`)))
+      assert.deepEqual(await Promise.all(results), values)
+    })
+
+    it('is not awaited beyond a cancellation, a time limit, a signal or the close', async () => {
+      await using queue = await open('waits', { keepResultsMs })
+      await queue.add(['cancelled', 'waits'].map(id => ({ id, value: 0 })))
+      const outcomes = [
+        queue.result('cancelled'),
+        queue.result('never added'),
+        queue.result('waits', { waitMs: 20 }),
+        queue.result('waits', { signal: AbortSignal.timeout(20) }),
+      ].map(result => result.catch(codeOf))
+      const closed = queue.result('waits').catch(codeOf)
+      await outcomes[2]
+      await queue.cancel('cancelled')
+      assert.deepEqual(await Promise.all(outcomes), ['NOT_FOUND', 'NOT_FOUND', 'TIMED_OUT', DOMException.TIMEOUT_ERR])
+      await queue.close()
+      assert.equal(await closed, 'CLOSED')
+    })
+
+    it('is that of the replacement, and not of an earlier job with the id', async () => {
+      await using queue = await open<string>('replaced', { keepResultsMs })
+      queue.work(job => job.value)
+      const add = (value: string, delayMs = 0) => queue.add({ id: 'one', value, delayMs, ifUnfinished: 'replace' })
+      await add('first')
+      assert.equal(await queue.result('one'), 'first')
+      await add('second', keepResultsMs)
+      assert.equal((await Promise.all([queue.result('one'), add('third')]))[0], 'third')
+    })
+
+    it('that cannot be stored is an error at both ends, and its job runs once', async () => {
+      const [errors, ran]: [unknown[], string[]] = [[], []]
+      await using queue = await open<string>('bad', {
+        keepResultsMs,
+        onError: error => void errors.push(codeOf(error)),
+      })
+      const largest = 'x'.repeat(16_382)
+      const results: Record<string, unknown> = { huge: '🌊'.repeat(3e6), bigint: 1n, nothing: undefined, largest }
+      const ids = Object.keys(results)
+      await queue.add(ids.map(id => ({ id, value: id })))
+      const worker = queue.work(({ value }) => ran.push(value) && results[value])
+      const outcomes = await Promise.all(ids.map(id => queue.result(id).catch(codeOf)))
+      await worker.stop()
+      assert.deepEqual(
+        [outcomes, errors, ran],
+        [['TOO_LARGE', 'CORRUPT', undefined, largest], ['TOO_LARGE', 'USAGE'], ids],
+      )
+    })
+
+    it('needs keepResultsMs', async () => {
+      const errors: unknown[] = []
+      await using queue = await open('plain', { onError: error => void errors.push(error) })
+      await queue.add({ id: 'one', value: 0 })
+      await (await queue.take({ waitMs }))[0]?.accept({ result: 1 })
+      assert.match(errors.join(), /its result was not stored.*keepResultsMs/)
+      await assert.rejects(queue.result('one'), { code: 'NOT_FOUND', message: /keepResultsMs/ })
+    })
+  })
+}
+
+const commit = '198ae79'
+
+it('a broker of release 0.4.0 refuses each newer option, and ignores none', {
+  skip: isHistoryMissing(commit),
+}, async () => {
+  await using source = await tempDir()
+  await using dir = await tempDir()
+  const release = { program: programOf(commit, source.path), under: [process.execPath] }
+  await using broker = await Tidelog.start({ dataDir: dir.path, httpPort: 0, ...release })
+  await using connection = connect(['127.0.0.1', 'localhost'].map(host => `${host}:${broker.httpPort}`))
+  const errors: unknown[] = []
+  const queue = await connection.queue('old', { backoffMs: keepResultsMs, onError: error => void errors.push(error) })
+  const refusal = { code: 'REFUSED', message: /earlier release/ }
+  const options = [{ priority: 1 }, { attempts: 1 }, { backoffMs: 0 }]
+  for (const call of [
+    () => connection.queue('old', { keepResultsMs }),
+    ...options.map(option => () => queue.add({ value: 0 }, option)),
+    ...options.map(option => () => queue.schedule('tick', { everyMs: 1_000 }, { value: 0, ...option })),
+    ...(['skip', 'replace'] as const).map(ifUnfinished => () => queue.add({ id: 'a', value: 0, ifUnfinished })),
+    ...(['get', 'result', 'cancel', 'promote', 'retryDead'] as const).map(name => () => queue[name]('a')),
+    () => queue.schedule('tick', { everyMs: 1_000, skipIfUnfinished: true }, { value: 0 }),
+    () => queue.jobs({ state: 'ready' }),
+    () => queue.cancelAll(),
+  ]) {
+    await assert.rejects(call, refusal)
+  }
+  const added = await queue.add([{ id: 'a', value: 1 }, { value: 2 }])
+  assert.deepEqual(
+    added.map(({ isStored }) => isStored),
+    [null, true],
+  )
+  const [first, second] = await queue.take({ max: 2, waitMs })
+  assert.throws(() => first?.isLastAttempt, refusal)
+  await first?.progress(1)
+  await Promise.all([first?.accept({ result: 1 }), second?.release({ error: 'kept' })])
+  assert.match(
+    errors.join('\n'),
+    /^.*progress was not stored.*earlier release.*\n.*result was not stored.*earlier release.*$/,
+  )
+  assert.partialDeepStrictEqual(await queue.info(), {
+    ready: 0,
+    locked: 0,
+    delayed: 1,
+    completed: null,
+    lastError: { text: 'kept' },
+  })
+})
