@@ -110,19 +110,18 @@ export class HttpClient {
       if (frames) return this.send(request, report)
     } else if (response.status >= 500 || this.#refusesUrl(response)) {
       leave()
-      if (response.status < 500) this.#tryOthers(index, request, response.body as Problem)
+      if (response.status < 500) {
+        const { code, message } = response.body as Problem
+        const error = this.#faults.failed(index, request.path, new TidelogError('REFUSED', `${message} (${code})`))
+        // The node has changed nothing, so even a call that is never retried may go to the next URL.
+        if (error.code === 'OVERLOADED') return this.send(request, report)
+      }
     }
     return response
   }
 
   #refusesUrl({ body }: JsonResponse): boolean {
     return this.canFailOver && urlRefusals.includes((body as Problem).code)
-  }
-
-  /** Throws an error that is retried, unless all URLs have refused. */
-  #tryOthers(index: number, { path }: JsonRequest, { code, message }: Problem): void {
-    const error = this.#faults.failed(index, path, new TidelogError('REFUSED', `${message} (${code})`))
-    if (error.code === 'OVERLOADED') throw error
   }
 
   close(): void {

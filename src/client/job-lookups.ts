@@ -18,6 +18,9 @@ export const unfinishedStates: readonly UnfinishedState[] = ['ready', 'delayed',
 const longPollsMax = 16
 const briefRequestsMax = 16
 const pollMsMax = 10_000
+/** The more calls poll, the less often each does, so that they leave the broker time for the jobs. */
+const pauseMsPerWait = 10
+const pauseMsMax = 5_000
 
 export class JobLookups {
   readonly #deps: QueueDeps
@@ -75,7 +78,9 @@ export class JobLookups {
       const nowMs = clock.monotonicMs()
       if (nowMs >= untilMs)
         throw new TidelogError('TIMED_OUT', `The job ${id} is still ${job.state} after ${waitMs} ms.`)
-      if (!isLong || nowMs - beganMs < pollMs / 2) await pauses.backOff(signal)
+      const pauseMs = Math.min(this.#waits.size * pauseMsPerWait, pauseMsMax, untilMs - nowMs)
+      if (!isLong) await pauses.pause(pauseMs, signal)
+      else if (nowMs - beganMs < pollMs / 2) await pauses.backOff(signal)
     }
   }
 

@@ -51,7 +51,11 @@ export class RetryBackoff {
 
   /** Waits longer after each failure, with jitter, so that workers do not return to a restarted node all at once. */
   backOff(signal?: AbortSignal): Promise<void> {
-    const delayMs = backoffMs(this.#failures++, backoffMsMin, backoffMsMax) * (0.5 + Math.random() / 2)
+    return this.pause(backoffMs(this.#failures++, backoffMsMin, backoffMsMax), signal)
+  }
+
+  pause(delayMsMax: number, signal?: AbortSignal): Promise<void> {
+    const delayMs = delayMsMax * (0.5 + Math.random() / 2)
     const release = keepAlive()
     return new Promise(resolve => {
       const end = () => {

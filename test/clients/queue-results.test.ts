@@ -75,6 +75,21 @@ for (const way of ['in the program', 'over HTTP']) {
       )
     })
 
+    it('is not awaited beyond a reset or the end of its broker', async () => {
+      await using broker = await startBroker({ http: true })
+      await using connection = connect(broker.http)
+      const queue = await (way === 'over HTTP' ? connection : broker).queue('reset', { keepResultsMs })
+      const outcomes = []
+      for (const end of [() => broker.reset(), () => broker.close().then(connection.close)]) {
+        await queue.add({ id: 'one', value: 0 })
+        const outcome = queue.result('one').catch(codeOf)
+        await queue.get('one')
+        await end()
+        outcomes.push(await outcome)
+      }
+      assert.deepEqual(outcomes, ['NOT_FOUND', 'CLOSED'])
+    })
+
     it('needs keepResultsMs', async () => {
       const errors: unknown[] = []
       await using queue = await open('plain', { onError: error => void errors.push(error) })

@@ -71,9 +71,10 @@ const bodiesFor = ({ topic, queue, topicId = 'AAAAAAAAAAAAAAAAAAAAAQ', receipt =
   'DELETE /api/v1/session': undefined,
 })
 
-const requiredQueries = ({ user = 'eve', topic }: Names): Readonly<Record<string, Record<string, string>>> => ({
+const requiredQueries = ({ user = 'eve', topic, queue }: Names): Readonly<Record<string, Record<string, string>>> => ({
   'GET /api/v1/topics/{name}/trim': { to: 'latest' },
   'GET /api/v1/groups/{name}/reset': { to: 'earliest' },
+  'GET /api/v1/groups/{name}/job': { topic: queue, id: 'one' },
   'GET /api/v1/acls/decision': aclOf(user, topic),
 })
 

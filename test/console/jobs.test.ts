@@ -60,6 +60,37 @@ test('locked, delayed and dead jobs are listed at any node, with their errors as
   await tab.check('queue-dead-error')
 })
 
+test('a job is found by its id, run at once, listed as ready, and counted when it is completed', async () => {
+  await using broker = await startBroker({ http: true, configs })
+  const mail = await broker.queue<string>('mail', { lockMs: 600_000, keepResultsMs: hourMs })
+  const id = 'ada/1 &?#ü'
+  await mail.add({ id, value: 'welcome', delayMs: hourMs })
+  await using tab = await openConsole(broker, '/queues/mail/find')
+  const { page } = tab
+  await page.getByLabel('Job id').fill('ada')
+  await button(page, 'Find').click()
+  await page.getByText('No unfinished job has this id').waitFor()
+  await page.getByLabel('Job id').fill(id)
+  await page.keyboard.press('Enter')
+  await page.getByText('"welcome"').waitFor()
+  await tab.check('queue-find')
+  await button(page, 'Run now').click()
+  await confirm(page, 'Run now')
+  await page.getByRole('heading', { name: 'ready' }).waitFor()
+
+  await page.getByRole('link', { name: 'Ready jobs' }).click()
+  assert.match(await cellsOf(page, '"welcome"'), /\|none\|"welcome"\|none\|0\|$/)
+  await tab.check('queue-ready')
+  await page.goBack()
+  const [job] = await mail.take({ waitMs: 10_000 })
+  await job!.progress({ percent: 40 })
+  await page.getByText('{"percent":40}').waitFor()
+  await job!.accept({ result: markup })
+  await page.getByText(markup).waitFor()
+  await page.locator('.stat', { hasText: /Completed\s*1/ }).waitFor()
+  assert.equal(await button(page, 'Cancel job').count(), 0)
+})
+
 test('a long list has pages, and a group with two topics has a list for each', async () => {
   await using broker = await startBroker({ http: true, configs })
   const mail = await openMail(broker)

@@ -11,11 +11,13 @@ import {
 } from '../../services/links/messages.ts'
 import {
   cancelJobApi,
+  changeJobApi,
   countQueuesApi,
   listQueueJobsApi,
   pauseQueueApi,
   retryDeadJobApi,
   retryDeadLettersApi,
+  showJobApi,
 } from '../../services/queues/messages.ts'
 import { registryApi } from '../../services/registry/messages.ts'
 import { listSchedulesApi, removeScheduleApi } from '../../services/schedules/messages.ts'
@@ -121,6 +123,10 @@ export function requestsAbout(ofTopic: string, topicId: TopicId, ofRest: string)
     one(listQueueJobsApi, { groupId: queue, topic, state: 'locked', limit: 10, after: null }),
     // For dead jobs, the topic only filters the queue's own dead letters.
     one(listQueueJobsApi, { groupId: queue, topic: `${ofRest}.topic`, state: 'dead', limit: 10, after: null }),
+    one(showJobApi, { groupId: queue, topic, id: 'one' }),
+    ...['cancel', 'promote', 'retry'].map(change =>
+      one(changeJobApi, { groupId: queue, topic, partition: -1, offset: -1, id: 'one', change }),
+    ),
     one(pauseQueueApi, { groupId: queue, isPaused: true }),
     one(listSchedulesApi, { topic: null }),
     one(listSchedulesApi, { topic }),

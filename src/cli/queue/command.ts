@@ -13,9 +13,17 @@ const resetHelp = `
 The command shows each start offset and its new value; --yes applies the change. All records from the new offset on are
 delivered, including those that were accepted already. --to-latest discards the backlog. Stop the workers first.`
 
+/** No topic's name has a colon. */
+function handleIn(text: string) {
+  const [, topic, id] = /^([^/:]+):(.+)$/s.exec(text) ?? []
+  if (topic === undefined || id === undefined) throw new InvalidArgumentError('Name the job as TOPIC:ID.')
+  return { topic, id }
+}
+
 function jobIn(text: string) {
+  if (text.includes(':')) return handleIn(text)
   const [, topic, partition, offset] = /^([^/]+)\/(\d{1,9})\/(\d{1,15})$/.exec(text) ?? []
-  if (topic === undefined) throw new InvalidArgumentError('Name a job as TOPIC/PARTITION/OFFSET.')
+  if (topic === undefined) throw new InvalidArgumentError('Name a job as TOPIC:ID or TOPIC/PARTITION/OFFSET.')
   return { topic, partition: Number(partition), offset: Number(offset) }
 }
 
@@ -39,10 +47,17 @@ export function define(program: Command): void {
   subcommand('info <GROUP>', 'Show the counts of a queue by topic and partition.').action(async (id, flags) =>
     (await import('./show.ts')).describeQueue(id, flags),
   )
-  subcommand('jobs <GROUP> <TOPIC>', 'List the locked, delayed or dead jobs of a queue.')
-    .addOption(new Option('--state <STATE>', 'which jobs').choices(['locked', 'delayed', 'dead']).default('locked'))
+  subcommand('jobs <GROUP> <TOPIC>', 'List the jobs of a queue that are in one state.')
+    .addOption(
+      new Option('--state <STATE>', 'which jobs')
+        .choices(['ready', 'blocked', 'locked', 'delayed', 'dead'])
+        .default('locked'),
+    )
     .addOption(new Option('--limit <N>', 'the most jobs to list').argParser(limitIn).default(50))
     .action(async (id, topic, flags) => (await import('./jobs.ts')).listJobs(id, topic, flags))
+  subcommand('job <GROUP>', 'Show a job by its id.')
+    .argument('<JOB>', 'the job, as TOPIC:ID', handleIn)
+    .action(async (id, job, flags) => (await import('./jobs.ts')).showJob(id, job, flags))
   subcommand('pause <GROUP>', 'Stop the deliveries of a queue. Running jobs go on, and jobs can be added.').action(
     async (id, flags) => (await import('./jobs.ts')).pauseQueue(id, true, flags),
   )
@@ -50,11 +65,14 @@ export function define(program: Command): void {
     (await import('./jobs.ts')).pauseQueue(id, false, flags),
   )
   subcommand('cancel <GROUP>', 'Cancel a job that no worker has locked.')
-    .argument('<JOB>', 'the job, as TOPIC/PARTITION/OFFSET', jobIn)
+    .argument('<JOB>', 'the job, as TOPIC:ID or TOPIC/PARTITION/OFFSET', jobIn)
     .addOption(yesOption())
-    .action(async (id, job, flags) => (await import('./jobs.ts')).cancelJob(id, job, flags))
+    .action(async (id, job, flags) => (await import('./jobs.ts')).changeJob('cancel', id, job, flags))
+  subcommand('promote <GROUP>', 'End the delay or backoff of a job.')
+    .argument('<JOB>', 'the job, as TOPIC:ID or TOPIC/PARTITION/OFFSET', jobIn)
+    .action(async (id, job, flags) => (await import('./jobs.ts')).changeJob('promote', id, job, flags))
   subcommand('retry <GROUP>', 'Deliver the dead records of a queue again, with all their attempts.')
-    .addOption(new Option('--job <JOB>', 'only this job, as TOPIC/PARTITION/OFFSET').argParser(jobIn))
+    .addOption(new Option('--job <JOB>', 'only this job, as TOPIC:ID or TOPIC/PARTITION/OFFSET').argParser(jobIn))
     .addHelpText('after', retryHelp)
     .action(async (id, flags) => (await import('./retry.ts')).retryQueue(id, flags))
   subcommand('schedules [TOPIC]', 'List the schedules of a topic, or of all topics.').action(async (topic, flags) =>

@@ -1,7 +1,14 @@
-/** `queue jobs`, `queue cancel`, `queue pause` and `queue resume`. */
+/** `queue jobs`, `queue job`, `queue cancel`, `queue promote`, `queue pause` and `queue resume`. */
 import { exitCodes } from '../../base/errors.ts'
 import type { JobAddress } from '../../broker/queues/api.ts'
-import { cancelJobApi, listQueueJobsApi, pauseQueueApi } from '../../services/queues/messages.ts'
+import type { JobHandle } from '../../broker/queues/found-job.ts'
+import {
+  cancelJobApi,
+  changeJobApi,
+  listQueueJobsApi,
+  pauseQueueApi,
+  showJobApi,
+} from '../../services/queues/messages.ts'
 import type { Body } from '../../wire/messages/schema.ts'
 import { withCluster } from '../client/connection.ts'
 import { requireSuccess, sendDirectRequest } from '../client/direct-request.ts'
@@ -13,12 +20,20 @@ import { type Column, type Json, note, printable, show, tableOf } from '../termi
 type Flags = BrokerFlags & OutputFlags
 type Job = Body<typeof listQueueJobsApi.response>['jobs'][number]
 
-const timeTitles = { locked: 'until', delayed: 'due', dead: 'died' } as const
+const timeTitles = { ready: 'added', blocked: 'added', locked: 'until', delayed: 'due', dead: 'died' } as const
 const cellCharsMax = 60
 /** Longer than the broker waits for a cancellation to become durable. */
 const cancelMsMax = 35_000
 
-export const jobText = ({ topic, partition, offset }: JobAddress) => `${topic}/${partition}/${offset}`
+export type NamedJob = JobAddress | JobHandle
+
+export const jobText = (job: NamedJob) =>
+  'id' in job ? `${job.topic}:${job.id}` : `${job.topic}/${job.partition}/${job.offset}`
+
+export const changeRequest = (change: string, groupId: string, job: NamedJob) => ({
+  api: changeJobApi,
+  body: { groupId, change, id: null, partition: -1, offset: -1, ...job },
+})
 
 export async function listJobs(
   groupId: string,
@@ -63,26 +78,63 @@ export async function listJobs(
   })
 }
 
-export async function cancelJob(
+export async function showJob(groupId: string, handle: JobHandle, flags: Flags): Promise<void> {
+  await withCluster(flags.brokers, async cluster => {
+    await requireQueue(cluster, groupId)
+    const what = printable(`job ${jobText(handle)} of queue ${groupId}`)
+    const doing = `show ${what}`
+    const response = await sendDirectRequest(cluster.addresses, {
+      doing,
+      api: showJobApi,
+      body: { groupId, ...handle },
+    })
+    requireSuccess(doing, [response])
+    if (response.job === null) throw new CliError(exitCodes.notFound, `there is no unfinished ${what}, and no result`)
+    const job = {
+      topic: handle.topic,
+      ...response.job,
+      untilMs: response.job.untilMs < 0 ? null : response.job.untilMs,
+    }
+    const { state, deliveries, progress, result, error } = job
+    const [added, until] = [job.timestampMs, job.untilMs].map(ms => (ms === null ? null : new Date(ms).toJSON()))
+    const facts = { job: jobText(job), state, deliveries, added, until, key: job.key?.text, value: job.value?.text }
+    const lines = Object.entries({ ...facts, progress, result, error }).flatMap(([name, fact]) =>
+      fact == null
+        ? []
+        : `${name.padEnd(12)}${String(fact)
+            .split('\n')
+            .map(line => printable(line))
+            .join('\n'.padEnd(13))}\n`,
+    )
+    await show(flags.output, { data: job as unknown as Json, names: () => [jobText(job)], table: () => lines.join('') })
+  })
+}
+
+export async function changeJob(
+  change: 'cancel' | 'promote',
   groupId: string,
-  job: JobAddress,
+  job: NamedJob,
   flags: Flags & { readonly yes?: boolean },
 ): Promise<void> {
   await withCluster(flags.brokers, async cluster => {
     const { coordinator } = await requireQueue(cluster, groupId)
     const what = printable(`job ${jobText(job)} of queue ${groupId}`)
-    if (flags.yes !== true) return note(`nothing was cancelled; add --yes to cancel ${what}`)
-    const doing = `cancel ${what}`
-    const request = { doing, api: cancelJobApi, body: { groupId, ...job }, waitMs: cancelMsMax }
-    const response = await sendDirectRequest([coordinator], request)
+    if (change === 'cancel' && flags.yes !== true) return note(`nothing was cancelled; add --yes to cancel ${what}`)
+    const doing = `${change} ${what}`
+    const done = change === 'cancel' ? 'cancelled' : 'promoted'
+    const request = { doing, waitMs: cancelMsMax }
+    // Release 0.4.0 knows only CancelJob.
+    const response = await (change === 'cancel' && 'offset' in job
+      ? sendDirectRequest([coordinator], { ...request, api: cancelJobApi, body: { groupId, ...job } })
+      : sendDirectRequest([coordinator], { ...request, ...changeRequest(change, groupId, job) }))
     requireSuccess(doing, [response])
     const { outcome } = response
     if (outcome === 'unknown') throw new CliError(exitCodes.notFound, `there is no ${what}`)
-    if (outcome === 'locked') throw new CliError(exitCodes.runtime, `${what} is not cancelled: a worker has locked it`)
+    if (outcome === 'locked') throw new CliError(exitCodes.runtime, `${what} is not ${done}: a worker has locked it`)
     await show(flags.output, {
-      data: { id: groupId, ...job, outcome },
+      data: { id: groupId, ...('id' in job ? { topic: job.topic, jobId: job.id } : job), outcome } as Json,
       names: () => [jobText(job)],
-      table: () => (outcome === 'cancelled' ? `cancelled ${what}\n` : `${what} was finished already\n`),
+      table: () => (outcome === done ? `${done} ${what}\n` : `${what} was finished already\n`),
     })
   })
 }

@@ -1,7 +1,6 @@
 /** `queue retry`: redelivers a queue's dead letters. */
 
 import { exitCodes } from '../../base/errors.ts'
-import type { JobAddress } from '../../broker/queues/api.ts'
 import { retryDeadJobApi, retryDeadLettersApi } from '../../services/queues/messages.ts'
 import { kafkaErrors } from '../../wire/kafka-errors.ts'
 import { withCluster } from '../client/connection.ts'
@@ -10,14 +9,14 @@ import { requireQueue } from '../group/describe.ts'
 import { CliError } from '../terminal/failure.ts'
 import type { BrokerFlags, OutputFlags } from '../terminal/options.ts'
 import { counted, show } from '../terminal/output.ts'
-import { jobText } from './jobs.ts'
+import { changeRequest, jobText, type NamedJob } from './jobs.ts'
 
 /** Retrying millions of dead letters takes minutes. */
 const waitMs = 3_600_000
 
 export async function retryQueue(
   id: string,
-  flags: BrokerFlags & OutputFlags & { readonly job?: JobAddress },
+  flags: BrokerFlags & OutputFlags & { readonly job?: NamedJob },
 ): Promise<void> {
   await withCluster(flags.brokers, async cluster => {
     const { coordinator } = await requireQueue(cluster, id)
@@ -27,7 +26,9 @@ export async function retryQueue(
     const { job } = flags
     const response = await (job === undefined
       ? sendDirectRequest([coordinator], { doing, api: retryDeadLettersApi, body: { groupId: id }, waitMs })
-      : sendDirectRequest([coordinator], { doing, api: retryDeadJobApi, body: { groupId: id, ...job }, waitMs }))
+      : 'id' in job
+        ? sendDirectRequest([coordinator], { doing, ...changeRequest('retry', id, job), waitMs })
+        : sendDirectRequest([coordinator], { doing, api: retryDeadJobApi, body: { groupId: id, ...job }, waitMs }))
     if (response.errorCode === kafkaErrors.INVALID_CONFIG) {
       const remedy = `'tidelog queue reset' delivers records again from an offset`
       throw new CliError(

@@ -1,4 +1,4 @@
-/** The dialogs that pause and resume a queue, cancel a waiting job, and retry dead jobs. */
+/** The dialogs that pause and resume a queue, cancel or promote a waiting job, and retry dead jobs. */
 import type { DeadJob } from '../../services/gateway/admin/types.ts'
 import { apiPath, post } from '../core/api.ts'
 import { count, plural } from '../core/format.ts'
@@ -70,6 +70,25 @@ export function CancelDialog({ queue, job, onClose }: QueueDialogProps & { reado
       <JobFacts job={job} />
       <p>No worker of this queue gets it. Its record stays in the topic, for other groups.</p>
     </ConfirmDialog>
+  )
+}
+
+export function PromoteDialog({ queue, job, onClose }: QueueDialogProps & { readonly job: Job }) {
+  const promote = async () => {
+    const { topic, partition, offset } = job
+    const { outcome } = await post<{ outcome: string }>(apiPath(['groups', queue, 'promote']), {
+      topic,
+      partition,
+      offset,
+    })
+    if (outcome !== 'promoted') throw new Error('the job no longer waits')
+    toast('Ended the delay of 1 job')
+  }
+  return (
+    <FormDialog title="Run this job now?" action="Run now" onSubmit={promote} onClose={onClose}>
+      <JobFacts job={job} />
+      <p>Its delay ends, and it waits for a worker like any other job.</p>
+    </FormDialog>
   )
 }
 

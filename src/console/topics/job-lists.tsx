@@ -1,4 +1,4 @@
-/** The tabs that list a queue's locked, delayed and dead jobs. */
+/** The tabs that list a queue's ready, locked, delayed and dead jobs. */
 import { useState } from 'preact/hooks'
 import type { DeadJob, DeadJobs, GroupDetails, ListedJob, ListedJobs } from '../../services/gateway/admin/types.ts'
 import { apiPath } from '../core/api.ts'
@@ -19,10 +19,12 @@ interface Shown {
   readonly group: GroupDetails
 }
 
+export const ReadyTab = ({ group }: Shown) => <Unfinished group={group} state="ready" />
 export const LockedTab = ({ group }: Shown) => <Unfinished group={group} state="locked" />
 export const DelayedTab = ({ group }: Shown) => <Unfinished group={group} state="delayed" />
 
 const words = {
+  ready: { until: null, about: 'Jobs that wait for a worker, by partition and offset.' },
   locked: { until: 'Lock ends', about: 'Jobs that a worker holds. A worker renews the lock while its handler runs.' },
   delayed: { until: 'Due', about: 'Jobs that were added with a delay, or wait for their next attempt.' },
 }
@@ -37,7 +39,7 @@ function Unfinished({ group, state }: Shown & { readonly state: keyof typeof wor
   if (topic === null) return choice
   const { until, about } = words[state]
   const cancel = (job: ListedJob) =>
-    state === 'delayed' &&
+    state !== 'locked' &&
     group.may.read && (
       <Button
         kind="quiet"
@@ -59,11 +61,11 @@ function Unfinished({ group, state }: Shown & { readonly state: keyof typeof wor
           <JobTable
             state={state}
             page={page}
-            time={{ id: 'until', label: until, cell: ({ untilMs }) => <Ago ms={untilMs} /> }}
+            time={until === null ? added : { id: 'until', label: until, cell: ({ untilMs }) => <Ago ms={untilMs} /> }}
             facts={job => [
               ['Job', <RecordLink key="job" topic={topic} at={job} />],
               ['Added', dateTime(job.timestampMs)],
-              [until, dateTime(job.untilMs)],
+              ...(until === null ? [] : [[until, dateTime(job.untilMs)] as const]),
             ]}
             action={cancel}
           />
@@ -137,6 +139,12 @@ export function DeadTab({ group }: Shown) {
       {retrying !== 'all' && retrying && <RetryDialog queue={id} job={retrying} onClose={close} />}
     </>
   )
+}
+
+const added: Column<ListedJob> = {
+  id: 'added',
+  label: 'Added',
+  cell: ({ timestampMs }) => timestampMs !== null && <Ago ms={timestampMs} />,
 }
 
 const died: Column<DeadJob> = { id: 'died', label: 'Died', cell: ({ diedAtMs }) => <Ago ms={diedAtMs} /> }

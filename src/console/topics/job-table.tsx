@@ -1,4 +1,4 @@
-/** What the lists of locked, delayed and dead jobs share: a table whose rows open, and which is paged by `after`. */
+/** What the lists of ready, locked, delayed and dead jobs share: a table whose rows open, and which is paged by `after`. */
 import type { ComponentChildren } from 'preact'
 import type { DeadJob, Excerpt } from '../../services/gateway/admin/types.ts'
 import { bytes } from '../core/format.ts'
@@ -14,7 +14,7 @@ export type Place = Pick<DeadJob, 'partition' | 'offset'>
 type Shown = Place & Pick<DeadJob, 'deliveries' | 'error' | 'key' | 'value'>
 
 export interface JobTableProps<Job> {
-  readonly state: 'locked' | 'delayed' | 'dead'
+  readonly state: 'ready' | 'locked' | 'delayed' | 'dead'
   readonly page: { readonly jobs: readonly Job[]; readonly next: string | null }
   /** The first column. */
   readonly time: Column<Job>
@@ -102,7 +102,7 @@ const attempts: Column<Shown> = {
   cell: job => <Figure value={job.deliveries} />,
 }
 
-function contentOf({ error, key, value }: Shown): (readonly [string, ComponentChildren])[] {
+export function contentOf({ error, key, value }: Shown): (readonly [string, ComponentChildren])[] {
   return [
     ['Last error', error === null ? <None key="error" /> : <Text key="error" value={error} mono multiline />],
     ['Key', <Bytes key="key" of={key} whole />],

@@ -41,6 +41,7 @@ export function JobFigures({ group, jobs }: { readonly group: GroupDetails; read
           tone={id === 'dead' && jobs.dead ? 'bad' : undefined}
         />
       ))}
+      <Stat label="Completed" value={count(jobs.completed)} note="accepted so far" />
       <Stat
         label="Oldest job"
         value={behind(group)}

@@ -11,6 +11,7 @@ import type { Body, Draft } from '../../wire/messages/schema.ts'
 import type { Gateway } from '../gateway/gateway.ts'
 import {
   cancelJobApi,
+  changeJobApi,
   countQueuesApi,
   groupsPerRequestMax,
   listQueueJobsApi,
@@ -18,8 +19,10 @@ import {
   pauseQueueApi,
   retryDeadJobApi,
   retryDeadLettersApi,
+  showJobApi,
 } from './messages.ts'
 import { type QueueService, queuesOf } from './service.ts'
+import { shownJob } from './shown-job.ts'
 
 const jobsPerPageMax = 500
 
@@ -55,6 +58,8 @@ export function queueToolHandlers(gatewayOf: (connection: ConnectionContext) => 
       isPaused ? queues.pause(groupId) : queues.resume(groupId),
     ),
     serve(listQueueJobsApi, listJobs),
+    serve(showJobApi, showJob),
+    serve(changeJobApi, changeJob),
   ]
 }
 
@@ -79,7 +84,22 @@ async function listJobs(queues: QueueService, request: Body<typeof listQueueJobs
   const jobs = listed.jobs.map(one => ({
     ...one,
     deliveries: one.deliveries ?? -1,
-    timeMs: Math.round('untilMs' in one ? one.untilMs : one.diedAtMs),
+    timeMs: Math.round('untilMs' in one ? one.untilMs || (one.timestampMs ?? 0) : one.diedAtMs),
   }))
   return { ...listed, jobs }
+}
+
+async function showJob(queues: QueueService, { groupId, topic, id }: Body<typeof showJobApi.request>) {
+  const shown = await shownJob(queues, groupId, { topic, id })
+  if (shown.error !== 'NONE') return shown
+  return { ...shown, job: shown.job && { ...shown.job, untilMs: Math.round(shown.job.untilMs ?? -1) } }
+}
+
+async function changeJob(queues: QueueService, request: Body<typeof changeJobApi.request>) {
+  const { groupId, topic, partition, offset, id, change } = request
+  const job = id === null ? { topic, partition, offset } : { topic, id }
+  if (change === 'retry') return { outcome: '', ...(await queues.retry(groupId, { job })) }
+  if (change === 'cancel' || change === 'promote')
+    return { retried: 0, skipped: 0, ...(await queues[change](groupId, job)) }
+  return { error: 'INVALID_REQUEST', message: 'A change is cancel, promote or retry.' } satisfies Refused
 }

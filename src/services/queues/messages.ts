@@ -50,6 +50,40 @@ export const retryDeadJobApi = toolApi(20_105, 'RetryDeadJob', job, { ...outcome
 
 export const cancelJobApi = toolApi(20_104, 'CancelJob', job, { ...outcome, outcome: string })
 
+export const showJobApi = toolApi(
+  20_107,
+  'ShowJob',
+  { groupId: string, topic: string, id: string },
+  {
+    ...outcome,
+    job: nullableSince(
+      0,
+      struct({
+        partition: int32,
+        offset: int64,
+        state: string,
+        deliveries: int32,
+        timestampMs: int64,
+        /** -1 for none. */
+        untilMs: int64,
+        error: nullableString,
+        progress: nullableString,
+        result: nullableString,
+        key: excerpt,
+        value: excerpt,
+      }),
+    ),
+  },
+)
+
+/** `change` is cancel, promote or retry. An `id` names the job in place of its partition and offset. */
+export const changeJobApi = toolApi(
+  20_108,
+  'ChangeJob',
+  { ...job, id: nullableString, change: string },
+  { ...outcome, outcome: string, retried: int64, skipped: int64 },
+)
+
 export const pauseQueueApi = toolApi(20_103, 'PauseQueue', { groupId: string, isPaused: bool }, outcome)
 
 /** `state` is locked, delayed or dead. `timeMs` is when the lock ends, when the job is due, or when it died. */

@@ -89,7 +89,7 @@ const results = array(
   'One for each acknowledgement.',
 )
 const needsRead = 'Needs Read on the group and on the topic.'
-const seeQueues = 'docs/queues.md lists the ACLs that it needs.'
+const seeQueues = 'docs/queue-reference.md lists the ACLs that it needs.'
 
 type Key = keyof typeof queueHandlers
 

@@ -22,6 +22,7 @@ import type { ConfigChange, Cut, Move } from '../../../services/gateway/admin/ty
 import * as schemas from '../../../services/gateway/admin/types.ts'
 import type { Gateway } from '../../../services/gateway/gateway.ts'
 import type { SeenTopic } from '../../../services/gateway/requests.ts'
+import { shownJob } from '../../../services/queues/shown-job.ts'
 import { scheduleList } from '../../../services/schedules/types.ts'
 import { pageQuery } from '../paging.ts'
 import { integerIn, parametersIn } from '../query.ts'
@@ -253,6 +254,17 @@ export const topicRoutes: Routes = {
     showsRecords: true,
     run: showJobs,
   }),
+  'GET /api/v1/groups/:name/job': read({
+    id: 'showJob',
+    summary: 'A job by its id, with the first bytes of its key and value',
+    description: 'Needs Describe on the group and Read on the topic.',
+    query: { topic: string(), id: string() },
+    requiredQuery: ['topic', 'id'],
+    response: schemas.jobById,
+    rule,
+    showsRecords: true,
+    run: showJob,
+  }),
   'GET /api/v1/summaries/schedules': read({
     id: 'listScheduleSummaries',
     summary: 'Schedules, by topic and name',
@@ -293,6 +305,11 @@ function showJobs(seen: CallerView, call: ReadCall) {
   if (state === undefined) throw wrongField('state', `must be one of ${listedStates.join(', ')}`)
   const page = { state, ...jobPageIn(query) }
   return resultOf(seen.queues().list(call.params.name, textIn(query.topic, 'topic'), page))
+}
+
+function showJob(seen: CallerView, call: ReadCall) {
+  const { topic, id } = parametersIn(call.query, ['topic', 'id'])
+  return resultOf(shownJob(seen.queues(), call.params.name, { topic: textIn(topic, 'topic'), id: textIn(id, 'id') }))
 }
 
 function showDead(seen: CallerView, call: ReadCall) {

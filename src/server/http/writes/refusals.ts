@@ -6,8 +6,8 @@ import { type Problem, type ProblemCode, problem, problemStatus } from '../probl
 import type { Reply } from '../route.ts'
 
 const problems: Readonly<Record<RefusalKind, readonly [ProblemCode, hint: string]>> = {
-  invalid: ['BAD_REQUEST', 'see docs/queues.md'],
-  denied: ['NOT_ALLOWED', 'docs/queues.md lists the ACLs that it needs'],
+  invalid: ['BAD_REQUEST', 'see docs/queue-reference.md'],
+  denied: ['NOT_ALLOWED', 'docs/queue-reference.md lists the ACLs that it needs'],
   unknownTopic: ['UNKNOWN_TOPIC', '/api/v1/topics lists the topics'],
   tooLarge: ['RECORD_TOO_LARGE', 'send a smaller record, or raise max.message.bytes of the topic'],
   lockLost: ['LOCK_LOST', 'the record may be delivered again'],

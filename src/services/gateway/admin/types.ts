@@ -310,6 +310,25 @@ export const listedJobs = object({
   lastError,
 })
 
+export type JobById = TypeOf<typeof jobById>
+export const jobById = object({
+  job: nullable(
+    object({
+      partition: integer(),
+      offset: integer(),
+      state: string(),
+      deliveries: integer(),
+      untilMs: nullable(number('The end of the lock, or the due time.')),
+      timestampMs: number(),
+      error: nullable(string()),
+      progress: nullable(string()),
+      result: nullable(string()),
+      key: excerpt,
+      value: excerpt,
+    }),
+  ),
+})
+
 export type DeadJobs = TypeOf<typeof deadJobs>
 export type DeadJob = DeadJobs['jobs'][number]
 export const deadJobs = object({
