@@ -33,6 +33,8 @@ export class JobLock {
   renewalError: unknown
   /** The job's latest progress. Each renewal repeats it, because a new leader does not have it. */
   progress: string | undefined
+  /** The job is acknowledged, and its lock is renewed until the broker confirms that. */
+  isFinishing = false
   #controller: AbortController | null = null
   #abort: { readonly reason: unknown } | null = null
 
@@ -130,8 +132,16 @@ export class JobLockTracker {
    * only the broker can decide that.
    */
   finish(lock: JobLock, acknowledgement: Acknowledgement): Promise<number | NotStored> {
-    this.#held.delete(lock)
-    return this.#acknowledgements.send(acknowledgement, lock.lockMs)
+    const sent = this.#acknowledgements.send(acknowledgement, lock.lockMs)
+    // It may wait for seconds behind a request whose results cannot be stored. That must not make this job run again.
+    lock.isFinishing = lock.isRenewed && lock.delivery.keepsResults === true
+    const letGo = () => {
+      lock.isFinishing = false
+      this.#held.delete(lock)
+    }
+    if (lock.isFinishing) return sent.finally(letGo)
+    letGo()
+    return sent
   }
 
   giveBack(lock: JobLock): Promise<number | NotStored> {
@@ -242,7 +252,7 @@ export class JobLockTracker {
    * also fails, but that is not a lost lock.
    */
   #lose(lock: JobLock, reason: TidelogError): void {
-    if (this.#held.delete(lock)) lock.abort(reason)
+    if (this.#held.delete(lock) && !lock.isFinishing) lock.abort(reason)
   }
 }
 

@@ -143,3 +143,20 @@ it('progress sends only its latest value, and each renewal repeats that', async 
     await pass(600)
   }
 })
+
+it('a job keeps its lock while its acknowledgement waits behind a result', async () => {
+  const { work, takes, acknowledgements, next, pass, confirm } = await scripted()
+  const signals: AbortSignal[] = []
+  work(job => signals.push(job.signal))
+  for (const offset of [0, 1]) (await next(takes)).resolve([{ ...delivery(offset), keepsResults: true }])
+  const slow = await next(acknowledgements)
+  await pass(1_200)
+  assert.deepEqual(await confirm(), ['renew r0', 'renew r1'])
+  await pass(1_200)
+  ;(await next(acknowledgements)).resolve([lost, lockMs])
+  await pass()
+  slow.resolve([0])
+  assert.deepEqual(await confirm(), ['accept r1'])
+  await pass(lockMs)
+  assert.deepEqual([acknowledgements, signals.some(signal => signal.aborted)], [[], false])
+})

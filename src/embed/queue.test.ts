@@ -134,7 +134,7 @@ for (const way of ['in the program', 'over HTTP']) {
       assert.deepEqual(outcomes, ['locked', 'cancelled', 'cancelled', 'finished', 'unknown'])
       const [{ value }, info] = [await one(queue), await queue.info()]
       assert.deepEqual([value, info.ready, info.delayed, info.dead], ['kept', 0, 0, 0])
-      for (const job of [undefined, 'order-17', [ready], { partition: 0, offset: -1 }]) {
+      for (const job of [undefined, '', 17, [ready], { partition: 0, offset: -1 }]) {
         await assert.rejects(queue.cancel(job as never), { code: 'USAGE' })
       }
     })

@@ -1,6 +1,7 @@
 /** `tidelog queue`, and `tidelog group` on share and streams groups: as real processes, against three nodes in this process. */
 import assert from 'node:assert/strict'
 import { after, before, describe, it } from 'node:test'
+import { startBroker } from '../../src/index.ts'
 import { pause } from '../../src/platform/real-time.ts'
 import { startCluster } from '../../src/testing.ts'
 import { apis } from '../../src/wire/api-keys.ts'
@@ -197,6 +198,27 @@ describe('the command line', () => {
     await cluster.broker(3).engine.catchUp()
     assert.deepEqual(configured(), ['planned', 'ci-live'])
   })
+})
+
+it('queue shows, promotes, cancels and retries jobs by their ids', async () => {
+  await using broker = await startBroker()
+  const cli = new Cli(broker.bootstrap)
+  await using queue = await broker.queue<string>('named', { partitions: 1, deadLetters: 'dlq.named' })
+  await queue.add({ id: 'dead', value: 'dead' })
+  await (await queue.take({ waitMs: 30_000 }))[0]?.reject()
+  await queue.add(['a:b/0/1', 'unwanted', 'later'].map(id => ({ id, value: id, delayMs: 3_600_000 })))
+  const [shown, missing, ...changes] = await Promise.all([
+    cli.text(['queue', 'job', 'named', 'named:later']),
+    cli.run(['queue', 'job', 'named', 'named:none']),
+    cli.text(['queue', 'promote', 'named', 'named:a:b/0/1']),
+    cli.text(['queue', 'cancel', 'named', 'named:unwanted', '--yes']),
+    cli.text(['queue', 'retry', 'named', '--job', 'named:dead']),
+  ])
+  assert.match(shown, /^job +named\/0\/3\nstate +delayed\n.*until +\S+Z\nvalue +"later"\n$/s)
+  assert.match(changes.join(''), /^promoted job .*\ncancelled job .*\nretried 1 record\n$/)
+  assert.deepEqual([missing.code, await queue.get('unwanted')], [5, null])
+  const ready = await cli.text(['queue', 'jobs', 'named', 'named', '--state', 'ready'])
+  assert.match(ready, /ADDED.*\nnamed\/0\/0 +0 +2\S+Z +"dead".*\nnamed\/0\/1 .*\n$/)
 })
 
 it('queue ls and group ls fail while groups have no coordinator', async () => {

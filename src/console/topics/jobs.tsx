@@ -14,7 +14,7 @@ import { everyMs } from './listing.tsx'
 import { useQueueTopic } from './queue-topic.tsx'
 
 const states = [
-  { id: 'ready', label: 'Ready', note: 'waiting for a worker' },
+  { id: 'ready', label: 'Ready', note: 'need a worker' },
   { id: 'locked', label: 'Locked', note: 'held by a worker' },
   { id: 'delayed', label: 'Delayed', note: 'not due yet' },
   { id: 'blocked', label: 'Blocked', note: 'behind their key' },

@@ -179,6 +179,7 @@ function jobsOf(all: readonly ShownCounts[]): JobCounts {
     locked: sum('locked'),
     delayed: sum('delayed'),
     blocked: sum('blocked'),
+    completed: sum('completed'),
     dead: sum('dead'),
     expired: sum('expired'),
     deadLettersWaiting: sum('deadLettersWaiting'),

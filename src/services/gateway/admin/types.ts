@@ -181,6 +181,7 @@ const jobs = nullable(
       locked: count(),
       delayed: count(),
       blocked: count(),
+      completed: count(),
       dead: count(),
       expired: count(),
       deadLettersWaiting: count(),
