@@ -74,6 +74,7 @@ const bodiesFor = ({ topic, queue, topicId = 'AAAAAAAAAAAAAAAAAAAAAQ', receipt =
 const requiredQueries = ({ user = 'eve', topic, queue }: Names): Readonly<Record<string, Record<string, string>>> => ({
   'GET /api/v1/topics/{name}/trim': { to: 'latest' },
   'GET /api/v1/groups/{name}/reset': { to: 'earliest' },
+  'GET /api/v1/groups/{name}/jobs': { topic: queue, state: 'locked' },
   'GET /api/v1/groups/{name}/job': { topic: queue, id: 'one' },
   'GET /api/v1/acls/decision': aclOf(user, topic),
 })
@@ -86,11 +87,15 @@ function requestsFor(names: Names): Request[] {
   assert.deepEqual(others.sort(), Object.keys(bodies).sort(), 'each route that is not a GET needs a body in this file')
   return [...reads, ...Object.keys(bodies)].flatMap(key => {
     const [method = '', template = ''] = key.split(' ')
-    const isOfQueue = /\/(setup|info|take|acknowledge|retry|dead|jobs|cancel|pause|resume)$/.test(template)
+    const isOfQueue = /\/(setup|info|take|acknowledge|retry|dead|jobs?|promote|clear|cancel|pause|resume)$/.test(
+      template,
+    )
     const isOfAnyGroup = method === 'GET' && template.endsWith('/groups/{name}')
     const groups = isOfAnyGroup ? [names.group, names.queue] : [isOfQueue ? names.queue : names.group]
-    const query = key.endsWith('/jobs') ? { topic: names.queue, state: 'locked' } : (requiredQueries(names)[key] ?? {})
-    const takesTopic = describedOperations.get(key)?.parameters?.some(({ name }) => name === 'topic')
+    const query = requiredQueries(names)[key] ?? {}
+    // A job is found only in a topic on which the group has a queue.
+    const takesTopic =
+      !key.endsWith('/job') && describedOperations.get(key)?.parameters?.some(({ name }) => name === 'topic')
     return groups.flatMap(group => {
       const path = template
         .replace('topics/{name}', `topics/${names.topic}`)
