@@ -159,9 +159,9 @@ export class LockedJob<T> implements Job<T> {
     return this.#lock.signal
   }
 
-  accept(options: { readonly result?: unknown } = {}): Promise<void> {
-    checkOptions(options, ['result'], 'accept()')
-    this.setResult(options.result, true)
+  accept(options?: { readonly result?: unknown }): Promise<void> {
+    // Earlier releases ignore any argument, as in `then(job.accept.bind(job))`.
+    this.setResult(options?.result, true)
     return this.#choose('accept', null)
   }
 
