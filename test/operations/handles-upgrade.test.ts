@@ -15,6 +15,9 @@ const tick = { name: 'tick', job: { value: 'tick' } }
 const newCalls: readonly (readonly [path: string, body: object])[] = [
   ['groups/g/job', named],
   ['groups/g/cancel', named],
+  ['topics/other/records', { records: [{ value: 'v', priority: 1 }] }],
+  ['groups/g/jobs', { topic, state: 'ready' }],
+  ['groups/g/clear', { topic: 'other' }],
   ['groups/g/promote', named],
   ['groups/g/retry', { job: named }],
   ['groups/g/setup', { topic, keepResultsMs: 600_000 }],
