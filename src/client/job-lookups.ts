@@ -100,7 +100,7 @@ function resultOf(id: string, job: FoundJob | null): unknown {
   if (job === null) {
     throw new TidelogError(
       'NOT_FOUND',
-      `No job with the id ${id} is unfinished, and none has a result. Results are kept for the queue's keepResultsMs.`,
+      `No job with the id ${id} is unfinished, and none has a result. Results are kept only if the queue has keepResultsMs, and for that long.`,
     )
   }
   if (job.state === 'dead')

@@ -244,6 +244,8 @@ class OpenedQueue<T> implements Queue<T> {
    * jobs.
    */
   #isClosed = false
+  /** The latest `cancelAll` in progress. Later adds wait for it, or it would cancel their jobs. */
+  #cancelling: Promise<void> | null = null
 
   constructor(deps: QueueDeps, codec: ValueCodec<T>, onError: ErrorListener<T> | undefined, host: OpenQueues) {
     this.topic = deps.name.topic
@@ -270,8 +272,8 @@ class OpenedQueue<T> implements Queue<T> {
     if (this.#isClosed) throw closed()
     checkOptions(options, addNames, 'add()')
     if (Array.isArray(jobs) && options.id !== undefined) throw usageError('Give each job of a list its own id.')
-    if (Array.isArray(jobs)) return this.#adds.add(jobs.map(job => this.#recordOf(job, options)))
-    return (await this.#adds.add([this.#recordOf(jobs as NewJob<T>, options)]))[0] as AddedJob
+    if (Array.isArray(jobs)) return this.#add(jobs.map(job => this.#recordOf(job, options)))
+    return (await this.#add([this.#recordOf(jobs as NewJob<T>, options)]))[0] as AddedJob
   }
 
   work(handler: Handler<T>, options: WorkOptions<T> = {}): Worker {
@@ -303,7 +305,8 @@ class OpenedQueue<T> implements Queue<T> {
   async idle(options: IdleOptions = {}): Promise<void> {
     checkOptions(options, ['timeoutMs'], 'idle()')
     const timeoutMs = durationMs('timeoutMs', options.timeoutMs ?? idleTimeoutMsDefault)
-    const isBusy = () => this.#adds.isBusy || [...this.#workers].some(worker => worker.isBusy)
+    const isBusy = () =>
+      this.#adds.isBusy || this.#cancelling !== null || [...this.#workers].some(worker => worker.isBusy)
     await untilIdle(this.#deps, { info: () => this.info(), isBusy }, timeoutMs)
   }
 
@@ -344,9 +347,21 @@ class OpenedQueue<T> implements Queue<T> {
   async cancelAll(options: { readonly keepDelayed?: boolean } = {}): Promise<number> {
     checkOptions(options, ['keepDelayed'], 'cancelAll()')
     const body = { topic: this.topic, keepDelayed: flag('keepDelayed', options.keepDelayed) }
-    // This call is retried, so the only attempt below goes to a node that serves.
-    await this.info()
-    return (await this.#deps.transport.control(this.group, 'clear', body)).cancelled
+    const earlier = this.#cancelling
+    const { promise, resolve } = Promise.withResolvers<void>()
+    this.#cancelling = promise
+    try {
+      await earlier
+      await this.#adds.drained()
+      // This call is retried, so the only attempt below goes to a node that serves.
+      await this.info()
+      return (await this.#deps.transport.control(this.group, 'clear', body)).cancelled
+    } finally {
+      resolve()
+      // The adds that have waited go before any new one.
+      await promise
+      if (this.#cancelling === promise) this.#cancelling = null
+    }
   }
 
   async promote(job: string | Added): Promise<PromoteOutcome> {
@@ -398,10 +413,15 @@ class OpenedQueue<T> implements Queue<T> {
   async #close(): Promise<void> {
     for (const wait of this.#waits.keys()) wait.abort()
     await Promise.all([...this.#workers].map(worker => worker.stop()))
+    while (this.#cancelling !== null) await this.#cancelling
     this.#isClosed = true
     this.#lookups.close(closed())
     await Promise.all([this.#adds.drained(), this.#locks.close(Promise.allSettled(this.#waits.values()))])
     this.#host.queues.delete(this)
+  }
+
+  #add(records: readonly OutgoingRecord[]): Promise<AddedJob[]> {
+    return this.#cancelling?.then(() => this.#adds.add(records)) ?? this.#adds.add(records)
   }
 
   #addressOf(job: string | Added | undefined) {

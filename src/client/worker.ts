@@ -84,6 +84,7 @@ export class RunningWorker<T> implements Worker {
   readonly #cutOff = Promise.withResolvers<void>()
   readonly #running = new Set<LockedJob<T>>()
   #unconfirmed = 0
+  #stops = 0
   #abortReason: { readonly reason: unknown } | null = null
   #wake: (() => void) | null = null
 
@@ -125,6 +126,7 @@ export class RunningWorker<T> implements Worker {
 
   async stop(options: { readonly timeoutMs?: number } = {}): Promise<void> {
     checkOptions(options, ['timeoutMs'], 'stop()')
+    this.#stops++
     const { timeoutMs } = options
     const timer = timeoutMs === undefined ? null : this.#limitStop(durationMs('timeoutMs', timeoutMs))
     this.#stopping.abort()
@@ -293,7 +295,12 @@ export class RunningWorker<T> implements Worker {
       if (error !== thrown && !(isLockLost(error) && isLockLost(thrown))) this.#report(error, job)
     }
     // A hook counts as unconfirmed, so `stop` waits for it, and slow hooks cannot pile up.
-    if (job?.end && (this.#onCompleted ?? this.#onDead)) await this.#runHook(job, job.end)
+    if (job?.end && (this.#onCompleted ?? this.#onDead)) {
+      const stops = this.#stops
+      const running = this.#runHook(job, job.end)
+      // A hook that has called `stop` would wait for itself.
+      if (stops === this.#stops) await running
+    }
     this.#unconfirmed--
     this.#wake?.()
   }

@@ -56,6 +56,32 @@ for (const way of ['in the program', 'over HTTP']) {
       assert.equal((await Promise.all([queue.result('one'), add('third')]))[0], 'third')
     })
 
+    it('is lost to cancelAll only if its job was added first', async () => {
+      await using queue = await open<string>('cleared', { keepResultsMs })
+      const add = (id: string) => queue.add({ id, value: id })
+      const calls = await Promise.all([add('a'), queue.cancelAll(), add('b'), queue.cancelAll(), add('c')])
+      queue.work(job => job.value)
+      assert.deepEqual([calls[1], calls[3], await queue.result('c')], [1, 1, 'c'])
+    })
+
+    it('of a later job does not keep a dead job from its retry', async () => {
+      await using queue = await open('retried', { keepResultsMs, deadLetters: 'dlq.retried' })
+      for (const end of ['reject', 'accept'] as const) {
+        await queue.add({ id: 'one', value: 0, ifUnfinished: 'skip' })
+        await (await queue.take({ waitMs }))[0]?.[end]()
+      }
+      await queue.idle({ timeoutMs: waitMs })
+      assert.equal((await queue.retryDead('one')).retried, 1)
+    })
+
+    it('reaches a hook that stops its own worker', async () => {
+      await using queue = await open('stopped')
+      await queue.add({ value: 0 })
+      const worker = queue.work(() => {}, { onCompleted: (): unknown => worker.stop() })
+      await worker.done
+      assert.equal((await queue.info()).completed, 1)
+    })
+
     it('that cannot be stored is an error at both ends, and its job runs once', async () => {
       const [errors, ran]: [unknown[], string[]] = [[], []]
       await using queue = await open<string>('bad', {

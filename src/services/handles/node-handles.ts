@@ -184,7 +184,7 @@ const textOf = ({ type, result, progress }: Acknowledgement) =>
 function whyTooLarge(given: Acknowledgement): string | null {
   const [what, bytesMax] = given.type === 'accept' ? ['result', resultBytesMax] : ['progress', progressBytesMax]
   const bytes = Buffer.byteLength(textOf(given) ?? '')
-  return bytes > bytesMax ? `The ${what} has ${bytes} bytes, and the limit is ${bytesMax}.` : null
+  return bytes > bytesMax ? `The ${what} has at least ${bytes} bytes, and the limit is ${bytesMax}.` : null
 }
 
 /** Two jobs have the same place if the partition has lost its tail. */

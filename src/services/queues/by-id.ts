@@ -87,7 +87,7 @@ export async function promoteJob(
   )
 }
 
-/** Calls `retry` unless the id names a job that is known not to be dead. */
+/** Calls `retry` unless the id has an unfinished job. */
 export async function retryIfDead(
   gateway: Gateway,
   groupId: string,
@@ -105,7 +105,7 @@ export async function retryIfDead(
     const found = await findJob(gateway, groupId, job)
     if (found.error !== 'NONE') return found
     const { state = 'finished', record = null } = found.job ?? {}
-    if (state !== 'dead' && state !== 'finished') return { error: 'NONE', retried: 0, skipped: 0 }
+    if (isUnfinished(state)) return { error: 'NONE', retried: 0, skipped: 0 }
     // A dead job has its record until its letter is written, and the search would miss it before.
     if (record === null) return retry()
   }
