@@ -21,8 +21,12 @@ export const timeoutMsMax = 2 ** 31 - 1
 
 const isDateFake = () => isFake(Date, 'Date') || !/now\(\) \{\s*\[native code/.test(String(Date.now))
 
-/** The real `Date.now`. If a test runner has faked `Date`, it is taken from a new VM context. */
-export const nowMs: () => number = isDateFake() ? runInNewContext('Date.now') : Date.now
+/**
+ * The real `Date.now`. If a test runner has faked `Date`, it is taken from a new VM context. One that a preloaded script
+ * has shifted counts as the machine's.
+ */
+export const nowMs: () => number =
+  isFake(Date, 'Date') || '_isMockFunction' in Date.now ? runInNewContext('Date.now') : Date.now
 
 /** The date that a test runner shows to the program. Null if the program sees the real date. */
 export const fakedNowMs = (): number | null => (isDateFake() ? Date.now() : null)

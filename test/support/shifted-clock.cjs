@@ -5,5 +5,3 @@
 const { now } = Date
 const aheadMs = Number(process.env.CLOCK_AHEAD_MS)
 Date.now = () => now() + aheadMs
-// The broker bypasses a `Date.now` that looks like a test runner's fake.
-Date.now.toString = () => String(now)
