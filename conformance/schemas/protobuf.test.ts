@@ -22,8 +22,10 @@ async function compiled(files: Files): Promise<Files> {
 }
 
 /** Equal options have several encodings, so the canonical form compares them. */
+/** Options, and the parser's notes on how a text was written. */
+const ignored = ['options', 'written', 'isImplied']
 const withoutOptions = (value: unknown): unknown =>
-  JSON.parse(JSON.stringify(value, (key, each) => (key === 'options' || key === 'written' ? undefined : each)))
+  JSON.parse(JSON.stringify(value, (key, each) => (ignored.includes(key) ? undefined : each)))
 
 const googleFiles = ['api/http', 'api/annotations', 'protobuf/type', 'protobuf/api', 'protobuf/compiler/plugin']
   .map(name => `google/${name}.proto`)
