@@ -21,8 +21,7 @@ async function compiled(files: Files): Promise<Files> {
   return Object.fromEntries(descriptors.map(each => [decodeFile(each).name, each]))
 }
 
-/** Equal options have several encodings, so the canonical form compares them. */
-/** Options, and the parser's notes on how a text was written. */
+/** Equal options have several encodings, so the canonical form compares them. The others say how a text was written. */
 const ignored = ['options', 'written', 'isImplied']
 const withoutOptions = (value: unknown): unknown =>
   JSON.parse(JSON.stringify(value, (key, each) => (ignored.includes(key) ? undefined : each)))
