@@ -90,7 +90,8 @@ async function useBroker(broker) {
 
   for (const path of ['/readyz', '/metrics']) assert.equal((await askHttp(broker.http, path)).status, 200, path)
   assert.match((await askHttp(broker.http, '/api/v1/topics')).body, /"orders"/)
-  assert.equal((await askHttp(broker.http, '/subjects/s/versions', { schema: '"int"' })).body, '{"id":1}\n')
+  const registered = await askHttp(broker.http, '/subjects/s/versions', { schema: '"int"' })
+  assert.equal(registered.body, '{"id":1,"guid":"ef524ea1-b91e-7317-3d93-8ade36c1db32"}\n')
   await broker.createTopic('avro')
   await broker.produce('avro', { value: Buffer.from('000000000154', 'hex') })
   assert.match((await askHttp(broker.http, '/api/v1/topics/avro/export')).body, /"json":"42"/)
