@@ -12,6 +12,9 @@ import { type Commits, lookAtCommits, spawnFailing, spawnTraced, withoutStrace }
 import { tempDir } from '../support/temp-dir.ts'
 import { Tidelog } from '../support/tidelog.ts'
 
+/** A start that pauses between its commits writes a mark after each, so a failure of so low a number can precede the first client. */
+const extraMarksMax = 3
+
 describe('a failed sync', { skip: withoutStrace }, () => {
   let commits: Commits
   before(async () => {
@@ -26,12 +29,18 @@ describe('a failed sync', { skip: withoutStrace }, () => {
     assert.match(tidelog.stderr, /EIO/)
   })
 
-  for (const nth of [1, 2, 10, 50]) {
+  // Number -1 is the start's last commit, and 0 the mark that follows it.
+  for (const nth of [-1, 0, 1, 2, 10, 50]) {
     it(`(number ${nth} after the start) ends the process with exit 70 and one line, and nothing false was acknowledged`, async () => {
       await using dir = await tempDir()
       await using tidelog = spawnFailing(dir, commits, 'EIO', [nth])
-      await tidelog.ready()
-      await mustHave(tidelog.dataDir, await produceToTheEnd(tidelog, /EIO/))
+      const client = await connect(tidelog).catch(error => {
+        if (nth > extraMarksMax) throw error
+        return null
+      })
+      const acknowledged = client === null ? [] : await produceToTheEnd(client)
+      await mustEnd(tidelog, /EIO/)
+      await mustHave(tidelog.dataDir, acknowledged)
     })
   }
 })
@@ -45,9 +54,10 @@ describe('a drive that fails', { skip: withoutFailingDrive }, () => {
         using drive = new FailingDrive()
         const dataDir = `${drive.path}/data`
         await using tidelog = await Tidelog.start({ dataDir, set: { 'tidelog.io.uring': setting } })
-        const acknowledged = await produceToTheEnd(tidelog, /EIO|EROFS/, { 'tidelog.flush': flush }, count => {
+        const acknowledged = await produceToTheEnd(await connect(tidelog), { 'tidelog.flush': flush }, count => {
           if (count === 30) drive.fail()
         })
+        await mustEnd(tidelog, /EIO|EROFS/)
         assert.ok(acknowledged.length >= 30)
         drive.replug()
         // What is acknowledged before its sync may go with the drive.
@@ -57,15 +67,19 @@ describe('a drive that fails', { skip: withoutFailingDrive }, () => {
   }
 })
 
-/** Resolves to what was acknowledged before the process ended. */
+async function connect(tidelog: Tidelog): Promise<KafkaClient> {
+  await tidelog.ready()
+  return KafkaClient.connect(tidelog.port)
+}
+
+/** Resolves to what was acknowledged before the connection closed. */
 async function produceToTheEnd(
-  tidelog: Tidelog,
-  why: RegExp,
+  connected: KafkaClient,
   configs: Readonly<Record<string, string>> = {},
   onAcknowledged: (count: number) => void = () => undefined,
 ): Promise<string[]> {
   const acknowledged: string[] = []
-  await using client = await KafkaClient.connect(tidelog.port)
+  await using client = connected
   try {
     await client.createTopic('tides', 1, configs)
     for (let i = 0; ; i++) {
@@ -77,11 +91,14 @@ async function produceToTheEnd(
   } catch (error) {
     assert.equal((error as Error).name, 'ConnectionClosed', String(error))
   }
+  return acknowledged
+}
+
+async function mustEnd(tidelog: Tidelog, why: RegExp): Promise<void> {
   assert.deepEqual(await tidelog.ended(), { code: 70, signal: null })
   const [line, ...more] = tidelog.logged('fatal')
   assert.match(line ?? '', why)
   assert.deepEqual(more, [])
-  return acknowledged
 }
 
 async function mustHave(dataDir: string, acknowledged: readonly string[]): Promise<void> {
