@@ -250,6 +250,7 @@ describe('the clock', () => {
       await assert.rejects(broker.clock.advance(bad), { code: 'USAGE' })
       for (const start of [startBroker, startCluster]) await assert.rejects(start({ now: bad }), { code: 'USAGE' })
     }
+    await assert.rejects(broker.clock.advance(new Date() as never), { code: 'USAGE', message: /not a Date\.$/ })
     assert.ok(isNear(broker.clock.now(), now))
     await broker.close()
     await assert.rejects(broker.clock.advance(1), { code: 'CLOSED' })

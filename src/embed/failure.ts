@@ -1,4 +1,5 @@
 /** Errors for programs that embed tidelog. Each is a `TidelogError` with a one-sentence message and a code. */
+import { isDate } from 'node:util/types'
 import { type ErrorCode, TidelogError } from '../base/errors.ts'
 import type { Done, Refused } from '../engine/api/refusals.ts'
 import type { KafkaErrorName } from '../wire/kafka-errors.ts'
@@ -41,5 +42,7 @@ export function shown(value: unknown): string {
   if (typeof value === 'string') return value.length > 60 ? `'${value.slice(0, 60)}…'` : `'${value}'`
   if (typeof value === 'number' || typeof value === 'boolean' || value == null) return String(value)
   if (typeof value === 'bigint') return `${value}n`
-  return Array.isArray(value) ? 'an array' : `a ${typeof value}`
+  if (isDate(value)) return 'a Date'
+  if (typeof value === 'object') return Array.isArray(value) ? 'an array' : 'an object'
+  return `a ${typeof value}`
 }
