@@ -293,7 +293,9 @@ export class EmbeddedBroker implements AsyncDisposable {
       throw wrongUse(`A partition must be a whole number, not ${shown(partition)}.`)
     }
     const all = (Array.isArray(records) ? records : [records]).map(newRecord)
-    return this.#pass(() => append(this.#currentGateway(), textOf(topic, 'A topic'), all, partition))
+    // As a queue's own add does, this sets up an open queue that a reset has removed.
+    const call = { action: 'records', group: null, body: { topic }, resultOf: () => null }
+    return this.#pass(() => append(this.#currentGateway(), textOf(topic, 'A topic'), all, partition), call)
   }
 
   /**

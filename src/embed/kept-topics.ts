@@ -41,16 +41,27 @@ export async function restoreTopic(storage: Storage, kept: KeptTopic): Promise<v
   await Promise.all(filling)
 }
 
-/** Stands in for the creation of a topic that exists only because a reset has kept it. */
-export async function redefineTopic(storage: Storage, gateway: Gateway, name: string, wanted: NewTopic): Promise<void> {
+/**
+ * Stands in for the creation of a topic that exists only because a reset has kept it. The `former` configs, of its last
+ * creation, are removed. Others stay, because a running worker's queue needs them.
+ */
+export async function redefineTopic(
+  storage: Storage,
+  gateway: Gateway,
+  name: string,
+  wanted: NewTopic,
+  former: NewTopic['configs'] = {},
+): Promise<void> {
   const { length } = orThrow(gateway.topic(name)).topic.partitions
   const { partitions = length } = wanted
   if (partitions < length) {
     const why = `The topic ${name} keeps its ${length} partitions for a running consumer or worker`
     throw new TidelogError('REFUSED', `${why}; stop that client before reset().`)
   }
-  const configOperation = configOperations.set
-  const configs = Object.entries(wanted.configs ?? {}).map(([name, value]) => ({ name, value, configOperation }))
+  const configs = Object.keys({ ...former, ...wanted.configs }).map(name => {
+    const value = wanted.configs?.[name] ?? null
+    return { name, value, configOperation: value === null ? configOperations.delete : configOperations.set }
+  })
   const body = { resources: [{ resourceType: resourceTypes.topic, resourceName: name, configs }], validateOnly: false }
   const request = { api: apis.incrementalAlterConfigs, handler: incrementalAlterConfigs, body }
   orThrow(

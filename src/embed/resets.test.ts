@@ -111,6 +111,10 @@ describe('a running consumer', { concurrency: true }, () => {
     await assert.rejects(broker.produce('t', { value: 'x'.repeat(200) }), { code: 'TOO_LARGE' })
     await broker.produce('t', { value: 'x' })
     await until(app.got, 1)
+    await broker.reset()
+    await broker.createTopic('t')
+    await broker.produce('t', { value: 'x'.repeat(200) })
+    await until(app.got, 2)
     await app.consumer.disconnect()
     await broker.reset()
     assert.deepEqual(broker.engine.topics(), [])
@@ -263,6 +267,19 @@ for (const way of ['in the process', 'over frames', 'over plain HTTP']) {
         await site.broker.reset()
       }
       assert.deepEqual(errors, [])
+    })
+
+    it('gets a record from produce() although its worker was busy at the reset', async () => {
+      await using site = await start()
+      const [slow, got] = [Promise.withResolvers<void>(), [] as unknown[]]
+      const queue = await site.queue('t', { partitions: 1, onError: () => {} })
+      queue.work(job => got.push(job.value) && slow.promise)
+      await queue.add({ value: 1 })
+      await until(got, 1)
+      await site.broker.reset()
+      await site.broker.produce('t', { value: '2' }).finally(slow.resolve)
+      await queue.idle({ timeoutMs: 20_000 })
+      assert.deepEqual(got, [1, 2])
     })
 
     it('without a worker comes back only when it is used', async () => {

@@ -29,6 +29,8 @@ export class Resets {
   readonly #snapshots = new WeakMap<Snapshot, SavedTime | undefined>()
   /** The topics that exist only because the last reset has kept them. */
   #keptTopics = new Set<TopicId>()
+  /** By topic name, the configs of the latest `createTopic`. */
+  readonly #givenConfigs = new Map<string, NewTopic['configs']>()
   /** Serializes the operations that replace the broker: snapshot, reset and wipe. */
   #exchanging: Promise<unknown> = Promise.resolve()
 
@@ -73,9 +75,11 @@ export class Resets {
   async createTopic(name: string, wanted: NewTopic): Promise<void> {
     const { server, gateway } = this.#deps
     const id = server.engine.topicByName(name)?.id
-    if (id === undefined || !this.#keptTopics.has(id)) return void orThrow(await gateway().createTopic(name, wanted))
-    await redefineTopic(server.engine, gateway(), name, wanted)
-    this.#keptTopics.delete(id)
+    if (id !== undefined && this.#keptTopics.has(id)) {
+      await redefineTopic(server.engine, gateway(), name, wanted, this.#givenConfigs.get(name))
+      this.#keptTopics.delete(id)
+    } else orThrow(await gateway().createTopic(name, wanted))
+    this.#givenConfigs.set(name, wanted.configs)
   }
 
   async wipe(): Promise<void> {
