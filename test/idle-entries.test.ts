@@ -6,13 +6,18 @@ import { assembleBroker } from '../src/assembly/broker.ts'
 import { Prng } from '../src/base/prng.ts'
 import { answerTo } from '../src/broker/testing/group-client.ts'
 import { clientOf, noCompute } from '../src/broker/testing/test-broker.ts'
+import { TestCluster } from '../src/broker/testing/test-cluster.ts'
 import { TestStorage } from '../src/broker/testing/test-storage.ts'
 import { TransactionClient } from '../src/broker/testing/transaction-client.ts'
+import { transactionTopicName } from '../src/cluster/commands.ts'
 import { brokerConfigs } from '../src/config/configs.ts'
+import { offsetsTopicName } from '../src/config/topic-names.ts'
+import { partitionFor } from '../src/coordinator/state/topic-manager.ts'
 import { ManualClock } from '../src/sim/testing/clock.ts'
 import { apis } from '../src/wire/api-keys.ts'
 import { kafkaErrorName } from '../src/wire/kafka-errors.ts'
 import { groupIdOf, type IdleKind, idleEntries, topic, transactionalIdOf } from './support/idle-entries.ts'
+import type { KafkaClient } from './support/kafka-client.ts'
 
 const minuteMs = 60_000
 const usual = {
@@ -117,6 +122,34 @@ for (const kind of Object.keys(idleEntries) as IdleKind[]) {
         await node.close()
       })
     }
+  })
+}
+
+for (const [kind, config, stateTopic, nameOf] of [
+  ['id', 'tidelog.transactional.ids.bytes', transactionTopicName, transactionalIdOf],
+  ['simple', 'tidelog.groups.bytes', offsetsTopicName, groupIdOf],
+] as const) {
+  it(`a node at ${config} takes over the entries of a failed one, and refuses only new ones`, async () => {
+    const partitions = { 'offsets.topic.num.partitions': '2', 'transaction.state.log.num.partitions': '2' }
+    const all = await TestCluster.open(3, { ...partitions, [config]: '1' })
+    await all.node(1).storage.createTopic({ name: topic, partitions: 1, replicationFactor: 3, configs: new Map() })
+    const at = (id: number): Pick<KafkaClient, 'call'> => ({
+      call: (...asked) => answerTo(all.node(id), all.node(id).ask(...asked), 5_000),
+    })
+    const use = async (id: number, n: number) => kafkaErrorName((await idleEntries[kind](at(id), n)).errorCode)
+    const inPartition = (index: number) => [...Array(many).keys()].filter(n => partitionFor(nameOf(n), 2) === index)
+    const [own, taken, fresh] = [inPartition(0)[0]!, inPartition(1)[0]!, inPartition(1)[1]!]
+    await at(1).call(apis.findCoordinator, 4, { keyType: kind === 'id' ? 1 : 0, coordinatorKeys: [nameOf(own)] })
+    for (const index of [0, 1]) all.cluster.lead(stateTopic, index, index + 1)
+    assert.deepEqual([await use(1, own), await use(2, taken)], ['NONE', 'NONE'])
+
+    all.kill(2)
+    all.cluster.lead(stateTopic, 1, 1)
+    assert.deepEqual(
+      [await use(1, own), await use(1, taken), await use(1, fresh)],
+      ['NONE', 'NONE', 'POLICY_VIOLATION'],
+    )
+    await all.close()
   })
 }
 
