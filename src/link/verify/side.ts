@@ -33,7 +33,7 @@ const fetchWaitMs = 500
 export class Side {
   readonly cluster: RemoteCluster
   topics: ReadonlyMap<string, ClusterMetadata['topics'][number]> = new Map()
-  /** From the first metadata, so that a topic which is created again meanwhile is not read in its place. */
+  /** The first id of each topic, so that one which is created again meanwhile is not read in its place. */
   #ids: ReadonlyMap<string, TopicId> | null = null
 
   constructor(cluster: RemoteCluster) {
@@ -44,7 +44,7 @@ export class Side {
     if (this.#ids !== null) this.cluster.rotate()
     const { topics } = await this.cluster.metadata(null)
     this.topics = new Map(topics.map(one => [one.name ?? '', one]))
-    this.#ids ??= new Map(topics.map(one => [one.name ?? '', one.topicId]))
+    this.#ids = new Map([...topics.map(one => [one.name ?? '', one.topicId] as const), ...(this.#ids ?? [])])
   }
 
   /** For each place its bounds, or why they are unknown. */

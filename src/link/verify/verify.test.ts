@@ -219,6 +219,15 @@ describe('link verify accepts', () => {
     assert.ok(compacted > 0 && s.waits.length > 0)
   })
 
+  it('a topic and a partition that the running link has not found yet', async () => {
+    await using s = await scene()
+    void s.copier().run()
+    await s.node.wait(2000)
+    s.source.create('u')
+    s.source.topics.get('t')?.partitions.push(s.log)
+    assert.partialDeepStrictEqual(await s.verify({ hasGroup: () => false }), { findings: '', partitions: 2 })
+  })
+
   it('a config that it is told to ignore', async () => {
     await using s = await scene()
     await s.copyWithout()

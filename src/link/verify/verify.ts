@@ -33,6 +33,8 @@ interface Partition extends Place {
 
 const partitionsAtOnce = 4
 const roundMs = 1000
+/** A running link looks for new topics and partitions every five seconds. */
+const discoveryMsMax = 15_000
 
 export class Verification {
   readonly counts = new Map<string, Counts & { readonly partitions: number }>()
@@ -48,10 +50,9 @@ export class Verification {
   }
 
   async run(): Promise<void> {
-    const { target, onFinding } = this.#options
+    const { onFinding } = this.#options
     try {
-      const links = await retrying(this.#options, () => this.#refresh().then(() => describeLinks(target, null)))
-      const partitions = this.#matchTopics(new Map(links.map(link => [link.name, link])))
+      const partitions = this.#matchTopics(await this.#links())
       this.progress.partitions = partitions.length
       const configs = await this.#settle(partitions)
       await forEachConcurrently(partitionsAtOnce, partitions, async one => {
@@ -66,6 +67,23 @@ export class Verification {
 
   #refresh(): Promise<unknown> {
     return Promise.all([this.#source.refresh(), this.#target.refresh()])
+  }
+
+  /** Describes the copies, after giving a running link time to create those of new topics and partitions. */
+  async #links(): Promise<ReadonlyMap<string, LinkStatus>> {
+    const { clock, target, timeoutMs, hasTopic, onWait } = this.#options
+    for (const untilMs = clock.monotonicMs() + Math.min(timeoutMs, discoveryMsMax); ; await sleep(clock, roundMs)) {
+      const all = await retrying(this.#options, () => this.#refresh().then(() => describeLinks(target, null)))
+      const links = new Map(all.map(link => [link.name, link]))
+      const [late] = [...this.#source.topics].find(([name, { isInternal, partitions }]) => {
+        if (isInternal || isInternalTopic(name) || !hasTopic(name)) return false
+        const link = links.get(name)
+        if (link === undefined) return !this.#target.topics.has(name)
+        return link.state === 'linked' && link.partitions.length < partitions.length
+      }) ?? [null]
+      if (late === null || clock.monotonicMs() >= untilMs) return links
+      onWait?.(`${late}: not all of its partitions have a copy`)
+    }
   }
 
   #matchTopics(links: ReadonlyMap<string, LinkStatus>): Partition[] {
