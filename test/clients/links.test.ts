@@ -133,11 +133,15 @@ it('a promotion warns and refuses before it promotes, as its dry run does, and i
     await atTarget.text(['topic', 'rm', 'early', '--yes'])
     await atTarget.text(['group', 'seek', 'local', '--topic', 'orders', '--to-offset', '0', '--yes'])
     await eventually(waitMsMax, 'the new copy', async () => (await states()).includes('early linked'))
-    const dry = await promote('--exclude', 'gone', '--dry-run')
+    const mistyped = await promote('--exclude', 'gone,early', '--now', '--dry-run')
+    assert.match(mistyped.stderr, /warning: --exclude 'gone,early' matches no linked topic/)
+    const more = ['--exclude', 'gone', '--exclude', 'order']
+    const dry = await promote(...more, '--dry-run')
+    assert.deepEqual(dry.stderr.match(/--exclude .*/g), ["--exclude 'order' matches no topic"])
     assert.match(dry.stderr, /warning: group local has no offset for orders-0 at the source/)
     assert.deepEqual([dry.code, await states()], [0, ['early linked', 'gone linked', 'orders linked']])
     const stdout = dry.stdout.replaceAll('would accept', 'accepts')
-    assert.partialDeepStrictEqual(await promote('--exclude', 'gone'), { code: 0, stdout, stderr: dry.stderr })
+    assert.partialDeepStrictEqual(await promote(...more), { code: 0, stdout, stderr: dry.stderr })
     assert.equal(await here.latest('early', 0), 1)
   } finally {
     copier.child.kill('SIGKILL')

@@ -35,14 +35,13 @@ export async function promoteTopics(flags: PromoteFlags): Promise<void> {
     throw new CliError(exitCodes.unreachable, messageOf(error))
   }
   await target.metadata([]).catch(reach)
-  const describe = async () => {
-    const all = await step(
+  const describe = () =>
+    step(
       unchanged,
       retrying(waiting, () => describeLinks(target, null)),
     )
-    return all.filter(({ name }) => hasTopic(name))
-  }
-  const before = await describe()
+  const all = await describe()
+  const before = all.filter(({ name }) => hasTopic(name))
   if (before.length === 0)
     throw new CliError(exitCodes.notFound, `no linked topic matches '${flags.topics}'; 'tidelog link ls' lists them`)
   const isDry = flags.dryRun === true
@@ -51,12 +50,16 @@ export async function promoteTopics(flags: PromoteFlags): Promise<void> {
     const names = topics.map(({ name }) => name)
     return isDry ? topics : step(unfinished, promote(target, names, waiting))
   }
-  if (source === null) return printEnds(before, await finish(before), isDry)
+  if (source === null) {
+    checkExcludes(flags, all, 'linked topic')
+    return printEnds(before, await finish(before), isDry)
+  }
 
-  await source.metadata([]).catch(error => {
+  const atSource = await source.metadata(null).catch(error => {
     const advice = 'if it is gone for good, --now promotes what has been copied'
     throw new CliError(exitCodes.unreachable, `${messageOf(error)}; ${advice}`)
   })
+  checkExcludes(flags, [...all, ...atSource.topics], 'topic')
   const hasGroup = matcherOf('--groups', flags.groups)
   const report = (text: string) => say(printable(text))
   const copier = new Copier({ clock, codecs, source, target, hasTopic, hasGroup, creation: null, report })
@@ -70,7 +73,7 @@ export async function promoteTopics(flags: PromoteFlags): Promise<void> {
     })
     .finally(() => copier.close())
   for (const remark of caughtUp.remarks) warn(remark)
-  const linked = await describe()
+  const linked = (await describe()).filter(({ name }) => hasTopic(name))
   const chosen = linked.filter(({ name }) => copier.topics.byName.has(name))
   const lateIn = (topics: readonly LinkStatus[]) => retrying(waiting, () => lateRecordsIn(source, target, topics))
   const obstacles: string[] = []
@@ -103,6 +106,14 @@ export async function promoteTopics(flags: PromoteFlags): Promise<void> {
       exitCodes.runtime,
       `${late.slice(0, 10).join('; ')}. The topics are promoted, and may lack these records`,
     )
+}
+
+/** A mistyped pattern, or a list with commas, would let the topics be promoted that it should leave out. */
+function checkExcludes({ exclude = [] }: LinkFlags, topics: readonly { name: string | null }[], what: string): void {
+  for (const pattern of exclude) {
+    const matches = matcherOf('--exclude', pattern)
+    if (!topics.some(({ name }) => name !== null && matches(name))) warn(`--exclude '${pattern}' matches no ${what}`)
+  }
 }
 
 function* warningsOf(topic: LinkStatus, isUnplanned: boolean): Generator<string> {
