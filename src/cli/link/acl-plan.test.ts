@@ -30,3 +30,12 @@ it('a cluster without an authorizer does not pass for one without ACLs', async (
     /SECURITY_DISABLED/,
   )
 })
+
+it('the allows of all users are named if the chosen principals leave them out', async () => {
+  await using w = await world(secured)
+  const forAll = aclsOf({ user: '*', operations: [operations.READ], group: '*' })
+  await createAcls(w.target, [...many.slice(0, 1), ...forAll])
+  const leftOut = async (has: (principal: string) => boolean) => (await planAcls(w.target, w.target, has)).forAll
+  assert.deepEqual(await leftOut(principal => principal === 'User:a'), forAll)
+  assert.deepEqual(await leftOut(() => true), [])
+})

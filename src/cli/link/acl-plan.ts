@@ -22,6 +22,8 @@ export interface AclPlan {
   /** Those of other authorizers, such as for a group of users or a range of addresses. They would never match here. */
   readonly unsupported: readonly Acl[]
   readonly onlyHere: readonly Acl[]
+  /** The allows of `User:*` that are not chosen. The chosen principals may depend on them. */
+  readonly forAll: readonly Acl[]
   readonly present: number
 }
 
@@ -45,6 +47,7 @@ export async function planAcls(
     missing,
     unsupported: all.filter(acl => isChosen(acl) && !isSupported(acl)),
     onlyHere: without(here.filter(isChosen), all),
+    forAll: all.filter(acl => acl.principal === 'User:*' && !isChosen(acl)),
     present: supported.length - missing.length,
   }
 }

@@ -20,7 +20,7 @@ const namesMax = 10
 export async function copyAcls(flags: AclFlags): Promise<void> {
   const [source, target] = [sourceOf(flags), targetOf(flags)]
   const hasPrincipal = matcherOf('--principals', flags.principals)
-  const { missing, unsupported, onlyHere, present } = await planAcls(source, target, hasPrincipal).catch(
+  const { missing, unsupported, onlyHere, forAll, present } = await planAcls(source, target, hasPrincipal).catch(
     fail('no ACL was copied'),
   )
   if (source.clusterId === target.clusterId) throw new CliError(exitCodes.runtime, 'the source is this cluster')
@@ -40,6 +40,8 @@ export async function copyAcls(flags: AclFlags): Promise<void> {
       `${summaryOf(unsupported)} would have no effect here, ${risk}; ${advice}; no ACL was copied`,
     )
   }
+  if (forAll.length > 0)
+    note(`the source also has ${summaryOf(forAll)}, which these users may need; --principals 'User:\\*' selects them`)
   // With a closed pipe the command would end here, as a success.
   await showAcls(missing, flags).catch(error => (error instanceof OutputClosed ? null : Promise.reject(error)))
   const what = counted(missing.length, 'ACL')
