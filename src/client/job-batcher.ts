@@ -113,6 +113,7 @@ export class JobBatcher {
     const sinceMs = Math.floor(nowMs + this.#deps.clock.monotonicMs() - arrivedMs)
     const once = { client: this.#client, sequence: this.#sequence++, sinceMs, partitions, isRetry: false }
     const batch: Batch = { once, records: [], calls: [], indexes: [] }
+    const hasRuleById = new Map<string, boolean>()
     let size = 0
     for (let at = this.#first; at < this.#calls.length; at++) {
       const call = this.#calls[at] as Call
@@ -122,6 +123,12 @@ export class JobBatcher {
         const record = call.records[index] as OutgoingRecord
         size += sizeOf(record)
         if (batch.records.length === recordsMax || (size > sizeMax && batch.records.length > 0)) return batch
+        if (record.id !== undefined) {
+          // Within one request, the broker does not compare a job that has `ifUnfinished` with one that has none.
+          const hasRule = record.ifUnfinished !== undefined
+          if (hasRuleById.get(record.id) === !hasRule) return batch
+          hasRuleById.set(record.id, hasRule)
+        }
         batch.records.push(record)
         batch.calls.push(call)
         batch.indexes.push(index)

@@ -56,6 +56,19 @@ for (const way of ['in the program', 'over HTTP']) {
       assert.equal((await Promise.all([queue.result('one'), add('third')]))[0], 'third')
     })
 
+    it('is the only one if the same call has added its id without ifUnfinished', async () => {
+      await using queue = await open<string>('mixed', { keepResultsMs })
+      const added = await queue.add([
+        { id: 'one', value: 'replaced' },
+        { id: 'one', value: 'replacement', ifUnfinished: 'replace' },
+        { id: 'two', value: 'first' },
+        { id: 'two', value: 'skipped', ifUnfinished: 'skip' },
+      ])
+      assert.deepEqual([added.map(job => job.isStored), (await queue.info()).ready], [[true, true, true, false], 2])
+      queue.work(job => job.value)
+      assert.deepEqual([await queue.result('one'), await queue.result('two')], ['replacement', 'first'])
+    })
+
     it('is lost to cancelAll only if its job was added first', async () => {
       await using queue = await open<string>('cleared', { keepResultsMs })
       const add = (id: string) => queue.add({ id, value: id })
