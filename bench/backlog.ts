@@ -1,7 +1,7 @@
 /**
  * A million waiting jobs with ids of 36 bytes and 20 priorities in one partition: the broker's heap and buffers above idle, and how long
- * an urgent job at the end takes to reach a worker, also after a restart. The log cache has its smallest size: any traffic fills it, with or
- * without a queue.
+ * an urgent job at the end takes to reach a worker, also after a restart. Each step says how much of the log it has read; a batch has about
+ * 180 KB. The log cache has its smallest size: any traffic fills it, with or without a queue.
  *
  *     node bench/backlog.ts [--jobs 1000000]
  */
@@ -37,13 +37,22 @@ for (const isRestart of [false, true]) {
     if (!response.ok) assert.fail(await response.text())
     return (await response.json()) as T
   }
+  const readBytes = async () => {
+    const response = await fetch(`http://127.0.0.1:${tidelog.httpPort}/api/v1/node`)
+    const { cache } = (await response.json()) as { cache: { hitBytes: number; missBytes: number } }
+    return cache.hitBytes + cache.missBytes
+  }
   const step = async (name: string, work: () => Promise<unknown>) => {
+    const readBefore = await readBytes()
     const beganMs = performance.now()
     const { result: ms, inside } = await looks.during(() => work().then(() => performance.now() - beganMs))
     const bytes = inside.heapUsed + inside.external
     idleBytes ||= bytes
     const memory = `${Math.round((bytes - idleBytes) / 1e6)} MB above idle`
-    console.log(`${name}: ${Math.round(ms)} ms, longest pause ${Math.round(inside.pauseMs)} ms, then ${memory}`)
+    const read = `${Math.round(((await readBytes()) - readBefore) / 1e3)} KB read`
+    console.log(
+      `${name}: ${Math.round(ms)} ms, ${read}, longest pause ${Math.round(inside.pauseMs)} ms, then ${memory}`,
+    )
   }
   const overtake = async () => {
     await post(`topics/${topic}/records`, { records: [{ value: 'urgent', priority: 10 }] })
