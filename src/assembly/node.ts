@@ -115,15 +115,20 @@ export class BrokerNode implements AsyncDisposable {
   /**
    * Registers this node with the cluster, advertising `addresses` to clients. Resolves when the cluster has registered
    * this incarnation, and rejects if the cluster refuses the node.
+   *
+   * A new disk is registered before it has any metadata, and would tell clients that there are no topics and no ACLs.
+   * So this also waits until the node's own metadata lists its disk.
    */
   async register(addresses: readonly NodeAddress[]): Promise<void> {
     const [{ engine }, peers] = [this, this.#peers]
     if (peers === null) return
     const refuseLostDisks = () => peers.refuseDisks?.(engine.node.refusedDisks)
     refuseLostDisks()
+    const listed = Promise.withResolvers<void>()
     engine.onApplied = () => {
       refuseLostDisks()
       this.#known?.follow(engine.node)
+      if (engine.node.metadata.nodes.get(engine.nodeId)?.diskId === engine.identity.diskId) listed.resolve()
     }
     this.#meet()
     engine.begin(addresses)
@@ -132,6 +137,7 @@ export class BrokerNode implements AsyncDisposable {
     })
     await Promise.race([engine.whenRegistered, whenRefused])
     peers.noteRegistered?.()
+    await Promise.race([listed.promise, whenRefused])
     whenRefused.catch(this.#onFatal)
   }
 

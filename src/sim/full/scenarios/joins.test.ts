@@ -5,6 +5,7 @@ import { Joiner } from '../joiner.ts'
 import { NodesRun } from '../run.ts'
 import { runUntil } from '../testing/seeds.ts'
 import { joinScenarios } from './joins.ts'
+import { allServe } from './losses.ts'
 
 test('nodes join under faults, and are found at new addresses', async () => {
   const wanted: Record<string, string[]> = {
@@ -23,4 +24,22 @@ test('the id of a running node is refused, and that changes nothing', async () =
   assert.match(joiner.refusal ?? '', /node 2 is running/)
   assert.deepEqual([run.metadata?.featureLevel, run.metadata?.peers.size, run.anomalies], [1, 0, []])
   run.end()
+})
+
+test('a node with a new disk serves no client before it knows the topics and ACLs', async () => {
+  for (const nodeId of [1, 2, 3]) {
+    const run = new NodesRun(nodeId, { isUnhurried: true })
+    await run.begin(true)
+    await run.complete(
+      run.engines[0]!.createTopic({ name: 't', partitions: 1, replicationFactor: 3, configs: new Map() }),
+      10_000,
+    )
+    run.kill(nodeId)
+    await run.format(nodeId, 'joins')
+    run.start(nodeId)
+    await allServe(run)
+    const knowing = run.engines.filter(engine => engine.topicByName('t') !== undefined)
+    assert.deepEqual([nodeId, knowing.length, run.anomalies], [nodeId, 3, []])
+    run.end()
+  }
 })
