@@ -103,7 +103,7 @@ export class Churn {
     await this.#work(name, name, name)
     await this.#client.call('find', gateway => queuesOf(gateway).job(name, { topic: name, id: name }))
     await this.#client.call('schedule', ({ schedules }) =>
-      schedules.set(name, name, { everyMs: 60_000 }, { value: null }),
+      schedules.set(name, name, { everyMs: 60_000, skipWhileUnfinishedIn: name }, { value: null }),
     )
     await this.#client.call('commit', gateway => gateway.commit('cron', name, 0, 0 as Offset))
     if (this.#round % 2 === 0) {
@@ -116,7 +116,8 @@ export class Churn {
 
   /** Adds a job with an id. It dies at times, and is then retried. */
   async #work(groupId: string, topic: string, id: string): Promise<void> {
-    const settings = { partitions: 1, attempts: 3, deadLetters: 'dlq.all', rateMax: 1000, order: 'key' }
+    const rate = { rateMax: 1000, ratePerMs: 60_000 }
+    const settings = { partitions: 1, attempts: 3, deadLetters: 'dlq.all', ...rate, order: 'key' }
     await this.#client.call('open a queue', gateway => queuesOf(gateway).setup(groupId, { topic, ...settings }))
     await this.#client.call('add', gateway =>
       gateway.addRecords(topic, [{ id, key: Buffer.from(id), value: Buffer.from(id) }]),
@@ -160,6 +161,11 @@ export class Churn {
       await client.call(how.type, gateway => queuesOf(gateway).acknowledge(groupId, topic, all), 'INVALID_RECORD_STATE')
     }
     await waiting
+    const job = { topic, id: `late ${id}` }
+    const late = { id: job.id, value: null, delayMs: 60_000, priority: 1, backoffMs: 1000 }
+    await client.call('add', gateway => gateway.addRecords(topic, [late]))
+    await client.call('promote', gateway => queuesOf(gateway).promote(groupId, job))
+    await client.call('cancel', gateway => queuesOf(gateway).cancel(groupId, job))
   }
 
   async #useUser(name: string): Promise<void> {
