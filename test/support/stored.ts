@@ -5,6 +5,7 @@ import { Kafka, logLevel, Partitioners } from 'kafkajs'
 import type { Topic } from '../../src/cluster/metadata.ts'
 import { decodeMetadata } from '../../src/cluster/snapshot.ts'
 import { clustersIn, listMetadata } from '../../src/objects/metadata-folder.ts'
+import { listLogAfter, replayLog } from '../../src/objects/metadata-log.ts'
 import { decodeClusterSnapshot } from '../../src/objects/metadata-snapshot.ts'
 import { openStore } from '../../src/platform/store/open.ts'
 import { apis } from '../../src/wire/api-keys.ts'
@@ -91,7 +92,7 @@ export async function readAs(tidelog: Doors, groupId: string, topic: string, cou
   return seen.sort()
 }
 
-/** The topics as the newest copy in the store has them. */
+/** The topics of the newest snapshot in the store, and of the log that follows it once a merge has raised the feature level. */
 async function copiedTopics(folder: string): Promise<readonly Topic[]> {
   const store = await openStore(folder, s3Environment)
   assert.ok(store)
@@ -100,7 +101,9 @@ async function copiedTopics(folder: string): Promise<readonly Topic[]> {
   if (newest === undefined) return []
   try {
     const { bytes } = await store.get(newest.key, { from: 0, length: newest.size })
-    return [...decodeMetadata(decodeClusterSnapshot(bytes, newest.key, clusterId).saved.state).topics.values()]
+    const state = decodeMetadata(decodeClusterSnapshot(bytes, newest.key, clusterId).saved.state)
+    await replayLog({ store, warn: () => {} }, clusterId, state, await listLogAfter(store, clusterId, state))
+    return [...state.topics.values()]
   } catch {
     // Removed meanwhile: a newer one is there.
     return []
