@@ -127,19 +127,19 @@ export class OpenTopicRegistry {
   #followOne(id: TopicId, hasNewDefaults: boolean): void {
     const record = this.recordOf(id)
     const before = this.#topics.get(id)
-    if (record === undefined) {
-      this.#topics.delete(id)
-      for (const partition of before?.partitions ?? []) {
-        partition.close()
-        this.#deps.partitionDeps().replicas.forget(partition)
-      }
-      return
+    const partitions = [...(before?.partitions ?? [])]
+    const dropped = partitions.splice(record?.partitions.length ?? 0)
+    if (record === undefined) this.#topics.delete(id)
+    // A topic loses single partitions when the cluster's metadata replaces that of a newer backup.
+    for (const partition of dropped) {
+      partition.close()
+      this.#deps.partitionDeps().replicas.forget(partition)
     }
+    if (record === undefined) return
     const current = before?.current ?? { settings: this.#settingsOfTopic(record) }
     const isChanged = before !== undefined && (hasNewDefaults || before.configs !== record.configs)
     if (isChanged) current.settings = this.#settingsOfTopic(record)
     // The settings must be current by now, because new partitions may read them as soon as they are created.
-    const partitions = [...(before?.partitions ?? [])]
     for (let index = partitions.length; index < record.partitions.length; index++) {
       const deps = { ...this.#deps.partitionDeps(), settings: () => current.settings }
       partitions.push(new Partition({ topicId: id, index }, deps))

@@ -142,8 +142,9 @@ export class StateTopicManager<P extends LoadableShard> {
   /** Handles a metadata change: leaders may have moved, or nodes may have joined. */
   follow(): void {
     if (this.#isClosed) return
-    const topic = this.#topic === null ? this.#deps.storage.topicByName(this.#deps.topicName) : undefined
-    if (topic !== undefined) this.#open(topic)
+    const topic = this.#deps.storage.topicByName(this.#deps.topicName)
+    if (this.#topic !== null && this.#topic.id !== topic?.id) this.#drop(this.#topic)
+    if (this.#topic === null && topic !== undefined) this.#open(topic)
     this.#topic?.follow()
     this.#fit().catch(this.#deps.fail)
   }
@@ -305,6 +306,15 @@ export class StateTopicManager<P extends LoadableShard> {
     return this.#topic
   }
 
+  /**
+   * The cluster's metadata has replaced that of this node's newer backup. The topic may return, but its present
+   * partitions stay closed, and would be replayed as empty.
+   */
+  #drop(topic: CoordinatorTopicPartitions<P>): void {
+    this.#topic = null
+    topic.close().catch(this.#deps.fail)
+  }
+
   async #catchUp(): Promise<Pending> {
     const loading = `the coordinator of ${this.#deps.topicName}`
     const all = await Promise.all(this.all().map(shard => (shard.isLoaded ? shard.catchUp?.() : loading)))
@@ -314,6 +324,7 @@ export class StateTopicManager<P extends LoadableShard> {
   #scheduleExpiry(): void {
     const { clock, expiryCheckMs, fail } = this.#deps
     if (expiryCheckMs === null) return
+    this.#expiryTimer?.cancel()
     this.#expiryTimer = clock.setTimer(expiryCheckMs, () => {
       try {
         this.follow()
