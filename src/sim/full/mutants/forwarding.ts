@@ -2,7 +2,7 @@
 const queue = 'src/broker/relay/append-queue.ts'
 const forwarded = 'src/broker/relay/forwarded-appends.ts'
 const withFaults = { scenario: 'nodes-forwarding', seedsMax: 20 }
-const withMoves = { scenario: 'nodes-planned-moves', seedsMax: 6 }
+const withMoves = { scenario: 'nodes-planned-moves', seedsMax: 20 }
 
 export const forwardingMutants = [
   {
