@@ -16,7 +16,7 @@
 # password of admin is in the secret, under first-user. Outside Kubernetes, run `kubectl -n streaming port-forward svc/tidelog 9094 8080`
 # and connect to localhost:9094 with the same settings ("One address" in docs/cluster.md).
 #
-# The certificate names twelve pods. To add pods or take them away, see "Scale on Kubernetes" in docs/operations.md.
+# The certificate names twelve pods. To add pods or take them away, see "Scale on Kubernetes" in docs/kubernetes.md.
 apiVersion: v1
 kind: Service
 metadata:

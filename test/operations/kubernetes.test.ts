@@ -115,10 +115,10 @@ describe('the Kubernetes manifest', { skip: withoutPrivateNetworks() || skipWith
     assert.match(await type('tidelog cluster health --wait 1m'), /^healthy +3 nodes/)
   })
 
-  it('scales up, down after a drain, and up again, by the commands of docs/operations.md', async () => {
+  it('scales up, down after a drain, and up again, by the commands of docs/kubernetes.md', async () => {
     const { kubernetes, service, login, client, type } = deployed
     const config = { ...login, brokers: [`${service}:9092`] }
-    const commands = commandsOf('docs/operations.md').filter(({ heading }) => heading === 'Scale on Kubernetes')
+    const commands = commandsOf('docs/kubernetes.md').filter(({ heading }) => heading === 'Scale on Kubernetes')
     const sizes: string[] = []
     await type('tidelog topic create orders --partitions 6 --if-not-exists')
     await client.call('startProgram', 'scaling', config)
