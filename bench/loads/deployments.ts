@@ -26,6 +26,8 @@ export interface Checkout {
   readonly flags?: readonly string[]
   readonly env?: Readonly<Record<string, string>>
   readonly nodeOptions?: string
+  /** Of a single node. */
+  readonly httpPort?: number
 }
 
 const topicMsMax = 120_000
@@ -35,11 +37,11 @@ export const addressOf = ({ nodes }: Deployment): string => nodes.map(({ port })
 export async function deployTidelog(checkout: Checkout, count: number): Promise<Deployment> {
   await using stack = new AsyncDisposableStack()
   const dir = stack.use(await tempDir())
-  const { column, set = {}, flags = [], nodeOptions = '' } = checkout
+  const { column, set = {}, flags = [], nodeOptions = '', httpPort = 'off' } = checkout
   const env = { ...checkout.env, NODE_OPTIONS: `${insideEnv.NODE_OPTIONS} ${nodeOptions}` }
   const options = { program: join(checkout.dir, 'bin', 'tidelog'), set, env }
   const nodes: Tidelog[] = []
-  if (count === 1) nodes.push(stack.use(await Tidelog.start({ ...options, flags, dataDir: dir.path })))
+  if (count === 1) nodes.push(stack.use(await Tidelog.start({ ...options, flags, httpPort, dataDir: dir.path })))
   else {
     const cluster = stack.use(await Machines.layOut({ dir: dir.path, nodes: count, canBeCut: false, flags }))
     for (const node of cluster.nodes) node.options = { ...node.options, ...options }

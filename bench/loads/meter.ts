@@ -70,16 +70,28 @@ export async function startEvents(pids: readonly number[]): Promise<() => Promis
   }
 }
 
-const asked = new WeakMap<Tidelog, number>()
+/** The first call begins to count the promises that the nodes make, and the next one ends it. */
+export async function promiseCount(deployment: Deployment): Promise<number> {
+  return (await ask(deployment, 'SIGWINCH', 'promises'))(0)
+}
 
-async function heapCounts({ tidelogs }: Deployment): Promise<{ bytes: number; full: number }> {
+/** The same for allocated bytes and full collections. */
+export async function heapCounts(deployment: Deployment): Promise<{ bytes: number; full: number }> {
+  const sumOf = await ask(deployment, 'SIGURG', 'allocated')
+  return { bytes: sumOf(0), full: sumOf(1) }
+}
+
+const asked = new WeakMap<Tidelog, Record<string, number>>()
+
+/** Has `table/inside.ts` print a line of numbers in each node. The returned function adds up one field of these lines. */
+async function ask({ tidelogs }: Deployment, signal: NodeJS.Signals, what: string): Promise<(field: number) => number> {
   const ofNode = async (tidelog: Tidelog) => {
-    const count = (asked.get(tidelog) ?? 0) + 1
-    asked.set(tidelog, count)
-    tidelog.signal('SIGURG')
-    return tidelog.logs(new RegExp(`^allocated ${count}: (\\S+) (\\d+)\n`, 'm'))
+    const count = (asked.get(tidelog)?.[what] ?? 0) + 1
+    asked.set(tidelog, { ...asked.get(tidelog), [what]: count })
+    tidelog.signal(signal)
+    const [, numbers = ''] = await tidelog.logs(new RegExp(`^${what} ${count}: (.*)\n`, 'm'))
+    return numbers.split(' ')
   }
   const lines = await Promise.all(tidelogs.map(ofNode))
-  const sumOf = (field: number) => lines.reduce((sum, line) => sum + Number(line[field]), 0)
-  return { bytes: sumOf(1), full: sumOf(2) }
+  return field => lines.reduce((sum, line) => sum + Number(line[field]), 0)
 }

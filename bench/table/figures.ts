@@ -15,6 +15,7 @@ export const columns = {
   redis: 'Redis Streams',
   bullMq: 'BullMQ',
   walrus: 'walrus-rust',
+  minimal: 'the minimal server',
   disk: 'the disk alone',
   client: 'the client alone',
 } as const

@@ -1,8 +1,9 @@
 /**
  * Loaded into a broker's process, where SIGUSR2 begins a stretch of time and the next one ends it: then it says on standard error how long the
  * event loop stood still at most, and what is in memory after a forced collection. SIGURG begins and ends a count of allocated bytes
- * and full collections.
+ * and full collections. SIGWINCH does the same for promises.
  */
+import { createHook } from 'node:async_hooks'
 import { monitorEventLoopDelay } from 'node:perf_hooks'
 import { GCProfiler, getHeapSpaceStatistics, getHeapStatistics, setFlagsFromString } from 'node:v8'
 import { runInNewContext } from 'node:vm'
@@ -16,6 +17,7 @@ if (isMainThread) {
   const delay = monitorEventLoopDelay({ resolution: everyMs })
   let stretches = 0
   countAllocations()
+  countPromises()
   process.on('SIGUSR2', () => {
     if (delay.enable()) return
     delay.disable()
@@ -46,5 +48,21 @@ function countAllocations(): void {
     profiler = profiler === null ? new GCProfiler() : null
     profiler?.start()
     console.error(`allocated ${++signals}: ${used + freed} ${full}`)
+  })
+}
+
+/** Each `await` counts as a promise too. The process stays slower, and allocates more, once the hook has been on. */
+function countPromises(): void {
+  let promises = 0
+  let signals = 0
+  const hook = createHook({
+    init(_id, type) {
+      if (type === 'PROMISE') promises++
+    },
+  })
+  process.on('SIGWINCH', () => {
+    if (++signals % 2 === 1) hook.enable()
+    else hook.disable()
+    console.error(`promises ${signals}: ${promises}`)
   })
 }
