@@ -46,7 +46,7 @@ function readWords(): { folders: readonly string[]; flags: Flags } {
     .option('--stateless', 'against three stateless nodes, which lose their directories; one client of each language')
     .option('--one-address', 'against three nodes behind a load balancer; every scenario but those of share groups')
     .option('--out <file>', 'write the table there, too')
-    .option('--readme', 'write the table into docs/clients.md')
+    .option('--readme', 'write the results into conformance/RESULTS.md and docs/clients.md')
     .option(
       '--within <minutes>',
       'leave out languages that no longer fit; those that run everywhere always do',
@@ -95,8 +95,9 @@ async function main(): Promise<number> {
   process.stdout.write(`\n${table}`)
   if (flags.out !== undefined) writeFileSync(flags.out, table)
   if (flags.readme) {
-    const path = join(root, 'docs/clients.md')
-    writeFileSync(path, withTable(readFileSync(path, 'utf8'), table))
+    const pages = { 'conformance/RESULTS.md': table, 'docs/clients.md': markdownOf(results, { isBrief: true }) }
+    for (const [page, text] of Object.entries(pages))
+      writeFileSync(join(root, page), withTable(readFileSync(join(root, page), 'utf8'), text))
   }
   const differences = differencesOf(results)
   for (const difference of differences) say(`\nDIFFERS: ${difference}`)

@@ -1,15 +1,16 @@
 /**
- * docs/cli.md is true: it has the help of every command as it is. `REWRITE=1` puts it there anew; what changed is to be
- * looked at, as it is what people read.
+ * docs/cli.md is true: it has the help of every command as it is, except that the common options are only named.
+ * `REWRITE=1` puts it there anew; what changed is to be looked at, as it is what people read.
  */
 import assert from 'node:assert/strict'
 import { readFileSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { describe, it } from 'node:test'
-import { Command } from 'commander'
+import { Command, Help, Option } from 'commander'
 import { exitCodes } from '../src/base/errors.ts'
 import { tokens } from '../src/cli/consume/format.ts'
 import { fields } from '../src/cli/produce/template.ts'
+import { brokersOption, httpOption, outputOption, yesOption } from '../src/cli/terminal/options.ts'
 import { verbs } from '../src/cli/verbs.ts'
 import { root } from './support/source.ts'
 
@@ -20,7 +21,7 @@ const isRewriting = REWRITE === '1'
 
 /** Every command that does something, by what one types for it. */
 async function commands(): Promise<Map<string, Command>> {
-  const program = new Command('tidelog').configureHelp({ helpWidth: columns })
+  const program = new Command('tidelog')
   for (const { load } of verbs) (await load()).define(program)
   const found = new Map<string, Command>()
   const visit = (words: string, command: Command) => {
@@ -31,7 +32,27 @@ async function commands(): Promise<Map<string, Command>> {
   return found
 }
 
+/** The page explains these once. */
+const commonOptions = [
+  brokersOption(),
+  outputOption(),
+  new Option('--json', 'the same as --output json'),
+  httpOption(),
+  yesOption(),
+]
+const isCommon = ({ flags, description }: Option) =>
+  commonOptions.some(common => common.flags === flags && common.description === description)
+
 function helpOf(command: Command): string {
+  const common = command.options.filter(isCommon).map(({ short, long }) => short ?? long)
+  command.configureHelp({
+    helpWidth: columns,
+    visibleOptions: () => command.options.filter(option => !option.hidden && !isCommon(option)),
+    formatHelp: (_, helper) => {
+      const own = Help.prototype.formatHelp.call(helper, command, helper)
+      return common.length === 0 ? own : `${own}\nCommon options: ${common.join(', ')}\n`
+    },
+  })
   let text = ''
   command.configureOutput({
     writeOut: part => {
@@ -57,8 +78,9 @@ describe('docs/cli.md', () => {
     if (isRewriting) writeFileSync(path, docs)
   })
 
-  it('has every exit code, token and template', () => {
+  it('has every common option, exit code, token and template', () => {
     const docs = readFileSync(path, 'utf8')
+    for (const { flags } of commonOptions) assert.ok(docs.includes(`\n| \`${flags}\` | `), flags)
     for (const code of Object.values(exitCodes))
       assert.match(docs, new RegExp(`^\\| ${code} \\|`, 'm'), `exit code ${code}`)
     for (const token of Object.keys(tokens)) assert.ok(docs.includes(`%${token}`), `%${token}`)

@@ -4,8 +4,8 @@ import { readFileSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { describe, it } from 'node:test'
 import { brokerConfigTable } from '../src/config/broker-config-table.ts'
-import { dynamicConfigTable } from '../src/config/dynamic-config-table.ts'
-import { groupConfigTable } from '../src/config/group-config-table.ts'
+import { dynamicConfigTable, dynamicTopicDefaults } from '../src/config/dynamic-config-table.ts'
+import { type GroupConfigDefinition, groupConfigTable } from '../src/config/group-config-table.ts'
 import { kafkaOnlyBrokerConfigs } from '../src/config/kafka-only-broker-configs.ts'
 import {
   type ConfigDefinition,
@@ -22,8 +22,8 @@ const intro = `# Configs
 Names, defaults and ranges are the same as in Kafka, except for \`tidelog.*\`, \`text.*\` and where this page says otherwise.
 
 - Set topic configs when you create the topic, or change them with any Kafka tool (\`kafka-configs\`, an admin client).
-- Set broker configs at startup, with \`--set NAME=VALUE\`, the environment or a config file. Those in the column "broker"
-  are the defaults for topics. [Some can be changed](#dynamic-broker-configs) while the broker runs.
+- Set broker configs at startup, with \`--set NAME=VALUE\`, the environment or a config file. Those in the columns "broker"
+  are the defaults for topics and groups. [Some can be changed](#dynamic-broker-configs) while the broker runs.
 - Configs marked *No effect here* are still validated, stored and reported, because tools copy configs between clusters.
 - A config marked *Read-only* accepts only its default, unless its row says how to set it.
 - Some default sizes are lower under a [memory limit](running.md#memory).
@@ -31,9 +31,15 @@ Names, defaults and ranges are the same as in Kafka, except for \`tidelog.*\`, \
 (\`REWRITE=1 node --test test/config-docs.test.ts\` generates this page from the tables in \`src/config\`.)
 `
 
+const groups: readonly GroupConfigDefinition[] = groupConfigTable
+
 function page(): string {
   const topics: readonly TopicConfigDefinition[] = topicConfigTable
-  const brokers: readonly ConfigDefinition[] = brokerConfigTable
+  const ofGroups = new Set<string | undefined>(
+    groups.flatMap(row => [row.synonym, row.lowerBound?.name, row.upperBound?.name]),
+  )
+  const allBrokers: readonly ConfigDefinition[] = brokerConfigTable
+  const brokers = allBrokers.filter(({ name }) => !ofGroups.has(name))
   return [
     intro,
     '## Topic configs\n',
@@ -43,6 +49,7 @@ function page(): string {
     ),
     ...groupSection(),
     '## Broker configs\n',
+    'The two tables above have the broker configs that belong to topic and group configs.\n',
     table(
       ['config', 'default', 'values', 'what it does'],
       brokers.map(row => [code(row.name), code(row.default ?? ''), valuesOf(row), effectOf(row)]),
@@ -57,41 +64,55 @@ function page(): string {
 }
 
 function groupSection(): string[] {
-  const withBounds = (row: (typeof groupConfigTable)[number]) => ({
+  const withBounds = (row: GroupConfigDefinition) => ({
     ...row,
     ...(row.lowerBound === undefined ? {} : { min: Number(row.lowerBound.default) }),
     ...(row.upperBound === undefined ? {} : { max: Number(row.upperBound.default) }),
   })
+  for (const row of groups.filter(({ synonym }) => synonym !== undefined))
+    assert.equal(row.min, Math.min(1, withBounds(row).min ?? 1), `the page is wrong about the minimum of ${row.name}`)
   return [
     '## Group configs\n',
-    'These apply to consumer, share and streams groups, and not to classic groups. The column "broker" names the broker config that provides the default.',
-    'Change them with `tidelog group config` or `kafka-configs --entity-type groups`. They can be set before the group exists, and stay when it is deleted; those of a queue then expire after `offsets.retention.minutes`. At most 10,000 groups can have configs.',
-    'The ranges are those of the broker configs `group.*.min.*` and `group.*.max.*`. Share groups have wider ranges than in Kafka.\n',
+    'These apply to consumer, share and streams groups, and not to classic groups.',
+    'Change them with `tidelog group config` or `kafka-configs --entity-type groups`. They can be set before the group exists, and stay when it is deleted; those of a queue then expire after `offsets.retention.minutes`. At most 10,000 groups can have configs.\n',
+    'The column "broker" names the broker config that provides the default, and those that set the ends of the range. These accept any positive int, and 0 where the range begins there. Share groups have wider ranges than in Kafka.\n',
     table(
       ['config', 'default', 'values', 'broker', 'what it does'],
-      groupConfigTable.map(row => [
+      groups.map(row => [
         code(row.name),
         code(row.default),
         valuesOf(withBounds(row)),
-        code(row.synonym ?? ''),
+        [row.synonym, row.lowerBound?.name, row.upperBound?.name].flatMap(name => (name ? code(name) : [])).join(', '),
         row.doc,
       ]),
     ),
   ]
 }
 
+/** A config that the tables above describe is only named here, with what differs when it is dynamic. */
 function dynamicSection(): string[] {
   const rows = [...dynamicConfigTable.values()]
-  const scopes = { cluster: 'cluster', node: 'one node', both: 'cluster or one node' }
+  const ofTopics = new Set(dynamicTopicDefaults.values())
+  const atStartup = new Map<string, ConfigDefinition>(brokerConfigTable.map(row => [row.name, row]))
+  const named = (row: (typeof rows)[number]) => {
+    if (row.onlyFor !== undefined) return `${code(row.name)} (only for the ${row.onlyFor})`
+    const usual = valuesOf(atStartup.get(row.name) ?? row)
+    return usual === valuesOf(row) ? code(row.name) : `${code(row.name)} (${valuesOf(row)})`
+  }
   const effective = rows.filter(row => row.unused === undefined)
+  const others = effective.filter(({ name }) => !ofTopics.has(name))
+  const ofBroker = others.filter(({ name }) => atStartup.has(name))
   return [
     '## Dynamic broker configs\n',
-    'These can be [changed while the broker runs](running.md#change-broker-configs-at-run-time). All others are read-only.\n',
+    'These can be [changed while the broker runs](running.md#change-broker-configs-at-run-time), for the cluster or for one node. All others are read-only.\n',
+    `- Defaults of [topic configs](#topic-configs): ${effective.flatMap(row => (ofTopics.has(row.name) ? named(row) : [])).join(', ')}.`,
+    `- Other [broker configs](#broker-configs): ${ofBroker.map(named).join(', ')}.`,
+    `- Accepted as in Kafka, without an effect: ${rows.flatMap(row => (row.unused === undefined ? [] : code(row.name))).join(', ')}.\n`,
+    'The throttles exist only as dynamic configs:\n',
     table(
-      ['config', 'values', 'set for', 'what it does'],
-      effective.map(row => [code(row.name), valuesOf(row), scopes[row.onlyFor ?? 'both'], row.doc]),
+      ['config', 'values', 'what it does'],
+      others.filter(row => !ofBroker.includes(row)).map(row => [code(row.name), valuesOf(row), row.doc]),
     ),
-    `These are accepted as in Kafka, and have no effect: ${rows.flatMap(row => (row.unused === undefined ? [] : code(row.name))).join(', ')}.\n`,
   ]
 }
 
@@ -118,7 +139,8 @@ function synonymsOf({ synonyms }: TopicConfigDefinition): string {
 function effectOf({ doc, unused, fixed, fixedWithoutStore }: ConfigDefinition): string {
   if (fixedWithoutStore !== undefined) return `${doc} *Read-only without \`--store\`.*`
   if (unused !== undefined) return `${doc} *No effect here: ${unused}.*`
-  return fixed === undefined ? doc : `${doc} *Read-only: ${fixed}.*`
+  // The page says at its top that broker configs are set at startup.
+  return fixed === undefined || fixed === 'it is set at startup' ? doc : `${doc} *Read-only: ${fixed}.*`
 }
 
 /** A line for each reason, with the names that it is the reason of. */

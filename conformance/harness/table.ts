@@ -42,15 +42,20 @@ export interface LeftOut {
   readonly isFailure?: true
 }
 
-export function markdownOf(results: Results): string {
+/** With `isBrief`, for the manual: only the clients, without the legends of the columns and the other programs. */
+export function markdownOf(results: Results, { isBrief = false } = {}): string {
   const notes = new Notes()
   const common = results.columns.filter(({ needs }) => needs === undefined)
   const newer = results.columns.filter(({ needs }) => needs !== undefined)
   const speakers = results.rows.filter(({ outcomes }) => newer.some(({ name }) => outcomes.has(name)))
+  const clients = (title: string, rows: readonly Row[], columns: Results['columns']) => {
+    if (rows.length === 0 || columns.length === 0) return []
+    return [title, clientTable(rows, columns, notes), isBrief ? '' : legendOf(columns)]
+  }
   const parts = [
-    clientTable(`Against ${results.broker}:`, results.rows, common, notes),
-    clientTable(`The new group protocols, with the clients that speak them:`, speakers, newer, notes),
-    extraTable(results.extras, notes),
+    ...clients(`Against ${results.broker}:`, results.rows, common),
+    ...clients('The new group protocols, with the clients that speak them:', speakers, newer),
+    isBrief ? '' : extraTable(results.extras, notes),
     '✓ means passed, and – means that the client lacks the feature. The notes list skipped steps and known differences:',
     notes.list(),
     leftOutLine(results.leftOut),
@@ -75,8 +80,7 @@ export function differencesOf({ rows, extras, leftOut }: Results): string[] {
   return [...differing, ...failed]
 }
 
-function clientTable(title: string, rows: readonly Row[], columns: Results['columns'], notes: Notes): string {
-  if (rows.length === 0 || columns.length === 0) return ''
+function clientTable(rows: readonly Row[], columns: Results['columns'], notes: Notes): string {
   const head = ['client', ...columns.map(({ name }) => name)]
   const body = rows.map(({ client, version, outcomes }) => [
     `${client} ${version}`,
@@ -84,9 +88,12 @@ function clientTable(title: string, rows: readonly Row[], columns: Results['colu
       needs === undefined || outcomes.has(name) ? notes.cell(outcomes.get(name), client) : '–',
     ),
   ])
+  return tableLines(head, body).join('\n')
+}
+
+function legendOf(columns: Results['columns']): string {
   const legend = columns.map(({ name, about }) => `- **${name}**: ${about}`)
-  const about = ['<details><summary>What each column tests</summary>', '', ...legend, '', '</details>']
-  return [title, '', ...tableLines(head, body), '', ...about].join('\n')
+  return ['<details><summary>What each column tests</summary>', '', ...legend, '', '</details>'].join('\n')
 }
 
 function extraTable(extras: readonly Extra[], notes: Notes): string {
