@@ -1,11 +1,13 @@
 /**
- * docs/cli.md is true: it has the help of every command as it is, except that the common options are only named.
- * `REWRITE=1` puts it there anew; what changed is to be looked at, as it is what people read.
+ * docs/cli.md is true: it has the help of every command as it is, except that an option which the page has
+ * explained before is only named. `REWRITE=1` puts it there anew; what changed is to be looked at, as it is what people
+ * read.
  */
 import assert from 'node:assert/strict'
 import { readFileSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { describe, it } from 'node:test'
+import { isDeepStrictEqual } from 'node:util'
 import { Command, Help, Option } from 'commander'
 import { exitCodes } from '../src/base/errors.ts'
 import { tokens } from '../src/cli/consume/format.ts'
@@ -40,18 +42,27 @@ const commonOptions = [
   httpOption(),
   yesOption(),
 ]
-const isCommon = ({ flags, description }: Option) =>
-  commonOptions.some(common => common.flags === flags && common.description === description)
+const isAmong = (options: readonly Option[]) => (option: Option) =>
+  options.some(({ flags, description, defaultValue }) =>
+    isDeepStrictEqual([flags, description, defaultValue], [option.flags, option.description, option.defaultValue]),
+  )
 
-function helpOf(command: Command): string {
-  const common = command.options.filter(isCommon).map(({ short, long }) => short ?? long)
+/** `before` is the command above it in the page. Options that two subcommands share are explained in the first. */
+function helpOf(command: Command, before: Command | undefined): string {
+  const common = command.options.filter(isAmong(commonOptions))
+  const own = command.options.filter(option => !option.hidden && !common.includes(option))
+  const isSibling = before?.parent === command.parent && command.parent?.parent !== null
+  const shared = isSibling ? own.filter(isAmong(before.options)) : []
+  const repeated = shared.length > 1 ? shared : []
+  const named = (title: string, options: readonly Option[]) =>
+    options.length === 0 ? '' : `\n${title}: ${options.map(({ short, long }) => short ?? long).join(', ')}\n`
   command.configureHelp({
     helpWidth: columns,
-    visibleOptions: () => command.options.filter(option => !option.hidden && !isCommon(option)),
-    formatHelp: (_, helper) => {
-      const own = Help.prototype.formatHelp.call(helper, command, helper)
-      return common.length === 0 ? own : `${own}\nCommon options: ${common.join(', ')}\n`
-    },
+    visibleOptions: () => own.filter(option => !repeated.includes(option)),
+    formatHelp: (_, helper) =>
+      Help.prototype.formatHelp.call(helper, command, helper) +
+      named('Options as above', repeated) +
+      named('Common options', common),
   })
   let text = ''
   command.configureOutput({
@@ -69,8 +80,9 @@ const blockOf = (words: string) => new RegExp(`\`\`\`text\nUsage: ${words}(?=[ |
 describe('docs/cli.md', () => {
   it('has the help of every command', async () => {
     let docs = readFileSync(path, 'utf8')
-    for (const [words, command] of await commands()) {
-      const block = `\`\`\`text\n${helpOf(command)}\n\`\`\``
+    const inOrder = [...(await commands())].sort(([a], [b]) => docs.search(blockOf(a)) - docs.search(blockOf(b)))
+    for (const [index, [words, command]] of inOrder.entries()) {
+      const block = `\`\`\`text\n${helpOf(command, inOrder[index - 1]?.[1])}\n\`\`\``
       assert.match(docs, blockOf(words), `docs/cli.md has no help of ${words}; put an empty one there: Usage: ${words}`)
       if (isRewriting) docs = docs.replace(blockOf(words), () => block)
       else assert.equal(blockOf(words).exec(docs)?.[0], block, 'REWRITE=1 puts it there anew')

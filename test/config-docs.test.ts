@@ -27,8 +27,6 @@ Names, defaults and ranges are the same as in Kafka, except for \`tidelog.*\`, \
 - Configs marked *No effect here* are still validated, stored and reported, because tools copy configs between clusters.
 - A config marked *Read-only* accepts only its default, unless its row says how to set it.
 - Some default sizes are lower under a [memory limit](running.md#memory).
-
-(\`REWRITE=1 node --test test/config-docs.test.ts\` generates this page from the tables in \`src/config\`.)
 `
 
 const groups: readonly GroupConfigDefinition[] = groupConfigTable

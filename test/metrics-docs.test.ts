@@ -67,8 +67,6 @@ Each leader reports the deliveries and acknowledgements that it has served, so s
 | jobs finished per second | \`sum by (group) (rate(tidelog_queue_acknowledgements_total{type="accept"}[5m]))\` |
 | cache hit ratio | \`rate(tidelog_cache_hit_bytes_total[5m]) / rate(tidelog_fetched_bytes_total[5m])\` |
 | free disk space, as a ratio | \`tidelog_disk_free_bytes / tidelog_disk_total_bytes\` |
-
-(\`REWRITE=1 node --test test/metrics-docs.test.ts\` generates this page from the tables in \`src/server/http\`.)
 `
 
 function page(): string {
