@@ -24,8 +24,21 @@ type Response = { readonly errorCode?: number } & Record<string, unknown>
 
 /** Maximum number of cached client connections. An evicted one loses only its cached ACL decisions. */
 const connectionsMax = 10_000
+/** A request follows its coordinator only briefly, because a late EndTxn could end the producer's next transaction. */
 const followMsMax = 3000
-const retryMs = 20
+/** The pause grows between these bounds, because an overloaded coordinator gives the same errors as one that moves. */
+const retryMsMin = 20
+const retryMsMax = 200
+
+/** A client's request while it is being served. */
+interface Forwarding {
+  readonly plain: Handler
+  readonly route: Enveloped
+  readonly context: RequestContext
+  readonly beganMs: number
+  /** Whether a later request of the connection has begun, whose effect a repetition of this one could undo. */
+  readonly isOvertaken: () => boolean
+}
 
 export interface EnvelopeDeps {
   readonly calls: () => ForwardedCallTransport
@@ -38,6 +51,8 @@ export interface EnvelopeDeps {
 export class EnvelopeSender {
   readonly #deps: EnvelopeDeps
   readonly #ids = new WeakMap<ConnectionContext, number>()
+  /** By connection, how many requests have begun that must keep their order. */
+  readonly #turns = new WeakMap<ConnectionContext, number>()
 
   constructor(deps: EnvelopeDeps) {
     this.#deps = deps
@@ -53,41 +68,53 @@ export class EnvelopeSender {
     request: Request,
     context: RequestContext,
   ): Promise<HandlerResponse<Api>> {
-    const responding = route.partsOf(request, context).map(async ([nodeId, part]) => {
-      const response = await this.#follow(plain, route, nodeId, part, context)
-      const shown = route.shown?.(response, nodeId) ?? response
-      return shown ?? plain.failed(part, route.unreachable ?? 'NOT_COORDINATOR', context)
-    })
-    const responses = (await Promise.all(responding)) as Response[]
+    const { connection, deps } = context
+    const isOrdered = (route.follows?.repeats(request) ?? 'always') !== 'always'
+    const turn = (this.#turns.get(connection) ?? 0) + 1
+    if (isOrdered) this.#turns.set(connection, turn)
+    const isOvertaken = () => isOrdered && this.#turns.get(connection) !== turn
+    const responses = await this.#follow(
+      { plain, route, context, beganMs: deps.clock.monotonicMs(), isOvertaken },
+      request,
+    )
     const { list } = route
     if (list === undefined || responses.length === 1) return responses[0] as HandlerResponse<Api>
     const failed = responses.find(({ errorCode = kafkaErrors.NONE }) => errorCode !== kafkaErrors.NONE)
     return { ...(failed ?? responses[0]), [list]: responses.flatMap(one => one[list]) } as HandlerResponse<Api>
   }
 
-  /**
-   * Sends the request, and retries while the coordinator moves, as the client would. Retries are brief, because a late
-   * EndTxn could end the producer's next transaction.
-   */
-  async #follow(plain: Handler, route: Enveloped, first: NodeId, request: Request, context: RequestContext) {
+  /** Sends each part, and sends again what a moving coordinator has refused, as the client would. */
+  async #follow(forwarding: Forwarding, request: Request): Promise<Response[]> {
+    const { plain, route, context, beganMs, isOvertaken } = forwarding
     const { storage, clock } = context.deps
-    const untilMs = clock.monotonicMs() + followMsMax
-    for (let to = first; ; to = route.partsOf(request, context)[0]?.[0] as NodeId) {
+    const { follows, unreachable = 'NOT_COORDINATOR' } = route
+    const responding = route.partsOf(request, context).map(async ([to, part]) => {
       const isHere = to === storage.nodeId
-      if (!isHere && !takesForwarded(storage, to)) return null
-      const response = await (isHere
-        ? plain.handle(request, context)
-        : this.#send(to, plain.api, route, request, context))
-      const isMoving = route.hasMoved !== undefined && (response === null || route.hasMoved(response))
-      if (!isMoving || !this.#deps.mayWait()) return response
-      await sleep(clock, retryMs)
-      if (clock.monotonicMs() >= untilMs || context.connection.signal.aborted) return response
-    }
+      const isReachable = isHere || takesForwarded(storage, to)
+      const outcome = await (isHere
+        ? plain.handle(part, context)
+        : isReachable
+          ? this.#send(to, plain.api, route, part, context)
+          : unsent)
+      const told = outcome === unsent ? null : outcome
+      const response = (route.shown?.(told, to) ?? told ?? plain.failed(part, unreachable, context)) as Response
+      // A client with an address for each broker can reach a coordinator that takes no envelopes.
+      if (follows === undefined || (!isReachable && route.isOnEveryListener)) return [response]
+      const rest = follows.rest(part, response)
+      const mayRepeat = outcome === unsent || follows.repeats(part) !== 'ifUnsent'
+      if (rest === null || !mayRepeat || !this.#deps.mayWait()) return [response]
+      await sleep(clock, Math.min(Math.max(Math.floor((clock.monotonicMs() - beganMs) / 8), retryMsMin), retryMsMax))
+      const isOver = clock.monotonicMs() >= beganMs + followMsMax || context.connection.signal.aborted
+      if (isOver || isOvertaken()) return [response]
+      const later = await this.#follow(forwarding, rest.request)
+      return rest.settled === undefined ? later : [rest.settled as Response, ...later]
+    })
+    return (await Promise.all(responding)).flat()
   }
 
   /**
    * Returns null if there is no response. The request may still have been executed, for example if the coordinator died
-   * afterwards.
+   * afterwards. Returns `unsent` if it was certainly not executed.
    */
   async #send(
     to: NodeId,
@@ -95,7 +122,7 @@ export class EnvelopeSender {
     route: Enveloped,
     body: Request,
     context: RequestContext,
-  ): Promise<HandlerResponse<Api>> {
+  ): Promise<HandlerResponse<Api> | typeof unsent> {
     const { connection, principal, clientId, version, deadlineMs, deps } = context
     const id = this.#ids.get(connection) ?? this.#deps.nextId()
     this.#ids.set(connection, id)
@@ -104,13 +131,13 @@ export class EnvelopeSender {
     const how = {
       timeoutMs: Math.max(deadlineMs - deps.clock.monotonicMs(), 0),
       kind: 'direct',
-      delaysStop: route.hasMoved !== undefined,
+      delaysStop: route.isOnEveryListener === true,
     } as const
     const told = await this.#deps
       .calls()
       .call(to, envelopeApi, { connection: id, principal, alias, clientHost, request }, how)
-    if (told === null || told === unsent || told.response === null) return null
-    return decodeResponse(api, version, told.response).body
+    if (told === null || told === unsent) return told
+    return told.response === null ? null : decodeResponse(api, version, told.response).body
   }
 }
 

@@ -117,7 +117,7 @@ export class ClientRequestRelay implements Relaying {
   withRelay(given: Handler): Handler {
     const route = routes.get(given.api) as Route
     const plain = lookupApis.includes(given.api) ? relayedLookup(given, this.#deps.forwarder) : given
-    const moving = typeof route === 'object' && route.hasMoved !== undefined ? route : null
+    const moving = typeof route === 'object' && route.isOnEveryListener === true ? route : null
     return {
       ...plain,
       handle: (request, context) => {

@@ -29,15 +29,30 @@ export interface Enveloped<A extends Api = Api> {
   readonly list?: string
   /** The error for a part whose node does not respond. Default: NOT_COORDINATOR. */
   readonly unreachable?: KafkaErrorName
-  /**
-   * Whether the response means that the coordinator is moving, so that the request is retried. If a route defines this
-   * method, its requests are forwarded to the coordinator on every listener, shared or not.
-   */
-  hasMoved?(response: Draft<A['response']>): boolean
+  /** How the request follows a coordinator that moves. If omitted, the client gets the error. */
+  readonly follows?: Following<A>
+  /** Whether the request is also forwarded on listeners that are not shared. */
+  readonly isOnEveryListener?: boolean
   /** Adapts a node's response for the client. `response` is null if the node did not respond. */
   shown?(response: Draft<A['response']> | null, nodeId: NodeId): Draft<A['response']>
 }
 
+export interface Following<A extends Api = Api> {
+  /**
+   * A request that fails with a coordinator error may have been executed. This says when it may be sent again:
+   * - `always`: it only reads, or its client sends nothing that depends on it before it has the response.
+   * - `inOrder`: a second execution changes nothing more, unless a later request of the connection came in between.
+   * - `ifUnsent`: as `inOrder`, and only if it has certainly not been executed.
+   */
+  repeats(request: Request<A>): 'always' | 'inOrder' | 'ifUnsent'
+  /**
+   * Null if the response is final. Otherwise the request to send again, and the response for the items that it no
+   * longer has.
+   */
+  rest(request: Request<A>, response: Response<A>): { request: Request<A>; settled?: Response<A> } | null
+}
+
+type Response<A extends Api> = Draft<A['response']>
 type Request<A extends Api> = Body<A['request']>
 type Coordinator = (key: string, deps: BrokerDeps) => NodeId
 
@@ -54,6 +69,25 @@ const route = <A extends Api>(api: A, how: Enveloped<A>) => [api, how as unknown
 const whole = <A extends Api>(api: A, nodeOf: (request: Request<A>, deps: BrokerDeps) => NodeId) =>
   route(api, { partsOf: (request, { deps }) => [[nodeOf(request, deps), request]] })
 
+const isMoved = (errorCode: number = kafkaErrors.NONE) => coordinatorMoved.has(kafkaErrorName(errorCode))
+
+/** What the responses for one group have in common. Those with offsets may have the error only in their partitions. */
+interface GroupResponse {
+  readonly errorCode?: number
+  readonly topics?: readonly { readonly partitions?: readonly { readonly errorCode?: number }[] }[]
+}
+
+function hasGroupMoved(response: unknown): boolean {
+  const { errorCode, topics = [] } = response as GroupResponse
+  return isMoved(errorCode) || topics.some(({ partitions }) => partitions?.some(one => isMoved(one.errorCode)))
+}
+
+const ofOneGroup = <A extends Api>(api: A, repeats: Following<A>['repeats']) =>
+  route(api, {
+    partsOf: (request, { deps }) => [[ofGroup((request as { groupId: string }).groupId, deps), request]],
+    follows: { repeats, rest: (request, response) => (hasGroupMoved(response) ? { request } : null) },
+  })
+
 /**
  * Route for transaction requests, which follow a moving coordinator. After a coordinator error in the middle of a
  * transaction, kafkajs would duplicate records or fail the commit.
@@ -65,29 +99,46 @@ const inTransaction = <A extends Api>(
 ) =>
   route(api, {
     partsOf: (request, { deps }) => [[ofTransaction(idOf(request), deps), request]],
-    hasMoved: response => coordinatorMoved.has(kafkaErrorName(errorOf(response) ?? kafkaErrors.NONE)),
+    follows: {
+      repeats: () => 'always',
+      rest: (request, response) => (isMoved(errorOf(response)) ? { request } : null),
+    },
+    isOnEveryListener: true,
   })
 
-/**
- * Route that splits the list `field` among the coordinators of its items. An item is either a key or an object with a
- * group id.
- */
+/** An item of a request for several groups or transactions, or of its response. */
+type Item = string | { readonly groupId?: string; readonly transactionalId?: string; readonly errorCode?: number }
+const keyOf = (item: Item) => (typeof item === 'string' ? item : (item.groupId ?? item.transactionalId ?? ''))
+const itemsOf = (message: unknown, field: string) => (message as Record<string, Item[] | undefined>)[field] ?? []
+
+/** Route that splits the list `field` among the coordinators of its items. */
 function split<A extends Api>(
   api: A,
   field: keyof Request<A> & string,
   list: keyof Body<A['response']> & string,
   coordinator: Coordinator,
+  repeats: 'always' | 'inOrder' = 'always',
 ) {
+  const only = (request: Request<A>, items: Item[]) => ({ ...(request as object), [field]: items }) as Request<A>
   return route(api, {
     list,
     partsOf(request, { deps }) {
-      const asked = request as { readonly groupId?: string } & Record<string, (string | { groupId: string })[]>
-      const byNode = Map.groupBy(asked[field] ?? [], one =>
-        coordinator(typeof one === 'string' ? one : one.groupId, deps),
-      )
+      const byNode = Map.groupBy(itemsOf(request, field), one => coordinator(keyOf(one), deps))
       // OffsetFetch before version 8 has one group and no list.
-      if (byNode.size === 0) return [[coordinator(asked.groupId ?? '', deps), request]]
-      return Array.from(byNode, ([nodeId, items]) => [nodeId, { ...asked, [field]: items } as Request<A>])
+      if (byNode.size === 0) return [[coordinator(keyOf(request as Item), deps), request]]
+      return Array.from(byNode, ([nodeId, items]) => [nodeId, only(request, items)])
+    },
+    follows: {
+      repeats: () => repeats,
+      rest(request, response) {
+        const [asked, told] = [itemsOf(request, field), itemsOf(response, list)]
+        if (asked.length === 0) return hasGroupMoved(response) ? { request } : null
+        const moved = new Set(told.filter(one => typeof one !== 'string' && isMoved(one.errorCode)).map(keyOf))
+        if (moved.size === 0) return null
+        const again = asked.filter(one => moved.has(keyOf(one)))
+        const settled = { ...(response as object), [list]: told.filter(one => !moved.has(keyOf(one))) } as Response<A>
+        return { request: only(request, again), settled }
+      },
     },
   })
 }
@@ -126,9 +177,8 @@ export const lookupApis: readonly Api[] = [
   apis.describeProducers,
 ]
 
-const ofOneGroup = [
-  ...[apis.joinGroup, apis.syncGroup, apis.heartbeat, apis.leaveGroup, apis.offsetCommit, apis.offsetDelete],
-  ...[apis.consumerGroupHeartbeat, apis.streamsGroupHeartbeat, apis.txnOffsetCommit],
+const groupChanges = [
+  ...[apis.syncGroup, apis.leaveGroup, apis.offsetCommit, apis.offsetDelete, apis.txnOffsetCommit],
   ...[apis.alterShareGroupOffsets, apis.deleteShareGroupOffsets],
 ]
 
@@ -137,10 +187,17 @@ export const routes: ReadonlyMap<Api, Route> = new Map<Api, Route>([
   ...[apis.produce, apis.fetch, ...lookupApis].map(api => [api, 'leaders'] as const),
   ...[apis.shareGroupHeartbeat, apis.shareFetch, apis.shareAcknowledge].map(api => [api, 'nowhere'] as const),
 
-  ...ofOneGroup.map(api => whole(api, ({ groupId }, deps) => ofGroup(groupId, deps))),
+  ...groupChanges.map(api => ofOneGroup(api, () => 'inOrder')),
+  ofOneGroup(apis.heartbeat, () => 'always'),
+  // A second join could add a second member. A heartbeat of these protocols has only what has changed, so a second one
+  // could miss an assignment or be fenced; after an error the client sends a full one. A negative epoch is a leave.
+  ofOneGroup(apis.joinGroup, () => 'ifUnsent'),
+  ...[apis.consumerGroupHeartbeat, apis.streamsGroupHeartbeat].map(api =>
+    ofOneGroup(api, ({ memberEpoch }) => (memberEpoch < 0 ? 'inOrder' : 'ifUnsent')),
+  ),
   split(apis.offsetFetch, 'groups', 'groups', ofGroup),
   split(apis.describeGroups, 'groups', 'groups', ofGroup),
-  split(apis.deleteGroups, 'groupsNames', 'results', ofGroup),
+  split(apis.deleteGroups, 'groupsNames', 'results', ofGroup, 'inOrder'),
   split(apis.consumerGroupDescribe, 'groupIds', 'groups', ofGroup),
   split(apis.streamsGroupDescribe, 'groupIds', 'groups', ofGroup),
   split(apis.shareGroupDescribe, 'groupIds', 'groups', ofGroup),

@@ -24,7 +24,7 @@ export const forwardingMutants = [
     edits: [
       {
         file: 'src/broker/relay/routes.ts',
-        find: 'coordinatorMoved.has(kafkaErrorName(errorOf(response) ?? kafkaErrors.NONE))',
+        find: 'isMoved(errorOf(response))',
         replace: 'false',
       },
     ],
