@@ -485,6 +485,21 @@ describe('replay', () => {
     assert.match(reports.join(), /KAFKA_STORAGE_ERROR/)
   })
 
+  test('does not take a partition that is gone for an empty one, and ends when the log is closed', async () => {
+    const { store, clock, write, open } = await scene()
+    write(committed('g', 0, 1))
+    await settle()
+    store.readError = 'UNKNOWN_TOPIC_OR_PARTITION'
+    const { log, model, reports } = open()
+    let hasEnded = false
+    void log.replay(model).then(() => (hasEnded = true))
+    await clock.run(1500)
+    assert.equal(hasEnded, false)
+    await log.close()
+    await clock.run(1500)
+    assert.deepEqual([hasEnded, reports], [true, []])
+  })
+
   test('reports no read that failed once and then succeeded', async () => {
     const { store, clock, write, open } = await scene()
     write(committed('g', 0, 1))

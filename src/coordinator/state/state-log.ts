@@ -271,11 +271,11 @@ export class CoordinatorStateLog<R> {
       }
       if (lostFrom !== null) this.#reportLoss(lostFrom, at)
       lostFrom = null
-      if (outcome.error === 'UNKNOWN_TOPIC_OR_PARTITION') return
       if (outcome.error !== 'NONE') {
-        // KAFKA_STORAGE_ERROR is normal while a node restarts or the object store is unreachable, so it is reported
-        // only if it persists.
-        if (outcome.error !== 'KAFKA_STORAGE_ERROR') odd.note(`a read ended with ${outcome.error}`)
+        // KAFKA_STORAGE_ERROR is normal while a node restarts or the object store is unreachable. A partition that is
+        // gone is not empty, and its log is about to be closed. Both are reported only if they persist.
+        const isNormal = outcome.error === 'KAFKA_STORAGE_ERROR' || outcome.error === 'UNKNOWN_TOPIC_OR_PARTITION'
+        if (!isNormal) odd.note(`a read ended with ${outcome.error}`)
         if (++failedReads === readsBeforeReport)
           this.#deps.report(
             `${this.#deps.name}: offset ${at} cannot be read (${outcome.error}); the coordinator waits for a replica that has it`,
