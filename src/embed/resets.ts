@@ -1,4 +1,5 @@
 /** Saves and replaces the data of an embedded broker, while its ports and connections stay open. */
+import { BoundedMap } from '../base/bounded-map.ts'
 import { TidelogError } from '../base/errors.ts'
 import type { TopicId } from '../base/ids.ts'
 import { loadIdentity } from '../cluster/identity.ts'
@@ -24,13 +25,16 @@ interface Deps extends BrokerParts {
   assertOpen(): void
 }
 
+/** A kept topic whose given configs were evicted keeps them when it is created again without them. */
+const givenConfigsMax = 10_000
+
 export class Resets {
   readonly #deps: Deps
   readonly #snapshots = new WeakMap<Snapshot, SavedTime | undefined>()
   /** The topics that exist only because the last reset has kept them. */
   #keptTopics = new Set<TopicId>()
-  /** By topic name, the configs of the latest `createTopic`. */
-  readonly #givenConfigs = new Map<string, NewTopic['configs']>()
+  /** By topic name, the configs of the latest `createTopic`. They outlive the topic, which a snapshot may bring back. */
+  readonly #givenConfigs = new BoundedMap<string, NewTopic['configs']>(givenConfigsMax)
   /** Serializes the operations that replace the broker: snapshot, reset and wipe. */
   #exchanging: Promise<unknown> = Promise.resolve()
 
