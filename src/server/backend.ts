@@ -81,12 +81,12 @@ export class EngineAndBroker implements AsyncDisposable {
 
   /**
    * Registers this node with the cluster, advertising `addresses` to clients. Resolves when the cluster has registered
-   * this incarnation and the node has caught up with the metadata. Rejects if the cluster refuses the node.
+   * this incarnation and the node's own metadata lists its disk. Rejects if the cluster refuses the node.
    */
   async begin(addresses: readonly NodeAddress[]): Promise<void> {
     if (this.#options.cluster === undefined) return
     await this.#opened.node.register(addresses)
-    // A node with a new disk may still be reading the metadata, and does not know the number of topics.
+    // The node's metadata may still lack later changes, so the number of topics is logged only if it is current.
     const isCurrent = await this.engine.catchUp()
     this.#log.info(isCurrent ? { topics: this.engine.topics().length } : {}, 'registered with the cluster')
     warnOfRelaxedTopics(this.#log, this.engine)
