@@ -34,17 +34,19 @@ export class Side {
   readonly cluster: RemoteCluster
   topics: ReadonlyMap<string, ClusterMetadata['topics'][number]> = new Map()
   /** The first id of each topic, so that one which is created again meanwhile is not read in its place. */
-  #ids: ReadonlyMap<string, TopicId> | null = null
+  readonly #ids = new Map<string, TopicId>()
+  #hasRefreshed = false
 
   constructor(cluster: RemoteCluster) {
     this.cluster = cluster
   }
 
   async refresh(): Promise<void> {
-    if (this.#ids !== null) this.cluster.rotate()
+    if (this.#hasRefreshed) this.cluster.rotate()
     const { topics } = await this.cluster.metadata(null)
     this.topics = new Map(topics.map(one => [one.name ?? '', one]))
-    this.#ids = new Map([...topics.map(one => [one.name ?? '', one.topicId] as const), ...(this.#ids ?? [])])
+    for (const [name, { topicId }] of this.topics) if (!this.#ids.has(name)) this.#ids.set(name, topicId)
+    this.#hasRefreshed = true
   }
 
   /** For each place its bounds, or why they are unknown. */
@@ -67,7 +69,7 @@ export class Side {
   async fetch(place: Place, fetchOffset: number, isCommitted: boolean, maxBytes: number) {
     const { topic, partition } = place
     const { leaderId, leaderEpoch: currentLeaderEpoch } = this.#leaderOf(place)
-    const topicId = this.#ids?.get(topic) ?? noTopicId
+    const topicId = this.#ids.get(topic) ?? noTopicId
     const topics = [
       { topic, topicId, partitions: [{ partition, currentLeaderEpoch, fetchOffset, partitionMaxBytes: maxBytes }] },
     ]
