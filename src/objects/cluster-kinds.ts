@@ -1,10 +1,12 @@
 /** Describes the clusters that share one object store, so that they can be distinguished. */
 import { TidelogError } from '../base/errors.ts'
 import { type TopicId, topicIdText } from '../base/ids.ts'
+import type { Metadata } from '../cluster/metadata.ts'
 import { decodeMetadata } from '../cluster/snapshot.ts'
 import { firstEntry, type ObjectStore } from '../io/object-store.ts'
 import type { ClusterId } from './keys.ts'
 import { listMetadata } from './metadata-folder.ts'
+import { listLogAfter, replayLog } from './metadata-log.ts'
 import { decodeClusterSnapshot } from './metadata-snapshot.ts'
 import { isLost } from './restore-io.ts'
 
@@ -32,6 +34,18 @@ export async function newestSnapshot(store: Reader, clusterId: ClusterId) {
     }
   }
   return null
+}
+
+/**
+ * Returns the newest snapshot with the metadata log applied to it, or null without a snapshot. It stops silently at a
+ * missing or corrupt object; a restore reports those.
+ */
+export async function newestMetadata(store: Reader, clusterId: ClusterId): Promise<Metadata | null> {
+  const newest = await newestSnapshot(store, clusterId)
+  if (newest === null) return null
+  const { key, state } = newest
+  await replayLog({ store, warn: () => {} }, clusterId, state, await listLogAfter(store, clusterId, key))
+  return state
 }
 
 /** The error for a start that finds several clusters in the store and cannot choose among them. */

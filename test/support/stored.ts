@@ -3,10 +3,8 @@ import assert from 'node:assert/strict'
 import { setTimeout } from 'node:timers/promises'
 import { Kafka, logLevel, Partitioners } from 'kafkajs'
 import type { Topic } from '../../src/cluster/metadata.ts'
-import { decodeMetadata } from '../../src/cluster/snapshot.ts'
-import { clustersIn, listMetadata } from '../../src/objects/metadata-folder.ts'
-import { listLogAfter, replayLog } from '../../src/objects/metadata-log.ts'
-import { decodeClusterSnapshot } from '../../src/objects/metadata-snapshot.ts'
+import { newestMetadata } from '../../src/objects/cluster-kinds.ts'
+import { clustersIn } from '../../src/objects/metadata-folder.ts'
 import { openStore } from '../../src/platform/store/open.ts'
 import { apis } from '../../src/wire/api-keys.ts'
 import { ask } from './http.ts'
@@ -96,17 +94,9 @@ export async function readAs(tidelog: Doors, groupId: string, topic: string, cou
 async function copiedTopics(folder: string): Promise<readonly Topic[]> {
   const store = await openStore(folder, s3Environment)
   assert.ok(store)
-  const [clusterId = ''] = await clustersIn(store)
-  const newest = (await listMetadata(store, clusterId)).snapshots.at(-1)
-  if (newest === undefined) return []
   try {
-    const { bytes } = await store.get(newest.key, { from: 0, length: newest.size })
-    const state = decodeMetadata(decodeClusterSnapshot(bytes, newest.key, clusterId).saved.state)
-    await replayLog({ store, warn: () => {} }, clusterId, state, await listLogAfter(store, clusterId, state))
-    return [...state.topics.values()]
-  } catch {
-    // Removed meanwhile: a newer one is there.
-    return []
+    const [clusterId = ''] = await clustersIn(store)
+    return [...((await newestMetadata(store, clusterId))?.topics.values() ?? [])]
   } finally {
     await store.close()
   }

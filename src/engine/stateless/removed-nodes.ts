@@ -6,9 +6,8 @@ import type { NodeId } from '../../base/ids.ts'
 import type { Clock } from '../../io/clock.ts'
 import type { Neighbor } from '../../io/network.ts'
 import type { ObjectStore } from '../../io/object-store.ts'
-import { newestSnapshot } from '../../objects/cluster-kinds.ts'
+import { newestMetadata } from '../../objects/cluster-kinds.ts'
 import type { ClusterId } from '../../objects/keys.ts'
-import { listLogAfter, replayLog } from '../../objects/metadata-log.ts'
 
 /**
  * How long the list of removed nodes is cached, because each update reads all metadata. An outdated list can only delay
@@ -35,14 +34,8 @@ export class RemovedNodesCache {
     const isPresent = (id: NodeId) => id === self || others.some(one => one.nodeId === id && one.stateless !== null)
     if (!founders.includes(self) || founders.every(isPresent)) return
     if (this.#clock.monotonicMs() - this.#readMs < keptMs) return
-    const store = this.#store
-    const newest = await newestSnapshot(store, clusterId)
-    if (newest !== null) {
-      const { key, state } = newest
-      // Warnings are ignored here, because the restart reports missing or corrupt objects.
-      await replayLog({ store, warn: () => {} }, clusterId, state, await listLogAfter(store, clusterId, key))
-      this.nodeIds = [...state.departedNodes]
-    }
+    const state = await newestMetadata(this.#store, clusterId)
+    if (state !== null) this.nodeIds = [...state.departedNodes]
     this.#readMs = this.#clock.monotonicMs()
   }
 }
