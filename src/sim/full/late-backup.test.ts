@@ -6,6 +6,7 @@ import { offsetsTopicName } from '../../cluster/commands.ts'
 import { takeBackup } from './restore.ts'
 import { NodesRun } from './run.ts'
 import { allServe } from './scenarios/losses.ts'
+import { finisherOf } from './testing/finish.ts'
 
 const late = 3 as NodeId
 
@@ -13,7 +14,7 @@ const late = 3 as NodeId
 for (const hasSnapshot of [false, true]) {
   test(`a late node has the cluster's partitions and offsets (the others have ${hasSnapshot ? 'a' : 'no'} snapshot)`, async () => {
     const run = new NodesRun(1, { isUnhurried: true, storeShare: 0 })
-    const finish = async <T>(work: Promise<T>) => ((await run.complete(work, 60_000)) ?? assert.fail('it hangs')).value
+    const finish = finisherOf(run)
     const engine = (nodeId: number) => run.machine(nodeId).incarnation!.engine!
     const gateway = () => run.machine(late).incarnation!.broker!.gateway('User:test')
     const backUp = async (nodeId: number, savesFirst: boolean) => {

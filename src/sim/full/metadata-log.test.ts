@@ -8,17 +8,13 @@ import { restoreDisk } from '../../objects/restore/restoring.ts'
 import { MemoryDisk } from '../testing/disk.ts'
 import type { SimulatedBucket } from '../testing/object-store.ts'
 import { NodesRun } from './run.ts'
+import { finisherOf } from './testing/finish.ts'
 
 async function clusterAt(level: number) {
   const run = new NodesRun(3, { storeShare: 1, isUnhurried: true })
   await run.begin(true)
   const bucket = run.bucket as SimulatedBucket
-  const finish = async <T>(work: Promise<T>) => {
-    const settled = await run.complete(Promise.allSettled([work]), 60_000)
-    assert.deepEqual(run.anomalies, [])
-    assert.notEqual(settled, null, 'it ends')
-    return work
-  }
+  const finish = finisherOf(run)
   const follower = () => run.engines.find(({ node }) => !node.isLeader) as Engine
   await finish(follower().node.propose({ do: 'setFeatureLevel', level }))
   await run.pass(2000)

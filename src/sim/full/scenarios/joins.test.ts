@@ -3,6 +3,7 @@ import { test } from 'node:test'
 import type { NodeId } from '../../../base/ids.ts'
 import { Joiner } from '../joiner.ts'
 import { NodesRun } from '../run.ts'
+import { finisherOf } from '../testing/finish.ts'
 import { runUntil } from '../testing/seeds.ts'
 import { joinScenarios } from './joins.ts'
 import { allServe } from './losses.ts'
@@ -27,18 +28,22 @@ test('the id of a running node is refused, and that changes nothing', async () =
 })
 
 test('a node with a new disk serves no client before it knows the topics and ACLs', async () => {
+  const resource = { resourceType: 2, patternType: 3, resourceName: 't' }
+  const acl = { ...resource, principal: 'User:ann', host: '*', operation: 3, permission: 3 }
   for (const nodeId of [1, 2, 3]) {
     const run = new NodesRun(nodeId, { isUnhurried: true })
     await run.begin(true)
-    await run.complete(
-      run.engines[0]!.createTopic({ name: 't', partitions: 1, replicationFactor: 3, configs: new Map() }),
-      10_000,
-    )
+    const finish = finisherOf(run)
+    await finish(run.engines[0]!.createTopic({ name: 't', partitions: 1, replicationFactor: 3, configs: new Map() }))
+    const granted = await finish(run.engines[0]!.security.change({ do: 'changeAcls', removals: [], additions: [acl] }))
+    assert.equal(granted.error, 'NONE')
     run.kill(nodeId)
     await run.format(nodeId, 'joins')
     run.start(nodeId)
     await allServe(run)
-    const knowing = run.engines.filter(engine => engine.topicByName('t') !== undefined)
+    const knowing = run.engines.filter(
+      engine => engine.topicByName('t') !== undefined && engine.security.state.acls.size === 1,
+    )
     assert.deepEqual([nodeId, knowing.length, run.anomalies], [nodeId, 3, []])
     run.end()
   }
