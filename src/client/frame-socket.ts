@@ -63,6 +63,10 @@ export class FrameSocket {
     return this.isOpen && this.#inFlight.size < framesInFlightMax
   }
 
+  get isHalfFree(): boolean {
+    return this.#inFlight.size < framesInFlightMax / 2 && this.isOpen
+  }
+
   /** Needs `hasCapacity`. Rejects with `OVERLOADED` or `TIMED_OUT`. */
   send({ path, body, timeoutMs, signal }: JsonRequest): Promise<JsonResponse> {
     return new Promise((resolve, reject) => {

@@ -75,6 +75,11 @@ export class HttpClient {
     return this.#nodes.length > 1
   }
 
+  /** Whether requests travel in order on one connection, which has room for some that take their time. */
+  get hasSpareFrames(): boolean {
+    return this.#nodes[this.#current]?.upgrader?.frames?.isHalfFree === true
+  }
+
   /**
    * Resolves only with a response of tidelog. Rejects with `OVERLOADED` or `TIMED_OUT` if the node gives none. The next
    * request then goes to another node, over a new connection. `report` hears of a URL that is wrong or silent.

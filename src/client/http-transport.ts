@@ -65,6 +65,8 @@ export class HttpTransport implements Transport {
   #listBytesMax = 999_999
   /** Until this monotonic time, requests have no name, because a node of an earlier release has refused one. */
   #unnamedUntilMs = 0
+  /** The same for `mayWait`. */
+  #unsharedUntilMs = 0
   #hasTestClock = false
 
   constructor(client: HttpClient, timeoutMs: number, report: (error: unknown) => void) {
@@ -128,9 +130,10 @@ export class HttpTransport implements Transport {
     queue: QueueName,
     acknowledgements: readonly Acknowledgement[],
     failOverMs: number,
+    mayWait = false,
   ): Promise<AcknowledgeResult[]> {
     const { length } = acknowledgements
-    const body = { topic: queue.topic, acknowledgements }
+    const body = { topic: queue.topic, acknowledgements, mayWait: mayWait || undefined }
     const timeoutMs = this.#client.canFailOver ? Math.min(failOverMs, this.#timeoutMs) : this.#timeoutMs
     const response = await this.#postList(groupPath(queue.group, 'acknowledge'), body, length, { timeoutMs })
     if (response === null) {
@@ -141,6 +144,10 @@ export class HttpTransport implements Transport {
     const { results } = response.body as { results?: readonly (Problem & Partial<NotStored>)[] }
     if (results?.length === length) return results.map(resultOf)
     // A node of an earlier release refuses the whole request if it does not know a part of it, and changes nothing.
+    if (mayWait && unknownFieldIn(response) === 'mayWait') {
+      this.#unsharedUntilMs = nodeClock.monotonicMs() + unnamedMs
+      return this.acknowledge(queue, acknowledgements, failOverMs)
+    }
     const older = acknowledgements.map(acknowledgements.some(hasExtra) ? withoutExtra : inOlderForm)
     if (response.status !== 400 || older.every((one, at) => one === acknowledgements[at])) throw errorOf(response)
     return (await this.acknowledge(queue, older, failOverMs)).map((result, at) =>
@@ -148,6 +155,10 @@ export class HttpTransport implements Transport {
         ? { lockMs: result, notStored: errorOf(response).message }
         : result,
     )
+  }
+
+  canShareSyncs(): boolean {
+    return this.#client.hasSpareFrames && nodeClock.monotonicMs() >= this.#unsharedUntilMs
   }
 
   async giveBack({ topic, group }: QueueName, receipts: readonly string[]): Promise<void> {

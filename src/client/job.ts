@@ -208,6 +208,15 @@ export class LockedJob<T> implements Job<T> {
     return this.#finish('release', failure ?? { error: refusal }).then(() => Promise.reject(refusal))
   }
 
+  /**
+   * Replaces `settle` after a handler that has returned: accepts the job, and lets the broker wait for further
+   * acknowledgements before it confirms. Returns null, and does nothing, if that is not possible.
+   */
+  acceptWithOthers(): Promise<void> | null {
+    const mayWait = this.#outcome === null && this.#refusal === null && this.#locks.mayShareSync(this.#lock)
+    return mayWait ? this.#finish('accept', null, undefined, true) : null
+  }
+
   /** Called by the worker when it stops waiting for the handler. The handler can then no longer acknowledge the job. */
   abandon(delayMs?: number): Promise<void> {
     this.#isAbandoned = this.#outcome === null
@@ -245,7 +254,7 @@ export class LockedJob<T> implements Job<T> {
     return this.#finish(type, failure, delayMs)
   }
 
-  #finish(type: Acknowledgement['type'], failure: Failure | null, delayMs?: number): Promise<void> {
+  #finish(type: Acknowledgement['type'], failure: Failure | null, delayMs?: number, mayWait = false): Promise<void> {
     let acknowledgement: Acknowledgement = { receipt: this.#lock.delivery.receipt, type }
     if (delayMs !== undefined) acknowledgement = { ...acknowledgement, delayMs }
     if (failure !== null) acknowledgement = { ...acknowledgement, error: errorText(failure.error) }
@@ -261,7 +270,7 @@ export class LockedJob<T> implements Job<T> {
         )
     }
     const onError = (delayMs ?? 0) > 0 ? (error: unknown) => this.#delayFailed(error) : null
-    const confirmed = this.#locks.finish(this.#lock, acknowledgement).then(onConfirmed, onError)
+    const confirmed = this.#locks.finish(this.#lock, acknowledgement, mayWait).then(onConfirmed, onError)
     // Avoid an unhandled rejection if the handler does not await this promise. The worker awaits it and reports a
     // failure.
     if (this.#lock.isRenewed) confirmed.catch(nothing)

@@ -127,12 +127,17 @@ export class JobLockTracker {
     this.#watch(lock)
   }
 
+  /** Whether the acceptance of this job may wait at the broker. With results, another program may be waiting for it. */
+  mayShareSync({ delivery }: JobLock): boolean {
+    return delivery.keepsResults !== true && !delivery.isSuspect && this.#deps.transport.canShareSyncs?.() === true
+  }
+
   /**
    * Accepts, releases or rejects a job. The acknowledgement is sent even if the lock seems to have expired, because
    * only the broker can decide that.
    */
-  finish(lock: JobLock, acknowledgement: Acknowledgement): Promise<number | NotStored> {
-    const sent = this.#acknowledgements.send(acknowledgement, lock.lockMs)
+  finish(lock: JobLock, acknowledgement: Acknowledgement, mayWait = false): Promise<number | NotStored> {
+    const sent = this.#acknowledgements.send(acknowledgement, lock.lockMs, mayWait)
     // It may wait for seconds behind a request whose results cannot be stored. That must not make this job run again.
     lock.isFinishing = lock.isRenewed && lock.delivery.keepsResults === true
     const letGo = () => {

@@ -31,7 +31,13 @@ export interface Transport {
     queue: QueueName,
     acknowledgements: readonly Acknowledgement[],
     failOverMs: number,
+    mayWait?: boolean,
   ): Promise<readonly AcknowledgeResult[]>
+  /**
+   * Whether acknowledgements may wait at the broker now. They must reach it before a later `take` does, and it must
+   * outlive this process, so that a job which crashes its worker takes none of them along.
+   */
+  canShareSyncs?(): boolean
   /** Frees jobs at no cost of an attempt. A node that cannot do that leaves them locked. */
   giveBack(queue: QueueName, receipts: readonly string[]): Promise<void>
   schedule(topic: string, name: string, timing: SentTiming, job: ScheduledRecord): Promise<Scheduled>

@@ -39,6 +39,10 @@ export class Upgrader {
     this.#clock = clock
   }
 
+  get frames(): FrameSocket | null {
+    return this.#accepted?.frames ?? null
+  }
+
   /** Returns the connection for a request, or null if it goes over HTTP. */
   socketFor(request: JsonRequest, authorization: string | undefined): FrameSocket | null {
     const accepted = this.#accepted

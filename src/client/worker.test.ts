@@ -1,7 +1,10 @@
 import assert from 'node:assert/strict'
 import { afterEach, describe, it } from 'node:test'
 import { errorText } from './error-text.ts'
-import { delivery, heldJobs, lockMs, lost, place, scripted, stopWorkers } from './testing/scripted.ts'
+import type { Job } from './job.ts'
+import { delivery, down, heldJobs, lockMs, lost, place, scripted, stopWorkers } from './testing/scripted.ts'
+import type { Delivery } from './transport.ts'
+import type { WorkOptions } from './worker.ts'
 
 afterEach(stopWorkers)
 
@@ -55,6 +58,89 @@ describe('a lock that may have ended', () => {
     poll.resolve([delivery(0), delivery(1)])
     ;(await next(acknowledgements)).resolve([lost, lockMs])
     assert.deepEqual([(await taking).map(job => job.offset), await confirm()], [[1], ['giveBack r0']])
+  })
+})
+
+describe('shared syncs', () => {
+  /** Delivers jobs while the worker asks for them, and confirms none. */
+  async function runAhead(
+    options: WorkOptions<unknown> = {},
+    { handler = (_: Job<unknown>): unknown => null, more = {} as Partial<Delivery>, canShare = true } = {},
+  ) {
+    const script = await scripted({}, () => canShare)
+    const worker = script.work(handler, options)
+    let delivered = 0
+    const deliverAll = async () => {
+      for (await script.pass(); script.takes.length > 0; await script.pass()) {
+        const { request, resolve } = await script.next(script.takes)
+        resolve(Array.from({ length: request.max }, () => ({ ...delivery(delivered++), ...more })))
+      }
+      return delivered
+    }
+    return { ...script, worker, deliverAll, delivered: await deliverAll() }
+  }
+
+  it('send each acceptance at once, and let the worker run on with 16 unconfirmed', async () => {
+    const { delivered, sharing, acknowledgements, deliverAll } = await runAhead()
+    // The last one ends the broker's wait.
+    assert.deepEqual([delivered, sharing.length, acknowledgements.length], [16, 15, 1])
+    for (const { resolve } of sharing.splice(0, 8)) resolve([0])
+    assert.equal(await deliverAll(), 24)
+  })
+
+  it('leave at most 16 jobs unconfirmed with several slots, or twice the slots', async () => {
+    for (const concurrency of [3, 7, 8, 20]) {
+      const { delivered, sharing } = await runAhead({ concurrency })
+      assert.deepEqual([delivered, sharing.length > 0], [Math.max(16, 2 * concurrency), concurrency < 8])
+    }
+  })
+
+  const failing = () => Promise.reject(new Error('failed'))
+  const without: Record<string, readonly [jobs: number, ...Parameters<typeof runAhead>]> = {
+    'the option': [2, { sharedSyncs: false }],
+    'a hook that awaits the confirmation': [2, { onCompleted() {} }],
+    'a handler that acknowledges': [2, {}, { handler: job => void job.accept() }],
+    'a failed job': [2, {}, { handler: failing }],
+    'a queue with results': [2, {}, { more: { keepsResults: true } }],
+    'a suspect': [1, {}, { more: { isSuspect: true } }],
+    'a connection that does not keep the order': [2, {}, { canShare: false }],
+  }
+  for (const [name, [jobs, ...given]] of Object.entries(without)) {
+    it(`are off for ${name}`, async () => {
+      const { delivered, sharing } = await runAhead(...given)
+      assert.deepEqual([delivered, sharing.length], [jobs, 0])
+    })
+  }
+
+  it('are off for a stopping worker, which waits for the earlier confirmations', async () => {
+    const { work, takes, sharing, next, pass, confirm } = await scripted({}, () => true)
+    const { running, handler } = heldJobs()
+    const worker = work(handler)
+    ;(await next(takes)).resolve([delivery(0)])
+    await pass()
+    running.get(0)?.end()
+    ;(await next(takes)).resolve([delivery(1)])
+    await pass()
+    let isStopped = false
+    const stopping = worker.stop().then(() => (isStopped = true))
+    running.get(1)?.end()
+    assert.deepEqual(await confirm(), ['accept r1'])
+    const first = await next(sharing)
+    assert.equal(isStopped, false)
+    first.resolve([0])
+    await stopping
+  })
+
+  it('repeat failed acknowledgements in one request, and give up in time', async () => {
+    const { sharing, acknowledgements, errors, pass, confirm } = await runAhead()
+    for (const { reject } of sharing.splice(0, 14)) reject(down)
+    assert.deepEqual(await confirm(), ['accept r15'])
+    assert.deepEqual([(await confirm()).length, acknowledgements.length, errors], [14, 0, []])
+    await pass(31_000)
+    assert.deepEqual(
+      errors.map(error => (error as { code: string }).code),
+      ['TIMED_OUT'],
+    )
   })
 })
 

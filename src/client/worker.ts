@@ -6,7 +6,8 @@
 import { isClosed, TidelogError } from '../base/errors.ts'
 import type { Clock, Timer } from '../io/clock.ts'
 import { keepAlive, nextIteration, setImmediate } from '../platform/real-time.ts'
-import { checkOptions, durationMs, usageError, wholeNumber } from './arguments.ts'
+import { sharingJobsMax } from '../wire/queue-frames.ts'
+import { checkOptions, durationMs, flag, usageError, wholeNumber } from './arguments.ts'
 import type { Failure, Job, JobEnd, LockedJob } from './job.ts'
 import { takeMax } from './job-fetcher.ts'
 import type { JobLock, JobLockTracker } from './locks.ts'
@@ -24,6 +25,11 @@ export interface WorkOptions<T> {
   readonly concurrency?: number
   /** Aborts the `signal` of a job that runs longer than this, and counts a failed attempt. No limit by default. */
   readonly timeoutMs?: number
+  /**
+   * True by default: the worker runs on while up to 16 finished jobs wait for one sync, so a broker's crash or a broken
+   * connection may repeat them. With false, at most twice `concurrency` are unconfirmed.
+   */
+  readonly sharedSyncs?: boolean
   /** Stops the worker, and aborts the `signal` of each running job. */
   readonly signal?: AbortSignal
   /** Replaces the queue's `onError`. */
@@ -83,14 +89,17 @@ export class RunningWorker<T> implements Worker {
   readonly #stopping = new AbortController()
   readonly #cutOff = Promise.withResolvers<void>()
   readonly #running = new Set<LockedJob<T>>()
+  readonly #sharesSyncs: boolean
   #unconfirmed = 0
+  /** Those of the unconfirmed acknowledgements that may wait at the broker. */
+  #sharing = 0
   #stops = 0
   #abortReason: { readonly reason: unknown } | null = null
   #wake: (() => void) | null = null
 
   constructor(source: JobSource<T>, handler: Handler<T>, options: WorkOptions<T>) {
     if (typeof handler !== 'function') throw usageError('work() needs a function that handles a job.')
-    checkOptions(options, ['concurrency', 'timeoutMs', 'signal', 'onError', ...hookNames], 'work()')
+    checkOptions(options, ['concurrency', 'timeoutMs', 'sharedSyncs', 'signal', 'onError', ...hookNames], 'work()')
     for (const name of hookNames) {
       if (typeof (options[name] ?? handler) !== 'function') throw usageError(`${name} must be a function.`)
     }
@@ -102,6 +111,8 @@ export class RunningWorker<T> implements Worker {
     this.onError = onError
     this.#onCompleted = options.onCompleted
     this.#onDead = options.onDead
+    // A crash of the worker would lose the hooks of all its unconfirmed jobs.
+    this.#sharesSyncs = flag('sharedSyncs', options.sharedSyncs ?? true) && options.onCompleted === undefined
     const running = Promise.race([runInTrace(undefined, () => this.#run(signal)), this.#cutOff.promise]).finally(
       keepAlive(),
     )
@@ -172,10 +183,19 @@ export class RunningWorker<T> implements Worker {
   /**
    * How many more jobs may start. If more than `concurrency` acknowledgements await the broker's confirmation, the
    * excess occupies slots. So while acknowledgements stall, the worker does not keep running jobs that would be
-   * delivered again.
+   * delivered again. Those that share a sync have more room, because the broker has them if this process crashes.
    */
   #freeSlots(): number {
-    return this.#concurrency - this.#running.size - Math.max(this.#unconfirmed - this.#concurrency, 0)
+    const usual = 2 * this.#concurrency
+    const jobsMax = Math.max(usual, Math.min(usual + this.#sharing, sharingJobsMax))
+    return Math.min(this.#concurrency, jobsMax - this.#unconfirmed) - this.#running.size
+  }
+
+  /** Only while the worker can run further jobs meanwhile. With many slots, its jobs share syncs anyway. */
+  #mayShareSync(): boolean {
+    const hasRoom =
+      2 * this.#concurrency < sharingJobsMax && this.#unconfirmed + this.#running.size + 1 < sharingJobsMax
+    return this.#sharesSyncs && hasRoom && !this.#stopping.signal.aborted
   }
 
   #isBusy(): boolean {
@@ -277,7 +297,10 @@ export class RunningWorker<T> implements Worker {
       fail(error)
     }
     timer?.cancel()
-    if (this.#running.delete(job)) await this.#confirm(job.settle(failure), job, failure?.error)
+    if (!this.#running.delete(job)) return
+    const shared = failure === null && this.#mayShareSync() ? job.acceptWithOthers() : null
+    if (shared !== null) this.#sharing++
+    await this.#confirm(shared?.finally(() => this.#sharing--) ?? job.settle(failure), job, failure?.error)
   }
 
   /** Frees the job and its slot. Nothing can end the handler itself, which may still be running. */

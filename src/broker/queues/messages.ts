@@ -136,6 +136,8 @@ export const acknowledgeApi = nodeApi(
         error: tagged(0, 0, nullableString, null),
       }),
     ),
+    /** Whether the leader may hold them for a moment, so that they share a sync with later ones. */
+    mayWait: tagged(0, 0, bool, false),
   },
   { ...outcome, lockMs: int32, errorCodes: array(int16) },
 )

@@ -203,7 +203,9 @@ export class QueueSubsystem implements Subsystem {
     if (topic === undefined) return
     const all = records.map(record => withAction(record, 'giveBack'))
     for (const receipts of byLeader(topic, all, ({ partition }) => partition, itemsMax))
-      this.service.leaders.acknowledge({ groupId, topicId, receipts }).catch(error => this.#report(error))
+      this.service.leaders
+        .acknowledge({ groupId, topicId, receipts, mayWait: false })
+        .catch(error => this.#report(error))
   }
 
   /** Reports an exception, and returns the failure to give to the caller. */

@@ -153,6 +153,8 @@ export class QueueDriver implements ChangeSource {
   /** When the turn of the watch that was notified last ends, unless records are locked before. */
   #turnEndMs = never
   #isHandingOver = false
+  /** The version that is not written yet because all who wait for it have agreed to that. */
+  #heldVersion = never
   /** The total of expired records in the last change. */
   #expired: number
   readonly #skippedBefore: number
@@ -317,17 +319,39 @@ export class QueueDriver implements ChangeSource {
     return count
   }
 
-  /** Applies the acknowledgements atomically. Call `durable` to wait until they are stored. */
-  acknowledge(holder: Holder, acknowledgements: readonly Acknowledgement[]): KafkaErrorName {
+  /**
+   * Applies the acknowledgements atomically. Call `durable` to wait until they are stored. With `mayWait`, their write
+   * may wait a moment for more of them.
+   */
+  acknowledge(holder: Holder, acknowledgements: readonly Acknowledgement[], mayWait = false): KafkaErrorName {
+    const { version } = this.core
     const { outcome } = this.core.acknowledge(holder, acknowledgements)
+    // A version that has other changes already may have a caller who is in a hurry.
+    if (mayWait && outcome === 'ok' && (version < this.core.version || version === this.#heldVersion)) this.#hold()
     for (const { type, from, to } of outcome === 'ok' ? acknowledgements : [])
       if (type !== 'gap' && type !== 'giveBack') this.activity.acknowledgements[type] += to - from
     return outcome === 'ok' ? 'NONE' : outcome === 'invalid' ? 'INVALID_REQUEST' : 'INVALID_RECORD_STATE'
   }
 
-  /** Resolves when all changes so far are durable, or with NOT_LEADER_OR_FOLLOWER if the queue has another owner. */
-  durable(): Promise<KafkaErrorName> {
+  /** Without further jobs there is nothing to wait for, and a key's next job waits for the write. */
+  #hold(): void {
+    const isUseful = this.hasRecords && this.#config.order !== 'key' && !this.#isHandingOver
+    this.#heldVersion = isUseful ? this.core.version : never
+    if (isUseful) this.#host.rounds.hold(this.groupId, this)
+  }
+
+  endHold(): void {
+    this.#heldVersion = never
+    this.settle()
+  }
+
+  /**
+   * Resolves when all changes so far are durable, or with NOT_LEADER_OR_FOLLOWER if the queue has another owner. Changes
+   * that are held are written now, unless the caller may wait.
+   */
+  durable(mayWait = false): Promise<KafkaErrorName> {
     const { version, durableVersion } = this.core
+    if (!mayWait) this.#heldVersion = never
     this.settle()
     if (durableVersion >= version) return Promise.resolve('NONE')
     if (this.#isRefused) return Promise.resolve('NOT_LEADER_OR_FOLLOWER')
@@ -371,7 +395,8 @@ export class QueueDriver implements ChangeSource {
   settle(): void {
     const { core } = this
     const { rounds, memory, clock } = this.#host
-    if (core.hasChange && !this.#isRefused) rounds.add(this.groupId, this)
+    const isHeld = this.#heldVersion === core.durableVersion + 1
+    if (core.hasChange && !isHeld && !this.#isRefused) rounds.add(this.groupId, this)
     if (this.#isRetired) return
     const bytes = core.memoryBytes + this.retried.memoryBytes + ownBytes
     memory.bytes += bytes - this.#bytes
@@ -405,7 +430,7 @@ export class QueueDriver implements ChangeSource {
     this.#isHandingOver = !this.#isRefused && this.#host.storage.features.isSupported(jobControls)
     this.core.uncountLocks()
     if (this.#handover() !== null) this.core.touch()
-    this.settle()
+    this.endHold()
   }
 
   #handover(): Handover | null {

@@ -118,6 +118,7 @@ export class GatewayQueueDelivery {
     groupId,
     topicId,
     receipts,
+    mayWait,
   }: Request<typeof acknowledgeApi>): Promise<Response<typeof acknowledgeApi>> {
     const { allowsRenewal, lockDurationMs } = this.#queues.configOf(groupId)
     const used = new Map<number, QueueDriver | KafkaErrorName>()
@@ -151,24 +152,31 @@ export class GatewayQueueDelivery {
       const type = receiptActions[receipt.action]
       if (type === undefined || (type === 'renew' && !allowsRenewal)) return 'INVALID_REQUEST'
       if (typeof queue === 'string') return queue
-      const error = unkept.get(receipt) ?? this.#apply(queue, type, receipt)
+      const error = unkept.get(receipt) ?? this.#apply(queue, type, receipt, mayWait)
       if (error !== 'NONE' || type === 'renew' || type === 'giveBack') return error
       changed.add(queue)
       return queue
     })
     for (const queue of used.values()) if (typeof queue !== 'string') queue.settle()
-    const stored = new Map(await Promise.all([...changed].map(async queue => [queue, await queue.durable()] as const)))
+    const stored = new Map(
+      await Promise.all([...changed].map(async queue => [queue, await queue.durable(mayWait)] as const)),
+    )
     const errorCodes = outcomes.map(
       outcome => kafkaErrors[typeof outcome === 'string' ? outcome : (stored.get(outcome) as KafkaErrorName)],
     )
     return { ...ok, lockMs: lockDurationMs, errorCodes }
   }
 
-  #apply(queue: QueueDriver, type: (typeof receiptActions)[number], receipt: Acknowledging): KafkaErrorName {
+  #apply(
+    queue: QueueDriver,
+    type: (typeof receiptActions)[number],
+    receipt: Acknowledging,
+    mayWait: boolean,
+  ): KafkaErrorName {
     const { offset, ownerEpoch, lockId, delayMs, error: text } = receipt
     const holder = { lockId, formerOwner: ownerEpoch === queue.ownerEpoch ? undefined : ownerEpoch }
     const one = { from: offset, to: offset + 1, type }
-    const error = queue.acknowledge(holder, [type === 'release' && delayMs >= 0 ? { ...one, delayMs } : one])
+    const error = queue.acknowledge(holder, [type === 'release' && delayMs >= 0 ? { ...one, delayMs } : one], mayWait)
     if (error !== 'NONE') return error
     if (text !== null) queue.errors.note({ offset, atMs: Math.floor(this.#clock.nowMs()), text })
     if (!queue.core.isUnfinished(offset)) queue.errors.forget(offset)

@@ -1,11 +1,12 @@
 /**
  * Stores the state changes of a group's queues at its coordinator. Each group has one numbered write request (a round)
  * in flight, which carries the changes of all its partitions. Acknowledgements that arrive meanwhile share the next
- * round.
+ * round. Those that may wait are held for a moment, so that one worker's jobs share a round too (decision 108).
  */
 import type { QueueStore, QueueWrite } from '../../coordinator/groups/share/queue-store.ts'
-import { type Clock, sleep } from '../../io/clock.ts'
+import { type Clock, sleep, type Timer } from '../../io/clock.ts'
 import { coordinatorMoved } from '../../wire/moved-errors.ts'
+import { sharingJobsMax } from '../../wire/queue-frames.ts'
 
 export interface ChangeSource {
   /** Returns the next change to store, or null. Its outcome is reported through `written`, `delayed` or `refused`. */
@@ -14,6 +15,8 @@ export interface ChangeSource {
   /** Called when the outcome is unknown and the change is about to be resent. Return false to abandon it. */
   delayed(): boolean
   refused(): void
+  /** The change that `hold` was called for is due. */
+  endHold(): void
 }
 
 export interface QueueStateBatcherDeps {
@@ -25,6 +28,9 @@ export interface QueueStateBatcherDeps {
 /** Size limit of one write request to the coordinator. Further changes wait for the next request. */
 const roundBytesMax = 512 << 10
 const retryMs = 50
+/** Half of what a worker leaves unconfirmed, so that it runs on while a round is in flight. */
+const heldMax = sharingJobsMax / 2
+const holdMsMax = 10
 
 export class QueueStateBatcher {
   readonly #deps: QueueStateBatcherDeps
@@ -33,6 +39,7 @@ export class QueueStateBatcher {
    * be sent.
    */
   readonly #changing = new Map<string, Set<ChangeSource>>()
+  readonly #held = new Map<string, { readonly queues: Set<ChangeSource>; readonly timer: Timer; count: number }>()
   readonly #running = new Set<Promise<void>>()
   #round = 0
   #isClosed = false
@@ -49,6 +56,30 @@ export class QueueStateBatcher {
       .catch(this.#deps.fail)
       .finally(() => this.#running.delete(running))
     this.#running.add(running)
+    this.#endHold(groupId)
+  }
+
+  /** Notes an acknowledgement that waits for others, until the group has enough of them or begins a round anyway. */
+  hold(groupId: string, queue: ChangeSource): void {
+    let held = this.#held.get(groupId)
+    if (held === undefined) {
+      held = { queues: new Set(), timer: this.#deps.clock.setTimer(holdMsMax, () => this.#endHold(groupId)), count: 0 }
+      this.#held.set(groupId, held)
+    }
+    held.queues.add(queue)
+    if (++held.count >= heldMax) this.#endHold(groupId)
+  }
+
+  #endHold(groupId: string): void {
+    const held = this.#held.get(groupId)
+    if (held === undefined) return
+    this.#held.delete(groupId)
+    held.timer.cancel()
+    try {
+      for (const queue of held.queues) queue.endHold()
+    } catch (error) {
+      this.#deps.fail(error)
+    }
   }
 
   get isBusy(): boolean {
@@ -58,6 +89,7 @@ export class QueueStateBatcher {
   /** Stops retrying failed writes. */
   close(): void {
     this.#isClosed = true
+    for (const groupId of this.#held.keys()) this.#endHold(groupId)
   }
 
   /** Resolves when no group has changes left. */

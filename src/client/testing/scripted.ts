@@ -28,7 +28,7 @@ const cleanups: (() => Promise<unknown>)[] = []
 export const stopWorkers = () => Promise.all(cleanups.splice(0).map(cleanup => cleanup()))
 
 /** A queue whose requests the test answers one by one, on a clock that the test moves. */
-export async function scripted(options: QueueOptions<unknown> = {}) {
+export async function scripted(options: QueueOptions<unknown> = {}, canShareSyncs = () => false) {
   const clock = new ManualClock()
   // While the event loop is blocked, time passes and no timer fires.
   let blockedMs = 0
@@ -49,6 +49,8 @@ export async function scripted(options: QueueOptions<unknown> = {}) {
   const names: Once[] = []
   const takes: Asked<{ max: number; waitMs: number; signal: AbortSignal }, readonly Delivery[]>[] = []
   const acknowledgements: Asked<readonly Acknowledgement[], readonly AcknowledgeResult[]>[] = []
+  /** The requests that may wait at the broker. */
+  const sharing: typeof acknowledgements = []
   const ask = <Request, Response>(list: Asked<Request, Response>[], request: Request) => {
     const asked = { request, ...Promise.withResolvers<Response>() }
     list.push(asked)
@@ -62,7 +64,8 @@ export async function scripted(options: QueueOptions<unknown> = {}) {
       return ask(adds, records)
     },
     take: (_queue, max, waitMs, signal) => ask(takes, { max, waitMs, signal }),
-    acknowledge: (_queue, sent) => ask(acknowledgements, sent),
+    acknowledge: (_queue, sent, _failOverMs, mayWait) => ask(mayWait ? sharing : acknowledgements, sent),
+    canShareSyncs,
     giveBack: async (queue, receipts) =>
       void (await transport.acknowledge(
         queue,
@@ -101,7 +104,22 @@ export async function scripted(options: QueueOptions<unknown> = {}) {
     cleanups.push(() => Promise.all([worker.stop({ timeoutMs: 0 }), pass(1_000)]))
     return worker
   }
-  return { queue, work, adds, names, takes, acknowledgements, errors, clock, block, suspend, pass, next, confirm }
+  return {
+    queue,
+    work,
+    adds,
+    names,
+    takes,
+    acknowledgements,
+    sharing,
+    errors,
+    clock,
+    block,
+    suspend,
+    pass,
+    next,
+    confirm,
+  }
 }
 
 export function delivery(offset: number, value = String(offset)): Delivery {

@@ -190,14 +190,15 @@ export class QueueService {
 
   /**
    * Resolves when all acknowledgements are durable, with one result for each, in order. Needs READ on the group and on
-   * the topic.
+   * the topic. With `mayWait`, they take effect at once, but their write may wait a moment for others.
    */
   acknowledge(
     groupId: string,
     topic: string,
     acknowledgements: readonly Acknowledgement[],
+    mayWait = false,
   ): Promise<Done<{ readonly results: readonly Done<Acknowledged>[] }>> {
-    return this.#acknowledge(groupId, topic, acknowledgements).catch(this.#deps.failed)
+    return this.#acknowledge(groupId, topic, acknowledgements, mayWait).catch(this.#deps.failed)
   }
 
   /**
@@ -443,7 +444,7 @@ export class QueueService {
     return { error: 'NONE', records, giveBack }
   }
 
-  async #acknowledge(groupId: string, name: string, acknowledgements: readonly Acknowledgement[]) {
+  async #acknowledge(groupId: string, name: string, acknowledgements: readonly Acknowledgement[], mayWait: boolean) {
     const found = await this.#readable(groupId, name)
     if (found.error !== 'NONE') return found
     const { topic } = found
@@ -474,7 +475,7 @@ export class QueueService {
         for (const { place } of receipts) results[place] = reported
         return
       }
-      const response = await this.#deps.leaders.acknowledge({ groupId, topicId: topic.id, receipts })
+      const response = await this.#deps.leaders.acknowledge({ groupId, topicId: topic.id, receipts, mayWait })
       for (const [i, { place, action }] of receipts.entries()) {
         const error = kafkaErrorName(response?.errorCodes[i] ?? -1)
         const lockMs = receiptActions[action] === 'renew' ? (response?.lockMs ?? 0) : 0

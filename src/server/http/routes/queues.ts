@@ -175,20 +175,25 @@ const operations: Record<Key, Operation> = {
     id: 'acknowledge',
     summary: 'Accept, release, reject, renew or give back taken records',
     description: needsRead,
-    body: object({
-      topic: string(),
-      acknowledgements: array(
-        object(
-          { receipt: string(), type: oneOf(receiptActions) },
-          {
-            delayMs: optionalCount,
-            error: nullable(string('Why the job failed. It is cut to 2,048 bytes.')),
-            result: nullable(string('With accept. At most 16,384 bytes.')),
-            progress: nullable(string('With renew. At most 1,024 bytes.')),
-          },
+    body: object(
+      {
+        topic: string(),
+        acknowledgements: array(
+          object(
+            { receipt: string(), type: oneOf(receiptActions) },
+            {
+              delayMs: optionalCount,
+              error: nullable(string('Why the job failed. It is cut to 2,048 bytes.')),
+              result: nullable(string('With accept. At most 16,384 bytes.')),
+              progress: nullable(string('With renew. At most 1,024 bytes.')),
+            },
+          ),
         ),
-      ),
-    }),
+      },
+      {
+        mayWait: boolean('Lets the broker wait up to 10 ms for further acknowledgements, to store them with one sync.'),
+      },
+    ),
     response: object({ results }),
     refusalFields: { results },
   },

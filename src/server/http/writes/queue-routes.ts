@@ -205,9 +205,14 @@ async function clear({ gateway, name, body }: WriteCall): Promise<Reply> {
 }
 
 async function acknowledge({ gateway, name, body }: WriteCall): Promise<Reply> {
-  const { topic, acknowledgements } = objectIn(body, 'the body', ['topic', 'acknowledgements'])
+  const {
+    topic,
+    acknowledgements,
+    mayWait = false,
+  } = objectIn(body, 'the body', ['topic', 'acknowledgements', 'mayWait'])
+  if (typeof mayWait !== 'boolean') throw wrongField('mayWait', 'must be true or false')
   const asked = listIn(acknowledgements, 'acknowledgements', recordsMax).map(acknowledgementIn)
-  const done = await queuesOf(gateway).acknowledge(name, textIn(topic, 'topic'), asked)
+  const done = await queuesOf(gateway).acknowledge(name, textIn(topic, 'topic'), asked, mayWait)
   if (done.error !== 'NONE') return refusedReply(done)
   const results = done.results.map(result => {
     if (result.error !== 'NONE') return problemOf(result)

@@ -33,6 +33,17 @@ export const queueMutants = [
     "if (durableVersion >= version) return Promise.resolve('NONE')",
     "return Promise.resolve('NONE')",
   ]),
+  planted('a leader confirms an acknowledgement that waits for a shared sync', 'queues-shared-syncs', cameAgain, [
+    'src/broker/queues/queue-driver.ts',
+    'if (durableVersion >= version) return',
+    'if (durableVersion >= version || this.#heldVersion === version) return',
+  ]),
+  planted(
+    'a worker runs far ahead of its confirmations',
+    'queues-shared-syncs',
+    ['too many finished jobs came again'],
+    ['src/wire/queue-frames.ts', 'sharingJobsMax = 16', 'sharingJobsMax = 64'],
+  ),
   planted("a coordinator confirms a former owner's write", 'queues-faults', cameAgain, [
     stored,
     "if (slot?.durable?.ownerEpoch !== ownerEpoch) return 'FENCED_STATE_EPOCH'",

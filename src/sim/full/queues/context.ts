@@ -22,6 +22,8 @@ export interface QueuePlan extends QueueRules {
   readonly hasTransactions: boolean
   /** Whether some jobs have a priority, or their own attempts and backoff. */
   readonly hasJobOptions?: boolean
+  /** The number of workers that share syncs. They replace the others. */
+  readonly sharingWorkers?: number
 }
 
 export function drawQueuePlan(prng: Prng): QueuePlan {

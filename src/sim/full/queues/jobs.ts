@@ -12,7 +12,7 @@ import { groupId, jobsTopic, lettersTopic, QueueContext, type QueuePlan } from '
 import { type Action, createJobsTopic, retryLetters, retryUntilConfirmed } from './operator.ts'
 import { type Letter, nameOf, type Stored } from './oracle.ts'
 import { addJobs, addJobsInTransactions } from './producers.ts'
-import { consumeShare, work } from './workers.ts'
+import { consumeShare, work, workWithSharedSyncs } from './workers.ts'
 
 /** Longer than the 30 s for which a failed retry may keep dead letters locked. */
 const drainLimitMs = 45_000
@@ -48,6 +48,8 @@ export class Jobs implements Feature {
       this.#adding++
       run.spawn(prng => client(ground, prng).finally(() => this.#adding--))
     }
+    for (let i = 0; i < (plan.sharingWorkers ?? 0); i++) run.spawn(prng => workWithSharedSyncs(ground, prng, `w${i}`))
+    if (plan.sharingWorkers !== undefined) return
     for (let i = 0; i < 3; i++) run.spawn(prng => work(ground, prng))
     run.spawn(prng => consumeShare(ground, prng, 'consumer'))
   }
@@ -64,6 +66,7 @@ export class Jobs implements Feature {
     if (left?.kind !== 'stuck queue')
       for (const { kind, text } of oracle.violations(this.#log, this.#letters)) run.broken(kind, text)
     if (left !== null) run.broken(left?.kind ?? 'stuck queue', left?.text ?? 'a request waits for ever')
+    ground.count('finished jobs repeated after shared syncs', oracle.lostAcceptances().flat().length)
     ground.count('dead letters', this.#letters.length)
     if (run.engines[0]?.topicByName(jobsTopic)?.partitions.some(one => one.logStartOffset > 0))
       ground.count('runs with deleted jobs')

@@ -35,6 +35,8 @@ export interface Delivery extends Stored {
    */
   heldUntilMs: number
   end: End | null
+  /** The worker, if it runs on while its acceptances wait for a shared sync. */
+  sharingWorker?: string
 }
 
 export interface End {
@@ -85,6 +87,8 @@ export interface Violation {
 
 /** Tolerance for wall-clock times, which are whole milliseconds. */
 const roundingMs = 2
+/** The manual's promise: so many finished jobs of a worker may come again after a crash. */
+const repeatedMax = 16
 
 export class QueueOracle {
   readonly jobs: Job[] = []
@@ -132,8 +136,18 @@ export class QueueOracle {
       if (!this.#mayBeRevived(diedMs(later), later.askedMs, former.lockedMs))
         yield violation('former owner delivers an accepted job', later, former)
     }
+    for (const lost of this.lostAcceptances())
+      if (lost.length > repeatedMax) yield violation('too many finished jobs came again', ...lost)
     if (this.#rules.isOrdered) yield* this.#checkKeys(log, diedMs)
     if (this.#rules.keepsPriorities) yield* this.#checkPriorities()
+  }
+
+  /** For each worker with shared syncs and each owner, the jobs that it had finished and a later owner delivered again. */
+  lostAcceptances(): Delivery[][] {
+    const lost = new Set<Delivery>()
+    for (const [former, later] of pairsOf(this.deliveries, nameOf))
+      if (former.sharingWorker !== undefined && former.ownerEpoch !== later.ownerEpoch) lost.add(former)
+    return [...Map.groupBy(lost, one => `${one.sharingWorker} ${one.partition} ${one.ownerEpoch}`).values()]
   }
 
   /** Before its first delivery, a job without a delay or an ordered key is ready, so no lower one may precede it. */

@@ -15,13 +15,17 @@ const gzip = { codec: 'gzip', compress: (records: Buffer) => gzipSync(records) }
 
 export async function addJobs(ground: QueueContext, prng: Prng): Promise<void> {
   while (!ground.isDraining) {
-    const { jobs, records } = drawJobs(ground, prng, 0)
-    const partition = prng.between(0, ground.plan.partitions)
-    const added = await ground.throughGateway('add', gateway => gateway.produce(jobsTopic, partition, records))
-    if (added?.error === 'NONE') for (const job of jobs) job.addedMs = ground.nowMs
-    if (added?.error === 'NONE') ground.count('jobs added', records.length)
+    await addBatch(ground, prng)
     await ground.run.sleep(300 * prng.float())
   }
+}
+
+export async function addBatch(ground: QueueContext, prng: Prng): Promise<void> {
+  const { jobs, records } = drawJobs(ground, prng, 0)
+  const partition = prng.between(0, ground.plan.partitions)
+  const added = await ground.throughGateway('add', gateway => gateway.produce(jobsTopic, partition, records))
+  if (added?.error === 'NONE') for (const job of jobs) job.addedMs = ground.nowMs
+  if (added?.error === 'NONE') ground.count('jobs added', records.length)
 }
 
 /** Adds jobs in transactions. Each is committed, aborted, or left open while the producer reinitializes. */

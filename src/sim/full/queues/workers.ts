@@ -3,9 +3,11 @@
 import { gunzipSync } from 'node:zlib'
 import type { Prng } from '../../../base/prng.ts'
 import { flattenRope, ropeOf } from '../../../base/rope.ts'
+import type { Acknowledgement } from '../../../broker/queues/api.ts'
 import { parseReceipt } from '../../../broker/queues/messages.ts'
 import { queuesOf } from '../../../services/queues/service.ts'
 import { apis } from '../../../wire/api-keys.ts'
+import { sharingJobsMax } from '../../../wire/queue-frames.ts'
 import { batchHeaderBytes, codecMask, readBatchHeader } from '../../../wire/record-batch.ts'
 import { type KafkaRecord, readRecords } from '../../../wire/records.ts'
 import { orNull } from '../kafka-client.ts'
@@ -22,35 +24,64 @@ type Lock = Omit<Delivery, 'heldUntilMs' | 'end'>
 export async function work(ground: QueueContext, prng: Prng): Promise<void> {
   while (!ground.isOver) {
     while (ground.isResting) await ground.run.sleep(againMs / 5)
-    const request = { groupId, topic: jobsTopic, recordsMax: prng.pick([1, 3, 10]), waitMs }
-    // Records deliveries at the node, so that those with a lost response count too.
-    const taken = await ground.throughGateway('take', async gateway => {
-      const askedMs = ground.nowMs
-      const outcome = await queuesOf(gateway).take(request)
-      if (outcome.error !== 'NONE') return null
-      return outcome.records.map(record => {
-        const { receipt, partition, deliveryCount: count } = record
-        const { ownerEpoch = null, lockId = null } = parseReceipt(receipt) ?? {}
-        const lock = { ...ground.stored(partition, record), askedMs, lockedMs: ground.nowMs, ownerEpoch, lockId, count }
-        return { receipt, delivery: deliver(ground, lock) }
-      })
-    })
-    if (taken === null) await ground.run.sleep(againMs)
-    const handling = (taken ?? []).map(({ receipt, delivery }) => handle(ground, prng, receipt, delivery))
+    const taken = await take(ground, prng.pick([1, 3, 10]))
+    const handling = taken.map(({ receipt, delivery }) => handle(ground, prng, receipt, delivery))
     await Promise.race([Promise.all(handling), ground.run.sleep(againMs)])
   }
+}
+
+/** Runs one quick job at a time, and runs on while its acceptances wait for a sync, as `tidelog/queue` does. */
+export async function workWithSharedSyncs(ground: QueueContext, prng: Prng, worker: string): Promise<void> {
+  const unconfirmed = new Set<Promise<unknown>>()
+  const accept = async (receipt: string, end: End) => {
+    for (; !ground.isOver; await ground.run.sleep(againMs)) {
+      const error = await acknowledge(ground, { receipt, type: 'accept' }, true)
+      if (error === 'NONE') end.confirmedMs = ground.nowMs
+      if (error === 'NONE' || error === 'INVALID_RECORD_STATE') return
+    }
+  }
+  while (!ground.isOver) {
+    while (unconfirmed.size >= sharingJobsMax) await Promise.race(unconfirmed)
+    for (const { receipt, delivery } of await take(ground, 1)) {
+      await ground.run.sleep(prng.float() / 2)
+      delivery.sharingWorker = worker
+      const accepting = accept(receipt, letGo(ground, delivery, 'accept')).then(() => unconfirmed.delete(accepting))
+      if (unconfirmed.add(accepting).size === sharingJobsMax) ground.count('workers that wait for a shared sync')
+    }
+  }
+}
+
+async function take(ground: QueueContext, recordsMax: number) {
+  // Records deliveries at the node, so that those with a lost response count too.
+  const taken = await ground.throughGateway('take', async gateway => {
+    const askedMs = ground.nowMs
+    const outcome = await queuesOf(gateway).take({ groupId, topic: jobsTopic, recordsMax, waitMs })
+    if (outcome.error !== 'NONE') return null
+    return outcome.records.map(record => {
+      const { receipt, partition, deliveryCount: count } = record
+      const { ownerEpoch = null, lockId = null } = parseReceipt(receipt) ?? {}
+      const lock = { ...ground.stored(partition, record), askedMs, lockedMs: ground.nowMs, ownerEpoch, lockId, count }
+      return { receipt, delivery: deliver(ground, lock) }
+    })
+  })
+  if (taken === null) await ground.run.sleep(againMs)
+  return taken ?? []
+}
+
+async function acknowledge(ground: QueueContext, acknowledgement: Acknowledgement, mayWait: boolean) {
+  const outcome = await ground.throughGateway(acknowledgement.type, gateway =>
+    queuesOf(gateway).acknowledge(groupId, jobsTopic, [acknowledgement], mayWait),
+  )
+  const error = outcome?.error === 'NONE' ? outcome.results[0]?.error : outcome?.error
+  ground.count(`${acknowledgement.type}: ${error ?? 'no response'}`)
+  return error
 }
 
 async function handle(ground: QueueContext, prng: Prng, receipt: string, delivery: Delivery): Promise<void> {
   const { lockMs } = ground.plan
   const send = async (type: End['type'] | 'renew', delayMs?: number) => {
     const acknowledgement = { receipt, type, ...(delayMs === undefined ? {} : { delayMs }) }
-    const outcome = await ground.throughGateway(type, gateway =>
-      queuesOf(gateway).acknowledge(groupId, jobsTopic, [acknowledgement]),
-    )
-    const error = outcome?.error === 'NONE' ? outcome.results[0]?.error : outcome?.error
-    ground.count(`${type}: ${error ?? 'no response'}`)
-    return error === 'NONE'
+    return (await acknowledge(ground, acknowledgement, delivery.job.serial % 2 === 0)) === 'NONE'
   }
   const manner = drawManner(ground, prng)
   if (manner === 'dies') return

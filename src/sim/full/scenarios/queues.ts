@@ -26,6 +26,7 @@ import {
   retryOneLetter,
 } from '../queues/operator.ts'
 import type { Delivery } from '../queues/oracle.ts'
+import { addBatch } from '../queues/producers.ts'
 import { restoreFromBackups } from '../restore.ts'
 import type { NodesRun, NodesScenario } from '../run.ts'
 import { drawTopicConfigs } from '../topics.ts'
@@ -60,6 +61,22 @@ export const queueScenarios: readonly NodesScenario[] = [
     run: tell({
       faults: [(run, ground) => hitLeader(run, ground, 'cut')],
       plan: () => ({ partitions: 1, isOrdered: false, locksMax: 2000, hasTransactions: false }),
+    }),
+  },
+  {
+    ...wishes,
+    name: 'queues-shared-syncs',
+    title: "quick workers run on while their acknowledgements wait for a sync, and the queue's leader loses power",
+    run: tell({
+      faults: [crashAmidBacklog, crashAmidBacklog, crashAmidBacklog, moveLeader],
+      plan: ({ prng }) => ({
+        sharingWorkers: prng.between(1, 3),
+        partitions: prng.between(1, 3),
+        isOrdered: false,
+        lockMs: 10_000,
+        locksMax: 2000,
+        hasTransactions: false,
+      }),
     }),
   },
   {
@@ -245,6 +262,20 @@ async function hitLeader(run: NodesRun, ground: QueueContext, how?: 'cut'): Prom
   ground.favorite = partitionOf(run, topic)?.partition.leader ?? null
   await hit(run, ground.favorite, how)
   ground.favorite = null
+}
+
+/** With slow disks, the workers are as far ahead of their confirmations as they may be. */
+async function crashAmidBacklog(run: NodesRun, ground: QueueContext): Promise<void> {
+  await run.complete(Promise.all(Array.from({ length: 60 }, () => addBatch(ground, run.prng))), 1000)
+  const slowness = run.prng.pick([1, 200])
+  for (const machine of run.machines.values()) machine.slowness = slowness
+  await run.pass(100 * run.prng.float())
+  const leader = partitionOf(run, jobsTopic)?.partition.leader ?? -1
+  if (run.machines.has(leader)) run.losePower(leader)
+  for (const machine of run.machines.values()) machine.slowness = 1
+  await run.pass(1000)
+  heal(run)
+  await run.pass(5000)
 }
 
 async function moveBehindBacklog(run: NodesRun, ground: QueueContext): Promise<void> {
