@@ -81,6 +81,8 @@ export interface TakeRequest {
    * delivery.
    */
   readonly signal?: AbortSignal
+  /** Replaces `signal`, and is called only if the take may have to wait. */
+  readonly beginWait?: () => AbortSignal
 }
 
 export interface Taken {

@@ -1,6 +1,7 @@
 /** Routes queue operations to partition leaders: by a direct call if this node leads, otherwise by a request. */
 import type { NodeId, TopicId } from '../../base/ids.ts'
-import type { RequestForwarder } from '../../engine/api/forward.ts'
+import type { QueueId } from '../../coordinator/groups/share/queue-store.ts'
+import type { Answer, RequestForwarder } from '../../engine/api/forward.ts'
 import type { Storage, Topic } from '../../engine/api/storage.ts'
 import { type Clock, sleep } from '../../io/clock.ts'
 import type { Api } from '../../wire/api-keys.ts'
@@ -77,16 +78,28 @@ export class QueueLeaderRouter {
     return response === null ? null : unpackLock(response)
   }
 
+  lockAtHand(groupId: string, id: QueueId, bytesMax: number) {
+    return this.#deps.local.lockAtHand(groupId, id, bytesMax)
+  }
+
   watch(request: Request<typeof watchApi>) {
     return this.#ask(request.topicId, request.partitions[0], watchApi, request, request.waitMs + responseMs)
   }
 
   /** Follows the partitions that are moving, because their locks move with them. */
-  async acknowledge(request: Request<typeof acknowledgeApi>) {
+  acknowledge(request: Request<typeof acknowledgeApi>): Answer<typeof acknowledgeApi> {
+    const untilMs = this.#deps.clock.monotonicMs() + moveMsMax
+    return this.#acknowledge(request).then(response =>
+      response?.errorCodes.includes(moving) === true ? this.#follow(request, response, untilMs) : response,
+    )
+  }
+
+  async #follow(
+    request: Request<typeof acknowledgeApi>,
+    response: Body<typeof acknowledgeApi.response>,
+    untilMs: number,
+  ) {
     const { clock, isClosed } = this.#deps
-    const untilMs = clock.monotonicMs() + moveMsMax
-    const response = await this.#acknowledge(request)
-    if (response?.errorCodes.includes(moving) !== true) return response
     const errorCodes = [...response.errorCodes]
     const placed = request.receipts.map((receipt, place) => ({ ...receipt, place }))
     while (errorCodes.includes(moving) && clock.monotonicMs() < untilMs && !isClosed()) {

@@ -215,11 +215,8 @@ export class LoadedQueues {
    * the queue has no stored state and `beginning`, its default start position, is null.
    */
   open(groupId: string, id: QueueId, beginning: Beginning): QueueDriver | Refused | Promise<QueueDriver | Refused> {
-    const partition = this.led(id)
+    const partition = this.#served(id)
     if ('error' in partition) return partition
-    // Without a lease, another node may already lead and deliver the same records.
-    const isCurrent = partition.isReady && (this.#deps.storage.isLeased || partition.isIrreplaceable)
-    if (!isCurrent || this.#isStopping) return notLeader
     const queue = this.find(groupId, partition)
     if (queue === undefined) return this.#loadOnce(groupId, partition, beginning)
     if (queue.starter === 'nobody' && starterOf(beginning) !== 'nobody') {
@@ -230,6 +227,21 @@ export class LoadedQueues {
     }
     queue.use()
     return queue
+  }
+
+  /** Like `open` for a worker, but loads nothing. */
+  opened(groupId: string, id: QueueId): QueueDriver | undefined {
+    const partition = this.#served(id)
+    const queue = 'error' in partition ? undefined : this.find(groupId, partition)
+    return queue?.starter === 'nobody' ? undefined : queue
+  }
+
+  #served(id: QueueId): PartitionStore | Refused {
+    const partition = this.led(id)
+    if ('error' in partition) return partition
+    // Without a lease, another node may already lead and deliver the same records.
+    const isCurrent = partition.isReady && (this.#deps.storage.isLeased || partition.isIrreplaceable)
+    return isCurrent && !this.#isStopping ? partition : notLeader
   }
 
   /**

@@ -41,6 +41,7 @@ export interface QueueServiceDeps {
   configOf(groupId: string): ShareGroupConfig
   learnConfigs(groupId: string): Promise<void>
   take(groupId: string, topicId: TopicId, take: PooledTake): Promise<readonly TakenRecord[] | Refused>
+  takeAtHand(groupId: string, topicId: TopicId, bytesMax: number): Promise<readonly TakenRecord[]> | null
   giveBack(groupId: string, topicId: TopicId, records: readonly TakenRecord[]): void
   /** Converts an exception to the failure to report. Rethrows fatal errors. */
   failed(error: unknown): Refused
@@ -138,6 +139,7 @@ export class QueueSubsystem implements Subsystem {
       configOf: groupId => this.loaded.configOf(groupId),
       learnConfigs: groupId => this.loaded.learnConfigs(groupId),
       take: (...take) => this.#take(...take),
+      takeAtHand: (groupId, topicId, bytesMax) => this.#poolOf(groupId, topicId).takeAtHand(bytesMax),
       giveBack: (...records) => this.#giveBack(...records),
       failed: error => refusalUnlessFatal(error, 'queues', deps),
     }

@@ -141,7 +141,7 @@ export class QueueDriver implements ChangeSource {
   /** Callers that wait for a version of the queue's state to become durable, in version order. */
   #waiting: Durability[] = []
   /** Serializes reading and locking, so that two consumers never read the same records. */
-  #line: Promise<unknown> = Promise.resolve()
+  #line: Promise<unknown> | null = null
   #inLine = 0
   /** The wait after a failed read or a refusal by the rate limit, or null. */
   #pause: {
@@ -233,6 +233,13 @@ export class QueueDriver implements ChangeSource {
   /** Whether a consumer is asking for records, or waiting for some. */
   get isAsked(): boolean {
     return this.#inLine + this.watchers.size + this.consumers.size > 0
+  }
+
+  /** Whether a call of `lock` would overtake no consumer, and would probably wait for no read, permit or write. */
+  get hasRecordAtHand(): boolean {
+    if (this.isAsked || this.#config.rate !== null || this.#host.crashGuard !== null || !this.hasRecords) return false
+    if (this.core.hasPriorities && (this.core.scanFrom() ?? never) < this.reader.end) return false
+    return this.reader.isCached(this.core.nextRead() ?? never)
   }
 
   /** Whether the queue can be unloaded without losing state or disturbing a consumer. */
@@ -512,13 +519,16 @@ export class QueueDriver implements ChangeSource {
     for (const { done } of this.#waiting.splice(0, count < 0 ? this.#waiting.length : count)) done.resolve(error)
   }
 
-  #inTurn<T>(work: () => Promise<T>): Promise<T> {
-    const result = this.#inLine++ === 0 ? work() : this.#line.then(work)
-    const next = () => {
-      this.#inLine--
+  async #inTurn<T>(work: () => Promise<T>): Promise<T> {
+    this.#inLine++
+    try {
+      const result = this.#line?.then(work, work) ?? work()
+      this.#line = result
+      return await result
+    } finally {
+      if (--this.#inLine === 0) this.#line = null
+      this.settle()
     }
-    this.#line = result.then(next, next)
-    return result.finally(() => this.settle())
   }
 
   async #lock(member: string, wanted: TakeLimits): Promise<Locked | null> {

@@ -158,6 +158,10 @@ export class QueueReader {
     return pieces
   }
 
+  isCached(offset: number): boolean {
+    return this.#cached(offset) !== null
+  }
+
   /** Reads the record at `offset`. Returns null if the record is deleted or does not decode. */
   async record(offset: number): Promise<KafkaRecord | null | ReadMiss> {
     const { cache, partition, revivedBatch } = this.#deps

@@ -4,6 +4,7 @@
  * already authorized the client.
  */
 import type { Offset } from '../../base/ids.ts'
+import type { QueueId } from '../../coordinator/groups/share/queue-store.ts'
 import { within } from '../../engine/api/deadline.ts'
 import { canWait } from '../../engine/api/faults.ts'
 import type { Refused } from '../../engine/api/refusals.ts'
@@ -42,6 +43,15 @@ export type LockRequest = Omit<Request<typeof lockApi>, 'only'> & { readonly onl
 type Take = Request<typeof lockApi>['takes'][number]
 type Acknowledging = Request<typeof acknowledgeApi>['receipts'][number]
 type Described = Response<typeof describeApi>['partitions'][number]
+
+/** A partition of an AcknowledgeReceipts request. */
+interface Target {
+  queue: QueueDriver | undefined
+  /** Why there is no queue, or how its write has ended. */
+  error: KafkaErrorName
+  isChanged: boolean
+  storing: Promise<KafkaErrorName> | undefined
+}
 
 /** The reasons for which a queue does not load that prove that it has no locks. */
 const withoutLocks: ReadonlySet<KafkaErrorName> = new Set([
@@ -104,6 +114,14 @@ export class GatewayQueueDelivery {
     return { ...(problem === null ? ok : coded(problem)), isDrained, takes: served }
   }
 
+  /** Like `lock` for one record, if that needs no wait and overtakes no consumer. Otherwise returns null. */
+  lockAtHand(groupId: string, id: QueueId, bytesMax: number): Promise<TakenRecord[]> | null {
+    const queue = this.#queues.opened(groupId, id)
+    if (queue?.hasRecordAtHand !== true) return null
+    const untilMs = this.#clock.monotonicMs() + searchMsMax
+    return this.#fill([queue], { recordsMax: 1, bytesMax }, { records: 0, bytes: 0 }, untilMs)
+  }
+
   async watch({ waitMs, ...asked }: Request<typeof watchApi>): Promise<Response<typeof watchApi>> {
     const { queues, failed } = await this.#open(asked)
     if (queues.some(queue => queue.hasRecords || queue.isRetired)) return ok
@@ -114,57 +132,60 @@ export class GatewayQueueDelivery {
     return ok
   }
 
-  async acknowledge({
-    groupId,
-    topicId,
-    receipts,
-    mayWait,
-  }: Request<typeof acknowledgeApi>): Promise<Response<typeof acknowledgeApi>> {
+  async acknowledge(request: Request<typeof acknowledgeApi>): Promise<Response<typeof acknowledgeApi>> {
+    const { groupId, receipts, mayWait } = request
     const { allowsRenewal, lockDurationMs } = this.#queues.configOf(groupId)
-    const used = new Map<number, QueueDriver | KafkaErrorName>()
-    const indexes = [...new Set(receipts.map(({ partition }) => partition))]
-    const loadedOf = (index: number) => {
-      const partition = this.#queues.led({ topicId, partition: index })
-      return 'error' in partition ? undefined : this.#queues.find(groupId, partition)
+    const targets = this.#targetsOf(request)
+    let unkept: ReadonlyMap<Acknowledging, KafkaErrorName> | undefined
+    if (receipts.some(receipt => targets.get(receipt.partition)?.queue === undefined || isDelayed(receipt))) {
+      await this.#load(request, targets)
+      unkept = await refusedDelays(receipts, targets)
+      // A queue may have been retired meanwhile.
+      for (const [partition, target] of targets) target.queue = this.#loaded(request, partition)
     }
-    // A queue that is not loaded may inherit locks from its former owner.
-    const loading = indexes
-      .flatMap(index => (loadedOf(index) === undefined ? index : []))
-      .map(async partition => {
-        const opened = await this.#queues.open(groupId, { topicId, partition }, null)
-        if ('error' in opened && withoutLocks.has(opened.error)) used.set(partition, 'INVALID_RECORD_STATE')
-      })
-    if (loading.length > 0) await Promise.all(loading)
-    const unkept = new Map<Acknowledging, KafkaErrorName>()
-    for (const receipt of receipts) {
-      if (receipt.delayMs <= 0 || receiptActions[receipt.action] !== 'release') continue
-      const refusal = (await loadedOf(receipt.partition)?.refuseDelay(receipt.offset, receipt.delayMs)) ?? null
-      if (refusal !== null) unkept.set(receipt, refusal)
-    }
-    for (const index of indexes) {
-      const queue = loadedOf(index)
-      queue?.use()
-      used.set(index, queue ?? used.get(index) ?? 'NOT_LEADER_OR_FOLLOWER')
-    }
-    const changed = new Set<QueueDriver>()
+    for (const { queue } of targets.values()) queue?.use()
     const outcomes = receipts.map(receipt => {
-      const queue = used.get(receipt.partition) as QueueDriver | KafkaErrorName
+      const target = targets.get(receipt.partition) as Target
       const type = receiptActions[receipt.action]
       if (type === undefined || (type === 'renew' && !allowsRenewal)) return 'INVALID_REQUEST'
-      if (typeof queue === 'string') return queue
-      const error = unkept.get(receipt) ?? this.#apply(queue, type, receipt, mayWait)
+      if (target.queue === undefined) return target.error
+      const error = unkept?.get(receipt) ?? this.#apply(target.queue, type, receipt, mayWait)
       if (error !== 'NONE' || type === 'renew' || type === 'giveBack') return error
-      changed.add(queue)
-      return queue
+      target.isChanged = true
+      return target
     })
-    for (const queue of used.values()) if (typeof queue !== 'string') queue.settle()
-    const stored = new Map(
-      await Promise.all([...changed].map(async queue => [queue, await queue.durable(mayWait)] as const)),
-    )
-    const errorCodes = outcomes.map(
-      outcome => kafkaErrors[typeof outcome === 'string' ? outcome : (stored.get(outcome) as KafkaErrorName)],
-    )
-    return { ...ok, lockMs: lockDurationMs, errorCodes }
+    for (const target of targets.values()) {
+      if (target.isChanged) target.storing = target.queue?.durable(mayWait)
+      else target.queue?.settle()
+    }
+    for (const target of targets.values()) if (target.storing !== undefined) target.error = await target.storing
+    const errorCodes = outcomes.map(outcome => kafkaErrors[typeof outcome === 'string' ? outcome : outcome.error])
+    return { errorCode: ok.errorCode, message: ok.message, lockMs: lockDurationMs, errorCodes }
+  }
+
+  #targetsOf(request: Request<typeof acknowledgeApi>): Map<number, Target> {
+    const targets = new Map<number, Target>()
+    for (const { partition } of request.receipts) {
+      if (targets.has(partition)) continue
+      const queue = this.#loaded(request, partition)
+      targets.set(partition, { queue, error: 'NOT_LEADER_OR_FOLLOWER', isChanged: false, storing: undefined })
+    }
+    return targets
+  }
+
+  #loaded({ groupId, topicId }: Request<typeof acknowledgeApi>, index: number): QueueDriver | undefined {
+    const partition = this.#queues.led({ topicId, partition: index })
+    return 'error' in partition ? undefined : this.#queues.find(groupId, partition)
+  }
+
+  /** A queue that is not loaded may inherit locks from its former owner. */
+  async #load({ groupId, topicId }: Request<typeof acknowledgeApi>, targets: Map<number, Target>): Promise<void> {
+    const loading = Array.from(targets, async ([partition, target]) => {
+      const opened = target.queue ?? (await this.#queues.open(groupId, { topicId, partition }, null))
+      if (opened instanceof QueueDriver) target.queue = opened
+      else if (withoutLocks.has(opened.error)) target.error = 'INVALID_RECORD_STATE'
+    })
+    await Promise.all(loading)
   }
 
   #apply(
@@ -367,6 +388,17 @@ const noCounts: Described = {
   lastError: null,
   isPaused: false,
   holdsLog: false,
+}
+
+const isDelayed = ({ delayMs, action }: Acknowledging) => delayMs > 0 && receiptActions[action] === 'release'
+
+async function refusedDelays(receipts: readonly Acknowledging[], targets: ReadonlyMap<number, Target>) {
+  const refused = new Map<Acknowledging, KafkaErrorName>()
+  for (const receipt of receipts.filter(isDelayed)) {
+    const refusal = await targets.get(receipt.partition)?.queue?.refuseDelay(receipt.offset, receipt.delayMs)
+    if (refusal != null) refused.set(receipt, refusal)
+  }
+  return refused
 }
 
 async function lockOne(queue: QueueDriver, offset: number): Promise<LockResult> {

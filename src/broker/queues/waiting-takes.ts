@@ -87,6 +87,19 @@ export class QueueLongPolls {
     return this.#waiters.size
   }
 
+  /**
+   * Locks one record without joining the waiting takes, if there are none, and if this node has the next record of the
+   * partition whose turn it is at hand. Otherwise returns null.
+   */
+  takeAtHand(bytesMax: number): Promise<readonly TakenRecord[]> | null {
+    const topicId = this.#topicId
+    const partition = this.#turn % (this.#deps.storage.topicById(topicId)?.partitions.length ?? 1)
+    if (this.#waiters.size > 0) return null
+    const taking = this.#deps.leaders.lockAtHand(this.#groupId, { topicId, partition }, bytesMax)
+    if (taking !== null) this.#turn = partition + 1
+    return taking
+  }
+
   take(take: PooledTake): Promise<readonly TakenRecord[] | Refused> {
     const { recordsMax, bytesMax, waitMs, signal } = take
     return new Promise(resolve => {

@@ -3,18 +3,20 @@
 import type { Clock } from '../../io/clock.ts'
 
 /** Returns the result of `work`, or null if it takes longer than `waitMs`. The work is not cancelled. */
-export async function within<T extends object | string>(
-  clock: Clock,
-  waitMs: number,
-  work: Promise<T>,
-): Promise<T | null> {
-  const { promise: timedOut, resolve } = Promise.withResolvers<null>()
-  const timer = clock.setTimer(waitMs, () => resolve(null))
-  try {
-    return await Promise.race([work, timedOut])
-  } finally {
-    timer.cancel()
-  }
+export function within<T extends object | string>(clock: Clock, waitMs: number, work: Promise<T>): Promise<T | null> {
+  return new Promise((resolve, reject) => {
+    const timer = clock.setTimer(waitMs, () => resolve(null))
+    work.then(
+      result => {
+        timer.cancel()
+        resolve(result)
+      },
+      error => {
+        timer.cancel()
+        reject(error)
+      },
+    )
+  })
 }
 
 /**

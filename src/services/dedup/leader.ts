@@ -138,11 +138,11 @@ export class DeduplicatingLeader {
     const bytes = length + requestBytes
     if (this.#pendingBytes > 0 && this.#pendingBytes + bytes > withinBudget('ceiling', pendingBytesMax)) return crowded
     this.#pendingBytes += bytes
-    const working = work()
-      .catch(error => this.#failure(error))
-      .finally(() => {
-        this.#pendingBytes -= bytes
-      })
+    const end = (response: PlacesResponse) => {
+      this.#pendingBytes -= bytes
+      return response
+    }
+    const working = work().then(end, error => end(this.#failure(error)))
     return (await within(this.#deps.clock, respondMs, working)) ?? timedOut
   }
 
@@ -172,7 +172,8 @@ export class DeduplicatingLeader {
     const cache = this.#caches.of(topicId, partition)
     if (cache === null) return notLeader
     const offsets = new Map<number, number>()
-    for (const batch of await cache.batchesOf(token, this.#oldestMs(request))) {
+    const batches = cache.batchesOf(token, this.#oldestMs(request))
+    for (const batch of batches instanceof Promise ? await batches : batches) {
       for (const [at, index] of indexesIn(batch.indexes, batch.count).entries()) offsets.set(index, batch.base + at)
     }
     for (const [at, index] of offsets.size === 0 ? [] : indexes.entries()) {

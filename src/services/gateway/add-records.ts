@@ -113,17 +113,16 @@ export async function addRecords(
     if (byPartition.get(chosen)?.push(index) === undefined) byPartition.set(chosen, [index])
   })
   const places: (RecordPlace | null)[] = records.map(() => null)
-  const refusals = await Promise.all(
-    [...byPartition].map(async ([partition, indexes]) => {
-      for (const { members } of batchesOf(indexes, records, topic, writer.reservedBytes)) {
-        const batch = members.map(index => records[index] as NewRecord)
-        const done = await writer.write(partition, batch, members)
-        if (done.error !== 'NONE') return done
-        for (const [at, index] of members.entries()) places[index] = done.places[at] as RecordPlace
-      }
-      return null
-    }),
-  )
+  const writing = Array.from(byPartition, async ([partition, indexes]) => {
+    for (const { members } of batchesOf(indexes, records, topic, writer.reservedBytes)) {
+      const batch = members.map(index => records[index] as NewRecord)
+      const done = await writer.write(partition, batch, members)
+      if (done.error !== 'NONE') return done
+      for (const [at, index] of members.entries()) places[index] = done.places[at] as RecordPlace
+    }
+    return null
+  })
+  const refusals = writing.length === 1 ? [(await writing[0]) ?? null] : await Promise.all(writing)
   return { places, refusal: refusals.find(refusal => refusal !== null) ?? null }
 }
 

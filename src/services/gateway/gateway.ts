@@ -244,9 +244,13 @@ export class Gateway {
     return (await this.#refuseUnsure(name)) ?? this.topic(name)
   }
 
-  /** Like `find`, for a topic on which the principal needs another permission. */
-  async authorized(rule: AccessRule, name: string): Promise<Done<{ readonly topic: Topic }>> {
-    return (this.#isKnown(name) ? null : await this.#refuseUnsure(name)) ?? this.#topic(rule, name)
+  /** Like `find`, for a topic on which the principal needs another permission. Synchronous if the topic is known. */
+  authorized(
+    rule: AccessRule,
+    name: string,
+  ): Done<{ readonly topic: Topic }> | Promise<Done<{ readonly topic: Topic }>> {
+    if (this.#isKnown(name)) return this.#topic(rule, name)
+    return this.#refuseUnsure(name).then(refusal => refusal ?? this.#topic(rule, name))
   }
 
   /** Looks up a topic that the principal may describe. */

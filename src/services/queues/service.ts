@@ -411,22 +411,31 @@ export class QueueService {
   }
 
   async #take(request: TakeRequest): Promise<Done<Taken>> {
-    const { groupId, recordsMax = 1, bytesMax = bytesMaxDefault, waitMs = 0, signal } = request
+    const { groupId, recordsMax = 1, bytesMax = bytesMaxDefault, waitMs = 0 } = request
     const { features } = this.#deps.storage
     if (!(recordsMax >= 1 && bytesMax >= 1 && waitMs >= 0))
       return failure('INVALID_REQUEST', 'A take needs limits of at least 1, and a wait of at least 0.')
-    const found = await this.#readable(groupId, request.topic)
+    const finding = this.#readable(groupId, request.topic)
+    const found = finding instanceof Promise ? await finding : finding
     if (found.error !== 'NONE') return found
     const refusal = features.has(newGroups) ? null : await features.requireLevel(newGroups)
     if (refusal !== null) return refusal
     const { id, name } = found.topic
-    const take = {
-      recordsMax: Math.min(Math.floor(recordsMax), itemsMax),
-      bytesMax: Math.min(Math.floor(bytesMax), bytesMaxMax),
-      waitMs: Math.min(waitMs, waitMsMax),
-      signal,
+    const bytes = Math.min(Math.floor(bytesMax), bytesMaxMax)
+    let { signal } = request
+    const atHand = recordsMax === 1 && signal?.aborted !== true ? this.#deps.takeAtHand(groupId, id, bytes) : null
+    let taken: readonly TakenRecord[] | Refused = atHand === null ? [] : await atHand
+    if (taken.length === 0) {
+      signal ??= request.beginWait?.()
+      const take = {
+        recordsMax: Math.min(Math.floor(recordsMax), itemsMax),
+        bytesMax: bytes,
+        waitMs: Math.min(waitMs, waitMsMax),
+        signal,
+      }
+      if (signal?.aborted !== true) taken = await this.#deps.take(groupId, id, take)
     }
-    const records = signal?.aborted === true ? [] : await this.#deps.take(groupId, id, take)
+    const records = taken
     if ('error' in records) return records
     const giveBack = () => this.#deps.giveBack(groupId, id, records)
     // An ACL may have been removed during the wait.
@@ -445,7 +454,8 @@ export class QueueService {
   }
 
   async #acknowledge(groupId: string, name: string, acknowledgements: readonly Acknowledgement[], mayWait: boolean) {
-    const found = await this.#readable(groupId, name)
+    const finding = this.#readable(groupId, name)
+    const found = finding instanceof Promise ? await finding : finding
     if (found.error !== 'NONE') return found
     const { topic } = found
     const mayHaveLocks = this.#deps.storage.features.has(newGroups) || (await this.#hasLevelByNow())
@@ -482,7 +492,7 @@ export class QueueService {
         results[place] = failureIn(response) ?? resultOf(error, lockMs, reported?.notStored[i] ?? null)
       }
     })
-    await Promise.all(sending)
+    await (sending.length === 1 ? sending[0] : Promise.all(sending))
     return { error: 'NONE', results } as const
   }
 

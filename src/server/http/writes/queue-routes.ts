@@ -158,7 +158,7 @@ async function take({ gateway, name, body, responseBytesMax, signal }: WriteCall
     recordsMax: numberIn(max, 'max', 1) ?? 1,
     waitMs: Math.min(numberIn(waitMs, 'waitMs', 0) ?? 0, waitMsMax),
     bytesMax: responseBytesMax,
-    signal: signal(),
+    beginWait: signal,
   })
   if (taken.error !== 'NONE') return refusedReply(taken)
   return {

@@ -137,7 +137,8 @@ export class HttpWriteService implements Writes {
     let wait = null as AbortController | null
     const change = { request, caller, route, params }
     try {
-      if (!(await exchange.read())) return
+      const reading = exchange.read()
+      if (!(reading instanceof Promise ? await reading : reading)) return
       const fault = this.#faultOf(found)
       const verdict = fault && (await fault)
       if (verdict?.do === 'drop') return void request.socket.destroy()
@@ -173,7 +174,7 @@ export class HttpWriteService implements Writes {
         )
       }
       const reply = await pass(run, () => queueCallOf(found.key, params.name, body))
-      if (wait !== null) this.#confirmAfterWait(caller, reply)
+      if (wait !== null || reply.onUnsent !== undefined) this.#confirmAfterWait(caller, reply)
       changes.note(change, reply)
       exchange.respond(reply)
     } catch (error) {
