@@ -4,7 +4,7 @@
  *
  *     node bench/requests.ts [--only NAME…] [--against DIR] [--count 2000] [--rounds 7]
  *
- * The names are work, add, produce, fetch and cpu. `--against` adds the broker and queue client of another checkout. `--count` requests are
+ * The names are work, workUnshared, add, produce, fetch and cpu. `--against` adds the broker and queue client of another checkout. `--count` requests are
  * counted, after twice as many that warm up. Needs Linux, and for cpu a C compiler.
  */
 import { spawn } from 'node:child_process'

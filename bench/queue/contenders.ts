@@ -1,7 +1,7 @@
 /** The job queues that `queue.ts` compares. Each has its server in a process of its own, and its client in this one. */
 import { execFileSync } from 'node:child_process'
 import { type EventEmitter, once } from 'node:events'
-import { existsSync, mkdirSync, renameSync, writeFileSync } from 'node:fs'
+import { existsSync, mkdirSync, readFileSync, renameSync, writeFileSync } from 'node:fs'
 import { createRequire } from 'node:module'
 import { join } from 'node:path'
 import { pathToFileURL } from 'node:url'
@@ -21,8 +21,8 @@ export interface JobQueue extends AsyncDisposable {
   readonly pid: number
   add(payload: Payload): Promise<unknown>
   addBulk(payloads: readonly Payload[]): Promise<unknown>
-  /** A worker that is connected, and has not begun. */
-  worker(concurrency: number, handle: (payload: Payload) => void): Promise<JobWorker>
+  /** A worker that is connected, and has not begun. Redis syncs each job of a lone worker, whatever `syncsEach` is. */
+  worker(concurrency: number, handle: (payload: Payload) => void, syncsEach: boolean): Promise<JobWorker>
   /** How many jobs the server still has, in any state but finished. */
   unfinished(): Promise<number>
 }
@@ -34,6 +34,12 @@ export interface JobWorker extends AsyncDisposable {
 
 const name = 'jobs'
 const packages = { bullmq: '6.9.0', ioredis: '6.2.0' }
+
+/** The options of a worker that waits for a sync of each job. Releases up to 0.4.0 always do, and refuse the option. */
+export function unshared(checkout: string): { sharedSyncs?: boolean } {
+  const hasOption = readFileSync(join(checkout, 'src', 'client', 'worker.ts'), 'utf8').includes('sharedSyncs')
+  return hasOption ? { sharedSyncs: false } : {}
+}
 
 /** `checkout` has another version of the broker and the client. */
 export async function startTidelog(folder: string, checkout?: string): Promise<JobQueue> {
@@ -48,7 +54,7 @@ export async function startTidelog(folder: string, checkout?: string): Promise<J
     pid: tidelog.pid,
     add: value => queue.add({ value }),
     addBulk: values => queue.add(values.map(value => ({ value }))),
-    worker: async (concurrency, handle) => ({
+    worker: async (concurrency, handle, syncsEach) => ({
       run(count) {
         let handled = 0
         const worker = queue.work(
@@ -56,7 +62,7 @@ export async function startTidelog(folder: string, checkout?: string): Promise<J
             handle(value)
             if (++handled === count) void worker.stop()
           },
-          { concurrency },
+          { concurrency, ...(syncsEach && unshared(checkout ?? root)) },
         )
         return worker.done
       },

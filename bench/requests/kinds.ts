@@ -6,6 +6,7 @@ import { apis } from '../../src/wire/api-keys.ts'
 import { buildBatch } from '../../src/wire/build-batch.ts'
 import { KafkaClient } from '../../test/support/kafka-client.ts'
 import type { Tidelog } from '../../test/support/tidelog.ts'
+import { unshared } from '../queue/contenders.ts'
 
 export interface Place {
   readonly tidelog: Tidelog
@@ -36,6 +37,10 @@ const batch = buildBatch([{ value: Buffer.alloc(valueBytes, 'x') }], { baseTimes
 
 export const kinds: Readonly<Record<string, Kind>> = {
   work: { title: "a worker's job", open: place => openWorker(place, {}) },
+  workUnshared: {
+    title: "a worker's job, with a sync for each",
+    open: place => openWorker(place, unshared(place.dir)),
+  },
   add: { title: 'an add', open: openAdds },
   produce: { title: 'a Produce', open: openProducer },
   fetch: {

@@ -192,7 +192,10 @@ test('a retry takes the letters that another one gives back meanwhile', async ()
   const { world, ofLetters, lockFirst, retry } = await withDeadJobs()
   await using _ = world
   const receipts = (await lockFirst()).map(letter => withAction(letter, 'giveBack'))
-  world.clock.setTimer(500, () => void world.broker().queues.receipts.acknowledge({ ...ofLetters, receipts }))
+  world.clock.setTimer(
+    500,
+    () => void world.broker().queues.receipts.acknowledge({ ...ofLetters, receipts, mayWait: false }),
+  )
   assert.deepEqual(await retry(), { error: 'NONE', retried: 2, skipped: 0 })
 })
 

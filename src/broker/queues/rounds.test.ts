@@ -5,7 +5,7 @@ import { groupId, numbered, ok, QueueWorld, topic, watched } from './testing/que
 
 /** Accepts each record in a request of its own that may wait. No time passes. */
 async function acceptEach(world: QueueWorld, records: readonly TakenRecord[], node = 1) {
-  const requests = []
+  const requests: { isOver: boolean }[] = []
   for (const { receipt } of records) {
     const accepting = world.queues(node).acknowledge(groupId, topic, [{ receipt, type: 'accept' }], true)
     requests.push(watched(accepting.then(done => assert.equal(ok(done).results[0]?.error, 'NONE'))))

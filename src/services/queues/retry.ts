@@ -249,7 +249,7 @@ class DeadLetterRetry {
   async #acknowledge(records: readonly TakenRecord[], handled: ReadonlySet<TakenRecord>): Promise<Refused | null> {
     if (records.length === 0) return null
     const receipts = records.map(record => withAction(record, handled.has(record) ? 'accept' : 'giveBack'))
-    const response = await this.#deps.leaders.acknowledge({ ...this.#letterQueues, receipts })
+    const response = await this.#deps.leaders.acknowledge({ ...this.#letterQueues, receipts, mayWait: false })
     if (response === null) return leaderSilent
     const code = response.errorCodes.find(errorCode => errorCode !== 0)
     const message = 'It was not stored which letters were retried; try again when their locks have ended.'

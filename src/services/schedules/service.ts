@@ -31,7 +31,7 @@ export interface ScheduleCaller {
   /** Returns the authorization error, or null if the client has the permission. */
   refusal(rule: AccessRule, name: string): Refused | null
   /** Authorizes and looks up a topic, including one that another node has just created. */
-  authorized(rule: AccessRule, name: string): Promise<Done<{ readonly topic: Topic }>>
+  authorized(rule: AccessRule, name: string): Done<{ readonly topic: Topic }> | Promise<Done<{ readonly topic: Topic }>>
 }
 
 const feature: Feature = { level: jobs, name: 'Schedules' }

@@ -45,7 +45,9 @@ export async function workWithSharedSyncs(ground: QueueContext, prng: Prng, work
     for (const { receipt, delivery } of await take(ground, 1)) {
       await ground.run.sleep(prng.float() / 2)
       delivery.sharingWorker = worker
-      const accepting = accept(receipt, letGo(ground, delivery, 'accept')).then(() => unconfirmed.delete(accepting))
+      const accepting: Promise<unknown> = accept(receipt, letGo(ground, delivery, 'accept')).then(() =>
+        unconfirmed.delete(accepting),
+      )
       if (unconfirmed.add(accepting).size === sharingJobsMax) ground.count('workers that wait for a shared sync')
     }
   }
