@@ -20,18 +20,9 @@ import { singleRecords } from './loads/kafkajs.ts'
 import type { Load } from './loads/load.ts'
 import { printProfile, profiledNodeOptions, recordProfile } from './loads/profile.ts'
 import { fetchOver } from './loads/sessions.ts'
-import {
-  cpuRow,
-  during,
-  measureIdle,
-  measureInTurns,
-  measureWindow,
-  type Opened,
-  openLoad,
-  rowOf,
-} from './loads/turns.ts'
+import { during, measureIdle, measureInTurns, measureWindow, type Opened, openLoad } from './loads/turns.ts'
 import { printMachine } from './machine.ts'
-import { columns, Figures, inDigits } from './table/figures.ts'
+import { columns, Figures } from './table/figures.ts'
 
 const profileSeconds = 4
 
@@ -83,12 +74,7 @@ async function main(loads: readonly Load[]): Promise<void> {
   for (const load of loads) profile = await measure(load, deployments, figures, load === loads.at(-1))
   if (profile !== null) await printProfile(profile)
   console.log(`\n${figures}\n`)
-  for (const row of loads.flatMap(load => [cpuRow(load, nodes), rowOf(load, nodes, 'median ms')])) {
-    for (const { column } of deployments.slice(1)) {
-      const ratio = figures.ratio([row, columns.tidelog], [row, column])
-      if (ratio !== null) console.log(`${row}: ${inDigits(ratio)} × ${column}`)
-    }
-  }
+  for (const { column } of deployments.slice(1)) figures.printRatios(/: (CPU|median)/, columns.tidelog, column)
 }
 
 function checkouts(): Checkout[] {

@@ -16,7 +16,8 @@ import { startEvents } from './loads/meter.ts'
 import { printMachine } from './machine.ts'
 import { exactCpuMs } from './process.ts'
 import { type JobQueue, type Payload, startBullMq, startTidelog } from './queue/contenders.ts'
-import { type Column, columns, Figures, inDigits, tableOf } from './table/figures.ts'
+import { columns, Figures } from './table/figures.ts'
+import { jobRows, jobSteps as steps, tellTableAll } from './table/programs.ts'
 
 const { values, positionals } = parseArgs({
   options: {
@@ -36,15 +37,6 @@ const singleJobs = Math.ceil(1500 * Number(values.scale))
 const manyJobs = Math.ceil(10 * Number(values.scale)) * bulkJobs
 const stepMsMax = 120_000
 
-const steps = {
-  addOne: 'add, one at a time',
-  workOne: 'work, 1 worker',
-  addMany: 'add, 100 at a time',
-  addBulk: 'add, 1,000 in a call',
-  workMany: 'work, 100 workers',
-  whole: 'add 1,000 in a call, then 100 workers',
-}
-
 /** For each job. */
 interface Cost {
   readonly ms: number
@@ -60,22 +52,20 @@ const payload = (): Payload => ({ id: nextId++, text })
 
 async function round(queue: JobQueue, figures: Figures): Promise<void> {
   const note = (step: string, { ms, serverMs, clientMs }: Cost) => {
-    figures.note(`${step} rate`, queue.column, 1000 / ms)
-    figures.note(`${step} cpu`, queue.column, (serverMs + clientMs) * 1000)
-    figures.note(`${step} server`, queue.column, serverMs * 1000)
+    figures.note(jobRows(step).rate, queue.column, 1000 / ms)
+    figures.note(jobRows(step).cpu, queue.column, (serverMs + clientMs) * 1000)
+    figures.note(`${step}: the server's µs per job`, queue.column, serverMs * 1000)
   }
   const add = () => queue.add(payload())
   const addBulk = () => queue.addBulk(Array.from({ length: bulkJobs }, payload))
   note(steps.addOne, await costOf(queue, singleJobs, () => repeat(singleJobs, 1, add)))
   note(steps.workOne, await work(queue, singleJobs, 1))
+  await repeat(singleJobs, 1, add)
+  note(steps.workUnshared, await work(queue, singleJobs, 1, true))
   if (values.single) return
   note(steps.addMany, await costOf(queue, manyJobs, () => repeat(manyJobs, 100, add)))
-  const adding = await costOf(queue, manyJobs, () => repeat(manyJobs / bulkJobs, 1, addBulk))
-  note(steps.addBulk, adding)
-  const working = await work(queue, 2 * manyJobs, 100)
-  note(steps.workMany, working)
-  const sum = (part: keyof Cost) => adding[part] + working[part]
-  note(steps.whole, { ms: sum('ms'), serverMs: sum('serverMs'), clientMs: sum('clientMs') })
+  note(steps.addBulk, await costOf(queue, manyJobs, () => repeat(manyJobs / bulkJobs, 1, addBulk)))
+  note(steps.workMany, await work(queue, 2 * manyJobs, 100))
 }
 
 /** Counting slows the processes down, so it has a round of its own. */
@@ -92,11 +82,9 @@ async function countEvents(queue: JobQueue, figures: Figures): Promise<void> {
 }
 
 /** Works off the last `count` jobs, and checks that each came once and that none is left. */
-async function work(queue: JobQueue, count: number, concurrency: number): Promise<Cost> {
+async function work(queue: JobQueue, count: number, concurrency: number, syncsEach = false): Promise<Cost> {
   const deliveries = new Uint8Array(count)
-  await using worker = await queue.worker(concurrency, ({ id }) => {
-    deliveries[nextId - 1 - id]!++
-  })
+  await using worker = await queue.worker(concurrency, ({ id }) => void deliveries[nextId - 1 - id]!++, syncsEach)
   const cost = await costOf(queue, count, () => worker.run(count))
   if (deliveries.some(times => times !== 1)) throw new Error(`${queue.column} did not deliver each job once`)
   const left = await queue.unfinished()
@@ -119,24 +107,6 @@ async function costOf({ pid, column }: JobQueue, jobs: number, run: () => Promis
   return { ms: ms / jobs, serverMs: (exactCpuMs(pid) - serverMs) / jobs, clientMs: (user + system) / 1000 / jobs }
 }
 
-function print(figures: Figures, other: Column): void {
-  const both = [columns.tidelog, other]
-  const shown = (value: number | null) => (value === null ? '' : inDigits(value))
-  const ratio = (row: string) => shown(figures.ratio([row, columns.tidelog], [row, other]))
-  const lines = (values.single ? [steps.addOne, steps.workOne] : Object.values(steps)).map(step => [
-    step,
-    ...both.map(column => shown(figures.median([`${step} rate`, column]))),
-    ratio(`${step} rate`),
-    ...both.map(column => {
-      const [all, server] = ['cpu', 'server'].map(part => shown(figures.median([`${step} ${part}`, column])))
-      return all === '' ? '' : `${all} (${server})`
-    }),
-    ratio(`${step} cpu`),
-  ])
-  const head = ['jobs/s: tidelog', other, 'ratio', 'CPU µs per job (server): tidelog', other, 'ratio']
-  console.log(`\n${tableOf(['', ...head], lines)}`)
-}
-
 printMachine()
 await using dir = await tempDir()
 await using stack = new AsyncDisposableStack()
@@ -152,9 +122,7 @@ for (let i = -Number(values.warm); i < Number(values.rounds); i++) {
   for (const queue of queues) await round(queue, i < 0 ? new Figures() : figures)
 }
 for (const queue of queues) await countEvents(queue, events)
-print(figures, columns.bullMq)
-console.log(
-  '\nThe goals: 3 × the jobs/s with 100 workers; with one job at a time, 1 × the jobs/s and at most 1.5 × the CPU time.',
-)
-if (values.against !== undefined) print(figures, columns.against)
+console.log(`\n${figures}\n`)
+for (const other of [columns.bullMq, columns.against]) figures.printRatios(/jobs\/s|: CPU/, columns.tidelog, other)
 console.log(`\nFor each job, in the server and the client together:\n\n${events}`)
+tellTableAll(figures)

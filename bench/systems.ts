@@ -2,10 +2,10 @@
  * One node beside Apache Kafka, NATS JetStream, Redis Streams and the crate walrus-rust, in turns in one run, on the same disk, with the same
  * clients. Prints which goals are met, and all figures, as medians of the rounds.
  *
- *     node bench/systems.ts [quick] [PARTS...] [--rounds 5] [--release DIR] [--write]
+ *     node bench/systems.ts [quick] [PARTS...] [--rounds 5] [--release DIR]
  *
  * `quick` takes ten minutes. Parts, all by default: large, small, even, commits, reader, footprint, embedded, partitions.
- * `--release` adds an installed checkout of the last release. `--write` puts the results into docs/benchmarks.md.
+ * `--release` adds an installed checkout of the last release.
  *
  * Linux, a C compiler and librdkafka (Debian: gcc, librdkafka-dev). Kafka needs Java 17 and Maven, which fetches it. `nats-server` and
  * `redis-server` are looked for on PATH, or are where NATS_SERVER and REDIS_SERVER say; cargo fetches walrus-rust. Who is missing is named, and
@@ -16,7 +16,6 @@ import { describeMachine, watchIdle } from './machine.ts'
 import { goalsTable } from './systems/goals.ts'
 import { openParts, type PartName, partNames } from './systems/parts.ts'
 import { Figures } from './table/figures.ts'
-import { writeBlock } from './table/page.ts'
 
 const quickMs = 9.5 * 60_000
 
@@ -24,7 +23,6 @@ const { values, positionals } = parseArgs({
   options: {
     rounds: { type: 'string', default: '5' },
     release: { type: 'string' },
-    write: { type: 'boolean', default: false },
   },
   allowPositionals: true,
 })
@@ -86,5 +84,4 @@ function report(rounds: string): void {
   const minutes = ((performance.now() - beganMs) / 60_000).toFixed(1)
   const told = `${machine}; ${rounds} in ${minutes} minutes, CPUs idle for ${(idleShare() * 100).toFixed(0)} %`
   console.log(`\n${told}\n\n${goalsTable(figures)}\n\n${figures}`)
-  if (values.write) writeBlock('systems', `${told}\n\n${figures}`)
 }

@@ -1,13 +1,13 @@
 /**
- * The table of docs/benchmarks.md: tidelog beside its last release and Apache Kafka, under ordinary loads first, in turns in one run.
+ * The tables of docs/benchmarks.md: tidelog beside Apache Kafka and BullMQ, under ordinary loads first, in turns in one run.
  *
  *     node bench/table.ts [quick] [PARTS...] [--release DIR] [--write] [--rounds 5] [--minutes N] [--no-kafka]
  *
- * Parts, all by default: java, kafkajs, cold, group, fetch, java-3, kafkajs-3, large-3, group-3, tls, diskless, queues. They take about 18 minutes.
- * `--release` names an installed checkout of that release. `--write` puts each part into the page and the README as soon as it is measured, and keeps the rows of the
+ * Parts, all by default: java, kafkajs, large, cold, group, fetch, java-3, kafkajs-3, large-3, group-3, start, jobs, tls, diskless, queues. They take about 20 minutes.
+ * `--release` adds an installed checkout of the last release to what is printed. `--write` puts each part into the page and the README as soon as it is measured, and keeps the rows of the
  * other parts. `--minutes` skips the parts that would end later. `quick` only checks that the parts work, with one tiny round.
  *
- * Needs Linux, kcat, a C compiler and librdkafka (Debian: gcc, librdkafka-dev), Java 17 and Maven, and versitygw for `diskless`. Without `perf`,
+ * Needs Linux, kcat, a C compiler and librdkafka (Debian: gcc, librdkafka-dev), Java 17 and Maven, `redis-server` for `jobs`, and versitygw for `diskless`. Without `perf`,
  * the kernel's counts are left out. A part that fails is reported, and the next one starts with new brokers.
  */
 import { resolve } from 'node:path'
@@ -74,10 +74,11 @@ async function main(): Promise<number> {
     }
     results.set(part.name, { measured, figures })
     console.log(`${figures}\n`)
+    figures.printRatios(/: (CPU|MB\/s|median)/, columns.tidelog, columns.release)
     if (values.write) write(results)
   }
   await stopBrokers()
-  console.log(`\n${report(results)}`)
+  console.log(`\n${Object.values(report(results)).join('\n\n')}`)
   if (missing.length > 0) console.log(`\nnot measured: ${missing.join(' ')}`)
   return missing.length > 0 ? 1 : 0
 }
@@ -87,7 +88,7 @@ function write(results: Results): void {
   writeResults(all)
   // Rounded as in the file, so that a later run leaves these rows as they are.
   const stored = readResults()
-  writeBlock('table', report(stored))
+  for (const [name, text] of Object.entries(report(stored))) writeBlock(name, text)
   const short = headline(stored)
   if (short !== null) writeBlock('headline', short, 'README.md')
 }

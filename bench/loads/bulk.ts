@@ -4,6 +4,7 @@ import { setTimeout as sleep } from 'node:timers/promises'
 import { promisify } from 'node:util'
 import { TestAuthority, tlsFlags } from '../../test/support/certificates.ts'
 import { tempDir } from '../../test/support/temp-dir.ts'
+import { watchIdle } from '../machine.ts'
 import { diskReadBytes } from '../process.ts'
 import { buildClient, type Client } from '../rdkafka.ts'
 import { forgetFiles } from '../systems/throughput.ts'
@@ -12,7 +13,7 @@ import { addressOf, type Checkout, createTopic, type Deployment, deleteTopic, de
 import { expectAllConsumed } from './load.ts'
 import { startCounts, usedCpuMs } from './meter.ts'
 import { printProfile, startProfile } from './profile.ts'
-import { takeTurns } from './turns.ts'
+import { idleName, takeTurns } from './turns.ts'
 
 export interface Bulk {
   readonly rounds: number
@@ -25,7 +26,12 @@ export interface Bulk {
   readonly settings?: Readonly<Record<string, string>>
 }
 
-const rowsOf = (name: string) => ({ name, cpu: `${name}: CPU ms per MB`, rate: `${name}: MB/s` })
+const rowsOf = (name: string) => ({
+  name,
+  cpu: `${name}: CPU ms per MB`,
+  rate: `${name}: MB/s`,
+  idle: `${name}: ${idleName}`,
+})
 const bothRows = (how: string) => ({ produce: rowsOf(`produce, ${how}`), consume: rowsOf(`consume, ${how}`) })
 
 export const bulkRows = {
@@ -91,11 +97,13 @@ export async function measureFresh(deployments: readonly Deployment[], bulk: Bul
     before: async ({ deployment, address }, round) => {
       await quiet.get(deployment)
       await createTopic(deployment, `fresh-${round}`, partitions)
-      const beforeMs = usedCpuMs(deployment)
+      const [beforeMs, idleSince] = [usedCpuMs(deployment), watchIdle()]
       const { ms } = await clients.produce({ deployment, address }, `fresh-${round}`, records)
+      const idleShare = idleSince()
       await Promise.all([sleep(settleMs), run('sync')])
       if (round === 0) return
       const megabytes = (records * valueBytes) / 1e6
+      bulk.figures.note(bulkRows.written.idle, deployment.column, idleShare * 100)
       bulk.figures.note(bulkRows.written.rate, deployment.column, (megabytes / ms) * 1000)
       bulk.figures.note(bulkRows.written.cpu, deployment.column, (usedCpuMs(deployment) - beforeMs) / megabytes)
     },
@@ -203,13 +211,15 @@ function inTurns(
     const readBytes = () => pids.reduce((sum, pid) => sum + diskReadBytes(pid), 0)
     const stopProfile = isProfiled && way === ways[0] && round === rounds ? await startProfile(pids) : null
     const stopCounts = await startCounts(deployment)
-    const [beforeMs, beforeBytes] = [usedCpuMs(deployment), readBytes()]
+    const [beforeMs, beforeBytes, idleSince] = [usedCpuMs(deployment), readBytes(), watchIdle()]
     const { records, ms } = await move(way, round)
+    const idleShare = idleSince()
     const cpuMs = usedCpuMs(deployment) - beforeMs
     const counts = (await stopCounts()).set('MB from the disk', (readBytes() - beforeBytes) / 1e6)
     if (stopProfile !== null) await printProfile(await stopProfile())
     const megabytes = (records * valueBytes) / 1e6
     const into = round === 0 ? new Figures() : figures
+    into.note(rows(way).idle, deployment.column, idleShare * 100)
     into.note(rows(way).rate, deployment.column, (megabytes / ms) * 1000)
     for (const [name, count] of counts)
       into.note(`${rows(way).name}: ${name} per GB`, deployment.column, (count / megabytes) * 1000)

@@ -19,6 +19,8 @@ export const rowOf = ({ name }: Load, nodes: number, what: string): string =>
   `${name}, ${nodes === 1 ? '1 node' : `${nodes} nodes`}: ${what}`
 export const cpuRow = (load: Load, nodes: number): string => rowOf(load, nodes, `CPU ${load.unit.cpu}`)
 
+export const idleName = 'cores idle, %'
+
 let topics = 0
 
 export async function openLoad(load: Load, deployment: Deployment): Promise<Opened> {
@@ -122,7 +124,7 @@ export async function measureWindow(opened: Opened, window: () => Promise<unknow
   if (grown('loopMs') > 0) note(`event loop, ${load.unit.cpu}`, inUnit(grown('loopMs')))
   if (load.request === 'produce request') note('records/s', (grown('records') / grown('ms')) * 1000)
   note('requests/s', (grown('requests') / grown('ms')) * 1000)
-  note('cores idle, %', idleShare * 100)
+  note(idleName, idleShare * 100)
   for (const [name, count] of counts) note(`${name} per ${load.request}`, count / grown('requests'))
   if (after.medianMs !== undefined) note('median ms', after.medianMs)
   if (after.p99Ms !== undefined) note('p99 ms', after.p99Ms)

@@ -9,11 +9,11 @@ import { residentBytes } from '../process.ts'
 import { type Column, columns, type Figures } from '../table/figures.ts'
 import { whyNoKafka } from './brokers.ts'
 
-export const footprint = { start: 'start to the first record, s', idle: 'resident when idle, MiB' } as const
+export const footprint = { start: 'start to the first record: s', idle: 'memory when idle: MiB' } as const
 
 const idleMs = 3_000
 
-export async function measureFootprint(figures: Figures): Promise<void> {
+export async function measureFootprint(figures: Figures, hasKafka = whyNoKafka() === null): Promise<void> {
   const measure = async (column: Column, start: () => Promise<{ readonly port: number; readonly pid: number }>) => {
     const beganMs = performance.now()
     const { port, pid } = await start()
@@ -30,7 +30,7 @@ export async function measureFootprint(figures: Figures): Promise<void> {
       return tidelog
     })
   }
-  if (whyNoKafka() !== null) return
+  if (!hasKafka) return
   await using stack = new AsyncDisposableStack()
   await measure(columns.kafka, async () => {
     const kafka = await startApacheKafka(asReleased)

@@ -1,4 +1,4 @@
-/** Figures in rows and columns, one for each round; what is compared are pairs of the same round, and the middle one of those is shown. */
+/** Figures in rows and columns, one for each round. The middle one is shown. */
 import { median } from '../machine.ts'
 
 /** In the order in which they are shown. */
@@ -37,20 +37,31 @@ export class Figures {
     return values.length === 0 ? null : median(values)
   }
 
-  /** How many times as much a cell has as another, or as the least of several. */
+  /** How many times as much a cell has as another, or as the least of several: the ratio of their medians. */
   ratio(cell: Cell, ...others: readonly Cell[]): number | null {
-    const pairs = this.#all(cell).flatMap((value, round) => {
-      const beside = others.map(other => this.#all(other)[round]).filter(found => found !== undefined)
-      return beside.length < others.length ? [] : [value / Math.min(...beside)]
-    })
-    return pairs.length === 0 ? null : median(pairs)
+    const [ours, theirs] = [this.median(cell), others.map(other => this.median(other))]
+    return ours === null || theirs.includes(null) ? null : ours / Math.min(...(theirs as number[]))
+  }
+
+  /** Whether each of the two cells had more than the other in some round. */
+  isLevel(cell: Cell, other: Cell): boolean {
+    const beside = this.#all(other)
+    const signs = this.#all(cell).map((value, round) => Math.sign(value - (beside[round] ?? value)))
+    return signs.includes(1) && signs.includes(-1)
+  }
+
+  /** The ratio as the pages show it. Empty where a cell was not measured. */
+  compared(cell: Cell, other: Cell): string {
+    const ratio = this.ratio(cell, other)
+    return ratio === null ? '' : this.isLevel(cell, other) ? 'level' : `${inDigits(ratio)} ×`
   }
 
   /** For each matching row that has both columns. */
   printRatios(rows: RegExp, column: Column, other: Column): void {
     for (const row of this.#rows.keys()) {
       const ratio = rows.test(row) ? this.ratio([row, column], [row, other]) : null
-      if (ratio !== null) console.log(`${row}: ${column} has ${inDigits(ratio)} × ${other}`)
+      const level = this.isLevel([row, column], [row, other]) ? ', level' : ''
+      if (ratio !== null) console.log(`${row}: ${column} has ${inDigits(ratio)} × ${other}${level}`)
     }
   }
 

@@ -1,12 +1,13 @@
 /** The parts of the table, in the order in which they run. Parts that follow each other share their brokers, which start and warm up once. */
 import { setTimeout as sleep } from 'node:timers/promises'
-import { type Bulk, measureCold, measureLarge, measureTls } from '../loads/bulk.ts'
+import { type Bulk, measureCold, measureFresh, measureLarge, measureTls } from '../loads/bulk.ts'
 import type { Checkout, Deployment } from '../loads/deployments.ts'
 import { javaGroup, javaProducer } from '../loads/java.ts'
 import { singleRecords } from '../loads/kafkajs.ts'
 import type { Load } from '../loads/load.ts'
 import { fetchOver } from '../loads/sessions.ts'
 import { during, measureInTurns, type Opened, openLoad } from '../loads/turns.ts'
+import { measureFootprint } from '../systems/footprint.ts'
 import { columns } from './figures.ts'
 import { runProgram } from './programs.ts'
 
@@ -38,6 +39,7 @@ const ordinary = {
 export const parts: readonly Part[] = [
   { name: 'java', nodes: 1, seconds: 140, measure: ordinary.java },
   { name: 'kafkajs', nodes: 1, seconds: 90, measure: ordinary.kafkajs },
+  { name: 'large', nodes: 1, seconds: 100, measure: run => measureFresh(run.deployments, run) },
   { name: 'cold', nodes: 1, seconds: 45, measure: run => measureCold(run.deployments, run) },
   { name: 'group', nodes: 1, seconds: 70, measure: ordinary.group },
   { name: 'fetch', nodes: 1, seconds: 60, measure: measureFetches },
@@ -45,6 +47,8 @@ export const parts: readonly Part[] = [
   { name: 'kafkajs-3', nodes: 3, seconds: 95, measure: ordinary.kafkajs },
   { name: 'large-3', nodes: 3, seconds: 70, measure: run => measureLarge(run.deployments, run) },
   { name: 'group-3', nodes: 3, seconds: 90, measure: ordinary.group },
+  { name: 'start', nodes: 0, seconds: 80, measure: measureStarts },
+  { name: 'jobs', nodes: 0, seconds: 100, measure: measureJobs },
   { name: 'tls', nodes: 0, seconds: 75, measure: run => measureTls(run.checkouts, run) },
   { name: 'diskless', nodes: 0, seconds: 110, measure: measureDiskless },
   { name: 'queues', nodes: 0, seconds: 80, measure: measureQueues },
@@ -69,6 +73,14 @@ async function measureLoad(
 
 async function measureFetches(run: PartRun): Promise<void> {
   for (const partitions of [10, 1000]) await measureLoad(fetchOver(partitions), run, { warmSeconds: 4, turnSeconds: 1 })
+}
+
+async function measureStarts({ rounds, hasKafka, figures }: PartRun): Promise<void> {
+  for (let round = 0; round < rounds; round++) await measureFootprint(figures, hasKafka)
+}
+
+function measureJobs({ scale, rounds, figures, signal }: PartRun): Promise<void> {
+  return runProgram('queue', ['--rounds', String(rounds), '--warm', '2', '--scale', String(scale)], figures, signal)
 }
 
 function measureDiskless({ scale, figures, signal }: PartRun): Promise<void> {

@@ -11,9 +11,26 @@ export const programRows = {
   shareOne: 'share consumer, one record a fetch: CPU µs per record',
 } as const
 
+/** The steps of `queue.ts`. */
+export const jobSteps = {
+  addOne: 'add, one at a time',
+  workOne: 'one worker',
+  workUnshared: 'one worker, a sync for each job',
+  addMany: 'add, 100 at a time',
+  addBulk: 'add, 1,000 in a call',
+  workMany: '100 workers',
+} as const
+
+export const jobRows = (step: string) => ({ rate: `${step}: jobs/s`, cpu: `${step}: CPU µs per job` })
+
 /** Does nothing in a benchmark that runs by itself. */
 export function tellTable(row: keyof typeof programRows, column: Column, value: number): void {
   process.send?.([programRows[row], column, value])
+}
+
+/** The same for all figures of a benchmark. */
+export function tellTableAll(figures: Figures): void {
+  for (const [row, column, values] of figures.cells()) for (const value of values) process.send?.([row, column, value])
 }
 
 export async function runProgram(name: string, args: readonly string[], figures: Figures, signal: AbortSignal) {

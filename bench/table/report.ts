@@ -1,57 +1,79 @@
-/** The table in Markdown: figures and their ratios, then the counts of the ordinary loads, then when each part was measured. */
+/** The blocks of docs/benchmarks.md and of the README, in Markdown. Both take a row's cells from the same function. */
 import { bulkRows } from '../loads/bulk.ts'
 import { javaGroup, javaProducer } from '../loads/java.ts'
 import { singleRecords } from '../loads/kafkajs.ts'
+import type { Load } from '../loads/load.ts'
 import { fetchOver } from '../loads/sessions.ts'
-import { cpuRow, rowOf } from '../loads/turns.ts'
-import { type Cell, columns, Figures, inDigits, tableOf } from './figures.ts'
-import { programRows } from './programs.ts'
+import { cpuRow, idleName, rowOf } from '../loads/turns.ts'
+import { footprint } from '../systems/footprint.ts'
+import { type Column, columns, Figures, inDigits, tableOf } from './figures.ts'
+import { jobRows, jobSteps, programRows } from './programs.ts'
 import type { Results } from './results.ts'
 
-const { tidelog, release, kafka } = columns
-const compared = [tidelog, release, kafka]
-const sizes = [1, 3]
-const [fewPartitions, manyPartitions] = [fetchOver(10), fetchOver(1000)]
+const { tidelog, kafka, bullMq } = columns
+/** A load that leaves less of the cores idle measures how its programs share them. */
+const idlePercentMin = 10
 
-const counted = [
-  ...[javaProducer, singleRecords, javaGroup].flatMap(load => sizes.map(nodes => ({ load, nodes }))),
-  ...[fewPartitions, manyPartitions].map(load => ({ load, nodes: 1 })),
+const latencyRow = (load: Load) => rowOf(load, 1, 'median ms')
+const bulk = [bulkRows.written, bulkRows.fresh, bulkRows.cold, bulkRows.large]
+const kafkaRows = [
+  ...Object.values(footprint),
+  ...[javaProducer, singleRecords].flatMap(load => [cpuRow(load, 1), latencyRow(load), cpuRow(load, 3)]),
+  ...[1, 3].map(nodes => cpuRow(javaGroup, nodes)),
+  ...[10, 1000].map(partitions => cpuRow(fetchOver(partitions), 1)),
+  ...bulk.flatMap(({ rate, cpu }) => [rate, cpu]),
+  programRows.shareMany,
+  programRows.shareOne,
 ]
-const bulk = [bulkRows.large, bulkRows.cold, bulkRows.tls.produce, bulkRows.tls.consume]
-const figureRows = [
-  ...counted.map(({ load, nodes }) => cpuRow(load, nodes)),
-  ...bulk.flatMap(({ cpu, rate }) => [cpu, rate]),
-  bulkRows.clear.produce.cpu,
-  bulkRows.clear.consume.cpu,
-  ...Object.values(programRows),
-]
-const counts = ['system calls', 'socket sends', 'context switches', 'KB allocated']
+const bullMqRows = Object.values(jobSteps).flatMap(step => Object.values(jobRows(step)))
+const tlsRows = (['produce', 'consume'] as const).map(
+  way => [way, bulkRows.tls[way].cpu, bulkRows.clear[way].cpu] as const,
+)
 
-/** What was not measured is left out. */
-export function report(results: Results): string {
+const headlines: readonly (readonly [row: string, name: string, peer: Column])[] = [
+  [footprint.start, 'start, until the first record is stored: s', kafka],
+  [footprint.idle, 'memory when idle: MiB', kafka],
+  [bulkRows.written.rate, 'writing large batches: MB/s', kafka],
+  [bulkRows.fresh.rate, 'reading them back: MB/s', kafka],
+  [bulkRows.fresh.cpu, 'reading them back: CPU ms per MB', kafka],
+  [cpuRow(javaProducer, 1), 'Java producer at 20 MB/s with a consumer: CPU ms per MB', kafka],
+  [cpuRow(singleRecords, 1), 'kafkajs, 2,000 single records a second: CPU µs per record', kafka],
+  [latencyRow(singleRecords), 'the same: median ms until the acknowledgement', kafka],
+  [jobRows(jobSteps.addOne).rate, 'jobs added one at a time, a second', bullMq],
+  [jobRows(jobSteps.workOne).rate, 'jobs of one worker, a second', bullMq],
+  [jobRows(jobSteps.workMany).rate, 'jobs of 100 workers, a second', bullMq],
+]
+
+/** By the name of the block. What was not measured is left out. */
+export function report(results: Results): Record<string, string> {
   const figures = allFigures(results)
+  const tableBeside = (peer: Column, rows: readonly string[]) => {
+    const lines = rows.map(row => [`${row}${saturates(figures, row) ? ' †' : ''}`, ...cellsOf(figures, row, peer)])
+    return tableOf(['', tidelog, peer, 'ratio'], lines.filter(isMeasured))
+  }
+  const tls = tlsRows.map(([way, ...rows]) => [
+    `${way}: CPU ms per MB`,
+    ...rows.map(row => shown(figures.median([row, tidelog]))),
+  ])
   const runs = [...Map.groupBy(results, ([, { measured }]) => measured)].map(
     ([measured, parts]) => `- ${parts.map(([name]) => `\`${name}\``).join(', ')}: ${measured}`,
   )
-  return [figuresTable(figures), ...countsTable(figures), `Measured:\n\n${runs.join('\n')}`].join('\n\n')
+  return {
+    table: tableBeside(kafka, kafkaRows),
+    jobs: tableBeside(bullMq, bullMqRows),
+    tls: tableOf(['', 'TLS', 'plaintext'], tls.filter(isMeasured)),
+    runs: runs.join('\n'),
+  }
 }
 
-/** For the README. Null until one of its loads was measured beside Kafka. */
+/** For the README. Null until one of its loads was measured beside its peer. */
 export function headline(results: Results): string | null {
   const figures = allFigures(results)
-  const rows = [
-    [cpuRow(javaProducer, 1), 'Java producer at 20 MB/s with a consumer: CPU ms per MB'],
-    [cpuRow(singleRecords, 1), 'kafkajs, 2,000 single records a second: CPU µs per record'],
-    [rowOf(singleRecords, 1, 'median ms'), 'the same: median ms until the acknowledgement'],
-    [cpuRow(javaProducer, 3), 'three brokers, the Java producer: CPU ms per MB'],
-    [bulkRows.large.rate, 'three brokers, batches of 1 MB: MB/s'],
-  ] as const
-  const cells = rows.flatMap(([row, name]) => {
-    const [ours, theirs] = [shown(figures, [row, tidelog]), shown(figures, [row, kafka])]
-    // Not the median of the rounds' ratios: a reader must be able to check this one.
-    return ours === '' || theirs === '' ? [] : [[name, ours, theirs, times(Number(ours) / Number(theirs))]]
+  const lines = headlines.flatMap(([row, name, peer]) => {
+    const [ours, theirs, ratio] = cellsOf(figures, row, peer)
+    return ratio === '' || saturates(figures, row) ? [] : [[name, ours, `${peer}: ${theirs}`, ratio]]
   })
-  return cells.length === 0 ? null : tableOf(['', 'tidelog', 'Apache Kafka', 'ratio'], cells)
+  return lines.length === 0 ? null : tableOf(['', tidelog, 'compared with', 'ratio'], lines)
 }
 
 function allFigures(results: Results): Figures {
@@ -60,38 +82,15 @@ function allFigures(results: Results): Figures {
   return figures
 }
 
-function figuresTable(figures: Figures): string {
-  const cells = figureRows
-    .filter(row => shown(figures, [row, tidelog]) !== '')
-    .map(row => [
-      row,
-      ...compared.map(column => shown(figures, [row, column])),
-      ...[release, kafka].map(other => times(figures.ratio([row, tidelog], [row, other]))),
-    ])
-  return tableOf(['', ...compared, 'of the release', 'of Kafka'], cells)
+function cellsOf(figures: Figures, row: string, peer: Column): [ours: string, theirs: string, ratio: string] {
+  const [ours, theirs] = [[row, tidelog] as const, [row, peer] as const]
+  return [shown(figures.median(ours)), shown(figures.median(theirs)), figures.compared(ours, theirs)]
 }
 
-function shown(figures: Figures, cell: Cell): string {
-  const value = figures.median(cell)
-  return value === null ? '' : inDigits(value)
+function saturates(figures: Figures, row: string): boolean {
+  const idleRow = row.replace(/: .*/, `: ${idleName}`)
+  return [tidelog, kafka].some(column => (figures.median([idleRow, column]) ?? 100) < idlePercentMin)
 }
 
-function times(ratio: number | null): string {
-  return ratio === null ? '' : `${inDigits(ratio)} ×`
-}
-
-function countsTable(figures: Figures): string[] {
-  const cells = counted.flatMap(({ load, nodes }) => {
-    const rows = ['requests/s', ...counts.map(name => `${name} per ${load.request}`), 'median ms', 'p99 ms']
-    const found = rows.map(what => {
-      const values = compared.map(column => figures.median([rowOf(load, nodes, what), column]))
-      return values.every(value => value === null)
-        ? ''
-        : values.map(one => (one === null ? '–' : inDigits(one))).join(' / ')
-    })
-    return found[0] === '' ? [] : [[rowOf(load, nodes, `per ${load.request}`), ...found]]
-  })
-  if (cells.length === 0) return []
-  const head = ['', 'requests/s', ...counts, 'acknowledgement, median ms', 'p99 ms']
-  return [`Counts of all nodes together, as ${compared.join(' / ')}:`, tableOf(head, cells)]
-}
+const shown = (value: number | null) => (value === null ? '' : inDigits(value))
+const isMeasured = (line: readonly string[]) => line[1] !== ''

@@ -4,7 +4,7 @@
  */
 import { existsSync, readFileSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
-import { type Column, Figures } from './figures.ts'
+import { type Column, columns, Figures } from './figures.ts'
 
 export interface Result {
   /** Date, commit and machine. */
@@ -33,6 +33,7 @@ export function writeResults(results: Results): void {
     [part, measured],
     ...figures
       .cells()
+      .filter(([, column]) => column !== columns.release)
       .map(([row, column, values]) => [part, row, column, ...values.map(one => Number(one.toPrecision(4)))]),
   ])
   writeFileSync(file, lines.map(line => `${line.join('\t')}\n`).join(''))
