@@ -118,6 +118,31 @@ test('a leader without a lease gives nothing out', async () => {
   world.cluster.node(1).isLeased = true
 })
 
+test('a take of a record at hand begins no wait, and still obeys ACLs, a pause and the lease', async () => {
+  let isAllowed = true
+  await using world = await QueueWorld.start({ nodes: 2, access: { check: () => isAllowed } })
+  await world.add(numbered(10))
+  let waits = 0
+  const beginWait = () => {
+    waits++
+    return new AbortController().signal
+  }
+  const take = async () => {
+    const taken = await world.until(world.queues().take({ groupId, topic, beginWait }))
+    return taken.error === 'NONE' ? taken.records.length : taken.error
+  }
+  assert.deepEqual([await take(), await take(), await take(), waits], [1, 1, 1, 1])
+  isAllowed = false
+  assert.equal(await take(), 'GROUP_AUTHORIZATION_FAILED')
+  isAllowed = true
+  world.cluster.node(1).isLeased = false
+  assert.equal(await take(), 'NOT_LEADER_OR_FOLLOWER')
+  world.cluster.node(1).isLeased = true
+  assert.equal(await take(), 1)
+  await world.configure({ 'tidelog.share.paused': true })
+  assert.equal(await take(), 0)
+})
+
 for (let seed = 1; seed <= Number(process.env['QUEUE_SEEDS'] ?? 2); seed++) {
   test(`under moves, losses and restarts nothing accepted comes again, and nothing vanishes (seed ${seed})`, async () => {
     const random = new Prng(seed)
