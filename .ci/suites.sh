@@ -110,14 +110,14 @@ install_packages() {
   [ ${#missing[@]} -eq 0 ] || give_up "these packages are missing and could not be installed: ${missing[*]}"
 }
 
-# A real S3 server for the tests of object stores, built once for each user of the machine.
-install_s3_server() {
-  local version=v1.8.0
-  local folder=${XDG_CACHE_HOME:-${HOME:-/tmp}/.cache}/tidelog-ci/versitygw-$version
+# install_with_go PACKAGE VERSION MINUTES: builds a program once for each user of the machine, unless it is on the PATH.
+install_with_go() {
+  local name=${1##*/}
+  local folder=${XDG_CACHE_HOME:-${HOME:-/tmp}/.cache}/tidelog-ci/$name-$2
   export PATH="$PATH:$folder"
-  command -v versitygw >/dev/null && return 0
-  GOBIN=$folder timeout --kill-after=10s 9m go install "github.com/versity/versitygw/cmd/versitygw@$version" </dev/null 2>&1 | tail -n 3
-  command -v versitygw >/dev/null || give_up "versitygw is missing and could not be built; that needs Go"
+  command -v "$name" >/dev/null && return 0
+  GOBIN=$folder timeout --kill-after=10s "$3m" go install "$1@$2" </dev/null 2>&1 | tail -n 3
+  command -v "$name" >/dev/null || give_up "$name is missing and could not be built; install Go, or $name $2"
 }
 
 give_up() {
@@ -130,7 +130,8 @@ install() {
   suite install 3 npm install --no-audit --no-fund || give_up 'install; nothing else can run'
   install_packages
   timeout --kill-after=10s 5m npm run kafka-messages </dev/null || give_up "Maven could not fetch Kafka's message schemas"
-  install_s3_server
+  # A real S3 server for the tests of object stores.
+  install_with_go github.com/versity/versitygw/cmd/versitygw v1.8.0 9
 }
 
 # Ends the script: with 0 only when every suite has passed.

@@ -5,6 +5,7 @@ import { join } from 'node:path'
 import { describe, it } from 'node:test'
 import { parse, parseAllDocuments } from 'yaml'
 import { exitCodes } from '../src/base/errors.ts'
+import { version } from '../src/platform/version.ts'
 import { exporterMetrics } from '../src/server/http/exporter-metrics.ts'
 import type { Metric } from '../src/server/http/metric.ts'
 import { nodeMetrics } from '../src/server/http/node-metrics.ts'
@@ -127,6 +128,32 @@ describe('files for running a broker', () => {
       .containers
     assert.deepEqual([startupProbe.httpGet.path, readinessProbe.httpGet.path], ['/readyz/replicas', '/readyz'])
     assert.ok(startupProbe.periodSeconds * startupProbe.failureThreshold >= 12 * 3600)
+  })
+
+  it('Kubernetes accepts the manifests over those of earlier releases, because no immutable field has changed', () => {
+    const selector = { matchLabels: { app: 'tidelog' } }
+    const fixed = { serviceName: 'tidelog-nodes', podManagementPolicy: 'Parallel', selector }
+    const claim = { accessModes: ['ReadWriteOnce'], resources: { requests: { storage: '100Gi' } } }
+    const ofFile = {
+      'tidelog.yaml': { ...fixed, volumeClaimTemplates: [{ metadata: { name: 'data' }, spec: claim }] },
+      'stateless.yaml': fixed,
+    }
+    for (const [file, expected] of Object.entries(ofFile)) {
+      const { statefulSet, services } = readManifest(`deploy/kubernetes/${file}`)
+      const { replicas: _r, template: _t, ...immutable } = statefulSet.spec
+      assert.deepEqual([statefulSet.metadata.name, immutable], ['tidelog', expected])
+      assert.deepEqual(
+        services.map(({ metadata, spec }) => `${metadata.name} ${spec.clusterIP}`),
+        ['tidelog undefined', 'tidelog-nodes None'],
+      )
+    }
+    const { metadata, spec } = yaml('kubernetes', 'link.yaml')
+    assert.deepEqual([metadata.name, spec.selector], ['tidelog-link', { matchLabels: { app: 'tidelog-link' } }])
+  })
+
+  it('the Helm chart has the version of the package', () => {
+    const chart = yaml('helm', 'tidelog', 'Chart.yaml')
+    assert.deepEqual([chart.version, chart.appVersion], [version(), version()])
   })
 
   it('systemd does not start again what somebody has to look at first', () => {

@@ -6,6 +6,8 @@
 #     kubectl -n streaming apply -f deploy/kubernetes/link.yaml
 #
 # The command ends when all its topics are promoted. Delete the Deployment then.
+#
+# scripts/manifests.ts generates this file from the Helm chart, with deploy/helm/manifests/link.yaml.
 apiVersion: apps/v1
 kind: Deployment
 metadata:
@@ -29,16 +31,19 @@ spec:
       containers:
         # It has no probes: the brokers report a link that has stopped copying.
         - name: link
-          image: tidelog
+          image: "tidelog"
           args:
             - link
             - copy
             - --from-config=/etc/tidelog/link/source.properties
             - --client-config=/etc/tidelog/link/target.properties
-            - --topics=.*
+            - "--topics=.*"
           resources:
-            requests: { cpu: 250m, memory: 512Mi }
-            limits: { memory: 512Mi }
+            limits:
+              memory: 512Mi
+            requests:
+              cpu: 250m
+              memory: 512Mi
           securityContext:
             readOnlyRootFilesystem: true
             allowPrivilegeEscalation: false
@@ -47,4 +52,4 @@ spec:
             - { name: clusters, mountPath: /etc/tidelog/link, readOnly: true }
       volumes:
         - name: clusters
-          secret: { secretName: tidelog-link }
+          secret: { secretName: "tidelog-link" }

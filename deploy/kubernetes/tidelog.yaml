@@ -17,13 +17,15 @@
 # and connect to localhost:9094 with the same settings ("One address" in docs/cluster.md).
 #
 # The certificate names twelve pods. To add pods or take them away, see "Scale on Kubernetes" in docs/kubernetes.md.
+#
+# scripts/manifests.ts generates this file from the Helm chart, with deploy/helm/manifests/tidelog.yaml.
 apiVersion: v1
 kind: Service
 metadata:
-  name: tidelog
-  labels: { app: tidelog }
+  name: "tidelog"
+  labels: { app: "tidelog" }
 spec:
-  selector: { app: tidelog }
+  selector: { app: "tidelog" }
   ports:
     - { name: kafka, port: 9092 }
     # Only for kubectl port-forward: the pods listen for it on loopback.
@@ -36,11 +38,11 @@ apiVersion: v1
 kind: Service
 metadata:
   name: tidelog-nodes
-  labels: { app: tidelog }
+  labels: { app: "tidelog" }
 spec:
   clusterIP: None
   publishNotReadyAddresses: true
-  selector: { app: tidelog }
+  selector: { app: "tidelog" }
   ports:
     - { name: kafka, port: 9092 }
     - { name: peers, port: 9093 }
@@ -48,27 +50,24 @@ spec:
 apiVersion: apps/v1
 kind: StatefulSet
 metadata:
-  name: tidelog
-  labels: { app: tidelog }
+  name: "tidelog"
+  labels: { app: "tidelog" }
 spec:
   serviceName: tidelog-nodes
-  # At least the three pods of TIDELOG_PEERS. Drain a node before you lower this.
+  # At least the pods of TIDELOG_PEERS. Drain a node before you lower this.
   replicas: 3
   # The first start needs all nodes at once, so the pods start in parallel.
   podManagementPolicy: Parallel
   selector:
-    matchLabels: { app: tidelog }
+    matchLabels: { app: "tidelog" }
   template:
     metadata:
-      labels: { app: tidelog }
-      annotations:
-        prometheus.io/scrape: "true"
-        prometheus.io/port: "9404"
-        prometheus.io/scheme: https
+      labels:
+        app: tidelog
     spec:
       # On SIGTERM the node hands its partitions to the others, so it needs no preStop hook.
       terminationGracePeriodSeconds: 60
-      # The variables for the service tidelog would look like settings (TIDELOG_PORT).
+      # The variables for a service named tidelog would look like settings (TIDELOG_PORT).
       enableServiceLinks: false
       securityContext:
         runAsNonRoot: true
@@ -84,10 +83,10 @@ spec:
               podAffinityTerm:
                 topologyKey: kubernetes.io/hostname
                 labelSelector:
-                  matchLabels: { app: tidelog }
+                  matchLabels: { app: "tidelog" }
       containers:
         - name: tidelog
-          image: tidelog
+          image: "tidelog"
           env:
             # The pod's number.
             - name: TIDELOG_NODE_ID
@@ -99,7 +98,7 @@ spec:
             - name: POD_NAMESPACE
               valueFrom:
                 fieldRef: { fieldPath: metadata.namespace }
-            # If your cluster has another domain than cluster.local, change it here and in the certificate.
+            # If your cluster has another domain, change it here and in the certificate.
             - name: SERVICE_DOMAIN
               value: $(POD_NAMESPACE).svc.cluster.local
             - name: TIDELOG_PEERS
@@ -139,30 +138,38 @@ spec:
           startupProbe:
             httpGet: { path: /readyz/replicas, port: http, scheme: HTTPS }
             periodSeconds: 5
+            timeoutSeconds: 5
             failureThreshold: 17280
+          # The default timeout of a second would take a busy node from its clients.
           readinessProbe:
             httpGet: { path: /readyz, port: http, scheme: HTTPS }
             periodSeconds: 5
+            timeoutSeconds: 5
           # This probe also succeeds during recovery.
           livenessProbe:
             httpGet: { path: /livez, port: http, scheme: HTTPS }
             initialDelaySeconds: 30
             periodSeconds: 10
+            timeoutSeconds: 5
             failureThreshold: 6
+          # Cache sizes follow the memory limit.
           resources:
-            requests: { cpu: 500m, memory: 1Gi }
-            # Cache sizes follow this limit.
-            limits: { memory: 1Gi }
+            limits:
+              memory: 1Gi
+            requests:
+              cpu: 500m
+              memory: 1Gi
           securityContext:
             readOnlyRootFilesystem: true
             allowPrivilegeEscalation: false
             capabilities: { drop: [ALL] }
+          # Without subPath, so that a renewed certificate reaches the running node.
           volumeMounts:
             - { name: data, mountPath: /var/lib/tidelog }
             - { name: secrets, mountPath: /etc/tidelog/secrets, readOnly: true }
       volumes:
         - name: secrets
-          secret: { secretName: tidelog }
+          secret: { secretName: "tidelog" }
   volumeClaimTemplates:
     - metadata:
         name: data
@@ -171,30 +178,30 @@ spec:
         resources:
           requests: { storage: 100Gi }
 ---
-# With one node away at a time, every record still has two replicas.
-apiVersion: policy/v1
-kind: PodDisruptionBudget
-metadata:
-  name: tidelog
-spec:
-  maxUnavailable: 1
-  selector:
-    matchLabels: { app: tidelog }
----
 # Only the nodes reach each other's peer port.
 apiVersion: networking.k8s.io/v1
 kind: NetworkPolicy
 metadata:
-  name: tidelog
+  name: "tidelog"
 spec:
   podSelector:
-    matchLabels: { app: tidelog }
+    matchLabels: { app: "tidelog" }
   policyTypes: [Ingress]
   ingress:
     - from:
         - podSelector:
-            matchLabels: { app: tidelog }
+            matchLabels: { app: "tidelog" }
     - ports:
         - { port: 9092 }
         - { port: 8080 }
         - { port: 9404 }
+---
+# With one node away at a time, a record with three replicas still has two.
+apiVersion: policy/v1
+kind: PodDisruptionBudget
+metadata:
+  name: "tidelog"
+spec:
+  maxUnavailable: 1
+  selector:
+    matchLabels: { app: "tidelog" }

@@ -56,6 +56,8 @@ const typedElsewhere: Readonly<Record<string, string>> = {
   'Produce and consume': 'test/clients/readme.test.ts',
   'Command line': 'test/clients/cli-session.test.ts',
   'Enable TLS and SASL with rolling restarts': 'test/operations/closing.test.ts',
+  'Install the chart': 'test/operations/helm.test.ts',
+  'Scrape with the Prometheus operator': 'test/operations/helm.test.ts',
   'Scale on Kubernetes': 'test/operations/kubernetes.test.ts',
   ...Object.fromEntries(operationHeadings.map(heading => [heading, 'test/operations/growing.test.ts'])),
   'One machine with many cores': 'test/operations/pages.test.ts',

@@ -1,4 +1,4 @@
-/** The Kubernetes manifest in `deploy/`, with the fields that tests read. */
+/** A Kubernetes manifest in `deploy/` or from the Helm chart, with the fields that tests read. */
 import assert from 'node:assert/strict'
 import { readFileSync } from 'node:fs'
 import { join } from 'node:path'
@@ -42,7 +42,7 @@ interface StatefulSet extends Named {
       readonly metadata: { readonly labels: Texts }
       readonly spec: {
         readonly terminationGracePeriodSeconds?: number
-        readonly securityContext: { readonly runAsUser: number }
+        readonly securityContext: { readonly runAsUser?: number }
         readonly containers: readonly Container[]
         readonly volumes: readonly {
           readonly name: string
@@ -57,7 +57,7 @@ interface StatefulSet extends Named {
 interface Service extends Named {
   readonly spec: {
     readonly selector: Texts
-    readonly ports: readonly { readonly port: number }[]
+    readonly ports: readonly { readonly port: number; readonly targetPort?: string }[]
     readonly clusterIP?: string
     readonly publishNotReadyAddresses?: boolean
   }
@@ -68,8 +68,18 @@ export interface Manifest {
   readonly services: readonly Service[]
 }
 
-export function readManifest(file = manifestFile): Manifest {
-  const objects = parseAllDocuments(readFileSync(join(root, file), 'utf8')).map(document => document.toJS())
+export const readManifest = (file = manifestFile) => parseManifest(readFileSync(join(root, file), 'utf8'))
+
+/** Kubernetes reads YAML 1.1, in which `no` is a boolean. */
+export function objectsOf(text: string) {
+  return parseAllDocuments(text, { version: '1.1' }).map(document => {
+    assert.deepEqual(document.errors, [])
+    return document.toJS()
+  })
+}
+
+export function parseManifest(text: string): Manifest {
+  const objects = objectsOf(text)
   return {
     statefulSet: objects.find(({ kind }) => kind === 'StatefulSet'),
     services: objects.filter(({ kind }) => kind === 'Service'),
@@ -81,9 +91,11 @@ export function environmentOf(
   { statefulSet: { metadata, spec } }: Manifest,
   namespace: string,
   ordinal: number,
+  zone = '',
 ): Texts {
   const fields: Texts = {
     "metadata.labels['apps.kubernetes.io/pod-index']": String(ordinal),
+    "metadata.labels['topology.kubernetes.io/zone']": zone,
     'metadata.name': `${metadata.name}-${ordinal}`,
     'metadata.namespace': namespace,
   }

@@ -7,6 +7,7 @@ import { connect, createServer } from 'node:net'
 import { pipeline } from 'node:stream'
 import { inspect } from 'node:util'
 import { Kafka, type KafkaConfig, logLevel } from 'kafkajs'
+import { connect as connectQueues } from '../../../src/queue.ts'
 import { eventually } from '../../support/waiting.ts'
 import { Program } from '../program.ts'
 
@@ -29,6 +30,24 @@ const actions = {
       get(url, { ...options, signal, agent: false }, response => resolve(response.resume().statusCode ?? 0)) //
         .on('error', () => resolve(0))
     })
+  },
+
+  /** The body of a GET; null without a successful response. */
+  async json(url: string): Promise<unknown> {
+    const response = await fetch(url, { signal: AbortSignal.timeout(responseMsMax) }).catch(() => null)
+    return response?.ok ? response.json() : null
+  },
+
+  /** Adds jobs to a queue, and resolves when a worker has begun one that it never finishes. */
+  async startBacklog(
+    url: string,
+    login: { user: string; password: string; tls: { ca: string } },
+    name: string,
+    jobs: number,
+  ): Promise<void> {
+    const queue = await connectQueues(url, login).queue<number>(name)
+    for (const value of Array(jobs).keys()) await queue.add({ value })
+    await new Promise(begun => queue.work(job => new Promise(() => begun(job))))
   },
 
   /** Publishes a port as Docker's proxy does. */

@@ -1,10 +1,11 @@
 /**
- * What Kubernetes does with a StatefulSet and its Services, as far as our manifest uses them. A pod that is replaced keeps its name and
+ * What Kubernetes does with a StatefulSet and its Services, as far as our chart uses them. A pod that is replaced keeps its name and
  * its volume, and gets a new address. A Service's name resolves to its ready pods, which stands in for a cluster IP.
  *
  * Probes run more often than their `periodSeconds`. That is the harder case: a rollout goes on as soon as a probe allows it.
  */
 import assert from 'node:assert/strict'
+import { isDeepStrictEqual } from 'node:util'
 import { imageArguments, imageEntrypoint } from '../../support/dockerfile.ts'
 import { type Container, environmentOf, type Manifest, type Probe } from '../../support/manifest.ts'
 import { eventually } from '../../support/waiting.ts'
@@ -14,6 +15,8 @@ import { inImage, readOnly, Sandbox, waitMsMax, writable } from './sandbox.ts'
 
 const clusterDomain = 'cluster.local'
 const probeEveryMs = 200
+/** What OpenShift gives a pod that asks for no user. */
+const assignedUser = { uid: 1_000_660_000, gid: 0 }
 
 export interface KubernetesOptions {
   readonly network: Network
@@ -22,6 +25,8 @@ export interface KubernetesOptions {
   readonly namespace: string
   /** By name, a folder with a file for each key. */
   readonly secrets: ReadonlyMap<string, string>
+  /** The zone of each pod's machine, by ordinal. Without one, the pod has no such label. */
+  readonly zones?: readonly string[]
 }
 
 interface Pod {
@@ -31,8 +36,7 @@ interface Pod {
 }
 
 export class Kubernetes {
-  readonly #options: KubernetesOptions
-  readonly #container: Container
+  #options: KubernetesOptions
   /** Of every pod that there ever was. */
   readonly #ordinals: number[]
   readonly #kubelet: Agent
@@ -43,7 +47,6 @@ export class Kubernetes {
     this.#options = options
     const { replicas, template } = options.manifest.statefulSet.spec
     assert.equal(template.spec.containers.length, 1)
-    this.#container = template.spec.containers[0] as Container
     this.#ordinals = [...Array(replicas).keys()]
     this.#kubelet = new Agent(options.network.gateway)
   }
@@ -65,6 +68,15 @@ export class Kubernetes {
     return [...this.#pods.values()].map(({ host, sandbox }) => `--- ${host.name}\n${sandbox.output}`).join('')
   }
 
+  /** What service discovery finds: the pods with these labels, each with the address of its port of that name. */
+  discover(labels: Readonly<Record<string, string>>, port: string): { name: string; address: string }[] {
+    if (!this.#selects(labels)) return []
+    return [...this.#pods.values()].map(({ host }) => ({
+      name: host.name,
+      address: `${host.address}:${this.#portOf(port)}`,
+    }))
+  }
+
   /** A pod's host, with the search list that the kubelet gives it. */
   addHost(name: string, namespace: string): Promise<Host> {
     const search = [`${namespace}.svc.${clusterDomain}`, `svc.${clusterDomain}`, clusterDomain]
@@ -72,12 +84,21 @@ export class Kubernetes {
   }
 
   /** `kubectl rollout restart`: from the highest ordinal down, each pod when the one before is ready. */
-  async rolloutRestart(): Promise<void> {
-    for (const ordinal of [...this.#pods.keys()].sort((a, b) => b - a)) {
+  async rolloutRestart(ordinals = [...this.#pods.keys()]): Promise<void> {
+    for (const ordinal of ordinals.toSorted((a, b) => b - a)) {
       await this.#delete(ordinal)
       await this.#create(ordinal)
       await this.#awaitReady(ordinal)
     }
+  }
+
+  /** `helm upgrade`: new pods come first, and have the new template. If that has changed, the old pods are then replaced. */
+  async upgrade(manifest: Manifest): Promise<void> {
+    const [before, { replicas, template }] = [this.#options.manifest.statefulSet.spec, manifest.statefulSet.spec]
+    const old = [...this.#pods.keys()].filter(ordinal => ordinal < replicas)
+    this.#options = { ...this.#options, manifest }
+    await this.scale(replicas)
+    if (!isDeepStrictEqual(template, before.template)) await this.rolloutRestart(old)
   }
 
   /** `kubectl scale`, until all pods are ready. Pods go from the highest ordinal down, and their volumes stay. */
@@ -114,6 +135,20 @@ export class Kubernetes {
     await new Agent(from).call('forward', local, tunnel)
   }
 
+  /** The load balancer of a Service, under a DNS name. It leads to one pod. */
+  async balance(service: string, dnsName: string): Promise<void> {
+    const { network, manifest } = this.#options
+    const { spec } = manifest.services.find(({ metadata }) => metadata.name === service) ?? assert.fail()
+    assert.ok(this.#selects(spec.selector))
+    const balancer = await network.addHost('balancer')
+    network.setName(dnsName, [balancer])
+    const agent = new Agent(balancer)
+    for (const { port, targetPort = port } of spec.ports) {
+      const to = { host: this.#pod(0).host.address, port: this.#portOf(targetPort) }
+      await agent.call('forward', { host: balancer.address, port }, to)
+    }
+  }
+
   /** `kubectl delete pvc`. */
   deleteClaim(name: string): void {
     assert.ok(this.#volumeClaims.delete(name), `there is no claim ${name}`)
@@ -133,13 +168,14 @@ export class Kubernetes {
   }
 
   async #create(ordinal: number): Promise<void> {
-    const { packageDir, manifest, namespace } = this.#options
+    const { packageDir, manifest, namespace, zones } = this.#options
     const { metadata, spec } = manifest.statefulSet
     const { command, args, volumeMounts } = this.#container
     const host = await this.addHost(`${metadata.name}-${ordinal}`, namespace)
+    const { runAsUser } = spec.template.spec.securityContext
     const confinement = inImage(packageDir, {
-      uid: spec.template.spec.securityContext.runAsUser,
-      env: environmentOf(manifest, namespace, ordinal),
+      ...(runAsUser === undefined ? assignedUser : { uid: runAsUser }),
+      env: environmentOf(manifest, namespace, ordinal, zones?.[ordinal]),
       mounts: volumeMounts.flatMap(({ name, mountPath }) => this.#mount(name, host.name, mountPath)),
     })
     const words = [...(command ?? imageEntrypoint), ...(args ?? (command === undefined ? imageArguments : []))]
@@ -178,8 +214,7 @@ export class Kubernetes {
   /** The kubelet asks at the pod's address, and does not verify certificates. */
   async #passes({ host }: Pod, { httpGet: { scheme = 'HTTP', port, path } }: Probe): Promise<boolean> {
     for (const { sandbox } of this.#pods.values()) sandbox.assertRunning()
-    const number = this.#container.ports.find(({ name }) => name === port)?.containerPort ?? port
-    const url = `${scheme.toLowerCase()}://${host.address}:${number}${path}`
+    const url = `${scheme.toLowerCase()}://${host.address}:${this.#portOf(port)}${path}`
     const status = await this.#kubelet.call('get', url, { rejectUnauthorized: false })
     return status >= 200 && status < 400
   }
@@ -188,10 +223,8 @@ export class Kubernetes {
     const { network, manifest, namespace } = this.#options
     const { metadata: set, spec: ofSet } = manifest.statefulSet
     for (const { metadata, spec } of manifest.services) {
-      const { labels } = ofSet.template.metadata
-      const selects = Object.entries(spec.selector).every(([label, value]) => labels[label] === value)
       const pods = [...this.#pods.values()].filter(({ isReady }) => isReady || spec.publishNotReadyAddresses === true)
-      const hosts = selects ? pods.map(({ host }) => host) : []
+      const hosts = this.#selects(spec.selector) ? pods.map(({ host }) => host) : []
       const name = `${metadata.name}.${namespace}.svc.${clusterDomain}`
       network.setName(name, hosts)
       if (spec.clusterIP !== 'None' || metadata.name !== ofSet.serviceName) continue
@@ -202,6 +235,22 @@ export class Kubernetes {
         )
       }
     }
+  }
+
+  get #container(): Container {
+    return this.#options.manifest.statefulSet.spec.template.spec.containers[0] as Container
+  }
+
+  #selects(selector: Readonly<Record<string, string>>): boolean {
+    const { labels } = this.#options.manifest.statefulSet.spec.template.metadata
+    return Object.entries(selector).every(([label, value]) => labels[label] === value)
+  }
+
+  #portOf(port: string | number): number {
+    if (typeof port === 'number') return port
+    return (
+      this.#container.ports.find(({ name }) => name === port)?.containerPort ?? assert.fail(`no port is named ${port}`)
+    )
   }
 
   #pod(ordinal: number): Pod {

@@ -24,6 +24,8 @@ export type Environment = Readonly<Record<string, string>>
 
 export interface Confinement {
   readonly uid: number
+  /** The default is `uid`. */
+  readonly gid?: number
   readonly env: Environment
   /** Options of bubblewrap, made by the functions below. */
   readonly mounts: readonly string[]
@@ -45,10 +47,14 @@ export function installed(packageDir: string, prefix: string): string[] {
 }
 
 /** A container of the Dockerfile's image. test/packages/image.test.ts checks that its build makes these files. */
-export function inImage(packageDir: string, { uid = imageUser, env, mounts = [] }: Partial<Confinement>): Confinement {
+export function inImage(
+  packageDir: string,
+  { uid = imageUser, gid = uid, env, mounts = [] }: Partial<Confinement>,
+): Confinement {
   const config = readOnly(join(root, 'deploy/image/tidelog.conf'), '/etc/tidelog/tidelog.conf')
   return {
     uid,
+    gid,
     env: { ...Object.fromEntries(imageEnvironment.map(each => each.split('='))), ...env },
     mounts: [...installed(packageDir, '/usr/local'), ...config, ...mounts],
   }
@@ -63,11 +69,16 @@ export class Sandbox {
   /** Standard output and standard error. */
   output = ''
 
-  constructor(host: Host, { uid, env, mounts }: Confinement, command: readonly string[], hasChannel = false) {
+  constructor(
+    host: Host,
+    { uid, gid = uid, env, mounts }: Confinement,
+    command: readonly string[],
+    hasChannel = false,
+  ) {
     const [nsenter = '', ...enter] = host.enter
     const options = [
       ...['--unshare-user', '--unshare-pid', '--unshare-uts', '--hostname', host.name, '--as-pid-1'],
-      ...['--uid', String(uid), '--gid', String(uid), '--cap-drop', 'ALL', '--die-with-parent', '--info-fd', '3'],
+      ...['--uid', String(uid), '--gid', String(gid), '--cap-drop', 'ALL', '--die-with-parent', '--info-fd', '3'],
       ...['/lib', '/lib64', '/usr/lib'].flatMap(path => ['--ro-bind-try', path, path]),
       ...[...readOnly('/usr/bin/env', '/usr/bin/env'), ...readOnly('/bin/sh', '/bin/sh')],
       ...[...readOnly(host.namesDir, '/run/names'), '--symlink', '/run/names/hosts', '/etc/hosts'],

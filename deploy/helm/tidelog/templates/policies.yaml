@@ -1,0 +1,36 @@
+{{- $name := include "tidelog.name" . -}}
+{{- $labels := include "tidelog.labels" . -}}
+{{- if .Values.stateless -}}
+# With one node away at a time, clients do not have to wait for a restart from the bucket.
+{{- else -}}
+# With one node away at a time, a record with three replicas still has two.
+{{- end }}
+apiVersion: policy/v1
+kind: PodDisruptionBudget
+metadata:
+  name: {{ quote $name }}
+spec:
+  maxUnavailable: 1
+  selector:
+    matchLabels: {{ $labels }}
+---
+# Only the nodes reach each other's peer port.
+apiVersion: networking.k8s.io/v1
+kind: NetworkPolicy
+metadata:
+  name: {{ quote $name }}
+spec:
+  podSelector:
+    matchLabels: {{ $labels }}
+  policyTypes: [Ingress]
+  ingress:
+    - from:
+        - podSelector:
+            matchLabels: {{ $labels }}
+    - ports:
+        - { port: 9092 }
+        {{- if .Values.oneAddress.host }}
+        - { port: 9095 }
+        {{- end }}
+        - { port: 8080 }
+        - { port: 9404 }

@@ -1,0 +1,259 @@
+/** The Helm chart: what it renders and refuses, and its pods as processes in a private network, installed as docs/kubernetes.md says. */
+import assert from 'node:assert/strict'
+import { readdirSync, readFileSync, writeFileSync } from 'node:fs'
+import { join } from 'node:path'
+import { after, before, describe, it } from 'node:test'
+import { parse } from 'yaml'
+import { chart, manifests } from '../../scripts/manifests.ts'
+import { builtPackage } from '../support/built-package.ts'
+import { mustRun, run } from '../support/commands.ts'
+import { root } from '../support/source.ts'
+import { type TempDir, tempDir } from '../support/temp-dir.ts'
+import { skipWithout } from '../support/tools.ts'
+import { eventually } from '../support/waiting.ts'
+import { Agent } from './deploy/agent.ts'
+import { issue } from './deploy/cert-manager.ts'
+import { render, templateWords } from './deploy/helm.ts'
+import { createSecrets } from './deploy/instructions.ts'
+import { Kubernetes } from './deploy/kubernetes.ts'
+import { Network, withoutPrivateNetworks } from './deploy/network.ts'
+import { startPrometheus } from './deploy/prometheus.ts'
+import { installed, mustRunOn, readOnly, waitMsMax } from './deploy/sandbox.ts'
+import { blocksOf, commandsOf } from './page.ts'
+
+const page = 'docs/kubernetes.md'
+const set = (values: string) => ['--set', `image=tidelog,${values}`]
+const typedUnder = (title: string, program: string) =>
+  commandsOf(page).filter(({ heading, command }) => heading === title && command.startsWith(`${program} `))
+
+describe('the Helm chart', { skip: skipWithout('helm') }, () => {
+  const everything = [
+    'tls.issuerRef.name=ca,zones.enabled=true,oneAddress.host=kafka.example,podMonitor.enabled=true,link.enabled=true',
+    'serviceAccountName=s3,imagePullSecrets[0].name=login,nodeSelector.disk=ssd,tolerations[0].operator=Exists',
+    'podLabels.team=data,podAnnotations.a=b,env[0].name=TIDELOG_LOG_LEVEL,env[0].value=debug',
+  ].join()
+
+  it('is the source of the plain manifests', () => {
+    const folder = join(root, 'deploy/kubernetes')
+    const generated = manifests()
+    assert.deepEqual(
+      readdirSync(folder)
+        .map(name => join(folder, name))
+        .sort(),
+      [...generated.keys()].sort(),
+    )
+    for (const [path, text] of generated) assert.equal(readFileSync(path, 'utf8'), text, 'run scripts/manifests.ts')
+  })
+
+  it('passes helm lint in each form', async () => {
+    for (const options of [[], ...['replicas=1', 'stateless=true,store=s3://b', everything].map(set)])
+      await mustRun({ cwd: root }, 'helm', 'lint', '--strict', '--kube-version', '1.35.0', chart, ...options)
+  })
+
+  it('says what is wrong with a value', async () => {
+    const refused = {
+      'image=': /set image/,
+      'replicas=0': /replicas/,
+      'replicas=2': /replicas must be 1, or 3 and more/,
+      'replicaCount=5': /replicaCount/,
+      'zones.enable=true': /enable/,
+      'volume.size=100GB': /size/,
+      [`name=${'n'.repeat(53)}`]: /at most 52/,
+      'name=1st': /beginning with a letter/,
+      'name=a.b': /cannot name the pods/,
+      'stateless=true': /stateless nodes need store/,
+      'store=az://container': /must begin with s3/,
+      'store=s3://logs--euw1-az1--x-s3/tide': /S3 Express/,
+      'stateless=true,store=s3://b,volume.storageClass=fast': /no persistent volume/,
+      'tls.secret=a,tls.issuerRef.name=b': /either/,
+      'tls.issuerRef.kind=Issuer': /issuer's name/,
+      'oneAddress.host=kafka.example:9092': /without a port/,
+      'oneAddress.host=192.0.2.1': /DNS name/,
+      'oneAddress.http=true,oneAddress.port=8080': /cannot be 8080/,
+      'podLabels.app=other': /cannot set app/,
+      'config.listeners=x': /cannot set listeners/,
+      'zones.enabled=true,config.broker\\.rack=a': /cannot set broker.rack/,
+    }
+    for (const [values, message] of Object.entries(refused)) {
+      const { status, output } = await run({ cwd: root }, 'helm', ...templateWords, ...set(values))
+      assert.equal(status, 1, values)
+      assert.match(output, message)
+    }
+  })
+
+  it('spreads pods over zones, where Kubernetes can tell them their zone', async () => {
+    const zones = set('zones.enabled=true')
+    await assert.rejects(render(...zones, '--kube-version', '1.34.2-gke.1'), /zones need Kubernetes 1\.35/)
+    await render(...zones, '--kube-version', '1.35.0-gke.1')
+    const { objectOf } = await render(...zones, '--kube-version', '1.28.0', '--set', 'zones.checkVersion=false')
+    const { selector, template } = objectOf('StatefulSet').spec
+    const spread = { topologyKey: 'topology.kubernetes.io/zone', maxSkew: 1, minDomains: 3 }
+    assert.deepEqual(template.spec.topologySpreadConstraints, [
+      { ...spread, whenUnsatisfiable: 'DoNotSchedule', labelSelector: selector },
+    ])
+  })
+
+  it('asks for no user or group on OpenShift', async () => {
+    const detected = ['--api-versions', 'security.openshift.io/v1']
+    const fixedIds = async (values: string, ...options: string[]) =>
+      (await render(...set(`link.enabled=true,${values}`), ...options)).text.match(/(runAsUser|runAsGroup|fsGroup):/g)
+        ?.length ?? 0
+    assert.deepEqual([await fixedIds('openShift=auto', ...detected), await fixedIds('openShift=true')], [0, 0])
+    assert.deepEqual([await fixedIds('openShift=auto'), await fixedIds('openShift=false', ...detected)], [5, 5])
+  })
+
+  it('restarts no pod when a cluster is upgraded to more pods', async () => {
+    const [three, five] = [await render(...set(everything)), await render(...set(`${everything},replicas=5`))]
+    assert.equal(five.text.replace('replicas: 5', 'replicas: 3'), three.text)
+  })
+
+  it('uses the name everywhere, whether it is long or looks like a boolean', async () => {
+    for (const name of ['n'.repeat(52), 'no']) {
+      const { text, manifest, objectOf } = await render(...set(`${everything},image=i,name=${name}`))
+      const rest = text.replaceAll(/^ *#.*|\/(etc|lib)\/tidelog|(exec|name:|replacement:) tidelog\b(?!-)/gm, '')
+      assert.doesNotMatch(rest, /tidelog/)
+      assert.deepEqual([manifest.statefulSet.metadata.name, objectOf('Certificate').spec.commonName], [name, name])
+      for (const { metadata, spec } of manifest.services)
+        assert.ok(metadata.name.length <= 63 && spec.selector['app'] === name)
+    }
+  })
+
+  it('passes large numbers on as they are written, or refuses them', async () => {
+    await using dir = await tempDir()
+    const argumentsWith = async (config: string) => {
+      writeFileSync(join(dir.path, 'values.yaml'), `{ image: tidelog, config: { ${config} } }`)
+      return (
+        await render('--values', join(dir.path, 'values.yaml'))
+      ).manifest.statefulSet.spec.template.spec.containers[0]?.args?.join(' ')
+    }
+    assert.equal(
+      await argumentsWith('a: 604800000, b: false, c: 0.5, d: "x,y"'),
+      'start --set a=604800000 --set b=false --set c=0.5 --set d=x,y',
+    )
+    await assert.rejects(argumentsWith('a: 9223372036854775807'), /put the value of a in quotes/)
+  })
+
+  it('takes a certificate from a Secret of the usual form, for the nodes and for Prometheus', async () => {
+    const { objectOf } = await render(...set('tls.secret=mine,podMonitor.enabled=true'))
+    assert.equal(objectOf('Certificate'), undefined)
+    assert.deepEqual(objectOf('StatefulSet').spec.template.spec.volumes.at(-1), {
+      name: 'tls',
+      secret: { secretName: 'mine' },
+    })
+    assert.deepEqual(objectOf('PodMonitor').spec.podMetricsEndpoints[0].tlsConfig.ca, {
+      secret: { name: 'mine', key: 'ca.crt' },
+    })
+  })
+})
+
+describe('pods of the Helm chart', { skip: withoutPrivateNetworks() || skipWithout('helm', 'openssl') }, () => {
+  let built: TempDir
+  before(async () => {
+    built = await builtPackage()
+  })
+  after(() => built[Symbol.asyncDispose]())
+
+  async function install(network: Network, values: string, zones: readonly string[] = []) {
+    const { namespace, secrets } = await createSecrets(network, typedUnder('Install the chart', 'kubectl'))
+    const [helm, install, release, path = '', ...options] =
+      typedUnder('Install the chart', 'helm')[0]?.command.split(/[\s\\]+/) ?? []
+    assert.deepEqual([helm, install, release, join(root, path)], ['helm', 'install', 'tidelog', chart])
+    const renderWith = (values: string) => render(...options, '--set', values)
+    const { manifest, objectOf } = await renderWith(values)
+    const [issuer, volume, files] = [network.folder('issuer'), network.folder('tls'), network.folder('client')]
+    const renew = () => issue(issuer, volume, objectOf('Certificate').spec)
+    await renew()
+    secrets.set(objectOf('Certificate').spec.secretName, volume)
+    const kubernetes = await Kubernetes.apply({ network, packageDir: built.path, manifest, namespace, secrets, zones })
+    const [user = '', password = ''] = readFileSync(join(secrets.get('tidelog') ?? '', 'first-user'), 'utf8').split(':')
+    writeFileSync(
+      join(files, 'admin.properties'),
+      `security.protocol=SASL_SSL\nssl.truststore.location=/tls/ca.crt\nsasl.username=${user}\nsasl.password=${password}\n`,
+    )
+    const host = await kubernetes.addHost('checkout', 'shop')
+    const env = { TIDELOG_BROKERS: `tidelog.${namespace}:9092`, TIDELOG_CLIENT_CONFIG: '/client/admin.properties' }
+    const mounts = [...installed(built.path, '/usr'), ...readOnly(files, '/client'), ...readOnly(volume, '/tls')]
+    const type = (line: string, input = '') =>
+      mustRunOn(host, { uid: 1000, env, mounts }, `cd /client && ${line}`, input)
+    const login = { user, password, tls: { ca: readFileSync(join(volume, 'ca.crt'), 'utf8') } }
+    return { kubernetes, secrets, objectOf, renderWith, renew, files, host, type, login }
+  }
+
+  describe('with zones, one address and a PodMonitor, on OpenShift', () => {
+    const values =
+      'zones.enabled=true,oneAddress.host=kafka.example,oneAddress.port=9443,oneAddress.http=true,podMonitor.enabled=true,openShift=true,config.num\\.partitions=5'
+    let network: Network
+    let release: Awaited<ReturnType<typeof install>>
+    before(async () => {
+      network = await Network.create()
+      release = await install(network, values, ['west-a', 'west-b', 'west-c', 'west-a'])
+    })
+    after(() => network[Symbol.asyncDispose]())
+
+    it('have their zones as racks, and the configs of the values', async () => {
+      assert.deepEqual((await release.type('tidelog cluster info')).match(/west-./g), ['west-a', 'west-b', 'west-c'])
+      assert.match(await release.type('tidelog topic create tides'), /with 5 partitions/)
+    })
+
+    it('serve the whole cluster at the one address', async () => {
+      const { kubernetes, objectOf, host, type, login } = release
+      await kubernetes.balance('tidelog-external', 'kafka.example')
+      const sasl = { mechanism: 'scram-sha-512' as const, username: login.user, password: login.password }
+      const config = { brokers: ['kafka.example:9443'], ssl: login.tls, sasl }
+      assert.deepEqual(await new Agent(host).call('brokers', config), config.brokers)
+      const outside = (line: string, input = '') => type(`TIDELOG_BROKERS=kafka.example:9443 tidelog ${line}`, input)
+      await outside('produce outside --create -K :', Array.from({ length: 30 }, (_, key) => `${key}:wave\n`).join(''))
+      assert.equal((await outside('consume outside')).match(/wave/g)?.length, 30)
+      assert.match(await outside('cluster health --wait 1m'), /^healthy +3 nodes/)
+      const open = objectOf('NetworkPolicy').spec.ingress[1].ports.map(({ port }: { port: number }) => port)
+      assert.deepEqual(open, [9092, 9095, 8080, 9404])
+    })
+
+    it('are scraped by Prometheus, which gives KEDA the backlog of a queue', {
+      skip: skipWithout('prometheus'),
+    }, async () => {
+      const { kubernetes, secrets, objectOf, files, host, type, login } = release
+      const [heading, password] = ['Scrape with the Prometheus operator', 'spring-tide\n']
+      writeFileSync(join(files, 'password'), password)
+      for (const { command } of typedUnder(heading, 'tidelog')) await type(command)
+      const created = await createSecrets(network, typedUnder(heading, 'kubectl'), { password })
+      const all = new Map([...secrets, ...created.secrets])
+      const awaitValues = await startPrometheus(network, kubernetes, all, objectOf('PodMonitor').spec)
+      await awaitValues('up{job="tidelog"}', { 'tidelog-0': 1, 'tidelog-1': 1, 'tidelog-2': 1 })
+      const scaled = parse(blocksOf(page).find(({ heading }) => heading === 'Scale workers with KEDA')?.text ?? '')
+      await new Agent(host).call('startBacklog', 'https://tidelog.streaming:8080', login, 'mail', 25)
+      await awaitValues('sum(tidelog_queue_locked_records) > bool 0', { '': 1 })
+      await awaitValues(scaled.spec.triggers[0].metadata.query, { '': 25 })
+    })
+
+    it('take a renewed certificate without a restart, and a new pod joins with it', async () => {
+      const { kubernetes, renderWith, renew, type } = release
+      await renew()
+      const reloads = () => kubernetes.logs.match(/the certificate was reloaded/g)?.length
+      await eventually(waitMsMax, 'a reload at each node', () => reloads() === 3)
+      await kubernetes.upgrade((await renderWith(`${values},replicas=4`)).manifest)
+      assert.match(await type('tidelog cluster health --wait 1m'), /^healthy +4 nodes/)
+      assert.equal(reloads(), 3)
+    })
+  })
+
+  it('do not start without their zone', async () => {
+    await using network = await Network.create()
+    await assert.rejects(
+      install(network, 'replicas=1,zones.enabled=true'),
+      /ended with 78: This pod has no label topology/,
+    )
+  })
+
+  it('run as one node, which grows into a cluster with its records', async () => {
+    await using network = await Network.create()
+    const { kubernetes, renderWith, type } = await install(network, 'replicas=1')
+    await type('tidelog produce tides --create', 'high water\n')
+    assert.equal(await type('tidelog consume tides --group harbour -n 1 2>/dev/null'), 'high water\n')
+    assert.match(await type('tidelog cluster health --wait 1m'), /^healthy +1 node/)
+    await kubernetes.upgrade((await renderWith('replicas=3')).manifest)
+    await type('tidelog topic config tides --replication-factor 3')
+    assert.match(await type('tidelog cluster health --wait 1m'), /^healthy +3 nodes/)
+    assert.equal(await type('tidelog consume tides 2>/dev/null'), 'high water\n')
+  })
+})
