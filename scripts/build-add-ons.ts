@@ -1,10 +1,11 @@
 /** `node scripts/build-add-ons.ts DIR [x64|arm64]` compiles the native add-ons into the installed package in DIR, for a system that has no C compiler. */
 import { readdirSync } from 'node:fs'
 import { prebuild } from '../src/platform/native/add-on.ts'
+import { compilerFor } from './compilers.ts'
 
 const [folder, arch = process.arch] = process.argv.slice(2)
 if (folder === undefined) throw new Error('usage: build-add-ons.ts DIR [x64|arm64]')
-const compiler = arch === process.arch ? 'cc' : `${arch === 'x64' ? 'x86_64' : 'aarch64'}-linux-gnu-gcc`
+const compiler = compilerFor(arch).command
 
 const sources = readdirSync(new URL('../src/platform/native', import.meta.url)).filter(file => file.endsWith('.c'))
 for (const name of sources.map(file => file.slice(0, -'.c'.length))) {

@@ -4,11 +4,12 @@
  *     tidelog-VERSION.tgz                   the package, with the add-ons for Linux on both architectures
  *     tidelog-queue-VERSION.tgz             the queue client alone
  *     tidelog-VERSION-linux-ARCH.tar.gz     the package with its dependencies and Node
+ *     tidelog-chart-VERSION.tgz             the Helm chart
  *     SHA256SUMS
  *
  * It needs Linux, a registry, and a C compiler for each architecture (docs/internals/hacking.md).
  */
-import { execFileSync } from 'node:child_process'
+import { execFileSync, spawnSync } from 'node:child_process'
 import { createHash } from 'node:crypto'
 import {
   cpSync,
@@ -24,6 +25,7 @@ import {
 } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { dirname, join, resolve } from 'node:path'
+import { compilerFor } from './compilers.ts'
 
 const root = join(import.meta.dirname, '..')
 const target = resolve(process.argv[2] ?? join(root, 'release'))
@@ -39,12 +41,19 @@ const {
   ...manifest
 } = JSON.parse(readFileSync(join(root, 'package.json'), 'utf8'))
 
+const missing = architectures.map(compilerFor).filter(({ command }) => !compiles(command))
+for (const { command, packages } of missing) {
+  console.error(`A release needs ${command} and its C library's headers. On Debian: apt-get install ${packages}`)
+}
+if (missing.length > 0) process.exit(1)
+
 using work = mkdtempDisposableSync(join(tmpdir(), 'tidelog-release-'))
 const built = folder('built')
 run(root, process.execPath, 'scripts/prepare.cjs')
 const whole = packBroker()
 packQueueClient()
 for (const arch of architectures) packArchive(arch)
+tar(join(root, 'deploy/helm'), 'tidelog', `tidelog-chart-${manifest.version}.tgz`)
 const sums = readdirSync(built).map(
   name =>
     `${createHash('sha256')
@@ -54,6 +63,11 @@ const sums = readdirSync(built).map(
 writeFileSync(join(built, 'SHA256SUMS'), sums.join(''))
 cpSync(built, target, { recursive: true })
 console.log(`${sums.join('')}in ${target}`)
+
+/** A cross compiler can be installed without the headers. */
+function compiles(compiler: string): boolean {
+  return spawnSync(compiler, ['-fsyntax-only', '-x', 'c', '-'], { input: '#include <stdlib.h>\n' }).status === 0
+}
 
 function packBroker(): string {
   const stage = folder('broker', ['README.md', 'LICENSE', ...globSync(manifest.files, { cwd: root })])
@@ -121,17 +135,11 @@ function packArchive(arch: string): void {
     join(stage, 'node_modules', `${one}-linux-${arch}-gnu`),
   )
   for (const path of [node, ...native]) if (!existsSync(path)) throw new Error(`npm did not install ${path}`)
-  run(
-    work.path,
-    'tar',
-    '--sort=name',
-    '--owner=0',
-    '--group=0',
-    '--mode=go=rX',
-    '-czf',
-    join(built, `${name}.tar.gz`),
-    name,
-  )
+  tar(work.path, name, `${name}.tar.gz`)
+}
+
+function tar(cwd: string, name: string, file: string): void {
+  run(cwd, 'tar', '--sort=name', '--owner=0', '--group=0', '--mode=go=rX', '-czf', join(built, file), name)
 }
 
 function pack(stage: string, fields: object): void {

@@ -5,7 +5,7 @@ import { join } from 'node:path'
 import { after, before, describe, it } from 'node:test'
 import { version } from '../../src/platform/version.ts'
 import { Cli } from '../support/cli.ts'
-import { mustRun } from '../support/commands.ts'
+import { mustRun, run } from '../support/commands.ts'
 import { ask } from '../support/http.ts'
 import { avroOf, registryAt } from '../support/registry.ts'
 import { repositoryIn } from '../support/repository.ts'
@@ -18,6 +18,24 @@ const [otherArch, otherMachine] = process.arch === 'x64' ? ['arm64', 'aarch64'] 
 const skip = skipWithout(`${otherMachine}-linux-gnu-gcc`) || skipWithout(`qemu-${otherMachine}`)
 const programsOf = (page: string) =>
   [...readFileSync(page, 'utf8').matchAll(/```ts\n(.*?)```/gs)].map(([, text = '']) => text)
+
+it('a release names what to install before it begins, if a compiler or its headers are missing', async () => {
+  await using dir = await tempDir()
+  const target = join(dir.path, 'release')
+  const release = () => run({ cwd: root, env: { PATH: dir.path } }, process.execPath, 'scripts/release.ts', target)
+  const cross = `${otherMachine}-linux-gnu-gcc`
+  const packages =
+    process.arch === 'x64'
+      ? 'gcc-aarch64-linux-gnu libc6-dev-arm64-cross'
+      : 'gcc-x86-64-linux-gnu libc6-dev-amd64-cross'
+  const advice = `A release needs ${cross} and its C library's headers. On Debian: apt-get install ${packages}\n`
+  assert.match((await release()).output, /needs cc .* apt-get install gcc libc6-dev$/m)
+  writeFileSync(join(dir.path, 'cc'), '#!/bin/sh\n', { mode: 0o755 })
+  assert.deepEqual(await release(), { status: 1, output: advice })
+  writeFileSync(join(dir.path, cross), '#!/bin/sh\necho stdlib.h: No such file >&2; exit 1\n', { mode: 0o755 })
+  assert.deepEqual(await release(), { status: 1, output: advice })
+  assert.ok(!existsSync(target))
+})
 
 describe('a release', { skip }, () => {
   let dir: TempDir
@@ -61,15 +79,20 @@ describe('a release', { skip }, () => {
     assert.ok((await cli.text(['cluster', 'info'])).endsWith(` ${version()}\n`))
   }
 
-  it('has a checksum for each of its four files', async () => {
+  it('has a checksum for each of its five files', async () => {
     const cwd = join(dir.path, 'release')
     assert.deepEqual(
       [
         (await mustRun({ cwd }, 'sha256sum', '--check', 'SHA256SUMS')).match(/: OK$/gm)?.length,
         readdirSync(cwd).length,
       ],
-      [4, 5],
+      [5, 6],
     )
+  })
+
+  it('has the Helm chart', async () => {
+    const listed = await mustRun({ cwd: dir.path }, 'tar', 'tzf', built('tidelog-chart'))
+    assert.match(listed, /^tidelog\/Chart\.yaml$.*^tidelog\/templates\/nodes\.yaml$/ms)
   })
 
   it('has packages that pass publint and attw', async () => {
