@@ -87,6 +87,22 @@ export interface JournalStats {
   readonly syncMs: Histogram
 }
 
+/** A group that is encoded and not yet synced. */
+interface Group {
+  readonly file: JournalFile
+  readonly entries: readonly JournalEntry[]
+  readonly chunks: readonly Buffer[]
+  /** Where `chunks` go. The first group of a file begins with the file's header, which `bytes` does not count. */
+  readonly position: number
+  readonly bytes: number
+  /** Whether one of its entries is acknowledged between the write and the sync. */
+  readonly isEager: boolean
+  /** Whether its entries have been told `written`. */
+  isWritten: boolean
+  /** When the latest attempt to write it began. */
+  beganMs: number
+}
+
 /** Chunks shorter than this are copied next to their entry header: fewer, longer pieces make a cheaper write. */
 const copyBelowBytes = 2048
 const fullDiskRetryMs = 100
@@ -96,6 +112,7 @@ const commitsShare = 0.5
 /** How many times a shutdown tries to persist batches that were acknowledged before their sync. */
 const closingAttemptsMax = 20
 const padding = Buffer.alloc(sectorBytes)
+const nextMicrotask = Promise.resolve()
 
 export class Journal {
   readonly stats: JournalStats = {
@@ -273,32 +290,42 @@ export class Journal {
   }
 
   #start(): void {
-    if (this.#running !== null) {
-      if (this.#stalled) this.#wake?.()
-      return
-    }
-    this.#running = this.#run().finally(() => {
-      this.#running = null
-      if (this.#failed) return
-      // Entries may have been queued since the loop's last check.
-      if (this.#queue.length > 0 && !this.#closing) this.#start()
-      else this.#scheduleMark()
-    })
+    if (this.#running === null) this.#running = this.#run()
+    else if (this.#stalled) this.#wake?.()
   }
 
+  /**
+   * Commits groups until the queue is empty. This is the only asynchronous function that an ordinary group passes
+   * through: a lone request pays for each further one (`bench/requests.ts`).
+   */
   async #run(): Promise<void> {
     try {
-      // Yield once, so that the other batches of the same request, or of the same read from another node, join the
-      // first one.
-      if (this.#pace !== null) await null
-      while ((this.#queue.length > 0 || this.#markWanted) && !this.#failed) {
+      do {
+        // The other batches of the same request, or of the same read from another node, join the group meanwhile. It
+        // also keeps the entries' callbacks out of `append`.
+        await nextMicrotask
         const waitMs = this.#closing ? 0 : (this.#pace?.waitMs() ?? 0)
         if (waitMs > 0) await this.#gather(waitMs)
-        await this.#commitGroup()
-      }
+        const first = this.#queue.first(this.#lastRank())
+        if (first === null && !this.#markWanted) {
+          await this.#wait(false)
+          continue
+        }
+        if (!this.#fits(first) && !(await this.#takeFile(first))) continue
+        const group = this.#beginGroup(first)
+        try {
+          await this.#write(group)
+        } catch (error) {
+          if (!(await this.#writeAgain(group, error))) continue
+        }
+        this.#endGroup(group)
+      } while (this.#queue.length > 0 || this.#markWanted)
     } catch (error) {
       this.#fail(error)
+    } finally {
+      this.#running = null
     }
+    if (!this.#failed) this.#scheduleMark()
   }
 
   /** Reports a queued entry to the group commit policy. A checkpoint neither starts a commit delay nor ends one. */
@@ -323,11 +350,8 @@ export class Journal {
     })
   }
 
-  async #commitGroup(): Promise<void> {
-    const first = this.#queue.first(this.#lastRank())
-    if (first === null && !this.#markWanted) return this.#wait(false)
-    const firstBytes = groupHeaderBytes + (first === null ? 0 : entryHeaderBytes + first.body.length)
-    if (!(await this.#haveFile(firstBytes, first === null || rankOf(first) < ranks.batches))) return
+  /** Takes the next group's entries from the queue, and encodes them. The current file has space for `first`. */
+  #beginGroup(first: JournalEntry | null): Group {
     const file = this.#file as JournalFile
     const bytesMax = Math.min(this.#settings.groupBytesMax, file.bytes - this.#position)
     this.#markWanted = false
@@ -338,7 +362,17 @@ export class Journal {
     else if (entries.some(entry => entry.isCommit)) this.#reserveUsed += bytes
     const isFirst = this.#position === sectorBytes
     if (isFirst) chunks.unshift(this.#files.headerOf(file))
-    if (!(await this.#store(file, chunks, isFirst ? 0 : this.#position, entries))) return
+    const position = isFirst ? 0 : this.#position
+    return { file, entries, chunks, position, bytes, isEager: entries.some(isEager), isWritten: false, beganMs: 0 }
+  }
+
+  /** Call only when the group's sync has returned. */
+  #endGroup(group: Group): void {
+    const { entries, bytes } = group
+    this.stats.syncMs.record(this.#clock.monotonicMs() - group.beganMs)
+    tellWritten(group)
+    this.#stalled = false
+    this.#room.give('journal')
     this.#pace?.noteSynced()
     this.stats.groups++
     this.stats.entries += entries.length
@@ -361,16 +395,22 @@ export class Journal {
     return this.#reserveUsed < this.#settings.fileBytes * commitsShare ? ranks.commits : ranks.vital
   }
 
+  /** Whether the current file has space for a group that begins with `first`. */
+  #fits(first: JournalEntry | null): boolean {
+    return this.#file !== null && this.#position + groupBytesOf(first) <= this.#file.bytes
+  }
+
   /**
-   * Ensures that the current file has space for a group of `bytes`. Returns false if the queue may have changed
+   * Moves on to a file that has space for a group that begins with `first`. Returns false if the queue may have changed
    * meanwhile; the caller must then pick the group's first entry again.
    */
-  async #haveFile(bytes: number, critical: boolean): Promise<boolean> {
-    if (this.#file !== null && this.#position + toSector(bytes) <= this.#file.bytes) return true
-    const isOrdinary = this.#files.fitsOrdinary(toSector(bytes))
+  async #takeFile(first: JournalEntry | null): Promise<boolean> {
+    const bytes = groupBytesOf(first)
+    const critical = first === null || rankOf(first) < ranks.batches
+    const isOrdinary = this.#files.fitsOrdinary(bytes)
     const next = isOrdinary
-      ? (this.#files.take(toSector(bytes), critical) ?? (this.#mayTakeLast() ? this.#files.takeLast() : null))
-      : await this.#files.takeOversize(toSector(bytes)).catch(error => {
+      ? (this.#files.take(bytes, critical) ?? (this.#mayTakeLast() ? this.#files.takeLast() : null))
+      : await this.#files.takeOversize(bytes).catch(error => {
           if (isTransient(error)) return null
           throw error
         })
@@ -483,39 +523,36 @@ export class Journal {
     return { chunks, bytes: padded }
   }
 
+  /** Writes and syncs. Uses one system call, unless an entry must be notified between the write and the sync. */
+  #write(group: Group): Promise<void> {
+    const { file } = group.file
+    group.beganMs = this.#clock.monotonicMs()
+    if (group.isEager || this.#settled !== file) return this.#writeThenSync(group)
+    return file.writeSynced(group.chunks, group.position)
+  }
+
+  async #writeThenSync(group: Group): Promise<void> {
+    const { file, name } = group.file
+    await file.write(group.chunks, group.position)
+    if (group.isEager) tellWritten(group)
+    await syncFile(file, name)
+    // That sync also covered any bytes that an earlier process left unsynced in the file.
+    this.#settled = file
+  }
+
   /**
-   * Writes and syncs a group, and retries for as long as the disk is full. Returns false if the disk is still full when
-   * the journal closes.
+   * Handles a failed `#write`: repeats it through a new descriptor for as long as the disk is full, and throws after
+   * any other error. Returns false if the disk is still full when the journal closes.
    */
-  async #store(
-    { file, name }: JournalFile,
-    chunks: readonly Buffer[],
-    position: number,
-    entries: readonly JournalEntry[],
-  ): Promise<boolean> {
-    let isWritten = false
-    const tellWritten = () => {
-      if (!isWritten) for (const entry of entries) entry.written()
-      isWritten = true
-    }
-    for (let isSpent = false, closingAttempts = 0; ; isSpent = true) {
-      try {
-        if (isSpent) await file.renew()
-        isSpent = false
-        await this.#write(file, name, chunks, position, entries.some(entry => entry.isEager) ? tellWritten : null)
-        tellWritten()
-        this.#stalled = false
-        this.#room.give('journal')
-        return true
-      } catch (error) {
-        const isPassed = isDiskFull(error) || (isSpent && isTransient(error))
-        if (!isPassed) throw asFailure(error, `cannot write the journal file ${name}`)
-        this.#room.refuse('journal', error)
-      }
+  async #writeAgain(group: Group, firstError: unknown): Promise<boolean> {
+    const { file, name } = group.file
+    for (let error = firstError, isRenewed = true, closingAttempts = 0; ; ) {
+      const isPassed = isDiskFull(error) || (!isRenewed && isTransient(error))
+      if (!isPassed) throw asFailure(error, `cannot write the journal file ${name}`)
+      this.#room.refuse('journal', error)
       if (this.#closing) {
         // The group may be dropped unless some of it was already acknowledged.
-        const isRelied = isWritten && entries.some(entry => entry.isEager)
-        if (!isRelied) {
+        if (!(group.isWritten && group.isEager)) {
           this.#giveUp()
           return false
         }
@@ -523,27 +560,16 @@ export class Journal {
       }
       this.#stalled = true
       await sleep(this.#clock, fullDiskRetryMs)
+      try {
+        isRenewed = false
+        await file.renew()
+        isRenewed = true
+        await this.#write(group)
+        return true
+      } catch (next) {
+        error = next
+      }
     }
-  }
-
-  /** Writes and syncs. Uses one system call, unless an entry must be notified between the write and the sync. */
-  async #write(
-    file: ReopenableFile,
-    name: string,
-    chunks: readonly Buffer[],
-    position: number,
-    onWritten: (() => void) | null,
-  ): Promise<void> {
-    const beganMs = this.#clock.monotonicMs()
-    if (onWritten === null && this.#settled === file) await file.writeSynced(chunks, position)
-    else {
-      await file.write(chunks, position)
-      onWritten?.()
-      await syncFile(file, name)
-      // That sync also covered any bytes that an earlier process left unsynced in the file.
-      this.#settled = file
-    }
-    this.stats.syncMs.record(this.#clock.monotonicMs() - beganMs)
   }
 
   #scheduleMark(): void {
@@ -570,6 +596,19 @@ export class Journal {
     this.#queue.clear()
     this.#onFailure(asFailure(error, 'the journal failed'))
   }
+}
+
+const isEager = (entry: JournalEntry): boolean => entry.isEager === true
+
+/** The space that a group with only this entry, or with none, takes in a file. */
+function groupBytesOf(entry: JournalEntry | null): number {
+  return toSector(groupHeaderBytes + (entry === null ? 0 : entryHeaderBytes + entry.body.length))
+}
+
+function tellWritten(group: Group): void {
+  if (group.isWritten) return
+  group.isWritten = true
+  for (const entry of group.entries) entry.written()
 }
 
 function asFailure(error: unknown, what: string): TidelogError {

@@ -65,7 +65,7 @@ const invalidAcks: Outcome = { error: 'INVALID_REQUIRED_ACKS', message: 'acks mu
 export const produce = handler({
   api: apis.produce,
 
-  async handle(request: ProduceRequest, context): Promise<ProduceResponse | null> {
+  handle(request: ProduceRequest, context): Promise<ProduceResponse | null> {
     rejectEmptyRequest(request, context)
     const { clock, produceOrders } = context.deps
     // Order after a refused batch need not be tracked with acks=0, which is never retried, or for requests from other
@@ -78,16 +78,20 @@ export const produce = handler({
     let topics: TopicAppends[] = []
     try {
       topics = request.topicData.map(topic => appendTopic(topic, request, context, appends, untilMs, isRelayed))
-      await appends.settled(clock, waitMs)
-      if (appends.areStored) context.releaseRequest?.()
-    } finally {
-      const held = appends.end(topics)
-      if (held !== null) await held
+    } catch (error) {
+      appends.fail(error)
     }
-    if (request.acks === 0) return closeOnError(topics)
-    const hints = context.version >= leaderHintsSince ? new LeaderHints(context) : null
-    const responses = topics.map(({ name, topicId, appended }) => answerTopic(name, topicId, appended, hints))
-    return { responses, nodeEndpoints: hints?.nodes?.nodeEndpoints }
+    const respond = () => responseTo(request, context, topics)
+    return appends.settled(clock, waitMs).then(
+      () => {
+        if (appends.areStored) context.releaseRequest?.()
+        return appends.end(topics)?.then(respond) ?? respond()
+      },
+      async error => {
+        await appends.end(topics)
+        throw error
+      },
+    )
   },
 
   topicsOf: ({ topicData }: ProduceRequest) =>
@@ -139,7 +143,7 @@ interface Appended {
   outcome: Outcome
 }
 
-/** Starts a topic's appends. It runs before the handler's first `await`, so offsets are assigned in request order. */
+/** Starts a topic's appends. It runs synchronously in the handler, so offsets are assigned in request order. */
 function appendTopic(
   { name, topicId, partitionData }: AskedTopic,
   request: ProduceRequest,
@@ -287,7 +291,7 @@ class InFlightAppends {
       },
       error => {
         // Only a fatal error fails the whole request. Any other error fails just this partition.
-        if (isFatal(error)) this.#settled.reject(error)
+        if (isFatal(error)) this.fail(error)
         if (!this.#hasEnded) appended.outcome = failedAppend
         this.#areTaken = false
         this.#settle()
@@ -295,16 +299,28 @@ class InFlightAppends {
     )
   }
 
-  /** Resolves when all appends have an outcome, or after `waitMs`. Returns null if none is in flight. */
-  settled(clock: Clock, waitMs: number): Promise<void> | null {
-    if (this.#underway === 0) return null
-    this.#timer = clock.setTimer(waitMs, () => this.#settled.resolve())
+  /** Fails the whole request. */
+  fail(error: unknown): void {
+    this.#settled.reject(error)
+  }
+
+  /** Resolves when all appends have an outcome, or after `waitMs`. */
+  settled(clock: Clock, waitMs: number): Promise<void> {
+    if (this.#underway === 0) this.#settled.resolve()
+    else this.#timer = clock.setTimer(waitMs, this.#settled.resolve)
     return this.#settled.promise
   }
 
   #settle(): void {
     if (--this.#underway === 0) this.#settled.resolve()
   }
+}
+
+function responseTo(request: ProduceRequest, context: RequestContext, topics: readonly TopicAppends[]) {
+  if (request.acks === 0) return closeOnError(topics)
+  const hints = context.version >= leaderHintsSince ? new LeaderHints(context) : null
+  const responses = topics.map(({ name, topicId, appended }) => answerTopic(name, topicId, appended, hints))
+  return { responses, nodeEndpoints: hints?.nodes?.nodeEndpoints }
 }
 
 function answerTopic(name: string, topicId: TopicId, appended: readonly Appended[], hints: LeaderHints | null) {

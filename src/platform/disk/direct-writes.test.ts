@@ -4,6 +4,7 @@ import { mkdtemp, readFile, rm } from 'node:fs/promises'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { test } from 'node:test'
+import { writeDirect } from './direct-writes.ts'
 import { nodeDisk } from './disk.ts'
 import { type FileCalls, threadCalls } from './file-calls.ts'
 
@@ -40,4 +41,32 @@ test('where direct reads work and direct writes do not, writes are synced throug
   assert.equal(toldCount, 1)
   if (!seen.includes('refused')) return t.skip('this file system has no direct I/O')
   assert.deepEqual(seen, ['refused', 'write', 'sync', 'write', 'sync'])
+})
+
+test('a short direct write goes on at a sector, and its memory is given back once, also after an error', async () => {
+  const bytes = Buffer.concat(['a', 'b', 'c'].map(fill => Buffer.alloc(512, fill)))
+  const full = new Error('the disk is full')
+  const cases = [
+    { results: [1536], seen: ['a at 4096', 'given back'] },
+    { results: [700, 1024], seen: ['a at 4096', 'b at 4608', 'given back'] },
+    { results: [full], seen: ['a at 4096', 'given back', full] },
+    { results: [1024, full], seen: ['a at 4096', 'c at 5120', 'given back', full] },
+  ]
+  for (const { results, seen: expected } of cases) {
+    const seen: unknown[] = []
+    const calls: FileCalls = {
+      ...threadCalls,
+      lend: () => Buffer.alloc(4096),
+      giveBack: () => seen.push('given back'),
+      async write(_fd, [chunk], position) {
+        assert.deepEqual(chunk, bytes.subarray(position - 4096))
+        seen.push(`${chunk?.toString('latin1', 0, 1)} at ${position}`)
+        const result = results.shift()
+        if (typeof result !== 'number') throw result
+        return result
+      },
+    }
+    await writeDirect(calls, 0, [bytes], 4096, async error => void seen.push(error))
+    assert.deepEqual(seen, expected)
+  }
 })

@@ -43,27 +43,33 @@ export function isAligned(chunks: readonly Buffer[], position: number): boolean 
 }
 
 /**
- * Writes chunks for which `isAligned` is true. They are copied before this returns. Resolves to false, and writes
- * nothing, if no aligned memory is available now.
+ * Writes chunks for which `isAligned` is true. They are copied before this returns. Returns null, and writes nothing,
+ * if no aligned memory is available now. After an error, the result is that of `onError`.
+ *
+ * Every commit of the journal comes here, so a whole write takes one callback and no asynchronous function.
  */
-export async function writeDirect(
+export function writeDirect(
   calls: FileCalls,
   fd: number,
   chunks: readonly Buffer[],
   position: number,
-): Promise<boolean> {
+  onError: (error: unknown) => Promise<void>,
+): Promise<void> | null {
   const lent = calls.lend(lengthOf(chunks))
   const memory = lent ?? takeMemory()
-  if (memory === null) return false
+  if (memory === null) return null
   let bytes = 0
   for (const chunk of chunks) bytes += chunk.copy(memory, bytes)
-  try {
-    await writeAligned(calls, fd, memory.subarray(0, bytes), position, alignedBytes)
-    return true
-  } finally {
-    if (lent === null) giveMemory(memory)
-    else calls.giveBack(lent)
+  const giveBack = () => (lent === null ? giveMemory(memory) : calls.giveBack(lent))
+  const failed = (error: unknown) => {
+    giveBack()
+    return onError(error)
   }
+  return calls.write(fd, [memory.subarray(0, bytes)], position).then(count => {
+    if (count === bytes) return giveBack()
+    const done = count - (count % alignedBytes)
+    return writeAligned(calls, fd, memory.subarray(done, bytes), position + done, alignedBytes).then(giveBack, failed)
+  }, failed)
 }
 
 /** Writes all of `bytes`. A short write may end anywhere, but the next one must begin at a multiple of `unitBytes`. */

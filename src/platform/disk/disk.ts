@@ -140,7 +140,8 @@ class FileSystemFile implements DiskFile {
   readonly #fd: number
   /** A second descriptor of the file, whose writes return once they are on stable storage. Null if there is none. */
   #synced: Promise<Synced | null> | null = null
-  #refusesDirect = false
+  /** That descriptor, from when it is open until it is closed or refuses a write, if it bypasses the page cache. */
+  #directFd: number | null = null
   #takesBulk: Promise<boolean> | null = null
   readonly #calls: () => FileCalls
   readonly #cold: DirectReadAhead
@@ -203,15 +204,39 @@ class FileSystemFile implements DiskFile {
     await writeAll(this.#calls(), fd, stretchOf(chunks, to - position, bytes), to)
   }
 
-  async writeSynced(chunks: readonly Buffer[], position: number): Promise<void> {
-    this.#openDescriptor()
+  writeSynced(chunks: readonly Buffer[], position: number): Promise<void> {
     this.#waiters.note()
-    const bytes = lengthOf(chunks)
-    noteSyncedWrite(bytes)
+    noteSyncedWrite(lengthOf(chunks))
     this.#cold.forgetFrom(position)
-    if (writesSynced) this.#synced ??= openSynced(this.#path, this.#onCached)
+    if (writesSynced && this.#synced === null) return this.#writeFirstSynced(chunks, position)
+    return this.#writeDirect(chunks, position) ?? this.#writeCachedSynced(chunks, position)
+  }
+
+  async #writeFirstSynced(chunks: readonly Buffer[], position: number): Promise<void> {
+    this.#openDescriptor()
+    this.#synced = openSynced(this.#path, this.#onCached)
     const synced = await this.#synced
-    if (synced?.isDirect === true && (await this.#writeDirect(synced.fd, chunks, position))) return
+    if (synced?.isDirect === true && !this.#closed) this.#directFd = synced.fd
+    return this.writeSynced(chunks, position)
+  }
+
+  /** Writes with direct I/O. Returns null if the caller must write all chunks in another way. */
+  #writeDirect(chunks: readonly Buffer[], position: number): Promise<void> | null {
+    if (this.#directFd === null || !isAligned(chunks, position)) return null
+    return writeDirect(this.#calls(), this.#directFd, chunks, position, error => {
+      // A direct write can fail with EINVAL although the test read at open succeeded: Deno copies the bytes into
+      // unaligned memory.
+      if (systemCode(error) !== 'EINVAL') throw error
+      this.#directFd = null
+      this.#onCached()
+      return this.#writeCachedSynced(chunks, position)
+    })
+  }
+
+  async #writeCachedSynced(chunks: readonly Buffer[], position: number): Promise<void> {
+    this.#openDescriptor()
+    const bytes = lengthOf(chunks)
+    const synced = await this.#synced
     // Use O_DSYNC only if one system call is enough, because each of several calls would wait for the disk.
     if (synced?.isDirect === false && chunks.length <= chunksPerWriteMax)
       return writeAll(this.#calls(), synced.fd, chunks, position)
@@ -221,21 +246,6 @@ class FileSystemFile implements DiskFile {
       await this.write(afterWritten(chunks, count), position + count)
     } else await this.write(chunks, position)
     return this.sync()
-  }
-
-  /** Writes with direct I/O. Returns false if the caller must still write all chunks in another way. */
-  async #writeDirect(fd: number, chunks: readonly Buffer[], position: number): Promise<boolean> {
-    if (this.#refusesDirect || !isAligned(chunks, position)) return false
-    try {
-      return await writeDirect(this.#calls(), fd, chunks, position)
-    } catch (error) {
-      // A direct write can fail with EINVAL although the test read at open succeeded: Deno copies the bytes into
-      // unaligned memory.
-      if (systemCode(error) !== 'EINVAL') throw error
-      this.#refusesDirect = true
-      this.#onCached()
-      return false
-    }
   }
 
   sync(): Promise<void> {
@@ -258,6 +268,7 @@ class FileSystemFile implements DiskFile {
   async close(): Promise<void> {
     const fd = this.#openDescriptor()
     this.#closed = true
+    this.#directFd = null
     await this.#cold.close()
     const synced = await this.#synced
     if (synced !== null) await settled(done => fs.close(synced.fd, done))

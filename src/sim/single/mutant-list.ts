@@ -26,12 +26,7 @@ export const mutants: readonly Mutant[] = [
           find: 'if (this.isRelaxed) this.options',
           replace: 'this.options',
         },
-        {
-          file: 'src/log/journal.ts',
-          find: 'entries.some(entry => entry.isEager) ? tellWritten : null',
-          replace: 'tellWritten',
-        },
-        { file: 'src/log/journal.ts', find: 'onWritten === null && this.#settled === file', replace: 'this.#failed' },
+        { file: 'src/log/journal.ts', find: 'isEager: entries.some(isEager)', replace: 'isEager: true' },
       ],
     },
   },
@@ -120,15 +115,15 @@ export const mutants: readonly Mutant[] = [
     seedsMax: 60,
     bug: edit(
       'log/journal.ts',
-      'await file.writeSynced(chunks, position)',
-      'await (this.#stalled ? file.sync() : file.writeSynced(chunks, position))',
+      'return file.writeSynced(group.chunks, group.position)',
+      'return this.#stalled ? file.sync() : file.writeSynced(group.chunks, group.position)',
     ),
   },
   {
     name: 'acknowledges after the second sync of a descriptor that told of a full disk',
     scenario: 'full-disk',
     seedsMax: 60,
-    bug: edit('log/journal.ts', 'if (isSpent) await file.renew()', ''),
+    bug: edit('log/journal.ts', 'await file.renew()', ''),
   },
   {
     name: 'takes a run for flushed whose sync found no room',
