@@ -101,9 +101,10 @@ function readInto(code: CodecSourceBuilder, type: TypeNode, target: Target): str
   if (type.kind === 'array') {
     const elementBytesMin = bytesMin(type.element, target)
     invariant(elementBytesMin > 0, 'an array element takes bytes, or a count alone would allocate')
-    code.add(`from.claimElements(${length}, ${elementBytesMin}); ${value} = []`)
-    code.add(`while (${value}.length < ${length}) {`)
-    code.add(`${value}.push(${readInto(code, type.element, target)}) }`)
+    // An array that grows by `push` would take 17 slots for one element, and three times its size for a hundred.
+    code.add(`from.claimElements(${length}, ${elementBytesMin}); ${value} = new Array(${length})`)
+    code.add(`for (let i = 0; i < ${length}; i++) {`)
+    code.add(`${value}[i] = ${readInto(code, type.element, target)} }`)
   } else code.add(`${value} = from.${type.kind === 'records' ? 'rope' : type.kind}(${length})`)
   code.add(target.version >= type.nullableSince ? '}' : `} else ${code.outside(refuseNull)}('${type.kind}')`)
   return value

@@ -476,6 +476,12 @@ function answers(
       topics.push({ topic: partition.topic, topicId: partition.topicId, partitions: answered })
     }
     last = partition
+    const { idle } = partition
+    if (idle?.found === result) {
+      idle.answer ??= answer(partition.partition, result, isolationLevel, undefined)
+      answered.push(idle.answer)
+      continue
+    }
     const hint =
       result.error === 'NONE' ? null : hints?.of(result.error, partition.topic, partition.topicId, partition.partition)
     answered.push(answer(partition.partition, result, isolationLevel, hint?.currentLeader))

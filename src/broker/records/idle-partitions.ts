@@ -7,7 +7,7 @@
  * Partitions do not signal every change that affects a fetch. `begin` checks for the others.
  */
 import type { TopicId } from '../../base/ids.ts'
-import type { FetchRequest } from '../../wire/messages/fetch.ts'
+import type { FetchRequest, FetchResponse } from '../../wire/messages/fetch.ts'
 import { isLedAsFound, type PartitionRead, type ReadResult } from './fetch-read.ts'
 
 /** A consumer's fetch state for one partition. */
@@ -53,6 +53,8 @@ export interface Idle {
   readonly wanted: PartitionRead
   readonly found: ReadResult
   readonly unsubscribe: () => void
+  /** What a response says for `found`. Only a consumer without a session gets it, again in every response. */
+  answer: FetchResponse['responses'][number]['partitions'][number] | undefined
 }
 
 /**
@@ -110,7 +112,8 @@ export class IdlePartitions {
 
   /** Marks an active partition as idle. The caller has just verified that the consumer is at its end. */
   makeIdle(asked: FetchPartition, wanted: PartitionRead, found: ReadResult): void {
-    const idle = { asked, wanted, found, unsubscribe: wanted.partition!.onChange(() => this.activate(asked)) }
+    const unsubscribe = wanted.partition!.onChange(() => this.activate(asked))
+    const idle = { asked, wanted, found, unsubscribe, answer: undefined }
     asked.idle = idle
     this.#active.delete(asked)
     this.#idle.add(idle)

@@ -10,7 +10,7 @@ import { type FetchPartition, IdlePartitions, requestedPartition } from './idle-
 /** With fewer partitions, checking them all is cheaper than remembering them. */
 const partitionsMin = 8
 /**
- * Limit on the remembered partitions of all connections, at about 600 bytes each. Beyond it a fetch checks all its
+ * Limit on the remembered partitions of all connections, at about 700 bytes each. Beyond it a fetch checks all its
  * partitions.
  */
 const partitionsMaxDefault = 100_000
@@ -62,7 +62,7 @@ export class SessionlessFetchCache {
     last.byTopicId = byTopicId
     const before = last.partitions
     const fits = this.#partitions - before.length + count <= this.#partitionsMax && !connection.signal.aborted
-    const partitions = fits ? update(last, topics) : null
+    const partitions = fits ? update(last, topics, count) : null
     if (partitions === null) {
       this.#forget(last)
       return null
@@ -91,11 +91,12 @@ export class SessionlessFetchCache {
  * Updates a connection's remembered fetch with a new request, and returns the request's partitions. Returns null if the
  * request lists a partition twice or a topic that cannot exist; it is then not worth remembering.
  */
-function update(last: Remembered, topics: FetchRequest['topics']): FetchPartition[] | null {
+function update(last: Remembered, topics: FetchRequest['topics'], count: number): FetchPartition[] | null {
   const { idle, byTopicId } = last
   const keyOf = (topic: string, topicId: TopicId) => (byTopicId ? topicId : topic)
-  const all: FetchPartition[] = []
+  const all = new Array<FetchPartition>(count)
   const isNamed = (asked: FetchPartition) => all[asked.rank ?? 0] === asked
+  let rank = 0
   let repeated = 0
   for (const { topic, topicId, partitions } of topics) {
     if (topic.length > nameLengthMax) return null
@@ -120,8 +121,8 @@ function update(last: Remembered, topics: FetchRequest['topics']): FetchPartitio
         asked.currentLeaderEpoch = now.currentLeaderEpoch
         asked.bytesMax = now.partitionMaxBytes
       }
-      asked.rank = all.length
-      all.push(asked)
+      asked.rank = rank
+      all[rank++] = asked
     }
   }
   if (repeated === last.partitions.length) return all
