@@ -27,6 +27,8 @@ export class AcknowledgementBatcher {
   /** Those that may wait at the broker, until this iteration of the event loop ends. */
   #sharing: Pending[] = []
   readonly #inFlight = new Set<readonly Pending[]>()
+  /** Those that have failed, until their last attempt ends. */
+  readonly #failed = new Set<Pending>()
   #isSendingInTurn = false
   /** The calls of `#sendInTurn` and `#sendAtOnce` that have not ended. */
   #senders = 0
@@ -48,6 +50,11 @@ export class AcknowledgementBatcher {
       if (!mayWait) this.#enqueue(one)
       else if (this.#sharing.push(one) === 1) void this.#sendAtOnce()
     })
+  }
+
+  /** Whether there are acknowledgements that were sent, and that the broker may not have all the same. */
+  get isRetrying(): boolean {
+    return this.#failed.size > 0
   }
 
   async drained(): Promise<void> {
@@ -113,11 +120,14 @@ export class AcknowledgementBatcher {
       .catch((error): AcknowledgeResult[] => batch.map(() => error))
     this.#inFlight.delete(batch)
     this.#lastMs = this.#retries.stopwatch.elapsedMs - beganMs
-    return batch.filter(({ sinceMs, resolve, reject }, index) => {
+    if (this.isRetrying) for (const one of batch) this.#failed.delete(one)
+    const again = batch.filter(({ sinceMs, resolve, reject }, index) => {
       const result = results[index] as AcknowledgeResult
       if (typeof result === 'number' || 'notStored' in result) return void resolve(result)
       const final = this.#retries.finalError(result, sinceMs)
       return final === null || void reject(final)
     })
+    for (const one of again) this.#failed.add(one)
+    return again
   }
 }

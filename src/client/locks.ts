@@ -127,9 +127,14 @@ export class JobLockTracker {
     this.#watch(lock)
   }
 
+  get isRetrying(): boolean {
+    return this.#acknowledgements.isRetrying
+  }
+
   /** Whether the acceptance of this job may wait at the broker. With results, another program may be waiting for it. */
   mayShareSync({ delivery }: JobLock): boolean {
-    return delivery.keepsResults !== true && !delivery.isSuspect && this.#deps.transport.canShareSyncs?.() === true
+    if (this.isRetrying || delivery.keepsResults === true || delivery.isSuspect === true) return false
+    return this.#deps.transport.canShareSyncs?.() === true
   }
 
   /**

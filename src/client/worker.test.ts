@@ -131,6 +131,23 @@ describe('shared syncs', () => {
     await stopping
   })
 
+  it('end while the worker holds acknowledgements that the broker has refused', async () => {
+    const { work, takes, sharing, acknowledgements, next, pass } = await scripted({}, () => true)
+    work(() => {})
+    ;(await next(takes)).resolve([delivery(0)])
+    ;(await next(sharing)).resolve([down])
+    ;(await next(takes)).resolve([delivery(1)])
+    await pass()
+    assert.deepEqual([takes.length, sharing.length], [0, 0])
+    while (acknowledgements.length > 0) {
+      const { request, resolve } = await next(acknowledgements)
+      resolve(request.map(() => 0))
+      await pass()
+    }
+    ;(await next(takes)).resolve([delivery(2)])
+    await next(sharing)
+  })
+
   it('repeat failed acknowledgements in one request, and give up in time', async () => {
     const { sharing, acknowledgements, errors, pass, confirm } = await runAhead()
     for (const { reject } of sharing.splice(0, 14)) reject(down)

@@ -187,7 +187,8 @@ export class RunningWorker<T> implements Worker {
    */
   #freeSlots(): number {
     const usual = 2 * this.#concurrency
-    const jobsMax = Math.max(usual, Math.min(usual + this.#sharing, sharingJobsMax))
+    const atBroker = this.#source.locks.isRetrying ? 0 : this.#sharing
+    const jobsMax = Math.max(usual, Math.min(usual + atBroker, sharingJobsMax))
     return Math.min(this.#concurrency, jobsMax - this.#unconfirmed) - this.#running.size
   }
 
