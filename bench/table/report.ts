@@ -55,7 +55,7 @@ export function report(results: Results): Record<string, string> {
     `${way}: CPU ms per MB`,
     ...rows.map(row => shown(figures.median([row, tidelog]))),
   ])
-  const runs = [...Map.groupBy(results, ([, { measured }]) => measured)].map(
+  const runs = [...Map.groupBy(results, ([, { measured }]) => measured.replace(/; load before: [\d.]+/, ''))].map(
     ([measured, parts]) => `- ${parts.map(([name]) => `\`${name}\``).join(', ')}: ${measured}`,
   )
   return {
