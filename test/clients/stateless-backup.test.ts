@@ -25,7 +25,7 @@ interface Made {
   readonly newBytes: number
 }
 
-it('a backup of a cluster that writes, compacts and deletes has every key, as of one moment', async () => {
+it('a backup of a cluster that writes, compacts and deletes has every key, as of one moment', async t => {
   await using at = await site(busy)
   const founder = await at.founders('node', 3)
   const nodes = await ready(founder(1), founder(2), founder(3))
@@ -47,6 +47,10 @@ it('a backup of a cluster that writes, compacts and deletes has every key, as of
   const writing = (async () => {
     for (; isWriting; round++) for (const topic of ['table', 'events']) await send(topic)
   })()
+  // It is awaited later. Another failure closes its connections, and must not be hidden by that.
+  writing.catch(error =>
+    t.diagnostic(`the writer ended with ${error}\n${nodes.map(node => node.stderr.slice(-2000)).join('\n')}`),
+  )
   const seen = new Set<string>()
   const whenBothDelete = async () => {
     seen.clear()

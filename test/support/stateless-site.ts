@@ -62,3 +62,16 @@ export async function whenHealthy(node: Tidelog, topic = 'orders'): Promise<stri
   assert.match(await cliAt(node).text(['cluster', 'health', '--wait', '1m']), /healthy/)
   return (await cliAt(node).text(['consume', topic])).split('\n').slice(0, -1)
 }
+
+/** Each value is a batch of its own. */
+export async function withOrders(
+  node: Tidelog,
+  values: readonly string[],
+  ...options: readonly string[]
+): Promise<Tidelog> {
+  await cliAt(node).text(['topic', 'create', 'orders', '--partitions', '1', ...options])
+  for (const value of values) await produce(node, value)
+  return node
+}
+
+export const produce = (node: Tidelog, value: string) => cliAt(node).text(['produce', 'orders'], `${value}\n`)
