@@ -34,6 +34,11 @@ export function textIn(value: unknown, field: string): string {
   return value
 }
 
+export function booleanIn(value: unknown, field: string): boolean {
+  if (typeof value !== 'boolean') throw wrongField(field, 'must be true or false')
+  return value
+}
+
 /** Undefined if the field is missing or null. */
 export function numberIn(value: unknown, field: string, min: number): number | undefined {
   if (value === undefined || value === null) return undefined

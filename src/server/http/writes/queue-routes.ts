@@ -11,7 +11,7 @@ import { bytesToJson } from '../../../services/gateway/json-bytes.ts'
 import { queuesOf } from '../../../services/queues/service.ts'
 import { problem, problemStatus } from '../problem.ts'
 import type { Reply, WriteCall, WriteRoute } from '../route.ts'
-import { bytesIn, headersIn, listIn, numberIn, objectIn, textIn, wrongField } from './fields.ts'
+import { booleanIn, bytesIn, headersIn, listIn, numberIn, objectIn, textIn, wrongField } from './fields.ts'
 import { problemOf, refusedReply } from './refusals.ts'
 
 export const queueHandlers = {
@@ -109,8 +109,7 @@ function onceIn(given: unknown): Once {
   const client = textIn(fields.client, 'once.client')
   if (!/^[\w-]{16,64}$/.test(client)) throw wrongField('once.client', 'must have 16 to 64 letters, digits, - or _')
   const count = (name: keyof typeof fields) => numberIn(fields[name] ?? -1, `once.${name}`, 0) as number
-  const { isRetry } = fields
-  if (typeof isRetry !== 'boolean') throw wrongField('once.isRetry', 'must be true or false')
+  const isRetry = booleanIn(fields.isRetry, 'once.isRetry')
   return { client, sequence: count('sequence'), sinceMs: count('sinceMs'), partitions: count('partitions'), isRetry }
 }
 
@@ -200,8 +199,8 @@ async function jobs({ gateway, name, body }: WriteCall): Promise<Reply> {
 
 async function clear({ gateway, name, body }: WriteCall): Promise<Reply> {
   const { topic, keepDelayed = false } = objectIn(body, 'the body', ['topic', 'keepDelayed'])
-  if (typeof keepDelayed !== 'boolean') throw wrongField('keepDelayed', 'must be true or false')
-  return replyOf(await queuesOf(gateway).clear(name, { topic: textIn(topic, 'topic'), keepDelayed }))
+  const asked = { keepDelayed: booleanIn(keepDelayed, 'keepDelayed'), topic: textIn(topic, 'topic') }
+  return replyOf(await queuesOf(gateway).clear(name, asked))
 }
 
 async function acknowledge({ gateway, name, body }: WriteCall): Promise<Reply> {
@@ -210,9 +209,8 @@ async function acknowledge({ gateway, name, body }: WriteCall): Promise<Reply> {
     acknowledgements,
     mayWait = false,
   } = objectIn(body, 'the body', ['topic', 'acknowledgements', 'mayWait'])
-  if (typeof mayWait !== 'boolean') throw wrongField('mayWait', 'must be true or false')
   const asked = listIn(acknowledgements, 'acknowledgements', recordsMax).map(acknowledgementIn)
-  const done = await queuesOf(gateway).acknowledge(name, textIn(topic, 'topic'), asked, mayWait)
+  const done = await queuesOf(gateway).acknowledge(name, textIn(topic, 'topic'), asked, booleanIn(mayWait, 'mayWait'))
   if (done.error !== 'NONE') return refusedReply(done)
   const results = done.results.map(result => {
     if (result.error !== 'NONE') return problemOf(result)
