@@ -138,11 +138,11 @@ export class DeduplicatingLeader {
     const bytes = length + requestBytes
     if (this.#pendingBytes > 0 && this.#pendingBytes + bytes > withinBudget('ceiling', pendingBytesMax)) return crowded
     this.#pendingBytes += bytes
-    const end = (response: PlacesResponse) => {
+    const end = <T>(outcome: T) => {
       this.#pendingBytes -= bytes
-      return response
+      return outcome
     }
-    const working = work().then(end, error => end(this.#failure(error)))
+    const working = work().then(end, error => this.#failure(end(error)))
     return (await within(this.#deps.clock, respondMs, working)) ?? timedOut
   }
 
