@@ -424,8 +424,8 @@ export class QueueService {
     const bytes = Math.min(Math.floor(bytesMax), bytesMaxMax)
     let { signal } = request
     const atHand = recordsMax === 1 && signal?.aborted !== true ? this.#deps.takeAtHand(groupId, id, bytes) : null
-    let taken: readonly TakenRecord[] | Refused = atHand === null ? [] : await atHand
-    if (taken.length === 0) {
+    let records: readonly TakenRecord[] = atHand === null ? [] : await atHand
+    if (records.length === 0) {
       signal ??= request.beginWait?.()
       const take = {
         recordsMax: Math.min(Math.floor(recordsMax), itemsMax),
@@ -433,10 +433,10 @@ export class QueueService {
         waitMs: Math.min(waitMs, waitMsMax),
         signal,
       }
-      if (signal?.aborted !== true) taken = await this.#deps.take(groupId, id, take)
+      const taken = signal?.aborted === true ? [] : await this.#deps.take(groupId, id, take)
+      if ('error' in taken) return taken
+      records = taken
     }
-    const records = taken
-    if ('error' in records) return records
     const giveBack = () => this.#deps.giveBack(groupId, id, records)
     // An ACL may have been removed during the wait.
     const revoked = this.#refuseGroup(accessRules.offsetCommit, groupId) ?? this.#gateway.refusal(topicRules.read, name)
