@@ -142,7 +142,10 @@ export class QueueOracle {
     if (this.#rules.keepsPriorities) yield* this.#checkPriorities()
   }
 
-  /** For each worker with shared syncs and each owner, the jobs that it had finished and a later owner delivered again. */
+  /**
+   * For each worker with shared syncs and each owner, the jobs that it had finished and a later owner delivered again.
+   * Owners of two partitions may fail at different times, so only a run with one partition checks a worker's total.
+   */
   lostAcceptances(): Delivery[][] {
     const lost = new Set<Delivery>()
     for (const [former, later] of pairsOf(this.deliveries, nameOf))
