@@ -13,7 +13,8 @@ import { parseArgs } from 'node:util'
 import { tempDir } from '../test/support/temp-dir.ts'
 import { within } from '../test/support/waiting.ts'
 import { startEvents } from './loads/meter.ts'
-import { printMachine } from './machine.ts'
+import { idleName } from './loads/turns.ts'
+import { printMachine, watchIdle } from './machine.ts'
 import { exactCpuMs } from './process.ts'
 import { type JobQueue, type Payload, startBullMq, startTidelog } from './queue/contenders.ts'
 import { columns, Figures } from './table/figures.ts'
@@ -42,6 +43,8 @@ interface Cost {
   readonly ms: number
   readonly serverMs: number
   readonly clientMs: number
+  /** Of the machine's cores, during the step. */
+  readonly idleShare: number
 }
 
 /** Every id has the same number of digits. */
@@ -51,10 +54,11 @@ let nextId = firstId
 const payload = (): Payload => ({ id: nextId++, text })
 
 async function round(queue: JobQueue, figures: Figures): Promise<void> {
-  const note = (step: string, { ms, serverMs, clientMs }: Cost) => {
+  const note = (step: string, { ms, serverMs, clientMs, idleShare }: Cost) => {
     figures.note(jobRows(step).rate, queue.column, 1000 / ms)
     figures.note(jobRows(step).cpu, queue.column, (serverMs + clientMs) * 1000)
     figures.note(`${step}: the server's µs per job`, queue.column, serverMs * 1000)
+    figures.note(`${step}: ${idleName}`, queue.column, idleShare * 100)
   }
   const add = () => queue.add(payload())
   const addBulk = () => queue.addBulk(Array.from({ length: bulkJobs }, payload))
@@ -101,10 +105,16 @@ async function repeat(count: number, atOnce: number, call: () => Promise<unknown
 }
 
 async function costOf({ pid, column }: JobQueue, jobs: number, run: () => Promise<void>): Promise<Cost> {
+  const idleSince = watchIdle()
   const [serverMs, client, startMs] = [exactCpuMs(pid), process.cpuUsage(), performance.now()]
   await within(stepMsMax, `${jobs} jobs of ${column}`, run())
   const [ms, { user, system }] = [performance.now() - startMs, process.cpuUsage(client)]
-  return { ms: ms / jobs, serverMs: (exactCpuMs(pid) - serverMs) / jobs, clientMs: (user + system) / 1000 / jobs }
+  return {
+    ms: ms / jobs,
+    serverMs: (exactCpuMs(pid) - serverMs) / jobs,
+    clientMs: (user + system) / 1000 / jobs,
+    idleShare: idleSince(),
+  }
 }
 
 printMachine()

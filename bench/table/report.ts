@@ -48,7 +48,10 @@ const headlines: readonly (readonly [row: string, name: string, peer: Column])[]
 export function report(results: Results): Record<string, string> {
   const figures = allFigures(results)
   const tableBeside = (peer: Column, rows: readonly string[]) => {
-    const lines = rows.map(row => [`${row}${saturates(figures, row) ? ' †' : ''}`, ...cellsOf(figures, row, peer)])
+    const lines = rows.map(row => [
+      `${row}${saturates(figures, row, peer) ? ' †' : ''}`,
+      ...cellsOf(figures, row, peer),
+    ])
     return tableOf(['', tidelog, peer, 'ratio'], lines.filter(isMeasured))
   }
   const tls = tlsRows.map(([way, ...rows]) => [
@@ -71,7 +74,9 @@ export function headline(results: Results): string | null {
   const figures = allFigures(results)
   const lines = headlines.flatMap(([row, name, peer]) => {
     const [ours, theirs, ratio] = cellsOf(figures, row, peer)
-    return ratio === '' || saturates(figures, row) ? [] : [[name, ours, `${peer}: ${theirs}`, ratio]]
+    const hasNoLoad = row === footprint.start || row === footprint.idle
+    const isFair = hasNoLoad || saturates(figures, row, peer) === false
+    return ratio !== '' && isFair ? [[name, ours, `${peer}: ${theirs}`, ratio]] : []
   })
   return lines.length === 0 ? null : tableOf(['', tidelog, 'compared with', 'ratio'], lines)
 }
@@ -87,9 +92,11 @@ function cellsOf(figures: Figures, row: string, peer: Column): [ours: string, th
   return [shown(figures.median(ours)), shown(figures.median(theirs)), figures.compared(ours, theirs)]
 }
 
-function saturates(figures: Figures, row: string): boolean {
+/** Null if the idle time of the cores was not measured. */
+function saturates(figures: Figures, row: string, peer: Column): boolean | null {
   const idleRow = row.replace(/: .*/, `: ${idleName}`)
-  return [tidelog, kafka].some(column => (figures.median([idleRow, column]) ?? 100) < idlePercentMin)
+  const idle = [tidelog, peer].flatMap(column => figures.median([idleRow, column]) ?? [])
+  return idle.length === 0 ? null : Math.min(...idle) < idlePercentMin
 }
 
 const shown = (value: number | null) => (value === null ? '' : inDigits(value))
