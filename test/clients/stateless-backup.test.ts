@@ -48,9 +48,10 @@ it('a backup of a cluster that writes, compacts and deletes has every key, as of
     for (; isWriting; round++) for (const topic of ['table', 'events']) await send(topic)
   })()
   // It is awaited later. Another failure closes its connections, and must not be hidden by that.
-  writing.catch(error =>
-    t.diagnostic(`the writer ended with ${error}\n${nodes.map(node => node.stderr.slice(-2000)).join('\n')}`),
-  )
+  writing.catch(error => {
+    const warnings = nodes.flatMap(node => node.stderr.match(/^.*"level":"(warn|error|fatal)".*$/gm) ?? [])
+    t.diagnostic(`the writer ended with ${error}\n${warnings.join('\n')}`)
+  })
   const seen = new Set<string>()
   const whenBothDelete = async () => {
     seen.clear()
