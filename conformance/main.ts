@@ -62,7 +62,9 @@ function readWords(): { folders: readonly string[]; flags: Flags } {
     command.error(`error: there is no language ${strange.join(', ')}; there are ${known.join(', ')}`)
   const flags = command.opts<Flags>()
   const usual = flags.stateless || flags.oneAddress ? clientLanguages : known.filter(name => !isOnlyByName(name))
-  return { folders: command.args.length > 0 ? command.args : usual, flags }
+  // The pages have a row for Spring Kafka.
+  const unnamed = flags.readme ? [...usual, 'spring'] : usual
+  return { folders: command.args.length > 0 ? command.args : unnamed, flags }
 }
 
 async function startBroker({ against, kafka, cluster, stateless, oneAddress }: Flags): Promise<Broker> {
