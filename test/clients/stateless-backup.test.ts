@@ -5,7 +5,7 @@ import { join } from 'node:path'
 import { it } from 'node:test'
 import { buildBatch } from '../../src/wire/build-batch.ts'
 import { KafkaClient } from '../support/kafka-client.ts'
-import { cliAt, ready, refusalOf, site, waitMs, whenHealthy } from '../support/stateless-site.ts'
+import { cliAt, produce, ready, refusalOf, site, waitMs, whenHealthy, withOrders } from '../support/stateless-site.ts'
 import { eventually } from '../support/waiting.ts'
 
 const keys = 100
@@ -49,7 +49,7 @@ it('a backup of a cluster that writes, compacts and deletes has every key, as of
   })()
   // It is awaited later. Another failure closes its connections, and must not be hidden by that.
   writing.catch(error => {
-    const warnings = nodes.flatMap(node => node.stderr.match(/^.*"level":"(warn|error|fatal)".*$/gm) ?? [])
+    const warnings = nodes.flatMap(node => (['warn', 'error', 'fatal'] as const).flatMap(level => node.logged(level)))
     t.diagnostic(`the writer ended with ${error}\n${warnings.join('\n')}`)
   })
   const seen = new Set<string>()
@@ -91,15 +91,7 @@ it('is incremental, names a lost object, and is restored only whole and into an 
   await using at = await site(busy)
   const node = await at.start('node', ...at.stateless())
   const cli = cliAt(node)
-  await cli.text([
-    'topic',
-    'create',
-    'orders',
-    '--partitions',
-    '1',
-    ...configs('tidelog.segment.records=1', 'segment.ms=1'),
-  ])
-  for (const value of ['one', 'two', 'three']) await cli.text(['produce', 'orders'], `${value}\n`)
+  await withOrders(node, ['one', 'two', 'three'], ...configs('tidelog.segment.records=1', 'segment.ms=1'))
   await eventually(waitMs, 'uploads', async () => (await at.objects(/\/p\/.*\/\d{20}\./)).length >= 2)
   await node.stop()
   const backUp = ['backup', at.pathOf('backups'), '--store', at.pathOf('store'), '--keep', '1', '--output', 'json']
@@ -123,13 +115,11 @@ it('is incremental, names a lost object, and is restored only whole and into an 
 
 it('says that it lacks what is only on a volume, and the cluster continues without that', async () => {
   await using at = await site()
-  const first = await at.start('node', ...at.stateless())
-  await cliAt(first).text(['topic', 'create', 'orders', '--partitions', '1'])
-  await cliAt(first).text(['produce', 'orders'], 'in the store\n')
+  const first = await withOrders(await at.start('node', ...at.stateless()), ['in the store'])
   await first.stop()
   const second = await at.start('node', ...at.stateless(), '--journal-store', at.pathOf('volume'))
   const cli = cliAt(second)
-  await cli.text(['produce', 'orders'], 'on the volume\n')
+  await produce(second, 'on the volume')
   const advice = /lacks the records that were only on --journal-store volumes.*once with --accept-data-loss/
   assert.match((await cli.run(['backup', at.pathOf('backups')])).stderr, advice)
   assert.match((await cli.run(['restore', at.pathOf('backups'), '--store', at.pathOf('new')])).stderr, advice)
@@ -139,9 +129,8 @@ it('says that it lacks what is only on a volume, and the cluster continues witho
 
 it('has the diskless topics of an ordinary cluster, which --restore brings back', async () => {
   await using at = await site({ 'tidelog.store.metadata.ms': 200 })
-  const cli = cliAt(await at.start('node', '--store', at.pathOf('store')))
-  await cli.text(['topic', 'create', 'orders', '--partitions', '1', ...configs('tidelog.flush=store')])
-  await cli.text(['produce', 'orders'], 'one\n')
+  const node = await at.start('node', '--store', at.pathOf('store'))
+  const cli = cliAt(await withOrders(node, ['one'], ...configs('tidelog.flush=store')))
   assert.match((await cli.run(['backup', at.pathOf('disks')])).stderr, /tidelog backup --store URL copies them/)
   await cli.text(['backup', at.pathOf('backups'), '--store', at.pathOf('store')])
   const { stderr } = await cli.run(['restore', at.pathOf('backups'), '--store', at.pathOf('new')])
