@@ -64,32 +64,42 @@ async function makeTable(cluster: EngineCluster) {
     const outcome = await leader.append({ header: readBatchHeader(bytes), bytes: ropeOf(bytes) }, -1)
     assert.equal(outcome.error, 'NONE')
   }
-  return { id: topicId, engine, leader, leaderId, partitionAt, append, seal: () => engine.seal(topicId, 0) }
+  const seal = () => engine.seal(topicId, 0)
+  const chain = () => engine.node.metadata.partition({ topicId, index: 0 })?.chain ?? []
+  const untilAllHaveAll = () =>
+    cluster.until('all have all', () => chain().every(({ complete }) => complete === null || complete.length === 3))
+  /**
+   * Seals three segments; the last seal lets compaction merge the first two. A seal needs only two replicas, and the
+   * leader sends the merged segment only to nodes that have the old ones, so the last seal waits for the third replica.
+   */
+  const sealThree = async (beforeLastSeal = () => {}) => {
+    for (const value of ['1', '2', '3']) {
+      for (const key of ['a', 'b', value]) await append(key, value)
+      if (value === '3') await untilAllHaveAll().then(beforeLastSeal)
+      await seal()
+    }
+  }
+  return { id: topicId, engine, leader, leaderId, partitionAt, append, seal, chain, untilAllHaveAll, sealThree }
 }
 
 for (const isOneSilent of [false, true]) {
   test(`of three copies ${isOneSilent ? 'two are made at once, and the third when its node is back' : 'all are made at once'}`, async () => {
     await using cluster = await EngineCluster.start(3, { set: { 'log.cleaner.backoff.ms': '5' } })
-    const { id, engine, leader, leaderId, partitionAt, append, seal } = await makeTable(cluster)
+    const { id, engine, leader, leaderId, partitionAt, append, chain, sealThree } = await makeTable(cluster)
     const ids = [1, 2, 3]
     const other = ids.find(one => one !== leaderId && one !== engine.node.leader) as number
-    for (const value of ['1', '2', '3']) {
-      for (const key of ['a', 'b', value]) await append(key, value)
-      if (value === '3' && isOneSilent) cluster.silent.add(other)
-      await seal()
-    }
+    await sealThree(() => isOneSilent && cluster.silent.add(other))
     await append('c', 'x')
     await cluster.until('two segments became one', () => leader.segments().length === 3)
     const left = ['2 1=1', '3 a=2', '4 b=2', '5 2=2', '6 a=3', '7 b=3', '8 3=3', '9 c=x']
     assert.deepEqual(await readAll(leader), left)
     cluster.silent.clear()
-    const compacted = () => engine.node.metadata.partition({ topicId: id, index: 0 })?.chain[0]
-    await cluster.until('all have it', () => compacted()?.complete?.length === 3)
+    await cluster.until('all have it', () => chain()[0]?.complete?.length === 3)
     for (const one of ids) {
       await cluster.until(`node ${one} has nothing else`, () => {
-        const chain = cluster.node(one).engine.node.metadata.partition({ topicId: id, index: 0 })?.chain ?? []
+        const known = cluster.node(one).engine.node.metadata.partition({ topicId: id, index: 0 })?.chain ?? []
         const replicas = (partitionAt(one) as unknown as { log: { replicas: readonly { id: number }[] } }).log.replicas
-        return replicas.length === chain.length && replicas.every((replica, i) => replica.id === chain[i]?.id)
+        return replicas.length === known.length && replicas.every((replica, i) => replica.id === known[i]?.id)
       })
       const partition = partitionAt(one) as PartitionStore
       assert.deepEqual(await readAll(partition), left)
@@ -102,7 +112,7 @@ for (const isOneSilent of [false, true]) {
 
 test('a producer loses nothing by transactions of his that were aborted, at a node that got its copy later', async () => {
   await using cluster = await EngineCluster.start(3, { set: { 'log.cleaner.backoff.ms': '5' } })
-  const { id, engine, leader, leaderId, partitionAt, append, seal } = await makeTable(cluster)
+  const { id, engine, leader, leaderId, partitionAt, append, seal, chain, untilAllHaveAll } = await makeTable(cluster)
   const late = [1, 2, 3].find(one => one !== leaderId && one !== engine.node.leader) as number
   const producer = { producerId: 1000, producerEpoch: 0 }
   const transact = async (to: PartitionStore, key: string, baseSequence: number, isCommit: boolean) => {
@@ -115,7 +125,6 @@ test('a producer loses nothing by transactions of his that were aborted, at a no
   await append('a', '1')
   cluster.silent.add(late)
   await seal()
-  const chain = () => engine.node.metadata.partition({ topicId: id, index: 0 })?.chain ?? []
   await cluster.until('it is compacted', () => chain()[0]?.sealReason === 'compaction')
   const compactAbove = async (ratio: string) => {
     const all = new Map(Object.entries({ ...configs, 'min.cleanable.dirty.ratio': ratio }))
@@ -123,7 +132,7 @@ test('a producer loses nothing by transactions of his that were aborted, at a no
   }
   await compactAbove('1')
   cluster.silent.clear()
-  await cluster.until('all have all', () => chain().every(({ complete }) => complete === null || complete.length === 3))
+  await untilAllHaveAll()
   const replicas = [late, ...[1, 2, 3].filter(one => one !== late)]
   const topics = [{ name: 't', partitions: [{ partitionIndex: 0, replicas }] }]
   await cluster.node(1).ask(apis.alterPartitionReassignments, 1, { topics, timeoutMs: 5000 })
@@ -146,20 +155,10 @@ test('a producer loses nothing by transactions of his that were aborted, at a no
 
 test('a node of which nothing is heard any more does not hold compaction up, though it had all', async () => {
   await using cluster = await EngineCluster.start(3, { set: { 'log.cleaner.backoff.ms': '5' } })
-  const { id, engine, leader, leaderId, append, seal } = await makeTable(cluster)
+  const { engine, leader, leaderId, append, sealThree } = await makeTable(cluster)
   const cutOff = [1, 2, 3].find(one => one !== leaderId && one !== engine.node.leader) as number
   cluster.losesCalls = true
-  for (const value of ['1', '2', '3']) {
-    for (const key of ['a', 'b', value]) await append(key, value)
-    if (value === '3') {
-      const chain = () => engine.node.metadata.partition({ topicId: id, index: 0 })?.chain ?? []
-      await cluster.until('all have what is sealed', () =>
-        chain().every(({ complete }) => complete === null || complete.length === 3),
-      )
-      cluster.silent.add(cutOff)
-    }
-    await seal()
-  }
+  await sealThree(() => cluster.silent.add(cutOff))
   await append('c', 'x')
   // What the silent one is asked is under way all that time.
   await cluster.until('two segments became one', () => leader.segments().length === 3)
@@ -171,7 +170,7 @@ for (const isAskedLate of [false, true]) {
     let skippedMs = 0
     const clockOf = () => ({ ...machineClock, monotonicMs: () => machineClock.monotonicMs() + skippedMs })
     await using cluster = await EngineCluster.start(3, { set: { 'log.cleaner.backoff.ms': '5' }, clockOf })
-    const { id, engine, leaderId, partitionAt, append, seal } = await makeTable(cluster)
+    const { id, engine, leaderId, partitionAt, chain, sealThree } = await makeTable(cluster)
     const late = cluster.node([1, 2, 3].find(one => one !== leaderId && one !== engine.node.leader) as number)
     const { received } = late.engine.compactor
     const vouch = received.vouch.bind(received)
@@ -180,23 +179,21 @@ for (const isAskedLate of [false, true]) {
       unanswered.push(asked)
       return null
     }
-    for (const value of ['1', '2', '3']) {
-      for (const key of ['a', 'b', value]) await append(key, value)
-      await seal()
-    }
-    const first = () => engine.node.metadata.partition({ topicId: id, index: 0 })?.chain[0]
+    await sealThree()
+    const first = () => chain()[0]
     const folder = folderOfPartition(id, 0)
     const filesOfFirst = async () => (await late.disk.list(folder)).filter(name => name.includes(`.${first()?.id}.`))
-    await cluster.until('it has copied the compacted segment', () => {
-      const isCompacted = unanswered.some(([staged]) => staged.id === first()?.id)
-      const segments = engine.node.metadata.partition({ topicId: id, index: 0 })?.chain.length
-      return isCompacted && segments === 3 && first()?.complete?.length === 3
-    })
+    // An earlier round may have compacted the oldest segment alone.
+    const askedOfFirst = () => unanswered.filter(([staged]) => staged.id === first()?.id)
+    await cluster.until(
+      'it has copied the compacted segment',
+      () => askedOfFirst().length > 0 && chain().length === 3 && first()?.complete?.length === 3,
+    )
     const { log } = partitionAt(late.engine.nodeId) as unknown as { log: PartitionLog }
     await cluster.until('its replica has a seal file', () =>
       log.replicas.some(replica => replica.id === first()?.id && replica.isFlushed),
     )
-    if (isAskedLate) for (const asked of unanswered) assert.equal(await vouch(...asked), null)
+    if (isAskedLate) for (const asked of askedOfFirst()) assert.equal(await vouch(...asked), null)
     skippedMs = 61_000
     await received.sweep()
     assert.deepEqual((await filesOfFirst()).map(name => name.replace(/^[\d.]+/, '')).sort(), ['log', 'seal'])
