@@ -93,6 +93,32 @@ describe('a transactional batch', () => {
     assert.equal(told.at(-1), '7/0 1: at 2')
   })
 
+  it('that is stored is not missed when a late copy of it is refused', async () => {
+    const { told, send, answer, end } = await world()
+    send(0)
+    await answer('NONE')
+    await end()
+    send(0)
+    await answer('INVALID_TXN_STATE')
+    send(1)
+    send(2)
+    await answer('NONE')
+    assert.deepEqual(told.slice(1), ['7/0 0: INVALID_TXN_STATE', '7/0 1: at 2', '7/0 2: at 3'])
+  })
+
+  it('that is refused is missed although an earlier epoch has stored its sequence number', async () => {
+    const { partition, told, send, answer, end } = await world()
+    send(0)
+    await answer('NONE')
+    await end()
+    send(0, { producerEpoch: 1 })
+    await answer('NOT_ENOUGH_REPLICAS')
+    partition.append = () => assert.fail('after a restore, the log would accept any sequence number')
+    send(1, { producerEpoch: 1 })
+    await answer('NONE')
+    assert.equal(told.at(-1), '7/1 1: OUT_OF_ORDER_SEQUENCE_NUMBER')
+  })
+
   it('is asked about again when the marker has overtaken the answer', async () => {
     const { partition, questions, told, send, answer, end } = await world()
     send(0)

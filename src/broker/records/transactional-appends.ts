@@ -11,6 +11,7 @@ import { confirmedRefusal } from '../../engine/api/confirmed-refusal.ts'
 import type { Acks, AppendOutcome, Batch, PartitionStore, Refused, Storage } from '../../engine/api/storage.ts'
 import { RefusedProducerBatches } from '../../engine/partition/missed-batches.ts'
 import type { Clock } from '../../io/clock.ts'
+import { isLaterSequence } from '../../log/producers.ts'
 import type { KafkaErrorName } from '../../wire/kafka-errors.ts'
 
 export interface TransactionalAppendsDeps {
@@ -144,7 +145,15 @@ export class TransactionalAppends {
       batch.place?.refused(refusal)
       return refusal
     }
-    if (missed?.isAfterMissed(batch.header, at) !== true) return partition.append(batch, acks)
+    const isBehindGap = missed?.isAfterMissed(batch.header, at, sequence => hasStored(partition, batch, sequence))
+    if (isBehindGap !== true) return partition.append(batch, acks)
     return confirmedRefusal(afterRefused, partition, this.#deps.storage)
   }
+}
+
+/** Whether the partition has reached this sequence number of the batch's producer and epoch. */
+function hasStored(partition: PartitionStore, { header }: Batch, sequence: number): boolean {
+  const known = partition.producers().find(({ producerId }) => producerId === header.producerId)
+  if (known?.producerEpoch !== header.producerEpoch) return false
+  return known.lastSequence >= 0 && !isLaterSequence(sequence, known.lastSequence)
 }

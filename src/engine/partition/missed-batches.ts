@@ -45,10 +45,7 @@ export class RefusedProducerBatches {
     }
   }
 
-  /**
-   * Records a batch that was refused and is not in the log. Markers and coordinators' writes have no sequence number
-   * and are ignored.
-   */
+  /** Records a batch that was refused. Markers and coordinators' writes have no sequence number and are ignored. */
   note({ producerId, producerEpoch, baseSequence }: BatchHeader, at: Moment): void {
     if (producerId < 0 || baseSequence < 0) return
     const known = this.#missed.get(producerId)
@@ -59,13 +56,15 @@ export class RefusedProducerBatches {
 
   /**
    * Whether a batch follows a refused batch of its producer that has not been retried yet. The refused batch is
-   * forgotten when its retry arrives.
+   * forgotten when its retry arrives, or when `isStored` finds its sequence number in the log. It was then a late copy,
+   * from a connection that the producer had given up, and nobody will retry it.
    */
-  isAfterMissed({ producerId, producerEpoch, baseSequence }: BatchHeader, at: Moment): boolean {
+  isAfterMissed(header: BatchHeader, at: Moment, isStored?: (sequence: number) => boolean): boolean {
+    const { producerId, producerEpoch, baseSequence } = header
     const missed = baseSequence < 0 ? undefined : this.#missed.get(producerId)
     if (missed === undefined) return false
-    if (missed.epoch === producerEpoch && isLaterSequence(baseSequence, missed.sequence) && isWaitedFor(missed, at))
-      return true
+    const isAfter = missed.epoch === producerEpoch && isLaterSequence(baseSequence, missed.sequence)
+    if (isAfter && isWaitedFor(missed, at) && isStored?.(missed.sequence) !== true) return true
     this.#missed.delete(producerId)
     return false
   }

@@ -51,6 +51,12 @@ export const transactionMutants: readonly Mutant[] = [
     ),
   },
   {
+    name: 'a late copy of a stored batch makes the next batch out of order',
+    scenario: 'transactions',
+    seedsMax: 20,
+    bug: edit('engine/partition/missed-batches.ts', ' && isStored?.(missed.sequence) !== true', ''),
+  },
+  {
     name: 'a batch is appended on an answer that its marker has overtaken',
     scenario: 'transactions',
     seedsMax: 100,

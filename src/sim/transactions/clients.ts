@@ -100,7 +100,11 @@ class TransactionalProducer {
     const send: Request = server => server.produce(who, topic, partition, bytes)
     this.#keepForLater(send)
     const error = await this.#insist('produce', send)
+    // The producer sends a batch only after the one before was acknowledged, so there is never a gap.
+    if (error === 'OUT_OF_ORDER_SEQUENCE_NUMBER')
+      ground.broken('unjustified refusal', `sequence ${sequence} of ${this.#id} in ${key}: ${error}`)
     if (error !== 'NONE') return false
+    if (who.version === 1) this.#keepForLater(send, true)
     for (const value of values) oracle.wrote(this.#transaction, value)
     return true
   }
@@ -199,11 +203,11 @@ class TransactionalProducer {
   }
 
   /**
-   * Sometimes keeps a request to resend it late. Only with version 2, where an epoch for each transaction makes late
-   * requests harmless.
+   * Sometimes keeps a request to resend it late, if that is harmless. With version 2 it always is, because each
+   * transaction has its own epoch. With version 1, only a copy of a stored batch is.
    */
-  #keepForLater(request: Request): void {
-    if (this.#version === 2 && this.#prng.chance(0.2) && this.#late.length < 5) this.#late.push(request)
+  #keepForLater(request: Request, isHarmless = this.#version === 2): void {
+    if (isHarmless && this.#prng.chance(0.2) && this.#late.length < 5) this.#late.push(request)
   }
 
   #sendLate(): void {
