@@ -113,6 +113,8 @@ export interface ChainOptions {
   readonly mayHaveLost?: boolean
   /** True at the first start from a backup. */
   readonly isRestored?: boolean
+  /** True if the cluster has no other node. */
+  readonly isStandalone?: boolean
   /** The wall-clock time. */
   readonly wallMs?: number
 }
@@ -121,12 +123,14 @@ export interface ChainOptions {
  * Creates a node's replication state at startup. Replicas found on disk get a role only when the partition's metadata
  * arrives.
  */
-export function createChain({ self, settings, restored, mayHaveLost, isRestored, wallMs }: ChainOptions): Chain {
+export function createChain(options: ChainOptions): Chain {
+  const { self, settings, restored, mayHaveLost, isRestored, isStandalone, wallMs } = options
   const chain: Chain = {
     self,
     settings: settings ?? defaultChainSettings,
     mayHaveLost: mayHaveLost ?? false,
     isRestored: isRestored ?? false,
+    isStandalone: isStandalone ?? false,
     nowMs: 0,
     wallMs: wallMs ?? 0,
     pacedMs: 0,

@@ -6,6 +6,7 @@
  *
  * If the disk may have lost records (`flush: relaxed`) or is damaged, consumers must be able to detect that. The node
  * then recovers the segment as if another node had written it, and continues in the next one under a new leader epoch.
+ * It does the same if the segment may lack batches that it had acknowledged in the previous one (`mayLackCarried`).
  */
 import type { SegmentId } from '../base/ids.ts'
 import type { ProducerState } from '../log/producers.ts'
@@ -37,16 +38,28 @@ export const isLeaseBound = ({ config }: Partition, segment: Segment): boolean =
   segment.replicas.length === 1 && config.uncleanSeal && !isDiskless(segment)
 
 /**
- * Whether a segment that was opened for an earlier incarnation of this node is missing on disk. With `flush: relaxed`,
- * its records may have been acknowledged and lost.
+ * Whether a segment that was opened for an earlier incarnation of this node is missing on disk, although it may have
+ * had acknowledged records: with `flush: relaxed`, or carried over from the previous segment.
  */
-export function isPerhapsLost(
-  { mayHaveLost, segments, self }: Chain,
-  { config }: Partition,
-  { id, replicas }: Segment,
-): boolean {
-  if (!mayHaveLost || config.flush === 'sync' || segments.has(id)) return false
-  return replicas.some(each => each.nodeId === self.nodeId && each.incarnation !== self.incarnation)
+export function isPerhapsLost(chain: Chain, record: Partition, open: Segment): boolean {
+  if (chain.segments.has(open.id)) return false
+  const mayLackOwn = chain.mayHaveLost && record.config.flush !== 'sync' && isOfEarlierStart(chain, open)
+  return mayLackOwn || mayLackCarried(chain, record, open)
+}
+
+const isOfEarlierStart = ({ self }: Chain, { replicas }: Segment): boolean =>
+  replicas.some(each => each.nodeId === self.nodeId && each.incarnation !== self.incarnation)
+
+/**
+ * Whether an earlier incarnation may have rolled to this segment from one with more replicas. It then carried its
+ * uncommitted batches over in memory, and may have acknowledged them with acks=1. The metadata keeps no empty segment,
+ * so the previous one may be unknown, and every partition counts that may shrink to one replica.
+ */
+export function mayLackCarried(chain: Chain, record: Partition, open: Segment): boolean {
+  const { replicas, minInsync } = record.config
+  if (open.replicas.length > 1 || isDiskless(open) || !isOfEarlierStart(chain, open)) return false
+  if (chain.isStandalone || minInsync > 1) return false
+  return replicas > 1 || (predecessor(record, open.id)?.replicas.length ?? 1) > 1
 }
 
 /**
@@ -68,7 +81,7 @@ export function resumeWriting(context: StepContext, state: PartitionState, recor
   // Sealed on disk but open in the metadata: this disk comes from a newer backup than the metadata, and a new cluster
   // generation is about to begin.
   if (local?.sealedEnd != null) return
-  if (local?.standing !== 'clean') {
+  if (local?.standing !== 'clean' || mayLackCarried(chain, record, open)) {
     recoverFirst(context, state, open)
     return
   }

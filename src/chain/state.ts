@@ -21,6 +21,8 @@ export interface Chain {
   readonly mayHaveLost: boolean
   /** True at the first start from a backup. */
   readonly isRestored: boolean
+  /** True if the cluster had no other node at this start. */
+  readonly isStandalone: boolean
   /** The monotonic time of the latest tick. */
   nowMs: number
   wallMs: number

@@ -68,7 +68,7 @@ function begin(...restored: RestoredSegment[]) {
     place: fail,
     onHalt: fail,
   })
-  driver.begin(peer(1), restored, false)
+  driver.begin(peer(1), restored, {})
   return { driver, done, unknown }
 }
 

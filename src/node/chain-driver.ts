@@ -5,7 +5,14 @@
  */
 import type { NodeId, Offset, SegmentId, TopicId } from '../base/ids.ts'
 import { invariant, unreachable } from '../base/invariant.ts'
-import { type Chain, createChain, needsTicks, partitionsWithoutMetadata, step } from '../chain/core.ts'
+import {
+  type Chain,
+  type ChainOptions,
+  createChain,
+  needsTicks,
+  partitionsWithoutMetadata,
+  step,
+} from '../chain/core.ts'
 import type {
   Acks,
   ChainCommand,
@@ -81,7 +88,11 @@ export class ChainDriver {
     return needsTicks(this.#chain) || this.#throttles.leader.isWaiting || this.#throttles.follower.isWaiting
   }
 
-  begin(self: Peer, restored: readonly RestoredSegment[], mayHaveLost: boolean): void {
+  begin(
+    self: Peer,
+    restored: readonly RestoredSegment[],
+    start: Pick<ChainOptions, 'mayHaveLost' | 'isStandalone'>,
+  ): void {
     invariant(this.#chain === null, 'a boot is registered once')
     const { settings, ports, metadata, isRestored } = this.#options
     const deps = { nodeId: self.nodeId, clock: ports.clock, metadata, resendMs: settings.resendMs }
@@ -89,7 +100,7 @@ export class ChainDriver {
       leader: new ReplicationThrottle({ ...deps, side: 'leader' }),
       follower: new ReplicationThrottle({ ...deps, side: 'follower' }),
     }
-    this.#chain = createChain({ self, settings, restored, mayHaveLost, isRestored, wallMs: ports.clock.nowMs() })
+    this.#chain = createChain({ self, settings, restored, ...start, isRestored, wallMs: ports.clock.nowMs() })
     this.#observer?.onChainStart(restored)
   }
 

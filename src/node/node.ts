@@ -674,7 +674,8 @@ export class Node implements NodeView {
 
   #onRegistered(): void {
     const nowMs = this.ports.clock.monotonicMs()
-    this.#chain.begin(this.peer, this.ports.store.restored(), !this.#start.wasClean)
+    const start = { mayHaveLost: !this.#start.wasClean, isStandalone: this.others.length === 0 }
+    this.#chain.begin(this.peer, this.ports.store.restored(), start)
     this.#chain.feed({ type: 'tick', nowMs, wallMs: this.ports.clock.nowMs() })
     this.#leases.checkPeers()
     this.#leases.tick(nowMs)
