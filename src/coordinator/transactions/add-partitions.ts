@@ -61,5 +61,6 @@ function refusalOf(transaction: Transaction, asked: AddPartitionsRequest): Kafka
   }
   // A pending add never removes partitions from the transaction, so a verify-only request need not wait for it.
   if (isDecided(transaction) || (writing !== null && !verifyOnly)) return 'CONCURRENT_TRANSACTIONS'
+  if (transaction.isTorn) return 'CONCURRENT_TRANSACTIONS'
   return 'NONE'
 }

@@ -14,14 +14,14 @@ import { none, respondWithIdentity, type StepContext, write } from './step-conte
 import type { StoredTransaction } from './transaction-record.ts'
 
 export function end(context: StepContext, request: RequestNumber, asked: EndRequest, freshId: number | null): void {
-  const { stored, writing } = context.transaction
+  const { stored, writing, isTorn } = context.transaction
   if (stored === null) {
     respondWithIdentity(context, request, writing === null ? 'INVALID_PRODUCER_ID_MAPPING' : 'CONCURRENT_TRANSACTIONS')
     return
   }
   const outcome = asked.raisesEpoch ? judge(stored, asked) : judgeByEpoch(stored, asked)
   if (outcome === 'decide') {
-    if (writing !== null) respondWithIdentity(context, request, 'CONCURRENT_TRANSACTIONS')
+    if (writing !== null || isTorn) respondWithIdentity(context, request, 'CONCURRENT_TRANSACTIONS')
     else decide(context, request, asked, stored, freshId)
   } else if (outcome === 'NONE') {
     respondWithIdentity(context, request, 'NONE', asked.raisesEpoch ? stored : none)

@@ -46,6 +46,8 @@ export interface Transaction {
   unmarked: PartitionsLeft
   /** When the ongoing transaction times out, or when a failed write is retried. By the monotonic clock. */
   deadlineMs: number
+  /** Whether a restore may have lost records of the ongoing transaction. It must not go on, even if its abort fails. */
+  isTorn: boolean
   closed: KafkaErrorName | null
 }
 
@@ -77,6 +79,7 @@ export function newTransaction(transactionalId: string, settings: TransactionSet
     writing: null,
     unmarked: new Map(),
     deadlineMs: Number.POSITIVE_INFINITY,
+    isTorn: false,
     closed: null,
   }
 }

@@ -24,13 +24,15 @@ export function settle(context: StepContext, error: KafkaErrorName): void {
   transaction.writing = null
   if (error !== 'NONE') {
     refuse(context, writing.then, forClient(error))
-    const isOwn = writing.then.of === 'completion' || writing.then.of === 'fence'
+    // A new producer retries its own request. Until then, the ongoing transaction keeps its timeout.
+    const isOwn = writing.then.of === 'completion' || (writing.then.of === 'fence' && writing.then.request === null)
     if (isOwn) transaction.deadlineMs = context.at.monotonicMs + retryMs
     return
   }
   const before = transaction.stored
   transaction.stored = writing.value
   transaction.formerEpoch = writing.formerEpoch
+  transaction.isTorn = false
   if (before?.state !== 'Ongoing' || writing.value?.state !== 'Ongoing') startClock(context)
   // Respond to the client before sending markers, because a durable decision is final.
   fulfil(context, writing.then)
@@ -149,8 +151,8 @@ export function loaded(context: StepContext, isTorn: boolean): void {
   if (isDecided(transaction)) {
     mark(context)
   } else if (stored?.state === 'Ongoing') {
-    const { producerId, producerEpoch } = stored
-    if (isTorn) fence(context, stored, null, { of: 'torn', producerId, producerEpoch })
+    transaction.isTorn = isTorn
+    if (isTorn) abortUnasked(context, stored)
     // Clamped, so that a wall clock that was set back does not extend the timeout.
     const leftMs = Math.min(Math.max(stored.startMs + stored.timeoutMs - at.nowMs, 0), stored.timeoutMs)
     transaction.deadlineMs = at.monotonicMs + (at.isInDoubt === true ? stored.timeoutMs : leftMs)
@@ -171,12 +173,14 @@ export function onTime(context: StepContext): void {
   const { stored, writing, deadlineMs } = transaction
   if (stored === null || writing !== null || at.monotonicMs < deadlineMs) return
   transaction.deadlineMs = Number.POSITIVE_INFINITY
-  if (stored.state === 'Ongoing') {
-    const { producerId, producerEpoch, timeoutMs } = stored
-    fence(context, stored, null, { of: 'timed out', producerId, producerEpoch, timeoutMs })
-  } else {
-    completeWhenMarked(context)
-  }
+  if (stored.state === 'Ongoing') abortUnasked(context, stored)
+  else completeWhenMarked(context)
+}
+
+function abortUnasked(context: StepContext, stored: StoredTransaction): void {
+  const { producerId, producerEpoch, timeoutMs } = stored
+  const why = context.transaction.isTorn ? ({ of: 'torn' } as const) : ({ of: 'timed out', timeoutMs } as const)
+  fence(context, stored, null, { ...why, producerId, producerEpoch })
 }
 
 function startClock({ transaction, at }: StepContext): void {
